@@ -40,6 +40,7 @@ for module in (
     "directories",
     "findings",
     "products",
+    "apache",
 ):
     importlib.import_module(f".{module}", __package__)
 
