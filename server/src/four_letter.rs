@@ -4,6 +4,7 @@
 
 use std::fmt::Write as _;
 
+use quorate_core::config::MemberKind;
 use quorate_core::event::Role;
 use quorate_core::ids::{SessionId, Zxid};
 
@@ -188,7 +189,10 @@ fn configuration(out: &mut String, config: &ServerConfig, source: &dyn Source) {
     let shown = |name: &str| table::find(name).and_then(|k| k.show).map(|show| show(config)).unwrap_or_default();
     let key = |out: &mut String, name: &str| line(out, format_args!("{name}={}", shown(name)));
     let sizes = source.dir_sizes();
-    for name in ["clientPort", "secureClientPort", "dataDir", "dataLogDir", "tickTime", "maxClientCnxns"] {
+    let text = source.ensemble_text();
+    let place = config.place(text.as_deref());
+    let _ = writeln!(out, "clientPort={}", place.client.map_or(-1, |a| i32::from(a.port)));
+    for name in ["secureClientPort", "dataDir", "dataLogDir", "tickTime", "maxClientCnxns"] {
         key(out, name);
         match name {
             "dataDir" => line(out, format_args!("dataDirSize={}", sizes.data)),
@@ -199,7 +203,7 @@ fn configuration(out: &mut String, config: &ServerConfig, source: &dyn Source) {
     for name in ["minSessionTimeout", "maxSessionTimeout", "clientPortListenBacklog"] {
         key(out, name);
     }
-    let Some(text) = source.ensemble_text() else {
+    let Some(text) = text else {
         out.push_str("serverId=0\n");
         return;
     };
@@ -207,10 +211,10 @@ fn configuration(out: &mut String, config: &ServerConfig, source: &dyn Source) {
     for name in ["initLimit", "syncLimit", "electionAlg"] {
         key(out, name);
     }
-    for (name, address) in [("electionPort", &config.election), ("quorumPort", &config.quorum)] {
+    for (name, address) in [("electionPort", &place.election), ("quorumPort", &place.quorum)] {
         let _ = writeln!(out, "{name}={}", address.as_ref().map_or(0, |a| a.port));
     }
-    key(out, "peerType");
+    let _ = writeln!(out, "peerType={}", u8::from(place.kind == MemberKind::Observer));
     let _ = write!(out, "membership: \n{text}");
 }
 

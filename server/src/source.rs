@@ -13,7 +13,7 @@ use quorate_core::spread::Spread;
 use quorate_core::tree::DataTree;
 use quorate_core::tree::quota::Numbers;
 
-use crate::config::ServerConfig;
+use crate::config::{ListenAddress, ServerConfig};
 use crate::data_dir::VERSION_DIR;
 use crate::metrics::{Advanced, Basic, Counter, Labelled, LabelledSummary, Metrics};
 use crate::past::Past;
@@ -47,6 +47,11 @@ pub struct PeerSource<'a> {
 }
 
 impl PeerSource<'_> {
+    /// Where clients connect now.
+    pub(crate) fn client_address(&self) -> Option<ListenAddress> {
+        self.config.place(self.ensemble_text().as_deref()).client
+    }
+
     /// Roles, epochs, learners.
     #[must_use]
     pub fn view(&self) -> View {

@@ -15,6 +15,7 @@ pub mod logins;
 pub mod members;
 mod membership;
 pub mod paths;
+mod place;
 pub mod principals;
 pub mod problem;
 pub mod properties;

@@ -71,7 +71,7 @@ impl Ear {
                 heard.paths.insert(path);
             }
         };
-        let client = open(&shared.config, who.login.as_ref(), true, Box::new(listener)).inspect_err(|_| {
+        let client = open(shared, who.login.as_ref(), true, Box::new(listener)).inspect_err(|_| {
             places.fetch_sub(1, Ordering::SeqCst);
         })?;
         let ear = Self { client, path: path.to_owned(), heard, rests: None, second: (Instant::now(), 0), places };

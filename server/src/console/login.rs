@@ -22,7 +22,7 @@ pub(super) fn about(shared: &Shared, who: &Who) -> Said {
     Ok(Answer::json(&json!({
         "version": crate::version::QUORATE,
         "server": config.peer.sid.0,
-        "client_port": config.client.as_ref().map(|client| client.port),
+        "client_port": shared.ask(|s| s.client_address()).unwrap_or_else(|_| config.client.clone()).map(|client| client.port),
         "user": who.login.as_ref().map(|login| &login.name),
         "super": who.is_super(),
         "operates": shared.view(who, |view| Ok(operate::may(view))).unwrap_or(false),

@@ -141,7 +141,7 @@ pub(super) fn close(shared: &Shared, who: &Who, request: &Request) -> Said {
 
 fn end(shared: &Shared, who: &Who, id: SessionId) -> Said<()> {
     for _ in 0..TRIES {
-        let address = write::address(&shared.config)?;
+        let address = write::address(shared)?;
         let settings = Settings { address, timeout: FAREWELL, read_only: false, login: None, security: None };
         let client = Client::take_over(settings, id).map_err(|why| Fault::new(503, why))?;
         // Where that fails, what follows tells whether it is because the session has ended by itself.

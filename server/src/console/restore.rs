@@ -77,7 +77,7 @@ fn run(shared: &Shared, request: &Request, who: &Who, input: &mut Input, length:
     receive(input, request, &sent.0, length)?;
     let tree = files::snapshot_tree(&sent.0).map_err(|why| Fault::new(400, format!("{why}; nothing was changed")))?;
     drop(sent);
-    let client = write::open(config, Some(login), false, Box::new(|_| {}))?;
+    let client = write::open(shared, Some(login), false, Box::new(|_| {}))?;
     let restored = shell::restore::over(&client, &tree);
     let zxid = client.seen();
     client.close();

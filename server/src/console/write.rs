@@ -20,7 +20,6 @@ use super::request::Request;
 use super::tree::{View, path_of};
 use super::who::{Login, Who};
 use crate::audit;
-use crate::config::ServerConfig;
 use crate::config::console::Writes;
 use crate::shell::client::{Address, Client, CreateMode, Error, Settings};
 use crate::shell::paths;
@@ -53,9 +52,10 @@ impl Sessions {
 }
 
 /// Where this server's own clients connect.
-pub(super) fn address(config: &ServerConfig) -> Said<Address> {
-    let bind =
-        config.client.as_ref().ok_or_else(|| Fault::new(503, "this server has no port for clients without TLS"))?;
+pub(super) fn address(shared: &Shared) -> Said<Address> {
+    let bind = shared
+        .ask(|s| s.client_address())?
+        .ok_or_else(|| Fault::new(503, "this server has no port for clients without TLS"))?;
     let host = match bind.host.as_deref() {
         None | Some("0.0.0.0" | "::") => "127.0.0.1",
         Some(host) => host,
@@ -66,12 +66,12 @@ pub(super) fn address(config: &ServerConfig) -> Said<Address> {
 
 /// A new session with this identity.
 pub(super) fn open(
-    config: &ServerConfig,
+    shared: &Shared,
     login: Option<&Login>,
     read_only: bool,
     listener: Box<dyn Fn(crate::shell::client::WatchedEvent) + Send + Sync>,
 ) -> Said<Client> {
-    let settings = Settings { address: address(config)?, timeout: SESSION, read_only, login: None, security: None };
+    let settings = Settings { address: address(shared)?, timeout: SESSION, read_only, login: None, security: None };
     let client = Client::connect(settings, listener).map_err(|why| Fault::new(503, why))?;
     let ready = client.wait_for_connection(BEGIN).and_then(|()| match login {
         Some(login) => client.login("digest", login.auth.as_bytes()),
@@ -112,7 +112,7 @@ impl Shared {
                 done => return done.map_err(|e| fault(e, path)),
             }
         }
-        let client = open(&self.config, who.login.as_ref(), false, Box::new(|_| {}))?;
+        let client = open(self, who.login.as_ref(), false, Box::new(|_| {}))?;
         let other = self.sessions().0.insert(key, (client.clone(), Instant::now()));
         if let Some((other, _)) = other {
             other.close();

@@ -97,12 +97,12 @@ pub(super) fn snapshot(c: &mut Context<'_>) -> Said {
 // ----- configuration -----------------------------------------------------------------------------------------------
 
 pub(super) fn configuration(c: &mut Context<'_>) -> Said {
-    c.asker.ask_serving(|_| ())?;
+    let client = c.asker.ask_serving(|s| s.client_address())?;
     let config = c.config;
     let timing = &config.peer.timing;
     let directory = |dir: &std::path::Path| Json::from(dir.join(VERSION_DIR).display().to_string());
     Ok(fields([
-        ("client_port", config.client.as_ref().map_or(-1, |client| i64::from(client.port)).into()),
+        ("client_port", client.map_or(-1, |client| i64::from(client.port)).into()),
         ("data_dir", directory(&config.data_dir)),
         ("data_log_dir", directory(&config.data_log_dir)),
         ("tick_time", timing.tick_ms.into()),

@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+import contextlib
+import json
 import socket
+from http.client import HTTPConnection
 
 from .. import wire
-from ..ensemble import Server, free_port
-from ..harness import Context, check, equal, until
+from ..ensemble import Server, four_letter, free_port
+from ..harness import Context, check, equal, test, until
 from ..membership import line
 from ..subject import CONFIG, KINDS, CClient, JavaClient, Kazoo
 from .stage import (
     BAD_ARGUMENTS,
     ENABLED,
+    SUPER,
     Admin,
     Kind,
     agree,
@@ -153,6 +157,35 @@ def client_port(context: Context, kind: Kind) -> None:
         agree(servers.servers, lines(servers.servers))
         admin.client.ok("create /still- - s")
         equal(admin.client.states, ["connected"], f"states of the client of {server}")
+
+
+@test("reconfig.moved_ports_are_known")
+def moved_ports_are_known(context: Context) -> None:
+    """`conf`, the admin server and the console go by the members in force, not by those of the start"""
+    servers = context.ensemble(3, kinds=("quorate",), **ENABLED)
+    server, *voters = servers.servers
+    members, http = lines(servers.servers), free_port()
+    admin = {"admin.enableServer": "true", "admin.serverAddress": "127.0.0.1", "admin.serverPort": http}
+    server.configure(servers.settings | admin, members)
+    server.start()
+    start(servers, voters, members)
+    server.client_port, server.quorum_port, server.election_port = free_port(), free_port(), free_port()
+    Admin(context, Kazoo, voters[0]).change(request(joining=[line(server, "observer")]))
+    plays(server, "observer")
+    said = set((four_letter(server.client_port, "conf") or "").splitlines())
+    ports = {"clientPort": server.client_port, "quorumPort": server.quorum_port, "electionPort": server.election_port}
+    equal({f"{key}={value}" for key, value in {**ports, "peerType": 1}.items()} - said, set(), "not in `conf`")
+
+    def ask(method: str, path: str, body: bytes | None = None) -> dict[str, object]:
+        with contextlib.closing(HTTPConnection("127.0.0.1", http, timeout=30)) as link:
+            link.request(method, path, body, {"Authorization": f"digest {SUPER}"})
+            answer = link.getresponse()
+            text = answer.read()
+            equal(answer.status, 200, f"status of {path}, with {text!r}")
+            return json.loads(text)
+
+    equal(ask("GET", "/commands/configuration")["client_port"], server.client_port, "client_port")
+    ask("PUT", "/console/api/value?path=/&version=0", b"through the new port")
 
 
 @each_client("taken_port", ci=[CClient])
