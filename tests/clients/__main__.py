@@ -14,6 +14,7 @@ import time
 import traceback
 from pathlib import Path
 
+from . import lanes
 from .harness import TESTS, Context, Options, Test
 
 # In the order in which they run: what is most fundamental first.
@@ -76,22 +77,21 @@ def main() -> int:
 
     root = (target / "clients").resolve()
     shutil.rmtree(root, ignore_errors=True)
-    passed = 0
-    failed: list[str] = []
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
     began = time.monotonic()
-    for test in selected:
+
+    def passes(test: Test) -> bool:
         print(f"{test.name}: {test.summary}", flush=True)
         started = time.monotonic()
         verdict = run_one(test, Context(test.name, root / test.name, options), arguments.keep)
-        if verdict == "passed":
-            passed += 1
-        else:
-            failed.append(test.name)
         print(f"{verdict:>7}  {test.name}  ({time.monotonic() - started:.1f} s)\n", flush=True)
+        return verdict == "passed"
+
+    failed = lanes.failures(selected, passes, arguments.jobs)
     if failed:
         print(f"failed: {' '.join(failed)}\nTheir servers' directories: {relative(root)}")
     print(f"{time.monotonic() - began:.0f} s in all, servers: {arguments.server}")
-    print(f"{passed} passed, {len(failed)} failed")
+    print(f"{len(selected) - len(failed)} passed, {len(failed)} failed")
     return 1 if failed else 0
 
 
@@ -113,6 +113,7 @@ def parse_arguments() -> argparse.Namespace:
         action="store_true",
         help="3 rounds where the full run does 10, and without the tests that take long and tell little more",
     )
+    parser.add_argument("--jobs", type=int, default=1, choices=range(1, 17), metavar="N", help="so many tests at a time")
     parser.add_argument("--rounds", type=int, help="rounds of kill9")
     parser.add_argument("--clients", type=int, default=32, help="writing clients of kill9")
     parser.add_argument("--keep", action="store_true", help="keep the servers' directories of passed tests too")
@@ -151,11 +152,7 @@ def run_one(test: Test, context: Context, keep: bool) -> str:
     def on_alarm(_signal: int, _frame: object) -> None:
         raise TestLimit(f"the test took longer than {test.limit_s} s")
 
-    def on_end(_signal: int, _frame: object) -> None:
-        raise KeyboardInterrupt
-
     signal.signal(signal.SIGALRM, on_alarm)
-    signal.signal(signal.SIGTERM, on_end)
     verdict = "passed"
     signal.alarm(test.limit_s)
     try:

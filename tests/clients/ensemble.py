@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import os
 import random
 import shlex
 import signal
@@ -35,12 +36,15 @@ JAVA_PROPERTIES = (
 # Below the range from which the kernel takes the ports of outgoing connections: a restarted server finds its own free.
 _PORTS = range(11_000, 32_000)
 _given: set[int] = set()
+# In the environment, as I/N: tests that run side by side share out the ports.
+LANE = "CLIENT_TESTS_LANE"
 
 
 def free_port() -> int:
     """A loopback port that nobody listens on and that this run has not given out before."""
+    lane, lanes = map(int, os.environ.get(LANE, "0/1").split("/"))
     while True:
-        port = random.choice(_PORTS)
+        port = random.choice(_PORTS[lane::lanes])
         if port in _given:
             continue
         with socket.socket() as probe:

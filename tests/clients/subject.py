@@ -6,6 +6,7 @@ take the same commands and answer with the same words, so that one script and on
 
 from __future__ import annotations
 
+import fcntl
 import os
 import queue
 import subprocess
@@ -54,10 +55,13 @@ def built(source: str) -> Path:
         made = target / f"{path.stem}.class"
         jars = ":".join(JARS + CURATOR_JARS)
         command = ["javac", "-proc:none", "-implicit:none", "-d", str(target), "-cp", jars, str(path)]
-    if not made.exists() or made.stat().st_mtime < path.stat().st_mtime:
-        done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
-        if done.returncode != 0:
-            raise Failure(f"{' '.join(command)}: {done.stdout}{done.stderr}")
+    with path.open() as lock:
+        # Another test may be compiling it.
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not made.exists() or made.stat().st_mtime < path.stat().st_mtime:
+            done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
+            if done.returncode != 0:
+                raise Failure(f"{' '.join(command)}: {done.stdout}{done.stderr}")
     return made
 
 
