@@ -479,6 +479,9 @@ pub struct PeerConfig {
     /// Followers serve observers on this port, and observers look for one that does (`observerMasterPort`). `None`: they join the leader.
     #[serde(default)]
     pub observer_port: Option<u16>,
+    /// Members that a ZooKeeper server in this one's place has left as proposed (`zoo.cfg.dynamic.next`).
+    #[serde(skip)]
+    pub proposed: Option<Arc<Configuration>>,
     /// Logins between servers; `None`: there are none, and a peer that tries one is not understood.
     pub quorum_logins: Option<QuorumLogins>,
     /// Seed of hash keys, random delays and draws.

@@ -489,6 +489,9 @@ pub enum Event {
     },
     /// A configuration was handed to the log; its text.
     MembersProposed(Bytes),
+    /// ZooKeeper has proposed this configuration, which is in no log here: the next start needs it
+    /// ([`PeerConfig::proposed`](crate::config::PeerConfig::proposed)). `None`: it needs none any more.
+    MembersInherited(Option<Bytes>),
     /// Another configuration is in force.
     MembersInForce {
         /// Its version.

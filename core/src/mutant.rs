@@ -291,6 +291,10 @@ planted! {
     Q55 NewCandidateIsIgnored,
     /// A server for which others vote with a history that it does not have neither agrees nor begins another round.
     Q56 UntrueVoteStands,
+    /// A server that only proposed members have never stands for election, though it has the newest history.
+    Q57 NewVoterNeverStands,
+    /// Members that ZooKeeper has proposed in its file alone are not asked.
+    Q58 InheritedChangeIsIgnored,
     /// A server whose login was refused is heard in elections.
     Q65 RefusedServerVotes,
 }

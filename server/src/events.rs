@@ -129,6 +129,12 @@ impl EventLog {
                 info!("configuration {version:x} is in force:");
                 members.lines().filter(|line| !line.starts_with("version=")).for_each(|line| info!("    {line}"));
             }
+            Event::MembersInherited(Some(text)) => {
+                warn!(
+                    "ZooKeeper has begun a change of the members. To elect a leader this server needs a quorum of these, too:"
+                );
+                String::from_utf8_lossy(text).lines().for_each(|line| warn!("    {line}"));
+            }
             Event::Warning(text) => warn!("{text}"),
             other => debug!("{other:?}"),
         }

@@ -13,6 +13,7 @@ use crate::config::dynamic::DynamicFiles;
 /// What has become of the members.
 enum News {
     Proposed(String),
+    Inherited(Option<String>),
     InForce(i64, String),
     /// This server is in step with a leader of this epoch.
     Term(Epoch),
@@ -39,6 +40,7 @@ impl MemberFiles {
                 let written = match news {
                     News::Proposed(text) => files.proposed(&text),
                     News::InForce(version, text) => files.in_force(version, &text),
+                    News::Inherited(text) => files.inherited(text.as_deref()),
                     News::Term(epoch) => files.term_begins(epoch),
                 };
                 if let Err(e) = written {
@@ -57,6 +59,7 @@ impl MemberFiles {
         let text = |text: &[u8]| String::from_utf8_lossy(text).into_owned();
         let news = match event {
             Event::MembersProposed(members) => News::Proposed(text(members)),
+            Event::MembersInherited(members) => News::Inherited(members.as_deref().map(text)),
             // The first ones have no version before a leader gives them one.
             Event::MembersInForce { version, text: members } if *version > 0 => News::InForce(*version, text(members)),
             Event::Established { epoch, .. } | Event::UpToDate { epoch, .. } => News::Term(*epoch),

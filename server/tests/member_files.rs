@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use quorate_core::config::Ensemble;
 use quorate_core::ids::Sid;
-use quorate_server::config::dynamic::DynamicFiles;
+use quorate_server::config::dynamic::{COPY_OF_LOG, DynamicFiles};
 use serde_json::Value;
 
 /// Where the recorded servers had their files.
@@ -91,11 +91,12 @@ impl Server {
                 let ours = ours.expect(name);
                 assert_eq!(settings(&ours), settings(&recorded), "{at}: {name}");
                 assert!(ours.starts_with(BY_HAND), "{at}: its comment stays");
-            } else {
+            } else if name != NEXT {
                 assert_eq!(ours.as_deref(), Some(&*recorded), "{at}: {name}");
             }
         }
-        assert_eq!(self.read(NEXT), self.recorded.get(NEXT).cloned(), "{at}: {NEXT}");
+        // Ours begins with a comment (docs/differences.md).
+        assert_eq!(self.read(NEXT), self.recorded.get(NEXT).map(|text| [COPY_OF_LOG, text].concat()), "{at}: {NEXT}");
     }
 }
 

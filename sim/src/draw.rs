@@ -104,6 +104,7 @@ fn change_members(seed: u64, spec: &mut RunSpec) {
     top.groups.clear();
     top.weights.clear();
     top.initial.clear();
+    top.next_files = seed >= NEWER_DRAWS && Stream::new(seed, Purpose::Spec, 67).permille(250);
     top.voters = [3, 3, 3, 5][s.index(4)];
     top.observers = s.between(1, 3) as u32;
     spec.disk.budget = Budget::GoodQuorum;
@@ -132,12 +133,17 @@ fn change_members(seed: u64, spec: &mut RunSpec) {
     }
 }
 
-/// What operators do most: a server that is no member takes the place of a voter, under load. Somebody dies in the middle of it.
+/// What operators do most: a server that is no member takes the place of a voter, or becomes one more, under load. Somebody dies in the
+/// middle of it.
 fn replace_one(s: &mut Stream, spec: &mut RunSpec) {
     let voters = spec.topology.voters as usize;
     let before: Vec<char> = (0..spec.servers()).map(|n| if n < voters { 'v' } else { '-' }).collect();
     let mut after = before.clone();
-    after.swap(s.index(voters), voters);
+    let leaves = s.index(voters);
+    after[voters] = 'v';
+    if Stream::new(spec.seed, Purpose::Spec, 68).permille(600) {
+        after[leaves] = '-';
+    }
     for (tick, roles) in [(8, before), (s.between(12, 16) as i64, after)] {
         // The last client is the super user.
         let (client, at, op, path) =

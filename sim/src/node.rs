@@ -163,6 +163,10 @@ pub(crate) struct Node {
     pub(crate) moves: u8,
     /// The members that its files name, where they were written since the run began.
     pub(crate) members: Option<Arc<Configuration>>,
+    /// Those that its files propose, where they are ZooKeeper's.
+    pub(crate) proposed: Option<Arc<Configuration>>,
+    /// The server has asked that they stay, whatever term begins.
+    pub(crate) keeps_proposed: bool,
     /// When it last found a leader.
     pub(crate) elected_at: Micros,
     /// The switches that it starts with.
@@ -215,6 +219,8 @@ impl Node {
             own: None,
             moves: 0,
             members: None,
+            proposed: None,
+            keeps_proposed: false,
             elected_at: 0,
             features: Features { tree_digest: true, leader_serves: true, ..Features::default() },
             effects: [0; Effect::COUNT],

@@ -143,6 +143,13 @@ pub enum Obs<'a> {
         /// Which.
         node: usize,
     },
+    /// A server that starts finds a file of ZooKeeper's with proposed members.
+    FoundProposed {
+        /// Which.
+        node: usize,
+        /// Of the configuration.
+        text: &'a [u8],
+    },
     /// A fault was injected and found something to strike.
     Fault(&'a Explicit),
     /// A fault has broken what everything rests on: nothing but "never lie" can be demanded from now on.

@@ -125,6 +125,7 @@ pub(crate) fn peer_config(
         },
         // A follower listens for observers where it would for learners.
         observer_port: spec.topology.observer_masters.then(|| port_number(Port::Quorum)),
+        proposed: None,
         quorum_logins: spec.topology.quorum_logins.then_some(QuorumLogins {
             learner_requires: true,
             speaks_first: false,

@@ -82,6 +82,8 @@ pub struct Topology {
     pub observer_masters: bool,
     /// The members may change while the ensemble runs (`reconfigEnabled`).
     pub reconfig: bool,
+    /// A server that starts finds proposed members as ZooKeeper leaves them: in a file that was written before the log.
+    pub next_files: bool,
     /// Groups of voters, each as `s1,s2,s3`: most of the groups decide, each by most of its weight. None: heads are counted.
     pub groups: Vec<String>,
     /// What a voter weighs in its group, 1 where nothing is said. Who weighs 0 never leads.
@@ -110,6 +112,7 @@ impl Default for Topology {
             forgetful_observers: false,
             observer_masters: false,
             reconfig: false,
+            next_files: false,
             groups: Vec::new(),
             weights: BTreeMap::new(),
             initial: BTreeMap::new(),

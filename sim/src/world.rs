@@ -6,6 +6,7 @@ mod healing;
 mod leftovers;
 mod links;
 mod logins;
+mod member_files;
 mod patience;
 mod visitors;
 
@@ -14,13 +15,12 @@ use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use bytes::Bytes;
-use quorate_core::config::{Configuration, Ensemble, PeerConfig};
+use quorate_core::config::{Configuration, PeerConfig};
 use quorate_core::error::DiskError;
 use quorate_core::event::{
     Action, Dir, DiskOp, Event, FileName, Health, Input, Lane as LaneName, Outbox, Payload, Port,
 };
-use quorate_core::ids::{Sid, Ticket, Zxid};
+use quorate_core::ids::{Ticket, Zxid};
 use quorate_core::peer::Peer;
 use quorate_core::sasl::Keeper;
 
@@ -351,7 +351,11 @@ impl<'a> World<'a> {
         };
         let node = &mut self.nodes[n];
         let (now, script) = (node.clock.now(self.now), node.script.take());
+        let cfg = PeerConfig { proposed: node.proposed.clone(), ..cfg };
         self.watcher.tell(Obs::Started { node: n, digests });
+        if let Some(proposed) = &cfg.proposed {
+            self.watcher.tell(Obs::FoundProposed { node: n, text: proposed.text() });
+        }
         self.note_wrong();
         self.watcher.digest.number(self.now ^ 0xb007 ^ ((n as u64) << 48));
         self.running = Some(n);
@@ -593,6 +597,9 @@ impl<'a> World<'a> {
             }
             _ => {}
         }
+        if self.spec.topology.next_files {
+            self.write_proposed(n, event);
+        }
         self.watcher.tell(Obs::Server { node: n, event });
         self.judge_patience(n, event);
         let node = &mut self.nodes[n];
@@ -605,18 +612,6 @@ impl<'a> World<'a> {
                 self.watcher.tell(Obs::Unkept { node: n, invariant: "Z14", event, lacks: &hole });
             }
             self.watcher.tell(Obs::Mended { node: n });
-        }
-    }
-
-    /// The adapter writes the members' files. Now and then it cannot, and the next start begins with an older list: the log knows better.
-    fn write_members(&mut self, n: usize, text: &Bytes) {
-        let node = &mut self.nodes[n];
-        let members = std::str::from_utf8(text).ok().and_then(Ensemble::read);
-        let own = members.filter(|members| members.member(Sid(node.identity as i64 + 1)).is_some());
-        if let Some(members) = own
-            && node.crash_stream.permille(700)
-        {
-            node.members = Some(Configuration::in_words(members, text.clone()));
         }
     }
 

@@ -73,6 +73,13 @@ impl Ensemble {
         (!members.is_empty()).then(|| Self { members: members.into_values().collect(), version })
     }
 
+    /// The version that a configuration's text names in its last line.
+    pub(crate) fn version_of(text: &[u8]) -> i64 {
+        let line = text.rsplit(|b| *b == b'\n').next().unwrap_or_default();
+        let digits = line.strip_prefix(b"version=").and_then(|digits| core::str::from_utf8(digits).ok());
+        digits.and_then(|digits| i64::from_str_radix(digits.trim(), 16).ok()).unwrap_or_default()
+    }
+
     /// Whether the same sets of servers are quorums in both.
     #[must_use]
     pub fn has_quorums_of(&self, other: &Self) -> bool {

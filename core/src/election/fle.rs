@@ -1,5 +1,7 @@
 //! Votes: who is proposed by whom, and when that is enough (docs/protocol/quorum.md 2.4 to 2.6).
 
+mod new_voter;
+
 use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
@@ -15,6 +17,7 @@ use crate::ids::{Epoch, Millis, Sid, Zxid};
 use crate::mutant::{Mutants, Planted};
 use crate::quorum::{Tally, Verifier};
 use crate::wire::notification::{Vote, VoterState};
+use new_voter::Candidacy;
 
 /// The end of an election: whom to lead or follow.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -95,6 +98,7 @@ pub struct Fle {
     quorum_since: Option<Millis>,
     interval: Millis,
     resend_at: Millis,
+    candidacy: Candidacy,
 }
 
 /// The wait between two notifications grows to so many times the shortest one: whoever comes back, or begins to look again, is not
@@ -109,6 +113,8 @@ const LOOKS_FOR: Millis = 3;
 
 /// The leader proposed by servers that do not vote.
 pub const NOBODY: Sid = Sid(i64::MIN);
+
+const NO_VOTE: Vote = Vote { leader: NOBODY, zxid: Zxid(i64::MIN), epoch: i64::MIN };
 
 impl Fle {
     /// A server that has not looked yet.
@@ -136,6 +142,7 @@ impl Fle {
             quorum_since: None,
             interval: timing.min_notification_ms,
             resend_at: 0,
+            candidacy: Candidacy::HoldsBack,
         }
     }
 
@@ -161,7 +168,10 @@ impl Fle {
     /// What others hear.
     #[must_use]
     pub fn announcement(&self) -> Announcement {
-        Announcement { state: self.state, vote: self.vote, round: self.round }
+        // A vote that loses against every other one. Unlike a vote for nobody it brings the voters into this round.
+        let is_modest = self.vote.leader == self.me && self.holds_back();
+        let vote = if is_modest { Vote { leader: self.me, ..NO_VOTE } } else { self.vote };
+        Announcement { state: self.state, vote, round: self.round }
     }
 
     /// Whether this server's vote counts: a voter with a history that it can vouch for.
@@ -181,7 +191,7 @@ impl Fle {
 
     fn initial_vote(&self) -> Vote {
         if !self.verifier.is_electable(self.me) {
-            return Vote { leader: NOBODY, zxid: Zxid(i64::MIN), epoch: i64::MIN };
+            return NO_VOTE;
         }
         let votes = self.votes() || !self.verifier.is_voter(self.me);
         let zxid = if votes { self.own.zxid } else { Zxid::NONE };
@@ -201,6 +211,7 @@ impl Fle {
         self.seen.clear();
         self.settled.clear();
         self.same_round.clear();
+        self.candidacy = Candidacy::HoldsBack;
         self.interval = self.min_interval;
         self.resend_at = now + self.interval;
         self.vote = self.initial_vote();
@@ -364,7 +375,11 @@ impl Fle {
         let data = n.vote.zxid > Zxid::ZERO || (n.state == VoterState::Looking && n.vote.epoch > 0);
         let before = self.votes();
         self.data_heard |= data;
-        if n.state == VoterState::Looking && n.vote.zxid <= Zxid::ZERO && n.vote.leader != NOBODY {
+        if n.state == VoterState::Looking
+            && n.vote.zxid <= Zxid::ZERO
+            && n.vote.leader != NOBODY
+            && n.vote.zxid != NO_VOTE.zxid
+        {
             self.blank.insert(n.sid, *n);
             self.stocked.remove(n.sid);
         } else {
@@ -388,7 +403,8 @@ impl Fle {
     /// with what it has.
     fn prefers(&self, theirs: &Vote, to: &Vote) -> bool {
         let true_of_me = (theirs.zxid, theirs.epoch) == (self.own.zxid, self.own.epoch);
-        (theirs.leader != self.me || true_of_me) && self.better(theirs, to)
+        let to = if to.leader == self.me && self.holds_back() { Vote { leader: NOBODY, ..*to } } else { *to };
+        (theirs.leader != self.me || true_of_me) && self.better(theirs, &to)
     }
 
     fn on_looking(&mut self, now: Millis, n: &Arrival) -> Reaction {
@@ -525,13 +541,19 @@ impl Fle {
             return false;
         }
         if self.interval == self.max_interval && self.is_overrated() {
-            self.round = self.round.saturating_add(1);
-            self.vote = self.initial_vote();
-            self.recount(now);
+            self.next_round(now);
         }
+        self.review_candidacy(now);
         self.interval = (self.interval * 2).min(self.max_interval);
         self.resend_at = now + self.interval;
         true
+    }
+
+    /// Takes back every vote of this round.
+    fn next_round(&mut self, now: Millis) {
+        self.round = self.round.saturating_add(1);
+        self.vote = self.initial_vote();
+        self.recount(now);
     }
 
     /// When something is due; `None` unless LOOKING.
@@ -547,12 +569,10 @@ impl Fle {
 
 /// The decisions that elections rest on, with what planted bugs (`sim/src/catalogue`) make of them.
 impl Fle {
-    /// A total order: epoch, then zxid, then id (ZOOKEEPER-1419). Of two that are equally far, one that only proposed members have comes
-    /// last: voters of Java that have not heard of them could not follow it, and may be needed.
+    /// A total order: epoch, then zxid, then id (ZOOKEEPER-1419). It is Java's: voters with two orders never agree.
     fn is_above(&self, new: &Vote, old: &Vote) -> bool {
         let by_id = new.zxid == old.zxid && new.leader > old.leader;
-        let known = |sid| self.verifier.is_electable(sid) && self.verifier.is_known_voter(sid);
-        let place = |vote: &Vote| (vote.epoch, vote.zxid, known(vote.leader), vote.leader);
+        let place = |vote: &Vote| (vote.epoch, vote.zxid, vote.leader);
         place(new) > place(old) || (by_id && self.mutants().has(Planted::VotesOrderedByIdAcrossEpochs))
     }
 

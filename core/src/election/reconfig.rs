@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use crate::config::Configuration;
+use crate::config::{Configuration, Ensemble};
 use crate::election::fle::Reaction;
 use crate::election::links::Arrival;
 use crate::election::{Election, OwnHistory};
@@ -14,13 +14,6 @@ use crate::ids::{Now, Sid};
 use crate::mutant::{Mutants, Planted};
 use crate::quorum::Verifier;
 use crate::wire::notification::Vote;
-
-/// The version that a configuration's text names in its last line.
-fn version(text: &[u8]) -> i64 {
-    let line = text.rsplit(|b| *b == b'\n').next().unwrap_or_default();
-    let digits = line.strip_prefix(b"version=").and_then(|digits| core::str::from_utf8(digits).ok());
-    digits.and_then(|digits| i64::from_str_radix(digits.trim(), 16).ok()).unwrap_or_default()
-}
 
 /// Texts that were heard once. More are forgotten: each server has one, and says it again and again.
 const ONCE_MAX: usize = 8;
@@ -38,7 +31,7 @@ impl News {
     /// Remembers a text that is newer than what is known.
     pub(super) fn hear(&mut self, own: &[u8], text: &[u8], mutants: Mutants) {
         let known = self.newest.as_ref().map_or(own, |news| &news[..]);
-        if version(text) <= version(known) {
+        if Ensemble::version_of(text) <= Ensemble::version_of(known) {
             return;
         }
         if mutants.has(Planted::NewsOfMembersBelievedAtOnce) {

@@ -92,6 +92,7 @@ impl Peer {
         }
         if any {
             self.disk.committed_hint(self.history.applied());
+            self.settle_inherited(out);
         }
         if matches!(self.state, State::Recovering) {
             self.remember_configuration(out);
@@ -151,7 +152,7 @@ impl Peer {
             && !matches!(self.state, State::Recovering)
         {
             // In force before anybody hears of it.
-            self.learn_configuration(Bytes::copy_from_slice(text), out);
+            self.members_decided(&header, Bytes::copy_from_slice(text), out);
         }
         if let State::Leading(p) | State::Standalone(p) = &mut self.state {
             // The initial history was prepared by nobody here.

@@ -9,6 +9,7 @@
 //! costs liveness, never safety.
 
 mod apply;
+mod inherited;
 mod logins;
 mod orders;
 mod reaper;
@@ -19,11 +20,12 @@ mod view;
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use crate::config::PeerConfig;
+use crate::config::{Configuration, PeerConfig};
 use crate::disk::{Disk, DiskEvent};
 use crate::election::{Decision, Election};
 use crate::event::{AdminCommand, Event, Halt, Input, LinkEvent, Outbox, Port, Role};
@@ -114,6 +116,8 @@ struct Buffers {
 pub struct Peer {
     cfg: PeerConfig,
     verifier: Verifier,
+    /// Members that ZooKeeper has proposed, and that are in no log here.
+    inherited: Option<Arc<Configuration>>,
     disk: Disk,
     #[serde(deserialize_with = "indexed")]
     tree: DataTree,
@@ -183,6 +187,7 @@ impl Peer {
             digest_mismatches: 0,
             fuzzy_until: Zxid::ZERO,
             verifier,
+            inherited: cfg.proposed.clone(),
             cfg,
         }
     }

@@ -217,6 +217,7 @@ impl Peer {
             // The one under way will do.
             Effect::EpochKnown(epoch) => self.epoch_known(epoch),
             Effect::SnapshotWanted => self.want_snapshot(),
+            Effect::ConfigurationOffered(text) => self.inherit_from_leader(text, out),
             Effect::Configuration(text) => {
                 self.learn_from_leader(text, out);
                 // What the log had proposed may be gone from it.
@@ -233,6 +234,13 @@ impl Peer {
                     return;
                 }
                 out.event(Event::UpToDate { epoch: self.epoch(), applied: self.history.applied() });
+                if matches!(&self.state, State::Following(l) if l.has_deposed_leader(&self.cfg)) {
+                    return self.step_down(
+                        now,
+                        "the leader has completed a change of the members that takes its lead",
+                        out,
+                    );
+                }
                 self.begin_serving(now, out);
                 self.with_learner(now, out, |l, ctx| l.serve_observers(ctx));
             }

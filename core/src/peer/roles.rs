@@ -119,6 +119,7 @@ impl Peer {
         self.history.commit_to(self.decided_at_start(r));
         self.apply_ready(now, out);
         self.name_members(out);
+        self.inherit_from_file(out);
         out.event(Event::Recovered {
             last_logged: r.last_logged,
             applied: self.history.applied(),
@@ -215,7 +216,8 @@ impl Peer {
             election.settle(state, d.vote);
         }
         let Some(address) = address.filter(|_| d.leader != self.cfg.sid) else {
-            let zab = Leader::elected(self.past.newest_promise, d.nothing_anywhere, &mut self.zab_ctx(now, out));
+            let promise = self.past.newest_promise.max(self.inherited_epoch());
+            let zab = Leader::elected(promise, d.nothing_anywhere, &mut self.zab_ctx(now, out));
             self.state = State::Leading(Box::new(self.primary(zab)));
             return;
         };
@@ -272,8 +274,12 @@ impl Peer {
     pub(super) fn established(&mut self, now: Now, out: &mut Outbox) {
         let known = self.planted_sessions();
         self.fuzzy_until = self.fuzzy_until.min(self.history.last());
+        // Those whose quorum was asked.
+        let inherited = self.inherited_members().cloned();
         self.apply_ready(now, out);
-        self.name_first_members(out);
+        if inherited.is_none() {
+            self.name_first_members(out);
+        }
         let extra = self.cfg.clone();
         let tree = &self.tree;
         if let State::Leading(p) | State::Standalone(p) = &mut self.state {
@@ -284,6 +290,9 @@ impl Peer {
             for (session, timeout) in known.as_ref().unwrap_or(tree.sessions()) {
                 p.tracker.add(session::clock(now, extra.mutants), *session, *timeout, None);
             }
+        }
+        if let Some(next) = inherited {
+            self.propose_inherited(&next, now, out);
         }
         self.close_orphans(now, out);
         self.begin_serving(now, out);

@@ -30,10 +30,10 @@ impl Verifier {
         self.joint.is_some()
     }
 
-    /// Whether this server has its vote from members in force, not only from proposed ones: everybody knows it.
+    /// The quorums of the members in force alone: everybody knows them.
     #[must_use]
-    pub fn is_known_voter(&self, sid: Sid) -> bool {
-        self.joint.as_ref().is_none_or(|both| both[0].is_voter(sid))
+    pub fn in_force(&self) -> &Self {
+        self.joint.as_ref().map_or(self, |both| &both[0])
     }
 
     /// Whose quorums have to agree.

@@ -5,6 +5,7 @@ use alloc::collections::VecDeque;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::config::Ensemble;
 use crate::ids::Zxid;
 use crate::wire::txnlog::Record;
 
@@ -140,10 +141,11 @@ impl History {
     pub fn newest_members(&self) -> Option<Bytes> {
         self.tail.iter().rev().find_map(Record::members)
     }
-    /// Whether the tail proposes members at this zxid.
+    /// Where the tail proposes the members of this version.
     #[must_use]
-    pub fn proposes_members(&self, at: Zxid) -> bool {
-        self.tail.iter().rev().find(|record| record.zxid <= at).is_some_and(|r| r.zxid == at && r.members().is_some())
+    pub fn proposal_of_members(&self, version: i64) -> Option<Zxid> {
+        let since = self.tail.iter().rev().take_while(|record| record.zxid >= Zxid(version));
+        since.filter(|r| r.members().is_some_and(|text| Ensemble::version_of(&text) == version)).map(|r| r.zxid).next()
     }
     /// Records of the window, and the zxids at its ends.
     #[must_use]

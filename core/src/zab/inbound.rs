@@ -106,7 +106,7 @@ impl Leader {
         }
         let version = ctx.cfg.ensemble.as_ref().map_or(0, |e| e.version);
         // The own log may have what others know to be decided.
-        let logged = || ctx.cfg.features.reconfig && ctx.history.proposes_members(Zxid(info.config_version));
+        let logged = || ctx.cfg.features.reconfig && ctx.history.proposal_of_members(info.config_version).is_some();
         if info.config_version > version && !logged() {
             return Err(CloseReason::Misbehaved("learner has a newer configuration than this leader"));
         }

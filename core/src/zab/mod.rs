@@ -64,6 +64,8 @@ pub enum Effect {
     HandOver(Sid),
     /// Learner: the configuration that its leader has in force.
     Configuration(Bytes),
+    /// Learner: the configuration with which a leader of another implementation wants to begin.
+    ConfigurationOffered(Bytes),
     /// The epoch of this term is known (answers in the election carry it).
     EpochKnown(Epoch),
     /// Leader: what is on disk does not lead a learner up to the present; a snapshot of the tree does.

@@ -13,8 +13,11 @@ use quorate_net::{is_any, without_zone};
 use super::members::{self, Line};
 use super::problem::{self, ConfigError, Origin, Problem};
 use super::settings::Settings;
-use super::{ListenAddress, ServerConfig, properties};
+use super::{ListenAddress, ServerConfig, dynamic, properties};
 use crate::encoding;
+
+/// Of proposed members: a zxid that leaves epochs for the leaders behind it.
+const VERSIONS: std::ops::Range<i64> = 1..1 << 62;
 
 /// Least slack of a transaction above jute.maxbuffer, as in Java.
 const LEAST_EXTRA: i64 = 1024;
@@ -54,6 +57,7 @@ impl Input<'_> {
         self.authentication();
         self.existing_paths();
         let listed = self.ensemble();
+        self.settings.peer.proposed = self.proposed().map(Configuration::new);
         let Some(data_dir) = self.settings.data_dir.clone().map(PathBuf::from) else {
             self.problem("dataDir", "dataDir is not set");
             return Err(ConfigError::invalid(self.problems));
@@ -155,6 +159,35 @@ impl Input<'_> {
         });
     }
 
+    /// The members that ZooKeeper has left as proposed.
+    fn proposed(&mut self) -> Option<Ensemble> {
+        let file = self.file?;
+        // ZooKeeper writes it beside a link to zoo.cfg, and Quorate beside the file.
+        let places = [file.to_owned(), file.canonicalize().ok()?];
+        let next = places
+            .iter()
+            .map(|file| format!("{}.dynamic.next", file.display()))
+            .find(|next| Path::new(next).exists())?;
+        if !self.settings.peer.features.reconfig {
+            self.warnings.push(format!("{next}: ignored: reconfigEnabled=true completes such a reconfiguration"));
+            return None;
+        }
+        let what = "a change of the members was on its way. It is completed if the next leader knows of it, and dropped otherwise: \
+                    `quorate members` tells which";
+        if dynamic::is_copy_of_log(Path::new(&next)) {
+            self.warnings.push(format!("{next}: {what}"));
+            return None;
+        }
+        let before = self.problems.len();
+        let members = self.dynamic(&next).and_then(|lines| members::parse(&lines, self.settings.multi_address).ok());
+        let is_whole = self.problems.split_off(before).is_empty();
+        let members = members.filter(|m| is_whole && m.voters().next().is_some() && VERSIONS.contains(&m.version));
+        let what =
+            if members.is_some() { what } else { "ignored: expected server.N lines with a voter, and version=ZXID" };
+        self.warnings.push(format!("{next}: {what}"));
+        members
+    }
+
     /// The members, from this file or from the dynamic one. `None`: no line at all.
     fn ensemble(&mut self) -> Option<Ensemble> {
         let mut lines = std::mem::take(&mut self.members);
@@ -164,18 +197,6 @@ impl Input<'_> {
                 self.problems.push(Problem::new(what).from(line.origin.clone()));
             }
             lines = self.dynamic(&file)?;
-        }
-        if let Some(file) = self.file {
-            let next = PathBuf::from(format!("{}.dynamic.next", file.display()));
-            if next.exists() {
-                let what = if self.settings.peer.features.reconfig {
-                    "a change of the members was on its way. It is completed if the next leader has it in its log, and dropped \
-                     otherwise: `quorate members` tells which"
-                } else {
-                    "ignored: reconfigEnabled=true completes such a reconfiguration"
-                };
-                self.warnings.push(format!("{}: {what}", next.display()));
-            }
         }
         match members::parse(&lines, self.settings.multi_address) {
             Ok(ensemble) => {

@@ -1,7 +1,9 @@
 //! The files in which ZooKeeper keeps the members of an ensemble that changes (docs/membership.md#files).
 //!
-//! Nothing here rests on them: the log knows the members in force. They tell operators and other implementations, and the next start of
-//! this server where it is to listen. A file that is named by another one is durable before it is.
+//! The log knows the members; only a proposal that this server has inherited from ZooKeeper rests on its file. The others tell operators
+//! and other implementations, and the next start of this server where it is to listen.
+//!
+//! A file that is named by another one is durable before it is.
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};
@@ -13,24 +15,53 @@ use quorate_core::ids::{Epoch, Sid, Zxid};
 use super::{members, properties};
 use crate::encoding::Encoding;
 
+/// The first line of a file of proposed members that says no more than the log. ZooKeeper's has none.
+pub const COPY_OF_LOG: &str = "# Quorate goes by its transaction log, not by this file.\n";
+
+/// Whether this file of proposed members begins with [`COPY_OF_LOG`].
+pub(super) fn is_copy_of_log(file: &Path) -> bool {
+    fs::read(file).is_ok_and(|text| text.starts_with(COPY_OF_LOG.trim_end().as_bytes()))
+}
+
+/// The version that a file of members names.
+fn version_in(text: &[u8]) -> Option<i64> {
+    let entries = properties::parse("", text).ok()?.entries;
+    members::hexadecimal(entries.iter().rfind(|entry| entry.key == "version")?.value.trim()).ok()
+}
+
 /// The files beside one `zoo.cfg`.
 #[derive(Debug)]
 pub struct DynamicFiles {
     /// `zoo.cfg` itself, where it really is.
     config: PathBuf,
+    /// Where ZooKeeper writes proposed members: elsewhere, if `zoo.cfg` is a link.
+    next_of_zookeeper: PathBuf,
     me: Sid,
     /// The ensemble has had this server as a member: from then on its files say so when it has it no more.
     belonged: bool,
     /// Of the members in force.
     version: i64,
+    /// Of proposed members that no log has: their file stays.
+    inherited: Option<i64>,
+    /// The newest epoch whose leader was established.
+    term: Epoch,
 }
 
 impl DynamicFiles {
     /// Of this server, which was started with these members.
     #[must_use]
     pub fn new(config: &Path, me: Sid, members: &Ensemble) -> Self {
+        let next_of_zookeeper = format!("{}.dynamic.next", config.display()).into();
         let config = fs::canonicalize(config).unwrap_or_else(|_| config.to_owned());
-        Self { config, me, belonged: members.version > 0 && members.member(me).is_some(), version: members.version }
+        Self {
+            config,
+            next_of_zookeeper,
+            me,
+            belonged: members.version > 0 && members.member(me).is_some(),
+            version: members.version,
+            inherited: None,
+            term: 0,
+        }
     }
 
     fn beside(&self, ending: &str) -> PathBuf {
@@ -41,10 +72,20 @@ impl DynamicFiles {
 
     /// A configuration was proposed. Whoever catches up logs proposals that it knows to be in force already.
     pub fn proposed(&self, text: &str) -> io::Result<()> {
-        if Ensemble::read(text).is_some_and(|proposed| proposed.version <= self.version) {
+        if version_in(text.as_bytes()).is_some_and(|version| version <= self.version || Some(version) == self.inherited)
+        {
             return Ok(());
         }
-        replace(&self.beside(".dynamic.next"), text.as_bytes())
+        replace(&self.beside(".dynamic.next"), [COPY_OF_LOG, text].concat().as_bytes())
+    }
+
+    /// The next start needs these proposed members, or none any more.
+    pub fn inherited(&mut self, text: Option<&str>) -> io::Result<()> {
+        self.inherited = text.and_then(|text| version_in(text.as_bytes()));
+        match text {
+            Some(text) => replace(&self.beside(".dynamic.next"), text.as_bytes()),
+            None => self.term_begins(self.term),
+        }
     }
 
     /// A configuration is in force.
@@ -74,19 +115,22 @@ impl DynamicFiles {
         self.settle_up_to(version)
     }
 
-    /// A leader of this epoch is established: what earlier ones proposed is in force, or never will be.
-    pub fn term_begins(&self, epoch: Epoch) -> io::Result<()> {
-        self.settle_up_to(Zxid::new(epoch, 0).0)
+    /// A leader of this epoch is established: what earlier ones proposed is in force, or never will be. Inherited members wait for
+    /// its first transaction.
+    pub fn term_begins(&mut self, epoch: Epoch) -> io::Result<()> {
+        self.term = epoch;
+        if self.inherited.is_some() { Ok(()) } else { self.settle_up_to(Zxid::new(epoch, 0).0) }
     }
 
     /// Nothing up to this version is proposed any more. The file of a later one stays: ZooKeeper would need it in this server's place.
     fn settle_up_to(&self, version: i64) -> io::Result<()> {
-        let next = self.beside(".dynamic.next");
-        let proposed = fs::read_to_string(&next).ok().and_then(|text| Ensemble::read(&text));
-        if !next.exists() || proposed.is_some_and(|proposed| proposed.version > version) {
-            return Ok(());
+        for next in [&self.beside(".dynamic.next"), &self.next_of_zookeeper] {
+            let proposed = fs::read(next).ok().and_then(|text| version_in(&text));
+            if next.exists() && proposed.is_none_or(|proposed| proposed <= version) {
+                fs::remove_file(next)?;
+            }
         }
-        fs::remove_file(next)
+        Ok(())
     }
 }
 
@@ -271,6 +315,14 @@ mod tests {
         assert!(file("zoo.cfg.dynamic.next").is_some(), "a restart decides nothing");
         member.term_begins(2).unwrap();
         assert_eq!(file("zoo.cfg.dynamic.next"), None, "the next leader did not have it");
+
+        let inherited = format!("{MEMBERS}\nversion=200000007");
+        member.inherited(Some(&inherited)).unwrap();
+        member.term_begins(3).unwrap();
+        member.proposed(&inherited).unwrap();
+        assert_eq!(file("zoo.cfg.dynamic.next"), Some(inherited), "no log may have it yet");
+        member.inherited(None).unwrap();
+        assert_eq!(file("zoo.cfg.dynamic.next"), None, "the term went on without it");
 
         member.in_force(6, "server.2=b:1:2:participant\nversion=6").unwrap();
         assert!(file("zoo.cfg").unwrap().contains("dynamic.6"), "it was removed, and its files say so");

@@ -51,7 +51,7 @@ pub struct Header {
     pub digest: u64,
     /// The clocks before the first step here.
     pub now: Now,
-    /// With what the Peer was made.
+    /// With what the Peer was made. Proposed members follow it only where there are any.
     pub config: PeerConfig,
 }
 
@@ -66,7 +66,10 @@ impl Header {
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         // Nothing in it refuses to be written.
-        let body = postcard::to_allocvec(self).unwrap_or_default();
+        let mut body = postcard::to_allocvec(self).unwrap_or_default();
+        if let Some(proposed) = &self.config.proposed {
+            body.extend(postcard::to_allocvec(proposed).unwrap_or_default());
+        }
         let mut out = MAGIC.to_vec();
         out.extend_from_slice(&frame_head(&body));
         out.extend_from_slice(&body);
@@ -76,7 +79,12 @@ impl Header {
     /// Out of the header's frame.
     #[must_use]
     pub fn decode(body: &[u8]) -> Option<Self> {
-        postcard::take_from_bytes(body).ok().and_then(|(header, rest)| rest.is_empty().then_some(header))
+        let (mut header, mut rest) = postcard::take_from_bytes::<Self>(body).ok()?;
+        if !rest.is_empty() {
+            let (proposed, behind) = postcard::take_from_bytes(rest).ok()?;
+            (header.config.proposed, rest) = (Some(proposed), behind);
+        }
+        rest.is_empty().then_some(header)
     }
 }
 
@@ -303,6 +311,7 @@ fn get_address(r: &mut Reader<'_>) -> Option<SocketAddr> {
 
 #[cfg(test)]
 mod tests {
+    use quorate_core::config::{Configuration, Ensemble};
     use quorate_core::sasl::{Answer, Token};
 
     use super::*;
@@ -378,9 +387,13 @@ mod tests {
             now: Now { mono_ms: 1000, wall_ms: -5 },
             config: PeerConfig { seed: 99, ..PeerConfig::default() },
         };
-        let bytes = header.encode();
-        let body = &bytes[MAGIC.len() + FRAME_HEAD..];
-        assert_eq!(format!("{:?}", Header::decode(body).unwrap()), format!("{header:?}"));
-        assert!(Header::decode(&body[..body.len() - 1]).is_none());
+        let mut inheriting = header.clone();
+        inheriting.config.proposed = Ensemble::read("server.1=a:1:2\nversion=5").map(Configuration::new);
+        for header in [header, inheriting] {
+            let bytes = header.encode();
+            let body = &bytes[MAGIC.len() + FRAME_HEAD..];
+            assert_eq!(format!("{:?}", Header::decode(body).unwrap()), format!("{header:?}"));
+            assert!(Header::decode(&body[..body.len() - 1]).is_none());
+        }
     }
 }

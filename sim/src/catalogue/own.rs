@@ -314,6 +314,20 @@ pub(super) const ROWS: &[Row] = &[
         violates: &["L1"],
     },
     Row {
+        id: "Q57",
+        source: "docs/protocol/quorum.md 12",
+        mutation: "A server that only proposed members have never stands for election, though it has the newest history",
+        applies: Applies::AsIs,
+        violates: &["L1"],
+    },
+    Row {
+        id: "Q58",
+        source: "ZooKeeper's ReconfigRecoveryTest",
+        mutation: "Members that ZooKeeper has proposed in its file alone are not asked",
+        applies: Applies::AsIs,
+        violates: &["Z11"],
+    },
+    Row {
         id: "Q65",
         source: "docs/protocol/quorum.md 13",
         mutation: "A server whose login was refused is heard in elections",

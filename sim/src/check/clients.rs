@@ -319,6 +319,10 @@ impl Clients {
     /// A transaction is decided, the model stands right before it: it must be what its request had to become.
     pub(super) fn explain(&mut self, header: &TxnHeader, txn: &Txn<'_>, model: &Model) -> Checked {
         let applied = self.stood.remove(&header.zxid).unwrap_or_default();
+        if header.session == SessionId::NONE && header.kind == op::RECONFIG {
+            // Judged as it was proposed (`inherited.rs`).
+            return Ok(());
+        }
         if header.session == SessionId::NONE {
             reaped(header, txn, model)?;
             if let Txn::Delete { .. } = txn {

@@ -27,6 +27,7 @@
 mod answers;
 mod clients;
 mod epochs;
+mod inherited;
 mod judged;
 mod liveness;
 mod log;
@@ -228,6 +229,7 @@ impl Checks {
             Event::Proposed { zxid, hash, record } => {
                 session::proposed(g, n, record, &mut self.clients, &self.model)?;
                 self.clients.proposed(*zxid, g.zxid(g.servers[n].applied), self.model.rules());
+                inherited::proposed(g, n, *zxid, record)?;
                 log::proposed(g, n, *zxid, *hash, record)
             }
             Event::Decided(zxid) => {
@@ -236,6 +238,7 @@ impl Checks {
             }
             Event::Established { epoch, last_logged } => {
                 epochs::established(g, n, *epoch, now)?;
+                inherited::established(g, n, *epoch)?;
                 let at = order::established(g, n, *epoch, *last_logged)?;
                 self.terms += 1;
                 self.decide(at)?;
@@ -300,6 +303,7 @@ impl Checks {
                 if *version > self.members {
                     (self.members, self.changes) = (*version, self.changes + 1);
                 }
+                inherited::known(g, n, Zxid(*version));
                 g.votes_by(n, &String::from_utf8_lossy(text));
                 Ok(())
             }
@@ -355,6 +359,7 @@ impl Checks {
             return Ok(());
         };
         let g = &mut self.proposals;
+        inherited::known(g, n, *last_logged);
         epochs::recovered(g, n, *accepted_epoch, *current_epoch)?;
         log::recovered(g, n, *last_logged, *health)?;
         if *health == Health::Intact && last_logged.epoch() > *current_epoch {
@@ -517,7 +522,12 @@ impl Checks {
                 let s = &mut self.proposals.servers[*node];
                 // An error of the life before is no reason any more: what it has left behind is what a power cut may leave.
                 (s.spoiled, s.failing) = (false, false);
+                s.found = None;
                 self.proposals.digests &= *digests;
+                Ok(())
+            }
+            Obs::FoundProposed { node, text } => {
+                self.proposals.servers[*node].found = inherited::Found::read(text);
                 Ok(())
             }
             Obs::Fault(fault) => {

@@ -10,6 +10,7 @@ use quorate_core::event::{Health, Role};
 use quorate_core::ids::{Epoch, Millis, SessionId, Sid, Zxid};
 use quorate_core::wire::txnlog::Record;
 
+use super::inherited::{self, Found};
 use crate::past::after;
 use crate::quorum::Quorum;
 
@@ -36,7 +37,7 @@ pub(super) struct Entry {
     /// Until it is decided.
     pub(super) record: Bytes,
     /// The members that are in force once it is decided, by their place in the tree's list.
-    members: u32,
+    pub(super) members: u32,
 }
 
 /// What one server has reported.
@@ -44,6 +45,10 @@ pub(super) struct Entry {
 pub(super) struct Server {
     pub(super) sid: Sid,
     pub(super) voter: bool,
+    /// Proposed members in a file of ZooKeeper's, …
+    pub(super) found: Option<Found>,
+    /// … which its next proposal must name.
+    pub(super) owes_found: bool,
     pub(super) role: Role,
     /// Newest entry in the log, durable or not.
     pub(super) logged: At,
@@ -156,6 +161,8 @@ impl ProposalTree {
                 resync: None,
                 cut: false,
                 snapshot: false,
+                found: None,
+                owes_found: false,
                 excused: false,
                 holed: false,
                 strays: false,
@@ -254,11 +261,14 @@ impl ProposalTree {
     pub(super) fn may_lead(&self, n: usize) -> bool {
         self.members_in_log(n).any(|members| members.place(n).is_some_and(|(_, weight)| weight > 0))
     }
-    /// The members behind each entry that server `n` has logged, from the newest back to the last one that it has applied.
+    /// The members behind each entry that server `n` has logged, from the newest back to the last one that it has applied; those that
+    /// it has inherited come first.
     pub(super) fn members_in_log(&self, n: usize) -> impl Iterator<Item = &Quorum> {
         let s = &self.servers[n];
         let before = move |at: &At| (*at != s.applied && *at != ROOT).then(|| self.entry(*at).parent);
-        std::iter::successors(Some(s.logged), before).map(|at| &self.members[self.entry(at).members as usize])
+        let logged =
+            std::iter::successors(Some(s.logged), before).map(|at| &self.members[self.entry(at).members as usize]);
+        inherited::members(self, n).into_iter().chain(logged)
     }
     /// Server `n` has these members in force.
     pub(super) fn votes_by(&mut self, n: usize, text: &str) {

@@ -125,6 +125,11 @@ pub(super) fn event(at: Micros, node: usize, event: &Event) -> Option<Fact> {
             [0; 4],
             format!("is offered new members: {}", String::from_utf8_lossy(text).replace('\n', " ")),
         ),
+        Event::MembersInherited(text) => (
+            Kind::Note,
+            [0; 4],
+            format!("inherits proposed members: {}", String::from_utf8_lossy(text.as_ref()?).replace('\n', " ")),
+        ),
         Event::MembersInForce { version, text } => (
             Kind::Note,
             [*version, 0, 0, 0],
@@ -212,6 +217,7 @@ pub(super) fn observation(at: Micros, what: &Obs<'_>) -> Option<Fact> {
         | Obs::Disk { .. }
         | Obs::Voted { .. }
         | Obs::Unkept { .. }
+        | Obs::FoundProposed { .. }
         | Obs::Mended { .. }
         | Obs::Unlinked { .. } => return None,
     };

@@ -36,6 +36,7 @@ const SIMPLE: &[Simple] = &[
     |s| (s.topology.quorum_logins, s.topology.impostor) = (false, false),
     |s| s.topology.forgetful_observers = false,
     |s| s.topology.observer_masters = false,
+    |s| s.topology.next_files = false,
     |s| {
         s.topology.groups.clear();
         s.topology.weights.clear();

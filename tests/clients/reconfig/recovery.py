@@ -15,11 +15,11 @@ SETTINGS = {"reconfigEnabled": "true", "skipACL": "yes", "syncLimit": 240}
 WATCHED_S = 5
 
 
-def joined(context: Context, count: int, observers: int = 0, **more: object) -> Ensemble:
-    """Two voters, then the observers; the rest follow without being members."""
+def joined(context: Context, count: int, observers: int = 0, voters: int = 2, **more: object) -> Ensemble:
+    """The voters, then the observers; the rest follow without being members."""
     servers = context.ensemble(count, **SETTINGS, **more)
-    known = 2 + observers
-    members = lines(servers.servers[:2], servers.servers[2:known])
+    known = voters + observers
+    members = lines(servers.servers[:voters], servers.servers[voters:known])
     start(servers, servers.servers[:known], members)
     for server in servers.servers[known:]:
         start(servers, [server], [*members, *lines([server])])
@@ -115,16 +115,13 @@ def one_lost(context: Context) -> None:
     plays(observer, "follower", "leader")
 
 
-@test("open.tie_beside_java", on_request=True)
+@test("reconfig.recovery.tie_beside_java")
 def tie_beside_java(context: Context) -> None:
-    """FAILS (docs/membership.md): Java's old voters and new ones of ours complete a change that a crash has interrupted
-
-    Of equal histories Java prefers the higher id, and ours the old voter (`Fle::is_above`); neither gives way.
-    """
+    """Java's old voters and new ones of ours complete a change; one of ours is as far as they are, and has the higher id"""
     servers = joined(context, 5, kinds=("java", "java", "quorate", "quorate", "quorate"))
     old, new = servers.servers[:2], servers.servers[2:]
     interrupt(servers, servers.leader(), new[1:], lines(new))
-    # It has logged the proposal, and votes for itself until it hears of a better one.
+    # It has logged the proposal, and is heard first. Java's servers would elect it, and not find it.
     new[0].start()
     until(f"{new[0]} to look for a leader", lambda: looks(new[0]))
     for server in (*old, new[1]):
@@ -132,6 +129,34 @@ def tie_beside_java(context: Context) -> None:
     agree(new[:2], lines(new))
     for server in old:
         check("while processing config" not in server.log_text(), f"{server} could not read a notification")
+
+
+@test("reconfig.recovery.ahead_beside_java", ci=False)
+def ahead_beside_java(context: Context) -> None:
+    """a new voter of ours has more than Java's old ones, whose leader is lost: they complete the change without its vote"""
+    servers = joined(context, 6, voters=3, kinds=("java",) * 3 + ("quorate",) * 3)
+    leader, (ahead, *unaware) = servers.leader(), servers.servers[3:]
+    old, members = others(servers, leader, ahead, *unaware), lines([ahead, *unaware])
+    with wire.Client(leader.client_port) as client:
+        for server in unaware:
+            server.freeze()
+        client.send(wire.RECONFIG, wire.reconfig(members=",".join(members)))
+        for server in old:
+            server.wait_logged(members[-1])
+            server.freeze()
+        client.send(wire.CREATE, wire.create("/behind-the-change", b""))
+        ahead.wait_logged("/behind-the-change")
+        kill(*servers.servers)
+    ahead.start()
+    until(f"{ahead} to look for a leader", lambda: looks(ahead))
+    for server in old:
+        server.start()
+    # Without the other two nobody is elected, so it stands; it has to withdraw when they come.
+    stands = f"n.sid:{old[0].sid}, n.state:LOOKING, n.leader:{ahead.sid},"
+    until(f"{old[0]} to vote for {ahead}", lambda: stands in old[0].log_text())
+    for server in unaware:
+        server.start()
+    agree([ahead, *unaware], members)
 
 
 @test("reconfig.recovery.overtaken", ci=False)
@@ -154,22 +179,6 @@ def overtaken(context: Context) -> None:
         server.start()
     written(servers.servers, config.lines, agree(servers.servers, config.lines))
     equal({(server.data / "version-2/acceptedEpoch").read_text() for server in servers.servers}, {epoch}, "epochs")
-
-
-@test("reconfig.next_file_alone", ci=False)
-def next_file_alone(context: Context) -> None:
-    """a change that is in zoo.cfg.dynamic.next and in no log was never acknowledged: it is dropped, and Java completes it"""
-    servers = context.ensemble(3, kinds=context.options.kinds[:1], **SETTINGS)
-    old, members = servers.servers[:2], lines(servers.servers)
-    for server in old:
-        (server.directory / "zoo.cfg.dynamic.next").write_text("\n".join([*members, f"version={2 << 32:x}"]))
-        start_at(servers, server, lines(old), 1 << 32)
-    if old[0].kind == "java":
-        equal(agree(old, members), 2 << 32, "version")
-        return
-    equal(agree(old, lines(old)), 1 << 32, "version")
-    for server in old:
-        check("a change of the members was on its way" in server.log_text(), f"{server} says nothing of the file")
 
 
 @test("reconfig.recovery.told")

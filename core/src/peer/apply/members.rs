@@ -2,6 +2,7 @@
 //!
 //! The log knows both: what it holds decided is in force, and the newest one that it holds undecided has to agree to every leader and every
 //! decision. So there is no other file to keep in step with it; those that operators and ZooKeeper read are written after it.
+//! Only ZooKeeper leaves a proposal that no log has (`peer/inherited.rs`).
 //!
 //! Without `reconfigEnabled=true` this server goes on following when its ensemble changes: whoever leads counts acknowledgements by the
 //! configuration in force, and an acknowledgement says no more than what is on this disk. To end instead would take the service from its
@@ -20,6 +21,7 @@ use crate::ids::{Sid, Zxid};
 use crate::peer::{Peer, State};
 use crate::quorum::Verifier;
 use crate::tree::CONFIG_NODE;
+use crate::wire::txn::TxnHeader;
 
 fn read(text: &[u8]) -> Option<Ensemble> {
     Ensemble::read(core::str::from_utf8(text).ok()?)
@@ -54,6 +56,16 @@ impl Peer {
         }
     }
 
+    /// A reconfig was applied.
+    pub(super) fn members_decided(&mut self, header: &TxnHeader, text: Bytes, out: &mut Outbox) {
+        let version = Ensemble::version_of(&text);
+        if version != header.zxid.0 {
+            // Inherited members are older than their transaction, and clients take the znode's mzxid for their version.
+            self.tree.set_config_text(text.clone(), version, header.time);
+        }
+        self.learn_configuration(text, out);
+    }
+
     /// The ensemble has committed this configuration, or an older one.
     pub(in crate::peer) fn learn_configuration(&mut self, text: Bytes, out: &mut Outbox) {
         let Some(own) = &self.cfg.ensemble else { return };
@@ -73,8 +85,8 @@ impl Peer {
 
     /// A leader has named its members. One of another implementation names those that it has proposed: they count when they are decided.
     pub(in crate::peer) fn learn_from_leader(&mut self, text: Bytes, out: &mut Outbox) {
-        let at = read(&text).map_or(Zxid::NONE, |named| Zxid(named.version));
-        let undecided = self.history.committed() < at && self.history.tail().any(|record| record.zxid == at);
+        let at = self.history.proposal_of_members(Ensemble::version_of(&text));
+        let undecided = at.is_some_and(|at| self.history.committed() < at);
         if !(undecided && self.cfg.features.reconfig) {
             self.learn_configuration(text, out);
         }
@@ -129,20 +141,26 @@ impl Peer {
         self.put_in_force(Ensemble::clone(&next), next.text().clone(), out);
     }
 
+    /// The members that the log proposes, and that are not in force yet.
+    pub(in crate::peer) fn logged_members(&self) -> Option<Arc<Configuration>> {
+        let (own, text) = (self.cfg.ensemble.as_ref()?, self.history.newest_members()?);
+        read(&text).filter(|next| next.version > own.version).map(|next| Configuration::in_words(next, text))
+    }
+
     /// Before a vote: the quorums that the log speaks of.
     pub(in crate::peer) fn count_by_log(&mut self, out: &mut Outbox) {
         if !self.cfg.features.reconfig {
             return;
         }
         let mut logged: Vec<Bytes> = self.history.proposed_members().collect();
-        let newest = logged.pop();
+        logged.pop();
         // Only one is on its way at a time: what stands before the last one was decided, and others hear of it from here.
         if let Some(decided) = logged.pop() {
             self.learn_configuration(decided, out);
         }
+        self.settle_inherited(out);
         let Some(own) = &self.cfg.ensemble else { return };
-        let proposed = newest.and_then(|text| Some(Configuration::in_words(read(&text)?, text)));
-        let proposed = proposed.filter(|next| next.version > own.version);
+        let proposed = self.logged_members().or_else(|| self.inherited_members().cloned());
         self.verifier = Verifier::new(own, self.cfg.mutants);
         if let Some(next) = &proposed {
             self.verifier = self.verifier.joined_with(next);

@@ -180,6 +180,29 @@ impl Preparer {
         self.flying.applied(zxid, tree);
     }
 
+    /// For a request of a global session.
+    fn step<'a>(
+        &'a mut self,
+        incoming: &ClientRequest<'a>,
+        header: &TxnHeader,
+        now: Now,
+        tree: &'a DataTree,
+    ) -> Step<'a> {
+        Step {
+            rules: &self.rules,
+            flying: &mut self.flying,
+            last_acl: &mut self.last_acl,
+            exceeded: &mut self.exceeded,
+            tree,
+            ids: incoming.ids,
+            session: incoming.session,
+            global: true,
+            zxid: header.zxid,
+            time: header.time,
+            mono_ms: now.mono_ms,
+        }
+    }
+
     /// Appends the body of the transaction.
     fn body(
         &mut self,
@@ -230,19 +253,7 @@ impl Preparer {
         if let Err(Failure::Dropped) = standing {
             return Err(Failure::Dropped);
         }
-        let mut step = Step {
-            rules: &self.rules,
-            flying: &mut self.flying,
-            last_acl: &mut self.last_acl,
-            exceeded: &mut self.exceeded,
-            tree,
-            ids: incoming.ids,
-            session: incoming.session,
-            global: matches!(standing, Ok(true)),
-            zxid: header.zxid,
-            time: header.time,
-            mono_ms: now.mono_ms,
-        };
+        let mut step = Step { global: matches!(standing, Ok(true)), ..self.step(incoming, header, now, tree) };
         if let Request::Create(create) = &request {
             // Flags are looked at before the session (docs/protocol/client.md 4.1).
             let form = step.form(create)?;

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use super::{Failure, Outcome, Preparer, Step};
 use crate::config::{Change, Ensemble};
 use crate::error::ErrorCode;
-use crate::ids::{Now, Zxid};
+use crate::ids::{Now, SessionId, Zxid};
 use crate::request::ClientRequest;
 use crate::session::Tracker;
 use crate::tree::{CONFIG_NODE, DataTree};
@@ -50,6 +50,28 @@ impl Preparer {
         (outcome, members)
     }
 
+    /// The transaction of a change that an earlier leader has checked. It is of no session.
+    pub(crate) fn complete_change(
+        &mut self,
+        text: &[u8],
+        zxid: Zxid,
+        now: Now,
+        tree: &DataTree,
+        out: &mut Vec<u8>,
+    ) -> Outcome {
+        let own = ClientRequest::own(SessionId::NONE, op::RECONFIG, &[]);
+        self.make(&own, zxid, now, out, |this, header, out| {
+            if !this.has_room_for(text) {
+                return Err(Failure::Refused(ErrorCode::BadArguments));
+            }
+            this.step(&own, header, now, tree).write_members(text, out).map_err(Failure::Refused)
+        })
+    }
+
+    fn has_room_for(&self, members: &[u8]) -> bool {
+        members.len() <= TEXT_MAX.min(self.rules.record_max / 2)
+    }
+
     #[allow(clippy::too_many_arguments)]
     fn change(
         &mut self,
@@ -81,38 +103,25 @@ impl Preparer {
             return Err(ErrorCode::NewConfigNoQuorum.into());
         }
         let text = next.text();
-        if text.len() > TEXT_MAX.min(self.rules.record_max / 2) {
+        if !self.has_room_for(text.as_bytes()) {
             return Err(ErrorCode::BadArguments.into());
         }
-        let mut step = Step {
-            rules: &self.rules,
-            flying: &mut self.flying,
-            last_acl: &mut self.last_acl,
-            exceeded: &mut self.exceeded,
-            tree,
-            ids: incoming.ids,
-            session: incoming.session,
-            global: true,
-            zxid: header.zxid,
-            time: header.time,
-            mono_ms: now.mono_ms,
-        };
-        step.write_members(&text, out)?;
+        let mut step = self.step(incoming, header, now, tree);
+        step.require(&step.get(CONFIG_NODE).1.ok_or(ErrorCode::NoNode)?, perm::WRITE)?;
+        step.write_members(text.as_bytes(), out)?;
         Ok(next)
     }
 }
 
 impl Step<'_> {
     /// The version of the znode's data stays -1: that of the members is in their text, and is the znode's mzxid.
-    fn write_members(&mut self, text: &str, out: &mut Vec<u8>) -> Result<(), ErrorCode> {
+    fn write_members(&mut self, text: &[u8], out: &mut Vec<u8>) -> Result<(), ErrorCode> {
         let (place, node) = self.get(CONFIG_NODE);
-        let node = node.ok_or(ErrorCode::NoNode)?;
-        self.require(&node, perm::WRITE)?;
-        let mut node = node.node();
+        let mut node = node.ok_or(ErrorCode::NoNode)?.node();
         (node.stat.version, node.stat.mzxid, node.stat.mtime) = (-1, self.zxid, self.time);
         node.data_len = text.len();
         self.flying.put(place, CONFIG_NODE, self.zxid, Some(node));
-        let txn = Txn::SetData { path: Cow::Borrowed(CONFIG_NODE), data: Some(text.as_bytes()), version: -1 };
+        let txn = Txn::SetData { path: Cow::Borrowed(CONFIG_NODE), data: Some(text), version: -1 };
         txn.encode(op::RECONFIG, out);
         Ok(())
     }

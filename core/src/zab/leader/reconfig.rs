@@ -54,7 +54,7 @@ impl Leader {
 
     /// The next proposal changes the members to these.
     pub fn change_members(&mut self, at: Zxid, members: Ensemble, ctx: &mut Ctx<'_>) {
-        let joint = ctx.verifier.joined_with(&members);
+        let joint = ctx.verifier.in_force().joined_with(&members);
         let before = core::mem::replace(ctx.verifier, joint);
         self.confirm.recount(&before, ctx.verifier);
         self.change = Some(Change { at, members, before });
@@ -86,7 +86,8 @@ impl Leader {
         let Some(change) = self.change.as_ref().filter(|change| change.at == decided.zxid) else { return };
         let place = |of: &Ensemble| of.member(self.me).filter(|m| of.is_voter(m.sid)).map(|m| resolved(&m.quorum));
         let here = ctx.cfg.ensemble.as_ref().and_then(|own| place(own));
-        if place(&change.members).is_some_and(|place| Some(place) == here) {
+        // Inherited members may have elected one that had no vote before.
+        if place(&change.members).is_some_and(|place| here.is_none_or(|here| here == place)) {
             return;
         }
         let members = Verifier::new(&change.members, ctx.cfg.mutants);
@@ -118,7 +119,9 @@ impl Leader {
         match pending {
             Some(text) => text,
             // From its first term on it is newer than that of whoever wants to join.
-            None if own.version == 0 => own.with_version(Zxid::new(self.epoch, 0).0).text().clone(),
+            None if own.version == 0 && !ctx.verifier.is_joint() => {
+                own.with_version(Zxid::new(self.epoch, 0).0).text().clone()
+            }
             None => own.text().clone(),
         }
     }

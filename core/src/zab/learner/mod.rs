@@ -528,6 +528,9 @@ impl Learner {
                     return Err(CloseReason::Misbehaved("NEWLEADER of another epoch"));
                 }
                 self.configuration = Bytes::copy_from_slice(p.data.unwrap_or_default());
+                if self.implementation == Implementation::Other {
+                    ctx.effects.push(Effect::ConfigurationOffered(self.configuration.clone()));
+                }
                 self.persist(ctx);
                 Ok(())
             }

@@ -1,9 +1,11 @@
 //! Decisions of a learner that ZAB's safety rests on, one predicate each. What a planted bug makes of them (`sim/src/catalogue`) is in
 //! here, so that the protocol itself reads straight.
 
+use crate::config::{Member, PeerConfig};
 use crate::ids::{Epoch, SessionId, Zxid};
 use crate::mutant::Planted;
 use crate::zab::Ctx;
+use crate::zab::learner::state::Implementation;
 use crate::zab::learner::{CONNECT_TRIES, Duty, Learner, Persist, Stage};
 
 /// NEWLEADER: data first, epoch second, ACK third.
@@ -67,6 +69,14 @@ impl Learner {
     pub(super) fn promises_now(&self, ctx: &Ctx<'_>) -> bool {
         self.epoch > ctx.disk.accepted_epoch()
             && (self.duty == Duty::Follower || ctx.cfg.mutants.has(Planted::ObserverPromisesBeforeQuorum))
+    }
+
+    /// A leader of Java that begins its term by completing a change which removes or moves it commits nothing, names no successor, and
+    /// leads as long as a quorum follows it.
+    pub(crate) fn has_deposed_leader(&self, cfg: &PeerConfig) -> bool {
+        let changed = cfg.ensemble.as_ref().filter(|own| cfg.features.reconfig && Zxid(own.version).counter() > 0);
+        let is_leader = |m: &Member| m.sid == self.leader && (m.quorum == self.address || self.master != self.leader);
+        self.implementation == Implementation::Other && changed.is_some_and(|own| !own.voters().any(is_leader))
     }
 
     /// Everything that UPTODATE commits: what the synchronisation said, not what was merely proposed.

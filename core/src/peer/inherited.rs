@@ -1,0 +1,86 @@
+//! A change of the members that ZooKeeper has begun, and that is in no log here (docs/protocol/quorum.md 12).
+//!
+//! ZooKeeper keeps proposed members in a file beside its log, and its next leader puts them in force without a transaction. So they may
+//! lead elsewhere while this log knows nothing of them. They count as a proposal behind the end of the log, and a leader makes them the
+//! first transaction of its term. A log that goes on beyond their version tells what has become of them.
+
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+use crate::config::{Configuration, Ensemble};
+use crate::event::{Event, Outbox};
+use crate::ids::{Epoch, Now, Zxid};
+use crate::mutant::Planted;
+use crate::peer::Peer;
+use crate::request::prepare::Outcome;
+use crate::wire::txnlog::Record;
+use crate::zab::Effect;
+
+impl Peer {
+    /// The inherited members, while they take part in every quorum.
+    pub(super) fn inherited_members(&self) -> Option<&Arc<Configuration>> {
+        self.inherited.as_ref().filter(|next| self.is_open(next))
+    }
+
+    /// Whether neither the members in force nor the log tell what has become of this proposal.
+    fn is_open(&self, next: &Ensemble) -> bool {
+        let is_newer = self.cfg.ensemble.as_ref().is_some_and(|own| next.version > own.version);
+        let is_unlogged = Zxid(next.version) > self.history.last() && self.logged_members().is_none();
+        self.cfg.features.reconfig && is_newer && is_unlogged
+    }
+
+    /// The log was read: it may know better than the file with which this server was started.
+    pub(super) fn inherit_from_file(&mut self, out: &mut Outbox) {
+        let Some(next) = self.inherited.take() else { return };
+        self.inherit(next, out);
+        if self.inherited.is_none() {
+            out.event(Event::MembersInherited(None));
+        }
+    }
+
+    fn inherit(&mut self, next: Arc<Configuration>, out: &mut Outbox) {
+        if self.is_open(&next) && !self.cfg.mutants.has(Planted::InheritedChangeIsIgnored) {
+            out.event(Event::MembersInherited(Some(next.text().clone())));
+            self.inherited = Some(next);
+        }
+    }
+
+    /// A leader of ZooKeeper's puts these members in force once a quorum has acknowledged NEWLEADER. Those of a first term are the
+    /// old ones with a version.
+    pub(super) fn inherit_from_leader(&mut self, text: Bytes, out: &mut Outbox) {
+        let named = core::str::from_utf8(&text).ok().and_then(Ensemble::read);
+        let is_of_an_earlier_term = |next: &Ensemble| Zxid(next.version).epoch() < self.disk.accepted_epoch();
+        if let Some(next) = named.filter(|next| is_of_an_earlier_term(next) && Zxid(next.version).counter() > 0) {
+            self.inherit(Configuration::in_words(next, text), out);
+        }
+    }
+
+    /// Forgets them once they are in force, or something behind them is decided.
+    pub(super) fn settle_inherited(&mut self, out: &mut Outbox) {
+        let known = || self.history.applied().0.max(self.cfg.ensemble.as_ref().map_or(0, |own| own.version));
+        if self.inherited.as_ref().is_some_and(|next| next.version <= known()) {
+            self.inherited = None;
+            out.event(Event::MembersInherited(None));
+        }
+    }
+
+    /// The epoch in which they were proposed: the term that completes the change comes later.
+    pub(super) fn inherited_epoch(&self) -> Epoch {
+        self.inherited_members().map_or(0, |next| Zxid(next.version).epoch())
+    }
+
+    /// A leader that was just established proposes them. They keep their version, by which others may know them.
+    pub(super) fn propose_inherited(&mut self, next: &Configuration, now: Now, out: &mut Outbox) {
+        self.with_primary(now, out, |p, ctx| {
+            let (zxid, mut record) = (p.zab.last_proposed().next(), Vec::new());
+            if p.prepare.complete_change(next.text(), zxid, now, ctx.tree, &mut record) != Outcome::Txn {
+                ctx.effects.push(Effect::StepDown("the members in zoo.cfg.dynamic.next cannot be proposed"));
+                return;
+            }
+            p.zab.change_members(zxid, Ensemble::clone(next), ctx);
+            p.zab.propose(Record { zxid, payload: record.into() }, ctx);
+        });
+    }
+}
