@@ -295,6 +295,8 @@ planted! {
     Q57 NewVoterNeverStands,
     /// Members that ZooKeeper has proposed in its file alone are not asked.
     Q58 InheritedChangeIsIgnored,
+    /// A voter begins each round without its vote for a server that only proposed members have.
+    Q59 NewRoundForgetsNewVoter,
     /// A server whose login was refused is heard in elections.
     Q65 RefusedServerVotes,
 }

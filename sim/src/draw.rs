@@ -141,7 +141,9 @@ fn replace_one(s: &mut Stream, spec: &mut RunSpec) {
     let mut after = before.clone();
     let leaves = s.index(voters);
     after[voters] = 'v';
-    if Stream::new(spec.seed, Purpose::Spec, 68).permille(600) {
+    let mut shape = Stream::new(spec.seed, Purpose::Spec, 68);
+    let grows = shape.permille(500);
+    if !grows {
         after[leaves] = '-';
     }
     for (tick, roles) in [(8, before), (s.between(12, 16) as i64, after)] {
@@ -159,7 +161,44 @@ fn replace_one(s: &mut Stream, spec: &mut RunSpec) {
         });
     }
     spec.checks.core = Core::AllButOne;
-    interrupt_change(s, spec, 2);
+    if grows && shape.permille(600) {
+        stagger(s, spec, 2);
+    } else {
+        interrupt_change(s, spec, 2);
+    }
+}
+
+/// The leader dies for good in the change of this number, and leaves three lengths of log: one voter lacks the change, the others what
+/// follows it, and those without a vote have the most.
+fn stagger(s: &mut Stream, spec: &mut RunSpec, change: u64) {
+    const DEAF: u32 = 4;
+    let logs = |node: &String| At::Effect {
+        node: node.clone(),
+        effect: Effect::LogMembers.name().into(),
+        n: change,
+        when: When::After,
+    };
+    let followers: Vec<usize> = (0..spec.topology.voters as usize - 1).collect();
+    let (leader, unaware) = (names(&[followers.len()]), s.index(followers.len()));
+    for n in &followers {
+        let (node, hold_ms) = (names(&[*n]), Some(s.log_between(500, 2000) as i64));
+        let kill = Explicit {
+            node: Some(node.clone()),
+            hold_ms,
+            ..Explicit::new(11 + *n as u32, logs(&node), FaultKind::Kill)
+        };
+        let once_logged = Explicit { effect: Some(Effect::Ack.name().into()), value: Some(1), ..kill.clone() };
+        spec.faults.explicit.push(if *n == unaware { kill } else { once_logged });
+    }
+    if s.permille(500) {
+        // In a steady network a race between votes ends alike in every round.
+        spec.network.delay = Dist::Exp { min_us: s.log_between(500, 8000), mean_us: 50 };
+    }
+    let (from, to) = (Some(names(&followers)), Some(leader.clone()));
+    spec.faults.explicit.extend([
+        Explicit { from, to, hold_ms: Some(500), ..Explicit::new(DEAF, logs(&leader), FaultKind::OneWay) },
+        Explicit { node: Some(leader), ..Explicit::new(10, At::After { after: DEAF, ticks: 4 }, FaultKind::Kill) },
+    ]);
 }
 
 /// One server dies for good while the change of this number is on its way. Of the others some miss the change, and some what follows it.

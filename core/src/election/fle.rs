@@ -99,6 +99,8 @@ pub struct Fle {
     interval: Millis,
     resend_at: Millis,
     candidacy: Candidacy,
+    /// The round whose leader this server has last joined without a word of its own.
+    hearsay: Option<i64>,
 }
 
 /// The wait between two notifications grows to so many times the shortest one: whoever comes back, or begins to look again, is not
@@ -143,6 +145,7 @@ impl Fle {
             interval: timing.min_notification_ms,
             resend_at: 0,
             candidacy: Candidacy::HoldsBack,
+            hearsay: None,
         }
     }
 
@@ -211,7 +214,7 @@ impl Fle {
         self.seen.clear();
         self.settled.clear();
         self.same_round.clear();
-        self.candidacy = Candidacy::HoldsBack;
+        self.begin_candidacy(now);
         self.interval = self.min_interval;
         self.resend_at = now + self.interval;
         self.vote = self.initial_vote();
@@ -241,6 +244,7 @@ impl Fle {
     /// The role is decided.
     pub fn settle(&mut self, state: VoterState, vote: Vote) {
         assert_ne!(state, VoterState::Looking, "LOOKING begins with look()");
+        self.end_candidacy(vote.leader);
         if state != VoterState::Leading {
             self.agree = Tally::new();
         } else if self.looking() {
@@ -420,8 +424,8 @@ impl Fle {
         }
         let mut changed = false;
         if n.round > self.round {
+            let own = self.standing_vote(n).unwrap_or_else(|| self.initial_vote());
             self.round = n.round;
-            let own = self.initial_vote();
             self.vote = if own.leader == NOBODY || self.prefers(&n.vote, &own) { n.vote } else { own };
             changed = true;
         } else if self.prefers(&n.vote, &self.vote) {
@@ -486,7 +490,7 @@ impl Fle {
         let same_round = n.round == self.round || !self.votes();
         let behind = (self.joins_in_any_round() && quorum(self.settled.get(&(leader, n.vote.epoch))))
             || (same_round && quorum(self.same_round.get(&(leader, n.round))));
-        if leads && behind && leader != self.me {
+        if ((leads && behind) || self.joins_on_hearsay(leader, n.round)) && leader != self.me {
             self.round = n.round;
             return Reaction::Join(Decision { leader, vote: n.vote, round: n.round, nothing_anywhere: false });
         }

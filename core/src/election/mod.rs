@@ -98,6 +98,7 @@ impl Election {
     /// This server serves: memory that only elections need is given back.
     pub fn settled(&mut self) {
         self.links.forget_frame();
+        self.fle.forget_candidacy();
     }
 
     /// Begins a new round with this history.

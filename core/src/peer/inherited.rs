@@ -11,9 +11,9 @@ use bytes::Bytes;
 
 use crate::config::{Configuration, Ensemble};
 use crate::event::{Event, Outbox};
-use crate::ids::{Epoch, Now, Zxid};
+use crate::ids::{Now, Zxid};
 use crate::mutant::Planted;
-use crate::peer::Peer;
+use crate::peer::{Peer, State};
 use crate::request::prepare::Outcome;
 use crate::wire::txnlog::Record;
 use crate::zab::Effect;
@@ -52,7 +52,15 @@ impl Peer {
     pub(super) fn inherit_from_leader(&mut self, text: Bytes, out: &mut Outbox) {
         let named = core::str::from_utf8(&text).ok().and_then(Ensemble::read);
         let is_of_an_earlier_term = |next: &Ensemble| Zxid(next.version).epoch() < self.disk.accepted_epoch();
-        if let Some(next) = named.filter(|next| is_of_an_earlier_term(next) && Zxid(next.version).counter() > 0) {
+        let is_unlogged =
+            |next: &Ensemble| Zxid(next.version) > self.history.last() && Zxid(next.version).counter() > 0;
+        if let Some(next) =
+            named.filter(|next| self.cfg.features.reconfig && is_of_an_earlier_term(next) && is_unlogged(next))
+        {
+            // Only one is on its way at a time: those in this leader's history were decided.
+            if let Some(decided) = self.history.newest_members() {
+                self.learn_configuration(decided, out);
+            }
             self.inherit(Configuration::in_words(next, text), out);
         }
     }
@@ -63,12 +71,16 @@ impl Peer {
         if self.inherited.as_ref().is_some_and(|next| next.version <= known()) {
             self.inherited = None;
             out.event(Event::MembersInherited(None));
+            if matches!(self.state, State::Following(_)) {
+                // An observer had a vote for their sake.
+                self.count_by_log(out);
+            }
         }
     }
 
-    /// The epoch in which they were proposed: the term that completes the change comes later.
-    pub(super) fn inherited_epoch(&self) -> Epoch {
-        self.inherited_members().map_or(0, |next| Zxid(next.version).epoch())
+    /// Where they were proposed; zero if there are none.
+    pub(super) fn inherited_version(&self) -> Zxid {
+        self.inherited_members().map_or(Zxid::ZERO, |next| Zxid(next.version))
     }
 
     /// A leader that was just established proposes them. They keep their version, by which others may know them.

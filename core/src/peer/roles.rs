@@ -216,8 +216,10 @@ impl Peer {
             election.settle(state, d.vote);
         }
         let Some(address) = address.filter(|_| d.leader != self.cfg.sid) else {
-            let promise = self.past.newest_promise.max(self.inherited_epoch());
-            let zab = Leader::elected(promise, d.nothing_anywhere, &mut self.zab_ctx(now, out));
+            // The term that completes a change comes behind the one that has proposed it.
+            let promise = self.past.newest_promise.max(self.inherited_version().epoch());
+            let mut zab = Leader::elected(promise, d.nothing_anywhere, &mut self.zab_ctx(now, out));
+            zab.inherits(self.inherited_version());
             self.state = State::Leading(Box::new(self.primary(zab)));
             return;
         };

@@ -304,7 +304,7 @@ pub(super) const ROWS: &[Row] = &[
         source: "docs/protocol/quorum.md 12",
         mutation: "A voter ignores votes for a server that only proposed members have, unless its own log proposes them",
         applies: Applies::AsIs,
-        violates: &["L1"],
+        violates: &["L1", "L7"],
     },
     Row {
         id: "Q56",
@@ -318,7 +318,7 @@ pub(super) const ROWS: &[Row] = &[
         source: "docs/protocol/quorum.md 12",
         mutation: "A server that only proposed members have never stands for election, though it has the newest history",
         applies: Applies::AsIs,
-        violates: &["L1"],
+        violates: &["L1", "L7"],
     },
     Row {
         id: "Q58",
@@ -326,6 +326,13 @@ pub(super) const ROWS: &[Row] = &[
         mutation: "Members that ZooKeeper has proposed in its file alone are not asked",
         applies: Applies::AsIs,
         violates: &["Z11"],
+    },
+    Row {
+        id: "Q59",
+        source: "docs/protocol/quorum.md 12",
+        mutation: "A voter begins each round without its vote for a server that only proposed members have",
+        applies: Applies::AsIs,
+        violates: &["L1", "L7"],
     },
     Row {
         id: "Q65",

@@ -5,10 +5,12 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::Fle;
-use crate::ids::Millis;
+use super::{Fle, Seen};
+use crate::election::links::Arrival;
+use crate::ids::{Millis, Sid};
 use crate::mutant::Planted;
 use crate::quorum::Tally;
+use crate::wire::notification::{Vote, VoterState};
 
 /// The others have so many of the shortest waits to do without it: they need one of silence.
 const YIELDS_FOR: Millis = 3;
@@ -22,6 +24,8 @@ pub(super) enum Candidacy {
     /// It has more than a quorum of the voters in force.
     Ahead(Millis),
     Stands(Millis),
+    /// It has joined a leader for whom it had not voted, and has not served since.
+    Yielded,
 }
 
 impl Fle {
@@ -38,6 +42,53 @@ impl Fle {
         let (in_force, mut heard) = (self.verifier.in_force(), Tally::new());
         self.seen.iter().for_each(|(sid, _)| _ = heard.add(in_force, sid));
         heard.is_quorum(in_force)
+    }
+
+    /// The vote for such a server that a voter takes along into the round which `n` begins. Whoever has missed the proposal does not wait
+    /// for that server: it would decide on this voter's first word, follow in vain, and begin the next round, for ever.
+    pub(super) fn standing_vote(&self, n: &Arrival) -> Option<Vote> {
+        let candidate = self.vote.leader;
+        let is_new = self.verifier.is_joint() && !self.verifier.in_force().is_voter(candidate);
+        // By its own word in the round that ends: a vote for one that is gone goes no further.
+        let stands = |seen: &Seen| (seen.state, seen.round, seen.vote) == (VoterState::Looking, self.round, self.vote);
+        let goes_along = is_new && n.sid != candidate && self.seen.get(candidate).is_some_and(stands);
+        (goes_along && !self.mutants().has(Planted::NewRoundForgetsNewVoter)).then_some(self.vote)
+    }
+
+    /// Whether voters follow such a server that are a quorum with this one, which has missed the proposal. It does not call that leader in
+    /// elections, so neither would ever hear that the other waits. Once for a round: two that follow in vain would convince each other for ever.
+    pub(super) fn joins_on_hearsay(&mut self, leader: Sid, round: i64) -> bool {
+        if self.verifier.is_electable(leader) || self.hearsay == Some(round) {
+            return false;
+        }
+        let follows = |seen: &Seen| seen.state == VoterState::Following && seen.vote.leader == leader;
+        let mut behind = Tally::new();
+        for sid in self.seen.iter().filter(|(_, seen)| follows(seen)).map(|(sid, _)| sid).chain([self.me]) {
+            behind.add(&self.verifier, sid);
+        }
+        let joins = behind.is_quorum_of_either(&self.verifier);
+        if joins {
+            self.hearsay = Some(round);
+        }
+        joins
+    }
+
+    /// An election begins. If the last one did without this server and came to nothing, that leader may have needed it.
+    pub(super) fn begin_candidacy(&mut self, now: Millis) {
+        let is_needed = self.candidacy == Candidacy::Yielded && !self.mutants().has(Planted::NewVoterNeverStands);
+        self.candidacy = if is_needed { Candidacy::Stands(now) } else { Candidacy::HoldsBack };
+    }
+
+    /// An election ends with this leader.
+    pub(super) fn end_candidacy(&mut self, leader: Sid) {
+        if self.is_new_voter() && self.vote.leader == self.me && leader != self.me {
+            self.candidacy = Candidacy::Yielded;
+        }
+    }
+
+    /// This server serves.
+    pub(in crate::election) fn forget_candidacy(&mut self) {
+        self.candidacy = Candidacy::HoldsBack;
     }
 
     /// Before notifications are sent again.
@@ -64,11 +115,10 @@ mod tests {
     use super::*;
     use crate::config::{Ensemble, Timing};
     use crate::election::OwnHistory;
-    use crate::election::links::Arrival;
-    use crate::ids::{Sid, Zxid};
+    use crate::election::fle::Reaction;
+    use crate::ids::Zxid;
     use crate::mutant::Mutants;
     use crate::quorum::Verifier;
-    use crate::wire::notification::{Vote, VoterState};
 
     fn vote(sid: i64, counter: u32) -> Vote {
         Vote { leader: Sid(sid), zxid: Zxid::new(1, counter), epoch: 1 }
@@ -87,6 +137,18 @@ mod tests {
             );
         }
         fle
+    }
+
+    #[test]
+    fn hearsay_counts_once() {
+        let old = Ensemble::read("server.1=a:1:2\nserver.2=b:1:2").expect("members");
+        let mut fle = Fle::new(Sid(1), Verifier::new(&old, Mutants::default()), &Timing::default());
+        let joins = [7, 7, 8].map(|round| {
+            fle.look(0, OwnHistory { zxid: Zxid::new(1, 4), epoch: 1, damaged: false, empty: false });
+            let word = Arrival { sid: Sid(2), state: VoterState::Following, vote: vote(3, 5), round, version: 2 };
+            matches!(fle.on_vote(0, &word, true), Reaction::Join(_))
+        });
+        assert_eq!(joins, [true, false, true]);
     }
 
     #[test]

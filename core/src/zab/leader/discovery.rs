@@ -31,6 +31,8 @@ pub(super) struct Discovery {
     health: Health,
     /// Our current epoch and newest zxid: no voter may have more.
     summary: (Epoch, Zxid),
+    /// The version of proposed members that this log ends before (`peer/inherited.rs`).
+    inherited: Zxid,
     /// Voters that are here before the epoch is fixed, this server included.
     heard: Tally,
     /// Voters that have promised the epoch, …
@@ -51,11 +53,19 @@ impl Discovery {
             nothing_anywhere,
             health: ctx.disk.health(),
             summary: (ctx.disk.current_epoch(), ctx.history.last()),
+            inherited: Zxid::ZERO,
             heard,
             promised: Tally::new(),
             sound: Tally::new(),
             without: Tally::new(),
         }
+    }
+
+    /// Whether this learner may have something decided that this server lacks. What stands before a change the voters in force decide alone:
+    /// a new one may have more of that without having heard of the change, so that it can never be elected.
+    fn is_behind(&self, sid: Sid, current: Epoch, last: Zxid, verifier: &Verifier) -> bool {
+        let has_no_say = !verifier.in_force().is_voter(sid) && current == self.summary.0 && last < self.inherited;
+        (current, last) > self.summary && !has_no_say
     }
 
     /// A voter has promised the epoch. `whole`: nothing of that history is doubtful.
@@ -86,6 +96,11 @@ impl Discovery {
 }
 
 impl Leader {
+    /// This server was elected with inherited members of this version.
+    pub(crate) const fn inherits(&mut self, version: Zxid) {
+        self.discovery.inherited = version;
+    }
+
     pub(super) fn fix_epoch(&mut self, ctx: &mut Ctx<'_>) {
         if self.phase != Phase::Gathering || !self.discovery.heard.is_quorum(ctx.verifier) {
             return;
@@ -189,7 +204,7 @@ impl Leader {
             && current != -1
             && last != Zxid::NONE
         {
-            if (current, last) > self.discovery.summary {
+            if self.discovery.is_behind(sid, current, last, ctx.verifier) {
                 if self.discovery.health != Health::Intact {
                     // It waits for exactly such a server, which cannot follow it, but can lead.
                     ctx.effects.push(Effect::StepDown("a voter has a newer history than this doubtful leader"));
