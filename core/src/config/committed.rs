@@ -101,6 +101,12 @@ impl Configuration {
         Arc::new(Self { ensemble, text, superseded: false })
     }
 
+    /// The members that these words name; `None` if they are something else.
+    #[must_use]
+    pub fn read(text: Bytes) -> Option<Arc<Self>> {
+        Some(Self::in_words(Ensemble::read(core::str::from_utf8(&text).ok()?)?, text))
+    }
+
     /// The same members, in another version.
     #[must_use]
     pub fn with_version(&self, version: i64) -> Arc<Self> {

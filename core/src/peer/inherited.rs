@@ -50,18 +50,14 @@ impl Peer {
     /// A leader of ZooKeeper's puts these members in force once a quorum has acknowledged NEWLEADER. Those of a first term are the
     /// old ones with a version.
     pub(super) fn inherit_from_leader(&mut self, text: Bytes, out: &mut Outbox) {
-        let named = core::str::from_utf8(&text).ok().and_then(Ensemble::read);
-        let is_of_an_earlier_term = |next: &Ensemble| Zxid(next.version).epoch() < self.disk.accepted_epoch();
-        let is_unlogged =
-            |next: &Ensemble| Zxid(next.version) > self.history.last() && Zxid(next.version).counter() > 0;
-        if let Some(next) =
-            named.filter(|next| self.cfg.features.reconfig && is_of_an_earlier_term(next) && is_unlogged(next))
-        {
+        let Some(next) = Configuration::read(text).filter(|_| self.cfg.features.reconfig) else { return };
+        let at = Zxid(next.version);
+        if at > self.history.last() && at.counter() > 0 && at.epoch() < self.disk.accepted_epoch() {
             // Only one is on its way at a time: those in this leader's history were decided.
             if let Some(decided) = self.history.newest_members() {
                 self.learn_configuration(decided, out);
             }
-            self.inherit(Configuration::in_words(next, text), out);
+            self.inherit(next, out);
         }
     }
 

@@ -29,8 +29,12 @@ pub(super) enum Candidacy {
 }
 
 impl Fle {
+    fn is_new(&self, sid: Sid) -> bool {
+        self.verifier.is_joint() && !self.verifier.in_force().is_voter(sid)
+    }
+
     fn is_new_voter(&self) -> bool {
-        self.verifier.is_joint() && !self.verifier.in_force().is_voter(self.me) && self.looking() && self.votes()
+        self.is_new(self.me) && self.looking() && self.votes()
     }
 
     /// Whether this server keeps its own history out of the election.
@@ -48,10 +52,9 @@ impl Fle {
     /// for that server: it would decide on this voter's first word, follow in vain, and begin the next round, for ever.
     pub(super) fn standing_vote(&self, n: &Arrival) -> Option<Vote> {
         let candidate = self.vote.leader;
-        let is_new = self.verifier.is_joint() && !self.verifier.in_force().is_voter(candidate);
         // By its own word in the round that ends: a vote for one that is gone goes no further.
         let stands = |seen: &Seen| (seen.state, seen.round, seen.vote) == (VoterState::Looking, self.round, self.vote);
-        let goes_along = is_new && n.sid != candidate && self.seen.get(candidate).is_some_and(stands);
+        let goes_along = self.is_new(candidate) && n.sid != candidate && self.seen.get(candidate).is_some_and(stands);
         (goes_along && !self.mutants().has(Planted::NewRoundForgetsNewVoter)).then_some(self.vote)
     }
 

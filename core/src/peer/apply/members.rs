@@ -144,7 +144,7 @@ impl Peer {
     /// The members that the log proposes, and that are not in force yet.
     pub(in crate::peer) fn logged_members(&self) -> Option<Arc<Configuration>> {
         let (own, text) = (self.cfg.ensemble.as_ref()?, self.history.newest_members()?);
-        read(&text).filter(|next| next.version > own.version).map(|next| Configuration::in_words(next, text))
+        Configuration::read(text).filter(|next| next.version > own.version)
     }
 
     /// Before a vote: the quorums that the log speaks of.
