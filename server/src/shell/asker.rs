@@ -14,38 +14,42 @@ const PATIENCE: Duration = Duration::from_secs(2);
 
 /// Where and how members are asked.
 pub(super) struct Asker {
-    /// TLS, at this port of the members' hosts: lines name no port for it.
-    secure: Option<(Arc<Security>, u16)>,
+    security: Option<Arc<Security>>,
+    /// Where the ensemble was found: members are asked at this port of their hosts where their lines name none, and with TLS.
+    port: u16,
 }
 
 impl Asker {
-    /// `port`: where the ensemble was found.
-    pub(super) fn new(security: Option<Arc<Security>>, port: u16) -> Self {
-        Self { secure: security.map(|security| (security, port)) }
+    pub(super) const fn new(security: Option<Arc<Security>>, port: u16) -> Self {
+        Self { security, port }
     }
 
-    /// What a member says to a word: in plain text where its line names a port for clients, else with TLS.
+    /// Whether there is an address to ask this member at.
+    pub(super) fn can_find(ensemble: &Ensemble, member: &Member) -> bool {
+        client_address(member).is_some() || own_host(ensemble, member).is_some()
+    }
+
+    /// What a member says to a word: in plain text where its line names a port for clients, else as the ensemble was asked.
     pub(super) fn ask(&self, ensemble: &Ensemble, member: &Member, word: &str) -> io::Result<String> {
-        let plain = match client_address(member) {
-            Some(address) => talk(&address, word, None),
-            None => Err(io::Error::other("its line names no port for clients")),
-        };
-        let host = host_of(member);
-        // Of several at one host nobody knows which has this port.
-        let is_alone = ensemble.members.iter().filter(|other| host_of(other) == host).count() == 1;
-        match (&self.secure, host) {
-            (Some((security, port)), Some(host)) if plain.is_err() && is_alone => {
-                talk(&(host, *port), word, Some(security))
-            }
-            _ => plain,
+        let plain = client_address(member).map(|address| talk(&address, word, None));
+        match (plain, own_host(ensemble, member)) {
+            (Some(answer), host) if answer.is_ok() || self.security.is_none() || host.is_none() => answer,
+            (_, Some(host)) => talk(&(host, self.port), word, self.security.as_deref()),
+            (_, None) => Err(io::Error::other("its line names no port for clients")),
         }
     }
 
-    /// `leader`, `follower`, `observer`; `None`: it does not serve, or cannot be asked.
+    /// `leader`, `follower`, `observer`, `standalone`, `read-only`; `None`: it does not serve, or cannot be asked.
     pub(super) fn mode(&self, ensemble: &Ensemble, member: &Member) -> Option<String> {
         let answer = self.ask(ensemble, member, "srvr").ok()?;
         answer.lines().find_map(|line| line.strip_prefix("Mode: ")).map(str::to_owned)
     }
+}
+
+/// A member's host, if it has that for itself: of several at one host nobody knows which has a port.
+fn own_host(ensemble: &Ensemble, member: &Member) -> Option<String> {
+    let host = host_of(member);
+    (ensemble.members.iter().filter(|other| host_of(other) == host).count() == 1).then_some(host?)
 }
 
 fn host_of(member: &Member) -> Option<String> {

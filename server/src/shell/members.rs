@@ -1,15 +1,16 @@
 //! `quorate members`: who belongs to an ensemble, and changes of that which say first what they will lead to (docs/membership.md).
 
+mod picture;
+
 use std::time::{Duration, Instant};
 
-use quorate_core::config::{Change, Ensemble, MemberKind};
+use quorate_core::config::{Change, Ensemble};
+use quorate_core::error::ErrorCode;
 use quorate_core::ids::Sid;
-use quorate_core::mutant::Mutants;
-use quorate_core::quorum::{Tally, Verifier};
-use serde::Serialize;
+use serde_json::json;
 
 use super::asker::Asker;
-use super::client::{Address, Client, Login, Phase, Settings};
+use super::client::{Address, Client, Error, Login, Phase, Settings};
 use super::failure::{At as _, Failure, Outcome};
 use super::force::force;
 use super::screen::{self, print_json};
@@ -18,6 +19,7 @@ use crate::args::members::Deed;
 use crate::exit::Exit;
 use crate::output::print_line;
 use crate::security::security;
+use picture::Picture;
 
 const CONFIG: &str = "/zookeeper/config";
 /// Who asks, where the command line does not say it.
@@ -26,30 +28,10 @@ const LOGIN: &str = "QUORATE_LOGIN";
 const SUCCESSION: Duration = Duration::from_secs(10);
 /// Between two looks at who leads.
 const PAUSE: Duration = Duration::from_millis(20);
-
-/// A member, and what it said of itself.
-#[derive(Serialize)]
-struct Standing {
-    id: i64,
-    address: String,
-    role: &'static str,
-    /// `leader`, `follower`, `observer`; absent: it does not serve, or cannot be asked.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    mode: Option<String>,
-}
-
-/// An ensemble, and what it can bear.
-#[derive(Serialize)]
-struct Picture {
-    version: String,
-    members: Vec<Standing>,
-    voters: usize,
-    in_step: usize,
-    /// Whether those in step decide.
-    quorum: bool,
-    /// So many of the voters in step may fail, whichever they are.
-    may_fail: usize,
-}
+/// Who waits for longer is told so.
+const PROGRESS: Duration = Duration::from_secs(2);
+/// No client can ask a server whether it has that.
+const ALONE: &str = "a single voter needs standaloneEnabled=false in the servers' zoo.cfg";
 
 /// `quorate members`.
 #[must_use]
@@ -83,43 +65,60 @@ fn act(client: &Client, options: &Members, asker: &Asker) -> Outcome {
     if let Some(login) = options.login.clone().or_else(|| std::env::var(LOGIN).ok()) {
         client.login("digest", login.as_bytes()).at("")?;
     }
-    let (data, _) = client.get(CONFIG, false).at(CONFIG)?;
-    let text = String::from_utf8_lossy(&data.unwrap_or_default()).into_owned();
-    let now = Ensemble::read(&text)
-        .ok_or_else(|| Failure::new(format!("{CONFIG} names no members")).hint("a server alone has none"))?;
+    let now = in_force(client)?;
     let (joining, leaving) = match options.deed.as_ref().unwrap_or(&Deed::List) {
         Deed::List => {
-            show(&picture(&now, asker), options.json);
+            Picture::of(&now, &now, asker).show(options.json);
             return Ok(());
         }
         Deed::Lead { id } => return lead(&now, Sid(*id), options, asker),
         Deed::Force { .. } => unreachable!("needs no server that runs"),
         Deed::Add { lines } => (Some(lines.join(",")), None),
-        Deed::Remove { ids } => {
-            let unknown: Vec<String> =
-                ids.iter().filter(|id| now.member(Sid(**id)).is_none()).map(i64::to_string).collect();
-            if !unknown.is_empty() {
-                return Err(Failure::new(format!("no member has the id {}", unknown.join(", "))));
-            }
-            (None, Some(ids.iter().map(i64::to_string).collect::<Vec<_>>().join(",")))
-        }
-        Deed::Replace { id, line } => (Some(line.clone()), Some(id.to_string())),
+        Deed::Remove { ids } => (None, Some(leaving(&now, ids)?)),
+        Deed::Replace { id, line } => (Some(line.clone()), Some(leaving(&now, &[*id])?)),
     };
     let change = Change { joining: joining.as_deref(), leaving: leaving.as_deref(), members: None };
     let next = now.changed(change, now.version, true).map_err(|_| wrong(&now, &change))?;
-    let after = picture(&next, asker);
-    if options.dry_run {
-        show(&after, options.json);
+    if now.version == 0 {
+        return Err(Failure::new("the members of this ensemble are fixed")
+            .hint("restart its servers with reconfigEnabled=true in zoo.cfg, one after the other"));
     }
-    check(&after)?;
+    let foreseen = Picture::of(&next, &now, asker);
     if options.dry_run {
+        foreseen.show(options.json);
+    }
+    foreseen.can_decide()?;
+    if options.dry_run {
+        if next.voters().count() == 1 {
+            eprintln!("{ALONE}");
+        }
         return Ok(());
     }
-    // What was looked at is what is changed.
-    let answer = client.reconfigure(joining.as_deref(), leaving.as_deref(), None, now.version).at(CONFIG)?;
-    let text = String::from_utf8_lossy(&answer.0.unwrap_or_default()).into_owned();
-    show(&picture(&Ensemble::read(&text).unwrap_or(next), asker), options.json);
+    let decided = reconfigure(client, &change, &next)?;
+    // Servers that get another role, port or leader are away for a moment.
+    let (_, picture) = await_for(|| Picture::of(&decided, &decided, asker), |is| is.has_come_to(&foreseen));
+    picture.show(options.json);
     Ok(())
+}
+
+/// The members in force, as the leader knows them.
+fn in_force(client: &Client) -> Outcome<Ensemble> {
+    client.sync(CONFIG).at(CONFIG)?;
+    read(client.get(CONFIG, false).at(CONFIG)?.0)
+}
+
+fn read(data: Option<Vec<u8>>) -> Outcome<Ensemble> {
+    Ensemble::read(&String::from_utf8_lossy(&data.unwrap_or_default()))
+        .ok_or_else(|| Failure::new(format!("{CONFIG} names no members")).hint("a server alone has none"))
+}
+
+/// The ids of those who leave. A leader would pass over one that is mistyped.
+fn leaving(now: &Ensemble, ids: &[i64]) -> Outcome<String> {
+    let list = |ids: &mut dyn Iterator<Item = &i64>| ids.map(i64::to_string).collect::<Vec<_>>().join(",");
+    match list(&mut ids.iter().filter(|id| now.member(Sid(**id)).is_none())) {
+        unknown if unknown.is_empty() => Ok(list(&mut ids.iter())),
+        unknown => Err(Failure::new(format!("no member has the id {unknown}")).hint("`quorate members` lists them")),
+    }
 }
 
 /// Why these lines make no ensemble.
@@ -135,96 +134,72 @@ fn wrong(now: &Ensemble, change: &Change<'_>) -> Failure {
         .hint("server.N=host:2888:3888;2181, or with :observer before the semicolon")
 }
 
-/// Refuses what would leave no quorum.
-fn check(after: &Picture) -> Outcome {
-    if after.quorum {
-        return Ok(());
-    }
-    let away = after.members.iter().filter(|m| m.role == "participant" && m.mode.is_none());
-    let away: Vec<String> = away.map(|m| m.id.to_string()).collect();
-    let text = format!(
-        "the ensemble would be without a quorum: {} of its {} voters are in step, these are not: {}",
-        after.in_step,
-        after.voters,
-        away.join(", ")
-    );
-    Err(Failure::new(text).hint("start them first, with a configuration that lists the present members and themselves"))
-}
-
-fn picture(ensemble: &Ensemble, asker: &Asker) -> Picture {
-    let members: Vec<Standing> = ensemble
-        .members
-        .iter()
-        .map(|m| Standing {
-            id: m.sid.0,
-            address: m.quorum.to_string(),
-            role: if m.kind == MemberKind::Participant { "participant" } else { "observer" },
-            mode: asker.mode(ensemble, m),
-        })
-        .collect();
-    // An observer that becomes a voter is in step as well as a follower.
-    let in_step: Vec<Sid> =
-        members.iter().filter(|m| m.mode.is_some()).map(|m| Sid(m.id)).filter(|sid| ensemble.is_voter(*sid)).collect();
-    let quorums = Verifier::new(ensemble, Mutants::none());
-    let decide = |sids: &[Sid]| {
-        let mut there = Tally::new();
-        sids.iter().for_each(|sid| _ = there.add(&quorums, *sid));
-        there.is_quorum(&quorums)
-    };
-    // Heaviest first: whoever fails, the others decide.
-    let mut order = in_step.clone();
-    order.sort_by_key(|sid| std::cmp::Reverse(quorums.weight(*sid)));
-    let may_fail = (1..=order.len()).take_while(|failed| decide(&order[*failed..])).count();
-    Picture {
-        version: format!("{:x}", ensemble.version),
-        voters: ensemble.voters().count(),
-        in_step: in_step.len(),
-        quorum: decide(&in_step),
-        may_fail,
-        members,
+/// Asks for the change that leads to `next`, on condition that the members are still of its version. Returns those in force then.
+fn reconfigure(client: &Client, change: &Change<'_>, next: &Ensemble) -> Outcome<Ensemble> {
+    match client.reconfigure(change.joining, change.leaving, None, next.version) {
+        Err(Error::Lost(_)) => {
+            // A change of the leader cuts connections, before the answer or behind it.
+            let look = || client.wait_for_connection(SUCCESSION).at("").and_then(|()| in_force(client));
+            let found = await_for(look, Result::is_ok).1.ok();
+            found.filter(|found| found.version > next.version && found.members == next.members).ok_or_else(|| {
+                Failure::new("the connection was lost before the answer, and the change was not seen in force")
+                    .hint("a next leader may still complete it: `quorate members` tells")
+            })
+        }
+        Err(Error::Refused(ErrorCode::NoAuth)) => Err(Failure::new(format!("a change needs WRITE on {CONFIG}"))
+            .hint(format!("say --login super:PASSWORD, or set {LOGIN}; a wrong password opens nothing"))),
+        Err(Error::Refused(ErrorCode::BadVersion)) => {
+            Err(Failure::new("somebody else has just changed the members").hint("`quorate members` shows them"))
+        }
+        Err(Error::Refused(ErrorCode::BadArguments)) if next.voters().count() == 1 => {
+            Err(Failure::new("this ensemble keeps at least two voters").hint(ALONE))
+        }
+        answer => read(answer.at(CONFIG)?.0),
     }
 }
 
-fn show(picture: &Picture, json: bool) {
-    if json {
-        print_json(picture);
-        return;
+/// Looks until it sees what is wanted, or for as long as a change of the lead may take. Returns whether it did, and the last sight.
+fn await_for<T>(look: impl Fn() -> T, is_wanted: impl Fn(&T) -> bool) -> (bool, T) {
+    let (began, mut told) = (Instant::now(), false);
+    loop {
+        let sight = look();
+        if is_wanted(&sight) || began.elapsed() > SUCCESSION {
+            return (is_wanted(&sight), sight);
+        }
+        if began.elapsed() > PROGRESS && !std::mem::replace(&mut told, true) {
+            eprintln!("waiting for the servers, {} s at most", SUCCESSION.as_secs());
+        }
+        std::thread::sleep(PAUSE);
     }
-    for m in &picture.members {
-        print_line(&format!("{:>4}  {:<12} {:<10} {}", m.id, m.role, m.mode.as_deref().unwrap_or("away"), m.address));
-    }
-    let verdict = match (picture.quorum, picture.may_fail) {
-        (false, _) => "no quorum".to_owned(),
-        (true, 0) => "none of them may fail".to_owned(),
-        (true, 1) => "one of them may fail".to_owned(),
-        (true, n) => format!("{n} of them may fail"),
-    };
-    print_line(&format!("{} of {} voters in step: {verdict}", picture.in_step, picture.voters));
 }
 
 /// Hands the lead over, and waits until it is.
 fn lead(now: &Ensemble, to: Sid, options: &Members, asker: &Asker) -> Outcome {
     let member = now.member(to).filter(|_| now.is_voter(to));
     let member = member.ok_or_else(|| Failure::new(format!("server {to} is no voter of this ensemble")))?;
-    let before = asker.mode(now, member).ok_or_else(|| Failure::new(format!("server {to} does not serve")))?;
+    let tell = |mode: &str, words: String| {
+        if options.json { print_json(&json!({"id": to.0, "mode": mode})) } else { print_line(&words) }
+    };
+    let before = asker.mode(now, member).filter(|mode| mode == "leader" || mode == "follower");
+    let before = before.ok_or_else(|| Failure::new(format!("server {to} does not serve")))?;
+    if before != "leader" && member.group.is_some() && member.weight == 0 {
+        return Err(Failure::new(format!("server {to} weighs nothing, and so is given no lead")));
+    }
     if options.dry_run || before == "leader" {
-        print_line(&format!("server {to} is {before}"));
+        tell(&before, format!("server {to} is {before}"));
         return Ok(());
     }
     let answer =
         asker.ask(now, member, "rqld").map_err(|e| Failure::new(format!("server {to} cannot be asked: {e}")))?;
     if !answer.starts_with("Sent") {
-        return Err(Failure::new(answer.trim_end())
-            .hint("4lw.commands.whitelist on that server has to name rqld, and the leader to be a Quorate server"));
+        return Err(Failure::new(format!("server {to} does not take the lead: {:?}", answer.trim_end()))
+            .hint("4lw.commands.whitelist on that server has to name rqld, and both it and the leader to be Quorate"));
     }
     let asked = Instant::now();
-    while asker.mode(now, member).as_deref() != Some("leader") {
-        if asked.elapsed() > SUCCESSION {
-            return Err(Failure::new(format!("server {to} does not lead after {} s", SUCCESSION.as_secs()))
-                .hint("the leader's log says why"));
-        }
-        std::thread::sleep(PAUSE);
+    if !await_for(|| asker.mode(now, member), |mode| mode.as_deref() == Some("leader")).0 {
+        return Err(Failure::new(format!("server {to} does not lead after {} s", SUCCESSION.as_secs()))
+            .hint("the leader's log says why"));
     }
-    print_line(&format!("server {to} leads, after {} ms", asked.elapsed().as_millis()));
+    tell("leader", format!("server {to} leads, after {} ms", asked.elapsed().as_millis()));
     Ok(())
 }
