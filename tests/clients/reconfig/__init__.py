@@ -1,3 +1,3 @@
 """Reconfiguration as client libraries and operators see it (docs/membership.md)."""
 
-from . import changes, files, inherited, recovery, refusals  # noqa: F401
+from . import changes, commands, files, inherited, recovery, refusals, steps  # noqa: F401
