@@ -297,6 +297,12 @@ planted! {
     Q58 InheritedChangeIsIgnored,
     /// A voter begins each round without its vote for a server that only proposed members have.
     Q59 NewRoundForgetsNewVoter,
+    /// A voter that weighs nothing is not elected by those who have missed the change that gives it a weight.
+    Q60 NewWeightIsIgnored,
+    /// A member is called back where the own members have it, though it says that it is elsewhere.
+    Q61 MovedMemberIsCalledWhereItWas,
+    /// A leader refuses a new voter with a later epoch, though that one has not heard of the change and can never be elected.
+    Q62 UnawareNewVoterHasASay,
     /// A server whose login was refused is heard in elections.
     Q65 RefusedServerVotes,
 }

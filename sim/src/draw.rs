@@ -1,18 +1,18 @@
 //! What a seed stands for when nothing else is said: topology, timing, network, workload, and the swarm of faults.
 
-use quorate_core::event::Port;
+mod members;
 
 use crate::catalogue::{NEW_DRAWS, NEWER_DRAWS};
-use crate::effect::Effect;
-use crate::names::names;
 use crate::rng::number_of;
 use crate::workload::drawn_mix;
 
 use crate::rng::{Purpose, Stream};
 use crate::spec::{
-    At, Budget, Core, Dist, Explicit, ExplicitOp, Fault, FaultKind, Generator, InitialDisk, Limits, Mode, RunSpec,
-    SCHEDULES, Schedule, Target, Timing, When,
+    At, Budget, Core, Dist, Explicit, FaultKind, Generator, InitialDisk, Limits, Mode, RunSpec, SCHEDULES, Schedule,
+    Target, Timing,
 };
+use members::change_members;
+pub(crate) use members::reconfigures;
 
 /// Of a thousand seeds so many begin with a tree that differs.
 const STRAYS: u64 = 5;
@@ -78,6 +78,7 @@ fn seeded(seed: u64) -> RunSpec {
     spec.checks.twice = seed.is_multiple_of(TWICE);
     stray(seed, &mut spec);
     if seed >= NEWER_DRAWS {
+        spec.checks.operator = true;
         spec.topology.observer_masters = feature(57, 300);
         if spec.topology.observer_masters {
             spec.topology.observers = spec.topology.observers.max(1);
@@ -89,155 +90,6 @@ fn seeded(seed: u64) -> RunSpec {
         logins(seed, &mut spec);
     }
     spec
-}
-
-/// Whether the members change in the run of this seed: in a third of the new ones.
-pub(crate) fn reconfigures(seed: u64) -> bool {
-    seed >= NEW_DRAWS && Stream::new(seed, Purpose::Spec, 54).permille(333)
-}
-
-/// Members change, and nobody knows better than the checks who they are: what rests on fixed voters is left out.
-fn change_members(seed: u64, spec: &mut RunSpec) {
-    let mut s = Stream::new(seed, Purpose::Spec, 55);
-    let top = &mut spec.topology;
-    (top.reconfig, top.super_digest, top.forgetful_observers) = (true, true, false);
-    top.groups.clear();
-    top.weights.clear();
-    top.initial.clear();
-    top.next_files = seed >= NEWER_DRAWS && Stream::new(seed, Purpose::Spec, 67).permille(250);
-    top.voters = [3, 3, 3, 5][s.index(4)];
-    top.observers = s.between(1, 3) as u32;
-    spec.disk.budget = Budget::GoodQuorum;
-    spec.faults.hostile = false;
-    spec.checks.core = Core::All;
-    if seed >= NEWER_DRAWS && Stream::new(seed, Purpose::Spec, 66).permille(120) {
-        return replace_one(&mut s, spec);
-    }
-    more(seed, spec, &[("members", s.between(3, 9) as u32)]);
-    if seed < NEWER_DRAWS {
-        return;
-    }
-    if s.permille(600) {
-        spec.checks.core = Core::AllButOne;
-        if s.permille(850) {
-            let change = s.between(1, 4);
-            interrupt_change(&mut s, spec, change);
-        }
-    }
-    if s.permille(200) {
-        // Who has missed a change hears of it in an election, where bits flip.
-        let (from, to) = (Some("*".into()), Some("*".into()));
-        let noise =
-            Explicit::of(3, At::Us { us: s.between(500_000, 3_000_000) }, Fault::Corrupt { port: Port::Election });
-        spec.faults.explicit.push(Explicit { from, to, hold_ms: Some(s.between(2000, 8000) as i64), ..noise });
-    }
-}
-
-/// What operators do most: a server that is no member takes the place of a voter, or becomes one more, under load. Somebody dies in the
-/// middle of it.
-fn replace_one(s: &mut Stream, spec: &mut RunSpec) {
-    let voters = spec.topology.voters as usize;
-    let before: Vec<char> = (0..spec.servers()).map(|n| if n < voters { 'v' } else { '-' }).collect();
-    let mut after = before.clone();
-    let leaves = s.index(voters);
-    after[voters] = 'v';
-    let mut shape = Stream::new(spec.seed, Purpose::Spec, 68);
-    let grows = shape.permille(500);
-    if !grows {
-        after[leaves] = '-';
-    }
-    for (tick, roles) in [(8, before), (s.between(12, 16) as i64, after)] {
-        // The last client is the super user.
-        let (client, at, op, path) =
-            (spec.topology.clients, At::Tick { tick }, "reconfig".into(), roles.iter().collect());
-        spec.workload.explicit.push(ExplicitOp {
-            client,
-            at,
-            op,
-            path,
-            data: String::new(),
-            flags: String::new(),
-            version: -1,
-        });
-    }
-    spec.checks.core = Core::AllButOne;
-    if grows && shape.permille(600) {
-        stagger(s, spec, 2);
-    } else {
-        interrupt_change(s, spec, 2);
-    }
-}
-
-/// The leader dies for good in the change of this number, and leaves three lengths of log: one voter lacks the change, the others what
-/// follows it, and those without a vote have the most.
-fn stagger(s: &mut Stream, spec: &mut RunSpec, change: u64) {
-    const DEAF: u32 = 4;
-    let logs = |node: &String| At::Effect {
-        node: node.clone(),
-        effect: Effect::LogMembers.name().into(),
-        n: change,
-        when: When::After,
-    };
-    let followers: Vec<usize> = (0..spec.topology.voters as usize - 1).collect();
-    let (leader, unaware) = (names(&[followers.len()]), s.index(followers.len()));
-    for n in &followers {
-        let (node, hold_ms) = (names(&[*n]), Some(s.log_between(500, 2000) as i64));
-        let kill = Explicit {
-            node: Some(node.clone()),
-            hold_ms,
-            ..Explicit::new(11 + *n as u32, logs(&node), FaultKind::Kill)
-        };
-        let once_logged = Explicit { effect: Some(Effect::Ack.name().into()), value: Some(1), ..kill.clone() };
-        spec.faults.explicit.push(if *n == unaware { kill } else { once_logged });
-    }
-    if s.permille(500) {
-        // In a steady network a race between votes ends alike in every round.
-        spec.network.delay = Dist::Exp { min_us: s.log_between(500, 8000), mean_us: 50 };
-    }
-    let (from, to) = (Some(names(&followers)), Some(leader.clone()));
-    spec.faults.explicit.extend([
-        Explicit { from, to, hold_ms: Some(500), ..Explicit::new(DEAF, logs(&leader), FaultKind::OneWay) },
-        Explicit { node: Some(leader), ..Explicit::new(10, At::After { after: DEAF, ticks: 4 }, FaultKind::Kill) },
-    ]);
-}
-
-/// One server dies for good while the change of this number is on its way. Of the others some miss the change, and some what follows it.
-fn interrupt_change(s: &mut Stream, spec: &mut RunSpec, change: u64) {
-    const DEAF: u32 = 4;
-    // The last voter leads at first.
-    let lost = if s.permille(800) { spec.topology.voters as usize } else { 1 + s.index(spec.servers()) };
-    let deaf = s.permille(600);
-    let others: Vec<usize> = (0..spec.servers()).filter(|n| n + 1 != lost).collect();
-    for sid in 1..=spec.servers() {
-        let node = format!("s{sid}");
-        let at =
-            At::Effect { node: node.clone(), effect: Effect::LogMembers.name().into(), n: change, when: When::After };
-        let kill = Explicit { node: Some(node.clone()), ..Explicit::new(10 + sid as u32, at.clone(), FaultKind::Kill) };
-        let soon = Explicit {
-            effect: Some(Effect::Any.name().into()),
-            value: Some(s.log_between(2, 40) as i64),
-            ..kill.clone()
-        };
-        let hold_ms = Some(s.log_between(50, 2000) as i64);
-        let faults = if sid != lost {
-            match s.below(if sid <= spec.topology.voters as usize { 5 } else { 10 }) {
-                0 | 1 => vec![Explicit { hold_ms, ..kill }],
-                2 | 3 => vec![Explicit { hold_ms, ..soon }],
-                _ => Vec::new(),
-            }
-        } else if deaf {
-            // A leader that hears no acknowledgement goes on proposing behind the change.
-            let (from, to) = (Some(names(&others)), Some(node));
-            let later = At::After { after: DEAF, ticks: s.between(1, 4) as i64 };
-            vec![
-                Explicit { from, to, hold_ms: Some(500), ..Explicit::new(DEAF, at, FaultKind::OneWay) },
-                Explicit { at: later, ..kill },
-            ]
-        } else {
-            vec![soon]
-        };
-        spec.faults.explicit.extend(faults);
-    }
 }
 
 /// Clients, or servers, have to log in; now and then one server cannot.

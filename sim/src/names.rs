@@ -16,14 +16,28 @@ pub(crate) const fn port_number(port: Port) -> u16 {
     }
 }
 
+/// Where a change of the members can put them instead.
+pub(crate) const fn moved_port_number(port: Port) -> u16 {
+    match port {
+        Port::Client => 2181,
+        Port::Election => 3889,
+        Port::Quorum => 2889,
+    }
+}
+
+/// Whether this address has a [`moved_port_number`] that is not the usual one.
+pub(crate) fn is_moved(address: &str) -> bool {
+    address.ends_with("889") && resolve(address).is_some()
+}
+
 /// Which server, and which of its ports, an address of the configuration names.
 pub(crate) fn resolve(address: &str) -> Option<(usize, Port)> {
     let (host, port) = address.rsplit_once(':')?;
     let node: usize = host.strip_prefix('s')?.parse().ok()?;
     let port = match port {
         "2181" => Port::Client,
-        "3888" => Port::Election,
-        "2888" => Port::Quorum,
+        "3888" | "3889" => Port::Election,
+        "2888" | "2889" => Port::Quorum,
         _ => return None,
     };
     Some((node.checked_sub(1)?, port))

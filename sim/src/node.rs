@@ -17,6 +17,7 @@ use crate::digest::Digest;
 use crate::disk::SimDisk;
 use crate::durability::Durability;
 use crate::effect::Effect;
+use crate::names::is_moved;
 use crate::network::ConnId;
 use crate::process::{Machine, Process};
 use crate::rng::{Purpose, Stream};
@@ -115,6 +116,8 @@ pub(crate) struct Truth {
 #[derive(Debug, Default)]
 struct Held {
     listening: [bool; 3],
+    /// Ports that have their other number.
+    moved: [bool; 3],
     /// Those that it has asked for, in the order of their links' names …
     dialed: Vec<(ConnId, Port)>,
     /// … and those that it has accepted.
@@ -249,6 +252,14 @@ impl Node {
     }
     pub(crate) const fn listen(&mut self, port: Port, on: bool) {
         self.held.listening[number(port)] = on;
+    }
+    /// This port is at this address from now on.
+    pub(crate) fn bind(&mut self, port: Port, address: &str) {
+        self.held.moved[number(port)] = is_moved(address);
+    }
+    /// Whether this port has the number in this address.
+    pub(crate) fn is_bound_to(&self, port: Port, address: &str) -> bool {
+        self.held.moved[number(port)] == is_moved(address)
     }
 
     /// Digest of shared bytes that probably are those of the last time.

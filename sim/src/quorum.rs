@@ -20,14 +20,20 @@ impl Quorum {
         if groups.is_empty() { Self::plain(topology.voters as usize) } else { Self { groups } }
     }
 
-    /// Of the text of a configuration: every participant weighs 1.
+    /// Of the text of a configuration.
     pub(crate) fn of_members(text: &str) -> Self {
-        let voter = |line: &str| {
-            let (key, rest) = line.split_once('=')?;
-            let id: usize = key.strip_prefix("server.")?.parse().ok()?;
-            rest.contains(":participant").then_some((id.checked_sub(1)?, 1))
+        let entries = |prefix: &'static str| text.lines().filter_map(move |l| l.strip_prefix(prefix)?.split_once('='));
+        let voter = |id: &str| {
+            entries("server.").find(|(sid, line)| *sid == id && line.contains(":participant"))?;
+            let weight = entries("weight.").find(|(sid, _)| *sid == id).map_or(Some(1), |(_, w)| w.parse().ok())?;
+            Some((id.parse::<usize>().ok()?.checked_sub(1)?, weight))
         };
-        Self { groups: vec![text.lines().filter_map(voter).collect()] }
+        let mut groups: Vec<Vec<_>> =
+            entries("group.").map(|(_, ids)| ids.split(':').filter_map(voter).collect()).collect();
+        if groups.is_empty() {
+            groups.push(entries("server.").filter_map(|(id, _)| voter(id)).collect());
+        }
+        Self { groups }
     }
 
     /// The first so many servers vote, and heads are counted.

@@ -398,11 +398,13 @@ pub struct Checks {
     pub skip: Vec<String>,
     /// Whether the run is made twice and must be the same both times.
     pub twice: bool,
+    /// Where too few servers can trust their disks for a leader, an operator vouches for those that have never had data.
+    pub operator: bool,
 }
 
 impl Default for Checks {
     fn default() -> Self {
-        Self { safety: true, liveness: true, core: Core::RandomQuorum, skip: Vec::new(), twice: false }
+        Self { safety: true, liveness: true, core: Core::RandomQuorum, skip: Vec::new(), twice: false, operator: false }
     }
 }
 

@@ -350,6 +350,10 @@ impl<'a> World<'a> {
             None => cfg,
         };
         let node = &mut self.nodes[n];
+        if let Some(own) = members.member(cfg.sid) {
+            node.bind(Port::Quorum, &own.quorum);
+            node.bind(Port::Election, &own.election);
+        }
         let (now, script) = (node.clock.now(self.now), node.script.take());
         let cfg = PeerConfig { proposed: node.proposed.clone(), ..cfg };
         self.watcher.tell(Obs::Started { node: n, digests });
@@ -524,8 +528,7 @@ impl<'a> World<'a> {
         match action {
             Action::Listen(port) => self.nodes[n].listen(*port, true),
             Action::Unlisten(port) => self.nodes[n].listen(*port, false),
-            // Simulated servers are where they are: their addresses name them.
-            Action::Event(Event::PortMoves { .. }) => {}
+            Action::Event(Event::PortMoves { port, address }) => self.nodes[n].bind(*port, address),
             Action::Connect { link, port, address } => {
                 digest.number(link.0);
                 self.dial(n, *link, *port, address);

@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use crate::config::Ensemble;
+use crate::config::{Ensemble, Member, MemberKind};
 use crate::ids::Sid;
 
 const MARK: &str = "#candidate.";
@@ -24,9 +24,10 @@ const LINE_MAX: usize = 512;
 pub(super) struct Candidates(BTreeMap<Sid, Arc<str>>);
 
 impl Candidates {
-    /// The voters that `proposed` adds.
+    /// The voters that have a weight in `proposed` alone.
     pub(super) fn of(in_force: &Ensemble, proposed: &Ensemble) -> Self {
-        let new = proposed.voters().filter(|m| !in_force.is_voter(m.sid));
+        let weighs = |m: &Member| m.kind == MemberKind::Participant && (m.group.is_none() || m.weight > 0);
+        let new = proposed.voters().filter(|m| weighs(m) && !in_force.member(m.sid).is_some_and(weighs));
         Self(new.map(|m| (m.sid, m.quorum.clone())).collect())
     }
 

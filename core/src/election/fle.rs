@@ -309,22 +309,29 @@ impl Fle {
     }
 
     fn better(&self, new: &Vote, old: &Vote) -> bool {
-        let electable = self.verifier.weight(new.leader) > 0 || !self.verifier.is_voter(new.leader);
-        electable && self.is_above(new, old)
+        self.may_win(new.leader) && self.is_above(new, old)
+    }
+
+    /// A voter without weight wins no election, unless it is introduced: it votes for itself also where it has not heard of the proposal
+    /// that would give it one.
+    fn may_win(&self, candidate: Sid) -> bool {
+        let in_force = self.verifier.in_force();
+        let quorums = if candidate != self.me && in_force.is_voter(candidate) { in_force } else { &self.verifier };
+        quorums.weight(candidate) > 0 || !quorums.is_voter(candidate)
     }
 
     /// A notification arrived.
     pub fn on_notification(&mut self, now: Millis, n: &Arrival) -> Reaction {
-        self.on_vote(now, n, self.verifier.is_electable(n.vote.leader))
+        self.on_vote(now, n, false)
     }
 
-    /// The same, where it is known whether its candidate may be elected.
-    pub(super) fn on_vote(&mut self, now: Millis, n: &Arrival, electable: bool) -> Reaction {
+    /// The same. `introduced`: its candidate may be elected by members that this server has not heard of.
+    pub(super) fn on_vote(&mut self, now: Millis, n: &Arrival, introduced: bool) -> Reaction {
         let news = self.hear_of_data(now, n);
         if news == News::MayVote {
             // What the others had proposed while this server had no vote is looked at now.
             for (_, earlier) in self.stocked.clone().iter().chain(self.blank.clone().iter()) {
-                self.on_looking(now, earlier);
+                self.on_looking(now, earlier, false);
             }
             return Reaction::Broadcast;
         }
@@ -342,11 +349,11 @@ impl Fle {
             }
             return if n.state == VoterState::Looking { Reaction::Answer(n.sid) } else { Reaction::Nothing };
         }
-        if !electable {
+        if !introduced && !self.verifier.is_electable(n.vote.leader) {
             return Reaction::Nothing;
         }
         let reaction = match n.state {
-            VoterState::Looking => self.on_looking(now, n),
+            VoterState::Looking => self.on_looking(now, n, introduced),
             VoterState::Observing => Reaction::Nothing,
             VoterState::Following | VoterState::Leading => self.on_settled(now, n),
         };
@@ -405,13 +412,14 @@ impl Fle {
 
     /// Whether to vote as another server does. What others say of this server may be of before it lost its data: it votes for itself only
     /// with what it has.
-    fn prefers(&self, theirs: &Vote, to: &Vote) -> bool {
+    fn prefers(&self, theirs: &Vote, to: &Vote, introduced: bool) -> bool {
         let true_of_me = (theirs.zxid, theirs.epoch) == (self.own.zxid, self.own.epoch);
         let to = if to.leader == self.me && self.holds_back() { Vote { leader: NOBODY, ..*to } } else { *to };
-        (theirs.leader != self.me || true_of_me) && self.better(theirs, &to)
+        let may_win = self.may_win(theirs.leader) || (introduced && !self.mutants().has(Planted::NewWeightIsIgnored));
+        (theirs.leader != self.me || true_of_me) && may_win && self.is_above(theirs, &to)
     }
 
-    fn on_looking(&mut self, now: Millis, n: &Arrival) -> Reaction {
+    fn on_looking(&mut self, now: Millis, n: &Arrival, introduced: bool) -> Reaction {
         let stale = n.round < self.round;
         if !self.votes() && self.verifier.is_voter(self.me) {
             return Reaction::Nothing;
@@ -426,9 +434,9 @@ impl Fle {
         if n.round > self.round {
             let own = self.standing_vote(n).unwrap_or_else(|| self.initial_vote());
             self.round = n.round;
-            self.vote = if own.leader == NOBODY || self.prefers(&n.vote, &own) { n.vote } else { own };
+            self.vote = if own.leader == NOBODY || self.prefers(&n.vote, &own, introduced) { n.vote } else { own };
             changed = true;
-        } else if self.prefers(&n.vote, &self.vote) {
+        } else if self.prefers(&n.vote, &self.vote, introduced) {
             self.vote = n.vote;
             changed = true;
         }
@@ -592,19 +600,24 @@ impl Fle {
     }
 
     /// A server without a vote goes back to the round of the voters, who never come to its own. Proposed members that it has not heard of
-    /// may need it to agree with them.
+    /// may need it to agree with them. For the same reason one without weight gives up its vote for itself.
     pub(super) fn meet_in_round(&mut self, n: &Arrival) {
-        let asks = self.looking() && self.vote.leader == NOBODY;
         let elects = n.state == VoterState::Looking && self.verifier.is_voter(n.sid) && n.round > 0;
+        let is_hopeless = self.looking() && self.votes() && self.vote.leader == self.me && !self.may_win(self.me);
+        if is_hopeless && elects && n.vote.zxid > Zxid::ZERO && self.may_win(n.vote.leader) {
+            (self.vote, self.agree, self.quorum_since) = (NO_VOTE, Tally::new(), None);
+        }
+        let asks = self.looking() && self.vote.leader == NOBODY;
         if asks && elects && !self.mutants().has(Planted::NewVoterStaysInItsRound) {
             self.round = self.round.min(n.round);
         }
     }
 
-    /// Whether a candidate that is no voter here may be elected on this server's word. If its members were decided, every quorum of the
+    /// Whether a candidate that has no vote or no weight here may be elected on this server's word. If its members were decided, every quorum of the
     /// voters in force has one that knows them.
     pub(super) fn takes_candidate_of(&self, n: &Arrival) -> bool {
-        let is_new = n.vote.leader != self.me && !self.verifier.is_voter(n.vote.leader);
+        let is_new =
+            n.vote.leader != self.me && !(self.verifier.is_voter(n.vote.leader) && self.may_win(n.vote.leader));
         let vouches = self.looking() && self.verifier.is_voter(n.sid);
         is_new && vouches && !self.mutants().has(Planted::NewCandidateIsIgnored)
     }

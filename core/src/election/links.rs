@@ -4,6 +4,7 @@
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::net::SocketAddr;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -17,6 +18,7 @@ use crate::hash::IdMap;
 use crate::ids::{LinkId, Millis, Now, Sid};
 use crate::jute::Reader;
 use crate::message::{Known, Message};
+use crate::mutant::{Mutants, Planted};
 use crate::quorum::Verifier;
 use crate::wire::inbuf::InBuf;
 use crate::wire::notification::{FRAME_MAX, Hello, Notification, Vote, VoterState};
@@ -81,7 +83,7 @@ struct Remote {
     unreachable: bool,
     /// So many connections were made and given up, one after the other, without a word on them: its answers may take longer.
     silences: u32,
-    /// Where a server that is no member says that it is.
+    /// Where it says that it is, if the members have it elsewhere or nowhere: good for one connection.
     #[serde(default)]
     address: Option<Arc<str>>,
 }
@@ -181,6 +183,11 @@ fn frame_len(buf: &[u8], known: Option<(&Message, usize)>) -> Result<Option<usiz
     Ok((buf.len() >= 4 + len).then_some(4 + len))
 }
 
+/// Whether an address names no machine: a server may have its own line like that, to listen everywhere.
+fn is_any(address: &str) -> bool {
+    address.is_empty() || address.parse::<SocketAddr>().is_ok_and(|address| address.ip().is_unspecified())
+}
+
 /// All election connections of a server.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Links {
@@ -197,6 +204,7 @@ pub struct Links {
     /// reconfigEnabled: who wants to join is called, though nobody lists it yet.
     #[serde(default)]
     reconfig: bool,
+    mutants: Mutants,
     /// Servers that something is known of: of thousands of members most never speak with each other.
     remotes: BySid<Remote>,
     links: IdMap<LinkId, Link>,
@@ -223,6 +231,7 @@ impl Links {
             ensemble,
             proposed: None,
             reconfig: cfg.features.reconfig,
+            mutants: cfg.mutants,
             greeting: BTreeMap::new(),
             next: None,
         }
@@ -326,8 +335,8 @@ impl Links {
     }
 
     fn dial(&mut self, sid: Sid, ctx: &mut Ctx<'_>) {
-        let listed = self.member(sid).map(|member| member.election.clone());
-        let Some(address) = listed.or_else(|| self.remotes.get(sid)?.address.clone()) else { return };
+        let said = self.remotes.get(sid).and_then(|remote| remote.address.clone());
+        let Some(address) = said.or_else(|| Some(self.member(sid)?.election.clone())) else { return };
         let remote = self.remotes.or_default(sid);
         if remote.channel.is_none() && remote.dialing.is_none() {
             let link = ctx.out.connect(Port::Election, &address);
@@ -386,6 +395,7 @@ impl Links {
         if remote.channel == Some(link) {
             remote.channel = None;
             remote.undrained = 0;
+            remote.address = None;
             if self.member(sid).is_none() {
                 self.remotes.remove(sid);
             }
@@ -582,12 +592,8 @@ impl Links {
                 self.drop_link(old, CloseReason::Replaced, ctx.out);
             }
             self.drop_link(link, CloseReason::Done, ctx.out);
-            let stranger = self.member(sid).is_none();
-            let remote = self.remotes.or_default(sid);
-            remote.dirty = true;
-            if stranger {
-                remote.address = hello.addresses.first().map(|address| address.as_str().into());
-            }
+            self.note_address(hello, ctx);
+            self.remotes.or_default(sid).dirty = true;
             self.dial(sid, ctx);
             return Ok(());
         }
@@ -597,6 +603,25 @@ impl Links {
         }
         self.adopt(sid, link, ctx);
         Ok(())
+    }
+
+    /// Who is no member is called back where it says that it is. So is a member that a change has moved, of which this server may not have
+    /// heard: it hears of it in that call.
+    fn note_address(&mut self, hello: &Hello, ctx: &mut Ctx<'_>) {
+        let Some(said) = hello.addresses.first() else { return };
+        let has_moved = |member: &Member| self.reconfig && *member.election != **said && !is_any(said);
+        if self
+            .member(hello.sid)
+            .is_some_and(|member| !has_moved(member) || self.mutants.has(Planted::MovedMemberIsCalledWhereItWas))
+        {
+            return;
+        }
+        let remote = self.remotes.or_default(hello.sid);
+        if let Some(call) = remote.dialing.filter(|_| remote.address.is_none()) {
+            // A machine that is gone does not even refuse it.
+            self.drop_link(call, CloseReason::Replaced, ctx.out);
+        }
+        self.remotes.or_default(hello.sid).address = Some(said.as_str().into());
     }
 
     /// Calls servers that have not called back, and closes connections that never said hello.

@@ -219,7 +219,7 @@ impl Peer {
             // The term that completes a change comes behind the one that has proposed it.
             let promise = self.past.newest_promise.max(self.inherited_version().epoch());
             let mut zab = Leader::elected(promise, d.nothing_anywhere, &mut self.zab_ctx(now, out));
-            zab.inherits(self.inherited_version());
+            zab.completes(self.logged_members().map_or_else(|| self.inherited_version(), |next| Zxid(next.version)));
             self.state = State::Leading(Box::new(self.primary(zab)));
             return;
         };

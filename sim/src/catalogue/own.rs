@@ -335,6 +335,27 @@ pub(super) const ROWS: &[Row] = &[
         violates: &["L1", "L7"],
     },
     Row {
+        id: "Q60",
+        source: "found by seeds (20000287)",
+        mutation: "A voter that weighs nothing is not elected by those who have missed the change that gives it a weight",
+        applies: Applies::AsIs,
+        violates: &["L1", "L7"],
+    },
+    Row {
+        id: "Q61",
+        source: "docs/protocol/quorum.md 12",
+        mutation: "A member is called back where the own members have it, though it says that it is elsewhere",
+        applies: Applies::AsIs,
+        violates: &["L1", "L2", "L7"],
+    },
+    Row {
+        id: "Q62",
+        source: "docs/protocol/quorum.md 12",
+        mutation: "A leader refuses a new voter with a later epoch, though that one has not heard of the change and can never be elected",
+        applies: Applies::AsIs,
+        violates: &["L1", "L7"],
+    },
+    Row {
         id: "Q65",
         source: "docs/protocol/quorum.md 13",
         mutation: "A server whose login was refused is heard in elections",

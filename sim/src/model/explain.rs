@@ -163,7 +163,8 @@ fn new_members_of(wanted: Option<&str>, ids: &[Id<'_>], txn: &Txn<'_>) -> Result
         Txn::SetData { path, data: Some(data), version: -1 } if may && &**path == "/zookeeper/config" => {
             let text = String::from_utf8_lossy(data);
             let servers = |text: &str| {
-                let roles = text.lines().filter_map(|line| Some(line.split_once(';')?.0.to_owned()));
+                let lines = text.lines().filter(|line| !line.starts_with("version="));
+                let roles = lines.map(|line| line.split_once(';').map_or(line, |(servers, _)| servers).to_owned());
                 roles.collect::<Vec<_>>()
             };
             let same = wanted.is_none_or(|wanted| servers(wanted) == servers(&text));

@@ -37,6 +37,7 @@ const SIMPLE: &[Simple] = &[
     |s| s.topology.forgetful_observers = false,
     |s| s.topology.observer_masters = false,
     |s| s.topology.next_files = false,
+    |s| s.checks.operator = false,
     |s| {
         s.topology.groups.clear();
         s.topology.weights.clear();

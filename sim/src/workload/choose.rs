@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::fmt::Write;
 
 use super::OPS;
+use super::members::weighed;
 use super::odd::odd;
 use super::op::{Create, Kind, Life, Op, Part, ReadPart, Rights, WatchMode};
 use crate::rng::{Purpose, Stream};
@@ -85,6 +86,9 @@ pub(crate) struct Chooser {
     is_super: bool,
     /// What it has asked the members to be last: who votes, who observes, and who is none, by letters.
     members: Vec<u8>,
+    /// The one server whose ports change: whoever has missed that must find the others where they were.
+    mover: usize,
+    has_moved: bool,
     /// What must come next: parents of what is made later, a read behind its write.
     first: VecDeque<Op>,
 }
@@ -121,6 +125,8 @@ impl Chooser {
             own: VecDeque::new(),
             is_super: super::is_super(spec, client),
             members: (0..spec.servers()).map(|n| if spec.is_voter(n) { b'v' } else { b'o' }).collect(),
+            mover: Stream::new(spec.seed, Purpose::Spec, 70).index(spec.servers()),
+            has_moved: false,
             first,
         }
     }
@@ -221,7 +227,18 @@ impl Chooser {
                 let data = self.data();
                 return odd(&mut self.stream, self.is_super, data);
             }
-            "members" => return self.change_members(),
+            "members" | "weights" | "ports" if !self.is_super && self.stream.permille(900) => {
+                return Op { data: self.data(), ..Op::new(Kind::Set, self.register()) };
+            }
+            "members" => return Op::new(Kind::Reconfig, self.change_members()),
+            "weights" => {
+                let letters = if self.stream.permille(500) { self.change_members() } else { self.letters() };
+                return Op::new(Kind::Reconfig, weighed(&letters, &mut self.stream));
+            }
+            "ports" => {
+                self.has_moved = !self.has_moved;
+                return Op::new(Kind::Reconfig, self.letters());
+            }
             "nap" if self.stream.permille(250) => return Op::new(Kind::Nap, ""),
             "check" => Op::new(Kind::Check, self.register()),
             "move" => Op::new(Kind::Move, ""),
@@ -270,10 +287,7 @@ impl Chooser {
     }
 
     /// Some servers get another role, or leave, or come back; at least three vote.
-    fn change_members(&mut self) -> Op {
-        if !self.is_super && self.stream.permille(900) {
-            return Op { data: self.data(), ..Op::new(Kind::Set, self.register()) };
-        }
+    fn change_members(&mut self) -> String {
         let changes = if self.stream.permille(600) { 1 } else { self.members.len() as u64 };
         for _ in 0..changes {
             let n = self.stream.index(self.members.len());
@@ -283,7 +297,13 @@ impl Chooser {
             let n = self.stream.index(self.members.len());
             self.members[n] = b'v';
         }
-        Op::new(Kind::Reconfig, String::from_utf8_lossy(&self.members))
+        self.letters()
+    }
+
+    fn letters(&self) -> String {
+        let moved = |n: usize| self.has_moved && n == self.mover;
+        let letter = |(n, role): (usize, &u8)| char::from(if moved(n) { role.to_ascii_uppercase() } else { *role });
+        self.members.iter().enumerate().map(letter).collect()
     }
 
     fn container(&mut self) -> Op {

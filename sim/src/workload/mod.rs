@@ -2,6 +2,7 @@
 
 mod choose;
 mod letters;
+mod members;
 mod odd;
 mod op;
 
@@ -9,7 +10,7 @@ use crate::rng::{Purpose, Stream, number_of};
 pub(crate) use choose::Chooser;
 pub use letters::is_write;
 pub(crate) use letters::{flags_of, keys_of, names};
-pub(crate) use op::members_text;
+pub(crate) use members::members_text;
 pub(crate) use op::{Create, Kind, Op};
 
 use std::collections::BTreeMap;
@@ -47,10 +48,12 @@ pub const OPS: &[&str] = &[
     "hard-quota",
     "odd",
     "members",
+    "weights",
+    "ports",
 ];
 
 /// Operations of mixes that are given, or of draws that add them.
-const NEVER_DRAWN: &[&str] = &["members"];
+const NEVER_DRAWN: &[&str] = &["members", "weights", "ports"];
 
 /// Those that change the connection or the session itself, and quotas: rare in any mix.
 pub(crate) const RARE: &[&str] = &["check", "move", "renew", "quota", "nap"];

@@ -2,13 +2,11 @@
 
 use std::borrow::Cow;
 
-use quorate_core::event::Port;
 use quorate_core::jute::JStr;
 use quorate_core::wire::client::{self, Request};
 use quorate_core::wire::records::{Acl, Id, op, perm};
 
 use super::PEOPLE;
-use crate::names::{host_name, port_number};
 
 /// A kind of operation.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -280,7 +278,7 @@ impl Op {
             Kind::Reconfig if !self.path.contains('=') => Request::Reconfig {
                 joining: None,
                 leaving: None,
-                new_members: Some(members_text(&self.path).into()),
+                new_members: Some(super::members_text(&self.path).into()),
                 config_id: self.version.into(),
             },
             Kind::Reconfig => {
@@ -381,21 +379,6 @@ impl Op {
         };
         Request::Create(client::Create { op, path, data: self.said(), acl: create.rights.acl(), flags, ttl })
     }
-}
-
-/// Server lines of members that are given by letters, one for each server: `v` votes, `o` observes, others do not belong.
-pub(crate) fn members_text(letters: &str) -> String {
-    let line = |(node, letter): (usize, char)| {
-        let role = match letter {
-            'v' => "participant",
-            'o' => "observer",
-            _ => return None,
-        };
-        let (host, port) = (host_name(node), port_number);
-        let (quorum, election, client) = (port(Port::Quorum), port(Port::Election), port(Port::Client));
-        Some(format!("server.{}={host}:{quorum}:{election}:{role};{client}", node + 1))
-    };
-    letters.chars().enumerate().filter_map(line).collect::<Vec<_>>().join("\n")
 }
 
 impl Rights {

@@ -50,6 +50,7 @@ impl World<'_> {
         let found = found.map(|(name, port)| (self.net.host_of(name), port));
         // Each port is where the configuration has it: nobody listens for this kind elsewhere.
         let target = found.filter(|(node, there)| *node < self.servers() && *there == port);
+        let target = target.filter(|(node, _)| self.nodes[*node].is_bound_to(port, address));
         let to = target.map_or(n, |(node, _)| node) as u32;
         let conn = self.net.open(port, from, to);
         self.nodes[n].dialed(link, conn, port);

@@ -1,4 +1,4 @@
-//! A server that only proposed members give a vote stands for election last (docs/protocol/quorum.md 12).
+//! A server that only proposed members give a vote, or a weight, stands for election last (docs/protocol/quorum.md 12).
 //!
 //! Voters of Java cannot follow it: they ignore it, or elect it and do not find its address. So it votes for whoever is as far. Where it is
 //! ahead it lets the others try without it, then stands, and withdraws again if nothing comes of that.
@@ -30,7 +30,7 @@ pub(super) enum Candidacy {
 
 impl Fle {
     fn is_new(&self, sid: Sid) -> bool {
-        self.verifier.is_joint() && !self.verifier.in_force().is_voter(sid)
+        self.verifier.in_force().weight(sid) == 0 && self.verifier.weight(sid) > 0
     }
 
     fn is_new_voter(&self) -> bool {

@@ -8,6 +8,7 @@ use crate::error::CloseReason;
 use crate::event::{Event, Health};
 use crate::ids::{Epoch, LinkId, Sid, Zxid};
 use crate::jute::Put;
+use crate::mutant::Planted;
 use crate::quorum::{Tally, Verifier};
 use crate::wire::packet::kind;
 use crate::zab::handler::{Handler, Stage};
@@ -31,8 +32,8 @@ pub(super) struct Discovery {
     health: Health,
     /// Our current epoch and newest zxid: no voter may have more.
     summary: (Epoch, Zxid),
-    /// The version of proposed members that this log ends before (`peer/inherited.rs`).
-    inherited: Zxid,
+    /// The version of the members that are proposed; zero if there are none.
+    proposed: Zxid,
     /// Voters that are here before the epoch is fixed, this server included.
     heard: Tally,
     /// Voters that have promised the epoch, …
@@ -53,7 +54,7 @@ impl Discovery {
             nothing_anywhere,
             health: ctx.disk.health(),
             summary: (ctx.disk.current_epoch(), ctx.history.last()),
-            inherited: Zxid::ZERO,
+            proposed: Zxid::ZERO,
             heard,
             promised: Tally::new(),
             sound: Tally::new(),
@@ -61,10 +62,13 @@ impl Discovery {
         }
     }
 
-    /// Whether this learner may have something decided that this server lacks. What stands before a change the voters in force decide alone:
-    /// a new one may have more of that without having heard of the change, so that it can never be elected.
+    /// Whether this learner may have something decided that this server lacks. A new voter whose log ends before the change has not: the
+    /// voters in force decide alone what stands there, and whether another epoch has begun without it. It may have more of both, and yet
+    /// can never be elected.
     fn is_behind(&self, sid: Sid, current: Epoch, last: Zxid, verifier: &Verifier) -> bool {
-        let has_no_say = !verifier.in_force().is_voter(sid) && current == self.summary.0 && last < self.inherited;
+        let has_no_say = verifier.in_force().weight(sid) == 0
+            && last < self.proposed
+            && !verifier.mutants().has(Planted::UnawareNewVoterHasASay);
         (current, last) > self.summary && !has_no_say
     }
 
@@ -96,9 +100,9 @@ impl Discovery {
 }
 
 impl Leader {
-    /// This server was elected with inherited members of this version.
-    pub(crate) const fn inherits(&mut self, version: Zxid) {
-        self.discovery.inherited = version;
+    /// This server was elected with proposed members of this version.
+    pub(crate) const fn completes(&mut self, version: Zxid) {
+        self.discovery.proposed = version;
     }
 
     pub(super) fn fix_epoch(&mut self, ctx: &mut Ctx<'_>) {

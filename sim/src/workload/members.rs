@@ -1,0 +1,73 @@
+//! Members as a `reconfig` of a scenario names them: one letter for each server.
+//!
+//! | letter | the server |
+//! | --- | --- |
+//! | `v`, `o` | votes, observes |
+//! | `V`, `O` | the same, at other ports for elections and learners |
+//! | `0`, `2`, `3` | votes with this weight, in the first group: there `v` weighs 1 |
+//! | `b`, `c` | votes in the second, the third group |
+//! | any other | is no member |
+
+use quorate_core::event::Port;
+
+use crate::names::{host_name, moved_port_number, port_number};
+use crate::quorum::Quorum;
+use crate::rng::Stream;
+
+/// Group and weight of a voter.
+fn place(letter: char) -> Option<(usize, u32)> {
+    match letter {
+        'v' | 'V' => Some((1, 1)),
+        '0' | '2' | '3' => Some((1, letter.to_digit(10)?)),
+        'b' => Some((2, 1)),
+        'c' => Some((3, 1)),
+        _ => None,
+    }
+}
+
+/// The lines of these members.
+pub(crate) fn members_text(letters: &str) -> String {
+    let servers = || (1..).zip(letters.chars());
+    let line = |(sid, letter): (usize, char)| {
+        let role = if matches!(letter, 'o' | 'O') { "observer" } else { place(letter).map(|_| "participant")? };
+        let port = if letter.is_ascii_uppercase() { moved_port_number } else { port_number };
+        let (quorum, election, client) = (port(Port::Quorum), port(Port::Election), port(Port::Client));
+        Some(format!("server.{sid}={}:{quorum}:{election}:{role};{client}", host_name(sid - 1)))
+    };
+    let mut lines: Vec<String> = servers().filter_map(line).collect();
+    let voters: Vec<(usize, (usize, u32))> = servers().filter_map(|(sid, l)| Some((sid, place(l)?))).collect();
+    if voters.iter().any(|(_, place)| *place != (1, 1)) {
+        for group in 1..=3 {
+            let sids: Vec<String> = voters.iter().filter(|v| v.1.0 == group).map(|v| v.0.to_string()).collect();
+            lines.extend((!sids.is_empty()).then(|| format!("group.{group}={}", sids.join(":"))));
+        }
+        let weight = |(sid, letter)| format!("weight.{sid}={}", place(letter).map_or(1, |(_, weight)| weight));
+        lines.extend(servers().filter(|server| line(*server).is_some()).map(weight));
+    }
+    lines.join("\n")
+}
+
+/// The same members with groups or weights, such that any one of them can be missed. Where none are drawn, heads count.
+pub(super) fn weighed(letters: &str, stream: &mut Stream) -> String {
+    const TRIES: usize = 8;
+    let choice: &[char] =
+        [&['v', 'v', '0'][..], &['v', 'v', '0', '2', '3'], &['v', 'b', 'c', 'b', 'c', '0', '2']][stream.index(3)];
+    let mut draw = || letters.chars().map(|l| if l == 'v' { choice[stream.index(choice.len())] } else { l }).collect();
+    let bears_a_loss = |drawn: &String| {
+        let quorum = Quorum::of_members(&members_text(drawn));
+        (0..drawn.len()).all(|lost| quorum.decides(|n| n != lost))
+    };
+    (0..TRIES).map(|_| draw()).find(bears_a_loss).unwrap_or_else(|| letters.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn letters_become_lines() {
+        assert_eq!(members_text("v-O"), "server.1=s1:2888:3888:participant;2181\nserver.3=s3:2889:3889:observer;2181");
+        let text = members_text("0obv");
+        assert!(text.ends_with("\ngroup.1=1:4\ngroup.2=3\nweight.1=0\nweight.2=1\nweight.3=1\nweight.4=1"), "{text}");
+    }
+}
