@@ -398,7 +398,7 @@ pub struct Checks {
     pub skip: Vec<String>,
     /// Whether the run is made twice and must be the same both times.
     pub twice: bool,
-    /// Where too few servers can trust their disks for a leader, an operator vouches for those that have never had data.
+    /// Where too few servers can trust their disks for a leader, an operator does what can be done without a loss.
     pub operator: bool,
 }
 

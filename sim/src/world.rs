@@ -7,6 +7,7 @@ mod leftovers;
 mod links;
 mod logins;
 mod member_files;
+mod operator;
 mod patience;
 mod visitors;
 
@@ -119,6 +120,7 @@ pub(crate) struct World<'a> {
     pub(crate) work: Work,
     pub(crate) tally: Tally,
     pub(crate) terms: Terms,
+    operator: operator::Operator,
     /// Whose code is running: a panic is its.
     running: Option<usize>,
     between: Option<crate::Between<'a>>,
@@ -178,6 +180,7 @@ impl<'a> World<'a> {
                 recorded: options.record.then(Vec::new),
             },
             tally: Tally::default(),
+            operator: operator::Operator::default(),
             terms: Terms { count: 0, epoch_len: setup::epoch_len(spec), anew_at: 0, members: 0, established_at: 0 },
             running: None,
             between,
@@ -600,6 +603,7 @@ impl<'a> World<'a> {
             }
             _ => {}
         }
+        self.operator.hear(event);
         if self.spec.topology.next_files {
             self.write_proposed(n, event);
         }

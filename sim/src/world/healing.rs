@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_core::event::{Dir, FileName, Port, Role};
+use quorate_core::event::{Port, Role};
 use quorate_core::ids::Zxid;
 
 use crate::fact::Earlier;
@@ -64,8 +64,6 @@ pub(crate) struct Progress {
     left_at: Option<Micros>,
     /// Nothing was left over any more, once: only snapshots may still be due.
     tidied: bool,
-    /// An operator has done what can be done.
-    vouched: bool,
 }
 
 impl World<'_> {
@@ -153,27 +151,7 @@ impl World<'_> {
         true
     }
 
-    /// What the leader's warning advises (docs/disk-and-recovery.md, "When no leader is elected"), where it costs no write: servers that have
-    /// never had data begin again with the file `initialize`. Returns whether there were any.
-    fn vouch_for_empty_servers(&mut self) -> bool {
-        let core = self.progress.core.clone();
-        let is_new = |n: &usize| !self.spoiled(*n) && self.nodes[*n].truth.durable == Zxid::ZERO;
-        let empty: Vec<usize> = core.iter().copied().filter(is_new).collect();
-        if !self.spec.checks.operator || self.progress.vouched || empty.is_empty() {
-            return false;
-        }
-        for n in empty {
-            self.stop(n, Down::Kill);
-            self.nodes[n].booting = false;
-            self.nodes[n].disk.install(&FileName::new(Dir::Base, "initialize"), &[]);
-            self.watcher.note_of(n, format_args!("an operator creates the file initialize"));
-        }
-        self.heal_core(core);
-        self.progress.vouched = true;
-        true
-    }
-
-    fn heal_core(&mut self, core: Vec<usize>) {
+    pub(super) fn heal_core(&mut self, core: Vec<usize>) {
         let hosts = self.nodes.len() + self.clients.len();
         self.net.core = (0..hosts).map(|h| h >= self.nodes.len() || core.contains(&h)).collect();
         for n in &core {
@@ -462,7 +440,7 @@ impl World<'_> {
                 self.plan_judge();
             }
             None => self.fail(Verdict::LivenessFailure, owed),
-            Some(_) if self.widen_core() || self.vouch_for_empty_servers() => {
+            Some(_) if self.widen_core() || self.call_operator() => {
                 self.excuses.core_widened = true;
                 self.plan_judge();
             }

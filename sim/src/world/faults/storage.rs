@@ -15,7 +15,7 @@ const EPOCH_FILES: [&str; 3] = ["acceptedEpoch", "currentEpoch", "state"];
 
 impl World<'_> {
     /// What happens to the disk of a server. Where files come or go the server is down meanwhile.
-    pub(super) fn strike_storage(&mut self, by: u32, n: usize, fault: Fault) -> bool {
+    pub(in crate::world) fn strike_storage(&mut self, by: u32, n: usize, fault: Fault) -> bool {
         let seed = self.spec.seed;
         let luck = |choice: Choice| Stream::new(seed, Purpose::Rot, 1 + choice.number());
         let what = match fault {

@@ -1,0 +1,79 @@
+//! What an operator does when too few disks are trusted for a leader (docs/disk-and-recovery.md, "When no leader is elected").
+//!
+//! A real one risks writes with it. This one knows what was decided and who has it, and acts only where nothing is lost.
+
+use quorate_core::event::{Dir, Event, FileName};
+use quorate_core::ids::Zxid;
+
+use crate::observe::Down;
+use crate::quorum::Quorum;
+use crate::spec::Fault;
+use crate::world::World;
+
+/// What the operator knows, and has done.
+#[derive(Debug, Default)]
+pub(super) struct Operator {
+    /// The newest transaction that was decided.
+    decided: Zxid,
+    /// The newest members in force, where they have changed.
+    members: Option<(i64, Quorum)>,
+    has_vouched: bool,
+}
+
+impl Operator {
+    pub(super) fn hear(&mut self, event: &Event) {
+        match event {
+            Event::Decided(zxid) | Event::Applied { zxid, .. } => self.decided = self.decided.max(*zxid),
+            Event::MembersInForce { version, text }
+                if self.members.as_ref().is_none_or(|(known, _)| known < version) =>
+            {
+                self.members = Some((*version, Quorum::of_members(&String::from_utf8_lossy(text))));
+            }
+            _ => {}
+        }
+    }
+}
+
+impl World<'_> {
+    /// Takes the next step, and heals the core anew. Returns whether there was one.
+    pub(super) fn call_operator(&mut self) -> bool {
+        let has_acted = self.spec.checks.operator && (self.vouch_for_empty_servers() || self.replace_damaged_disk());
+        if has_acted {
+            self.heal_core(self.progress.core.clone());
+        }
+        has_acted
+    }
+
+    /// Servers without data begin again with the file `initialize`, unless a fault has taken their data.
+    fn vouch_for_empty_servers(&mut self) -> bool {
+        let is_new = |n: &usize| !self.spoiled(*n) && self.nodes[*n].truth.durable == Zxid::ZERO;
+        let empty: Vec<usize> = self.progress.core.iter().copied().filter(is_new).collect();
+        if empty.is_empty() || std::mem::replace(&mut self.operator.has_vouched, true) {
+            return false;
+        }
+        for n in empty {
+            self.stop(n, Down::Kill);
+            self.nodes[n].booting = false;
+            self.nodes[n].disk.install(&FileName::new(Dir::Base, "initialize"), &[]);
+            self.watcher.note_of(n, format_args!("an operator creates the file initialize"));
+        }
+        true
+    }
+
+    /// The only spoiled disk gives way to an empty one, if another voter has all that was decided.
+    fn replace_damaged_disk(&mut self) -> bool {
+        let spoiled: Vec<usize> = (0..self.nodes.len()).filter(|n| self.spoiled(*n)).collect();
+        let first = Quorum::of(&self.spec.topology);
+        let voters = self.operator.members.as_ref().map_or(&first, |(_, voters)| voters);
+        let may_lead = |n: usize| !self.spoiled(n) && voters.place(n).is_some_and(|(_, weight)| weight > 0);
+        let has_all = |n: &usize| may_lead(*n) && self.nodes[*n].truth.durable >= self.operator.decided;
+        match spoiled[..] {
+            [n] if !self.nodes[n].truth.wiped && self.progress.core.iter().any(has_all) => {
+                self.strike_storage(0, n, Fault::Wipe);
+                self.nodes[n].booting = false;
+                true
+            }
+            _ => false,
+        }
+    }
+}
