@@ -32,7 +32,8 @@ const LAYERS: &[(&str, &[&[&str]])] = &[
             &["ballot", "catalogue", "digest", "effect", "json_position", "names", "past", "process", "rng", "time"],
             // What a run is told, and what happened in it.
             &["clock", "coverage", "disk", "fact", "model", "spec"],
-            &["durability", "initial", "observe", "quorum", "workload"],
+            &["quorum"],
+            &["durability", "initial", "observe", "workload"],
             // Who draws, reads, judges and tells runs.
             &["check", "draw", "report", "scenario", "shrink"],
             &["network", "setup", "watcher"],
