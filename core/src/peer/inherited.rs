@@ -26,9 +26,12 @@ impl Peer {
 
     /// Whether neither the members in force nor the log tell what has become of this proposal.
     fn is_open(&self, next: &Ensemble) -> bool {
+        self.is_beyond_the_log(next) && self.logged_members().is_none()
+    }
+
+    fn is_beyond_the_log(&self, next: &Ensemble) -> bool {
         let is_newer = self.cfg.ensemble.as_ref().is_some_and(|own| next.version > own.version);
-        let is_unlogged = Zxid(next.version) > self.history.last() && self.logged_members().is_none();
-        self.cfg.features.reconfig && is_newer && is_unlogged
+        self.cfg.features.reconfig && is_newer && Zxid(next.version) > self.history.last()
     }
 
     /// The log was read: it may know better than the file with which this server was started.
@@ -40,8 +43,9 @@ impl Peer {
         }
     }
 
+    /// Also behind members that the log proposes: it counts once those are in force.
     fn inherit(&mut self, next: Arc<Configuration>, out: &mut Outbox) {
-        if self.is_open(&next) && !self.cfg.mutants.has(Planted::InheritedChangeIsIgnored) {
+        if self.is_beyond_the_log(&next) && !self.cfg.mutants.has(Planted::InheritedChangeIsIgnored) {
             out.event(Event::MembersInherited(Some(next.text().clone())));
             self.inherited = Some(next);
         }
