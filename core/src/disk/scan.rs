@@ -130,6 +130,11 @@ impl LogScan {
         self.mode = Mode::Records(Scanner::new(PAYLOAD_MAX.min(usize::try_from(length).unwrap_or(usize::MAX))));
     }
 
+    /// Whether the records that were read reach up to here.
+    pub(super) fn has_seen(&self, zxid: Zxid) -> bool {
+        self.last > self.setup.base || self.previous.as_ref().is_some_and(|record| record.zxid >= zxid)
+    }
+
     /// Whether nothing that follows can change the verdict.
     pub(super) fn is_over(&self) -> bool {
         self.damaged.is_some()
