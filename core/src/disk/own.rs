@@ -69,7 +69,9 @@ impl Disk {
         self.log.roll();
         // What is logged and not applied is not in this snapshot: it counts for the next one.
         let ahead = if self.log.last.epoch() == zxid.epoch() { zxid.counter() } else { 0 };
-        self.log.count = records.min(self.log.last.counter().saturating_sub(ahead).into());
+        // The tree of an observer without a log is beyond all of it.
+        let unapplied = if zxid > self.log.last { 0 } else { self.log.last.counter().saturating_sub(ahead) };
+        self.log.count = records.min(unapplied.into());
         self.log.bytes = bytes / records.max(1) * self.log.count;
         let (log_records, log_bytes) = (records - self.log.count, bytes - self.log.bytes);
         self.draw_due();

@@ -189,6 +189,33 @@ fn empty_is_empty_until_meant_or_synchronised() {
 }
 
 #[test]
+fn an_observer_without_a_log_misses_the_snapshot_from_which_it_has_gone_on() {
+    let mut cfg = config();
+    (cfg.storage.observer_sync, cfg.storage.snap_count, cfg.storage.small_snapshot) = (false, 2, u64::MAX);
+    let mut rig = lived(&cfg, 3);
+    assert!(rig.disk.snapshot_due());
+    rig.call(|d, out| d.write_accepted(2, out));
+    rig.settle().expect("no budget");
+    rig.call(|d, out| d.write_current(2, out));
+    rig.settle().expect("no budget");
+    rig.snapshot(z(2, 5));
+    rig.settle().expect("no budget");
+    assert!(!rig.disk.snapshot_due(), "this one has all that was logged");
+
+    let mut rig = Rig::recover(&cfg, rig.store);
+    assert_eq!((rig.recovered().health, rig.recovered().last_logged), (Health::Intact, z(2, 5)));
+    rig.call(|d, out| d.write_accepted(3, out));
+    rig.settle().expect("no budget");
+    rig.call(|d, out| d.write_current(3, out));
+    rig.settle().expect("no budget");
+    rig.append(&[z(3, 1)]);
+    rig.settle().expect("no budget");
+    assert_eq!(Rig::recover(&cfg, rig.store.clone()).recovered().health, Health::Intact);
+    rig.store.remove(Dir::Data, "snapshot.200000005");
+    assert_eq!(Rig::recover(&cfg, rig.store).recovered().health, Health::Damaged);
+}
+
+#[test]
 fn our_files_beside_a_wiped_data_directory_give_way() {
     let mut store = lived(&config(), 3).store;
     for name in store.names(Dir::Data) {
