@@ -2,14 +2,16 @@
 
 mod members;
 
+use quorate_core::event::Port;
+
 use crate::catalogue::{NEW_DRAWS, NEWER_DRAWS};
 use crate::rng::number_of;
 use crate::workload::drawn_mix;
 
 use crate::rng::{Purpose, Stream};
 use crate::spec::{
-    At, Budget, Core, Dist, Explicit, FaultKind, Generator, InitialDisk, Limits, Mode, RunSpec, SCHEDULES, Schedule,
-    Target, Timing,
+    At, Budget, Core, Dist, Explicit, Fault, FaultKind, Generator, InitialDisk, Limits, Mode, RunSpec, SCHEDULES,
+    Schedule, Target, Timing,
 };
 use members::change_members;
 pub(crate) use members::reconfigures;
@@ -86,10 +88,27 @@ fn seeded(seed: u64) -> RunSpec {
     }
     if reconfigures(seed) {
         change_members(seed, &mut spec);
+    } else if seed >= NEWER_DRAWS
+        && spec.topology.groups.is_empty()
+        && spec.topology.initial.is_empty()
+        && feature(71, 20)
+    {
+        noisy_election(&mut spec);
     } else {
         logins(seed, &mut spec);
     }
     spec
+}
+
+/// Two of four voters hold one round of an election for as long as the faults last, and bits flip in their votes. Then a third one comes.
+fn noisy_election(spec: &mut RunSpec) {
+    (spec.topology.voters, spec.checks.core) = (4, Core::AllButOne);
+    let (at, hold_ms) = (At::Tick { tick: 10 }, Some((spec.timing.fault_ticks - 11) * spec.timing.tick_ms));
+    let kill = |id, node: &str| Explicit { node: Some(node.into()), ..Explicit::new(id, at.clone(), FaultKind::Kill) };
+    let noise = Explicit::of(56, at.clone(), Fault::Corrupt { port: Port::Election });
+    let noise = Explicit { from: Some("*".into()), to: Some("*".into()), hold_ms, ..noise };
+    spec.faults.explicit = vec![kill(1, "s3"), Explicit { hold_ms, ..kill(2, "s4") }, noise];
+    (spec.faults.swarm, spec.faults.hostile) = (false, false);
 }
 
 /// Clients, or servers, have to log in; now and then one server cannot.
