@@ -215,8 +215,8 @@ impl Disk {
             // ZooKeeper purges too: nothing says that the log from before the oldest snapshot is still there.
             self.state.behind = self.files.snaps.first().map_or(Zxid::ZERO, |s| s.zxid);
         }
-        if !self.cfg.storage.observer_sync && r.scan.as_ref().is_some_and(|scan| !scan.has_seen(last)) {
-            // An observer without a log goes on from this snapshot: nothing leads to it from an older one, and where an epoch begins behind it
+        if r.scan.as_ref().is_some_and(|scan| !scan.has_seen(last)) {
+            // As of an observer that has kept no log: nothing leads to this snapshot from an older one, and where an epoch begins behind it
             // no zxid would show that.
             self.state.behind = self.state.behind.max(last);
         }

@@ -202,6 +202,8 @@ fn an_observer_without_a_log_misses_the_snapshot_from_which_it_has_gone_on() {
     rig.settle().expect("no budget");
     assert!(!rig.disk.snapshot_due(), "this one has all that was logged");
 
+    // Also if it is to keep a log from now on.
+    cfg.storage.observer_sync = true;
     let mut rig = Rig::recover(&cfg, rig.store);
     assert_eq!((rig.recovered().health, rig.recovered().last_logged), (Health::Intact, z(2, 5)));
     rig.call(|d, out| d.write_accepted(3, out));
