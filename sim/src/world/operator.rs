@@ -60,20 +60,19 @@ impl World<'_> {
         true
     }
 
-    /// The only spoiled disk gives way to an empty one, if another voter has all that was decided.
+    /// One spoiled disk gives way to an empty one, a voter's first, if another voter has all that was decided.
     fn replace_damaged_disk(&mut self) -> bool {
-        let spoiled: Vec<usize> = (0..self.nodes.len()).filter(|n| self.spoiled(*n)).collect();
         let first = Quorum::of(&self.spec.topology);
         let voters = self.operator.members.as_ref().map_or(&first, |(_, voters)| voters);
         let may_lead = |n: usize| !self.spoiled(n) && voters.place(n).is_some_and(|(_, weight)| weight > 0);
         let has_all = |n: &usize| may_lead(*n) && self.nodes[*n].truth.durable >= self.operator.decided;
-        match spoiled[..] {
-            [n] if !self.nodes[n].truth.wiped && self.progress.core.iter().any(has_all) => {
-                self.strike_storage(0, n, Fault::Wipe);
-                self.nodes[n].booting = false;
-                true
-            }
-            _ => false,
+        let damaged = self.progress.core.iter().copied().filter(|n| self.spoiled(*n) && !self.nodes[*n].truth.wiped);
+        let Some(n) = damaged.min_by_key(|n| voters.place(*n).is_none()) else { return false };
+        if !self.progress.core.iter().any(has_all) {
+            return false;
         }
+        self.strike_storage(0, n, Fault::Wipe);
+        self.nodes[n].booting = false;
+        true
     }
 }
