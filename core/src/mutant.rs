@@ -303,6 +303,10 @@ planted! {
     Q61 MovedMemberIsCalledWhereItWas,
     /// A leader refuses a new voter with a later epoch, though that one has not heard of the change and can never be elected.
     Q62 UnawareNewVoterHasASay,
+    /// A server without a vote takes the first one that it hears in a round, also for a voter that weighs nothing.
+    Q63 ObserverTakesAnyVote,
+    /// Members that ZooKeeper has proposed in its file alone are dropped where the log proposes earlier ones.
+    Q64 LoggedChangeHidesInherited,
     /// A server whose login was refused is heard in elections.
     Q65 RefusedServerVotes,
 }

@@ -10,8 +10,9 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use crate::config::{Ensemble, Member, MemberKind};
+use crate::config::Ensemble;
 use crate::ids::Sid;
+use crate::quorum::Verifier;
 
 const MARK: &str = "#candidate.";
 /// Of so many a server takes the word of others in one election.
@@ -25,10 +26,8 @@ pub(super) struct Candidates(BTreeMap<Sid, Arc<str>>);
 
 impl Candidates {
     /// The voters that have a weight in `proposed` alone.
-    pub(super) fn of(in_force: &Ensemble, proposed: &Ensemble) -> Self {
-        let weighs = |m: &Member| m.kind == MemberKind::Participant && (m.group.is_none() || m.weight > 0);
-        let new = proposed.voters().filter(|m| weighs(m) && !in_force.member(m.sid).is_some_and(weighs));
-        Self(new.map(|m| (m.sid, m.quorum.clone())).collect())
+    pub(super) fn of(proposed: &Ensemble, quorums: &Verifier) -> Self {
+        Self(proposed.voters().filter(|m| quorums.is_new(m.sid)).map(|m| (m.sid, m.quorum.clone())).collect())
     }
 
     pub(super) fn address(&self, sid: Sid) -> Option<&Arc<str>> {
@@ -60,13 +59,15 @@ pub(super) fn introduced(text: &[u8]) -> Option<(Sid, &str, &[u8])> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::mutant::Mutants;
 
     #[test]
     fn only_new_voters_are_introduced() {
         let old = "server.1=a:1:2\nserver.2=b:1:2\nversion=5";
         let new = "server.1=a:1:2\nserver.3=[::1]:1:2\nserver.4=d:1:2:observer\nversion=6";
         let [in_force, proposed] = [old, new].map(|text| Ensemble::read(text).expect("members"));
-        let candidates = Candidates::of(&in_force, &proposed);
+        let candidates =
+            Candidates::of(&proposed, &Verifier::new(&in_force, Mutants::default()).joined_with(&proposed));
         assert_eq!([1, 2, 4].map(|sid| candidates.introduce(Sid(sid), old.as_bytes())), [None, None, None]);
         let text = candidates.introduce(Sid(3), old.as_bytes()).expect("a new voter");
         assert_eq!(introduced(&text), Some((Sid(3), "[::1]:1", old.as_bytes())));

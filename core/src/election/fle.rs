@@ -434,7 +434,7 @@ impl Fle {
         if n.round > self.round {
             let own = self.standing_vote(n).unwrap_or_else(|| self.initial_vote());
             self.round = n.round;
-            self.vote = if own.leader == NOBODY || self.prefers(&n.vote, &own, introduced) { n.vote } else { own };
+            self.vote = if self.takes_any_vote(&own) || self.prefers(&n.vote, &own, introduced) { n.vote } else { own };
             changed = true;
         } else if self.prefers(&n.vote, &self.vote, introduced) {
             self.vote = n.vote;
@@ -625,6 +625,11 @@ impl Fle {
     /// Whoever comes late joins a leader that has a quorum in its epoch, whatever round elected it.
     fn joins_in_any_round(&self) -> bool {
         !self.mutants().has(Planted::LateJoinerCountsOwnRoundOnly)
+    }
+
+    /// Planted bug: a server without a vote takes the first one of a round, also for a candidate that cannot win.
+    fn takes_any_vote(&self, own: &Vote) -> bool {
+        own.leader == NOBODY && self.mutants().has(Planted::ObserverTakesAnyVote)
     }
 
     /// Planted bug: voters that were restarted count as those who have elected this server.

@@ -252,9 +252,9 @@ impl Links {
         (self.ensemble, self.proposed) = (members.clone(), None);
     }
     /// These are proposed: who is new among them is called too.
-    pub fn may_call(&mut self, proposed: &Arc<Configuration>) {
+    pub fn may_call(&mut self, proposed: &Arc<Configuration>, quorums: &Verifier) {
         self.proposed = Some(proposed.clone());
-        self.text.candidates = Candidates::of(&self.ensemble, proposed);
+        self.text.candidates = Candidates::of(proposed, quorums);
     }
     /// Who may be elected though the members in force give it no vote.
     pub(super) const fn candidates(&self) -> &Candidates {

@@ -50,15 +50,18 @@ impl News {
 }
 
 impl Election {
-    /// These members are in force, and these quorums decide.
-    pub fn reconfigure(&mut self, members: &Arc<Configuration>, quorums: &Verifier) {
+    /// These members are in force, and these quorums decide. Members that are `proposed` have to be asked too.
+    pub fn reconfigure(
+        &mut self,
+        members: &Arc<Configuration>,
+        proposed: Option<&Arc<Configuration>>,
+        quorums: &Verifier,
+    ) {
         self.links.reconfigure(members, quorums);
+        if let Some(proposed) = proposed {
+            self.links.may_call(proposed, quorums);
+        }
         self.fle.reconfigure(quorums);
-    }
-
-    /// Members that are proposed have to be asked too.
-    pub fn may_call(&mut self, proposed: &Arc<Configuration>) {
-        self.links.may_call(proposed);
     }
 
     /// A notification arrived. `address`: it introduces its candidate, who is there.

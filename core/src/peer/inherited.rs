@@ -45,7 +45,9 @@ impl Peer {
 
     /// Also behind members that the log proposes: it counts once those are in force.
     fn inherit(&mut self, next: Arc<Configuration>, out: &mut Outbox) {
-        if self.is_beyond_the_log(&next) && !self.cfg.mutants.has(Planted::InheritedChangeIsIgnored) {
+        let is_ignored = self.cfg.mutants.has(Planted::InheritedChangeIsIgnored)
+            || (self.cfg.mutants.has(Planted::LoggedChangeHidesInherited) && !self.is_open(&next));
+        if self.is_beyond_the_log(&next) && !is_ignored {
             out.event(Event::MembersInherited(Some(next.text().clone())));
             self.inherited = Some(next);
         }

@@ -36,6 +36,12 @@ impl Verifier {
         self.joint.as_ref().map_or(self, |both| &both[0])
     }
 
+    /// Whether only the proposed members give this server a vote with a weight.
+    #[must_use]
+    pub fn is_new(&self, sid: Sid) -> bool {
+        self.in_force().weight(sid) == 0 && self.weight(sid) > 0
+    }
+
     /// Whose quorums have to agree.
     pub(super) fn joint(&self) -> Option<&[Self]> {
         let both = self.joint.as_deref()?;

@@ -48,7 +48,8 @@ pub const NEWER_DRAWS: u64 = 3_000_000;
 
 /// Bugs that only runs of new draws can show.
 const IN_NEW_DRAWS: &[&str] = &["K13", "Q35", "Q36", "Q44", "Q65"];
-const IN_NEWER_DRAWS: &[&str] = &["Q50", "Q52", "Q53", "Q54", "Q55", "Q56", "Q57", "Q58", "Q59", "Q60", "Q61", "Q62"];
+const IN_NEWER_DRAWS: &[&str] =
+    &["Q50", "Q52", "Q53", "Q54", "Q55", "Q56", "Q57", "Q58", "Q59", "Q60", "Q61", "Q62", "Q63", "Q64"];
 
 impl Row {
     /// The first seed whose run may show it.

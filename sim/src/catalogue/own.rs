@@ -356,6 +356,20 @@ pub(super) const ROWS: &[Row] = &[
         violates: &["L1", "L7"],
     },
     Row {
+        id: "Q63",
+        source: "found by seeds (21054909)",
+        mutation: "A server without a vote takes the first one that it hears in a round, also for a voter that weighs nothing",
+        applies: Applies::AsIs,
+        violates: &["L1", "L7"],
+    },
+    Row {
+        id: "Q64",
+        source: "found by seeds (3004903)",
+        mutation: "Members that ZooKeeper has proposed in its file alone are dropped where the log proposes earlier ones",
+        applies: Applies::AsIs,
+        violates: &["Z11"],
+    },
+    Row {
         id: "Q65",
         source: "docs/protocol/quorum.md 13",
         mutation: "A server whose login was refused is heard in elections",

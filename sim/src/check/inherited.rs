@@ -19,13 +19,20 @@ pub(super) struct Found {
     version: Zxid,
     members: Quorum,
     text: Bytes,
+    /// The version of the members that the server has had in force since.
+    in_force: Zxid,
 }
 
 impl Found {
     pub(super) fn read(text: &[u8]) -> Option<Self> {
         let lines = std::str::from_utf8(text).ok()?;
         let version = Zxid(Ensemble::read(lines)?.version);
-        Some(Self { version, members: Quorum::of_members(lines), text: Bytes::copy_from_slice(text) })
+        Some(Self {
+            version,
+            members: Quorum::of_members(lines),
+            text: Bytes::copy_from_slice(text),
+            in_force: Zxid::ZERO,
+        })
     }
 }
 
@@ -38,7 +45,20 @@ pub(super) fn members(g: &ProposalTree, n: usize) -> Option<&Quorum> {
 /// The same, where the log proposes no others.
 fn owed(g: &ProposalTree, n: usize) -> Option<&Quorum> {
     let s = &g.servers[n];
-    members(g, n).filter(|_| g.entry(s.logged).members == g.entry(s.applied).members)
+    let known = s.found.as_ref()?.in_force.max(g.zxid(s.applied));
+    let mut decided = s.logged;
+    while g.zxid(decided) > known {
+        decided = g.entry(decided).parent;
+    }
+    members(g, n).filter(|_| g.entry(s.logged).members == g.entry(decided).members)
+}
+
+/// Server `n` has put the members of this version in force, maybe before it has applied their transaction.
+pub(super) fn in_force(g: &mut ProposalTree, n: usize, version: Zxid) {
+    known(g, n, version);
+    if let Some(found) = &mut g.servers[n].found {
+        found.in_force = version;
+    }
 }
 
 /// Server `n` knows what has become of every proposal up to here.

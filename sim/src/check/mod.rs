@@ -303,7 +303,7 @@ impl Checks {
                 if *version > self.members {
                     (self.members, self.changes) = (*version, self.changes + 1);
                 }
-                inherited::known(g, n, Zxid(*version));
+                inherited::in_force(g, n, Zxid(*version));
                 g.votes_by(n, &String::from_utf8_lossy(text));
                 Ok(())
             }

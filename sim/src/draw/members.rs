@@ -28,6 +28,12 @@ pub(super) fn change_members(seed: u64, spec: &mut RunSpec) {
     spec.disk.budget = Budget::GoodQuorum;
     spec.faults.hostile = false;
     spec.checks.core = Core::All;
+    if seed >= NEWER_DRAWS && Stream::new(seed, Purpose::Spec, 71).permille(70) {
+        return need_new_voter(&mut s, spec);
+    }
+    if spec.topology.next_files && Stream::new(seed, Purpose::Spec, 72).permille(60) {
+        return change_twice(&mut s, spec);
+    }
     if seed >= NEWER_DRAWS && Stream::new(seed, Purpose::Spec, 66).permille(200) {
         return replace_one(&mut s, spec);
     }
@@ -81,20 +87,7 @@ fn replace_one(s: &mut Stream, spec: &mut RunSpec) {
         after.clone_from(&before);
         after[if shape.permille(600) { 0 } else { leaves }] = 'V';
     }
-    for (tick, roles) in [(8, before), (s.between(12, 16) as i64, after)] {
-        // The last client is the super user.
-        let (client, at, op, path) =
-            (spec.topology.clients, At::Tick { tick }, "reconfig".into(), roles.iter().collect());
-        spec.workload.explicit.push(ExplicitOp {
-            client,
-            at,
-            op,
-            path,
-            data: String::new(),
-            flags: String::new(),
-            version: -1,
-        });
-    }
+    ask_for(s, spec, &[&String::from_iter(before), &String::from_iter(after)]);
     spec.checks.core = Core::AllButOne;
     // Other faults mostly bring another leader before these strike.
     spec.faults.swarm = shape.permille(600);
@@ -109,27 +102,88 @@ fn replace_one(s: &mut Stream, spec: &mut RunSpec) {
     }
 }
 
+/// The moment at which the change of this number goes into the log of that server.
+fn logs_change(node: &str, change: u64) -> At {
+    At::Effect { node: node.into(), effect: Effect::LogMembers.name().into(), n: change, when: When::After }
+}
+
+/// A server is killed, for so long or for good.
+fn kill(id: u32, at: At, node: &str, hold_ms: Option<u64>) -> Explicit {
+    Explicit { node: Some(node.into()), hold_ms: hold_ms.map(|ms| ms as i64), ..Explicit::new(id, at, FaultKind::Kill) }
+}
+
+/// The super user sets the first members at the beginning, and the others later, one behind the other.
+fn ask_for(s: &mut Stream, spec: &mut RunSpec, members: &[&str]) {
+    // The last client is the super user.
+    let (client, later) = (spec.topology.clients, s.between(12, 16) as i64);
+    spec.workload.explicit.extend(members.iter().enumerate().map(|(i, roles)| ExplicitOp {
+        client,
+        at: At::Tick { tick: if i == 0 { 8 } else { later } },
+        op: "reconfig".into(),
+        path: (*roles).into(),
+        data: String::new(),
+        flags: String::new(),
+        version: -1,
+    }));
+}
+
+/// One change follows another at once, and the followers die when they hear of the second: their files may not have the first yet. They
+/// are back before their leader.
+fn change_twice(s: &mut Stream, spec: &mut RunSpec) {
+    (spec.topology.voters, spec.topology.observers) = (3, 1);
+    spec.faults.swarm = s.permille(250);
+    spec.workload.generate.pipeline = 1;
+    ask_for(s, spec, &["vvv-", "vvvo", "vvvv"]);
+    spec.faults.explicit.extend([
+        kill(11, logs_change("s1", 3), "s1", Some(s.log_between(100, 1000))),
+        kill(12, logs_change("s2", 3), "s2", Some(s.log_between(100, 1000))),
+        kill(10, At::After { after: 12, ticks: 1 }, "s3", Some(s.between(2000, 4000))),
+    ]);
+}
+
+/// Three voters become more, and their leader dies for good meanwhile: no election ends without the new one. Few runs that are drawn more
+/// freely come to that.
+fn need_new_voter(s: &mut Stream, spec: &mut RunSpec) {
+    let beside_weightless = s.permille(300);
+    (spec.topology.voters, spec.topology.observers) = (3, if beside_weightless { 2 } else { 1 });
+    spec.checks.core = Core::AllButOne;
+    spec.faults.swarm = s.permille(250);
+    if beside_weightless {
+        ask_for(s, spec, &["vvv0o", "vvv0v"]);
+        strand_weightless(s, spec, 2);
+    } else {
+        ask_for(s, spec, &["vvv-", "vvvv"]);
+        stagger(s, spec, 2);
+        spec.network.delay = Dist::Const { us: s.log_between(500, 4000) };
+    }
+}
+
+/// The leader dies for good in the change of this number, which s5 misses. It is back before all others but s4, which weighs nothing.
+fn strand_weightless(s: &mut Stream, spec: &mut RunSpec, change: u64) {
+    const DEAF: u32 = 4;
+    let at = logs_change("s3", change);
+    let after = |ticks| At::After { after: DEAF, ticks };
+    let (from, to) = (Some("s1,s2".into()), Some("s3".into()));
+    spec.faults.explicit.extend([
+        Explicit { from, to, hold_ms: Some(500), ..Explicit::new(DEAF, at, FaultKind::OneWay) },
+        kill(10, after(3), "s3", None),
+        kill(11, after(2), "s1", Some(s.between(1000, 3000))),
+        kill(12, after(2), "s2", Some(s.between(1000, 3000))),
+        kill(13, after(0), "s5", Some(s.between(300, 1500))),
+    ]);
+}
+
 /// The leader dies for good in the change of this number, and leaves three lengths of log: one voter lacks the change, the others what
 /// follows it, and those without a vote have the most.
 fn stagger(s: &mut Stream, spec: &mut RunSpec, change: u64) {
     const DEAF: u32 = 4;
-    let logs = |node: &String| At::Effect {
-        node: node.clone(),
-        effect: Effect::LogMembers.name().into(),
-        n: change,
-        when: When::After,
-    };
     let followers: Vec<usize> = (0..spec.topology.voters as usize - 1).collect();
     let (leader, unaware) = (names(&[followers.len()]), s.index(followers.len()));
     for n in &followers {
-        let (node, hold_ms) = (names(&[*n]), Some(s.log_between(500, 2000) as i64));
-        let kill = Explicit {
-            node: Some(node.clone()),
-            hold_ms,
-            ..Explicit::new(11 + *n as u32, logs(&node), FaultKind::Kill)
-        };
-        let once_logged = Explicit { effect: Some(Effect::Ack.name().into()), value: Some(1), ..kill.clone() };
-        spec.faults.explicit.push(if *n == unaware { kill } else { once_logged });
+        let node = names(&[*n]);
+        let at_once = kill(11 + *n as u32, logs_change(&node, change), &node, Some(s.log_between(500, 2000)));
+        let once_logged = Explicit { effect: Some(Effect::Ack.name().into()), value: Some(1), ..at_once.clone() };
+        spec.faults.explicit.push(if *n == unaware { at_once } else { once_logged });
     }
     if s.permille(700) {
         // In a steady network a race between votes ends alike in every round.
@@ -137,8 +191,13 @@ fn stagger(s: &mut Stream, spec: &mut RunSpec, change: u64) {
     }
     let (from, to) = (Some(names(&followers)), Some(leader.clone()));
     spec.faults.explicit.extend([
-        Explicit { from, to, hold_ms: Some(500), ..Explicit::new(DEAF, logs(&leader), FaultKind::OneWay) },
-        Explicit { node: Some(leader), ..Explicit::new(10, At::After { after: DEAF, ticks: 4 }, FaultKind::Kill) },
+        Explicit {
+            from,
+            to,
+            hold_ms: Some(500),
+            ..Explicit::new(DEAF, logs_change(&leader, change), FaultKind::OneWay)
+        },
+        kill(10, At::After { after: DEAF, ticks: 4 }, &leader, None),
     ]);
 }
 
@@ -148,14 +207,9 @@ fn miss_change(s: &mut Stream, spec: &mut RunSpec, change: u64) {
     let followers = spec.topology.voters as usize - 1;
     let (leader, unaware) =
         (names(&[followers]), names(&[if s.permille(600) { followers - 1 } else { s.index(followers) }]));
-    let at =
-        At::Effect { node: leader.clone(), effect: Effect::LogMembers.name().into(), n: change, when: When::After };
-    let (later, hold_ms) =
-        (At::After { after: MISSES, ticks: s.between(2, 6) as i64 }, Some(s.between(700, 3000) as i64));
-    spec.faults.explicit.extend([
-        Explicit { node: Some(unaware), hold_ms, ..Explicit::new(MISSES, at, FaultKind::Kill) },
-        Explicit { node: Some(leader), ..Explicit::new(10, later, FaultKind::Kill) },
-    ]);
+    let at = logs_change(&leader, change);
+    let (later, hold_ms) = (At::After { after: MISSES, ticks: s.between(2, 6) as i64 }, Some(s.between(700, 3000)));
+    spec.faults.explicit.extend([kill(MISSES, at, &unaware, hold_ms), kill(10, later, &leader, None)]);
 }
 
 /// Of three voters only the leader logs the change of this number, and comes back later. The next leader dies for good when the new server
@@ -178,7 +232,7 @@ fn abandon_change(s: &mut Stream, spec: &mut RunSpec, change: u64) {
         mute(MUTE, at("s3", Effect::LogMembers, change, When::Before), "s3", names(&others)),
         Explicit { node: Some("s3".into()), hold_ms, ..Explicit::new(10, soon, FaultKind::PowerCut) },
         mute(11, at("s1", Effect::AckEpoch, 2, When::After), "s2", "s1".into()),
-        Explicit { node: Some("s2".into()), ..Explicit::new(12, has_epoch, FaultKind::Kill) },
+        kill(12, has_epoch, "s2", None),
     ]);
 }
 
@@ -191,18 +245,17 @@ fn interrupt_change(s: &mut Stream, spec: &mut RunSpec, change: u64) {
     let others: Vec<usize> = (0..spec.servers()).filter(|n| n + 1 != lost).collect();
     for sid in 1..=spec.servers() {
         let node = format!("s{sid}");
-        let at =
-            At::Effect { node: node.clone(), effect: Effect::LogMembers.name().into(), n: change, when: When::After };
-        let kill = Explicit { node: Some(node.clone()), ..Explicit::new(10 + sid as u32, at.clone(), FaultKind::Kill) };
+        let at = logs_change(&node, change);
+        let at_once = kill(10 + sid as u32, at.clone(), &node, None);
         let soon = Explicit {
             effect: Some(Effect::Any.name().into()),
             value: Some(s.log_between(2, 40) as i64),
-            ..kill.clone()
+            ..at_once.clone()
         };
         let hold_ms = Some(s.log_between(50, 2000) as i64);
         let faults = if sid != lost {
             match s.below(if sid <= spec.topology.voters as usize { 5 } else { 10 }) {
-                0 | 1 => vec![Explicit { hold_ms, ..kill }],
+                0 | 1 => vec![Explicit { hold_ms, ..at_once }],
                 2 | 3 => vec![Explicit { hold_ms, ..soon }],
                 _ => Vec::new(),
             }
@@ -212,7 +265,7 @@ fn interrupt_change(s: &mut Stream, spec: &mut RunSpec, change: u64) {
             let later = At::After { after: DEAF, ticks: s.between(1, 4) as i64 };
             vec![
                 Explicit { from, to, hold_ms: Some(500), ..Explicit::new(DEAF, at, FaultKind::OneWay) },
-                Explicit { at: later, ..kill },
+                Explicit { at: later, ..at_once },
             ]
         } else {
             vec![soon]

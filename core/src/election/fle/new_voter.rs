@@ -29,12 +29,8 @@ pub(super) enum Candidacy {
 }
 
 impl Fle {
-    fn is_new(&self, sid: Sid) -> bool {
-        self.verifier.in_force().weight(sid) == 0 && self.verifier.weight(sid) > 0
-    }
-
     fn is_new_voter(&self) -> bool {
-        self.is_new(self.me) && self.looking() && self.votes()
+        self.verifier.is_new(self.me) && self.looking() && self.votes()
     }
 
     /// Whether this server keeps its own history out of the election.
@@ -54,7 +50,8 @@ impl Fle {
         let candidate = self.vote.leader;
         // By its own word in the round that ends: a vote for one that is gone goes no further.
         let stands = |seen: &Seen| (seen.state, seen.round, seen.vote) == (VoterState::Looking, self.round, self.vote);
-        let goes_along = self.is_new(candidate) && n.sid != candidate && self.seen.get(candidate).is_some_and(stands);
+        let goes_along =
+            self.verifier.is_new(candidate) && n.sid != candidate && self.seen.get(candidate).is_some_and(stands);
         (goes_along && !self.mutants().has(Planted::NewRoundForgetsNewVoter)).then_some(self.vote)
     }
 

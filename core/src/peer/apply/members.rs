@@ -102,7 +102,7 @@ impl Peer {
             p.zab.recount(&before, &self.verifier);
         }
         if let Some(election) = &mut self.election {
-            election.reconfigure(&next, &self.verifier);
+            election.reconfigure(&next, None, &self.verifier);
         }
         self.move_ports(own.as_deref(), &next, out);
         if !matches!(self.state, State::Recovering) {
@@ -166,8 +166,7 @@ impl Peer {
             self.verifier = self.verifier.joined_with(next);
         }
         if let Some(election) = &mut self.election {
-            election.reconfigure(own, &self.verifier);
-            proposed.iter().for_each(|next| election.may_call(next));
+            election.reconfigure(own, proposed.as_ref(), &self.verifier);
         }
     }
 
