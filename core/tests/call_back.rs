@@ -1,0 +1,42 @@
+//! Where a server with a smaller id is called back (docs/protocol/quorum.md 12).
+
+use std::net::SocketAddr;
+
+use quorate_core::config::{Configuration, Ensemble, PeerConfig};
+use quorate_core::election::links::{Announcement, Ctx, Links};
+use quorate_core::event::{Action, LinkEvent, Outbox, Port};
+use quorate_core::ids::{LinkId, Now, Sid, Zxid};
+use quorate_core::wire::notification::{Hello, Vote, VoterState};
+
+/// The addresses that server 2 calls when server 1, whom its members have at `a:2`, says that it is at `said`.
+fn calls(reconfig: bool, said: &str) -> Vec<String> {
+    let members = Configuration::new(Ensemble::read("server.1=a:1:2\nserver.2=b:1:2").expect("members"));
+    let mut cfg = PeerConfig { sid: Sid(2), ensemble: Some(members.clone()), ..PeerConfig::default() };
+    cfg.features.reconfig = reconfig;
+    let (mut links, mut out, mut hello) = (Links::new(&cfg, members), Outbox::new(), Vec::new());
+    Hello { sid: Sid(1), addresses: vec![said.into()] }.encode(&mut hello);
+    let vote = Vote { leader: Sid(2), zxid: Zxid::ZERO, epoch: 0 };
+    let (now, own) = (Now { mono_ms: 1, wall_ms: 1 }, Announcement { state: VoterState::Looking, vote, round: 1 });
+    let opened = LinkEvent::Opened { port: Port::Election, remote: SocketAddr::from(([10, 0, 0, 1], 1)) };
+    for event in [opened, LinkEvent::Bytes(&hello)] {
+        links.on_link(LinkId(LinkId::ACCEPTED), event, &mut Ctx { now, own, out: &mut out }, &mut |_, _| {});
+    }
+    let called = |action: &Action| match action {
+        Action::Connect { address, .. } => Some(address.to_string()),
+        _ => None,
+    };
+    out.actions().iter().filter_map(called).collect()
+}
+
+#[test]
+fn a_member_may_have_moved_only_where_members_change() {
+    assert_eq!(calls(true, "c:7"), ["c:7"]);
+    assert_eq!(calls(false, "c:7"), ["a:2"]);
+}
+
+#[test]
+fn a_wildcard_is_no_place() {
+    for said in ["0.0.0.0:2", "[::]:2", "[0:0:0:0:0:0:0:0]:2"] {
+        assert_eq!(calls(true, said), ["a:2"], "{said}");
+    }
+}
