@@ -113,7 +113,11 @@ impl Plan {
         );
         if self.members.len() > 1 {
             for m in &self.members {
-                text.push_str(&format!("server.{}=127.0.0.1:{}:{}\n", m.sid, m.quorum_port, m.election_port));
+                // With the port for clients: `quorate members` asks each server there.
+                let Member { sid, quorum_port, election_port, client_port, .. } = m;
+                text.push_str(&format!(
+                    "server.{sid}=127.0.0.1:{quorum_port}:{election_port};127.0.0.1:{client_port}\n"
+                ));
             }
             let admin = self.members.iter().filter(|m| m.admin_port > 0);
             let admin: Vec<String> = admin.map(|m| format!("{}=127.0.0.1:{}", m.sid, m.admin_port)).collect();

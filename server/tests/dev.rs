@@ -96,6 +96,9 @@ fn an_ensemble_in_one_command() {
     }
     modes.sort();
     assert_eq!(modes, ["follower", "follower", "leader"]);
+    let members = quorate().args(["members", "--server", &connect]).output().unwrap();
+    let shown = String::from_utf8_lossy(&members.stdout);
+    assert!(shown.contains("3 of 3 voters in step: one of them may fail"), "{members:?}");
     // One of them goes and comes back.
     let mut typed = running.child.stdin.take().unwrap();
     let serves = |port| word(port, "srvr").is_some_and(|text| text.contains("Mode: "));

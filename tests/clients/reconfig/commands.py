@@ -2,18 +2,67 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
+import socket
+import struct
+import threading
 
+from .. import wire
 from ..ensemble import Server, free_port
 from ..harness import Context, check, equal, test, until
 from ..membership import line, quorate
 from .stage import ENABLED, SUPER, agree, kill, lines, others, plays, serving, start
 
 
+class Cutter:
+    """Stands before a server, and cuts each connection on which a reconfig is asked: before the server has it, or in place of its answer."""
+
+    def __init__(self, context: Context, server: Server, delivers: bool) -> None:
+        self._server, self._delivers = server, delivers
+        self._listener = socket.create_server(("127.0.0.1", 0))
+        self.address = f"127.0.0.1:{self._listener.getsockname()[1]}"
+        self.cuts = 0
+        context.cleanup(self._listener.close)
+        threading.Thread(target=self._accept, daemon=True).start()
+
+    def _accept(self) -> None:
+        with contextlib.suppress(OSError):
+            while True:
+                client, _ = self._listener.accept()
+                server, asked = socket.create_connection(("127.0.0.1", self._server.client_port)), []
+                for way in ((client, server, self._request, asked), (server, client, self._answer, asked)):
+                    threading.Thread(target=self._carry, args=way, daemon=True).start()
+
+    def _request(self, frame: bytes, asked: list[bytes]) -> bool:
+        if frame[4:8] != struct.pack(">i", wire.RECONFIG):
+            return True
+        asked.append(frame[:4])
+        return self._delivers
+
+    def _answer(self, frame: bytes, asked: list[bytes]) -> bool:
+        return frame[:4] not in asked
+
+    def _carry(self, source: socket.socket, sink: socket.socket, passes, asked: list[bytes]) -> None:
+        """Frame by frame. The first one has no xid."""
+        with contextlib.suppress(OSError), source.makefile("rb") as frames:
+            is_first = True
+            while len(length := frames.read(4)) == 4:
+                frame = frames.read(struct.unpack(">i", length)[0])
+                if not (is_first or passes(frame, asked)):
+                    self.cuts += 1
+                    break
+                is_first = False
+                sink.sendall(length + frame)
+        for end in (source, sink):
+            with contextlib.suppress(OSError):
+                end.shutdown(socket.SHUT_RDWR)
+
+
 class Members:
     """The command, as the super user types it at one server."""
 
-    def __init__(self, context: Context, server: Server) -> None:
+    def __init__(self, context: Context, server: Server | Cutter) -> None:
         self.context, self.server = context, server
 
     def says(self, *words: object) -> dict:
@@ -105,6 +154,27 @@ def port(context: Context) -> None:
     moved.client_port = free_port()
     equal(members.says("add", line(moved))["in_step"], 2, "voters in step")
     agree(servers.servers, lines(servers.servers))
+
+
+@test("reconfig.commands.lost")
+def lost(context: Context) -> None:
+    """a change whose connection is lost counts as done only if it is seen in force"""
+    servers = serving(context, 3)
+    leader, leaves = servers.leader(), servers.follower()
+    before, behind = (Cutter(context, leader, delivers) for delivers in (False, True))
+    Members(context, before).refuses("was not seen in force", "remove", leaves.sid)
+    agree(servers.servers, lines(servers.servers))
+    equal(Members(context, behind).says("remove", leaves.sid)["voters"], 2, "voters")
+    equal((before.cuts, behind.cuts), (1, 1), "cuts")
+
+
+@test("reconfig.commands.unasked")
+def unasked(context: Context) -> None:
+    """of servers that share a host, and whose lines name no client port, nothing is claimed"""
+    servers = context.ensemble(3, kinds=("quorate",))
+    start(servers, servers.servers, [server.member for server in servers.servers])
+    done = quorate(context, "members", "--server", servers.leader().address)
+    check(done.stdout.count("unknown") == 3 and "not all could be asked" in done.stdout, f"{done}")
 
 
 @test("reconfig.commands.fixed")

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::thread;
 
 use quorate_core::config::{Ensemble, Member, MemberKind};
-use quorate_core::ids::Sid;
 use serde::Serialize;
 
 use crate::output::print_line;
@@ -68,6 +67,8 @@ pub(super) struct Picture {
     quorum: bool,
     /// So many of the voters in step may fail, whichever they are.
     may_fail: usize,
+    /// Members whose lines do not say where to ask them. They count as away.
+    unasked: Vec<i64>,
 }
 
 impl Picture {
@@ -83,10 +84,12 @@ impl Picture {
                 asked.into_iter().map(|asked| asked.join().expect("asking does not panic")).collect::<Vec<_>>()
             })
         };
-        for Sid(id) in members.members.iter().filter(|m| !Asker::can_find(members, m)).map(|m| m.sid) {
+        let unasked: Vec<i64> =
+            members.members.iter().filter(|m| !Asker::can_find(members, m)).map(|m| m.sid.0).collect();
+        for id in &unasked {
             eprintln!("server {id} cannot be asked, and counts as away: its line names no port for clients");
         }
-        Self::new(members.version, members.members.chunks(AT_ONCE).flat_map(ask_together).collect())
+        Self { unasked, ..Self::new(members.version, members.members.chunks(AT_ONCE).flat_map(ask_together).collect()) }
     }
 
     fn new(version: i64, members: Vec<Standing>) -> Self {
@@ -98,6 +101,7 @@ impl Picture {
             quorum: fatal > 0,
             may_fail: fatal.saturating_sub(1),
             members,
+            unasked: Vec::new(),
         }
     }
 
@@ -142,10 +146,12 @@ impl Picture {
         }
         for m in &self.members {
             let place = m.group.zip(m.weight).map(|(group, weight)| format!("  group {group}, weight {weight}"));
-            let (mode, place) = (m.mode.as_deref().unwrap_or("away"), place.unwrap_or_default());
+            let silent = if self.unasked.contains(&m.id) { "unknown" } else { "away" };
+            let (mode, place) = (m.mode.as_deref().unwrap_or(silent), place.unwrap_or_default());
             print_line(&format!("{:>4}  {:<12} {mode:<10} {}{place}", m.id, m.role, m.address));
         }
         let verdict = match (self.quorum, self.may_fail) {
+            (false, _) if !self.unasked.is_empty() => "not all could be asked".to_owned(),
             (false, _) => "no quorum".to_owned(),
             (true, 0) => "none of them may fail".to_owned(),
             (true, 1) => "one of them may fail".to_owned(),
