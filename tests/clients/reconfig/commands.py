@@ -170,11 +170,17 @@ def lost(context: Context) -> None:
 
 @test("reconfig.commands.unasked")
 def unasked(context: Context) -> None:
-    """of servers that share a host, and whose lines name no client port, nothing is claimed"""
-    servers = context.ensemble(3, kinds=("quorate",))
+    """of servers that share a host, and whose lines name no client port, nothing is claimed; the advice leads out of that"""
+    servers = context.ensemble(3, kinds=("quorate",), **ENABLED)
     start(servers, servers.servers, [server.member for server in servers.servers])
     done = quorate(context, "members", "--server", servers.leader().address)
     check(done.stdout.count("unknown") == 3 and "not all could be asked" in done.stdout, f"{done}")
+    members = Members(context, servers.leader())
+    equal(members.says()["unasked"], [1, 2, 3], "who cannot be asked")
+    members.foresees("these voters cannot be asked: 1, 2", "remove", 3)
+    picture = members.says("add", *lines(servers.servers))
+    equal((picture["unasked"], picture["in_step"]), ([], 3), "with client ports")
+    equal(members.says("remove", 3)["voters"], 2, "voters")
 
 
 @test("reconfig.commands.fixed")

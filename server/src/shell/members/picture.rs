@@ -28,6 +28,9 @@ struct Standing {
     /// In its group.
     #[serde(skip_serializing_if = "Option::is_none")]
     weight: Option<i64>,
+    /// Its line does not say where to ask it, so it counts as away.
+    #[serde(skip)]
+    is_unasked: bool,
 }
 
 impl Standing {
@@ -39,6 +42,7 @@ impl Standing {
             mode,
             group: member.group,
             weight: member.group.map(|_| member.weight),
+            is_unasked: false,
         }
     }
 
@@ -67,7 +71,7 @@ pub(super) struct Picture {
     quorum: bool,
     /// So many of the voters in step may fail, whichever they are.
     may_fail: usize,
-    /// Members whose lines do not say where to ask them. They count as away.
+    /// Members whose lines do not say where to ask them.
     unasked: Vec<i64>,
 }
 
@@ -76,7 +80,8 @@ impl Picture {
     pub(super) fn of(members: &Ensemble, now: &Ensemble, asker: &Asker) -> Self {
         let ask = |member: &Member| {
             let where_it_is = || now.member(member.sid).filter(|is| *is != member).and_then(|is| asker.mode(now, is));
-            Standing::new(member, asker.mode(members, member).or_else(where_it_is))
+            let mode = asker.mode(members, member).or_else(where_it_is);
+            Standing { is_unasked: mode.is_none() && !Asker::can_find(members, member), ..Standing::new(member, mode) }
         };
         let ask_together = |some: &[Member]| {
             thread::scope(|scope| {
@@ -84,12 +89,11 @@ impl Picture {
                 asked.into_iter().map(|asked| asked.join().expect("asking does not panic")).collect::<Vec<_>>()
             })
         };
-        let unasked: Vec<i64> =
-            members.members.iter().filter(|m| !Asker::can_find(members, m)).map(|m| m.sid.0).collect();
-        for id in &unasked {
+        let picture = Self::new(members.version, members.members.chunks(AT_ONCE).flat_map(ask_together).collect());
+        for id in &picture.unasked {
             eprintln!("server {id} cannot be asked, and counts as away: its line names no port for clients");
         }
-        Self { unasked, ..Self::new(members.version, members.members.chunks(AT_ONCE).flat_map(ask_together).collect()) }
+        picture
     }
 
     fn new(version: i64, members: Vec<Standing>) -> Self {
@@ -100,8 +104,8 @@ impl Picture {
             in_step: members.iter().filter(|m| m.votes() && m.is_in_step()).count(),
             quorum: fatal > 0,
             may_fail: fatal.saturating_sub(1),
+            unasked: members.iter().filter(|m| m.is_unasked).map(|m| m.id).collect(),
             members,
-            unasked: Vec::new(),
         }
     }
 
@@ -114,6 +118,12 @@ impl Picture {
             let ids = self.members.iter().filter(|m| m.votes() && are(m)).map(|m| m.id.to_string());
             ids.collect::<Vec<_>>().join(", ")
         };
+        if fatal_losses(&self.members, |m| m.acknowledges() || m.is_unasked) > 0 {
+            let text =
+                format!("a quorum may or may not be left: these voters cannot be asked: {}", voters(|m| m.is_unasked));
+            let hint = "give each line its port for clients (...;2181), all in one `quorate members add`";
+            return Err(Failure::new(text).hint(hint));
+        }
         if self.quorum {
             let observers = voters(|m| m.is_in_step() && !m.acknowledges());
             let text = format!(
@@ -146,7 +156,7 @@ impl Picture {
         }
         for m in &self.members {
             let place = m.group.zip(m.weight).map(|(group, weight)| format!("  group {group}, weight {weight}"));
-            let silent = if self.unasked.contains(&m.id) { "unknown" } else { "away" };
+            let silent = if m.is_unasked { "unknown" } else { "away" };
             let (mode, place) = (m.mode.as_deref().unwrap_or(silent), place.unwrap_or_default());
             print_line(&format!("{:>4}  {:<12} {mode:<10} {}{place}", m.id, m.role, m.address));
         }
