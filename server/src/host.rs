@@ -259,7 +259,9 @@ impl Host<Recorded> for ServerHost {
         }
         self.tell_progress(machine);
         let mut commands = Vec::new();
-        while let Some(question) = self.questions.as_ref().and_then(|q| q.try_recv().ok()) {
+        // Only those that wait now: who asks again after an answer must find its deed done, and wakes the loop anew.
+        let waiting: Vec<Question> = self.questions.iter().flat_map(Receiver::try_iter).collect();
+        for question in waiting {
             match question(&self.source(now, machine, None)) {
                 Deed::Nothing => {}
                 Deed::ResetStats => {

@@ -12,10 +12,16 @@ use std::fs;
 use std::io::Write as _;
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::path::PathBuf;
+use std::sync::{Arc, mpsc};
 
+use quorate_core::event::AdminCommand;
+use quorate_core::ids::Now;
 use quorate_core::wire::client::Request;
+use quorate_net::Host as _;
 use quorate_server::config::{Environment, load};
 use quorate_server::exit::Exit;
+use quorate_server::host::{Deed, Question, ServerHost};
+use quorate_server::recording::Recorded;
 use quorate_server::{data_dir, http, member};
 use serde_json::Value;
 
@@ -352,4 +358,24 @@ fn writes_are_audited() {
         "operation=ephemeralZNodeDeletionOnSessionCloseOrExpire znode=/app/s-0000000001 result=success".to_owned(),
     ];
     assert_eq!(lines, want);
+}
+
+/// The next question comes so soon that the server's thread has not left the first one yet.
+#[test]
+fn who_has_an_answer_sees_its_deed_done() {
+    let dir = Scratch::new("deed");
+    let file = dir.0.join("zoo.cfg");
+    fs::write(&file, format!("dataDir={}\nclientPort=2181\n", dir.0.display())).unwrap();
+    let (config, now) = (load(&file, &Environment::default()).unwrap(), Now { mono_ms: 1, wall_ms: 1 });
+    let machine = Recorded::new(config.peer.clone(), now, None).unwrap();
+    let (asker, questions) = mpsc::channel::<Question>();
+    let mut host = ServerHost::new(Arc::new(config), None).answering(questions);
+    let again = asker.clone();
+    let first: Question = Box::new(move |_| {
+        again.send(Box::new(|_| Deed::Snapshot)).unwrap();
+        Deed::ResetStats
+    });
+    asker.send(first).unwrap();
+    assert_eq!(host.woken(now, &machine), [AdminCommand::ResetStats]);
+    assert_eq!(host.woken(now, &machine), [AdminCommand::Snapshot]);
 }
