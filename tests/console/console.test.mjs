@@ -68,6 +68,21 @@ const pathOf = (path) => '#/tree' + path.split('/').map(encodeURIComponent).join
 const value = (page) => page.locator('.value pre').innerText();
 const chosen = (page, name) => page.locator('.branches [aria-selected=true]', { hasText: name }).waitFor();
 
+/**
+ * Waits until the page finds nothing wrong but what the machine is to blame for: one stall makes a server slow for a minute, and its disk
+ * may be nearly full. The first line must then count these findings, and say "Healthy." if there is none.
+ */
+async function allIsWell(page) {
+  let said;
+  const isWell = async () => {
+    said = await page.locator('.answer h1, .finding b').allInnerTexts();
+    return said.length > 0 && said.slice(1).every((title) => /(answers slowly|disk is slow|disk is nearly full)$/.test(title));
+  };
+  await eventually('all is well', isWell).catch((error) => assert.fail(`${error.message}; the page says: ${said.join(' | ')}`));
+  const [verdict, ...findings] = said;
+  assert.equal(verdict, ['Healthy.', 'Serving. One thing to fix.'][findings.length] ?? `Serving. ${findings.length} things to fix.`);
+}
+
 describe('each screen', () => {
   for (const [size, viewport] of Object.entries({ desk: DESK, phone: PHONE })) {
     for (const colorScheme of ['light', 'dark']) {
@@ -84,7 +99,7 @@ describe('each screen', () => {
 });
 
 it('says that all is well, and which server may be restarted', () => on(2, '', async (page) => {
-  await page.locator('h1', { hasText: 'Healthy.' }).waitFor();
+  await allIsWell(page);
   assert.equal(await page.locator('.servers tr.click').count(), 3);
   assert.deepEqual(await page.locator('.may .sign').allInnerTexts().then((all) => all.map((t) => t.split(',')[0])), ['Yes', 'Yes', 'Yes']);
   assert.match(await page.locator('.order li').last().innerText(), /leads, so it comes last/);
@@ -358,7 +373,7 @@ it('all servers tell of the last hour, and one of them alone', () => on(2, '#/me
 }));
 
 it('hands over the lead and takes a snapshot, for who may', () => on(1, '#/ensemble', async (page) => {
-  await page.locator('h1', { hasText: 'Healthy.' }).waitFor();
+  await allIsWell(page);
   const leader = await ensemble.leader();
   const other = [1, 2, 3].find((sid) => sid !== leader);
   await page.locator(`#s-${other}`).click();
@@ -407,7 +422,7 @@ describe('one server', () => {
     await page.locator('.first', { hasText: 'Write the first znode' }).waitFor();
     await one.cli('create', '/hello', 'world');
     await page.locator('.first').waitFor({ state: 'detached' });
-    await page.locator('h1', { hasText: 'Healthy.' }).waitFor();
+    await allIsWell(page);
   }));
 
   it('that records shows the last minute, message by message', () => alone('quorate.record=RECORDING\nDigestAuthenticationProvider.superDigest=super:xQJmxLMiHGwaqBvst5y6rkB6HQs=', '#/ensemble', async (page, one) => {
@@ -447,7 +462,7 @@ it('the leader is killed while one looks, and then this server', async () => {
   const leader = await ensemble.leader();
   const other = [1, 2, 3].find((sid) => sid !== leader);
   await on(other, '#/ensemble', async (page) => {
-    await page.locator('h1', { hasText: 'Healthy.' }).waitFor();
+    await allIsWell(page);
     await ensemble.kill(leader);
     await page.locator('.finding', { hasText: `s${leader} does not answer` }).waitFor();
     await page.locator('.may .sign.no').first().waitFor();
@@ -458,7 +473,7 @@ it('the leader is killed while one looks, and then this server', async () => {
     await page.locator('#notice', { hasText: 'does not answer' }).waitFor();
     assert.equal(await page.locator('.servers tr.click').count(), 3, 'what was known is still there');
     [1, 2, 3].forEach((sid) => ensemble.run(sid));
-    await page.locator('h1', { hasText: 'Healthy.' }).waitFor({ timeout: 30000 });
+    await allIsWell(page);
     assert.ok(await page.locator('#notice').isHidden());
   });
 });

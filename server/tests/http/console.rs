@@ -216,10 +216,10 @@ fn may_this_server_be_stopped() {
     assert_eq!(servers[0].command("may_stop?server=3").1["answer"], "down");
     assert_eq!(said(admin(3), &[]).0, 2);
     let ensemble = ask(&servers[0], "GET", "ensemble", "", "").2;
-    assert_eq!(
-        (&ensemble["verdict"]["badge"], &ensemble["findings"][0]["title"]),
-        (&"1 to fix".into(), &"s3 does not answer".into())
-    );
+    // A stall of the machine adds a finding of its own, behind this one.
+    let findings = ensemble["findings"].as_array().unwrap();
+    assert_eq!(findings[0]["title"], "s3 does not answer");
+    assert_eq!(ensemble["verdict"]["badge"], format!("{} to fix", findings.len()));
     assert!(ensemble["servers"][1]["uptime_ms"].as_i64() > Some(0), "the other server has told of itself: {ensemble}");
     assert!(ensemble["servers"][2]["silent_since"].as_i64() > Some(0), "its leader has missed it: {ensemble}");
 }
