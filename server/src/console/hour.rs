@@ -255,4 +255,15 @@ mod tests {
         }
         assert_eq!(hour.gone(), [Gone { at: 2000, sid: Sid(2) }]);
     }
+
+    #[test]
+    fn a_stall_is_in_the_figures_for_a_minute() {
+        let mut hour = Hour::default();
+        hour.add(counted(0, Spread::NONE));
+        for point in 1..=7 {
+            let reads = spread(&[(500, 1), (1, point)]);
+            hour.add(Counted { fsyncs: spread(&[(2, point)]), ..counted(point as Millis * 10_000, reads) });
+            assert_eq!(hour.minute(), (Some(if point <= 6 { 500 } else { 1 }), Some(2)), "point {point}");
+        }
+    }
 }

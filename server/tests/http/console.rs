@@ -222,4 +222,9 @@ fn may_this_server_be_stopped() {
     assert_eq!(ensemble["verdict"]["badge"], format!("{} to fix", findings.len()));
     assert!(ensemble["servers"][1]["uptime_ms"].as_i64() > Some(0), "the other server has told of itself: {ensemble}");
     assert!(ensemble["servers"][2]["silent_since"].as_i64() > Some(0), "its leader has missed it: {ensemble}");
+    let stat = Command::new("stat").args(["-f", "-c", "%a %b"]).arg(&dir.0).output().unwrap().stdout;
+    let blocks: Vec<u64> = String::from_utf8(stat).unwrap().split_whitespace().map(|n| n.parse().unwrap()).collect();
+    let (told, free) = (ensemble["servers"][0]["free_percent"].as_u64().unwrap(), blocks[0] * 100 / blocks[1]);
+    // Others write to this disk meanwhile.
+    assert!(told.abs_diff(free) <= 5, "{told} % are said to be free, and {free} % are");
 }
