@@ -2,10 +2,15 @@
 //! stated otherwise.
 
 mod auth;
+mod bounds;
 mod change;
 mod committed;
+mod fairness;
+mod member;
+mod memory;
 mod throttle;
 
+use alloc::collections::BTreeMap;
 use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -18,7 +23,11 @@ use serde::{Deserialize, Serialize};
 use crate::ids::{Millis, Sid};
 use crate::mutant::Mutants;
 pub use auth::{Auth, DigestAlgorithm, QuorumSaslConfig};
+pub use bounds::RequestBounds;
 pub use change::ReconfigArgs;
+pub use fairness::{Fairness, RateLimit, RateScope, RateUnit};
+pub use member::{LineError, MAX_ADDRESSES, MAX_MEMBERS, PeerAddress};
+pub use memory::MemoryBudget;
 pub use throttle::RequestThrottle;
 
 #[doc(hidden)]
@@ -39,11 +48,11 @@ pub enum MemberKind {
 pub struct Member {
     /// The server id: the N in `server.N`.
     pub sid: Sid,
-    /// The `host:port` on which the member accepts learners while it leads.
+    /// The `host:port` on which the member accepts learners while it leads. With several addresses, it is the first.
     pub quorum: Arc<str>,
-    /// The `host:port` of the member's election port.
+    /// The `host:port` of the member's election port. With several addresses, it is the first.
     pub election: Arc<str>,
-    /// The `host:port` of the member's client port, if the line has one.
+    /// The `host:port` of the member's plaintext client port, if the line has one.
     pub client: Option<Arc<str>>,
     /// Whether the member is a participant or an observer.
     pub kind: MemberKind,
@@ -51,6 +60,12 @@ pub struct Member {
     pub weight: i64,
     /// The member's group in a hierarchical quorum.
     pub group: Option<i64>,
+    /// The member's other addresses (`multiAddress.enabled`).
+    #[serde(default)]
+    pub alternates: Vec<PeerAddress>,
+    /// The `host:port` of the member's TLS client port, if the line has one.
+    #[serde(default)]
+    pub secure_client: Option<Arc<str>>,
 }
 
 /// The members of an ensemble and the version of that configuration.
@@ -82,21 +97,15 @@ impl Ensemble {
     #[must_use]
     pub fn text(&self) -> String {
         let mut out = String::new();
+        let mut groups: BTreeMap<i64, Vec<String>> = BTreeMap::new();
         for m in &self.members {
-            let kind = if m.kind == MemberKind::Participant { "participant" } else { "observer" };
-            let _ = write!(out, "server.{}={}:{}:{kind}", m.sid, m.quorum, port_of(&m.election));
-            if let Some(client) = &m.client {
-                let _ = write!(out, ";{client}");
+            m.write_line(&mut out);
+            if let Some(group) = m.group {
+                groups.entry(group).or_default().push(m.sid.to_string());
             }
-            out.push('\n');
         }
-        let mut groups: Vec<i64> = self.members.iter().filter_map(|m| m.group).collect();
-        groups.sort_unstable();
-        groups.dedup();
-        for g in &groups {
-            let sids: Vec<String> =
-                self.members.iter().filter(|m| m.group == Some(*g)).map(|m| m.sid.to_string()).collect();
-            let _ = writeln!(out, "group.{g}={}", sids.join(":"));
+        for (group, sids) in &groups {
+            let _ = writeln!(out, "group.{group}={}", sids.join(":"));
         }
         if !groups.is_empty() {
             for m in &self.members {
@@ -138,10 +147,6 @@ impl Deref for Configuration {
     fn deref(&self) -> &Ensemble {
         &self.ensemble
     }
-}
-
-fn port_of(address: &str) -> &str {
-    address.rsplit_once(':').map_or("", |(_, p)| p)
 }
 
 /// The intervals and timeouts of a server.
@@ -281,6 +286,15 @@ pub struct Limits {
     pub max_diff_syncs: usize,
     /// The settings of the request throttler.
     pub requests: RequestThrottle,
+    /// The limits on the shape of a single request.
+    #[serde(default)]
+    pub bounds: RequestBounds,
+    /// How the server shares its time and its buffers among clients.
+    #[serde(default)]
+    pub fairness: Fairness,
+    /// The memory that the tree may take.
+    #[serde(default)]
+    pub memory: MemoryBudget,
 }
 
 impl Default for Limits {
@@ -301,6 +315,9 @@ impl Default for Limits {
             max_snap_syncs: 10,
             max_diff_syncs: 100,
             requests: RequestThrottle::default(),
+            bounds: RequestBounds::default(),
+            fairness: Fairness::default(),
+            memory: MemoryBudget::default(),
         }
     }
 }
@@ -426,6 +443,19 @@ pub struct Features {
     /// Whether an ensemble may have a single voter (`standaloneEnabled=false`).
     #[serde(default)]
     pub lone_voter: bool,
+    /// Whether ClickHouse is offered the write operations of Keeper's dialect (`quorate.keeper.writes`).
+    #[serde(default)]
+    pub keeper_writes: bool,
+    /// Whether a member may have several addresses (`multiAddress.enabled`).
+    #[serde(default)]
+    pub multi_address: bool,
+    /// Whether the driver stops waiting for a member's silent addresses once another one has refused the connection
+    /// (`multiAddress.reachabilityCheckEnabled`).
+    #[serde(default)]
+    pub reachability_check: bool,
+    /// How long the driver still waits for those addresses, in ms (`multiAddress.reachabilityCheckTimeoutMs`).
+    #[serde(default)]
+    pub reachability_check_ms: Millis,
 }
 
 impl Default for Features {
@@ -443,6 +473,10 @@ impl Default for Features {
             auth: Auth::default(),
             reconfig: false,
             lone_voter: false,
+            keeper_writes: false,
+            multi_address: false,
+            reachability_check: true,
+            reachability_check_ms: 1000,
         }
     }
 }

@@ -251,7 +251,8 @@ pub enum Action {
         link: LinkId,
         /// The kind of port to connect to.
         port: Port,
-        /// The `host:port` to connect to, as written in the configuration.
+        /// The `host:port` to connect to, as written in the configuration. Several addresses are separated by `|`; the
+        /// driver dials all of them and keeps the first connection.
         address: Arc<str>,
     },
     /// Queue bytes on a connection, and report `LinkEvent::Drained` when they are written. Bytes sent before the
@@ -399,7 +400,8 @@ pub enum Event {
     PortMoves {
         /// The port whose address has changed.
         port: Port,
-        /// The new `host:port`.
+        /// The new `host:port`, or several separated by `|`. For the client port, a leading `;` means the TLS port, as
+        /// in a server line, and an empty address closes the port.
         address: Arc<str>,
     },
     /// The server has finished recovering its state from disk.

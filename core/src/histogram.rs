@@ -24,6 +24,7 @@ impl Histogram {
     pub const NONE: Self = Self { count: 0, sum: 0, min: 0, max: 0, buckets: [0; BUCKETS] };
 
     /// Records one sample. Negative values count as 0.
+    #[inline]
     pub fn add(&mut self, ms: i64) {
         let ms = ms.max(0);
         self.min = if self.count == 0 { ms } else { self.min.min(ms) };

@@ -40,6 +40,7 @@ extern crate alloc;
 
 mod address;
 pub mod backup;
+mod cache;
 mod compat;
 pub mod config;
 pub mod disk;

@@ -341,6 +341,22 @@ planted! {
     Q81 WholeLogClaimed,
     /// The feed for backups includes transactions that are logged but not committed.
     Q82 FeedIncludesUncommitted,
+    /// Keeper's check-not-exists ignores znodes that are still in flight.
+    Q83 NotExistsIgnoresInFlight,
+    /// Keeper's create-if-not-exists reports success without creating the znode if its parent has other children.
+    Q84 CreateIfMissingSkipsSibling,
+    /// Keeper's recursive remove does not see children that are still in flight.
+    Q85 RemoveRecursiveMissesInFlight,
+    /// Keeper's check-stat compares only the version.
+    Q86 CheckStatComparesOnlyVersion,
+    /// Keeper's try-remove deletes a znode whose version differs.
+    Q87 TryRemoveIgnoresVersion,
+    /// The memory budget does not count the writes that are still in flight.
+    Q88 BudgetIgnoresInFlight,
+    /// Beyond the memory budget, the leader also refuses writes that do not grow the tree.
+    Q89 BudgetRefusesShrinking,
+    /// A connection is served until its input is used up, whatever the work costs.
+    Q90 TurnWithoutBudget,
 }
 
 /// The former name of [`Planted`].

@@ -80,6 +80,7 @@ impl<T> Slots<T> {
 
 impl<T> Index<usize> for Slots<T> {
     type Output = T;
+    #[inline(always)]
     fn index(&self, at: usize) -> &T {
         match &self.slots[at] {
             Slot::Taken(value) => value,
@@ -89,6 +90,7 @@ impl<T> Index<usize> for Slots<T> {
 }
 
 impl<T> IndexMut<usize> for Slots<T> {
+    #[inline(always)]
     fn index_mut(&mut self, at: usize) -> &mut T {
         match &mut self.slots[at] {
             Slot::Taken(value) => value,

@@ -15,7 +15,7 @@ fn dialled_addresses(reconfig: bool, announced: &str) -> Vec<String> {
     let mut cfg = PeerConfig { sid: Sid(2), ensemble: Some(members.clone()), ..PeerConfig::default() };
     cfg.features.reconfig = reconfig;
     let (mut links, mut out, mut handshake) = (Links::new(&cfg, members), Outbox::new(), Vec::new());
-    ElectionHandshake { sid: Sid(1), addresses: vec![announced.into()] }.encode(&mut handshake);
+    ElectionHandshake { sid: Sid(1), addresses: announced.split('|').map(Into::into).collect() }.encode(&mut handshake);
     let vote = Vote { leader: Sid(2), zxid: Zxid::ZERO, epoch: 0 };
     let (now, own) = (Now { mono_ms: 1, wall_ms: 1 }, Announcement { state: VoterState::Looking, vote, round: 1 });
     let opened = LinkEvent::Opened { port: Port::Election, remote: SocketAddr::from(([10, 0, 0, 1], 1)) };
@@ -33,6 +33,11 @@ fn dialled_addresses(reconfig: bool, announced: &str) -> Vec<String> {
 fn announced_address_is_used_only_with_reconfig_enabled() {
     assert_eq!(dialled_addresses(true, "c:7"), ["c:7"]);
     assert_eq!(dialled_addresses(false, "c:7"), ["a:2"]);
+}
+
+#[test]
+fn every_announced_address_is_dialled() {
+    assert_eq!(dialled_addresses(true, "a:2|0.0.0.0:9|c:7"), ["a:2|c:7"]);
 }
 
 #[test]

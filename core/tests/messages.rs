@@ -98,6 +98,8 @@ fn links() -> Links {
         quorum: "q:1".into(),
         election: "e:1".into(),
         client: None,
+        secure_client: None,
+        alternates: Vec::new(),
         kind: MemberKind::Participant,
         weight: 1,
         group: None,

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use mio::net::TcpStream;
+use quorate_core::config::MAX_ADDRESSES;
 use quorate_core::error::CloseReason;
 use quorate_core::event::{Action, Event, LinkEvent, Payload, Port};
 use quorate_core::ids::{LinkId, Millis, Now};
@@ -15,12 +16,13 @@ use crate::driver::{DeferredInput, Driver, Io};
 use crate::link::{Phase, Target, Transport};
 use crate::listeners::{bind_error_message, wildcard_addresses};
 use crate::machine::{ExitReason, Host, Machine};
+use crate::race::{AfterFailure, is_attempt};
 use crate::remote::LocalClient;
 use crate::resolver::{LookupResult, Requester};
 use crate::settings::Bind;
 use crate::table::canonical;
 use crate::timers::{PortKey, Timer};
-use crate::tls::Session;
+use crate::tls::{Session, TlsMode};
 
 /// The maximum number of connections accepted on one port in one loop iteration.
 const MAX_ACCEPTS_PER_TURN: usize = 64;
@@ -30,6 +32,8 @@ const ACCEPT_BACKOFF_MS: Millis = 100;
 const WARNING_INTERVAL_MS: Millis = 1000;
 /// The delay between two attempts to bind a port, in ms.
 const BIND_RETRY_MS: Millis = 1000;
+/// While a port has several addresses, only one in this many failures to bind one of them is logged.
+const BIND_WARNING_PERIOD: u32 = 60;
 /// The error codes that mean that the system is out of resources: ENOMEM, ENFILE, EMFILE and ENOBUFS.
 const RESOURCE_ERRNOS: [i32; 4] = [12, 23, 24, 105];
 
@@ -52,7 +56,8 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
                 Action::Pause(link) => io.pause(*link, true),
                 Action::Resume(link) => io.pause(*link, false),
                 Action::Connect { link, port, address } => {
-                    host.connecting(*link, address);
+                    // The host needs one name for Kerberos. ZooKeeper takes the last address, whichever one answers.
+                    host.connecting(*link, address.rsplit('|').next().unwrap_or_default());
                     io.connect(*link, *port, address);
                 }
                 Action::Listen(port) => ports.extend(PortKey::all(*port)),
@@ -63,9 +68,7 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
                         io.timers.cancel(Timer::Bind(key));
                     }
                 }
-                Action::Event(Event::PortMoves { port, address }) => {
-                    moves.push((PortKey::of(*port), Bind::of(address)))
-                }
+                Action::Event(Event::PortMoves { port, address }) => moves.push((*port, address.clone())),
                 Action::FourLetter { link, word } => {
                     let reply = host.four_letter(now, machine, io.links.remote(*link), *word);
                     io.links.send(*link, |l, spares| l.out.copy(reply.text.as_bytes(), spares));
@@ -80,9 +83,12 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
             }
         }
         out.clear();
-        for (key, bind) in moves {
-            self.move_port(key, bind);
+        // All old addresses are released before any new one is bound, because two ports may swap addresses.
+        for (port, addresses) in moves {
+            ports.extend(io.move_port(port, &addresses));
         }
+        ports.sort_unstable();
+        ports.dedup();
         for key in ports {
             self.listen(key);
         }
@@ -107,23 +113,6 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
         }
     }
 
-    /// Moves a listening port to a new address. Established connections stay open. The old address is released
-    /// immediately, because another server on this host may be moving to it.
-    fn move_port(&mut self, key: PortKey, mut bind: Bind) {
-        let ports = &mut self.io.settings.ports;
-        if ports.any_address && key.port() != Port::Client {
-            bind.host = None;
-        }
-        let before = ports.bind_mut(key.port()).replace(bind.clone());
-        let listener = self.io.listeners.get(key);
-        if before.as_ref() == Some(&bind) || !listener.wanted {
-            return;
-        }
-        listener.moving = true;
-        listener.socket = None;
-        self.listen(key);
-    }
-
     /// Binds a listening port once its host name has been resolved.
     pub(crate) fn open_port(&mut self, key: PortKey, answer: LookupResult) {
         let port = key.port();
@@ -137,7 +126,9 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
             Ok(addresses) => listeners.open(key, &addresses, &settings.ports, poll.registry()),
             Err(what) => Err(io::Error::other(what)),
         };
+        let open = PortKey::all(port).filter(|key| listeners.get(*key).socket.is_some()).count();
         match opened {
+            Ok(address) if open > 1 && port != Port::Client => info!("also listening on {address}"),
             Ok(address) => self.host.listening(port, address),
             Err(e) => self.on_bind_failed(key, &bind, &e),
         }
@@ -155,14 +146,24 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
             self.io.ended = Some(ExitReason::ClientPort(text));
             return;
         }
-        let tries = self.io.settings.ports.election_bind_tries;
-        let listener = self.io.listeners.get(key);
-        listener.failed += 1;
-        if key.port() == Port::Election && !listener.moving && tries.is_some_and(|tries| listener.failed >= tries) {
+        let Io { listeners, settings, .. } = &mut self.io;
+        listeners.get(key).failed += 1;
+        let failed = listeners.get(key).failed;
+        let configured: Vec<_> = PortKey::all(key.port()).filter(|key| settings.ports.at(*key).is_some()).collect();
+        // A network may be down while the server starts, so one working address is enough.
+        let is_exhausted = |key: &PortKey| {
+            let listener = listeners.get(*key);
+            !listener.moving && settings.ports.election_bind_tries.is_some_and(|tries| listener.failed >= tries)
+        };
+        if key.port() == Port::Election && configured.iter().all(is_exhausted) {
             self.io.ended = Some(ExitReason::ElectionPort(text));
             return;
         }
-        warn!("{text}; retrying in 1 second");
+        if key.port() == Port::Client || configured.len() == 1 {
+            warn!("{text}; retrying in 1 second");
+        } else if failed % BIND_WARNING_PERIOD == 1 {
+            warn!("{text}; retrying every second, while the server's other addresses are in use");
+        }
         self.io.timers.set(self.io.clock.now().mono_ms + BIND_RETRY_MS, Timer::Bind(key));
     }
 
@@ -253,6 +254,7 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
             Err(why) => return self.reject(slot, Some(&why)),
         };
         link.phase = Phase::Open;
+        let id = self.io.links.promote(id);
         self.link_event(id, LinkEvent::Opened { port, remote });
         self.report_identities(id, &identities);
         if !bytes.is_empty() && self.io.links.is_open(id) {
@@ -270,7 +272,9 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
         if let Some(why) = why {
             self.host.refused(now, port, remote, why);
         }
-        if !id.is_accepted() {
+        if is_attempt(id) {
+            self.io.dial_failed(id, false);
+        } else if !id.is_accepted() {
             self.link_event(id, LinkEvent::Closed);
         }
         self.io.release_link(slot);
@@ -326,8 +330,15 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
                 if let Some(target) = &link.target {
                     self.io.unreachable.connected(port, &target.address);
                 }
+                for rival in self.io.links.races.connected(id) {
+                    if let Some(slot) = self.io.links.slot(rival) {
+                        self.io.links.remove(slot);
+                    }
+                }
+                let Some(link) = self.io.links.at(slot) else { return };
                 let Some(credentials) = self.io.settings.ports.guards.dials.clone() else {
                     link.phase = Phase::Open;
+                    let id = self.io.links.promote(id);
                     self.io.links.mark_ready(slot);
                     self.link_event(id, LinkEvent::Opened { port, remote });
                     return;
@@ -351,6 +362,32 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
 }
 
 impl Io {
+    /// Gives a port new addresses, and returns the listeners that must be opened. Established connections stay open.
+    /// An old address is released immediately, because another server on this host may be moving to it.
+    fn move_port(&mut self, port: Port, addresses: &str) -> Vec<PortKey> {
+        let ports = &mut self.settings.ports;
+        let before: Vec<_> = PortKey::all(port).map(|key| (key, ports.at(key).cloned())).collect();
+        ports.move_to(port, addresses);
+        let moved = |(key, bind): (PortKey, Option<Bind>)| (ports.at(key) != bind.as_ref()).then_some(key);
+        let mut keys: Vec<PortKey> = before.into_iter().filter_map(moved).collect();
+        if keys.contains(&PortKey::SECURE)
+            && matches!(ports.guards.secure_client, TlsMode::Plain)
+            && let Some(bind) = ports.secure_client.take()
+        {
+            warn!(
+                "cannot open the secure client port {bind} of the new configuration: no key store is loaded; set \
+                 ssl.keyStore.location and restart this server"
+            );
+        }
+        keys.retain(|key| self.listeners.get(*key).wanted);
+        for key in &keys {
+            let listener = self.listeners.get(*key);
+            (listener.moving, listener.failed, listener.socket) = (true, 0, None);
+            self.timers.cancel(Timer::Bind(*key));
+        }
+        keys
+    }
+
     /// Resumes accepting as soon as a connection has closed, if accepting was suspended for lack of file descriptors.
     pub(crate) fn resume_accepting(&mut self) {
         if self.links_at_suspend.is_some_and(|then| self.links.len() < then) {
@@ -376,6 +413,9 @@ impl Io {
 
     /// Closes a link at the core's request.
     fn close(&mut self, id: LinkId, why: &CloseReason, now: Millis) {
+        for attempt in self.links.races.cancel(id) {
+            self.close(attempt, why, now);
+        }
         let Some(slot) = self.links.slot(id) else {
             // The link has already failed, and the core no longer needs to be notified.
             self.deferred.retain(|late| !matches!(late, DeferredInput::Closed(failed) if *failed == id));
@@ -397,6 +437,9 @@ impl Io {
             Phase::Open => {
                 debug!("closing link {}: {why}", id.0);
                 link.phase = Phase::Closing;
+                if self.discard_output(slot, Some(why)) {
+                    return;
+                }
                 if *why == CloseReason::Done {
                     self.allow_draining(slot);
                 }
@@ -487,10 +530,37 @@ impl Io {
         }
     }
 
-    fn connect(&mut self, id: LinkId, port: Port, address: &str) {
+    /// Connects a link to an address, or to the first that answers of several separated by `|`.
+    fn connect(&mut self, id: LinkId, port: Port, addresses: &str) {
+        if addresses.contains('|') {
+            self.race(id, port, addresses.split('|').take(MAX_ADDRESSES).map(str::to_owned).collect());
+        } else {
+            self.dial(id, port, addresses);
+        }
+    }
+
+    fn race(&mut self, id: LinkId, port: Port, addresses: Vec<String>) {
+        for (attempt, address) in self.links.races.start(id, port, addresses) {
+            self.dial(attempt, port, &address);
+        }
+    }
+
+    /// Handles the failure of an outgoing link, or of one attempt of a race.
+    fn dial_failed(&mut self, id: LinkId, refused: bool) {
+        // A refusal shows that the server's host is up. Waiting for an address on a failed network would only delay
+        // the core's next try.
+        let timeout = self.settings.limits.reachability_ms.filter(|_| refused);
+        match self.links.races.failed(id, timeout.map(|ms| self.clock.now().mono_ms + ms)) {
+            AfterFailure::Wait => {}
+            AfterFailure::WaitUntil(link, deadline) => self.timers.set(deadline, Timer::Link(link)),
+            AfterFailure::Redial(link, port, addresses) => self.race(link, port, addresses),
+            AfterFailure::Report(link) => self.deferred.push_back(DeferredInput::Closed(link)),
+        }
+    }
+
+    fn dial(&mut self, id: LinkId, port: Port, address: &str) {
         if !self.links.add_outgoing(id, port, address) {
-            self.deferred.push_back(DeferredInput::Closed(id));
-            return;
+            return self.dial_failed(id, false);
         }
         if let Some(answer) = self.resolver.resolve(address, Requester::Link(id)) {
             self.connect_to(id, answer);
@@ -524,8 +594,10 @@ impl Io {
             }
             self.timers.set(deadline, Timer::Link(id));
         } else {
+            let error = self.links.at(slot).and_then(|link| link.target.as_ref()?.error.as_ref());
+            let refused = error.is_some_and(|error| error.kind() == ErrorKind::ConnectionRefused);
             self.connect_failed(slot);
-            self.deferred.push_back(DeferredInput::Closed(id));
+            self.dial_failed(id, refused);
         }
     }
 
@@ -546,13 +618,18 @@ impl Io {
                 && self.remote.is_blocked(to)
             {
                 self.links.remove(slot);
-                self.deferred.push_back(DeferredInput::Closed(id));
+                self.dial_failed(id, false);
             }
         }
     }
 
     /// Handles the timer of a link. Returns true if the link's handshake has timed out.
     pub(crate) fn link_timer(&mut self, id: LinkId, now: Millis) -> bool {
+        if self.links.races.is_overdue(id, now) {
+            self.close(id, &CloseReason::Timeout("one address refused the connection, and the others are silent"), now);
+            self.deferred.push_back(DeferredInput::Closed(id));
+            return false;
+        }
         let Some(slot) = self.links.slot(id) else { return false };
         let Some(link) = self.links.at(slot) else { return false };
         if link.deadline > now {

@@ -8,9 +8,11 @@ use std::time::Duration;
 
 use mio::event::Event as Readiness;
 use mio::{Events, Poll, Token, Waker};
-use quorate_core::event::{AdminCommand, Input, LinkEvent, Outbox};
+use quorate_core::error::CloseReason;
+use quorate_core::event::{Action, AdminCommand, Input, LinkEvent, Outbox, Port};
 use quorate_core::ids::{LinkId, Millis, Now};
 use quorate_core::sasl::Answer;
+use socket2::SockRef;
 use tracing::warn;
 
 use crate::clock::Clock;
@@ -32,6 +34,13 @@ const WAKER: Token = Token(FIRST_TOKEN - 1);
 const READ_BYTES_PER_TURN: usize = 128 << 10;
 /// The maximum number of write rounds in one loop iteration. Draining a queue may make the state machine send more.
 const WRITE_ROUNDS: usize = 4;
+/// How long one loop iteration reads from clients, and how long it starts further write rounds, in ms. The rest waits for the
+/// next iteration, which serves other servers, timers and health checks first.
+const TIME_SLICE_MS: Millis = 4;
+/// The number of client links that are read between two looks at the clock.
+const LINKS_PER_CLOCK_CHECK: usize = 8;
+/// A closed client link may always keep this many bytes queued while it lingers.
+const SMALL_QUEUE_BYTES: usize = 64 << 10;
 /// The maximum number of readiness events handled in one loop iteration.
 const MAX_EVENTS_PER_TURN: usize = 1024;
 /// How long send queues may drain after the state machine halts, in ms.
@@ -71,6 +80,12 @@ pub(crate) struct Io {
     pub(crate) draining: Vec<(LinkId, usize)>,
     /// The earliest time for the next warning about a truncated response.
     pub(crate) next_drain_warning: Millis,
+    /// The closed client links that had more than [`SMALL_QUEUE_BYTES`] queued, with the number of bytes.
+    closed_queues: Vec<(LinkId, usize)>,
+    /// The slots of the client links that are ready to read, oldest first.
+    ready_clients: VecDeque<usize>,
+    /// Whether the last loop iteration had more client work than it could do.
+    is_overloaded: bool,
     woken: bool,
     buffer: Vec<u8>,
     slots: Vec<usize>,
@@ -89,6 +104,31 @@ pub struct Driver<M, H> {
     pub(crate) host: H,
     pub(crate) out: Outbox,
     pub(crate) io: Io,
+}
+
+impl Io {
+    /// Resets a client link that has just been closed if its queued output must not linger, and returns whether it did.
+    /// The state machine no longer counts that memory, so clients that reconnect could otherwise pile it up.
+    pub(crate) fn discard_output(&mut self, slot: usize, why: Option<&CloseReason>) -> bool {
+        let Some(link) = self.links.at(slot).filter(|link| link.port == Port::Client) else { return false };
+        let (id, queued) = (link.id, link.out.len());
+        if queued <= SMALL_QUEUE_BYTES {
+            return false;
+        }
+        self.closed_queues.retain(|(other, _)| *other != id && self.links.slot(*other).is_some());
+        let others: usize = self.closed_queues.iter().map(|(_, bytes)| bytes).sum();
+        let fits = others == 0 || others + queued <= self.settings.limits.drain_bytes.saturating_mul(2);
+        if why == Some(&CloseReason::Done) || (fits && why != Some(&CloseReason::TooSlow)) {
+            self.closed_queues.push((id, queued));
+            return false;
+        }
+        if let Some(stream) = self.links.at(slot).and_then(|link| link.stream.as_ref()) {
+            // A reset tells the client that the response is incomplete.
+            let _ = SockRef::from(stream).set_linger(Some(Duration::ZERO));
+        }
+        self.links.remove(slot);
+        true
+    }
 }
 
 impl<M: Machine, H: Host<M>> Driver<M, H> {
@@ -114,6 +154,9 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
             unreachable: Unreachable::default(),
             draining: Vec::new(),
             next_drain_warning: Millis::MIN,
+            closed_queues: Vec::new(),
+            ready_clients: VecDeque::new(),
+            is_overloaded: false,
             woken: true,
             buffer: vec![0; READ_BYTES_PER_TURN],
             slots: Vec::new(),
@@ -202,7 +245,7 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
 
     fn timeout(&self) -> Option<Duration> {
         let io = &self.io;
-        if !io.links.is_idle() || io.listeners.any_ready() || !io.deferred.is_empty() {
+        if !io.links.is_idle() || io.listeners.any_ready() || !io.deferred.is_empty() || !io.ready_clients.is_empty() {
             return Some(Duration::ZERO);
         }
         let tick = self.machine.next_deadline().map(|at| at.max(io.next_tick));
@@ -290,19 +333,45 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
         self.io.completions = completions;
     }
 
+    /// Reads from the links to other servers, and then from clients until the time slice is used up.
     fn read(&mut self) {
         let mut slots = mem::take(&mut self.io.slots);
         let mut buffer = mem::take(&mut self.io.buffer);
         self.io.links.take_ready(&mut slots);
         for slot in slots.drain(..) {
-            if self.io.handshakes.capacity() == 0 && self.io.links.at(slot).is_some_and(|link| link.is_handshaking()) {
-                self.io.links.hold(slot);
-            } else if let Some((link, result)) = self.io.links.read(slot, &mut buffer) {
-                self.on_read(slot, link, result, &buffer);
+            if self.io.links.at(slot).is_some_and(|link| link.port == Port::Client) {
+                self.io.ready_clients.push_back(slot);
+            } else {
+                self.read_link(slot, &mut buffer);
+            }
+        }
+        self.io.slots = slots;
+        if mem::take(&mut self.io.is_overloaded) {
+            // Acknowledgements, commits and votes leave before the clients get their time.
+            self.submit();
+            self.flush();
+        }
+        let (mut count, mut start) = (0, None);
+        while let Some(slot) = self.io.ready_clients.pop_front() {
+            self.read_link(slot, &mut buffer);
+            count += 1;
+            if count % LINKS_PER_CLOCK_CHECK == 0 {
+                let now = self.io.clock.now().mono_ms;
+                if now - *start.get_or_insert(now) >= TIME_SLICE_MS {
+                    self.io.is_overloaded = true;
+                    break;
+                }
             }
         }
         self.io.buffer = buffer;
-        self.io.slots = slots;
+    }
+
+    fn read_link(&mut self, slot: usize, buffer: &mut [u8]) {
+        if self.io.handshakes.capacity() == 0 && self.io.links.at(slot).is_some_and(|link| link.is_handshaking()) {
+            self.io.links.hold(slot);
+        } else if let Some((link, result)) = self.io.links.read(slot, buffer) {
+            self.on_read(slot, link, result, buffer);
+        }
     }
 
     /// Processes the completed handshake steps, and resumes links that were waiting for handshake capacity.
@@ -324,8 +393,10 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
             ReadOutcome::Bytes(n) => self.link_event(link, LinkEvent::Bytes(&bytes[..n])),
             ReadOutcome::Closed => {
                 self.link_event(link, LinkEvent::Closed);
-                self.io.allow_draining(slot);
-                self.io.release_link(slot);
+                if !self.io.discard_output(slot, None) {
+                    self.io.allow_draining(slot);
+                    self.io.release_link(slot);
+                }
             }
             ReadOutcome::KeyExpired => self.key_expired(slot, link),
             ReadOutcome::TlsError(why) => self.on_tls_error(slot, &why),
@@ -362,10 +433,15 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
                 DeferredInput::Login(link, answer) => self.step(Input::Login { link, answer }),
             }
         }
-        let now = self.io.clock.now().mono_ms;
-        if now >= self.io.next_tick && self.machine.next_deadline().is_some_and(|at| at <= now) {
-            self.io.next_tick = now + 1;
-            self.step(Input::Tick);
+        let now = self.io.clock.now();
+        let is_due = |machine: &M| machine.next_deadline().is_some_and(|at| at <= now.mono_ms);
+        if now.mono_ms >= self.io.next_tick && is_due(&self.machine) && self.io.ended.is_none() {
+            self.machine.step(now, Input::Tick, &mut self.out);
+            // A tick that serves a client makes progress, so the next one may follow without a pause.
+            let serves = |action: &Action| matches!(action, Action::Send { .. } | Action::Resume(_));
+            self.io.next_tick = now.mono_ms + Millis::from(!self.out.actions().iter().any(serves));
+            self.io.is_overloaded |= is_due(&self.machine);
+            self.execute_actions(now);
         }
     }
 
@@ -373,18 +449,23 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
 
     /// Ends a batch of inputs. Submits disk operations first, so that the disk works while each link is flushed.
     fn end_batch(&mut self) {
+        let start = self.submit();
         for _ in 0..WRITE_ROUNDS {
-            if self.io.ended.is_none() {
-                let now = self.io.clock.now();
-                self.machine.batch_end(now, &mut self.out);
-                self.execute_actions(now);
-            }
-            self.io.lanes.submit();
-            if !self.flush() {
+            if !self.flush() || self.submit() - start >= TIME_SLICE_MS {
                 break;
             }
         }
+    }
+
+    /// Lets the state machine end its batch, and submits the disk operations. Returns the time in ms.
+    fn submit(&mut self) -> Millis {
+        let now = self.io.clock.now();
+        if self.io.ended.is_none() {
+            self.machine.batch_end(now, &mut self.out);
+            self.execute_actions(now);
+        }
         self.io.lanes.submit();
+        now.mono_ms
     }
 
     /// Writes queued data and reports the sent byte counts to the state machine. Returns whether anything was sent.

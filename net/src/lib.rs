@@ -50,6 +50,7 @@ mod link;
 mod listeners;
 mod machine;
 mod outqueue;
+mod race;
 mod remote;
 mod resolver;
 mod settings;

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 
 use std::sync::Arc;
 
+use quorate_core::config::MAX_ADDRESSES;
 use quorate_core::event::Port;
 use quorate_core::ids::Millis;
 
@@ -28,6 +29,18 @@ impl Bind {
         let (host, port) = address.rsplit_once(':').unwrap_or((address, ""));
         let host = host.trim_start_matches('[').trim_end_matches(']');
         Self { host: (!is_any(host)).then(|| host.to_owned()), port: port.parse().unwrap_or(0) }
+    }
+
+    /// Parses the addresses of one port, without repetitions. With `any_address`, only their port numbers count.
+    pub fn all<'a>(addresses: impl Iterator<Item = &'a str>, any_address: bool) -> Vec<Self> {
+        let mut binds = Vec::new();
+        for mut bind in addresses.take(MAX_ADDRESSES).map(Self::of) {
+            bind.host.take_if(|_| any_address);
+            if !binds.contains(&bind) {
+                binds.push(bind);
+            }
+        }
+        binds
     }
 
     /// Returns the loopback address with this port. Pass 0 for a free port.
@@ -70,6 +83,10 @@ pub struct Ports {
     pub election: Option<Bind>,
     /// The address of the quorum port, to which learners connect.
     pub quorum: Option<Bind>,
+    /// The other addresses of the election port, if this server has several.
+    pub election_alternates: Vec<Bind>,
+    /// The other addresses of the quorum port, if this server has several.
+    pub quorum_alternates: Vec<Bind>,
     /// The listen backlog of the client ports. `None` means 4096.
     pub client_backlog: Option<u32>,
     /// The number of attempts to bind the election port, one second apart. `None` means unlimited.
@@ -116,17 +133,32 @@ impl Ports {
             Port::Quorum => self.quorum.as_ref(),
         }
     }
-    pub(crate) const fn bind_mut(&mut self, port: Port) -> &mut Option<Bind> {
-        match port {
-            Port::Client => &mut self.client,
-            Port::Election => &mut self.election,
-            Port::Quorum => &mut self.quorum,
-        }
+    /// Replaces the addresses of a port with those of an [`Event::PortMoves`](quorate_core::event::Event::PortMoves).
+    pub(crate) fn move_to(&mut self, port: Port, addresses: &str) {
+        let (first, alternates) = match port {
+            Port::Client => {
+                let (bind, address) = match addresses.strip_prefix(';') {
+                    Some(secure) => (&mut self.secure_client, secure),
+                    None => (&mut self.client, addresses),
+                };
+                *bind = (!address.is_empty()).then(|| Bind::of(address));
+                return;
+            }
+            Port::Election => (&mut self.election, &mut self.election_alternates),
+            Port::Quorum => (&mut self.quorum, &mut self.quorum_alternates),
+        };
+        let mut binds = Bind::all(addresses.split('|'), self.any_address).into_iter();
+        *first = binds.next();
+        *alternates = binds.collect();
     }
-    /// Returns the configured address of a listener, including the secure client port, which the core does not
-    /// distinguish.
+    /// Returns the configured address of a listener.
     pub(crate) fn at(&self, key: PortKey) -> Option<&Bind> {
-        if key == PortKey::SECURE { self.secure_client.as_ref() } else { self.bind(key.port()) }
+        match (key.port(), key.position()) {
+            (port, 0) => self.bind(port),
+            (Port::Client, _) => self.secure_client.as_ref(),
+            (Port::Election, position) => self.election_alternates.get(position - 1),
+            (Port::Quorum, position) => self.quorum_alternates.get(position - 1),
+        }
     }
     pub(crate) fn tls_mode(&self, key: PortKey) -> &TlsMode {
         match key.port() {
@@ -148,6 +180,9 @@ pub struct Limits {
     pub links: usize,
     /// The timeout for connecting to one address, in ms.
     pub connect_ms: Millis,
+    /// How long a server's other addresses may still take once one has refused the connection, in ms. With `None`,
+    /// they have all of `connect_ms`.
+    pub reachability_ms: Option<Millis>,
     /// The timeout for a TLS handshake with a client, in ms.
     pub handshake_ms: Millis,
     /// The timeout for a TLS handshake with another server, in ms. On a server port that also accepts plaintext, it
@@ -168,6 +203,7 @@ impl Default for Limits {
         Self {
             links: usize::MAX,
             connect_ms: 5000,
+            reachability_ms: Some(1000),
             handshake_ms: 10_000,
             server_handshake_ms: 5000,
             linger_ms: 1000,

@@ -13,9 +13,11 @@ use quorate_core::ids::LinkId;
 use crate::handshakes::StepResult;
 use crate::link::{FlushOutcome, Link, Phase, ReadOutcome, Transport};
 use crate::outqueue::BufferPool;
+use crate::race::Races;
+use crate::timers::PortKey;
 
 /// The poll token of slot 0. Lower tokens belong to the listening ports and the waker.
-pub(crate) const FIRST_TOKEN: usize = 16;
+pub(crate) const FIRST_TOKEN: usize = PortKey::COUNT + 1;
 /// The number of low bits of an accepted link's id that hold its slot, so that no map lookup is needed. The higher bits
 /// hold a counter.
 const SLOT_BITS: u32 = 20;
@@ -32,6 +34,8 @@ pub(crate) struct Links {
     freed: Vec<usize>,
     /// The slots of outgoing links, whose ids the core chooses.
     outgoing: HashMap<LinkId, usize>,
+    /// The outgoing links that are still dialling several addresses. Each attempt has a slot, and the link has none.
+    pub(crate) races: Races,
     accepted: u64,
     dirty: Vec<usize>,
     ready: Vec<usize>,
@@ -94,6 +98,19 @@ impl Links {
         self.outgoing.insert(id, slot);
         self.slots[slot] = Some(Link::outgoing(id, port, address));
         true
+    }
+
+    /// Ends the race that the attempt `id` has won, and gives the attempt the core's id for the link. Returns the id
+    /// under which the core knows the connection, which is `id` itself if there was no race.
+    pub(crate) fn promote(&mut self, id: LinkId) -> LinkId {
+        let Some(link) = self.races.won(id) else { return id };
+        if let Some(slot) = self.outgoing.remove(&id) {
+            self.outgoing.insert(link, slot);
+            if let Some(winner) = self.at(slot) {
+                winner.id = link;
+            }
+        }
+        link
     }
 
     fn vacant(&mut self) -> Option<usize> {

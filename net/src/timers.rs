@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use quorate_core::config::MAX_ADDRESSES;
 use quorate_core::event::Port;
 use quorate_core::ids::{LinkId, Millis};
 
@@ -16,33 +17,41 @@ pub(crate) enum Timer {
     Accept(PortKey),
 }
 
-/// The index of a listening port.
+/// The index of a listener. The two client ports come first, then one listener for each address of the election port,
+/// then those of the quorum port.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) struct PortKey(pub(crate) usize);
 
 impl PortKey {
-    /// The number of listening ports.
-    pub(crate) const COUNT: usize = 4;
+    /// The number of listeners.
+    pub(crate) const COUNT: usize = Self::QUORUM + MAX_ADDRESSES;
     /// The secure client port. The core does not distinguish it from the plain client port.
-    pub(crate) const SECURE: Self = Self(3);
+    pub(crate) const SECURE: Self = Self(1);
+    const ELECTION: usize = 2;
+    const QUORUM: usize = Self::ELECTION + MAX_ADDRESSES;
 
+    /// Returns the first listener of a port.
     pub(crate) const fn of(port: Port) -> Self {
         Self(match port {
             Port::Client => 0,
-            Port::Election => 1,
-            Port::Quorum => 2,
+            Port::Election => Self::ELECTION,
+            Port::Quorum => Self::QUORUM,
         })
     }
-    /// Returns all listening ports that the core treats as `port`.
+    /// Returns all listeners that the core treats as `port`.
     pub(crate) fn all(port: Port) -> impl Iterator<Item = Self> {
-        [Self::of(port)].into_iter().chain((port == Port::Client).then_some(Self::SECURE))
+        (0..Self::COUNT).map(Self).filter(move |key| key.port() == port)
     }
     pub(crate) const fn port(self) -> Port {
         match self.0 {
-            1 => Port::Election,
-            2 => Port::Quorum,
+            Self::QUORUM.. => Port::Quorum,
+            Self::ELECTION.. => Port::Election,
             _ => Port::Client,
         }
+    }
+    /// Returns the listener's position among those of its port.
+    pub(crate) const fn position(self) -> usize {
+        self.0 - Self::of(self.port()).0
     }
 }
 

@@ -8,6 +8,9 @@ tests:
       - {series: 'quorate_serving{job="quorate", instance="a"}', values: 1x30}
       - {series: 'synced_followers{job="quorate", instance="a"}', values: 2x30}
       - {series: 'quorum_size{job="quorate", instance="a"}', values: 3x30}
+      - {series: 'quorate_memory_tree_bytes{job="quorate", instance="a"}', values: 790x30}
+      - {series: 'quorate_memory_budget_bytes{job="quorate", instance="a"}', values: 1000x30}
+      - {series: 'quorate_memory_refused_writes_total{job="quorate", instance="a"}', values: 7x30}
       - {series: 'process_start_time_seconds{job="quorate", instance="a"}', values: 100x10 700x20}
       - {series: 'quorate_backup_age_seconds{job="quorate", instance="a"}', values: 600x30}
       - {series: 'quorate_backup_age_seconds{job="quorate", instance="missed-reports"}', values: 90000x30}
@@ -55,6 +58,9 @@ tests:
       - {series: 'quorate_fsync_seconds_bucket{job="quorate", le="+Inf"}', values: 0+60x30}
       - {series: 'quorate_update_seconds_bucket{job="quorate", le="2.048"}', values: 0x30}
       - {series: 'quorate_update_seconds_bucket{job="quorate", le="+Inf"}', values: 0+60x30}
+      - {series: 'quorate_memory_tree_bytes{job="quorate"}', values: 1001x30}
+      - {series: 'quorate_memory_budget_bytes{job="quorate"}', values: 1000x30}
+      - {series: 'quorate_memory_refused_writes_total{job="quorate"}', values: 0+5x30}
       - {series: 'open_file_descriptor_count{job="quorate"}', values: 900x30}
       - {series: 'max_file_descriptor_count{job="quorate"}', values: 1024x30}
       - {series: 'quorate_certificate_valid_seconds{job="quorate", key="clients"}', values: 86400x30}
@@ -69,6 +75,9 @@ tests:
           - {labels: '{alertname="QuorateDigestMismatch"}', value: 1}
           - {labels: '{alertname="QuorateSlowFsync"}', value: 1}
           - {labels: '{alertname="QuorateSlowWrites"}', value: 1}
+          - {labels: '{alertname="QuorateMemoryBudgetLow"}', value: 1}
+          - {labels: '{alertname="QuorateWritesRefused"}', value: 1}
+          - {labels: '{alertname="QuorateMemoryBudgetExceeded"}', value: 1}
           - {labels: '{alertname="QuorateFileDescriptorsLow"}', value: 1}
           - {labels: '{alertname="QuorateCertificateExpiring"}', value: 1}
           - {labels: '{alertname="QuorateBackupStale"}', value: 1}

@@ -77,6 +77,26 @@ groups:
         annotations:
           summary: "Writes on {{ $labels.instance }} are slow"
           description: The 99th percentile is above one second. Check the fsync times of all voters, and outstanding requests.
+      - alert: QuorateMemoryBudgetLow
+        expr: quorate_memory_tree_bytes{job="quorate"} > 0.8 * quorate_memory_budget_bytes{job="quorate"}
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The tree uses more than 80% of the memory budget of {{ $labels.instance }}"
+          description: At the budget, writes that grow the tree are refused. Delete znodes, or give the servers more memory.
+      - alert: QuorateWritesRefused
+        expr: increase(quorate_memory_refused_writes_total{job="quorate"}[5m]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} refuses writes because the tree has reached the memory budget"
+          description: The leader's log names a path and a session. Delete znodes, or give the servers more memory.
+      - alert: QuorateMemoryBudgetExceeded
+        expr: quorate_memory_tree_bytes{job="quorate"} > quorate_memory_budget_bytes{job="quorate"}
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The tree is larger than the memory budget of {{ $labels.instance }}"
+          description: The server may run out of memory. Its budget was lowered, or the leader has a larger one or none.
       - alert: QuorateFileDescriptorsLow
         expr: open_file_descriptor_count{job="quorate"} > 0.8 * max_file_descriptor_count{job="quorate"}
         for: 5m

@@ -48,7 +48,9 @@ fn report(config: &ServerConfig, now: Millis) -> (String, Exit) {
             (Some(_), true, true) => "connects with TLS, also accepts plain text",
             (Some(_), true, false) => "TLS",
         };
-        let _ = writeln!(out, "other servers connect to {address}: {protocol}");
+        for address in [address].into_iter().chain(&config.quorum_alternates()) {
+            let _ = writeln!(out, "other servers connect to {address}: {protocol}");
+        }
     }
     for (site, port, tls) in
         [("the admin server", &config.http.admin, &tls.admin), ("metrics", &config.http.secure_metrics, &tls.metrics)]
@@ -58,6 +60,7 @@ fn report(config: &ServerConfig, now: Millis) -> (String, Exit) {
             let _ = writeln!(out, "{site} at {}: {protocol}", port.bind);
         }
     }
+    let _ = writeln!(out, "{}", quorate_config::settings::memory::describe(config));
     for (_, keys) in tls.keys() {
         report_certificates(keys, now, &mut out, &mut problems);
     }
@@ -127,6 +130,10 @@ fn report_certificates(keys: &Keys, now: Millis, out: &mut String, problems: &mu
     for certificate in &loaded.trusted {
         let _ = writeln!(out, "{}", line("trusts", certificate));
     }
+    let (name, revocation) = (keys.family().name(), keys.revocation_report(now));
+    out.extend(revocation.lists.iter().map(|list| format!("{name}: {list}\n")));
+    out.extend(revocation.warnings.iter().map(|warning| format!("warning: {name}: {warning}\n")));
+    problems.extend(revocation.problems.iter().map(|problem| format!("{name}: {problem}")));
     for certificate in loaded.own.iter().filter(|c| !c.is_valid_at(now)) {
         let problem = if certificate.until < now { "has expired" } else { "is not valid yet" };
         problems.push(format!("{prefix}keyStore.location: the certificate of {} {problem}", certificate.subject));

@@ -6,7 +6,7 @@ use clap::Parser;
 use quorate_server::args::{Cli, Command};
 use quorate_server::{check, dev, serve};
 use quorate_shell::args::cli::with_two_dashes;
-use quorate_shell::{digest, may_stop, word};
+use quorate_shell::{digest, may_stop, status, top, word};
 use quorate_support::exit::Exit;
 use quorate_support::output;
 
@@ -19,6 +19,8 @@ fn main() -> ExitCode {
         Command::Check(options) => check::check(&options),
         Command::Dev(options) => return dev::dev_with_exit_code(&options),
         Command::Cli(options) => return quorate_shell::shell(&options),
+        Command::Status(options) => return status::status(&options),
+        Command::Top(options) => return top::top(&options),
         Command::Members(options) => quorate_shell::members(&options),
         Command::Backup(options) => quorate_backup::backup(&options),
         Command::Restore(options) => quorate_restore::restore(&options),

@@ -116,6 +116,7 @@ pub(crate) fn assemble<M: Machine, H: Host<M>>(
     }
     let config = Arc::new(config);
     let host = ServerHost::new(Arc::clone(&config), listener).answering(queries).mortal(killed);
+    let host = host.marking(listeners.running_query());
     let client_ports = Arc::new(http::BoundPorts::default());
     let bound = Arc::clone(&client_ports);
     let host = host.on_listening(move |port, address| {
@@ -148,12 +149,15 @@ pub(crate) fn settings(config: &ServerConfig, servers: usize) -> Settings {
         // Under a low limit, clients still get half of the descriptors.
         Ok(files) => files.saturating_sub(FILES_RESERVED * servers).max(files / 2).max(servers),
     };
+    let features = &config.peer.features;
     Settings {
         ports: Ports {
             client: config.client.clone(),
             secure_client: config.tls.secure_client.clone(),
             election: config.election.clone(),
             quorum: config.quorum.clone(),
+            election_alternates: config.election_alternates(),
+            quorum_alternates: config.quorum_alternates(),
             client_backlog: config.backlog,
             election_bind_tries: config.election_bind_tries,
             client_keep_alive: config.client_keep_alive,
@@ -170,7 +174,12 @@ pub(crate) fn settings(config: &ServerConfig, servers: usize) -> Settings {
         limits: Limits {
             links: links / servers,
             connect_ms: config.peer.timing.cnx_timeout_ms,
+            reachability_ms: features.reachability_check.then_some(features.reachability_check_ms),
             server_handshake_ms: config.tls.handshake_ms,
+            drain_bytes: match config.peer.limits.memory.process_bytes / 16 {
+                0 => Limits::default().drain_bytes,
+                share => Limits::default().drain_bytes.min(usize::try_from(share).unwrap_or(usize::MAX)),
+            },
             ..Limits::default()
         },
     }

@@ -1,5 +1,6 @@
 //! `quorate serve`, which runs one server until it is stopped.
 
+mod allocator;
 mod removal;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -7,6 +8,7 @@ use std::path::Path;
 
 use quorate_config::data_dir::{self, DirLock};
 use quorate_config::problem::ConfigError;
+use quorate_config::settings::memory;
 use quorate_config::{Environment, ServerConfig, from_arguments, load};
 use quorate_core::event::AdminCommand;
 use quorate_daemon::http::BindError;
@@ -59,6 +61,7 @@ pub(crate) fn prepare(config: &ServerConfig) -> Result<DirLock, Exit> {
 /// Runs `quorate serve`.
 #[must_use]
 pub fn serve(options: &Serve) -> Exit {
+    allocator::fit_address_space();
     logging::start(options.log_format, LogTarget::Stdout, Level::INFO);
     logging::log_panics();
     let exit = try_serve(options).unwrap_or_else(|exit| exit);
@@ -84,6 +87,7 @@ fn try_serve(options: &Serve) -> Result<Exit, Exit> {
     }
     logging::set_process_id(config.peer.sid);
     info!("Starting quorate {}, ZooKeeper {}", version::QUORATE, version::ZOOKEEPER);
+    info!("{}", memory::describe(&config));
     let _lock = prepare(&config)?;
     run(config)
 }

@@ -4,8 +4,10 @@
 //! carries its session, last seen zxid and watches to the next server, and starts a new session when the old one has
 //! expired.
 
+mod keeper;
 mod linger;
 mod login;
+mod pending;
 mod receive;
 mod steps;
 
@@ -17,6 +19,7 @@ use quorate_core::wire::client::{ConnectRequest, ConnectResponse, Request, xid};
 
 use crate::answer::Answer;
 use crate::fact::Origin;
+use crate::keeper::XID_64_VERSION;
 use crate::monitor::Monitor;
 use crate::names::host_name;
 use crate::network::{ConnId, address_of};
@@ -25,9 +28,11 @@ use crate::rng::{Purpose, Stream};
 use crate::spec::{At, ExplicitOp, RunSpec};
 use crate::time::Micros;
 use crate::time::NEVER;
-use crate::workload::{Create, Kind, Op, OpGenerator, credentials};
+use crate::workload::{Announced, Create, Kind, Op, OpGenerator, credentials};
+use keeper::{Dialect, first_wide_xid, short_xid};
 use linger::Abandoned;
 use login::SaslState;
+pub(crate) use pending::SentRequest;
 use receive::decode_request;
 pub(crate) use steps::DroppedReplies;
 
@@ -41,6 +46,8 @@ const OLD_CLIENT_PERMILLE: u64 = 100;
 const SKIP_AUTH_PERMILLE: u64 = 60;
 /// The probability, per thousand, that a client tries to resume a read-only server's session on another server.
 const RESUME_READ_ONLY_PERMILLE: u64 = 300;
+/// The maximum number of requests that a greedy client has in flight.
+const GREEDY_PIPELINE: usize = 128;
 
 /// The connection state of a client.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -57,8 +64,9 @@ enum State {
 /// A request in flight.
 #[derive(Debug)]
 struct PendingRequest {
-    /// The request header and body, without the length prefix.
+    /// The request header and body, without the length prefix. The header has the [`short_xid`].
     frame: Vec<u8>,
+    xid: i64,
     at: Micros,
     seq: u64,
     /// The index of the request in the scenario's list of operations.
@@ -128,10 +136,18 @@ struct Connection {
     silent_until: Micros,
     /// The progress of SASL authentication. The client sends no other requests until it completes.
     login: SaslState,
+    dialect: Dialect,
     /// Whether closeSession is in flight.
     closing: bool,
     /// Whether the client starts a new session after closing this one.
     renewing: bool,
+}
+
+impl Connection {
+    /// Returns whether the client waits for its authentication or for the feature flags.
+    fn is_starting(&self) -> bool {
+        self.login.is_in_progress() || self.dialect == Dialect::Discovering
+    }
 }
 
 /// A client's upcoming operations and server assignments.
@@ -175,6 +191,10 @@ struct ClientBehaviour {
     auth_required: bool,
     /// Whether the client authenticates with SASL.
     uses_sasl: bool,
+    /// Whether the client speaks Keeper's dialect.
+    keeper: bool,
+    /// Whether the client asks for 64-bit xids.
+    wide_xids: bool,
     /// The client's IP address as servers see it.
     address: String,
     /// Whether the client sometimes misbehaves ([`crate::spec::Faults::client_quirks`]).
@@ -195,7 +215,7 @@ pub(crate) struct Client {
     connection: Connection,
     agenda: Agenda,
     behaviour: ClientBehaviour,
-    next_xid: i32,
+    next_xid: i64,
     chooser: OpGenerator,
     stream: Stream,
     /// The generation of the client's timer. Timer events from older generations are ignored.
@@ -224,6 +244,11 @@ impl Client {
             (true, _) => None,
             (false, actions) => Some(actions && spec.topology.read_only),
         };
+        let is_among = |count: u32| number < count as usize;
+        let (keeper, wide_xids) = (is_among(spec.topology.keeper_clients), is_among(spec.topology.xid64_clients));
+        // No client with 64-bit xids is so old that it omits the last byte of the handshake.
+        let takes_read_only = takes_read_only.or(wide_xids.then_some(false));
+        let least_pipeline = if is_among(spec.topology.greedy_clients) { GREEDY_PIPELINE } else { 1 };
         let host = (spec.servers() + number) as u32;
         let gap = 1_000_000 * u64::from(spec.topology.clients.max(1)) / u64::from(g.rate.max(1));
         let state = State::Down(stream.below(50_000));
@@ -237,16 +262,18 @@ impl Client {
         };
         let behaviour = ClientBehaviour {
             gap,
-            pipeline: g.pipeline.max(1) as usize,
+            pipeline: least_pipeline.max(g.pipeline as usize),
             hasty: u64::from(g.hasty),
             haste: Stream::new(spec.seed, Purpose::Haste, number as u64),
-            // Local sessions cannot move between servers.
-            lingering: if spec.topology.local_sessions { 0 } else { u64::from(g.lingering) },
+            // Local sessions cannot move between servers, and an old connection speaks only ZooKeeper's protocol.
+            lingering: if spec.topology.local_sessions || keeper || wide_xids { 0 } else { u64::from(g.lingering) },
             linger: Stream::new(spec.seed, Purpose::Linger, number as u64),
             takes_read_only,
             credentials: credentials(spec, number),
             auth_required: spec.topology.enforced_auth,
             uses_sasl: spec.topology.sasl,
+            keeper,
+            wide_xids,
             address: address_of(host, 0).to_string(),
             quirks: spec.faults.client_quirks,
             rng,
@@ -260,7 +287,7 @@ impl Client {
             connection: Connection::default(),
             agenda: Agenda::default(),
             behaviour,
-            next_xid: 0,
+            next_xid: if wide_xids { first_wide_xid(spec.seed, number) } else { 0 },
             chooser: OpGenerator::new(spec, number),
             stream,
             turn: 0,
@@ -334,7 +361,7 @@ impl Client {
                 let keep = (self.connection.last_received + self.session.timeout * 2 / 3)
                     .min(self.connection.last_sent + self.session.timeout / 3);
                 let keep = keep.min(self.connection.read_only.unwrap_or(NEVER)).min(self.abandoned_due());
-                let can_send = !self.connection.closing && !self.connection.login.is_in_progress();
+                let can_send = !self.connection.closing && !self.connection.is_starting();
                 let has_capacity = self.connection.pending.len() < self.behaviour.pipeline && can_send;
                 let generated = if work { self.agenda.next_op } else { NEVER };
                 let listed = self.agenda.listed.front().map_or(NEVER, |(at, _)| *at);
@@ -388,7 +415,7 @@ impl Client {
                     return;
                 }
                 self.use_abandoned(ctx);
-                if self.leaving.is_some() && !self.connection.closing && !self.connection.login.is_in_progress() {
+                if self.leaving.is_some() && !self.connection.closing && !self.connection.is_starting() {
                     self.connection.closing = true;
                     self.send_op(&Op::new(Kind::Close, ""), ctx);
                 }
@@ -397,7 +424,7 @@ impl Client {
                     self.work(ctx);
                 }
                 if self.state == State::Attached && now >= self.connection.last_sent + self.session.timeout / 3 {
-                    Request::Ping.encode(xid::PING, &mut ctx.actions.send);
+                    self.put_frame(xid::PING.into(), &Request::Ping.op().to_be_bytes(), ctx);
                     self.connection.pings += 1;
                     self.connection.last_sent = now;
                 }
@@ -409,7 +436,7 @@ impl Client {
         while self.connection.pending.len() < self.behaviour.pipeline
             && self.connection.silent_until == 0
             && !self.connection.closing
-            && !self.connection.login.is_in_progress()
+            && !self.connection.is_starting()
             && self.state == State::Attached
         {
             if let Some((at, op)) = self.next_of_scenario(ctx.now) {
@@ -423,12 +450,20 @@ impl Client {
             if ctx.now < self.agenda.next_op || *ctx.ops_left == 0 {
                 break;
             }
-            *ctx.ops_left -= 1;
+            // A burst counts as one operation.
+            *ctx.ops_left -= u64::from(!self.chooser.is_in_burst());
             let (refilled, tick) = ctx.refilled;
             let due =
                 if self.agenda.next_op > refilled { At::Us { us: self.agenda.next_op } } else { At::Tick { tick } };
             self.agenda.next_op = ctx.now + self.stream.exponential(self.behaviour.gap).max(1);
-            let op = self.chooser.next();
+            let op = self.chooser.next(match self.connection.dialect {
+                Dialect::Keeper { writes: true } => Announced::ReadsAndWrites,
+                Dialect::Keeper { writes: false } => Announced::Reads,
+                _ => Announced::Nothing,
+            });
+            if self.chooser.is_in_burst() {
+                self.agenda.next_op = ctx.now;
+            }
             self.record(&op, due, ctx);
             self.send_op(&op, ctx);
         }
@@ -475,20 +510,20 @@ impl Client {
             Kind::Renew => (self.connection.closing, self.connection.renewing) = (true, true),
             _ => {}
         }
-        self.next_xid += 1;
-        self.send(self.next_xid, |out| op.encode(out), ctx);
+        let xid = if matches!(op.kind, Kind::Close | Kind::Renew) { self.take_closing_xid() } else { self.take_xid() };
+        self.send(xid, |out| op.encode(out), ctx);
         if let Some(sent) = self.connection.pending.back_mut() {
             sent.listed = op.listed;
         }
         if op.kind == Kind::Renew && self.behaviour.quirks && self.stream.permille(500) {
             // This create follows closeSession, so it must have no effect.
-            self.next_xid += 1;
+            let xid = self.take_xid();
             let late = Op::new(Kind::Create(Create::EPHEMERAL), "/e/late");
-            self.send(self.next_xid, |out| late.encode(out), ctx);
+            self.send(xid, |out| late.encode(out), ctx);
         }
     }
 
-    fn send_request(&mut self, xid: i32, request: &Request<'_>, ctx: &mut ClientCtx<'_, '_>) {
+    fn send_request(&mut self, xid: i64, request: &Request<'_>, ctx: &mut ClientCtx<'_, '_>) {
         let encode = |out: &mut Vec<u8>| {
             out.extend_from_slice(&request.op().to_be_bytes());
             request.encode_body(out);
@@ -497,20 +532,34 @@ impl Client {
     }
 
     /// Sends a request frame. `encode` writes the opcode and the body.
-    fn send(&mut self, xid: i32, encode: impl FnOnce(&mut Vec<u8>), ctx: &mut ClientCtx<'_, '_>) {
+    fn send(&mut self, whole_xid: i64, encode: impl FnOnce(&mut Vec<u8>), ctx: &mut ClientCtx<'_, '_>) {
+        let xid = short_xid(whole_xid);
         let mut frame = Vec::with_capacity(FRAME_CAPACITY);
         frame.extend_from_slice(&xid.to_be_bytes());
         encode(&mut frame);
-        ctx.actions.send.reserve(4 + frame.len());
-        ctx.actions.send.extend_from_slice(&(frame.len() as i32).to_be_bytes());
-        ctx.actions.send.extend_from_slice(&frame);
+        self.put_frame(whole_xid, &frame[4..], ctx);
         let (conn, client, session) = (self.connection.name, self.number, self.session.id);
-        let seq = match decode_request(&frame) {
-            (_, _, Ok(request)) => ctx.monitor.observe(Obs::Asked { conn, client, session, xid, request: &request }),
-            (op, body, Err(_)) => ctx.monitor.observe(Obs::AskedNonsense { conn, client, xid, op, body }),
+        let (op, body, request) = decode_request(&frame);
+        let seq = match (self.connection.dialect.classify(op, body), request) {
+            (Some(call), _) => ctx.monitor.observe(Obs::AskedKeeper { conn, client, xid, call: &call }),
+            (None, Ok(request)) => ctx.monitor.observe(Obs::Asked { conn, client, session, xid, request: &request }),
+            (None, Err(_)) => ctx.monitor.observe(Obs::AskedNonsense { conn, client, xid, op, body }),
         };
-        self.connection.pending.push_back(PendingRequest { frame, at: ctx.now, seq, listed: None });
+        self.connection.pending.push_back(PendingRequest { frame, xid: whole_xid, at: ctx.now, seq, listed: None });
         self.connection.last_sent = ctx.now;
+    }
+
+    /// Queues a frame that consists of the xid, in the width that the client uses, and `rest`.
+    fn put_frame(&self, xid: i64, rest: &[u8], ctx: &mut ClientCtx<'_, '_>) {
+        let xid = &xid.to_be_bytes()[if self.behaviour.wide_xids { 0 } else { 4 }..];
+        let length = (xid.len() + rest.len()) as i32;
+        ctx.actions.send.reserve(4 + xid.len() + rest.len());
+        [&length.to_be_bytes(), xid, rest].into_iter().for_each(|bytes| ctx.actions.send.extend_from_slice(bytes));
+    }
+
+    /// Returns the protocol version of the handshake, which the response repeats.
+    const fn protocol(&self) -> i32 {
+        if self.behaviour.wide_xids { XID_64_VERSION } else { 0 }
     }
 
     fn connect(&mut self, ctx: &mut ClientCtx<'_, '_>) {
@@ -552,8 +601,9 @@ impl Client {
             && self.stream.permille(WRONG_PASSWORD_PERMILLE);
         let mut password = self.session.password;
         password[0] ^= u8::from(self.connection.wrong_password);
+        let start = ctx.actions.send.len();
         ConnectRequest {
-            protocol: 0,
+            protocol: self.protocol(),
             last_zxid_seen: self.session.seen,
             timeout: self.session.wanted_ms,
             session: self.session.id,
@@ -561,6 +611,10 @@ impl Client {
             read_only: self.behaviour.takes_read_only,
         }
         .encode(&mut ctx.actions.send);
+        if self.behaviour.wide_xids {
+            // A byte that declines compression follows the version. The length does not count it.
+            ctx.actions.send.insert(start + 8, 0);
+        }
         if self.behaviour.hasty > 0
             && self.session.id != SessionId::NONE
             && self.behaviour.haste.permille(self.behaviour.hasty)
@@ -599,6 +653,7 @@ impl Client {
         self.answers.extend(unanswered.map(|i| (i, Answer::connection_loss())));
         self.connection.closing = false;
         self.connection.login = SaslState::default();
+        self.connection.dialect = Dialect::Undecided;
         self.connection.silent_until = 0;
         self.connection.renewing = false;
         self.connection.pings = 0;
@@ -633,7 +688,9 @@ impl Client {
         let Ok(response) = ConnectResponse::decode(frame) else { return self.disconnect(ctx) };
         // The response includes the read-only byte only if the request did, and nothing follows it
         // (docs/protocol/client.md 2.1).
-        if frame.len() != 36 + usize::from(self.behaviour.takes_read_only.is_some()) || frame[..4] != [0; 4] {
+        if frame.len() != 36 + usize::from(self.behaviour.takes_read_only.is_some())
+            || frame[..4] != self.protocol().to_be_bytes()
+        {
             let text = format!(
                 "malformed response to a handshake with read-only flag {:?}: {frame:02x?}",
                 self.behaviour.takes_read_only
@@ -682,8 +739,8 @@ impl Client {
             (response.read_only == Some(true)).then(|| ctx.now + self.behaviour.rng.between(300_000, 3_000_000));
         self.agenda.next_op = self.agenda.next_op.max(ctx.now);
         self.authenticate(ctx);
-        if !self.connection.login.is_in_progress() {
-            self.restore_watches(ctx);
+        if !self.connection.is_starting() {
+            self.on_authenticated(ctx);
         }
     }
 
@@ -706,7 +763,7 @@ impl Client {
         }
         for credential in self.behaviour.credentials.clone() {
             let auth = Some(credential.as_bytes());
-            self.send_request(xid::AUTH, &Request::Auth { scheme: Some("digest".into()), auth }, ctx);
+            self.send_request(xid::AUTH.into(), &Request::Auth { scheme: Some("digest".into()), auth }, ctx);
         }
     }
 
@@ -725,7 +782,7 @@ impl Client {
         } else {
             Request::SetWatches2 { seen, data, exist, child, persistent, recursive }
         };
-        self.send_request(xid::SET_WATCHES, &request, ctx);
+        self.send_request(xid::SET_WATCHES.into(), &request, ctx);
         drop(request);
         self.session.watches = watches;
     }

@@ -1,11 +1,12 @@
 //! Generates the default run for a seed: its topology, timing, network, workload and swarm of faults.
 
 mod availability;
+mod extensions;
 mod members;
 
 use quorate_core::event::Port;
 
-use crate::catalogue::{NEW_DRAWS, NEWER_DRAWS};
+use crate::catalogue::{EXTENSION_DRAWS, NEW_DRAWS, NEWER_DRAWS};
 use crate::rng::hash_name;
 use crate::workload::random_mix;
 
@@ -26,6 +27,17 @@ impl RunSpec {
     /// Returns the default run for `seed`, with a generated topology, workload and faults.
     #[must_use]
     pub fn seeded(seed: u64) -> Self {
+        let mut spec = Self::seeded_without_extensions(seed);
+        if seed >= EXTENSION_DRAWS {
+            extensions::add(&mut spec);
+        }
+        spec
+    }
+
+    /// Like [`RunSpec::seeded`], but without the features that only seeds from [`EXTENSION_DRAWS`] on generate. This is
+    /// the run that such a seed had before those features existed.
+    #[must_use]
+    pub fn seeded_without_extensions(seed: u64) -> Self {
         let mut spec = seeded(seed);
         // Drop generated faults that fall after the fault period, because they would not be injected.
         let end_us = (spec.timing.fault_ticks * spec.timing.tick_ms).unsigned_abs() * 1000;
@@ -318,6 +330,7 @@ fn limits(seed: u64) -> Limits {
         connect_freeze_ms: sample(400, 5, 100).map_or(d.connect_freeze_ms, |n| n as i64),
         snapshot_log_permille: sample(250, 100, 3000).unwrap_or(d.snapshot_log_permille),
         snapshot_pace: size(sample(250, 1, 200), d.snapshot_pace),
+        ..d
     }
 }
 

@@ -34,6 +34,7 @@ pub mod freeze;
 pub mod generate;
 pub mod initial;
 pub mod json_position;
+pub mod keeper;
 pub mod model;
 mod monitor;
 mod names;

@@ -28,7 +28,7 @@ use quorate_core::wire::txn::{CreateMode, SubTxn, Txn, TxnHeader};
 pub use acl::{DIGESTS, LOGINS, SUPER, SaslStep, authenticate, ip, permits, sasl_step, shown};
 pub use compare::Difference;
 pub use exact::check_encoding;
-pub use explain::{makes_ephemeral, part_code};
+pub use explain::{Estimate, makes_ephemeral, part_code};
 pub use path::{parent_of, valid_path};
 pub use read::WatchList;
 use znodes::Znodes;
@@ -185,6 +185,8 @@ pub struct Rules {
     pub reconfig: bool,
     /// Whether clients can authenticate with SASL.
     pub sasl: bool,
+    /// Whether servers offer the writes of Keeper's dialect.
+    pub keeper_writes: bool,
 }
 
 /// The result of applying a transaction to the model.
@@ -439,6 +441,8 @@ impl Model {
                 s.acl = acl.iter().map(|a| a.clone().into_owned()).collect();
                 expect_next(&mut s.aversion, *version)
             })?),
+            // In the record of a write in Keeper's dialect, such a check stands for "nothing to do".
+            Txn::Check { version: -1, .. } => Outcome::Done,
             Txn::Check { path, .. } => {
                 self.state(path).ok_or_else(|| format!("check of {path}, which does not exist"))?;
                 Outcome::Done

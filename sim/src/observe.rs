@@ -13,6 +13,7 @@ use crate::coverage::Reached;
 use crate::disk::SimDisk;
 use crate::effect::Effect;
 use crate::fact::EarlierFact;
+use crate::keeper::{Call, PartResult};
 use crate::spec::FaultSpec;
 
 /// The prefix of every reason for leaving the fault model that is caused by an unreliable connection.
@@ -141,6 +142,17 @@ pub enum Obs<'a> {
         event: &'a Event,
         /// A description of the contradiction.
         lacks: &'a str,
+    },
+    /// A server shared its time among its clients in a way that its settings rule out.
+    Unfair {
+        /// The index of the server.
+        node: usize,
+        /// The id of the violated invariant.
+        invariant: &'static str,
+        /// What the server did.
+        happened: &'a str,
+        /// Why it must not do that.
+        rule: &'a str,
     },
     /// A server recovered and reported itself intact, and no corrupted data remains on its disk.
     Mended {
@@ -305,6 +317,36 @@ pub enum Obs<'a> {
         asked_ms: Millis,
         /// The [`Observation::seq`] of the request.
         asked_seq: u64,
+    },
+    /// A client sent a request that exists only in Keeper's dialect, or that means something else there.
+    AskedKeeper {
+        /// The id of the connection.
+        conn: u64,
+        /// The index of the client.
+        client: usize,
+        /// The xid of the request, or its low 31 bits if it has 64.
+        xid: i32,
+        /// The request that was sent.
+        call: &'a Call<'a>,
+    },
+    /// A client received the reply to a request in Keeper's dialect.
+    RepliedKeeper {
+        /// The id of the connection.
+        conn: u64,
+        /// The index of the client.
+        client: usize,
+        /// The xid of the request, or its low 31 bits if it has 64.
+        xid: i32,
+        /// The request that this reply belongs to.
+        call: &'a Call<'a>,
+        /// The zxid in the reply header.
+        zxid: Zxid,
+        /// The error code in the reply header.
+        err: ErrorCode,
+        /// The result of each operation. There are none if a multi or multiRead failed as a whole.
+        results: &'a [PartResult<'a>],
+        /// The time in ms at which the request was sent.
+        asked_ms: Millis,
     },
     /// A client received a ping response.
     Ponged {

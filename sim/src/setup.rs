@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use quorate_core::config::{
-    Auth, Configuration, ConnectThrottle, Ensemble, Features, Limits, Member, MemberKind, PeerConfig, QuorumSaslConfig,
-    RequestThrottle, Storage, Timing,
+    Auth, Configuration, ConnectThrottle, Ensemble, Fairness, Features, Limits, Member, MemberKind, MemoryBudget,
+    PeerConfig, QuorumSaslConfig, RequestThrottle, Storage, Timing,
 };
 use quorate_core::event::Port;
 use quorate_core::ids::Sid;
@@ -23,13 +23,10 @@ pub(crate) fn ensemble(spec: &RunSpec) -> Arc<Configuration> {
     let place = |node| quorum.as_ref().and_then(|quorum| quorum.group_and_weight(node));
     let address = |node, port| format!("{}:{}", host_name(node), port_number(port)).into();
     let members = (0..spec.servers()).map(|node| Member {
-        sid: Sid(node as i64 + 1),
-        quorum: address(node, Port::Quorum),
-        election: address(node, Port::Election),
-        client: None,
         kind: if spec.is_voter(node) { MemberKind::Participant } else { MemberKind::Observer },
         weight: place(node).map_or(1, |(_, weight)| weight as i64),
         group: place(node).map(|(group, _)| group as i64 + 1),
+        ..Member::new(Sid(node as i64 + 1), address(node, Port::Quorum), address(node, Port::Election))
     });
     Configuration::new(Ensemble { members: members.collect(), version: 0 })
 }
@@ -94,6 +91,13 @@ pub(crate) fn peer_config(
                 freeze_ms: l.connect_freeze_ms,
                 ..ConnectThrottle::OFF
             },
+            memory: MemoryBudget { tree_bytes: l.memory_budget_of(identity), ..MemoryBudget::default() },
+            fairness: Fairness {
+                turn_work: if l.turn_work > 0 { l.turn_work } else { Fairness::default().turn_work },
+                // The reader of scenario files rejects a limit that cannot be parsed.
+                rate_limits: l.rate_limits.iter().filter_map(|text| text.parse().ok()).collect(),
+                ..Fairness::default()
+            },
             ..Limits::default()
         },
         storage: Storage {
@@ -120,6 +124,7 @@ pub(crate) fn peer_config(
             local_sessions_upgrading: rules(spec).upgrading,
             enforce_quota: spec.topology.enforce_quota,
             reconfig: spec.topology.reconfig,
+            keeper_writes: spec.topology.keeper_writes,
             auth,
             ..features
         },
@@ -152,6 +157,7 @@ pub(crate) fn rules(spec: &RunSpec) -> Rules {
         enforced_auth: t.enforced_auth,
         reconfig: t.reconfig,
         sasl: t.sasl,
+        keeper_writes: t.keeper_writes,
     }
 }
 

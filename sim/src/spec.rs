@@ -95,6 +95,19 @@ pub struct Topology {
     /// Whether a starting server finds a proposed configuration as ZooKeeper leaves it: in a file written before the
     /// log record.
     pub next_files: bool,
+    /// The number of clients, from the first on, that speak Keeper's dialect. Schema 1 cannot express this, nor the
+    /// next three fields.
+    #[serde(skip_deserializing, skip_serializing_if = "is_default")]
+    pub keeper_clients: u32,
+    /// The number of clients, from the first on, that use 64-bit xids.
+    #[serde(skip_deserializing, skip_serializing_if = "is_default")]
+    pub xid64_clients: u32,
+    /// Whether servers offer the writes of Keeper's dialect (`quorate.keeper.writes`).
+    #[serde(skip_deserializing, skip_serializing_if = "is_default")]
+    pub keeper_writes: bool,
+    /// The number of clients, from the first on, that may send many requests without waiting for replies.
+    #[serde(skip_deserializing, skip_serializing_if = "is_default")]
+    pub greedy_clients: u32,
     /// The groups of a hierarchical quorum, each written as `s1,s2,s3`. A quorum needs a majority of the weight in a
     /// majority of the groups. If the list is empty, a quorum is a simple majority of the voters.
     pub groups: Vec<String>,
@@ -102,6 +115,10 @@ pub struct Topology {
     pub weights: BTreeMap<String, u64>,
     /// The disk contents before the first start, by server name (`s1`, …). An unlisted server gets an empty directory.
     pub initial: BTreeMap<String, InitialDisk>,
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
 
 impl Default for Topology {
@@ -125,6 +142,10 @@ impl Default for Topology {
             observer_masters: false,
             reconfig: false,
             next_files: false,
+            keeper_clients: 0,
+            xid64_clients: 0,
+            keeper_writes: false,
+            greedy_clients: 0,
             groups: Vec::new(),
             weights: BTreeMap::new(),
             initial: BTreeMap::new(),

@@ -5,6 +5,7 @@ mod auth;
 mod clients;
 mod disks;
 mod external_conns;
+mod fairness;
 mod faults;
 mod healing;
 mod leftovers;
@@ -126,6 +127,7 @@ pub(crate) struct World<'a> {
     pub(crate) leadership: Leadership,
     operator: operator::Operator,
     erasure: Erasure,
+    fairness: fairness::Fairness,
     /// The server whose code is running, so that a panic can be attributed to it.
     running: Option<usize>,
     between: Option<crate::StepCallback<'a>>,
@@ -189,6 +191,7 @@ impl<'a> World<'a> {
             counters: Counters::default(),
             operator: operator::Operator::default(),
             erasure: Erasure::default(),
+            fairness: fairness::Fairness::new(spec),
             leadership: Leadership {
                 count: 0,
                 epoch_len: setup::epoch_len(spec),
@@ -440,6 +443,7 @@ impl<'a> World<'a> {
         process.flush(node.clock.now(self.now), &mut node.out);
         self.running = None;
         self.execute_actions(n);
+        self.check_end_of_turn(n);
     }
 
     fn execute_actions(&mut self, n: usize) {
@@ -540,6 +544,7 @@ impl<'a> World<'a> {
         let due = node.process.as_ref().and_then(Process::next_deadline);
         if due.is_some_and(|ms| ms <= node.clock.now(self.now).mono_ms) {
             self.monitor.digest.number(self.now ^ ((n as u64) << 48));
+            self.count_timer(n);
             self.step(n, Input::Tick);
         } else {
             self.schedule_wake(n);
@@ -563,6 +568,7 @@ impl<'a> World<'a> {
                     Some(b) if b.len() > LARGE_BUFFER_BYTES => digest.number(self.nodes[n].hash_of(b)),
                     _ => digest.bytes(sent.bytes),
                 }
+                self.check_replies(n, *link, sent.bytes);
                 self.send(n, *link, sent);
             }
             Action::Close { link, why } => {
@@ -571,6 +577,7 @@ impl<'a> World<'a> {
                     let who = Origin::Server(n as u32);
                     reporter.note(self.now, who, Kind::Closed, [0; 4], format_args!("closes a connection: {why}"));
                 }
+                self.check_close(n, *link, why);
                 self.close(n, *link);
             }
             Action::FourLetter { link, .. } => self.close(n, *link),
@@ -595,6 +602,7 @@ impl<'a> World<'a> {
     fn event(&mut self, n: usize, event: &Event) {
         match event {
             Event::Decided(_) => self.counters.commits += 1,
+            Event::SessionExpired { session, .. } => self.check_expiry(n, *session),
             Event::Elected { .. } => self.nodes[n].elected_at = self.now,
             Event::Proposed { zxid, .. } if zxid.counter() == self.leadership.epoch_len => {
                 self.leadership.disrupted_at = self.now;
@@ -667,6 +675,7 @@ impl<'a> World<'a> {
             return;
         }
         self.report_unfinished_disk_ops(n);
+        self.abandon_turn(n);
         let node = &mut self.nodes[n];
         self.monitor.digest.number(self.now ^ 0xdead ^ ((n as u64) << 48));
         let held = node.end();

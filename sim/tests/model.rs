@@ -133,6 +133,8 @@ impl CoreAndModel {
         let mut body = Vec::new();
         request.encode_body(&mut body);
         let mut reading = ReadContext {
+            max_results: usize::MAX,
+            work: 0.into(),
             zxid: self.tree.last_zxid(),
             tree: &self.tree,
             lists: &mut quorate_core::request::lists::ChildListCache::default(),

@@ -2,9 +2,12 @@
 
 #![allow(clippy::disallowed_methods)]
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use quorate_sim::catalogue::EXTENSION_DRAWS;
 use quorate_sim::check::Checks;
+use quorate_sim::freeze::freeze;
+use quorate_sim::scenario::Scenario;
 use quorate_sim::{Options, RunSpec, Verdict, run};
 
 /// A range of seeds whose runs together cover every operation.
@@ -100,5 +103,65 @@ fn every_operation_is_sent_and_checked() {
     assert!(missing.is_empty(), "never checked: {missing:?}");
     for err in ERRORS {
         assert!(checked.keys().any(|(_, other)| other == err), "no reply had the error code {err}");
+    }
+}
+
+/// The operations of Keeper's dialect that must be checked, each with the result codes that must occur for it.
+const REQUIRED_IN_DIALECT: &[(&str, &[i32])] = &[
+    ("getData of a Keeper setting", &[0]),
+    ("check in Keeper's dialect", &[0, -101]),
+    ("filteredList", &[0, -101]),
+    ("listWithData", &[0, -101]),
+    ("listRecursive", &[0, -101]),
+    ("checkNotExists", &[0, -110]),
+    ("checkStat", &[0, -101, -103]),
+    ("createIfNotExists", &[0, -8, -101]),
+    ("removeRecursive", &[0, -111]),
+    ("tryRemove", &[0]),
+    ("multi: checkNotExists", &[0, -110]),
+    ("multi: checkStat", &[0, -101, -103]),
+    ("multi: createIfNotExists", &[0, -101]),
+    ("multi: removeRecursive", &[0, -111]),
+    ("multi: tryRemove", &[0]),
+    ("multiRead: exists", &[0, -101]),
+    ("multiRead: getChildren2", &[0, -101]),
+    ("multiRead: filteredList", &[0, -101]),
+    ("multiRead: listWithData", &[0, -101]),
+    ("multiRead: listRecursive", &[0, -101]),
+];
+
+/// Returns the first runs of the newest generation that have a feature.
+fn runs_with(count: usize, has_feature: fn(&RunSpec) -> bool) -> impl Iterator<Item = RunSpec> {
+    (EXTENSION_DRAWS..).map(RunSpec::seeded).filter(has_feature).take(count)
+}
+
+#[test]
+fn every_operation_of_keepers_dialect_is_sent_and_checked() {
+    let mut checked = BTreeSet::new();
+    for spec in runs_with(40, |spec| spec.topology.keeper_writes) {
+        let mut checks = Checks::new(&spec);
+        let outcome = run(&spec, &mut checks, Options::default());
+        assert_ne!(outcome.verdict, Verdict::Violation, "seed {}: {:?}", spec.seed, outcome.violation);
+        checked.extend(checks.judged().iter().map(|(name, err, _)| (name, err)));
+    }
+    let required = REQUIRED_IN_DIALECT.iter().flat_map(|(name, errors)| errors.iter().map(move |err| (*name, *err)));
+    let missing: Vec<_> = required.filter(|key| !checked.contains(key)).collect();
+    assert!(missing.is_empty(), "never checked: {missing:?}");
+}
+
+/// A failure can be saved and minimised only if a file expresses every operation and setting of its run.
+#[test]
+fn runs_with_the_newest_features_replay_from_their_files() {
+    let features: [fn(&RunSpec) -> bool; 3] = [
+        |spec| spec.topology.keeper_writes && spec.topology.xid64_clients > 0,
+        |spec| !spec.limits.memory_budget.is_empty(),
+        |spec| !spec.limits.rate_limits.is_empty(),
+    ];
+    for spec in features.into_iter().flat_map(|feature| runs_with(3, feature)) {
+        let outcome = run(&spec, &mut Checks::new(&spec), Options { record: true, ..Options::default() });
+        let text = Scenario::found("frozen", freeze(&spec, &outcome), &outcome).to_text();
+        let read = Scenario::parse("frozen", &text).unwrap_or_else(|problem| panic!("seed {}: {problem}", spec.seed));
+        let again = run(&read.spec, &mut Checks::new(&read.spec), Options::default());
+        assert_eq!(again.digest, outcome.digest, "seed {}", spec.seed);
     }
 }

@@ -328,7 +328,7 @@ fn tree_digests_are_compared_again_after_a_snapshot() {
 /// In this seed, sessions end one by one and nine snapshots are taken between two purges.
 #[test]
 fn snapshots_are_not_left_over_before_the_next_purge() {
-    let outcome = run(&RunSpec::seeded(13_074_665));
+    let outcome = run(&RunSpec::seeded_without_extensions(13_074_665));
     assert_eq!(outcome.verdict, Verdict::Pass, "{:?}", outcome.violation);
 }
 

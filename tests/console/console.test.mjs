@@ -442,6 +442,40 @@ it('all servers tell of the last hour, and one of them alone', () => on(2, '#/me
   await page.locator('.plot.all header span', { hasText: ' ago' }).waitFor();
 }));
 
+it('the charts cover the time for which there is data', () => on(1, '#/metrics', async (page) => {
+  // Each look finds and measures the elements in one step, so that a redraw cannot come in between.
+  const share = (selector) => page.evaluate((css) => {
+    const parts = [...document.querySelectorAll(css)];
+    const whole = parts[0]?.closest('svg, .lane').getBoundingClientRect();
+    const boxes = parts.map((part) => part.getBoundingClientRect()).filter((box) => box.width > 0);
+    return whole ? (Math.max(...boxes.map((box) => box.right)) - Math.min(...boxes.map((box) => box.left))) / whole.width : 0;
+  }, selector);
+  await eventually('a line across its chart', async () => (await share('.plot:nth-child(2) path:not(.grid)')) > 0.9, 60000);
+  await page.goto(ensemble.url(1, '#/ensemble'));
+  await eventually('a role history across its lane', async () => (await share('.servers .lane .seg')) > 0.9);
+}));
+
+it('the sessions are sorted by their request rate', () => on(2, '#/sessions', async (page) => {
+  const idle = ensemble.client('create -e /idle x');
+  const busy = ensemble.client('create -e /busy x');
+  const load = setInterval(() => busy.type('get /busy\n'.repeat(10).trim()), 100);
+  try {
+    await page.locator('.cells button', { hasText: 'Requests/s' }).dispatchEvent('click');
+    await page.locator('.cells button[aria-pressed=true]', { hasText: 'Requests/s' }).waitFor();
+    const rows = () => page.evaluate(() => [...document.querySelectorAll('.sessions .vrow')]
+      .sort((a, b) => a.getBoundingClientRect().top - b.getBoundingClientRect().top)
+      .map((row) => ({ text: row.textContent, rate: Number(row.querySelector('.rate')?.textContent.replace(',', '')) })));
+    await eventually('the busy client above the idle one', async () => {
+      const all = await rows();
+      return all[0]?.text.includes('/busy') && all[0].rate > all.find((row) => row.text.includes('/idle'))?.rate;
+    }, 60000);
+  } finally {
+    clearInterval(load);
+    busy.end();
+    idle.end();
+  }
+}));
+
 it('hands over the lead and takes a snapshot, for who may', () => on(1, '#/ensemble', async (page) => {
   await allIsWell(page);
   const leader = await ensemble.leader();

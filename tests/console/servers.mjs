@@ -101,7 +101,7 @@ export class Ensemble {
     const type = (line) => child.stdin.write(line + '\n');
     commands.forEach(type);
     this.clients.push(child);
-    return { end: () => type('close') };
+    return { type, end: () => type('close') };
   }
   async stop() {
     for (const child of this.clients) child.kill('SIGKILL');

@@ -4,13 +4,11 @@
 //! The error codes match ZooKeeper's: -5 where ZooKeeper throws an unchecked exception, such as for a malformed number,
 //! and -8 for all other invalid input.
 
-use alloc::collections::BTreeMap;
-use alloc::format;
-use alloc::string::{String, ToString};
-use alloc::sync::Arc;
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::{Ensemble, Member, MemberKind};
+use super::{Ensemble, LineError, MAX_MEMBERS, Member, MemberKind};
 use crate::error::ErrorCode;
 use crate::ids::Sid;
 
@@ -55,16 +53,24 @@ impl Ensemble {
         for id in entries(change.leaving.unwrap_or_default(), ',') {
             members.remove(&parse_id(id)?);
         }
+        // Members from a file may share an address, so an address can have several users.
+        let mut used: BTreeSet<(String, Sid)> = members.values().flat_map(exclusive_addresses).collect();
         for line in entries(change.joining.unwrap_or_default(), ',') {
             let parts: Vec<&str> = entries(line, '=').collect();
             let [key, value] = parts[..] else { return Err(BAD_ARGUMENTS) };
             let sid = parse_id(key.rsplit('.').next().unwrap_or_default())?;
             let member = member(sid, value)?;
-            let taken = |other: &&Member| other.sid != sid && shares_an_address(other, &member);
-            if member.client.is_none() || members.values().any(|other| taken(&other)) {
+            for released in members.get(&sid).into_iter().flat_map(exclusive_addresses) {
+                used.remove(&released);
+            }
+            let is_taken = |(address, _): (String, Sid)| {
+                used.range((address.clone(), Sid(i64::MIN))..=(address, Sid(i64::MAX))).next().is_some()
+            };
+            if !member.has_client_port() || exclusive_addresses(&member).any(is_taken) {
                 return Err(BAD_ARGUMENTS);
             }
-            members.insert(sid, member);
+            used.extend(exclusive_addresses(&member));
+            insert(&mut members, member)?;
         }
         Ok(members)
     }
@@ -81,11 +87,11 @@ impl Ensemble {
                 Some(("server", id)) => {
                     let sid = parse_id(id)?;
                     let member = member(sid, value)?;
-                    if member.client.is_none() && self.member(sid).is_none_or(|now| now.client.is_some()) {
+                    if !member.has_client_port() && self.member(sid).is_none_or(Member::has_client_port) {
                         // Without a client port in any file, the server would serve no clients after its next restart.
                         return Err(BAD_ARGUMENTS);
                     }
-                    members.insert(sid, member);
+                    insert(&mut members, member)?;
                 }
                 Some(("group", id)) => {
                     let group = parse_id(id)?.0;
@@ -129,60 +135,28 @@ fn parse_id(text: &str) -> Result<Sid, ErrorCode> {
     text.parse().map(Sid).map_err(|_| UNCHECKED_EXCEPTION)
 }
 
-/// Parses a member in the form `host:port:port[:role][;[host:]port]`.
+/// Parses the server line of a request. Unlike a file, a request cannot have spaces in it.
 fn member(sid: Sid, text: &str) -> Result<Member, ErrorCode> {
-    let (servers, client) = text.split_once(';').map_or((text, None), |(servers, client)| (servers, Some(client)));
-    let (host, ports) = split_host(servers).ok_or(BAD_ARGUMENTS)?;
-    let parts: Vec<&str> = ports.split(':').collect();
-    let (quorum, election, role) = match parts[..] {
-        [quorum, election] => (quorum, election, "participant"),
-        [quorum, election, role] => (quorum, election, role),
-        _ => return Err(BAD_ARGUMENTS),
-    };
-    let kind = match role {
-        role if role.eq_ignore_ascii_case("observer") => MemberKind::Observer,
-        role if role.eq_ignore_ascii_case("participant") => MemberKind::Participant,
-        _ => return Err(BAD_ARGUMENTS),
-    };
-    let (quorum, election) = (port(quorum)?, port(election)?);
-    if quorum == election {
+    if text.contains(char::is_whitespace) {
         return Err(BAD_ARGUMENTS);
     }
-    let client: Option<Arc<str>> = match client {
-        None => None,
-        Some(text) => Some(match split_host(text) {
-            Some((host, text)) => format!("{host}:{}", port(text)?).into(),
-            None => format!("0.0.0.0:{}", port(text)?).into(),
-        }),
-    };
-    let at = |port: u16| format!("{host}:{port}").into();
-    Ok(Member { sid, quorum: at(quorum), election: at(election), client, kind, weight: 1, group: None })
+    let member = Member::parse(sid, text)
+        .map_err(|error| if error == LineError::PortOutOfRange { UNCHECKED_EXCEPTION } else { BAD_ARGUMENTS })?;
+    member.validate().map_err(|_| BAD_ARGUMENTS)?;
+    Ok(member)
 }
 
-/// Splits an address into the host and the text after the following colon. An IPv6 host must be in brackets.
-fn split_host(text: &str) -> Option<(&str, &str)> {
-    let end = if text.starts_with('[') { text.find(']')? + 1 } else { text.find(':')? };
-    let (host, rest) = text.split_at(end);
-    let is_invalid = |c: char| c.is_whitespace() || c.is_control() || "=,;|".contains(c);
-    let bare = host.trim_matches(['[', ']']);
-    (!bare.is_empty() && !bare.contains(is_invalid)).then_some(())?;
-    Some((host, rest.strip_prefix(':')?))
+fn insert(members: &mut Members, member: Member) -> Result<(), ErrorCode> {
+    members.insert(member.sid, member);
+    if members.len() > MAX_MEMBERS { Err(BAD_ARGUMENTS) } else { Ok(()) }
 }
 
-fn port(text: &str) -> Result<u16, ErrorCode> {
-    let number: i32 = text.parse().map_err(|_| BAD_ARGUMENTS)?;
-    u16::try_from(number).map_err(|_| UNCHECKED_EXCEPTION)
-}
-
-/// Returns whether two members would listen on the same address. Loopback and wildcard addresses are ignored, because
-/// every host has them.
-fn shares_an_address(one: &Member, other: &Member) -> bool {
-    let addresses = |m: &Member| -> Vec<String> {
-        let all = [Some(&m.quorum), Some(&m.election), m.client.as_ref()];
-        all.into_iter().flatten().filter(|a| !is_loopback_or_wildcard(a)).map(ToString::to_string).collect()
-    };
-    let theirs = addresses(other);
-    addresses(one).iter().any(|address| theirs.contains(address))
+/// Returns the addresses of a member that no other member may use, each with the member's id. Loopback and wildcard
+/// addresses are left out, because every host has them.
+fn exclusive_addresses(member: &Member) -> impl Iterator<Item = (String, Sid)> {
+    let clients = [&member.client, &member.secure_client].into_iter().filter_map(Option::as_deref);
+    let all = member.quorum_addresses().chain(member.election_addresses()).chain(clients);
+    all.filter(|address| !is_loopback_or_wildcard(address)).map(|address| (address.into(), member.sid))
 }
 
 fn is_loopback_or_wildcard(address: &str) -> bool {
@@ -235,7 +209,7 @@ mod tests {
     quickcheck::quickcheck! {
         /// For any input from a client, the result is an error or a configuration that every server can parse.
         fn any_text_gives_members_or_an_error(picks: Vec<u8>) -> bool {
-            let alphabet = [",", "\n", "server.4=", "4", ".", "=", "d:1:2", ";", "5", "[", "]", ":", "group.1=", "1:2:3", " "];
+            let alphabet = [",", "\n", "server.4=", "4", ".", "=", "d:1:2", ";", "5", "[", "]", ":", "group.1=", "1:2:3", " ", "|"];
             let text: String = picks.iter().map(|p| alphabet[usize::from(*p) % alphabet.len()]).collect();
             let changes = [
                 ReconfigArgs { joining: Some(&text), ..ReconfigArgs::default() },

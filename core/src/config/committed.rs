@@ -14,35 +14,8 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::{Configuration, Ensemble, Member, MemberKind};
+use super::{Configuration, Ensemble, Member};
 use crate::ids::Sid;
-
-impl Member {
-    /// Parses the value of a `server.N=` line: `host:port:port[|host:port:port]*[:role][;client]`. If there are several
-    /// addresses, only the first is used.
-    fn read(sid: Sid, line: &str) -> Option<Self> {
-        let (servers, client) = line.split_once(';').map_or((line, None), |(servers, client)| (servers, Some(client)));
-        let (rest, role) = servers.rsplit_once(':')?;
-        let (servers, kind) = match role.trim() {
-            role if role.eq_ignore_ascii_case("observer") => (rest, MemberKind::Observer),
-            role if role.eq_ignore_ascii_case("participant") => (rest, MemberKind::Participant),
-            _ => (servers, MemberKind::Participant),
-        };
-        let first = servers.split('|').next()?.trim();
-        let (quorum, election_port) = first.rsplit_once(':')?;
-        let (host, _) = quorum.rsplit_once(':')?;
-        let election = format!("{host}:{election_port}").into();
-        Some(Self {
-            sid,
-            quorum: quorum.into(),
-            election,
-            client: client.map(Into::into),
-            kind,
-            weight: 1,
-            group: None,
-        })
-    }
-}
 
 impl Ensemble {
     /// Parses a configuration in the format of [`Ensemble::text`], as written by any implementation. Returns `None` if
@@ -56,7 +29,7 @@ impl Ensemble {
             let (key, number) = key.trim().split_once('.').unwrap_or((key, "0"));
             let number = number.parse().ok()?;
             match key {
-                "server" => _ = members.insert(Sid(number), Member::read(Sid(number), value)?),
+                "server" => _ = members.insert(Sid(number), Member::parse(Sid(number), value).ok()?),
                 "group" => {
                     for sid in value.split(':') {
                         groups.push((Sid(sid.trim().parse().ok()?), number));
@@ -90,11 +63,13 @@ impl Ensemble {
         self.voters().map(votes).eq(other.voters().map(votes))
     }
 
-    /// Returns whether some member has the same id and quorum address in both ensembles. This is false for a data
-    /// directory that was copied from another ensemble.
+    /// Returns whether some member has the same id and a common quorum address in both ensembles. This is false for a
+    /// data directory that was copied from another ensemble.
     #[must_use]
     pub fn shares_a_member_with(&self, other: &Self) -> bool {
-        self.members.iter().any(|m| other.member(m.sid).is_some_and(|o| o.quorum == m.quorum))
+        let overlap =
+            |a: &Member, b: &Member| a.quorum_addresses().any(|one| b.quorum_addresses().any(|two| one == two));
+        self.members.iter().any(|m| other.member(m.sid).is_some_and(|o| overlap(m, o)))
     }
 }
 
@@ -159,7 +134,7 @@ mod tests {
     use super::*;
 
     const THREE: &str = "server.1=a:2888:3888:participant;0.0.0.0:2181\nserver.2=b:2888:3888:participant;0.0.0.0:2181\n\
-                         server.3=[::1]:2888:3888:observer;2181\nversion=100000000";
+                         server.3=[::1]:2888:3888:observer;0.0.0.0:2181\nversion=100000000";
 
     fn read(text: &str) -> Ensemble {
         Ensemble::read(text).expect("a configuration")

@@ -9,15 +9,19 @@
 
 use alloc::vec::Vec;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::cache::Cache;
 use crate::disk::files::{LogFile, log_name};
 use crate::disk::io::{Io, Job, LogJob};
 use crate::event::{Dir, DiskOp, FileName, Lane};
 use crate::ids::{Millis, Zxid};
 use crate::mutant::{Mutants, Planted};
-use crate::wire::txnlog::{self, HEADER_LEN};
+use crate::wire::txnlog::{self, FRAME_LEN, HEADER_LEN};
+
+/// The maximum capacity in bytes of a buffer that is kept for a later group.
+const KEPT_BUFFER_MAX: usize = 1 << 20;
 
 /// The log file that is open for appending.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -55,8 +59,10 @@ pub(super) struct Log {
     force_sync: bool,
     prealloc: u64,
     size_limit: u64,
-    buffer: BytesMut,
-    scratch: Vec<u8>,
+    buffer: Vec<u8>,
+    /// The records of the previous group. Their memory becomes the next buffer once the driver has released it.
+    #[serde(skip)]
+    written: Cache<Bytes>,
     buffered_first: Option<Zxid>,
     buffered_sum: u32,
     /// The zxid of the last appended record.
@@ -81,8 +87,8 @@ impl Log {
             force_sync: storage.force_sync,
             prealloc: storage.prealloc_bytes,
             size_limit: storage.log_size_limit,
-            buffer: BytesMut::new(),
-            scratch: Vec::new(),
+            buffer: Vec::new(),
+            written: Cache::default(),
             buffered_first: None,
             buffered_sum: 0,
             last: Zxid::ZERO,
@@ -116,19 +122,27 @@ impl Log {
         self.buffered_first.is_some()
     }
 
-    pub(super) fn append(&mut self, zxid: Zxid, payload: &Bytes) {
+    pub(super) fn append(&mut self, zxid: Zxid, payload: &[u8]) {
         assert!(zxid > self.last, "log zxids must increase: {zxid} appended after {}", self.last);
         self.last = zxid;
         self.asked = true;
         self.buffered_first.get_or_insert(zxid);
-        self.scratch.clear();
-        self.buffered_sum = txnlog::encode(payload, &mut self.scratch);
-        self.buffer.extend_from_slice(&self.scratch);
+        self.buffer.reserve(payload.len() + FRAME_LEN);
+        self.buffered_sum = txnlog::encode(payload, &mut self.buffer);
         self.count += 1;
-        self.bytes += self.scratch.len() as u64;
-        if self.scratch.capacity() > 1 << 20 {
-            self.scratch = Vec::new();
+        self.bytes += (payload.len() + FRAME_LEN) as u64;
+    }
+
+    /// Takes the buffered records. Two buffers take turns, so that a steady load allocates and moves nothing.
+    fn take_records(&mut self) -> Bytes {
+        let mut next = core::mem::take(&mut *self.written).try_into_mut().unwrap_or_default();
+        next.clear();
+        let is_kept = self.buffer.capacity() <= KEPT_BUFFER_MAX;
+        let records = Bytes::from(core::mem::replace(&mut self.buffer, next.into()));
+        if is_kept {
+            *self.written = records.clone();
         }
+        records
     }
 
     /// Makes the next group start a new log file.
@@ -146,7 +160,7 @@ impl Log {
         }
         let Some(first) = self.buffered_first.filter(|_| self.group.is_none()) else { return };
         self.buffered_first = None;
-        let records = self.buffer.split().freeze();
+        let records = self.take_records();
         let limit = self.size_limit;
         self.roll |= limit > 0 && self.active.as_ref().is_some_and(|a| a.end > limit);
         if core::mem::take(&mut self.roll) {

@@ -509,8 +509,13 @@ impl Disk {
 
     /// Buffers a record for the log. The next [`Disk::flush`] writes it, and [`DiskEvent::Durable`] follows.
     pub fn append(&mut self, zxid: Zxid, payload: Bytes) {
+        self.append_slice(zxid, &payload);
+    }
+
+    /// Like [`Disk::append`], for a borrowed payload.
+    pub(crate) fn append_slice(&mut self, zxid: Zxid, payload: &[u8]) {
         if !self.dead {
-            self.log.append(zxid, &payload);
+            self.log.append(zxid, payload);
         }
     }
 

@@ -19,8 +19,8 @@ use crate::quorum::Verifier;
 const LINE_PREFIX: &str = "#candidate.";
 /// The maximum number of candidates that a server accepts from other servers in one election.
 const MAX_CANDIDATES: usize = 16;
-/// The maximum length of the extra line in bytes. A host name has at most 253.
-const LINE_MAX: usize = 512;
+/// The maximum length of the extra line in bytes. It holds all of a member's quorum addresses.
+const LINE_MAX: usize = 4096;
 
 /// The quorum address of each candidate that is not a voter in the active configuration.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -29,7 +29,7 @@ pub(super) struct Candidates(BTreeMap<Sid, Arc<str>>);
 impl Candidates {
     /// Returns the voters that have a non-zero weight only in `proposed`.
     pub(super) fn of(proposed: &Ensemble, quorums: &Verifier) -> Self {
-        Self(proposed.voters().filter(|m| quorums.is_new(m.sid)).map(|m| (m.sid, m.quorum.clone())).collect())
+        Self(proposed.voters().filter(|m| quorums.is_new(m.sid)).map(|m| (m.sid, m.quorum_list())).collect())
     }
 
     pub(super) fn address(&self, sid: Sid) -> Option<&Arc<str>> {

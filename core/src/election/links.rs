@@ -13,7 +13,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::by_sid::BySid;
-use crate::config::{Configuration, Member, PeerConfig};
+use crate::config::{Configuration, MAX_ADDRESSES, Member, PeerConfig};
 use crate::election::candidates::Candidates;
 use crate::error::CloseReason;
 use crate::event::{Event, LinkEvent, Outbox, Port};
@@ -209,6 +209,7 @@ fn is_wildcard(address: &str) -> bool {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Links {
     me: Sid,
+    /// This server's election addresses, separated by `|`.
     own_address: Arc<str>,
     /// Whether this server authenticates on the connections that it opens.
     logs_in: bool,
@@ -239,7 +240,7 @@ impl Links {
     pub fn new(cfg: &PeerConfig, ensemble: Arc<Configuration>) -> Self {
         Self {
             me: cfg.sid,
-            own_address: ensemble.member(cfg.sid).map_or_else(|| "".into(), |m| m.election.clone()),
+            own_address: ensemble.member(cfg.sid).map_or_else(|| "".into(), Member::election_list),
             logs_in: cfg.quorum_logins.is_some_and(|logins| logins.learner_requires),
             hello_ms: cfg.timing.tick_ms * cfg.timing.sync_limit,
             voters: ensemble.voters().map(|m| m.sid).filter(|s| *s != cfg.sid).collect(),
@@ -263,7 +264,7 @@ impl Links {
     /// Sets the active configuration and the voters that receive broadcasts.
     pub fn reconfigure(&mut self, members: &Arc<Configuration>, quorums: &Verifier) {
         if let Some(me) = members.member(self.me) {
-            self.own_address = me.election.clone();
+            self.own_address = me.election_list();
         }
         self.voters = quorums.voters().iter().copied().filter(|sid| *sid != self.me).collect();
         self.text = NotificationEncoder::new(members.text().clone(), self.voters.len() >= SHARED_FRAME_VOTERS);
@@ -288,7 +289,7 @@ impl Links {
     /// Returns the handshake that this server sends on the connections that it opens.
     #[must_use]
     pub fn hello(&self) -> ElectionHandshake {
-        ElectionHandshake { sid: self.me, addresses: alloc::vec![self.own_address.as_ref().into()] }
+        ElectionHandshake { sid: self.me, addresses: self.own_address.split('|').map(Into::into).collect() }
     }
 
     /// Returns whether `link` is an election connection.
@@ -360,7 +361,7 @@ impl Links {
 
     fn dial(&mut self, sid: Sid, ctx: &mut Ctx<'_>) {
         let advertised = self.remotes.get(sid).and_then(|remote| remote.address.clone());
-        let Some(address) = advertised.or_else(|| Some(self.member(sid)?.election.clone())) else { return };
+        let Some(address) = advertised.or_else(|| Some(self.member(sid)?.election_list())) else { return };
         let remote = self.remotes.or_default(sid);
         if remote.channel.is_none() && remote.dialing.is_none() {
             let link = ctx.out.connect(Port::Election, &address);
@@ -642,11 +643,15 @@ impl Links {
         Ok(())
     }
 
-    /// Records the address in a handshake as the one to connect back to, if the sender is not a member or has moved.
+    /// Records the addresses in a handshake as the ones to connect back to, if the sender is not a member or has moved.
     /// This server may have missed the reconfiguration that moved the member, and learns of it over that connection.
     fn note_address(&mut self, hello: &ElectionHandshake, ctx: &mut Ctx<'_>) {
-        let Some(advertised) = hello.addresses.first() else { return };
-        let has_moved = |member: &Member| self.reconfig && *member.election != **advertised && !is_wildcard(advertised);
+        let Some(first) = hello.addresses.first() else { return };
+        let advertised: Vec<&str> =
+            hello.addresses.iter().map(|address| &**address).filter(|a| !is_wildcard(a)).take(MAX_ADDRESSES).collect();
+        let has_moved = |member: &Member| {
+            self.reconfig && advertised.iter().any(|address| member.election_addresses().all(|known| known != *address))
+        };
         if self
             .member(hello.sid)
             .is_some_and(|member| !has_moved(member) || self.mutants.has(Planted::MovedMemberIsCalledWhereItWas))
@@ -658,7 +663,8 @@ impl Links {
             // A connection attempt to the old address may hang, because a machine that is gone does not refuse it.
             self.drop_link(attempt, CloseReason::Replaced, ctx.out);
         }
-        self.remotes.or_default(hello.sid).address = Some(advertised.as_str().into());
+        let address = if advertised.is_empty() { first.as_str().into() } else { advertised.join("|").into() };
+        self.remotes.or_default(hello.sid).address = Some(address);
     }
 
     /// Reconnects to servers that have not connected back, and closes connections whose handshake has timed out.

@@ -43,16 +43,18 @@ impl Front {
             self.stats.record_fired(&fired);
             for (link, kind) in fired.drain(..) {
                 let Some(slot) = self.slot(link) else { continue };
-                if !self.conns[slot].may_be_notified_of(change, ctx.cfg) {
+                if !self.conns[slot].may_be_notified_of(change, ctx.tree, ctx.cfg) {
                     continue;
                 }
-                let bytes = ctx.out.send_with(link, |out| encode_event(kind, &change.path, zxid, out));
+                let bytes = self.conns[slot].send(ctx.out, |out| encode_event(kind, &change.path, zxid, out));
                 self.count_sent(slot, bytes, 1);
                 self.stats.event_bytes += bytes as u64;
                 self.conns[slot].events += bytes;
                 self.events += bytes;
                 if let Some(slot) = self.slow_connection_to_close(slot, ctx.cfg.limits.client_output_bytes) {
                     self.drop_conn(slot, CloseReason::TooSlow, ctx);
+                } else if let Some(slot) = self.overflowing_connection() {
+                    self.evict_reader(slot, ctx);
                 }
             }
             self.fired = fired;
@@ -101,7 +103,7 @@ impl Front {
             }
             return;
         };
-        self.in_flight.sub(self.conns[slot].pending[i].state.len());
+        self.leave_flight(slot, i);
         self.audit(slot, self.conns[slot].pending[i].xid, audit::outcome(result), Some(txn), ctx);
         if has_moved(txn, ctx.cfg) {
             self.conns[slot].pending.remove(i);
@@ -109,11 +111,12 @@ impl Front {
             return;
         }
         let p = &mut self.conns[slot].pending[i];
-        let RequestState::Write { op, local_session, .. } = p.state else {
+        let RequestState::Write { op, local_session, ref mut keeper, .. } = p.state else {
             self.conns[slot].pending.remove(i);
             self.progress(slot, ctx);
             return;
         };
+        let keeper = keeper.take();
         let finished = AppliedWrite { xid: p.xid, op, header, txn, result, local_session };
         if op == Opcode::CloseSession {
             let err = if let OpResult::Error(code) = result { *code } else { ErrorCode::Ok };
@@ -122,14 +125,14 @@ impl Front {
         } else if i == 0 {
             let since = p.since;
             self.conns[slot].pending.pop_front();
-            let bytes = ctx.out.send_with(self.conns[slot].link, |out| {
-                finished.reply(out);
+            let bytes = self.conns[slot].send(ctx.out, |out| {
+                finished.reply_to(keeper.as_deref(), out);
             });
             self.record_write_reply(slot, header.zxid, since, bytes, ctx);
         } else {
             // An earlier sync or a read blocked by a slow client is still queued, so this reply must wait.
             let mut reply = Vec::new();
-            finished.reply(&mut reply);
+            finished.reply_to(keeper.as_deref(), &mut reply);
             p.state = RequestState::Done(reply.into_boxed_slice());
         }
         self.progress(slot, ctx);

@@ -12,8 +12,8 @@ use crate::front::{Front, FrontCtx};
 use crate::ids::Millis;
 use crate::jute::Reader;
 use crate::tree::{Applied, OpResult};
-use crate::wire::client::EventKind;
-use crate::wire::opcode::{Opcode, WriteOp};
+use crate::wire::client::{EventKind, keeper};
+use crate::wire::opcode::WriteOp;
 use crate::wire::txn::{Txn, TxnHeader};
 
 /// The xid, opcode and body of a write that has no result yet, kept for the audit log.
@@ -22,9 +22,9 @@ pub(super) type UnauditedWrite = (i32, i32, Bytes);
 impl Front {
     /// Saves a copy of a write for the audit log until its result is known, because an error transaction does not
     /// contain the request that failed.
-    pub(super) fn keep_for_audit(&mut self, slot: usize, xid: i32, op: Opcode, body: &[u8], ctx: &FrontCtx<'_>) {
-        if ctx.cfg.audit && matches!(op, Opcode::Write(op) if op != WriteOp::Sync) {
-            self.conns[slot].unaudited.push_back((xid, op.code(), Bytes::copy_from_slice(body)));
+    pub(super) fn keep_for_audit(&mut self, slot: usize, xid: i32, op: i32, body: &[u8], ctx: &FrontCtx<'_>) {
+        if ctx.cfg.audit && (WriteOp::of(op).is_some_and(|op| op != WriteOp::Sync) || keeper::is_write(op)) {
+            self.conns[slot].unaudited.push_back((xid, op, Bytes::copy_from_slice(body)));
         }
     }
 

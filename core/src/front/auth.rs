@@ -45,7 +45,12 @@ impl Front {
         } else {
             self.stats.auth_failed += 1;
             let reply = Some((HeaderZxid::Fixed(0), ErrorCode::AuthFailed));
-            self.close_after_pending(slot, xid, reply, CloseReason::Refused("authentication failed"), ctx)
+            let why = if has_all_identities(&self.conns[slot], ctx.cfg) {
+                "authentication failed: the connection has reached quorate.limits.identities"
+            } else {
+                "authentication failed"
+            };
+            self.close_after_pending(slot, xid, reply, CloseReason::Refused(why), ctx)
         }
     }
 
@@ -104,7 +109,7 @@ impl Front {
             return Some(ErrorCode::InvalidAcl);
         }
         let node = ctx.tree.node(path)?;
-        (!acl::check(node.acl(), wanted, ids, auth)).then_some(ErrorCode::NoAuth)
+        (!node.permits(wanted, ids, auth)).then_some(ErrorCode::NoAuth)
     }
 
     /// Returns whether authentication is enforced and the connection has no identity in any required scheme. Such a
@@ -145,10 +150,16 @@ fn authenticate(conn: &mut Conn, scheme: &str, data: Option<&[u8]>, cfg: &PeerCo
     }
 }
 
-/// Returns whether this identity fits within the connection's size limit. An identity that the connection already has
+/// Returns whether this identity fits within the connection's limits on size and number. An identity that the connection already has
 /// always fits.
 fn identity_fits(conn: &Conn, scheme: &str, id: &str, cfg: &PeerConfig) -> bool {
     let used_bytes: usize = conn.ids.iter().map(|id| id.scheme().len() + id.id().len() + 8).sum();
     conn.ids.iter().any(|existing| existing.scheme() == scheme && existing.id() == id)
-        || used_bytes + scheme.len() + id.len() + 8 <= MAX_IDENTITY_BYTES.min(cfg.limits.frame_extra)
+        || (used_bytes + scheme.len() + id.len() + 8 <= MAX_IDENTITY_BYTES.min(cfg.limits.frame_extra)
+            && !has_all_identities(conn, cfg))
+}
+
+/// Returns whether the connection has as many identities as it may have.
+fn has_all_identities(conn: &Conn, cfg: &PeerConfig) -> bool {
+    (1..=conn.ids.len()).contains(&cfg.limits.bounds.identities)
 }

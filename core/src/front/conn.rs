@@ -3,16 +3,24 @@
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
+use alloc::vec::Vec;
 use core::net::{IpAddr, SocketAddr};
 
 use serde::{Deserialize, Serialize};
 
 use crate::error::{CloseReason, ErrorCode};
+use crate::event::Outbox;
+use crate::front::activity::Meter;
 use crate::front::audit::UnauditedWrite;
 use crate::front::bytequeue::ByteQueue;
+use crate::front::keeper::Dialect;
+use crate::front::rates::Reservation;
 use crate::front::sasl::SaslState;
 use crate::front::view::Latency;
+use crate::front::xids::Xids;
 use crate::ids::{LinkId, Millis, SessionId, Zxid};
+use crate::request::finish::KeeperWrite;
+use crate::request::read::StagedRead;
 use crate::sasl::Token;
 use crate::wire::opcode::{Opcode, ReadOp};
 use crate::wire::records::Id;
@@ -34,6 +42,33 @@ pub(super) enum Stage {
     Closing,
 }
 
+/// What a connection's next request waits for before it is parsed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(super) enum Wait {
+    /// The connection has used up its turn.
+    Turn,
+    /// A rate limit delays the request.
+    Rate,
+    /// There is no memory for the reply.
+    Room,
+    /// The request is an expensive read, and earlier requests have not been answered.
+    Replies,
+    /// The request is a multi, and too many are in flight.
+    Multis,
+}
+
+impl Wait {
+    pub(super) const fn name(self) -> &'static str {
+        match self {
+            Self::Turn => "turn",
+            Self::Rate => "rate limit",
+            Self::Room => "reply buffer",
+            Self::Replies => "earlier requests",
+            Self::Multis => "other multis",
+        }
+    }
+}
+
 /// A request whose reply has not been sent yet.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct PendingRequest {
@@ -47,8 +82,9 @@ pub(super) struct PendingRequest {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) enum RequestState {
     /// A write of `len` bytes waits for its transaction. `local_session` marks a local session that may not be
-    /// upgraded: its client gets EphemeralOnLocalSession (-120) instead of SessionExpired (-112).
-    Write { op: Opcode, len: usize, local_session: bool },
+    /// upgraded: its client gets EphemeralOnLocalSession (-120) instead of SessionExpired (-112). `keeper` is set for
+    /// a write of Keeper's dialect.
+    Write { op: Opcode, len: usize, local_session: bool, keeper: Option<Box<KeeperWrite>> },
     /// The connection's local session is being upgraded to a global one. The client gets no reply for this.
     Upgrade,
     /// A sync waits for the leader. Its `len` bytes of body (the path) are in the connection's body queue.
@@ -57,7 +93,7 @@ pub(super) enum RequestState {
     Synced { len: usize },
     /// A read waits for earlier requests. Its `len` bytes of body are in the body queue, and it runs with the
     /// connection's first `ids` identities.
-    Read { op: ReadOp, len: usize, ids: usize },
+    Read { op: ReadKind, len: usize, ids: usize },
     /// The encoded reply is ready and waits for earlier requests.
     Done(Box<[u8]>),
     /// A reply with a header and no body waits for earlier requests.
@@ -71,6 +107,13 @@ pub(super) enum RequestState {
     LoginRefused(ErrorCode),
     /// After earlier requests, send this reply header, if any, and close the connection.
     End { reply: Option<(HeaderZxid, ErrorCode)>, why: CloseReason },
+}
+
+/// The opcode of a read, and the dialect in which it is answered.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(super) enum ReadKind {
+    ZooKeeper(ReadOp),
+    Keeper(i32),
 }
 
 /// The zxid to put in the header of a reply that has no transaction.
@@ -96,6 +139,8 @@ pub(super) struct Conn {
     /// Whether the session has moved to another server. If so, the next request closes this connection.
     pub(super) moved: bool,
     pub(super) login: SaslState,
+    pub(super) dialect: Dialect,
+    pub(super) xids: Xids,
     /// The authenticated identities, in the order they were added. Shared with the requests in flight.
     pub(super) ids: Arc<[Id<'static>]>,
     pub(super) inbox: ByteQueue,
@@ -128,6 +173,22 @@ pub(super) struct Conn {
     pub(super) idle_overdue: bool,
     /// When the connection times out if it stays idle, in ms of the monotonic clock.
     pub(super) idle_at: Millis,
+    pub(super) wait: Option<Wait>,
+    /// When the next request first had to wait, in ms of the monotonic clock.
+    pub(super) waiting_since: Option<Millis>,
+    /// The work charged to the connection in this turn.
+    pub(super) spent: usize,
+    /// The results that have been encoded for the next request, which is an expensive multiRead.
+    pub(super) staged: Option<Box<StagedRead>>,
+    /// The bytes of `inbox` and `bodies` that are counted in the total of all connections.
+    pub(super) input: usize,
+    /// The bytes that the client must still read in this interval, while other reads wait for memory.
+    pub(super) must_read: usize,
+    /// Whether the next request has already been charged to the rate limits.
+    pub(super) has_paid_rates: bool,
+    /// What the next request has reserved, while a rate limit delays it.
+    pub(super) reservations: Vec<Reservation>,
+    pub(super) meter: Meter,
     pub(super) stats: ConnStats,
     /// The writes that have no result yet, kept for the audit log.
     #[serde(skip)]
@@ -160,6 +221,8 @@ impl Conn {
             local: false,
             moved: false,
             login: SaslState::None,
+            dialect: Dialect::Undecided,
+            xids: Xids::Short,
             ids: Arc::new([ip]),
             inbox: ByteQueue::default(),
             bodies: ByteQueue::default(),
@@ -175,6 +238,15 @@ impl Conn {
             held_since: None,
             idle_overdue: false,
             idle_at,
+            wait: None,
+            waiting_since: None,
+            spent: 0,
+            staged: None,
+            input: 0,
+            must_read: 0,
+            has_paid_rates: false,
+            reservations: Vec::new(),
+            meter: Meter::default(),
             stats: ConnStats {
                 established: now,
                 received: 0,
@@ -190,6 +262,11 @@ impl Conn {
         }
     }
 
+    /// Sends the replies and watch events that `fill` encodes, and returns the number of bytes sent.
+    pub(super) fn send(&mut self, out: &mut Outbox, fill: impl FnOnce(&mut Vec<u8>)) -> usize {
+        self.xids.send(self.link, out, fill)
+    }
+
     /// Adds an identity unless the connection already has it.
     pub(super) fn add_identity(&mut self, id: Id<'static>) {
         if !self.ids.contains(&id) {
@@ -203,7 +280,7 @@ pub(super) fn format_address(ip: IpAddr) -> alloc::string::String {
     match ip.to_canonical() {
         IpAddr::V4(v4) => alloc::format!("{v4}"),
         IpAddr::V6(v6) => {
-            let groups: alloc::vec::Vec<_> = v6.segments().iter().map(|g| alloc::format!("{g:x}")).collect();
+            let groups: Vec<_> = v6.segments().iter().map(|g| alloc::format!("{g:x}")).collect();
             groups.join(":")
         }
     }

@@ -1,11 +1,16 @@
 //! Handles the first frame of a connection: a four-letter word, a new session or a resumed session
 //! (docs/protocol/client.md 2.1, 2.6, 13, 14).
 
+use alloc::borrow::Cow;
+use alloc::boxed::Box;
+
 use crate::config::{Features, PeerConfig};
 use crate::error::{CloseReason, DecodeError};
 use crate::event::Role;
 use crate::front::conn::Stage;
+use crate::front::keeper::{Handshake, without_compression_flag};
 use crate::front::rules::is_ahead;
+use crate::front::xids::Xids;
 use crate::front::{Front, FrontCtx, FrontEffect, ServeInfo};
 use crate::ids::{SessionId, Zxid};
 use crate::wire::client::{ConnectRequest, ConnectResponse, frame_len, words};
@@ -47,8 +52,17 @@ impl Front {
             return self.refuse(slot, CloseReason::Refused("not serving clients (no quorum, or still syncing)"), ctx);
         };
         let Some(frame) = buf.get(4..4 + len) else { return FirstFrame::Incomplete };
+        let (len, frame) = match self.classify_handshake(frame, ctx) {
+            Handshake::Standard => (len, Cow::Borrowed(frame)),
+            Handshake::LongXids => {
+                let Some(frame) = buf.get(4..4 + len + 1) else { return FirstFrame::Incomplete };
+                self.conns[slot].xids = Xids::Long(Box::default());
+                (frame.len(), Cow::Owned(without_compression_flag(frame)))
+            }
+            Handshake::Refused(reason) => return self.refuse(slot, reason, ctx),
+        };
         self.count_received(slot);
-        match ConnectRequest::decode(frame) {
+        match ConnectRequest::decode(&frame) {
             Ok(request) => {
                 if self.connect(slot, &request, info, ctx) {
                     FirstFrame::Consumed(4 + len)
@@ -155,6 +169,7 @@ impl Front {
     }
 
     fn create_session(&mut self, slot: usize, timeout: i32, read_only: Option<bool>, ctx: &mut FrontCtx<'_>) -> bool {
+        self.stats.operations.add(Opcode::CreateSession.code());
         let mut session = self.ids.next_id();
         // Skip an id that a client has tried to resume and that the leader has not yet reported as unknown.
         while self.by_session.contains_key(&session.0) {
@@ -167,7 +182,7 @@ impl Front {
             self.serve(slot, read_only, ctx);
         } else {
             self.conns[slot].stage = Stage::Creating(read_only);
-            self.submit(slot, 0, Opcode::CreateSession, &timeout.to_be_bytes(), ctx);
+            self.submit(slot, 0, Opcode::CreateSession.code(), &timeout.to_be_bytes(), ctx);
         }
         true
     }
@@ -221,7 +236,7 @@ impl Front {
             password: password(conn.session),
             read_only: read_only.map(|_| self.serving.is_some_and(|s| s.role == Role::ReadOnly)),
         };
-        let bytes = ctx.out.send_with(conn.link, |out| response.encode(out));
+        let bytes = ctx.out.send_with(conn.link, |out| response.encode_version(conn.xids.protocol_version(), out));
         self.count_sent(slot, bytes, 1);
         self.extend_idle_deadline(slot, ctx);
     }
@@ -229,7 +244,8 @@ impl Front {
     /// Tells the client that its session has expired and closes the connection. Always returns `false`.
     fn reject_expired(&mut self, slot: usize, read_only: Option<bool>, ctx: &mut FrontCtx<'_>) -> bool {
         let flag = read_only.map(|_| self.is_read_only());
-        let bytes = ctx.out.send_with(self.conns[slot].link, |out| ConnectResponse::expired(flag).encode(out));
+        let (response, conn) = (ConnectResponse::expired(flag), &self.conns[slot]);
+        let bytes = ctx.out.send_with(conn.link, |out| response.encode_version(conn.xids.protocol_version(), out));
         self.count_sent(slot, bytes, 1);
         self.drop_conn(slot, CloseReason::Done, ctx);
         false

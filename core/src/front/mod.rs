@@ -5,26 +5,35 @@
 //! bytes in a per-connection buffer. One connection's queue never blocks another's.
 //!
 //! **Limits.** Memory per connection is bounded: one incomplete frame, the bodies of queued reads, and unsent replies.
-//! At a limit, input is left unparsed and the driver is told to pause reading.
+//! At a limit, input is left unparsed and the driver is told to pause reading. `buffers` bounds the memory of all
+//! connections together, `turns` shares the server's time among them, and `rates` applies the configured rate limits.
 
+mod activity;
 mod applied;
 mod audit;
 mod auth;
+mod buffers;
 mod bytequeue;
 mod conn;
 mod handshake;
 pub mod identity;
 mod idle;
+mod keeper;
 mod local;
 mod namespaces;
+mod operations;
 mod orphans;
 mod queue;
+mod rates;
+mod reads;
 mod requests;
 mod rules;
 mod sasl;
 mod throttle;
+mod turns;
 mod view;
 mod waiting;
+mod xids;
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
@@ -45,15 +54,23 @@ use crate::slots::Slots;
 use crate::tree::DataTree;
 use crate::watch::WatchManager;
 use crate::wire::client::EventKind;
-use crate::wire::opcode::Opcode;
+use crate::wire::opcode::{Opcode, WriteOp};
 use crate::wire::records::Id;
+use activity::Sampler;
+pub use activity::{Activity, ClientActivity, OperationActivity, PathActivity, Traffic};
+use buffers::Buffers;
 use conn::{Conn, RequestState, Stage};
 use idle::IdleQueue;
+use keeper::KeeperState;
 use local::LocalSessions;
 use namespaces::Namespaces;
 pub use namespaces::Usage;
+pub use operations::OperationCounts;
 use orphans::Orphans;
+pub use rates::RateLimitUsage;
+use rates::Rates;
 use throttle::Throttle;
+use turns::Turns;
 pub use view::{ConnectionView, FrontStats, Latency};
 use waiting::InFlight;
 
@@ -159,6 +176,10 @@ pub struct Front {
     orphans: Orphans,
     /// On a learner, the connections whose syncs the leader has not answered yet, in request order.
     syncs: VecDeque<LinkId>,
+    turns: Turns,
+    buffers: Buffers,
+    rates: Rates,
+    sampler: Sampler,
     stats: FrontStats,
     namespaces: Namespaces,
     nonces: NonceGenerator,
@@ -170,6 +191,7 @@ pub struct Front {
     lists: ChildListCache,
     /// A reusable buffer for the watchers that one change triggers.
     fired: Vec<(LinkId, EventKind)>,
+    keeper: KeeperState,
 }
 
 /// ZooKeeper's default trace mask.
@@ -217,6 +239,10 @@ impl Front {
             events: 0,
             orphans: Orphans::default(),
             syncs: VecDeque::new(),
+            turns: Turns::default(),
+            buffers: Buffers::new(&cfg.limits),
+            rates: Rates::new(cfg.limits.fairness.rate_limits.len()),
+            sampler: Sampler::new(now.mono_ms),
             stats: FrontStats::new(),
             namespaces: Namespaces::default(),
             nonces: NonceGenerator::new(cfg.seed, 0),
@@ -225,6 +251,7 @@ impl Front {
             trace_mask: DEFAULT_TRACE_MASK,
             lists: ChildListCache::default(),
             fired: Vec::new(),
+            keeper: KeeperState::default(),
         }
     }
 
@@ -256,7 +283,8 @@ impl Front {
     #[must_use]
     pub fn next_deadline(&self) -> Option<Millis> {
         let connections = earlier(self.idle.next_deadline(), self.local.next_deadline());
-        earlier(earlier(self.held.next_deadline(), self.refusals.next_deadline()), connections)
+        let waits = earlier(self.rates.delayed.next_deadline(), self.buffers.check_at);
+        earlier(earlier(self.held.next_deadline(), self.refusals.next_deadline()), earlier(connections, waits))
     }
 
     // ----- opening and closing connections -----
@@ -308,13 +336,15 @@ impl Front {
             self.by_address.remove(&ip);
         }
         for p in &conn.pending {
+            self.turns.multi_bytes -= p.state.multi_len();
             if let Some(op) = p.state.awaited_opcode() {
                 self.orphans.add(conn.session, p.xid, op, p.state.len());
             } else if let RequestState::Sync { len } = p.state {
                 self.in_flight.sub(len);
             }
         }
-        ctx.watches.remove_link(conn.link);
+        self.rates.refund(&conn);
+        self.release_all(&conn, ctx);
         conn
     }
 
@@ -350,15 +380,19 @@ impl Front {
         self.held.clear();
         self.refusals.clear();
         self.throttled.clear();
+        self.turns.clear();
+        self.rates.delayed.clear();
         self.syncs.clear();
         self.lists = ChildListCache::default();
     }
 
-    /// Runs the timers that are due: keep-alives, delayed authentication failures, idle connections and local session
-    /// expiry.
+    /// Runs the timers that are due: keep-alives, delayed requests and authentication failures, stalled and idle
+    /// connections, and local session expiry.
     pub fn tick(&mut self, ctx: &mut FrontCtx<'_>) {
         let now = ctx.now.mono_ms;
         self.keep_alive(ctx);
+        self.resume_delayed(ctx);
+        self.check_progress(ctx);
         self.send_delayed_sasl_failures(ctx);
         while let Some(links) = self.idle.pop_due(now) {
             for link in links {
@@ -441,8 +475,10 @@ impl Front {
     pub fn bytes(&mut self, link: LinkId, bytes: &[u8], ctx: &mut FrontCtx<'_>) {
         let Some(slot) = self.slot(link) else { return };
         self.stats.bytes_received += bytes.len() as u64;
+        self.advance_window(ctx.now.mono_ms);
         self.extend_idle_deadline(slot, ctx);
         let conn = &mut self.conns[slot];
+        conn.meter.total.bytes_received += bytes.len() as u64;
         if conn.inbox.is_empty() {
             // Parse directly from the input, so that complete frames are not copied.
             if let Some(used) = self.scan(slot, bytes, ctx) {
@@ -460,9 +496,9 @@ impl Front {
     /// Records that the driver has written `bytes` bytes of a connection's output to the socket.
     pub fn drained(&mut self, link: LinkId, bytes: usize, ctx: &mut FrontCtx<'_>) {
         let Some(slot) = self.slot(link) else { return };
+        let was_full = self.conns[slot].undrained > ctx.cfg.limits.client_output_bytes;
+        self.release_output(slot, bytes);
         let conn = &mut self.conns[slot];
-        let was_full = conn.undrained > ctx.cfg.limits.client_output_bytes;
-        conn.undrained = conn.undrained.saturating_sub(bytes);
         let events = conn.events.min(conn.undrained);
         self.events -= conn.events - events;
         conn.events = events;
@@ -472,6 +508,8 @@ impl Front {
             let conn = &self.conns[slot];
             self.touch_if(conn.stage == Stage::Live && !conn.moved, self.session_info(slot), ctx);
             self.progress(slot, ctx);
+            self.resume_multis(ctx);
+            self.enforce_totals(ctx);
         }
     }
 
@@ -485,6 +523,7 @@ impl Front {
 
     /// Resumes parsing the connection's buffered input.
     fn rescan(&mut self, slot: usize, ctx: &mut FrontCtx<'_>) {
+        self.advance_window(ctx.now.mono_ms);
         let mut inbox = core::mem::take(&mut self.conns[slot].inbox);
         if let Some(used) = self.scan(slot, inbox.bytes(), ctx) {
             inbox.consume(used);
@@ -501,11 +540,13 @@ impl Front {
             Stage::Live => {
                 // A throttled connection is queued for resumption only if it has buffered input, so pause only then.
                 let held = self.is_throttled(&ctx.cfg.limits.requests) && !self.conns[slot].inbox.is_empty();
-                held || self.exceeds_byte_limit(self.conns[slot].inbox.bytes()) || self.is_blocked(slot, ctx)
+                held || self.exceeds_byte_limit(slot, self.conns[slot].inbox.bytes()) || self.is_blocked(slot, ctx)
             }
             Stage::Closing => true,
         };
         let conn = &mut self.conns[slot];
+        let input = conn.inbox.len() + conn.bodies.len();
+        self.buffers.input = self.buffers.input + input - core::mem::replace(&mut conn.input, input);
         if pause != conn.paused {
             conn.paused = pause;
             ctx.out.push(if pause { Action::Pause(conn.link) } else { Action::Resume(conn.link) });
@@ -523,6 +564,14 @@ impl Front {
             || (self.in_flight.requests >= self.in_flight_max.requests && !conn.pending.is_empty())
             || conn.awaits_sync(ctx.cfg)
             || conn.login.is_pending()
+            || conn.wait.is_some()
+    }
+
+    /// Records that the pending request at index `i` of a connection no longer waits for the ensemble.
+    fn leave_flight(&mut self, slot: usize, i: usize) {
+        let state = &self.conns[slot].pending[i].state;
+        self.in_flight.sub(state.len());
+        self.turns.multi_bytes -= state.multi_len();
     }
 }
 
@@ -542,5 +591,9 @@ impl RequestState {
     /// Returns the number of body bytes that count towards the in-flight limit.
     const fn len(&self) -> usize {
         if let Self::Write { len, .. } | Self::Sync { len } = self { *len } else { 0 }
+    }
+    /// Returns the number of body bytes that count towards the limit on multis in flight.
+    const fn multi_len(&self) -> usize {
+        if let Self::Write { op: Opcode::Write(WriteOp::Multi), len, .. } = self { *len } else { 0 }
     }
 }

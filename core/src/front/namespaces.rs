@@ -6,13 +6,11 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
+use crate::config::MemoryBudget;
 use crate::histogram::Histogram;
 use crate::jute::Reader;
 use crate::wire::opcode::ReadOp;
-use crate::wire::txn::Txn;
-
-/// The maximum number of top-level znodes tracked. Traffic under any further ones is not counted.
-const MAX_NAMESPACES: usize = 1000;
+use crate::wire::txn::{SubTxn, Txn};
 
 /// The size in bytes of a reply's length prefix and header.
 const REPLY_HEADER_LEN: usize = 20;
@@ -46,21 +44,29 @@ impl Namespaces {
         &self.all
     }
 
-    fn usage_for(&mut self, path: &str) -> Option<&mut Usage> {
-        let name = path.strip_prefix('/')?;
-        let name = &name[..name.bytes().position(|b| b == b'/').unwrap_or(name.len())];
-        if self.all.get(self.last).is_none_or(|last| *last.name != *name) {
-            self.last = match self.places.get(name) {
-                Some(index) => *index,
-                None if self.all.len() == MAX_NAMESPACES || name.is_empty() => return None,
-                None => {
-                    self.places.insert(name.into(), self.all.len());
-                    self.all.push(Usage { name: name.into(), reads: Histogram::NONE, writes: Histogram::NONE });
-                    self.all.len() - 1
-                }
-            };
+    #[inline]
+    fn usage_for(&mut self, path: &[u8]) -> Option<&mut Usage> {
+        let rest = path.strip_prefix(b"/")?;
+        let below_last = self.all.get(self.last).and_then(|last| rest.strip_prefix(last.name.as_bytes()));
+        if !matches!(below_last, Some([] | [b'/', ..])) {
+            self.last = self.place_of(rest.split(|byte| *byte == b'/').next()?)?;
         }
         self.all.get_mut(self.last)
+    }
+
+    /// Returns the index of a top-level znode's usage, and adds it if there is room.
+    fn place_of(&mut self, name: &[u8]) -> Option<usize> {
+        let name = core::str::from_utf8(name).ok()?;
+        match self.places.get(name) {
+            Some(index) => Some(*index),
+            None if self.all.len() >= MemoryBudget::NAMESPACES => None,
+            None if !(1..=MemoryBudget::NAMESPACE_BYTES).contains(&name.len()) => None,
+            None => {
+                self.places.insert(name.into(), self.all.len());
+                self.all.push(Usage { name: name.into(), reads: Histogram::NONE, writes: Histogram::NONE });
+                Some(self.all.len() - 1)
+            }
+        }
     }
 
     /// Records a successful read whose reply was `reply` bytes long.
@@ -74,8 +80,8 @@ impl Namespaces {
             _ => return,
         };
         // All of these requests start with the path.
-        if let Ok(Some(path)) = Reader::new(body).string()
-            && let Some(usage) = self.usage_for(&path)
+        if let Ok(Some(path)) = Reader::new(body).buffer()
+            && let Some(usage) = self.usage_for(path)
         {
             usage.reads.add((path.len() + bytes) as i64);
         }
@@ -83,19 +89,20 @@ impl Namespaces {
 
     /// Records the writes of an applied transaction.
     pub(super) fn record_write(&mut self, txn: &Txn<'_>) {
-        let (path, data) = match txn {
-            Txn::Create { path, data, .. } | Txn::SetData { path, data, .. } => (path, data.map_or(0, <[u8]>::len)),
-            Txn::Delete { path } => (path, 0),
-            Txn::Multi(parts) => {
-                for part in parts {
-                    if let Ok(txn) = Txn::decode(part.kind, &mut Reader::new(part.body)) {
-                        self.record_write(&txn);
-                    }
-                }
-                return;
+        match txn {
+            Txn::Create { path, data, .. } | Txn::SetData { path, data, .. } => {
+                self.add_write(path.as_bytes(), data.map_or(0, <[u8]>::len));
             }
-            _ => return,
-        };
+            Txn::Delete { path } => self.add_write(path.as_bytes(), 0),
+            Txn::Multi(parts) => {
+                parts.iter().filter_map(SubTxn::written).for_each(|(path, data)| self.add_write(path, data));
+            }
+            _ => {}
+        }
+    }
+
+    #[inline]
+    fn add_write(&mut self, path: &[u8], data: usize) {
         if let Some(usage) = self.usage_for(path) {
             usage.writes.add((path.len() + data) as i64);
         }
@@ -114,7 +121,9 @@ mod tests {
         all.record_read(ReadOp::GetData, b"\0\0\0\x04/b/c\0", REPLY_HEADER_LEN + PREFIX_LEN + STAT_LEN + 7);
         let sums: Vec<_> = all.all().iter().map(|u| (&*u.name, u.writes.sum, u.writes.count, u.reads.sum)).collect();
         assert_eq!(sums, [("a", 14, 2, 0), ("b", 8, 1, 79)]);
-        (0..2 * MAX_NAMESPACES).for_each(|n| all.record_write(&Txn::Delete { path: alloc::format!("/{n}").into() }));
-        assert_eq!(all.all().len(), MAX_NAMESPACES);
+        all.record_write(&Txn::Delete { path: alloc::format!("/{}", "n".repeat(256)).into() });
+        assert_eq!(all.all().len(), 2, "a long name is not kept");
+        (0..2000).for_each(|n| all.record_write(&Txn::Delete { path: alloc::format!("/{n}").into() }));
+        assert_eq!(all.all().len(), 1000);
     }
 }

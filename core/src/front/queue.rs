@@ -1,20 +1,21 @@
 //! The per-connection queue of pending requests, which keeps replies in request order (docs/protocol/client.md 12).
 
 use crate::error::{CloseReason, ErrorCode};
-use crate::front::conn::{HeaderZxid, PendingRequest, RequestState, Stage};
+use crate::front::conn::{HeaderZxid, PendingRequest, RequestState, Stage, Wait};
 use crate::front::{Front, FrontCtx};
 use crate::ids::{LinkId, Millis, SessionId, Zxid};
 use crate::jute::{Put, Reader, frame};
-use crate::request::read::ReadContext;
-use crate::wire::client::{ReplyHeader, Request};
-use crate::wire::opcode::{Opcode, ReadOp};
+use crate::wire::client::ReplyHeader;
 
 impl Front {
     /// Replies to the requests at the head of the queue that are ready. Returns whether the connection is still open.
     pub(super) fn advance(&mut self, slot: usize, ctx: &mut FrontCtx<'_>) -> bool {
         loop {
             let conn = &mut self.conns[slot];
-            let Some(head) = conn.pending.front() else { return true };
+            let Some(head) = conn.pending.front() else {
+                conn.wait.take_if(|wait| *wait == Wait::Replies);
+                return true;
+            };
             if head.state.is_in_flight()
                 || matches!(head.state, RequestState::Login)
                 || (matches!(head.state, RequestState::Read { .. }) && conn.holds_reads(ctx.cfg))
@@ -40,11 +41,15 @@ impl Front {
                 self.read(slot, xid, op, &bodies.bytes()[..len], ids, since, ctx);
                 bodies.consume(len);
                 self.conns[slot].bodies = bodies;
+                if self.overflowing_connection() == Some(slot) {
+                    self.evict_reader(slot, ctx);
+                    return false;
+                }
             }
             RequestState::Synced { len } => {
                 let zxid = ctx.tree.last_zxid();
                 let conn = &mut self.conns[slot];
-                let bytes = ctx.out.send_with(conn.link, |out| {
+                let bytes = conn.xids.send(conn.link, ctx.out, |out| {
                     frame(out, |out| {
                         ReplyHeader { xid, zxid, err: ErrorCode::Ok }.encode(out);
                         // Echo the path unchanged, including a null path.
@@ -59,13 +64,13 @@ impl Front {
                 let own = Zxid(i64::from_be_bytes(reply[8..16].try_into().expect("8 bytes")));
                 let zxid = self.conns[slot].zxid_of_reply(own, ctx.cfg);
                 reply[8..16].copy_from_slice(&zxid.0.to_be_bytes());
-                let bytes = ctx.out.send_with(self.conns[slot].link, |out| out.extend_from_slice(&reply));
+                let bytes = self.conns[slot].send(ctx.out, |out| out.extend_from_slice(&reply));
                 self.record_write_reply(slot, zxid, since, bytes, ctx);
             }
             RequestState::Header { zxid, err } => {
                 let zxid = Self::header_zxid(zxid, ctx);
                 let header = ReplyHeader { xid, zxid, err };
-                let bytes = ctx.out.send_with(self.conns[slot].link, |out| header.encode_frame(out));
+                let bytes = self.conns[slot].send(ctx.out, |out| header.encode_frame(out));
                 self.record_reply(slot, zxid, since, bytes, 1, ctx);
             }
             RequestState::Token(token) => self.reply_token(slot, (xid, ErrorCode::Ok), token.as_ref(), since, ctx),
@@ -78,7 +83,7 @@ impl Front {
                 if let Some((zxid, err)) = reply {
                     let zxid = Self::header_zxid(zxid, ctx);
                     let header = ReplyHeader { xid, zxid, err };
-                    let bytes = ctx.out.send_with(self.conns[slot].link, |out| header.encode_frame(out));
+                    let bytes = self.conns[slot].send(ctx.out, |out| header.encode_frame(out));
                     self.record_reply(slot, zxid, since, bytes, 1, ctx);
                 }
                 self.drop_conn(slot, why, ctx);
@@ -86,40 +91,6 @@ impl Front {
             }
         }
         true
-    }
-
-    /// Executes a read with the first `ids` identities of its connection and sends the reply.
-    #[allow(clippy::too_many_arguments)]
-    pub(super) fn read(
-        &mut self,
-        slot: usize,
-        xid: i32,
-        op: ReadOp,
-        body: &[u8],
-        ids: usize,
-        since: Millis,
-        ctx: &mut FrontCtx<'_>,
-    ) {
-        let conn = &self.conns[slot];
-        let mut reading = ReadContext {
-            tree: ctx.tree,
-            zxid: conn.zxid_of_read(ctx.tree.last_zxid(), ctx.cfg),
-            lists: &mut self.lists,
-            watches: ctx.watches,
-            link: conn.link,
-            session: conn.session,
-            ids: &conn.ids[..ids],
-            auth: &ctx.cfg.features.auth,
-            mutants: ctx.cfg.mutants,
-        };
-        let (mut err, mut frames) = (ErrorCode::Ok, 0);
-        let request = Request::decode_as(Opcode::Read(op), body);
-        let bytes = ctx.out.send_with(conn.link, |out| (err, frames) = reading.reply(xid, request, out));
-        if err == ErrorCode::Ok {
-            self.namespaces.record_read(op, body, bytes);
-        }
-        let zxid = ctx.tree.last_zxid();
-        self.record_reply(slot, zxid, since, bytes, frames, ctx);
     }
 
     /// Sends the replies that are ready and resumes reading. Call this after a queued request completes or output
@@ -169,7 +140,7 @@ impl Front {
         let upgrade = |p: &PendingRequest| cxid == 0 && matches!(p.state, RequestState::Upgrade);
         let pending = &self.conns[slot].pending;
         let Some(i) = pending.iter().position(upgrade).or_else(|| pending.iter().position(is_target)) else { return };
-        self.in_flight.sub(self.conns[slot].pending[i].state.len());
+        self.leave_flight(slot, i);
         self.audit(slot, cxid, err, None, ctx);
         if let RequestState::Upgrade = self.conns[slot].pending[i].state {
             // No reply is needed: the request that triggered the upgrade fails on its own.
@@ -192,8 +163,8 @@ impl Front {
             return;
         };
         let why = CloseReason::Refused("the session has expired or was closed");
-        let state = core::mem::replace(&mut self.conns[slot].pending[i].state, RequestState::End { reply: None, why });
-        self.in_flight.sub(state.len());
+        self.leave_flight(slot, i);
+        self.conns[slot].pending[i].state = RequestState::End { reply: None, why };
         self.progress(slot, ctx);
         self.resume_blocked(ctx);
     }
@@ -212,6 +183,8 @@ impl Front {
     pub(super) fn count_sent(&mut self, slot: usize, bytes: usize, frames: u64) {
         let conn = &mut self.conns[slot];
         conn.undrained += bytes;
+        conn.meter.total.bytes_sent += bytes as u64;
+        self.buffers.output += bytes;
         conn.stats.sent += frames;
         self.stats.sent += frames;
         self.stats.bytes_sent += bytes as u64;

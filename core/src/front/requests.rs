@@ -2,7 +2,7 @@
 //! 14).
 
 use crate::error::{CloseReason, DecodeError, ErrorCode};
-use crate::front::conn::{HeaderZxid, PendingRequest, RequestState, Stage};
+use crate::front::conn::{HeaderZxid, PendingRequest, ReadKind, RequestState, Stage};
 use crate::front::handshake::{FirstFrame, invalid_length_reason};
 use crate::front::{Front, FrontCtx, FrontEffect};
 use crate::ids::{SessionId, Zxid};
@@ -11,7 +11,7 @@ use crate::mutant::Planted;
 use crate::request::QueuedRequest;
 use crate::session::Origin;
 use crate::wire::client::{MultiHeader, RequestHeader, check_write, frame_len};
-use crate::wire::opcode::{Opcode, ReadOp, WriteOp};
+use crate::wire::opcode::{Opcode, WriteOp};
 use crate::wire::records::Acl;
 
 impl Front {
@@ -62,6 +62,12 @@ impl Front {
                         self.conns[slot].held_since = None;
                         break;
                     };
+                    if !self.admit(slot, frame, ctx) {
+                        self.conns[slot].waiting_since.get_or_insert(ctx.now.mono_ms);
+                        // A client whose request has to wait is still active.
+                        touched |= !self.conns[slot].moved && !self.lacks_enforced_auth(slot, ctx.cfg);
+                        break;
+                    }
                     at += 4 + len;
                     let whose = self.session_info(slot);
                     if !self.request(slot, frame, &mut touched, ctx) {
@@ -100,7 +106,7 @@ impl Front {
     fn request(&mut self, slot: usize, frame: &[u8], touched: &mut bool, ctx: &mut FrontCtx<'_>) -> bool {
         self.count_received(slot);
         let mut r = Reader::new(frame);
-        let Ok(RequestHeader { xid, op }) = RequestHeader::decode(&mut r) else {
+        let Ok(RequestHeader { xid, op }) = self.conns[slot].xids.read_header(&mut r) else {
             let what = DecodeError { offset: 0, what: "frame is shorter than a request header" };
             return self.close_after_pending(slot, 0, None, CloseReason::Undecodable(what), ctx);
         };
@@ -114,9 +120,10 @@ impl Front {
             return false;
         }
         let conn = &mut self.conns[slot];
+        self.stats.operations.add(op);
         conn.stats.last_op = Some(op);
         conn.stats.last_cxid = xid.into();
-        let op = Opcode::of(op);
+        let (code, op) = (op, Opcode::of(op));
         if !matches!(op, Some(Opcode::Auth | Opcode::Sasl)) {
             if self.lacks_enforced_auth(slot, ctx.cfg) {
                 let reply = Some((HeaderZxid::Fixed(0), ErrorCode::SessionClosedRequireSaslAuth));
@@ -131,12 +138,27 @@ impl Front {
             *touched = true;
             if self.has_waited_too_long(slot, op, ctx) {
                 self.stats.throttled += 1;
+                self.take_staged(slot);
                 let state = RequestState::Header { zxid: HeaderZxid::Last, err: ErrorCode::ThrottledOp };
                 return self.enqueue(slot, xid, state, ctx);
             }
         }
-        match op {
-            Some(Opcode::Read(op)) => self.on_read(slot, xid, op, body, ctx),
+        let (is_sampled, sent) = (self.count_request(slot, code), self.stats.bytes_sent);
+        let is_open = self.dispatch(slot, (xid, code), body, ctx);
+        if is_sampled {
+            self.sampler.record(code, body, body.len() as u64 + self.stats.bytes_sent - sent);
+        }
+        is_open
+    }
+
+    /// Executes a request that has passed the checks of its connection. Returns whether the connection is still open.
+    #[inline]
+    fn dispatch(&mut self, slot: usize, (xid, code): (i32, i32), body: &[u8], ctx: &mut FrontCtx<'_>) -> bool {
+        if let Some(is_open) = self.on_keeper_request(slot, (xid, code), body, ctx) {
+            return is_open;
+        }
+        match Opcode::of(code) {
+            Some(Opcode::Read(op)) => self.on_read(slot, xid, ReadKind::ZooKeeper(op), body, ctx),
             Some(Opcode::Write(op)) => self.on_write(slot, xid, op, body, ctx),
             Some(Opcode::Ping) => {
                 let state = RequestState::Header { zxid: HeaderZxid::Last, err: ErrorCode::Ok };
@@ -149,8 +171,9 @@ impl Front {
             // (docs/protocol/client.md 14).
             Some(Opcode::Check) if self.is_read_only() => self.refuse_write(slot, xid, ctx),
             Some(Opcode::Check) if ctx.cfg.mutants.has(Planted::LoneCheckBecomesTxn) => {
-                let state = RequestState::Write { op: Opcode::Check, len: body.len(), local_session: false };
-                self.submit_and_queue(slot, xid, Opcode::Check, body, state, ctx)
+                let state =
+                    RequestState::Write { op: Opcode::Check, len: body.len(), local_session: false, keeper: None };
+                self.submit_and_queue(slot, xid, code, body, state, ctx)
             }
             // Reject a check outside a multi, server-internal opcodes (docs/protocol/client.md 8.4) and unknown
             // opcodes.
@@ -161,11 +184,12 @@ impl Front {
         }
     }
 
-    fn on_read(&mut self, slot: usize, xid: i32, op: ReadOp, body: &[u8], ctx: &mut FrontCtx<'_>) -> bool {
+    pub(super) fn on_read(&mut self, slot: usize, xid: i32, op: ReadKind, body: &[u8], ctx: &mut FrontCtx<'_>) -> bool {
         let conn = &mut self.conns[slot];
         let ids = conn.ids.len();
         if conn.pending.is_empty() {
             self.read(slot, xid, op, body, ids, ctx.now.mono_ms, ctx);
+            self.note_large_reply(slot);
         } else {
             conn.bodies.push(body);
             conn.reads += 1;
@@ -185,14 +209,7 @@ impl Front {
             let state = RequestState::Header { zxid: HeaderZxid::Last, err: ErrorCode::MarshallingError };
             return self.enqueue(slot, xid, state, ctx);
         }
-        let mut local_session = false;
-        if self.conns[slot].local && creates_ephemeral(op, body) {
-            if ctx.cfg.features.local_sessions_upgrading {
-                self.upgrade(slot, ctx);
-            } else {
-                local_session = true;
-            }
-        }
+        let local_session = self.conns[slot].local && creates_ephemeral(op, body) && !self.try_upgrade(slot, ctx);
         if let Some(err) = self.eager_acl_error(slot, op, body, ctx) {
             return self.enqueue(slot, xid, RequestState::Header { zxid: HeaderZxid::Fixed(0), err }, ctx);
         }
@@ -203,9 +220,9 @@ impl Front {
             }
             RequestState::Sync { len: body.len() }
         } else {
-            RequestState::Write { op: Opcode::Write(op), len: body.len(), local_session }
+            RequestState::Write { op: Opcode::Write(op), len: body.len(), local_session, keeper: None }
         };
-        self.submit_and_queue(slot, xid, Opcode::Write(op), body, state, ctx)
+        self.submit_and_queue(slot, xid, op.code(), body, state, ctx)
     }
 
     fn refuse_write(&mut self, slot: usize, xid: i32, ctx: &mut FrontCtx<'_>) -> bool {
@@ -214,8 +231,11 @@ impl Front {
     }
 
     /// Upgrades a local session to a global one, with a createSession transaction ahead of the request that needs the
-    /// upgrade (docs/protocol/client.md 2.6).
-    fn upgrade(&mut self, slot: usize, ctx: &mut FrontCtx<'_>) {
+    /// upgrade (docs/protocol/client.md 2.6). Returns `false` if upgrades are disabled.
+    pub(super) fn try_upgrade(&mut self, slot: usize, ctx: &mut FrontCtx<'_>) -> bool {
+        if !ctx.cfg.features.local_sessions_upgrading {
+            return false;
+        }
         let conn = &mut self.conns[slot];
         conn.local = false;
         let (session, timeout) = (conn.session, conn.timeout);
@@ -224,7 +244,8 @@ impl Front {
         if !ctx.cfg.mutants.has(Planted::UpgradedSessionStaysLocal) {
             self.local.remove(session);
         }
-        self.submit(slot, 0, Opcode::CreateSession, &timeout.to_be_bytes(), ctx);
+        self.submit(slot, 0, Opcode::CreateSession.code(), &timeout.to_be_bytes(), ctx);
+        true
     }
 
     /// Handles closeSession. Any later requests on the connection are ignored.
@@ -235,20 +256,21 @@ impl Front {
             return self.close_after_pending(slot, xid, reply, CloseReason::Done, ctx);
         }
         self.conns[slot].stage = Stage::Closing;
-        let state = RequestState::Write { op: Opcode::CloseSession, len: 0, local_session: false };
-        self.submit_and_queue(slot, xid, Opcode::CloseSession, &[], state, ctx)
+        let state = RequestState::Write { op: Opcode::CloseSession, len: 0, local_session: false, keeper: None };
+        self.submit_and_queue(slot, xid, Opcode::CloseSession.code(), &[], state, ctx)
     }
 
     /// Submits a request to the ensemble and queues it in `state` until its result arrives.
-    fn submit_and_queue(
+    pub(super) fn submit_and_queue(
         &mut self,
         slot: usize,
         xid: i32,
-        op: Opcode,
+        op: i32,
         body: &[u8],
         state: RequestState,
         ctx: &mut FrontCtx<'_>,
     ) -> bool {
+        self.turns.multi_bytes += state.multi_len();
         self.conns[slot].pending.push_back(PendingRequest { xid, since: ctx.now.mono_ms, state });
         self.in_flight.add(body.len());
         self.keep_for_audit(slot, xid, op, body, ctx);
@@ -257,13 +279,13 @@ impl Front {
     }
 
     /// Emits the effect that passes a request to the leader.
-    pub(super) fn submit(&mut self, slot: usize, cxid: i32, op: Opcode, body: &[u8], ctx: &mut FrontCtx<'_>) {
+    pub(super) fn submit(&mut self, slot: usize, cxid: i32, op: i32, body: &[u8], ctx: &mut FrontCtx<'_>) {
         let conn = &self.conns[slot];
         let start = ctx.effects.arena.len();
         ctx.effects.arena.extend_from_slice(body);
         let body = start..ctx.effects.arena.len();
         let (session, ids) = (conn.session, conn.ids.clone());
-        let request = QueuedRequest { session, cxid, op: op.code(), body, ids, origin: Origin::Local };
+        let request = QueuedRequest { session, cxid, op, body, ids, origin: Origin::Local };
         ctx.effects.list.push(FrontEffect::Submit { link: conn.link, request });
     }
 
@@ -314,7 +336,7 @@ fn creates_ephemeral(op: WriteOp, body: &[u8]) -> bool {
     }
 }
 
-const fn is_ephemeral(flags: i32) -> bool {
+pub(super) const fn is_ephemeral(flags: i32) -> bool {
     matches!(flags, 1 | 3)
 }
 

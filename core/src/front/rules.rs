@@ -7,7 +7,7 @@ use crate::front::Front;
 use crate::front::conn::{Conn, PendingRequest, RequestState};
 use crate::ids::{SessionId, Zxid};
 use crate::mutant::Planted;
-use crate::tree::{NodeChange, acl};
+use crate::tree::{DataTree, NodeChange};
 use crate::wire::records::perm;
 use crate::wire::txn::{Txn, TxnHeader};
 
@@ -56,8 +56,8 @@ impl Conn {
 impl Conn {
     /// Returns whether the client has READ permission on the changed znode. Without it, the watch is consumed but no
     /// event is sent.
-    pub(super) fn may_be_notified_of(&self, change: &NodeChange, cfg: &PeerConfig) -> bool {
-        acl::check(&change.acl, perm::READ, &self.ids, &cfg.features.auth)
+    pub(super) fn may_be_notified_of(&self, change: &NodeChange, tree: &DataTree, cfg: &PeerConfig) -> bool {
+        tree.permits(&change.acl, perm::READ, &self.ids, &cfg.features.auth)
             || cfg.mutants.has(Planted::EventsWithoutReadPermission)
     }
 }

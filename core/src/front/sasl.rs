@@ -177,7 +177,7 @@ impl Front {
         since: Millis,
         ctx: &mut FrontCtx<'_>,
     ) {
-        let bytes = ctx.out.send_with(self.conns[slot].link, |out| {
+        let bytes = self.conns[slot].send(ctx.out, |out| {
             frame(out, |out| {
                 ReplyHeader { xid, zxid: Zxid::ZERO, err }.encode(out);
                 out.put_buffer(token.map(|token| &*token.0));

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::front::Front;
 use crate::front::conn::Stage;
 use crate::front::namespaces::{Namespaces, Usage};
+use crate::front::operations::OperationCounts;
 use crate::histogram::Histogram;
 use crate::ids::{LinkId, Millis, SessionId, Zxid};
 use crate::wire::client::EventKind;
@@ -56,6 +57,16 @@ pub struct FrontStats {
     pub stale: u64,
     /// The number of requests answered with ThrottledOp.
     pub throttled: u64,
+    /// The number of times a connection used up its turn and had to wait for the next.
+    pub yielded: u64,
+    /// The number of requests that exceeded a rate limit, whether they were delayed or only counted.
+    pub rate_limited: u64,
+    /// The total time for which rate limits delayed requests, in ms.
+    pub rate_delay_ms: u64,
+    /// The number of times a read had to wait for memory for its reply.
+    pub buffer_waits: u64,
+    /// The number of connections closed at a limit on the output, input or watches of all connections.
+    pub evicted: u64,
     /// The size of the latest reply in bytes, or -1 before the first. Watch events are not counted.
     pub response_last: i64,
     /// The size of the smallest reply in bytes, or -1 before the first.
@@ -74,6 +85,9 @@ pub struct FrontStats {
     pub reads: Histogram,
     /// The number of watches triggered per change, indexed by the event type's code minus 1.
     pub fired: [Histogram; 4],
+    /// The number of requests for each operation.
+    #[serde(default)]
+    pub operations: OperationCounts,
 }
 
 impl FrontStats {
@@ -88,6 +102,11 @@ impl FrontStats {
             waited: 0,
             stale: 0,
             throttled: 0,
+            yielded: 0,
+            rate_limited: 0,
+            rate_delay_ms: 0,
+            buffer_waits: 0,
+            evicted: 0,
             response_last: -1,
             response_min: -1,
             response_max: -1,
@@ -97,6 +116,7 @@ impl FrontStats {
             updates: Histogram::NONE,
             reads: Histogram::NONE,
             fired: [Histogram::NONE; 4],
+            operations: OperationCounts::NONE,
         }
     }
     pub(super) fn record_fired(&mut self, events: &[(LinkId, EventKind)]) {

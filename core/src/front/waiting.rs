@@ -12,7 +12,8 @@ use crate::front::conn::Stage;
 use crate::front::{Front, FrontCtx};
 use crate::ids::Millis;
 use crate::mutant::Planted;
-use crate::wire::opcode::Opcode;
+use crate::wire::client::keeper;
+use crate::wire::opcode::{Opcode, WriteOp};
 
 /// The clients of all servers together may have 1/N of a learner's send queue limit in flight. The rest of the queue is
 /// headroom for a learner that is slower than the others.
@@ -93,14 +94,14 @@ impl Front {
 
     /// Returns whether `buf` starts with a write that the limit on bytes in flight blocks. Only the header is needed,
     /// so the body can stay in the client's send buffer.
-    pub(super) fn exceeds_byte_limit(&self, buf: &[u8]) -> bool {
-        let op = |buf: &[u8]| Opcode::of(i32::from_be_bytes(*buf.get(8..)?.first_chunk()?));
-        self.is_full() && matches!(op(buf), Some(Opcode::Write(_)))
+    pub(super) fn exceeds_byte_limit(&self, slot: usize, buf: &[u8]) -> bool {
+        let is_write = |code| WriteOp::of(code).is_some() || keeper::is_write(code);
+        self.is_full() && self.conns[slot].xids.peek_opcode(buf).is_some_and(is_write)
     }
 
     /// Like [`Front::exceeds_byte_limit`], but also queues a blocked connection to be resumed.
     pub(super) fn must_wait_for_byte_limit(&mut self, slot: usize, buf: &[u8]) -> bool {
-        let waits = self.exceeds_byte_limit(buf);
+        let waits = self.exceeds_byte_limit(slot, buf);
         if waits {
             self.queue_for_resume(slot);
         }
@@ -112,7 +113,9 @@ impl Front {
         let conn = &mut self.conns[slot];
         if conn.paused && conn.stage == Stage::Live && !conn.held {
             conn.held = true;
-            self.held.schedule(conn.link, ctx.now.mono_ms + Millis::from(conn.timeout) / 3);
+            // A client gives up after two thirds of its timeout, and may have heard nothing for a third already.
+            let interval = Millis::from(conn.timeout) / if conn.wait.is_some() { 6 } else { 3 };
+            self.held.schedule(conn.link, ctx.now.mono_ms + interval.max(conn.wait.is_some().into()));
         }
     }
 
@@ -129,13 +132,26 @@ impl Front {
                 if conn.paused && conn.stage == Stage::Live {
                     let paused_by_server = conn.undrained <= ctx.cfg.limits.client_output_bytes && !conn.moved;
                     self.touch_if(paused_by_server, self.session_info(slot), ctx);
+                    self.answer_unread_ping(slot, ctx);
                     self.schedule_keep_alive(slot, ctx);
                 }
             }
         }
     }
 
-    /// Resumes blocked connections, oldest first, while the in-flight limits allow.
+    /// Sends a ping reply to a client whose request has waited for long. Its own pings are stuck behind that request,
+    /// and it would take the silence for a dead server. Clients do not match ping replies to requests.
+    fn answer_unread_ping(&mut self, slot: usize, ctx: &mut FrontCtx<'_>) {
+        let conn = &mut self.conns[slot];
+        let is_long =
+            conn.waiting_since.is_some_and(|since| ctx.now.mono_ms - since >= Millis::from(conn.timeout) / 12);
+        if is_long && conn.undrained == 0 && !conn.moved {
+            let bytes = conn.xids.send_extra_ping(conn.link, ctx.out, conn.seen);
+            self.count_sent(slot, bytes, 1);
+        }
+    }
+
+    /// Resumes blocked connections, oldest first, while the in-flight limits allow. Then enforces the limits on memory.
     pub(super) fn resume_blocked(&mut self, ctx: &mut FrontCtx<'_>) {
         let lost = usize::from(ctx.cfg.mutants.has(Planted::LastPlaceInFlightIsLost));
         while self.in_flight.requests + lost < self.in_flight_max.requests
@@ -148,6 +164,8 @@ impl Front {
                 self.rescan(slot, ctx);
             }
         }
+        self.enforce_totals(ctx);
+        self.resume_multis(ctx);
     }
 
     /// Returns how long the connection's current request has waited in the throttler, in ms.

@@ -17,7 +17,7 @@ use crate::lineage::Lineage;
 use crate::mutant::{Mutants, Planted};
 use crate::peer::{Peer, SnapshotJob, State};
 use crate::session;
-use crate::tree::{DataTree, PathHash};
+use crate::tree::{Applied, DataTree, PathHash};
 use crate::wire::opcode::WriteOp;
 use crate::wire::records::{Acl, StatPersisted};
 use crate::wire::snapshot::SnapSink;
@@ -92,13 +92,18 @@ impl Peer {
     pub(super) fn apply_ready(&mut self, now: Now, out: &mut Outbox) -> bool {
         let mut applied_any = false;
         let was_reconfiguring = matches!(&self.state, State::Leading(p) if p.zab.changes_members());
+        let mut applied = None;
         while let Some(record) = self.history.next_to_apply(self.apply_limit()) {
             let payload = record.payload.clone();
             if self.planted_at_multi(&payload) {
                 break;
             }
-            self.apply(now, &payload, out);
+            let applied = applied.get_or_insert_with(|| core::mem::take(&mut self.buffers.applied));
+            self.apply(now, &payload, applied, out);
             applied_any = true;
+        }
+        if let Some(applied) = applied {
+            self.buffers.applied = applied;
         }
         if applied_any {
             self.disk.committed_hint(self.history.applied());
@@ -124,6 +129,7 @@ impl Peer {
             committed = self.history.last();
         }
         self.history.commit_to(committed.min(self.history.last()));
+        let mut applied = Applied::default();
         while self.history.next_to_apply(committed).is_some() {
             let records =
                 self.history.tail().take(PREFETCH_BATCH).filter_map(|record| decode_record(&record.payload).ok());
@@ -133,7 +139,7 @@ impl Peer {
             for _ in 0..PREFETCH_BATCH {
                 let Some(record) = self.history.next_to_apply(committed) else { return };
                 let payload = record.payload.clone();
-                self.apply(now, &payload, out);
+                self.apply(now, &payload, &mut applied, out);
             }
         }
     }
@@ -149,9 +155,16 @@ impl Peer {
         }
     }
 
-    fn apply(&mut self, now: Now, payload: &Bytes, out: &mut Outbox) {
-        let (header, txn, digest) = decode_record(payload).expect("the record was validated before it was logged");
-        self.tree.apply(&header, &txn, &mut self.buffers.applied);
+    /// Applies the first record of the history's tail. `applied` is a buffer for its effects.
+    fn apply(&mut self, now: Now, payload: &Bytes, applied: &mut Applied, out: &mut Outbox) {
+        let decoded = decode_record(payload);
+        let (header, txn, digest) = decoded.as_ref().expect("the record was validated before it was logged");
+        match &mut self.state {
+            State::Leading(p) | State::Standalone(p) => {
+                self.tree.apply_prepared(header, txn, p.prepare.known_sets(), applied);
+            }
+            _ => self.tree.apply(header, txn, applied),
+        }
         self.history.applied_into(self.stays_in_window());
         let digest = digest.filter(|d| d.version == TxnDigest::VERSION && header.zxid > self.fuzzy_until);
         if self.cfg.trace {
@@ -164,11 +177,11 @@ impl Peer {
             self.on_digest_mismatch(now, header.zxid, digest.digest, out);
         }
         if header.kind == WriteOp::Reconfig.code()
-            && let Txn::SetData { data: Some(text), .. } = &txn
+            && let Txn::SetData { data: Some(text), .. } = txn
             && !matches!(self.state, State::Recovering)
         {
             // Activate the new configuration before any client is notified of it.
-            self.on_reconfig_applied(&header, Bytes::copy_from_slice(text), out);
+            self.on_reconfig_applied(header, Bytes::copy_from_slice(text), out);
         }
         if let State::Leading(p) | State::Standalone(p) = &mut self.state {
             // Transactions of the initial history did not pass through this leader's preparer.
@@ -180,7 +193,7 @@ impl Peer {
             }
         }
         if let Some(expiry) = &mut self.own_expiry {
-            match &txn {
+            match txn {
                 Txn::CreateSession { timeout } => expiry.touch(now.mono_ms, header.session, (*timeout).into()),
                 Txn::CloseSession { .. } => expiry.remove(header.session),
                 _ => {}
@@ -191,10 +204,8 @@ impl Peer {
             // already has it.
             return;
         }
-        let applied = core::mem::take(&mut self.buffers.applied);
         let (front, mut ctx) = self.front_ctx(now, out);
-        front.applied(&header, &txn, &applied, &mut ctx);
-        self.buffers.applied = applied;
+        front.applied(header, txn, applied, &mut ctx);
     }
 
     // ----- local snapshots -------------------------------------------------------------------------------------------

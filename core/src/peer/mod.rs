@@ -14,6 +14,8 @@ mod auth;
 mod disk;
 mod effects;
 mod inherited;
+mod log_status;
+mod memory;
 mod reaper;
 mod requests;
 mod roles;
@@ -46,6 +48,7 @@ use crate::zab::history::History;
 use crate::zab::leader::{Leader, ProposalSizes};
 use crate::zab::learner::Learner;
 use crate::zab::{BroadcastStats, Ctx, Effects};
+pub use log_status::LogStatus;
 use reaper::Reaper;
 pub use standoff::HistoryStatus;
 use standoff::Standoff;
@@ -161,6 +164,8 @@ pub struct Peer {
     /// Tree digests are not compared up to this zxid, because a fuzzy snapshot from another implementation may already
     /// contain the effects of later transactions (docs/protocol/storage.md 4).
     fuzzy_until: Zxid,
+    #[serde(default)]
+    memory_warning: memory::MemoryWarning,
 }
 
 impl Peer {
@@ -201,6 +206,7 @@ impl Peer {
             started_ms: now.mono_ms,
             digest_mismatches: 0,
             fuzzy_until: Zxid::ZERO,
+            memory_warning: memory::MemoryWarning::None,
             verifier,
             inherited: cfg.proposed.clone(),
             cfg,
@@ -233,7 +239,11 @@ impl Peer {
         // server does not take this shortcut for socket writes, because any input may end the election.
         let mut is_bookkeeping = false;
         match input {
-            Input::Tick => {}
+            Input::Tick => {
+                let (front, mut ctx) = self.front_ctx(now, out);
+                front.give_turn(&mut ctx);
+                Front::remove_retired_watches(&mut ctx);
+            }
             Input::Link { link, event } => {
                 is_bookkeeping = matches!(event, LinkEvent::Drained(_)) && !matches!(self.state, State::Looking { .. });
                 self.filter_link_event(now, link, event, out);
@@ -248,12 +258,15 @@ impl Peer {
         self.run_timers(now, out);
         self.drain_effects(now, out);
         self.continue_snapshot(now, out);
+        self.warn_about_memory(out);
         self.report_role(out);
         self.assert_invariants();
     }
 
     /// Writes the buffered transactions to the log. If an fsync is in flight, they are written with the next one.
+    /// This also ends the turn within which each client connection has a budget of work.
     pub fn flush(&mut self, now: Now, out: &mut Outbox) {
+        self.front.end_turn(&self.cfg);
         if !matches!(self.state, State::Stopped) {
             self.disk.flush(now, out);
         }
@@ -265,6 +278,8 @@ impl Peer {
         let mut next = i64::MAX;
         let mut consider = |at: Option<Millis>| next = next.min(at.unwrap_or(i64::MAX));
         consider(self.front.next_deadline());
+        // Client work that was put off is due at once. Only a tick continues it, so other inputs never wait for it.
+        consider((self.front.needs_turn() || self.watches.has_retired()).then_some(self.started_ms));
         consider(self.disk.next_deadline());
         consider(self.snapshot_deadline());
         consider(self.standoff.abstains_until);
@@ -438,6 +453,7 @@ impl Peer {
             AdminCommand::Snapshot => self.walk_wanted = true,
             AdminCommand::ResetStats => {
                 self.front.reset_stats();
+                self.tree.reset_ttl_counts();
                 if let Some(auth) = &mut self.quorum_auth {
                     auth.reset_stats();
                 }

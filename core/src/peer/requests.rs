@@ -4,8 +4,6 @@
 use alloc::vec::Vec;
 use core::ops::Deref;
 
-use bytes::Bytes;
-
 use crate::config::Ensemble;
 use crate::error::ErrorCode;
 use crate::event::{Event, Outbox};
@@ -327,7 +325,8 @@ impl LeaderState {
         if let Some(members) = members {
             self.zab.change_members(zxid, members, ctx);
         }
-        self.zab.propose(Record { zxid, payload: Bytes::copy_from_slice(record) }, ctx);
+        let payload = ctx.history.copy_payload(record);
+        self.zab.propose(Record { zxid, payload }, ctx);
         ProposeResult::Proposed
     }
 

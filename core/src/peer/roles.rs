@@ -18,6 +18,7 @@ use crate::peer::rules::closed_session_retention_ms;
 use crate::peer::{LeaderState, Peer, State};
 use crate::request::prepare::Preparer;
 use crate::session::{self, SessionIdGenerator, SessionTracker};
+use crate::wire::client::keeper;
 use crate::wire::notification::VoterState;
 use crate::zab::leader::{Leader, Phase};
 use crate::zab::learner::Learner;
@@ -110,6 +111,7 @@ impl Peer {
         self.planted_at_read_only();
         let info = ServeInfo { role: Role::ReadOnly, min_seen: self.history.applied() };
         let (front, mut ctx) = self.front_ctx(now, out);
+        front.offer_keeper_writes(false);
         front.start_serving(info, &mut ctx);
     }
 
@@ -171,8 +173,7 @@ impl Peer {
         }
         let first = nth_random(self.cfg.seed, 0) as usize % followers.len();
         let next = followers[(first + attempt) % followers.len()];
-        let (host, _) = next.quorum.rsplit_once(':')?;
-        Some((next.sid, format!("{host}:{port}").into()))
+        Some((next.sid, next.list_with_port(port)))
     }
 
     fn is_observer(&self) -> bool {
@@ -249,8 +250,16 @@ impl Peer {
         // A client may have seen the zxid `epoch << 32` on a ZooKeeper leader (docs/protocol/client.md 1.4).
         let min_seen = Zxid::new(self.epoch(), 0).max(self.history.applied());
         let min_seen = if role == Role::Standalone { self.history.applied() } else { min_seen };
+        let leader_supports = !matches!(&self.state, State::Following(l) if !l.leader_prepares_keeper_writes());
+        self.front.offer_keeper_writes(self.cfg.features.keeper_writes && leader_supports);
         let (front, mut ctx) = self.front_ctx(now, out);
         front.start_serving(ServeInfo { role, min_seen }, &mut ctx);
+    }
+
+    /// Returns the features that this server announces to clients of Keeper's dialect.
+    #[must_use]
+    pub fn keeper_flags(&self) -> keeper::Flags {
+        self.front.keeper_flags(&self.cfg)
     }
 
     /// Leaves the current role. The server enters LOOKING once its pending disk writes have finished.

@@ -68,6 +68,8 @@ pub struct View {
     pub learners: Vec<LearnerView>,
     /// The number of writes rejected by a hard quota, per top-level znode (leader or standalone only).
     pub quota_refusals: Vec<(String, u64)>,
+    /// The number of writes that the memory budget has refused (leader or standalone only).
+    pub memory_refusals: u64,
     /// The number of voters in the configuration.
     pub voters: usize,
     /// The number of elections that this server has started.
@@ -267,12 +269,13 @@ impl Peer {
             State::Following(l) => (0, 0, l.observers().map(learners).unwrap_or_default(), Vec::new()),
             _ => (0, 0, Vec::new(), Vec::new()),
         };
-        let quota_refusals = match &self.state {
-            State::Leading(p) | State::Standalone(p) => p.prepare.quota_refusals(),
-            _ => Vec::new(),
+        let (quota_refusals, memory_refusals) = match &self.state {
+            State::Leading(p) | State::Standalone(p) => (p.prepare.quota_refusals(), p.prepare.memory_refusals()),
+            _ => (Vec::new(), 0),
         };
         View {
             quota_refusals,
+            memory_refusals,
             role: self.role(),
             epoch: self.epoch(),
             leader: match &self.state {

@@ -243,6 +243,8 @@ mod tests {
                 quorum: "h:1".into(),
                 election: "h:2".into(),
                 client: None,
+                secure_client: None,
+                alternates: Vec::new(),
                 kind: MemberKind::Participant,
                 weight: *weight,
                 group: *group,

@@ -2,10 +2,12 @@
 
 use alloc::vec::Vec;
 
+use serde::{Deserialize, Serialize};
+
 use crate::error::ErrorCode;
 use crate::jute::{Put, Reader, frame};
 use crate::tree::OpResult;
-use crate::wire::client::{MultiHeader, ReplyHeader};
+use crate::wire::client::{MultiHeader, ReplyHeader, keeper};
 use crate::wire::opcode::{Opcode, WriteOp};
 use crate::wire::txn::{SubTxn, Txn, TxnHeader};
 
@@ -30,17 +32,32 @@ pub struct AppliedWrite<'a> {
     pub local_session: bool,
 }
 
+/// The opcodes of a write in Keeper's dialect. Its transaction has only ZooKeeper's operations, so the reply cannot be
+/// built from that alone.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) enum KeeperWrite {
+    Single(i32),
+    Multi(Vec<i32>),
+}
+
 impl AppliedWrite<'_> {
     /// Appends the reply frame to `out` and returns the reply's error code.
     pub fn reply(&self, out: &mut Vec<u8>) -> ErrorCode {
+        self.reply_to(None, out)
+    }
+
+    /// Like [`AppliedWrite::reply`]. For a write of Keeper's dialect, `keeper` says what the client asked for.
+    pub(crate) fn reply_to(&self, keeper: Option<&KeeperWrite>, out: &mut Vec<u8>) -> ErrorCode {
         let err = match self.result {
             OpResult::Error(code) => self.translate(*code),
             _ => ErrorCode::Ok,
         };
         frame(out, |out| {
             ReplyHeader { xid: self.xid, zxid: self.header.zxid, err }.encode(out);
-            if err == ErrorCode::Ok {
-                self.body(out);
+            match keeper {
+                _ if err != ErrorCode::Ok => {}
+                Some(asked) => self.keeper_body(asked, out),
+                None => self.body(out),
             }
         });
         err
@@ -76,6 +93,37 @@ impl AppliedWrite<'_> {
                 MultiHeader::END.encode(out);
             }
             _ => {}
+        }
+    }
+
+    fn keeper_body(&self, asked: &KeeperWrite, out: &mut Vec<u8>) {
+        let (Txn::Multi(parts), OpResult::Multi(results)) = (self.txn, self.result) else { return };
+        // Creates and checks both start with the path.
+        let put_path = |code, part: &SubTxn<'_>, out: &mut Vec<u8>| {
+            if code == keeper::op::CREATE_IF_NOT_EXISTS {
+                out.put_buffer(Reader::new(part.body).buffer().ok().flatten());
+            }
+        };
+        match asked {
+            KeeperWrite::Single(code) => parts.iter().take(1).for_each(|part| put_path(*code, part, out)),
+            // A failed multi has one error for each operation of the request.
+            KeeperWrite::Multi(_) if parts.iter().any(|part| part.kind == Opcode::Error.code()) => self.body(out),
+            KeeperWrite::Multi(codes) => {
+                let mut entries = parts.iter().zip(results);
+                for &code in codes {
+                    let is_last = |(part, _): &(&SubTxn<'_>, &OpResult)| {
+                        code != keeper::op::REMOVE_RECURSIVE || part.kind == Opcode::Check.code()
+                    };
+                    let Some((part, result)) = entries.find(is_last) else { break };
+                    if Opcode::of(code).is_some() {
+                        self.part(part, result, out);
+                    } else {
+                        MultiHeader { op: code, done: false, err: 0 }.encode(out);
+                        put_path(code, part, out);
+                    }
+                }
+                MultiHeader::END.encode(out);
+            }
         }
     }
 

@@ -1,7 +1,13 @@
 //! Serves read requests from the local tree of the server that the client is connected to (docs/protocol/client.md 4.1,
 //! 5.5, 7).
 
+mod estimate;
+mod keeper;
+mod parts;
+mod staged;
+
 use alloc::vec::Vec;
+use core::cell::Cell;
 
 use crate::config::Auth;
 use crate::error::ErrorCode;
@@ -14,6 +20,8 @@ use crate::watch::{WatchManager, WatchMode, WatcherType};
 use crate::wire::client::{EventKind, MultiHeader, ReplyHeader, Request, Undecodable, encode_event};
 use crate::wire::opcode::Opcode;
 use crate::wire::records::{Acl, Id, perm};
+pub(crate) use parts::paths;
+pub(crate) use staged::{Dialect as ReadDialect, StagedRead};
 
 #[doc(hidden)]
 pub use crate::compat::request_read::*;
@@ -38,11 +46,20 @@ pub struct ReadContext<'a> {
     pub auth: &'a Auth,
     /// The planted bugs that are enabled.
     pub mutants: Mutants,
+    /// The maximum size of the results of a multiRead or getEphemerals, in bytes. A small request can name a large
+    /// znode many times, so without a limit one request could exhaust memory.
+    pub max_results: usize,
+    /// Accumulates the work that the size of the reply does not show, in the units of
+    /// [`Fairness::turn_work`](crate::config::Fairness::turn_work).
+    pub work: Cell<usize>,
 }
 
-/// The maximum size of the results of one multiRead, in bytes. A small request can name a large znode many times, so
-/// without a limit one request could exhaust memory.
-const MAX_MULTI_READ_BYTES: usize = 64 << 20;
+/// The work of comparing one ACL entry with one identity.
+const ACL_WORK: usize = 32;
+/// A longer ACL has an index, and costs no more to check than this many entries.
+const INDEXED_ACL_ENTRIES: usize = 8;
+/// The work of visiting one znode in a search.
+const VISIT_WORK: usize = 64;
 /// The maximum size of one list in a reply, in bytes. A frame's length must fit in an `i32`.
 const MAX_LIST_BYTES: usize = 1 << 30;
 
@@ -233,7 +250,9 @@ impl<'a> ReadContext<'a> {
         };
         let at = out.len();
         out.put_len(0);
-        let n = put_names(self.tree.ephemerals_of(self.session).filter(|p| p.starts_with(prefix)), out)?;
+        self.charge(self.tree.ephemeral_count_of(self.session) * VISIT_WORK);
+        let n = put_names(self.tree.ephemerals_with_prefix(self.session, prefix), self.max_results, out);
+        let n = n.inspect_err(|_| self.charge(self.max_results))?;
         out[at..at + 4].copy_from_slice(&i32::to_be_bytes(n));
         Ok(())
     }
@@ -249,31 +268,40 @@ impl<'a> ReadContext<'a> {
         let mut err = ErrorCode::Ok;
         let first = out.len();
         for part in parts {
-            let start = out.len();
-            if start - first > MAX_MULTI_READ_BYTES {
+            if out.len() - first > self.max_results {
                 out.truncate(first);
                 return ErrorCode::MarshallingError;
             }
-            MultiHeader { op: part.op(), done: false, err: 0 }.encode(out);
-            let result = match part {
-                Request::GetData { path, .. } => non_null_path(path).and_then(|path| self.data(path, out)),
-                Request::GetChildren { path, .. } => {
-                    non_null_path(path).and_then(|path| self.children(path, out).map(|_| ()))
-                }
-                _ => Err(ErrorCode::MarshallingError),
-            };
-            if let Err(code) = result {
-                out.truncate(start);
-                if code == ErrorCode::MarshallingError {
-                    err = code;
-                    break;
-                }
-                MultiHeader { op: Opcode::Error.code(), done: false, err: code.code() }.encode(out);
-                out.put_i32(code.code());
+            if let Err(code) = self.part(part, out) {
+                err = code;
+                break;
             }
         }
         MultiHeader::END.encode(out);
         err
+    }
+
+    /// Appends the result of one operation of a multiRead. If the operation ends the multiRead, appends nothing and
+    /// returns the error.
+    fn part(&mut self, part: &Request<'_>, out: &mut Vec<u8>) -> Result<(), ReadError> {
+        let start = out.len();
+        MultiHeader { op: part.op(), done: false, err: 0 }.encode(out);
+        let result = match part {
+            Request::GetData { path, .. } => non_null_path(path).and_then(|path| self.data(path, out)),
+            Request::GetChildren { path, .. } => {
+                non_null_path(path).and_then(|path| self.children(path, out).map(|_| ()))
+            }
+            _ => Err(ErrorCode::MarshallingError),
+        };
+        if let Err(code) = result {
+            out.truncate(start);
+            if code == ErrorCode::MarshallingError {
+                return result;
+            }
+            MultiHeader { op: Opcode::Error.code(), done: false, err: code.code() }.encode(out);
+            out.put_i32(code.code());
+        }
+        Ok(())
     }
 
     /// Handles setWatches and setWatches2 (docs/protocol/client.md 7.4). Sends the events that the client missed,
@@ -317,8 +345,13 @@ impl<'a> ReadContext<'a> {
         sent
     }
 
+    fn charge(&self, work: usize) {
+        self.work.set(self.work.get() + work);
+    }
+
     fn allowed(&self, node: &NodeRef<'_>, wanted: i32) -> bool {
-        acl::check(node.acl(), wanted, self.ids, self.auth)
+        self.charge(acl_work(node, self.ids));
+        node.permits(wanted, self.ids, self.auth)
     }
 
     fn require(&self, node: &NodeRef<'_>, wanted: i32) -> Result<(), ReadError> {
@@ -326,13 +359,18 @@ impl<'a> ReadContext<'a> {
     }
 }
 
-/// Appends the encoded names and returns how many there were.
-fn put_names(names: impl Iterator<Item = impl AsRef<str>>, out: &mut Vec<u8>) -> Result<i32, ReadError> {
+/// Returns the work of checking a znode's ACL against these identities.
+fn acl_work(node: &NodeRef<'_>, ids: &[Id<'_>]) -> usize {
+    node.acl().len().min(INDEXED_ACL_ENTRIES) * ids.len() * ACL_WORK
+}
+
+/// Appends the encoded names, which may take `max` bytes, and returns how many there were.
+fn put_names(names: impl Iterator<Item = impl AsRef<str>>, max: usize, out: &mut Vec<u8>) -> Result<i32, ReadError> {
     let (start, mut n) = (out.len(), 0);
     for name in names {
         out.put_string(name.as_ref());
         n += 1;
-        if out.len() - start > MAX_LIST_BYTES {
+        if out.len() - start > max {
             return Err(ErrorCode::MarshallingError);
         }
     }

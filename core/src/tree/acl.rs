@@ -1,6 +1,7 @@
 //! Access control lists (ACLs): permission checks, validation, and masking of secrets (docs/protocol/client.md 9).
 
 mod digest;
+mod index;
 mod ip;
 mod names;
 
@@ -13,8 +14,11 @@ use crate::config::{Auth, Limits};
 use crate::error::ErrorCode;
 use crate::wire::records::{Acl, Id};
 pub use digest::digest_id;
+pub(crate) use index::{AclIndex, AclIndexes};
 
 /// Returns whether the ACL grants any of the permission bits in `wanted` to a client with the identities `ids`.
+///
+/// This scans the ACL. For the ACL of a znode, [`DataTree::permits`](super::DataTree::permits) is faster if it is long.
 #[must_use]
 pub fn check(acl: &[Acl<'_>], wanted: i32, ids: &[Id<'_>], auth: &Auth) -> bool {
     if auth.skip_acl || acl.is_empty() {
@@ -79,7 +83,7 @@ pub fn fix_up<'a>(
     let mut seen = BTreeSet::new();
     let mut grown = 0;
     for entry in list {
-        if !seen.insert((entry.perms, &entry.id)) {
+        if list.len() > 1 && !seen.insert((entry.perms, &entry.id)) {
             continue;
         }
         if entry.id.scheme() == "auth" {

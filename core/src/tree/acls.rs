@@ -6,6 +6,9 @@ use core::hash::{Hash, Hasher};
 use serde::{Deserialize, Serialize};
 use siphasher::sip::SipHasher13;
 
+use super::acl::{AclIndex, AclIndexes};
+use super::memory::acl_bytes;
+use crate::cache::Cache;
 use crate::hash::{IndexTable, Indexed};
 use crate::wire::client::SharedAcl;
 use crate::wire::records::{Acl, Id, perm};
@@ -33,10 +36,19 @@ pub(super) struct AclTable {
     /// The ids that became unused during the current snapshot, or `None` if no snapshot is in progress. They are freed
     /// afterwards, because ids must stay stable during a snapshot.
     unused: Option<Vec<u32>>,
+    /// The memory estimate of the ACLs in use, except the open ACL.
+    #[serde(skip)]
+    bytes: u64,
+    #[serde(skip)]
+    long: Cache<AclIndexes>,
+    /// The long ACLs that the last transaction freed. They keep their indexes until its watch events have been sent.
+    #[serde(skip)]
+    freed: Cache<Vec<SharedAcl>>,
 }
 
 impl Indexed for AclTable {
     fn index(&mut self) {
+        self.bytes = self.entries.iter().skip(1).flatten().filter(|e| e.uses > 0).map(|e| acl_bytes(&e.list)).sum();
         for id in 0..self.entries.len() {
             if self.entries[id].is_some() {
                 self.index_list(id as u32);
@@ -47,16 +59,46 @@ impl Indexed for AclTable {
 
 impl AclTable {
     pub(super) fn new(key: (u64, u64)) -> Self {
-        let mut table = Self { key, entries: Vec::new(), free: Vec::new(), by_list: IndexTable::new(), unused: None };
-        table.clear();
+        let mut table = Self {
+            key,
+            entries: Vec::new(),
+            free: Vec::new(),
+            by_list: IndexTable::new(),
+            unused: None,
+            bytes: 0,
+            long: Cache::default(),
+            freed: Cache::default(),
+        };
+        let open = table.acquire(&[Acl::world(perm::ALL)]);
+        assert_eq!(open, OPEN, "the open ACL must be the first entry");
         table
     }
 
     /// Removes all entries except the open ACL.
     pub(super) fn clear(&mut self) {
-        *self = Self { key: self.key, entries: Vec::new(), free: Vec::new(), by_list: IndexTable::new(), unused: None };
-        let open = self.acquire(&[Acl::world(perm::ALL)]);
-        assert_eq!(open, OPEN, "the open ACL must be the first entry");
+        *self = Self::new(self.key);
+    }
+
+    /// Returns the memory estimate of the ACLs in use.
+    pub(super) const fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
+    /// Returns the keyed hash of an ACL.
+    pub(super) fn hash(&self, list: &[Acl<'_>]) -> u64 {
+        let mut hasher = SipHasher13::new_with_keys(self.key.0, self.key.1);
+        list.hash(&mut hasher);
+        hasher.finish()
+    }
+
+    pub(super) fn hash_of(&self, id: u32) -> u64 {
+        self.entries[id as usize].as_ref().expect("a referenced ACL is in the table").hash
+    }
+
+    /// Returns the reference count of the ACL with this hash, or 0 if there is none.
+    pub(super) fn uses(&self, hash: u64) -> u32 {
+        let entry = |id: &u32| self.entries[*id as usize].as_ref().filter(|e| e.hash == hash);
+        self.by_list.find(hash, |id| entry(id).is_some()).and_then(entry).map_or(0, |e| e.uses)
     }
 
     pub(super) fn get(&self, id: u32) -> &SharedAcl {
@@ -75,9 +117,11 @@ impl AclTable {
 
     /// Returns the id of this ACL and increments its reference count. The ACL is added if it is new.
     pub(super) fn acquire(&mut self, list: &[Acl<'_>]) -> u32 {
-        let mut hasher = SipHasher13::new_with_keys(self.key.0, self.key.1);
-        list.hash(&mut hasher);
-        let hash = hasher.finish();
+        if *list == [Acl::world(perm::ALL)] && !self.entries.is_empty() {
+            self.retain(OPEN);
+            return OPEN;
+        }
+        let hash = self.hash(list);
         let entries = &self.entries;
         let same = |id: &u32| entries[*id as usize].as_ref().is_some_and(|e| e.hash == hash && e.list[..] == *list);
         if let Some(id) = self.by_list.find(hash, same).copied() {
@@ -85,7 +129,7 @@ impl AclTable {
             return id;
         }
         let list: SharedAcl = list.iter().map(|acl| acl.clone().into_owned()).collect::<Vec<_>>().into();
-        let entry = Some(Entry { list, hash, uses: 1 });
+        let entry = Some(Entry { list, hash, uses: 0 });
         let recycled = if self.unused.is_none() { self.free.pop() } else { None };
         let id = if let Some(id) = recycled {
             self.entries[id as usize] = entry;
@@ -95,17 +139,39 @@ impl AclTable {
             u32::try_from(self.entries.len() - 1).expect("there are no more ACLs than znodes")
         };
         self.index_list(id);
+        self.retain(id);
         id
     }
 
     fn index_list(&mut self, id: u32) {
         let hash = |id: &u32| self.entries[*id as usize].as_ref().map_or(0, |e| e.hash);
         self.by_list.insert_unique(hash(&id), id, hash);
+        if let Some(entry) = &self.entries[id as usize] {
+            self.long.add(&entry.list);
+        }
+    }
+
+    /// Returns the index of an ACL that came from this table, if it is long.
+    #[inline]
+    pub(super) fn index_of(&self, list: &SharedAcl) -> Option<&AclIndex> {
+        self.long.get(list)
+    }
+
+    /// Drops the indexes of the ACLs that have been freed.
+    #[inline]
+    pub(super) fn drop_freed_indexes(&mut self) {
+        while let Some(list) = self.freed.pop() {
+            self.long.remove(&list);
+        }
     }
 
     /// Increments the reference count of an ACL.
     pub(super) fn retain(&mut self, id: u32) {
-        self.entries[id as usize].as_mut().expect("a referenced ACL is in the table").uses += 1;
+        let entry = self.entries[id as usize].as_mut().expect("a referenced ACL is in the table");
+        if entry.uses == 0 && id != OPEN {
+            self.bytes += acl_bytes(&entry.list);
+        }
+        entry.uses += 1;
     }
 
     /// Decrements the reference count of an ACL, and frees the ACL when it is no longer used.
@@ -113,6 +179,7 @@ impl AclTable {
         let entry = self.entries[id as usize].as_mut().expect("a referenced ACL is in the table");
         entry.uses -= 1;
         if entry.uses == 0 && id != OPEN {
+            self.bytes -= acl_bytes(&entry.list);
             match &mut self.unused {
                 Some(waiting) => waiting.push(id),
                 None => self.purge(id),
@@ -124,6 +191,9 @@ impl AclTable {
         let Some(entry) = self.entries[id as usize].take_if(|e| e.uses == 0) else { return };
         self.by_list.find_entry(entry.hash, |other| *other == id).expect("every ACL is in the hash index").remove();
         self.free.push(id);
+        if self.long.get(&entry.list).is_some() {
+            self.freed.push(entry.list);
+        }
     }
 
     /// Keeps all ids stable until `thaw` is called. Returns the upper bound of the ids and the number of entries to

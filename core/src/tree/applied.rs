@@ -1,6 +1,7 @@
 //! The outcome of applying a transaction: the changes that trigger watches, and the result for the reply.
 
 use alloc::string::String;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::ops::Deref;
 
@@ -64,6 +65,7 @@ const RETAINED_CHANGES_MAX: usize = 128;
 
 impl Changes {
     /// Removes all changes, and keeps small allocations for reuse.
+    #[inline]
     pub fn clear(&mut self) {
         for change in &mut self.all[..self.used] {
             if change.path.capacity() > RETAINED_PATH_MAX {
@@ -88,7 +90,10 @@ impl Changes {
                 old.kind = kind;
                 old.path.clear();
                 old.path.push_str(path);
-                old.acl.clone_from(acl);
+                // Most changes have the same ACL, and a new reference costs two atomic operations.
+                if !Arc::ptr_eq(&old.acl, acl) {
+                    old.acl = acl.clone();
+                }
             }
             None => self.all.push(NodeChange { kind, path: path.into(), acl: acl.clone() }),
         }

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use super::applied::{Applied, Changes, OpResult};
 use super::arena::NodeId;
 use super::node_ref::wire_stat;
-use super::{DataTree, node_ref};
+use super::{DataTree, KnownSet, KnownSets, content_crc, node_ref};
 use crate::error::ErrorCode;
 use crate::ids::{SessionId, Zxid};
 use crate::jute::Reader;
@@ -20,7 +20,19 @@ impl DataTree {
     /// Applies a transaction. The tree stays consistent for any input: an operation that cannot be applied yields the
     /// same [`OpResult::Error`] on every server.
     pub fn apply(&mut self, header: &TxnHeader, txn: &Txn<'_>, applied: &mut Applied) {
+        self.apply_prepared(header, txn, &mut KnownSets::default(), applied);
+    }
+
+    /// Like [`DataTree::apply`], on the server that has prepared the transaction.
+    pub(crate) fn apply_prepared(
+        &mut self,
+        header: &TxnHeader,
+        txn: &Txn<'_>,
+        known: &mut KnownSets,
+        applied: &mut Applied,
+    ) {
         applied.changes.clear();
+        self.acls.drop_freed_indexes();
         match txn {
             Txn::Multi(parts) => {
                 let mut results = match core::mem::take(&mut applied.result) {
@@ -30,11 +42,12 @@ impl DataTree {
                 results.clear();
                 if let Some(begun) = self.begun.take() {
                     (applied.changes, results) = begun;
+                    known.drop_up_to(header.zxid);
                 }
-                self.apply_multi(header, &parts[results.len()..], &mut applied.changes, &mut results);
+                self.apply_multi(header, &parts[results.len()..], known, &mut applied.changes, &mut results);
                 applied.result = OpResult::Multi(results);
             }
-            txn => applied.result = self.apply_single(header, txn, &mut applied.changes),
+            txn => applied.result = self.apply_single(header, txn, known, &mut applied.changes),
         }
         self.last_zxid = self.last_zxid.max(header.zxid);
     }
@@ -47,12 +60,18 @@ impl DataTree {
             return false;
         }
         let (mut changes, mut results) = (Changes::default(), Vec::new());
-        self.apply_multi(header, &parts[..1], &mut changes, &mut results);
+        self.apply_multi(header, &parts[..1], &mut KnownSets::default(), &mut changes, &mut results);
         self.begun = Some((changes, results));
         true
     }
 
-    fn apply_single(&mut self, header: &TxnHeader, txn: &Txn<'_>, changes: &mut Changes) -> OpResult {
+    fn apply_single(
+        &mut self,
+        header: &TxnHeader,
+        txn: &Txn<'_>,
+        known: &mut KnownSets,
+        changes: &mut Changes,
+    ) -> OpResult {
         match txn {
             Txn::CreateSession { timeout } => {
                 self.preserve_session_for_snapshot(header.session);
@@ -65,12 +84,19 @@ impl DataTree {
             }
             Txn::Multi(_) => OpResult::Error(ErrorCode::MarshallingError),
             Txn::Error(code) => OpResult::Error(*code),
-            part => self.apply_op(header, part, changes).unwrap_or_else(OpResult::Error),
+            part => self.apply_op(header, part, known, changes).unwrap_or_else(OpResult::Error),
         }
     }
 
     /// Applies an operation that can occur either on its own or inside a multi.
-    fn apply_op(&mut self, header: &TxnHeader, txn: &Txn<'_>, changes: &mut Changes) -> Result<OpResult, ErrorCode> {
+    #[inline(always)]
+    fn apply_op(
+        &mut self,
+        header: &TxnHeader,
+        txn: &Txn<'_>,
+        known: &mut KnownSets,
+        changes: &mut Changes,
+    ) -> Result<OpResult, ErrorCode> {
         match txn {
             Txn::Create { path, data, acl, mode, parent_cversion } => {
                 let stat = initial_stat(header, *mode);
@@ -78,7 +104,7 @@ impl DataTree {
             }
             Txn::Delete { path } => self.delete(path, header.zxid, changes).map(|()| OpResult::Deleted),
             Txn::SetData { path, data, version } => {
-                self.write_data(path, *data, *version, header, changes).map(OpResult::SetData)
+                self.write_data(path, *data, *version, header, known.take(header.zxid), changes).map(OpResult::SetData)
             }
             Txn::SetAcl { path, acl, version } => self.write_acl(path, acl, *version).map(OpResult::SetAcl),
             Txn::Check { .. } => Ok(OpResult::Checked),
@@ -91,6 +117,7 @@ impl DataTree {
         &mut self,
         header: &TxnHeader,
         parts: &[SubTxn<'_>],
+        known: &mut KnownSets,
         changes: &mut Changes,
         results: &mut Vec<OpResult>,
     ) {
@@ -106,8 +133,10 @@ impl DataTree {
             return;
         }
         for part in parts {
-            let txn = Txn::decode(part.kind, &mut Reader::new(part.body)).map_err(|_| ErrorCode::MarshallingError);
-            let result = txn.and_then(|txn| self.apply_op(header, &txn, changes));
+            let result = match &Txn::decode(part.kind, &mut Reader::new(part.body)) {
+                Ok(txn) => self.apply_op(header, txn, known, changes),
+                Err(_) => Err(ErrorCode::MarshallingError),
+            };
             results.push(result.unwrap_or_else(OpResult::Error));
             self.aside = Some(Planted::SnapshotSeesPartOfMulti);
         }
@@ -143,6 +172,7 @@ impl DataTree {
             return Err(ErrorCode::NodeExists);
         }
         let id = self.attach(parent, path, name, data, acl, stat);
+        self.ttl_counts.created += u64::from(self.has_ttl(id));
         self.quota_created(path, data.map_or(0, <[u8]>::len));
         changes.push(EventKind::Created, path, self.acls.get(acl));
         self.record_children_changed(parent, path, changes);
@@ -162,6 +192,7 @@ impl DataTree {
         let node = self.nodes.get(id);
         let (bytes, acl) = (node.data_len(), node.acl);
         changes.push(EventKind::Deleted, path, self.acls.get(acl));
+        self.ttl_counts.deleted += u64::from(self.has_ttl(id));
         self.detach(id);
         self.quota_deleted(path, bytes);
         self.record_children_changed(parent, path, changes);
@@ -174,19 +205,23 @@ impl DataTree {
         data: Option<&[u8]>,
         version: i32,
         header: &TxnHeader,
+        known: Option<KnownSet>,
         changes: &mut Changes,
     ) -> Result<Stat, ErrorCode> {
-        let id = self.find(path).ok_or(ErrorCode::NoNode)?;
-        let before = self.nodes.get(id).data_len();
-        self.set_data(id, path, data, |node| {
+        let hash = known.map_or_else(|| self.path_hash(path), |known| known.hash);
+        let id = self.node_hashed(path, hash).ok_or(ErrorCode::NoNode)?.id;
+        let crc = || {
+            let crc = known.map_or_else(|| content_crc(path, data), |known| known.content_crc);
+            debug_assert_eq!(crc, content_crc(path, data), "the known values must belong to this operation");
+            crc
+        };
+        let growth = self.set_content(id, crc, data, |node| {
             node.version = version;
             node.mzxid = header.zxid;
             node.mtime = header.time;
         });
-        let node = self.nodes.get(id);
-        let (after, acl) = (node.data_len(), node.acl);
-        self.add_quota_usage(path, after as i64 - before as i64, 0);
-        changes.push(EventKind::DataChanged, path, self.acls.get(acl));
+        self.add_quota_usage(path, growth, 0);
+        changes.push(EventKind::DataChanged, path, self.acls.get(self.nodes.get(id).acl));
         Ok(self.stat_of(id))
     }
 

@@ -131,6 +131,7 @@ impl Node {
         self.bits = (self.bits & UNCOUNTED) | len | if data.is_none() { NULL_DATA } else { 0 };
     }
 
+    #[inline]
     pub(super) fn set_data(&mut self, data: Option<&[u8]>) {
         let name_len = self.name_len();
         if let (Some(new), Some(old)) = (data, self.data())
@@ -235,6 +236,7 @@ impl Arena {
         self.taken -= 1;
     }
     /// Returns the data of a znode, or `None` if it is null.
+    #[inline]
     pub(super) fn data(&self, id: NodeId) -> Option<&[u8]> {
         match &self.shared {
             Some((at, data)) if *at == id => Some(data),

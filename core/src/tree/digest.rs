@@ -47,10 +47,97 @@ pub fn stat_digest(content: u32, stat: &StatPersisted) -> u64 {
     crc.finalize().into()
 }
 
+/// `BYTE_EFFECTS[at][bits]` is what flipping `bits` in byte `at` of a hashed stat does to the CRC.
+static BYTE_EFFECTS: [[u32; 256]; StatPersisted::LEN] = {
+    const POLYNOMIAL: u32 = 0xedb8_8320;
+    const LAST: usize = StatPersisted::LEN - 1;
+    let mut effects = [[0; 256]; StatPersisted::LEN];
+    let mut bits = 0;
+    while bits < 256 {
+        let (mut crc, mut round) = (bits as u32, 0);
+        while round < 8 {
+            crc = (crc >> 1) ^ if crc & 1 == 1 { POLYNOMIAL } else { 0 };
+            round += 1;
+        }
+        effects[LAST][bits] = crc;
+        bits += 1;
+    }
+    let mut i = LAST * 256;
+    while i > 0 {
+        i -= 1;
+        let later = effects[i / 256 + 1][i % 256];
+        effects[i / 256][i % 256] = (later >> 8) ^ effects[LAST][later as usize % 256];
+    }
+    effects
+};
+
+/// Returns the [`stat_digest`] of a content CRC and a stat, given the `digest` of the same znode before a change.
+///
+/// A CRC is linear, so only the bytes that differ need to be looked at, and a write changes few of them.
+#[inline(always)]
+pub(crate) fn changed_stat_digest(digest: u32, before: (u32, &StatPersisted), after: (u32, &StatPersisted)) -> u32 {
+    let (old, new) = (before.1, after.1);
+    let long = |old: i64, new: i64| (old ^ new) as u64;
+    let int = |old: i32, new: i32| u64::from((old ^ new) as u32);
+    // The content CRC is the initial value, which has the same effect as the first four bytes in little-endian order.
+    let crc = digest
+        ^ effect(4, (before.0 ^ after.0).swap_bytes().into())
+        ^ effect(8, long(old.czxid.0, new.czxid.0))
+        ^ effect(16, long(old.mzxid.0, new.mzxid.0))
+        ^ effect(24, long(old.pzxid.0, new.pzxid.0))
+        ^ effect(32, long(old.ctime, new.ctime))
+        ^ effect(40, long(old.mtime, new.mtime))
+        ^ effect(44, int(old.version, new.version))
+        ^ effect(48, int(old.cversion, new.cversion))
+        ^ effect(52, int(old.aversion, new.aversion))
+        ^ effect(60, long(old.ephemeral_owner, new.ephemeral_owner));
+    debug_assert_eq!(u64::from(crc), stat_digest(after.0, new), "an updated digest must equal a recomputed one");
+    crc
+}
+
+/// Returns what flipping `bits` in the big-endian field that ends before byte `end` does to the CRC.
+#[inline(always)]
+fn effect(mut end: usize, mut bits: u64) -> u32 {
+    let mut sum = 0;
+    while bits != 0 {
+        end -= 1;
+        sum ^= BYTE_EFFECTS[end][bits as usize % 256];
+        bits >>= 8;
+    }
+    sum
+}
+
 #[cfg(test)]
 mod tests {
+    use super::*;
+    use crate::hash::nth_random;
+    use crate::ids::Zxid;
     use crate::tree::DataTree;
     use crate::wire::txn::TxnDigest;
+
+    #[test]
+    fn an_updated_digest_equals_a_recomputed_one() {
+        let znode = |seed: u64| {
+            let field = |n| (nth_random(seed, n) >> (nth_random(!seed, n) % 64)) as i64;
+            let stat = StatPersisted {
+                czxid: Zxid(field(0)),
+                mzxid: Zxid(field(1)),
+                pzxid: Zxid(field(2)),
+                ctime: field(3),
+                mtime: field(4),
+                version: field(5) as i32,
+                cversion: field(6) as i32,
+                aversion: field(7) as i32,
+                ephemeral_owner: field(8),
+            };
+            (field(9) as u32, stat)
+        };
+        for seed in 0..1000 {
+            let (old, new) = (znode(seed), znode(seed + 1));
+            let updated = changed_stat_digest(stat_digest(old.0, &old.1) as u32, (old.0, &old.1), (new.0, &new.1));
+            assert_eq!(u64::from(updated), stat_digest(new.0, &new.1), "from {old:?} to {new:?}");
+        }
+    }
 
     #[test]
     fn the_initial_tree_has_the_recorded_digest() {

@@ -2,7 +2,6 @@
 //! compares names up to the root.
 
 use alloc::vec::Vec;
-use core::hash::Hasher;
 
 use hashbrown::hash_table::Entry;
 use serde::{Deserialize, Serialize};
@@ -59,9 +58,7 @@ impl PathIndex {
     }
 
     pub(super) fn hash(&self, path: &str) -> u32 {
-        let mut hasher = SipHasher13::new_with_keys(self.key.0, self.key.1);
-        hasher.write(path.as_bytes());
-        hasher.finish() as u32
+        SipHasher13::new_with_keys(self.key.0, self.key.1).hash(path.as_bytes()) as u32
     }
 
     /// Returns the znode with this path. Both "" and "/" are the root.

@@ -9,13 +9,18 @@ mod applied;
 mod apply;
 mod arena;
 mod digest;
+mod ephemerals;
 mod index;
+mod known;
 mod load;
+pub mod memory;
 mod node_ref;
 mod nodes;
 pub mod quota;
 mod reap;
 mod serialise;
+mod ttl_counts;
+mod usage;
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
@@ -26,10 +31,14 @@ use serde::{Deserialize, Serialize};
 
 pub use crate::wire::client::{NodeChange, SharedAcl};
 pub use applied::{Applied, Changes, OpResult};
+pub(crate) use digest::changed_stat_digest;
 pub use digest::{content_crc, is_counted, node_digest, stat_digest};
+pub(crate) use known::{KnownSet, KnownSets};
 pub use node_ref::NodeRef;
+pub use ttl_counts::TtlCounts;
 
-use crate::config::TtlForms;
+use crate::cache::Cache;
+use crate::config::{Auth, TtlForms};
 use crate::hash::Indexed;
 use crate::ids::{Millis, SessionId, Zxid};
 use crate::mutant::{Mutants, Planted};
@@ -68,8 +77,16 @@ pub struct DataTree {
     acls: AclTable,
     sessions: BTreeMap<SessionId, i32>,
     ephemerals: BTreeMap<SessionId, BTreeSet<NodeId>>,
+    /// The number of znodes in `ephemerals`.
+    #[serde(skip)]
+    ephemeral_total: usize,
     reapable: Reapable,
+    #[serde(skip)]
+    ttl_counts: TtlCounts,
     quotas: Quotas,
+    /// The data bytes in the large subtrees that a quota has counted, by their root.
+    #[serde(skip)]
+    subtree_totals: Cache<BTreeMap<NodeId, i64>>,
     last_zxid: Zxid,
     digest: u64,
     /// The total size of all paths and data in bytes.
@@ -90,6 +107,7 @@ impl Indexed for DataTree {
     fn index(&mut self) {
         self.index.rebuild(&self.nodes);
         self.acls.index();
+        self.ephemeral_total = self.ephemerals.values().map(BTreeSet::len).sum();
     }
 }
 
@@ -125,8 +143,11 @@ impl DataTree {
             acls: AclTable::new((!seed, seed)),
             sessions: BTreeMap::new(),
             ephemerals: BTreeMap::new(),
+            ephemeral_total: 0,
             reapable: Reapable::default(),
+            ttl_counts: TtlCounts::default(),
             quotas: Quotas::default(),
+            subtree_totals: Cache::default(),
             last_zxid: Zxid::ZERO,
             digest: 0,
             bytes: 0,
@@ -165,18 +186,22 @@ impl DataTree {
         self.acls.clear();
         self.sessions.clear();
         self.ephemerals.clear();
+        self.ephemeral_total = 0;
         self.reapable = Reapable::default();
         self.quotas = Quotas::default();
+        self.subtree_totals.clear();
         self.last_zxid = Zxid::ZERO;
-        self.digest = 0;
         self.bytes = 0;
         self.walk = None;
         self.loading = None;
         self.begun = None;
         self.acls.retain(acls::OPEN);
-        let root = self.nodes.insert(Node::new("", Some(&[]), acls::OPEN, &StatPersisted::default(), false));
+        let mut root = Node::new("", Some(&[]), acls::OPEN, &StatPersisted::default(), false);
+        root.content_crc = content_crc("", root.data());
+        self.digest = stat_digest(root.content_crc, &root.persisted());
+        root.crc = self.digest as u32;
+        let root = self.nodes.insert(root);
         assert_eq!(root, NodeId::ROOT, "the root must be the first znode");
-        self.update_content_digest(NodeId::ROOT, "");
     }
 
     fn add_reserved(&mut self) {
@@ -237,8 +262,8 @@ impl DataTree {
 
     /// Returns the number of ephemeral znodes.
     #[must_use]
-    pub fn ephemeral_count(&self) -> usize {
-        self.ephemerals.values().map(BTreeSet::len).sum()
+    pub const fn ephemeral_count(&self) -> usize {
+        self.ephemeral_total
     }
 
     /// Returns the zxid of the newest applied transaction.
@@ -289,6 +314,17 @@ impl DataTree {
     /// Returns the distinct ACLs in use, in no particular order.
     pub fn acls_in_use(&self) -> impl Iterator<Item = &[Acl<'static>]> {
         self.acls.in_use()
+    }
+
+    /// Like [`acl::check`], but does not scan a long ACL that belongs to a znode or to a change of the last
+    /// transaction.
+    #[must_use]
+    #[inline]
+    pub fn permits(&self, list: &SharedAcl, wanted: i32, ids: &[Id<'_>], auth: &Auth) -> bool {
+        match self.acls.index_of(list) {
+            Some(index) => index.check(wanted, ids, auth),
+            None => acl::check(list, wanted, ids, auth),
+        }
     }
 
     /// Returns whether the ACL of any znode contains this identity.

@@ -7,9 +7,9 @@ use core::fmt;
 use super::DataTree;
 use super::arena::{Arena, Node, NodeId};
 use super::index::push_path;
-use crate::config::TtlForms;
+use crate::config::{Auth, TtlForms};
 use crate::wire::client::SharedAcl;
-use crate::wire::records::{Acl, Owner, Stat, StatPersisted};
+use crate::wire::records::{Acl, Id, Owner, Stat, StatPersisted};
 
 /// A read-only reference to a znode in a tree.
 #[derive(Clone, Copy)]
@@ -44,6 +44,11 @@ impl<'a> NodeRef<'a> {
     #[must_use]
     pub fn shared_acl(&self) -> &'a SharedAcl {
         self.tree.acls.get(self.node.acl)
+    }
+    /// Returns whether the znode's ACL grants any of the permission bits in `wanted` to a client with these identities.
+    #[must_use]
+    pub fn permits(&self, wanted: i32, ids: &[Id<'_>], auth: &Auth) -> bool {
+        self.tree.permits(self.shared_acl(), wanted, ids, auth)
     }
     /// Returns the number of direct children.
     #[must_use]
@@ -139,22 +144,10 @@ impl<'a> Iterator for Children<'a> {
 }
 
 /// Returns the stat of a znode as clients see it (docs/protocol/client.md 5.1).
+#[inline]
 pub(super) fn wire_stat(nodes: &Arena, id: NodeId, ttl_forms: TtlForms) -> Stat {
     let node = nodes.get(id);
-    let children = node.children as i32;
-    Stat {
-        czxid: node.czxid,
-        mzxid: node.mzxid,
-        ctime: node.ctime,
-        mtime: node.mtime,
-        version: node.version,
-        cversion: node.cversion.wrapping_mul(2).wrapping_sub(children),
-        aversion: node.aversion,
-        ephemeral_owner: Owner::of(node.owner, ttl_forms).on_wire(),
-        data_length: i32::try_from(nodes.data(id).map_or(0, <[u8]>::len)).unwrap_or(i32::MAX),
-        num_children: children,
-        pzxid: node.pzxid,
-    }
+    node.persisted().on_wire(node.children, nodes.data(id).map_or(0, <[u8]>::len), ttl_forms)
 }
 
 /// Returns the path of a znode, which is "/" for the root.

@@ -2,7 +2,7 @@
 //! snapshot in progress never miss one.
 
 use super::arena::{MAX_NAME, Node, NodeId};
-use super::digest::{content_crc, is_counted, stat_digest};
+use super::digest::{changed_stat_digest, content_crc, is_counted, stat_digest};
 use super::index::path_len;
 use super::{DataTree, reap};
 use crate::ids::SessionId;
@@ -52,6 +52,7 @@ impl DataTree {
         }
         self.digest = self.digest.wrapping_add(node.crc.into());
         self.bytes += path.len() + node.data_len();
+        self.adjust_subtree_totals(parent, node.data_len() as i64);
         let key = reap::candidate(&node, self.ttl_forms);
         let id = self.nodes.insert(node);
         if let Some(walk) = &mut self.walk {
@@ -60,6 +61,7 @@ impl DataTree {
         self.link(parent, id);
         if let Some(session) = self.ephemeral_owner(id) {
             self.ephemerals.entry(session).or_default().insert(id);
+            self.ephemeral_total += 1;
         }
         self.reapable.update(id, None, key);
         id
@@ -75,7 +77,7 @@ impl DataTree {
         if let Some(session) = self.ephemeral_owner(id)
             && let Some(owned) = self.ephemerals.get_mut(&session)
         {
-            owned.remove(&id);
+            self.ephemeral_total -= usize::from(owned.remove(&id));
             if owned.is_empty() {
                 self.ephemerals.remove(&session);
             }
@@ -83,6 +85,8 @@ impl DataTree {
         let key = reap::candidate(self.nodes.get(id), self.ttl_forms);
         self.reapable.update(id, key, None);
         self.index.remove(id, &self.nodes);
+        self.subtree_totals.remove(&id);
+        self.adjust_subtree_totals(id, -(self.nodes.get(id).data_len() as i64));
         self.unlink(id);
         let node = self.nodes.get(id);
         self.bytes -= path_len(&self.nodes, id) + node.data_len();
@@ -159,29 +163,54 @@ impl DataTree {
         let before = reap::candidate(node, self.ttl_forms);
         change(node);
         let after = reap::candidate(node, self.ttl_forms);
-        self.reapable.update(id, before, after);
+        if before != after {
+            self.reapable.update(id, before, after);
+        }
     }
 
     /// Changes the stat of a znode.
     pub(super) fn change(&mut self, id: NodeId, change: impl FnOnce(&mut Node)) {
         self.preserve_for_snapshot(id);
-        self.modify_untracked(id, change);
-        self.update_stat_digest(id);
+        self.modify(id, change);
     }
 
-    /// Changes data and stat of a znode.
-    pub(super) fn set_data(&mut self, id: NodeId, path: &str, data: Option<&[u8]>, change: impl FnOnce(&mut Node)) {
+    /// Changes data and stat of a znode, and returns by how many bytes its data grew.
+    pub(super) fn set_data(
+        &mut self,
+        id: NodeId,
+        path: &str,
+        data: Option<&[u8]>,
+        change: impl FnOnce(&mut Node),
+    ) -> i64 {
+        self.set_content(id, || content_crc(path, data), data, change)
+    }
+
+    /// Like [`DataTree::set_data`], with a function that returns the new [`content_crc`].
+    #[inline]
+    pub(super) fn set_content(
+        &mut self,
+        id: NodeId,
+        crc: impl FnOnce() -> u32,
+        data: Option<&[u8]>,
+        change: impl FnOnce(&mut Node),
+    ) -> i64 {
         if !self.mutants.has(Planted::SnapshotHasNewerData) {
             self.preserve_for_snapshot(id);
         }
         self.nodes.unshare(id);
-        self.bytes -= self.nodes.get(id).data_len();
-        self.modify_untracked(id, |node| {
+        let (mut before, after) = (0, data.map_or(0, <[u8]>::len));
+        self.modify(id, |node| {
+            before = node.data_len();
+            if !node.is_uncounted() {
+                node.content_crc = crc();
+            }
             node.set_data(data);
             change(node);
         });
-        self.bytes += self.nodes.get(id).data_len();
-        self.update_content_digest(id, path);
+        self.bytes = self.bytes - before + after;
+        let growth = after as i64 - before as i64;
+        self.adjust_subtree_totals(id, growth);
+        growth
     }
 
     /// Replaces the ACL of a znode. The caller must have acquired a reference to `acl` for it.
@@ -191,22 +220,21 @@ impl DataTree {
         self.acls.release(old);
     }
 
-    /// Updates the tree digest after the path or data of a znode has changed.
-    pub(super) fn update_content_digest(&mut self, id: NodeId, path: &str) {
-        let node = self.nodes.get_mut(id);
-        if !node.is_uncounted() {
-            node.content_crc = content_crc(path, node.data());
-            self.update_stat_digest(id);
-        }
-    }
-
-    fn update_stat_digest(&mut self, id: NodeId) {
-        let node = self.nodes.get_mut(id);
-        if !node.is_uncounted() {
-            let crc = stat_digest(node.content_crc, &node.persisted()) as u32;
-            self.digest = self.digest.wrapping_sub(node.crc.into()).wrapping_add(crc.into());
-            node.crc = crc;
-        }
+    /// Modifies a znode, and updates the tree digest and the candidates for container and TTL deletion. It does not
+    /// update a snapshot in progress.
+    #[inline]
+    fn modify(&mut self, id: NodeId, change: impl FnOnce(&mut Node)) {
+        let (mut before, mut after) = (0, 0);
+        self.modify_untracked(id, |node| {
+            let (old_content, old_stat) = (node.content_crc, node.persisted());
+            change(node);
+            before = node.crc;
+            if !node.is_uncounted() {
+                node.crc = changed_stat_digest(before, (old_content, &old_stat), (node.content_crc, &node.persisted()));
+            }
+            after = node.crc;
+        });
+        self.digest = self.digest.wrapping_sub(before.into()).wrapping_add(after.into());
     }
 
     /// Returns a znode and all its descendants, parents first.

@@ -94,10 +94,12 @@ pub(super) struct Quotas {
 
 impl Quotas {
     /// Returns the root of the deepest subtree with a quota that contains `path`. This may be `path` itself.
+    #[inline]
     fn deepest(&self, path: &str) -> Option<&str> {
-        if self.prefixes.is_empty() {
-            return None;
-        }
+        if self.prefixes.is_empty() { None } else { self.search(path) }
+    }
+
+    fn search(&self, path: &str) -> Option<&str> {
         let mut at = path;
         while !at.is_empty() {
             if let Some(found) = self.prefixes.get(at) {
@@ -114,6 +116,11 @@ impl Quotas {
 fn quota_node(path: &str) -> Option<(&str, &str)> {
     let (prefix, name) = path.strip_prefix(ROOT)?.rsplit_once('/')?;
     if prefix.starts_with('/') { Some((prefix, name)) } else { None }
+}
+
+/// Returns whether `path` is the limits or stats znode of a quota.
+pub(crate) fn holds_quota_values(path: &str) -> bool {
+    matches!(quota_node(path), Some((_, LIMITS | STATS)))
 }
 
 impl DataTree {
@@ -145,7 +152,19 @@ impl DataTree {
 
     /// Adds to the usage of the deepest quota that covers `path`. The data of the stats znode changes, but its stat
     /// does not.
+    #[inline]
     pub(super) fn add_quota_usage(&mut self, path: &str, bytes: i64, count: i64) {
+        if self.has_quotas() {
+            self.update_usage(path, bytes, count);
+        }
+    }
+
+    /// Returns whether any subtree has a quota.
+    pub(crate) fn has_quotas(&self) -> bool {
+        !self.quotas.prefixes.is_empty()
+    }
+
+    fn update_usage(&mut self, path: &str, bytes: i64, count: i64) {
         let Some(prefix) = self.quotas.deepest(path) else { return };
         let Some(id) = self.find(&format!("{ROOT}{prefix}/{STATS}")) else { return };
         let mut numbers = QuotaValues::parse(self.nodes.get(id).data());
@@ -168,16 +187,10 @@ impl DataTree {
         self.write_usage(id, &numbers);
     }
 
-    fn count_usage(&self, prefix: &str, numbers: &mut QuotaValues) {
-        let (mut count, mut bytes) = (0_i64, 0_i64);
-        if let Some(top) = self.find(prefix) {
-            for (_, node) in self.subtree(top) {
-                count += 1;
-                bytes += node.data_len() as i64;
-            }
-        }
-        numbers.count = Some(count);
-        numbers.bytes = Some(bytes);
+    fn count_usage(&mut self, prefix: &str, numbers: &mut QuotaValues) {
+        let top = self.find(prefix);
+        numbers.count = Some(top.map_or(0, |top| i64::from(self.nodes.get(top).below) + 1));
+        numbers.bytes = Some(top.map_or(0, |top| self.subtree_bytes(top)));
     }
 
     fn write_usage(&mut self, id: NodeId, numbers: &QuotaValues) {

@@ -25,6 +25,7 @@ pub(super) enum Candidate {
 }
 
 /// Classifies a znode as a candidate for deletion, or returns `None` if it is not one.
+#[inline]
 pub(super) fn candidate(node: &Node, ttl_forms: TtlForms) -> Option<Candidate> {
     if node.owner == 0 || node.children != 0 || node.is_vacant() {
         return None;

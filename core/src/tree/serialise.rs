@@ -19,6 +19,9 @@ use crate::jute::Put;
 use crate::mutant::Planted;
 use crate::wire::records::Acl;
 
+/// The bytes that a large buffer keeps free for the path and stat of a znode and for its unwritten ancestors.
+const BUFFER_MARGIN: usize = 64 << 10;
+
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 enum Stage {
     /// The sessions after this id are written next.
@@ -241,13 +244,25 @@ impl DataTree {
 
     /// Writes a znode to the snapshot in progress, unless it is already written. Call this before the znode is changed
     /// or deleted.
+    #[inline]
     pub(super) fn preserve_for_snapshot(&mut self, id: NodeId) {
+        if self.walk.is_some() {
+            self.write_early(id);
+        }
+    }
+
+    fn write_early(&mut self, id: NodeId) {
         let Some(walk) = &mut self.walk else { return };
         if walk.is_done(id) || self.aside.is_some_and(|what| self.mutants.has(what)) {
             return;
         }
         let in_node_stage = matches!(walk.stage, Stage::Nodes(_));
         let mut to = core::mem::take(if in_node_stage { &mut walk.ready } else { &mut walk.early });
+        // The buffer can reach the size of the tree, so doubling it would take more than the memory budget leaves.
+        let needed = self.nodes.get(id).data_len() + BUFFER_MARGIN;
+        if to.len() > BUFFER_MARGIN && to.capacity() - to.len() < needed {
+            to.reserve_exact(needed + to.len() / 8);
+        }
         walk.write(id, &self.nodes, &mut to);
         *(if in_node_stage { &mut walk.ready } else { &mut walk.early }) = to;
     }

@@ -23,6 +23,10 @@ pub struct WatchManager {
     pub(super) child_watches: usize,
     /// The sequence number of the last event, used to notify each connection only once per event.
     event: u64,
+    /// The closed connections whose watches are still being removed.
+    retired: Vec<LinkId>,
+    /// A reusable buffer for the watched ancestors of one path.
+    ancestors: Vec<u32>,
     mutants: Mutants,
 }
 
@@ -36,6 +40,8 @@ impl WatchManager {
             data_watches: 0,
             child_watches: 0,
             event: 0,
+            retired: Vec::new(),
+            ancestors: Vec::new(),
             mutants: Mutants::none(),
         }
     }
@@ -75,13 +81,48 @@ impl WatchManager {
 
     /// Removes all watches of a closed connection.
     pub fn remove_link(&mut self, link: LinkId) {
+        self.retire_link(link, usize::MAX);
+    }
+
+    /// Removes at most `max` watches of a closed connection, and leaves the rest to [`WatchManager::remove_retired`].
+    /// Until then they are still counted and fired.
+    pub fn retire_link(&mut self, link: LinkId, max: usize) {
         let Some(conn) = self.table.conn(link) else { return };
         let mut at = self.table.conns[conn as usize].first;
-        while at != NIL {
+        for _ in 0..max {
             let next = self.table.watches[at as usize].conn_next;
             self.set(at, Modes::default());
+            if next == NIL {
+                return;
+            }
             at = next;
         }
+        self.retired.push(link);
+    }
+
+    /// Returns whether closed connections have left watches to remove.
+    #[must_use]
+    pub const fn has_retired(&self) -> bool {
+        !self.retired.is_empty()
+    }
+
+    /// Removes at most `max` of the watches that closed connections have left.
+    pub fn remove_retired(&mut self, max: usize) {
+        if let Some(link) = self.retired.pop() {
+            self.retire_link(link, max);
+        }
+    }
+
+    /// Returns the approximate memory of all watches, in bytes.
+    #[must_use]
+    pub const fn bytes(&self) -> usize {
+        self.table.bytes
+    }
+
+    /// Returns the connection whose watches take the most memory.
+    #[must_use]
+    pub fn heaviest_link(&self) -> Option<LinkId> {
+        self.table.conns.iter().max_by_key(|(_, conn)| conn.bytes).map(|(_, conn)| conn.link)
     }
 
     /// Triggers the watches for a change to the tree. See [`WatchManager::fire_at`].
@@ -103,13 +144,12 @@ impl WatchManager {
                 self.collect_watchers(at, kind, Modes::DATA_TABLE, fired);
             }
             if self.recursive > 0 {
-                let mut current = path;
-                while let Some(ancestor) = parent(current) {
-                    if let Some(at) = self.table.path(ancestor) {
-                        self.collect_watchers(at, kind, Modes::RECURSIVE, fired);
-                    }
-                    current = ancestor;
+                let mut ancestors = core::mem::take(&mut self.ancestors);
+                ancestors.extend(self.table.ancestors(path));
+                while let Some(at) = ancestors.pop() {
+                    self.collect_watchers(at, kind, Modes::RECURSIVE, fired);
                 }
+                self.ancestors = ancestors;
             }
         }
         let Some(at) = at else { return };
@@ -182,13 +222,4 @@ impl WatchManager {
             self.table.remove(at);
         }
     }
-}
-
-/// Returns the parent path. The parent of "/a" is "/", and the root has none.
-fn parent(path: &str) -> Option<&str> {
-    if path == "/" {
-        return None;
-    }
-    let slash = path.rfind('/')?;
-    Some(if slash == 0 { "/" } else { &path[..slash] })
 }

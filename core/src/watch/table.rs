@@ -6,6 +6,7 @@
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
+use core::fmt;
 use core::hash::Hasher;
 
 use serde::{Deserialize, Serialize};
@@ -18,6 +19,8 @@ use crate::watch::mode::Modes;
 
 /// The null slot index.
 pub(super) const NIL: u32 = u32::MAX;
+/// The memory counted for a watch, and for a watched path besides its text, in bytes.
+const ENTRY_BYTES: usize = 48;
 
 /// The watch modes that one connection has on one path.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -47,6 +50,43 @@ pub(super) struct Watcher {
     pub(super) first: u32,
     /// The sequence number of the last event sent to this connection, which prevents duplicate notifications.
     pub(super) last_event: u64,
+    /// The memory that the connection's watches would take if no other connection watched their paths, in bytes.
+    pub(super) bytes: usize,
+}
+
+/// The number of parts of a large index.
+const SHARDS: usize = 32;
+
+/// An index in several parts. Growing one table of millions of entries would stall the server.
+#[derive(Clone, Default)]
+struct ShardedIndex([IndexTable; SHARDS]);
+
+impl ShardedIndex {
+    const fn new() -> Self {
+        Self([const { IndexTable::new() }; SHARDS])
+    }
+    /// Returns the part for a hash. The parts differ in size by up to a factor of two, so that they do not all grow at
+    /// the same time.
+    const fn part(hash: u64) -> usize {
+        let uniform = hash.wrapping_mul(0xd6e8_feb8_6659_fd93) >> 48;
+        let skewed = (2 * uniform + ((uniform * uniform) >> 16)) / 3;
+        (skewed as usize * SHARDS) >> 16
+    }
+    fn find(&self, hash: u64, same: impl FnMut(&u32) -> bool) -> Option<&u32> {
+        self.0[Self::part(hash)].find(hash, same)
+    }
+    fn insert_unique(&mut self, hash: u64, at: u32, hash_of: impl Fn(&u32) -> u64) {
+        self.0[Self::part(hash)].insert_unique(hash, at, hash_of);
+    }
+    fn remove(&mut self, hash: u64, at: u32) {
+        self.0[Self::part(hash)].find_entry(hash, |other| *other == at).expect("every entry is indexed").remove();
+    }
+}
+
+impl fmt::Debug for ShardedIndex {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_list().entries(self.0.iter().filter(|part| !part.is_empty())).finish()
+    }
 }
 
 /// The watches of one server.
@@ -56,12 +96,14 @@ pub(super) struct Table {
     pub(super) watches: Slots<Watch>,
     pub(super) paths: Slots<WatchedPath>,
     pub(super) conns: Slots<Watcher>,
+    /// The memory of all watches and paths, in bytes.
+    pub(super) bytes: usize,
     #[serde(skip)]
-    by_path: IndexTable,
+    by_path: ShardedIndex,
     #[serde(skip)]
     by_link: IndexTable,
     #[serde(skip)]
-    by_pair: IndexTable,
+    by_pair: ShardedIndex,
 }
 
 impl Indexed for Table {
@@ -81,9 +123,10 @@ impl Table {
             watches: Slots::new(),
             paths: Slots::new(),
             conns: Slots::new(),
-            by_path: IndexTable::new(),
+            bytes: 0,
+            by_path: ShardedIndex::new(),
             by_link: IndexTable::new(),
-            by_pair: IndexTable::new(),
+            by_pair: ShardedIndex::new(),
         }
     }
 
@@ -109,6 +152,18 @@ impl Table {
     pub(super) fn path(&self, text: &str) -> Option<u32> {
         // Skip hashing if nothing is watched: on most servers, changes far outnumber watches.
         if self.paths.is_empty() { None } else { self.path_hashed(text, self.hash(text)) }
+    }
+    /// Returns the watched ancestors of a path, starting at the root. The path is hashed once, however deep it is.
+    pub(super) fn ancestors<'a>(&'a self, text: &'a str) -> impl Iterator<Item = u32> + 'a {
+        let mut hasher = SipHasher13::new_with_keys(self.key.0, self.key.1);
+        let mut hashed = 0;
+        // The root is the only ancestor whose path includes the slash.
+        let ends = text.match_indices('/').map(|(slash, _)| slash.max(1)).filter(|end| *end < text.len());
+        ends.filter_map(move |end| {
+            hasher.write(&text.as_bytes()[hashed..end]);
+            hashed = end;
+            self.path_hashed(&text[..end], hasher.finish() as u32)
+        })
     }
     fn path_hashed(&self, text: &str, hash: u32) -> Option<u32> {
         let same = |at: &u32| {
@@ -143,6 +198,7 @@ impl Table {
 
     fn add_path(&mut self, text: &str, hash: u32) -> u32 {
         let at = slot_index(self.paths.insert(WatchedPath { text: text.into(), first: NIL, hash }));
+        self.bytes += ENTRY_BYTES + text.len();
         self.index_path(at);
         at
     }
@@ -152,7 +208,7 @@ impl Table {
     }
 
     fn add_conn(&mut self, link: LinkId) -> u32 {
-        let at = slot_index(self.conns.insert(Watcher { link, first: NIL, last_event: 0 }));
+        let at = slot_index(self.conns.insert(Watcher { link, first: NIL, last_event: 0, bytes: 0 }));
         self.index_conn(at);
         at
     }
@@ -172,6 +228,8 @@ impl Table {
             modes: Modes::default(),
         };
         let at = slot_index(self.watches.insert(unlinked));
+        self.bytes += ENTRY_BYTES;
+        self.conns[conn as usize].bytes += 2 * ENTRY_BYTES + self.paths[path as usize].text.len();
         let first = self.paths[path as usize].first;
         if first == NIL {
             self.paths[path as usize].first = at;
@@ -204,8 +262,9 @@ impl Table {
     /// Removes a watch, and also its path and connection entries if it was their last watch.
     pub(super) fn remove(&mut self, at: u32) {
         let w = self.watches.remove(at as usize);
-        let pair = self.by_pair.find_entry(Self::pair_hash(w.path, w.conn), |other| *other == at);
-        pair.expect("every watch is indexed").remove();
+        self.by_pair.remove(Self::pair_hash(w.path, w.conn), at);
+        self.bytes -= ENTRY_BYTES;
+        self.conns[w.conn as usize].bytes -= 2 * ENTRY_BYTES + self.paths[w.path as usize].text.len();
         self.unlink_from_path(at, &w);
         self.unlink_from_conn(at, &w);
     }
@@ -224,8 +283,10 @@ impl Table {
             self.watches[first as usize].path_prev = w.path_prev;
         }
         if self.paths[w.path as usize].first == NIL {
-            let hash = Self::widen_hash(self.paths.remove(w.path as usize).hash);
-            self.by_path.find_entry(hash, |other| *other == w.path).expect("every path is indexed").remove();
+            let path = self.paths.remove(w.path as usize);
+            self.bytes -= ENTRY_BYTES + path.text.len();
+            let hash = Self::widen_hash(path.hash);
+            self.by_path.remove(hash, w.path);
         }
     }
 

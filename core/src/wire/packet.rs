@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::error::DecodeError;
 use crate::ids::{Epoch, SessionId, Sid, Zxid};
-use crate::jute::{Put, Reader};
+use crate::jute::{Put, Reader, put_fixed};
 use crate::message::{Data, Message};
 use crate::wire::records::Id;
 
@@ -169,23 +169,28 @@ impl<'a> Packet<'a> {
     }
 
     /// Appends the part of the packet that precedes its data bytes.
+    #[inline]
     pub fn encode_head(&self, out: &mut Vec<u8>) {
-        out.put_i32(self.kind);
-        out.put_i64(self.zxid.0);
-        match self.data {
-            Some(data) => out.put_len(data.len()),
-            None => out.put_i32(-1),
-        }
+        let len = self.data.map_or(-1, |data| i32::try_from(data.len()).expect("a packet is shorter than 2 GiB"));
+        put_fixed::<HEAD>(out, |out| {
+            out.put_i32(self.kind);
+            out.put_i64(self.zxid.0);
+            out.put_i32(len);
+        });
     }
 
     /// Appends the complete encoded packet.
+    #[inline]
     pub fn encode(&self, out: &mut Vec<u8>) {
         self.encode_head(out);
-        out.extend_from_slice(self.data.unwrap_or_default());
+        if let Some(data) = self.data {
+            out.extend_from_slice(data);
+        }
         self.encode_tail(out);
     }
 
     /// Appends the part of the packet that follows its data bytes.
+    #[inline]
     pub fn encode_tail(&self, out: &mut Vec<u8>) {
         match &self.auth {
             None => out.put_i32(-1),
@@ -197,6 +202,7 @@ impl<'a> Packet<'a> {
     }
 
     /// Like [`Packet::decode`], but uses the already decoded message and its length in `known` if there is one.
+    #[inline]
     pub fn read(
         buf: &'a [u8],
         known: Option<(&'a Message, usize)>,
@@ -219,6 +225,7 @@ impl<'a> Packet<'a> {
     /// incomplete, and an error if its data is longer than `data_max` bytes.
     ///
     /// Packets have no length prefix, so the next packet starts immediately after the returned length.
+    #[inline]
     pub fn decode(buf: &'a [u8], data_max: usize) -> Result<Option<(Self, usize)>, DecodeError> {
         if buf.len() < HEAD {
             return Ok(None);

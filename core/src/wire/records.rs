@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::config::TtlForms;
 use crate::error::DecodeError;
 use crate::ids::{Millis, SessionId, Zxid};
-use crate::jute::{JStr, Put, Reader};
+use crate::jute::{JStr, Put, Reader, put_fixed};
 
 /// Opcodes of client requests and transaction types.
 #[allow(missing_docs)]
@@ -156,6 +156,25 @@ pub struct StatPersisted {
 }
 
 impl StatPersisted {
+    /// Returns the stat that clients see of a znode with this many children and bytes of data
+    /// (docs/protocol/client.md 5.1).
+    #[must_use]
+    #[inline]
+    pub fn on_wire(&self, children: u32, data_len: usize, ttl_forms: TtlForms) -> Stat {
+        Stat {
+            czxid: self.czxid,
+            mzxid: self.mzxid,
+            ctime: self.ctime,
+            mtime: self.mtime,
+            version: self.version,
+            cversion: self.cversion.wrapping_mul(2).wrapping_sub(children as i32),
+            aversion: self.aversion,
+            ephemeral_owner: Owner::of(self.ephemeral_owner, ttl_forms).on_wire(),
+            data_length: i32::try_from(data_len).unwrap_or(i32::MAX),
+            num_children: children as i32,
+            pzxid: self.pzxid,
+        }
+    }
     /// The size of an encoded persisted stat in bytes.
     pub const LEN: usize = 60;
     /// Decodes a persisted stat.
@@ -174,15 +193,17 @@ impl StatPersisted {
     }
     /// Appends the encoded persisted stat.
     pub fn encode(&self, out: &mut Vec<u8>) {
-        out.put_i64(self.czxid.0);
-        out.put_i64(self.mzxid.0);
-        out.put_i64(self.ctime);
-        out.put_i64(self.mtime);
-        out.put_i32(self.version);
-        out.put_i32(self.cversion);
-        out.put_i32(self.aversion);
-        out.put_i64(self.ephemeral_owner);
-        out.put_i64(self.pzxid.0);
+        put_fixed::<{ Self::LEN }>(out, |out| {
+            out.put_i64(self.czxid.0);
+            out.put_i64(self.mzxid.0);
+            out.put_i64(self.ctime);
+            out.put_i64(self.mtime);
+            out.put_i32(self.version);
+            out.put_i32(self.cversion);
+            out.put_i32(self.aversion);
+            out.put_i64(self.ephemeral_owner);
+            out.put_i64(self.pzxid.0);
+        });
     }
 }
 
@@ -259,17 +280,19 @@ impl Stat {
     pub const LEN: usize = 68;
     /// Appends the encoded stat.
     pub fn encode(&self, out: &mut Vec<u8>) {
-        out.put_i64(self.czxid.0);
-        out.put_i64(self.mzxid.0);
-        out.put_i64(self.ctime);
-        out.put_i64(self.mtime);
-        out.put_i32(self.version);
-        out.put_i32(self.cversion);
-        out.put_i32(self.aversion);
-        out.put_i64(self.ephemeral_owner);
-        out.put_i32(self.data_length);
-        out.put_i32(self.num_children);
-        out.put_i64(self.pzxid.0);
+        put_fixed::<{ Self::LEN }>(out, |out| {
+            out.put_i64(self.czxid.0);
+            out.put_i64(self.mzxid.0);
+            out.put_i64(self.ctime);
+            out.put_i64(self.mtime);
+            out.put_i32(self.version);
+            out.put_i32(self.cversion);
+            out.put_i32(self.aversion);
+            out.put_i64(self.ephemeral_owner);
+            out.put_i32(self.data_length);
+            out.put_i32(self.num_children);
+            out.put_i64(self.pzxid.0);
+        });
     }
     /// Decodes a stat.
     pub fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {

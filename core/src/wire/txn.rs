@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use crate::error::{DecodeError, ErrorCode};
 use crate::ids::{Millis, SessionId, Zxid};
-use crate::jute::{JStr, Put, Reader};
+use crate::jute::{JStr, Put, Reader, put_fixed};
 use crate::wire::opcode::{Opcode, WriteOp};
 use crate::wire::records::{Acl, op};
 
@@ -27,16 +27,19 @@ impl TxnHeader {
     /// The size of an encoded transaction header in bytes.
     pub const LEN: usize = 32;
     /// Decodes a transaction header.
+    #[inline(always)]
     pub fn decode(r: &mut Reader<'_>) -> Result<Self, DecodeError> {
         Ok(Self { session: SessionId(r.i64()?), cxid: r.i32()?, zxid: Zxid(r.i64()?), time: r.i64()?, kind: r.i32()? })
     }
     /// Appends the encoded transaction header.
     pub fn encode(&self, out: &mut Vec<u8>) {
-        out.put_i64(self.session.0);
-        out.put_i32(self.cxid);
-        out.put_i64(self.zxid.0);
-        out.put_i64(self.time);
-        out.put_i32(self.kind);
+        put_fixed::<{ Self::LEN }>(out, |out| {
+            out.put_i64(self.session.0);
+            out.put_i32(self.cxid);
+            out.put_i64(self.zxid.0);
+            out.put_i64(self.time);
+            out.put_i32(self.kind);
+        });
     }
 }
 
@@ -108,6 +111,24 @@ pub struct SubTxn<'a> {
     pub body: &'a [u8],
 }
 
+impl<'a> SubTxn<'a> {
+    /// Returns the path, which may not be UTF-8, and the size of the data in bytes, if this operation creates a znode,
+    /// deletes it or sets its data. This is much cheaper than decoding the operation.
+    #[must_use]
+    #[inline]
+    pub fn written(&self) -> Option<(&'a [u8], usize)> {
+        let mut r = Reader::new(self.body);
+        let path = r.buffer().ok()??;
+        match self.kind {
+            op::SET_DATA | op::CREATE | op::CREATE2 | op::CREATE_CONTAINER | op::CREATE_TTL => {
+                Some((path, r.buffer().ok()?.map_or(0, <[u8]>::len)))
+            }
+            op::DELETE | op::DELETE_CONTAINER => Some((path, 0)),
+            _ => None,
+        }
+    }
+}
+
 impl<'a> Txn<'a> {
     /// Returns the path of the znode that the transaction applies to, if it applies to a single znode.
     #[must_use]
@@ -123,7 +144,18 @@ impl<'a> Txn<'a> {
     }
 
     /// Decodes the body of a transaction of type `kind`. Trailing bytes stay in the reader.
+    #[inline(always)]
     pub fn decode(kind: i32, r: &mut Reader<'a>) -> Result<Self, DecodeError> {
+        // Most transactions set data. Decoding those in the caller saves copying the result.
+        if kind == op::SET_DATA { Self::decode_set_data(r) } else { Self::decode_any(kind, r) }
+    }
+
+    #[inline(always)]
+    fn decode_set_data(r: &mut Reader<'a>) -> Result<Self, DecodeError> {
+        Ok(Self::SetData { path: r.string()?.unwrap_or_default(), data: r.buffer()?, version: r.i32()? })
+    }
+
+    fn decode_any(kind: i32, r: &mut Reader<'a>) -> Result<Self, DecodeError> {
         let path = |r: &mut Reader<'a>| r.string().map(Option::unwrap_or_default);
         let kind = Opcode::of(kind).ok_or(r.error("unknown transaction type"))?;
         Ok(match kind {
@@ -149,9 +181,7 @@ impl<'a> Txn<'a> {
                 Self::Create { path, data, acl, mode, parent_cversion }
             }
             Opcode::Write(WriteOp::Delete) | Opcode::DeleteContainer => Self::Delete { path: path(r)? },
-            Opcode::Write(WriteOp::SetData | WriteOp::Reconfig) => {
-                Self::SetData { path: path(r)?, data: r.buffer()?, version: r.i32()? }
-            }
+            Opcode::Write(WriteOp::SetData | WriteOp::Reconfig) => Self::decode_set_data(r)?,
             Opcode::Write(WriteOp::SetAcl) => {
                 Self::SetAcl { path: path(r)?, acl: Acl::decode_list(r)?.unwrap_or_default(), version: r.i32()? }
             }
@@ -170,6 +200,14 @@ impl<'a> Txn<'a> {
                 return Err(r.error("unknown transaction type"));
             }
         })
+    }
+
+    /// Appends the encoded body of a [`Txn::SetData`].
+    #[inline]
+    pub(crate) fn encode_set_data(path: &str, data: Option<&[u8]>, version: i32, out: &mut Vec<u8>) {
+        out.put_string(path);
+        out.put_buffer(data);
+        out.put_i32(version);
     }
 
     /// Appends the encoded body. `kind` is the transaction type from the header.
@@ -199,11 +237,7 @@ impl<'a> Txn<'a> {
                 }
             }
             Self::Delete { path } => out.put_string(path),
-            Self::SetData { path, data, version } => {
-                out.put_string(path);
-                out.put_buffer(*data);
-                out.put_i32(*version);
-            }
+            Self::SetData { path, data, version } => Self::encode_set_data(path, *data, *version, out),
             Self::SetAcl { path, acl, version } => {
                 out.put_string(path);
                 Acl::encode_list(acl, out);
@@ -243,6 +277,7 @@ impl TxnDigest {
 }
 
 /// Decodes the payload of a log record into its header, its body and, if present, its tree digest.
+#[inline]
 pub fn decode_record(payload: &[u8]) -> Result<(TxnHeader, Txn<'_>, Option<TxnDigest>), DecodeError> {
     let mut r = Reader::new(payload);
     let header = TxnHeader::decode(&mut r)?;

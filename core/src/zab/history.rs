@@ -6,9 +6,10 @@
 
 use alloc::collections::VecDeque;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use serde::{Deserialize, Serialize};
 
+use crate::cache::Cache;
 use crate::config::Ensemble;
 use crate::ids::{Millis, Zxid};
 use crate::jute::Reader;
@@ -55,7 +56,22 @@ pub struct History {
     lineage: Lineage,
     /// The tree came from a snapshot of unknown origin that may hold uncommitted transactions up to here (ZOOKEEPER-4837).
     tentative_to: Zxid,
+    #[serde(skip)]
+    block: Cache<PayloadBlock>,
 }
+
+/// The memory from which the next small payloads are cut. Records leave a history in order, so they can share blocks.
+#[derive(Clone, Default)]
+struct PayloadBlock {
+    unused: BytesMut,
+    /// The size of the block in bytes. It doubles from one block to the next, so that an idle server holds little.
+    size: usize,
+}
+
+/// The maximum size of a [`PayloadBlock`] in bytes.
+const BLOCK_MAX: usize = 32 << 10;
+/// The maximum size in bytes of a payload that shares a block. This limits the unused space at the end of a block.
+const SHARED_PAYLOAD_MAX: usize = BLOCK_MAX / 8;
 
 impl History {
     /// Creates an empty history whose window holds at most `max_count` records and `max_bytes` bytes.
@@ -75,6 +91,7 @@ impl History {
             yielded: false,
             lineage: Lineage::default(),
             tentative_to: Zxid::ZERO,
+            block: Cache::default(),
         }
     }
 
@@ -200,7 +217,22 @@ impl History {
         (self.window.len(), self.window.front().map_or(self.applied, |r| r.zxid), self.applied)
     }
 
+    /// Copies the payload of a record that is about to be appended, usually without allocating.
+    pub(crate) fn copy_payload(&mut self, payload: &[u8]) -> Bytes {
+        if payload.len() > SHARED_PAYLOAD_MAX {
+            return Bytes::copy_from_slice(payload);
+        }
+        let block = &mut *self.block;
+        if block.unused.capacity() < payload.len() {
+            block.size = (2 * block.size).clamp(payload.len(), BLOCK_MAX);
+            block.unused = BytesMut::with_capacity(block.size);
+        }
+        block.unused.extend_from_slice(payload);
+        block.unused.split().freeze()
+    }
+
     /// Appends a record to the tail.
+    #[inline]
     pub fn push(&mut self, record: Record) {
         assert!(
             record.zxid > self.last(),
@@ -223,8 +255,7 @@ impl History {
     /// Returns the zxid that the next COMMIT must carry: that of the first uncommitted record.
     #[must_use]
     pub fn next_undecided(&self) -> Option<Zxid> {
-        let i = self.tail.partition_point(|r| r.zxid <= self.committed);
-        self.tail.get(i).map(|r| r.zxid)
+        self.tail.get(count_up_to(&self.tail, self.committed)).map(|r| r.zxid)
     }
 
     /// Returns the next record to apply, if it is committed and the log is durable up to its zxid.
@@ -306,8 +337,11 @@ impl History {
 
 /// Returns the number of records up to and including `zxid`. That is usually all of them, so the last is checked first.
 fn count_up_to(records: &VecDeque<Record>, zxid: Zxid) -> usize {
-    if records.back().is_none_or(|r| r.zxid <= zxid) {
-        return records.len();
+    let Some(last) = records.back().filter(|r| r.zxid > zxid) else { return records.len() };
+    // An epoch has no gaps, so the counters give the position, unless the epoch changes in between.
+    let guess = records.len().saturating_sub(last.zxid.counter().wrapping_sub(zxid.counter()) as usize);
+    if guess < records.len() && records[guess].zxid > zxid && (guess == 0 || records[guess - 1].zxid <= zxid) {
+        return guess;
     }
     records.partition_point(|r| r.zxid <= zxid)
 }

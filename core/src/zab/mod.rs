@@ -29,11 +29,13 @@ pub mod leader;
 pub mod learner;
 pub mod sync;
 
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::cache::Cache;
 use crate::config::PeerConfig;
 use crate::disk::Disk;
 use crate::event::{Event, Outbox};
@@ -47,6 +49,7 @@ use crate::request::QueuedRequest;
 use crate::tree::DataTree;
 use crate::wire::opcode::Opcode;
 use crate::wire::packet::{Packet, kind};
+use crate::wire::records::Id;
 use crate::wire::txn::TxnHeader;
 use crate::wire::txnlog::Record;
 use history::History;
@@ -153,6 +156,9 @@ pub struct Effects {
     /// The totals of proposals and commits. [`Effects::clear`] does not reset them.
     #[serde(skip)]
     pub broadcast: BroadcastStats,
+    /// The identities of the last forwarded request. The next request often has the same ones.
+    #[serde(skip)]
+    last_ids: Cache<Arc<[Id<'static>]>>,
 }
 
 /// Statistics of the broadcast phase. They are used only for metrics.
@@ -182,6 +188,13 @@ pub struct PacketCounts {
 }
 
 impl Effects {
+    /// Returns a shared copy of the identities of a forwarded request.
+    fn share_ids(&mut self, ids: &[Id<'_>]) -> Arc<[Id<'static>]> {
+        if self.last_ids[..] != *ids {
+            *self.last_ids = ids.iter().cloned().map(Id::into_owned).collect();
+        }
+        Arc::clone(&self.last_ids)
+    }
     /// Appends an effect.
     pub fn push(&mut self, effect: Effect) {
         self.list.push(effect);
@@ -208,7 +221,7 @@ fn log(record: &Record, cfg: &PeerConfig, disk: &mut Disk, out: &mut Outbox) {
     {
         out.event(Event::MembersProposed(text));
     }
-    disk.append(record.zxid, record.payload.clone());
+    disk.append_slice(record.zxid, &record.payload);
 }
 
 /// Payloads up to this many bytes are copied into the outbox, larger ones are shared.

@@ -25,7 +25,7 @@ const MODULES: &[(&str, Layers)] = &[
     (
         "core",
         &[
-            "address hash histogram mutant slots",
+            "address cache hash histogram mutant slots",
             "ids",
             "error sasl",
             "message",
@@ -43,7 +43,7 @@ const MODULES: &[(&str, Layers)] = &[
     (
         "net",
         &[
-            "clock files key_limit machine outqueue remote thread timers unreachable",
+            "clock files key_limit machine outqueue race remote thread timers unreachable",
             "tls",
             "handshakes",
             "disk link resolver",
@@ -56,7 +56,7 @@ const MODULES: &[(&str, Layers)] = &[
     (
         "sim",
         &[
-            "answer ballot catalogue digest effect json_position names past process rng time",
+            "answer ballot catalogue digest effect json_position keeper names past process rng time",
             "clock coverage disk fact model spec",
             "quorum",
             "durability erasure initial observe workload",
@@ -83,18 +83,25 @@ const MODULES: &[(&str, Layers)] = &[
         ],
     ),
     ("server", &["args member", "check serve", "dev"]),
-    ("server/support", &["encoding exit history_report process signals time_text version", "logging text", "output"]),
+    (
+        "server/support",
+        &[
+            "encoding exit history_report load_report process server_history signals time_text version",
+            "logging text",
+            "input output",
+        ],
+    ),
     (
         "server/tls",
         &[
-            "content der watch",
+            "content der",
             "jks name pbe signature",
             "certificate path pem",
-            "pkcs12",
+            "crl pkcs12",
             "store",
-            "settings",
-            "private_key trust",
-            "identity",
+            "settings watch",
+            "private_key revocation",
+            "identity trust",
             "client",
         ],
     ),
@@ -104,7 +111,8 @@ const MODULES: &[(&str, Layers)] = &[
             "admin_address args console flags krb5 place problem system_properties",
             "env_files jaas members principals properties",
             "dynamic kerberos settings users",
-            "build gssapi inactive key",
+            "gssapi inactive key",
+            "build",
             "logins paths removed schemes tls",
             "data_dir membership table",
             "client http reference",
@@ -114,7 +122,7 @@ const MODULES: &[(&str, Layers)] = &[
     (
         "server/client",
         &[
-            "event failure health paths probe",
+            "event failure health keeper paths probe",
             "address export four_letter frame_limit subtree terminal watches",
             "counters requests wire",
             "frames restore",
@@ -131,7 +139,7 @@ const MODULES: &[(&str, Layers)] = &[
             "assets permit recipe_stats request",
             "diagram download metrics_window tree",
             "children find sessions status versions write",
-            "admin live members recipes restore",
+            "admin live members recipes restore top",
             "cluster_status deleted login znode",
             "route",
         ],
@@ -143,7 +151,7 @@ const MODULES: &[(&str, Layers)] = &[
             "cut deleted log snapshot_file tail verify versions",
             "replay",
             "newest restore",
-            "compare node tree",
+            "compare import node tree",
             "history point snapshot",
         ],
     ),
@@ -163,9 +171,9 @@ const MODULES: &[(&str, Layers)] = &[
     (
         "server/shell",
         &[
-            "args screen words",
-            "digest follow force may_stop quota read restore session transfer word",
-            "ensemble listing resolve write",
+            "admin args screen table words",
+            "digest discovery follow force may_stop quota read restore session transfer word",
+            "ensemble listing resolve status top write",
             "commands members",
             "editor",
         ],
@@ -178,7 +186,7 @@ const MODULES: &[(&str, Layers)] = &[
             "tls",
             "load servers",
             "bare failover footprint latency scale storm watches",
-            "admin_load backup handshakes watchers",
+            "admin_load backup flood handshakes watchers",
             "throughput",
         ],
     ),

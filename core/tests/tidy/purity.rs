@@ -62,8 +62,11 @@ fn debug_hides_nothing() {
     let names: Vec<&str> = own.iter().map(|(name, _)| name.as_str()).collect();
     // These hide credentials. The search does not use authentication.
     let secrets = ["Account", "Nonce", "Token"];
+    // No behaviour depends on these: a cache, and counters that are only reported.
+    let inert = ["Cache<T>", "Meter", "Sampler"];
     // Each of these prints its whole state; a tree prints its sessions and its digest.
-    let others: Vec<&str> = names.iter().copied().filter(|name| !secrets.contains(name)).collect();
+    let others: Vec<&str> =
+        names.iter().copied().filter(|name| !secrets.contains(name) && !inert.contains(name)).collect();
     assert_eq!(
         others,
         [
@@ -74,6 +77,7 @@ fn debug_hides_nothing() {
             "IndexTable<T>",
             "NodeRef<'_>",
             "SessionId",
+            "ShardedIndex",
             "Slots<T>",
             "Zxid"
         ],

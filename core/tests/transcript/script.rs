@@ -224,6 +224,8 @@ impl Script {
                     quorum: address(sid, Port::Quorum).as_str().into(),
                     election: address(sid, Port::Election).as_str().into(),
                     client: None,
+                    secure_client: None,
+                    alternates: Vec::new(),
                     kind,
                     weight: 1,
                     group: None,

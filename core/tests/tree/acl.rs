@@ -2,8 +2,11 @@
 
 use quorate_core::config::{Auth, DigestAlgorithm, Limits};
 use quorate_core::error::ErrorCode;
+use quorate_core::ids::{SessionId, Zxid};
 use quorate_core::tree::acl::{self, check, digest_id, masked};
-use quorate_core::wire::records::{Acl, Id, perm};
+use quorate_core::tree::{Applied, DataTree};
+use quorate_core::wire::records::{Acl, Id, op, perm};
+use quorate_core::wire::txn::{Txn, TxnHeader};
 
 fn fix_up<'a>(list: Option<&[Acl<'a>]>, ids: &[Id<'a>], auth: &Auth) -> Result<Vec<Acl<'a>>, ErrorCode> {
     acl::fix_up(list, ids, auth, acl::growth_max(&Limits::default()))
@@ -241,3 +244,49 @@ const KNOWN: &[(&str, &str)] = &[
     ("SHA-512/224", "cqvSV2UbZ2q5COXLGv28T5tsr77x6AK7tzbGZg=="),
     ("SHA-512/256", "A9N1joy8pAxXpZyuKoYHmry5YD7X6ES6VJn8WVyn8xY="),
 ];
+
+/// A tree indexes long ACLs. Every subset of some entries is padded to be long, and must give the result of a scan.
+#[test]
+fn long_acls_grant_the_same_as_a_scan() {
+    let entries = [
+        (perm::READ, "ip", "10.1.0.0/16"),
+        (perm::WRITE, "ip", "10.1.2.3"),
+        (perm::ADMIN, "ip", "10.1.9.9/16"),
+        (perm::CREATE, "ip", "::/0"),
+        (perm::DELETE, "world", "anyone"),
+        (perm::READ, "digest", "bob:x"),
+        (perm::WRITE, "digest", "bob:x"),
+        (perm::ADMIN, "x509", "CN=a"),
+        (perm::CREATE, "sasl", "bob:x"),
+    ];
+    let clients = [
+        ("ip", "10.1.2.3"),
+        ("ip", "10.1.2.4"),
+        ("ip", "10.2.2.3"),
+        ("ip", "0:0:0:0:0:0:0:1"),
+        ("digest", "bob:x"),
+        ("digest", "eve:x"),
+        ("x509", "CN=a"),
+        ("x509", "CN=root"),
+        ("sasl", "bob:x"),
+        ("sasl", "super"),
+        ("super", ""),
+    ];
+    let settings = [plain(), no_digest(), Auth { x509_super: Some("CN=root".into()), ..all_providers() }];
+    let padding = vec![entry("ip", "not an address"); 9];
+    let mut tree = DataTree::new(1, false);
+    for subset in 0..1 << entries.len() {
+        let chosen = entries.iter().enumerate().filter(|(i, _)| subset >> i & 1 == 1);
+        let chosen = chosen.map(|(_, (perms, scheme, id))| Acl { perms: *perms, ..entry(scheme, id) });
+        let list: Vec<_> = chosen.chain(padding.clone()).collect();
+        let header = TxnHeader { session: SessionId(1), cxid: 0, zxid: Zxid(subset + 1), time: 0, kind: op::SET_ACL };
+        tree.apply(&header, &Txn::SetAcl { path: "/".into(), acl: list.clone(), version: 0 }, &mut Applied::default());
+        let root = tree.node("/").expect("the root exists");
+        for (auth, (scheme, id)) in settings.iter().flat_map(|auth| clients.map(|client| (auth, client))) {
+            let ids = [Id::new(scheme, id)];
+            for wanted in (0..5).map(|bit| 1 << bit) {
+                assert_eq!(root.permits(wanted, &ids, auth), check(&list, wanted, &ids, auth), "{ids:?} in {list:?}");
+            }
+        }
+    }
+}

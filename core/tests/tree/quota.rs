@@ -3,7 +3,7 @@
 
 use quorate_core::ids::Zxid;
 use quorate_core::tree::quota::QuotaValues;
-use quorate_core::tree::{Applied, DataTree};
+use quorate_core::tree::{Applied, DataTree, NodeRef};
 use quorate_core::wire::client::EventKind;
 use quorate_core::wire::txn::decode_record;
 
@@ -163,4 +163,38 @@ fn quota_text_is_parsed_and_formatted() {
     assert_eq!(QuotaValues::parse(Some(b"count=5,bytes=7,,;zzz=1;aaa=2")).text(), "count=5,bytes=7=;aaa=2;zzz=1");
     assert_eq!(QuotaValues::parse(None), QuotaValues::default());
     assert_eq!(QuotaValues::parse(Some(b"\xff\xfe=1")), QuotaValues::default());
+}
+
+/// The totals of large subtrees are remembered from one count to the next, so they must follow every change.
+#[test]
+fn recounts_follow_changes_in_large_subtrees() {
+    fn count(node: NodeRef<'_>) -> (usize, usize) {
+        let children = std::iter::successors(node.first_child(), NodeRef::younger).map(count);
+        children.fold((1, node.data().map_or(0, <[u8]>::len)), |sum, child| (sum.0 + child.0, sum.1 + child.1))
+    }
+    let check = |server: &mut Server, when: &str| {
+        for prefix in ["/q", "/q/b", "/q/b/c", "/q/a"] {
+            server.apply(&Op::Delete(format!("/zookeeper/quota{prefix}/zookeeper_stats")));
+            server.set_quota(prefix, "count=-1,bytes=-1");
+            let (znodes, bytes) = server.tree.node(prefix).map_or((0, 0), count);
+            assert_eq!(server.usage(prefix), format!("count={znodes},bytes={bytes}"), "{prefix} {when}");
+        }
+    };
+    let fill = |server: &mut Server, parent: &str, bytes: usize| {
+        server.apply(&create(parent, b"top"));
+        (0..100).for_each(|n| server.apply(&create(&format!("{parent}/{n}"), &vec![0; n % bytes])));
+    };
+    let mut server = Server::new();
+    ["/q", "/q/a", "/q/b", "/q/b/c"].into_iter().for_each(|parent| fill(&mut server, parent, 7));
+    check(&mut server, "at first");
+    server.apply(&Op::SetData("/q/b/c/5".into(), Some(vec![0; 1000]), 1));
+    server.apply(&Op::SetData("/q/b".into(), None, 1));
+    server.apply(&create("/q/a/3/new", b"12345"));
+    check(&mut server, "after sets and a create");
+    (0..100).for_each(|n| server.apply(&Op::Delete(format!("/q/b/c/{n}"))));
+    check(&mut server, "after deletes");
+    server.apply(&Op::Delete("/q/b/c".into()));
+    check(&mut server, "without /q/b/c");
+    fill(&mut server, "/q/b/c", 11);
+    check(&mut server, "with a new /q/b/c in the same slot");
 }

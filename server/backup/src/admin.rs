@@ -1,7 +1,6 @@
 //! Requests to the admin servers of an ensemble.
 
 use std::fmt;
-use std::fs;
 use std::io::{self, BufRead as _, BufReader, ErrorKind, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs as _};
 use std::sync::Arc;
@@ -10,6 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_config::client_tls::security;
 use quorate_core::backup::{Frame, Status};
+use quorate_support::input::{self, Limit};
 use quorate_tls::ClientTls;
 
 use crate::args::Connection;
@@ -92,7 +92,8 @@ fn split_address(address: &str) -> Option<(&str, u16)> {
 /// Returns the servers that the options name.
 pub(crate) fn servers(options: &Connection) -> Result<Vec<Server>, Error> {
     let from_file = options.login_file.as_ref().map(|file| {
-        let text = fs::read_to_string(file).map_err(|e| Error::usage(format!("{}: {e}", file.display())))?;
+        let text =
+            input::read_text(file, Limit::VALUE).map_err(|e| Error::usage(format!("{}: {e}", file.display())))?;
         Ok::<_, Error>(text.trim_end_matches(['\r', '\n']).to_owned())
     });
     let from_environment = || std::env::var("QUORATE_LOGIN").ok().filter(|login| !login.is_empty());

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use quorate_core::ids::Zxid;
 use quorate_inspect::args::log::zxid;
+use quorate_support::input::{self, Limit};
 use quorate_support::output::print_bytes;
 use quorate_support::signals::Stop;
 use serde::Deserialize;
@@ -48,7 +49,7 @@ struct Stream<'a> {
 }
 
 fn read_position(file: &Path) -> Result<Option<Zxid>, Error> {
-    match fs::read_to_string(file) {
+    match input::read_text(file, Limit::VALUE) {
         Err(e) if e.kind() == ErrorKind::NotFound => Ok(None),
         Err(e) => Err(Error::usage(format!("{}: {e}", file.display()))),
         Ok(text) => {

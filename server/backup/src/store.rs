@@ -11,6 +11,8 @@ use std::io::{self, Read};
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use quorate_support::input::{self, Limit};
+
 use crate::error::Error;
 
 /// The name of the file that lists all others.
@@ -19,8 +21,6 @@ pub(crate) const MANIFEST: &str = "manifest";
 pub(crate) const LOCK: &str = "backup.lock";
 /// The prefix of files that are still being written.
 pub(crate) const PART: &str = "part.";
-/// The largest manifest that is read, in bytes. Real ones are a thousand times smaller.
-const MANIFEST_MAX: u64 = 64 << 20;
 
 /// The stored manifest, and the tag that identifies this version of it.
 pub(crate) type Versioned = (Vec<u8>, String);
@@ -65,7 +65,5 @@ pub(crate) fn open(location: &str) -> Result<Arc<dyn Store>, Error> {
 }
 
 fn read_manifest(reader: impl Read) -> io::Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    reader.take(MANIFEST_MAX).read_to_end(&mut bytes)?;
-    Ok(bytes)
+    input::read_stream(reader, Limit::MANIFEST)
 }

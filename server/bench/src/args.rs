@@ -12,6 +12,7 @@ pub const BENCH_EXAMPLES: &str = "Examples:
   quorate bench --rows scale --against java   up to ten million znodes; needs minutes and 10 GB of disk and memory
   quorate bench --tls --against java          compare get and set over TLS 1.3 with plaintext, and measure handshakes
   quorate bench --rows backup --rounds 3      latency with a following backup, and the time to back up and restore
+  quorate bench --rows flood --check          a bystander's latency beside clients that flood the leader
   quorate bench --json > bench.json
 
 Progress goes to standard error and the result to standard output. Use a release build on an otherwise idle machine.
@@ -19,7 +20,7 @@ Progress goes to standard error and the result to standard output. Use a release
 jars. Without either, it warns and measures Debian's libzookeeper-java.";
 
 /// The measurement groups that `--rows` accepts.
-pub const GROUP_NAMES: [&str; 19] = [
+pub const GROUP_NAMES: [&str; 20] = [
     "get",
     "set",
     "ensemble",
@@ -39,6 +40,7 @@ pub const GROUP_NAMES: [&str; 19] = [
     "questions",
     "tls",
     "backup",
+    "flood",
 ];
 
 /// The arguments of `quorate bench`.
@@ -50,7 +52,7 @@ pub struct Bench {
     /// Measure only the other implementation
     #[arg(long, requires = "against")]
     pub only_other: bool,
-    /// Measurements to run (comma-separated); by default all except `scale`, `questions`, `tls` and `backup`
+    /// Measurements to run (comma-separated); by default all except `scale`, `questions`, `tls`, `backup` and `flood`
     #[arg(long, value_delimiter = ',', value_parser = GROUP_NAMES)]
     pub rows: Vec<String>,
     /// Measure the cost of TLS: like --rows tls, but shortened to under two minutes

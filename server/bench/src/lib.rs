@@ -13,6 +13,7 @@ pub mod bare;
 pub mod client;
 pub mod client_pool;
 pub mod failover;
+mod flood;
 pub mod footprint;
 pub mod handshakes;
 pub mod latency;
@@ -133,10 +134,11 @@ const GROUPS: [(&str, Measure); GROUP_NAMES.len()] = [
     ("questions", admin_load::measure),
     ("tls", throughput::tls),
     ("backup", backup::measure),
+    ("flood", flood::measure),
 ];
 
 /// The groups that run only when named, because they need minutes, gigabytes or rarely used ports.
-const ON_REQUEST: [&str; 4] = ["scale", "questions", "tls", "backup"];
+const ON_REQUEST: [&str; 5] = ["scale", "questions", "tls", "backup", "flood"];
 
 /// Runs the benchmark and prints the report. With `--check`, the exit code shows whether all thresholds were met.
 #[must_use]

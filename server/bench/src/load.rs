@@ -14,6 +14,12 @@ use crate::{BenchSettings, VALUE};
 /// The number of sets in one multi.
 pub const MULTI: usize = 100;
 
+/// The number of sets in one short multi.
+pub const SHORT_MULTI: usize = 10;
+
+/// The value that [`Kind::LargeSet`] writes.
+const LARGE_VALUE: [u8; 1024] = [b'v'; 1024];
+
 /// The number of children of [`WIDE`].
 pub const WIDE_CHILDREN: u64 = 100_000;
 
@@ -50,6 +56,10 @@ pub enum Kind {
     Ephemeral,
     /// Writes are scattered over this many znodes, named as [`Kind::Create`] names them.
     Scatter(u64),
+    /// Each connection writes 1 KiB to its own znode.
+    LargeSet,
+    /// Each connection writes [`SHORT_MULTI`] znodes of its own in one transaction.
+    ShortMulti,
 }
 
 impl Kind {
@@ -66,8 +76,17 @@ impl Kind {
     const fn min_response_bytes(self) -> usize {
         match self {
             Self::Children => WIDE_CHILDREN as usize * 15,
-            Self::Multi => MULTI * 70,
+            Self::Multi | Self::ShortMulti => self.multi_sets() * 70,
             _ => 16,
+        }
+    }
+
+    /// Returns the number of sets in each multi, or 0 if the load sends none.
+    const fn multi_sets(self) -> usize {
+        match self {
+            Self::Multi => MULTI,
+            Self::ShortMulti => SHORT_MULTI,
+            _ => 0,
         }
     }
 }
@@ -124,10 +143,7 @@ impl Load {
             let mut session = Session::open(servers[n % servers.len()])?;
             let path = format!("/bench-{n:02}");
             session.ensure(&path)?;
-            let below: Vec<String> = match kind {
-                Kind::Multi => (0..MULTI).map(|m| format!("{path}/{m:02}")).collect(),
-                _ => Vec::new(),
-            };
+            let below: Vec<String> = (0..kind.multi_sets()).map(|m| format!("{path}/{m:02}")).collect();
             below.iter().try_for_each(|path| session.ensure(path))?;
             let mut stream = match secure {
                 None => Transport::plain(session.into_stream())?,
@@ -222,6 +238,7 @@ impl Load {
             let request = match self.kind {
                 Kind::Get => Request::Get(&connection.path),
                 Kind::Set => Request::Set(&connection.path, &VALUE),
+                Kind::LargeSet => Request::Set(&connection.path, &LARGE_VALUE),
                 Kind::Create => {
                     created = Self::node_of(self.sent);
                     Request::Create(&created, &VALUE)
@@ -244,7 +261,7 @@ impl Load {
                         Request::Delete(&created)
                     }
                 }
-                Kind::Multi => Request::MultiSet(&connection.below, &VALUE),
+                Kind::Multi | Kind::ShortMulti => Request::MultiSet(&connection.below, &VALUE),
                 Kind::Scatter(znodes) => {
                     created = Self::node_of(Self::scattered(self.sent, znodes));
                     Request::Set(&created, &VALUE)

@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use crate::client::Session;
 use crate::handshakes;
-use crate::load::{Kind, Load, MULTI, Until, WIDE, WIDE_CHILDREN};
+use crate::load::{Kind, Load, MULTI, SHORT_MULTI, Until, WIDE, WIDE_CHILDREN};
 use crate::report::{Row, Threshold};
 use crate::servers::{Ensemble, EnsembleOptions, Side, cpu_seconds};
 use crate::{BenchSettings, rounds};
@@ -22,14 +22,17 @@ pub fn get(setting: &BenchSettings) -> io::Result<Vec<Row>> {
     per_operation(setting, "get", Kind::Get, EnsembleOptions::STANDALONE, Threshold::OfOther(0.2))
 }
 
-/// Measures writes on a standalone server.
+/// Measures writes of 100 bytes and of 1 KiB on a standalone server.
 pub fn set(setting: &BenchSettings) -> io::Result<Vec<Row>> {
-    per_operation(setting, "set", Kind::Set, EnsembleOptions::STANDALONE, Threshold::OfOther(0.25))
+    let shape = EnsembleOptions::STANDALONE;
+    let mut rows = per_operation(setting, "set", Kind::Set, shape, Threshold::OfOther(0.1))?;
+    rows.extend(per_operation(setting, "set of 1 KiB", Kind::LargeSet, shape, Threshold::OfOther(0.2))?);
+    Ok(rows)
 }
 
 /// Measures writes on a three-server ensemble. The CPU time is the sum over the three servers.
 pub fn ensemble(setting: &BenchSettings) -> io::Result<Vec<Row>> {
-    per_operation(setting, "set, three servers", Kind::Set, EnsembleOptions::THREE, Threshold::OfOther(0.25))
+    per_operation(setting, "set, three servers", Kind::Set, EnsembleOptions::THREE, Threshold::OfOther(0.08))
 }
 
 /// Compares reads and writes over TLS 1.3 with the plaintext port of the same servers, then measures handshakes.
@@ -49,10 +52,14 @@ pub fn tls(setting: &BenchSettings) -> io::Result<Vec<Row>> {
     Ok(rows)
 }
 
-/// Measures multi requests that contain many writes.
+/// Measures multi requests with a few writes and with many.
 pub fn multi(setting: &BenchSettings) -> io::Result<Vec<Row>> {
-    let name = format!("multi of {MULTI} sets");
-    per_operation(setting, &name, Kind::Multi, EnsembleOptions::STANDALONE, Threshold::OfOther(1.0 / 6.0))
+    let mut rows = Vec::new();
+    for (sets, kind, share) in [(SHORT_MULTI, Kind::ShortMulti, 0.2), (MULTI, Kind::Multi, 1.0 / 6.0)] {
+        let name = format!("multi of {sets} sets");
+        rows.extend(per_operation(setting, &name, kind, EnsembleOptions::STANDALONE, Threshold::OfOther(share))?);
+    }
+    Ok(rows)
 }
 
 /// Measures `getChildren` on a znode with many children, first unchanged and then with a change between calls.

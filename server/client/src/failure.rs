@@ -105,7 +105,8 @@ fn refused(code: ErrorCode, path: &str) -> Failure {
         ErrorCode::BadVersion => {
             about("version No is not valid ").hint("the znode has a different version; `stat` shows the current one")
         }
-        ErrorCode::QuotaExceeded => about("Quota has exceeded ").hint("`listquota` shows the limits"),
+        ErrorCode::QuotaExceeded => about("Quota has exceeded ")
+            .hint("`listquota` shows the limits; if it shows none, the tree has reached the leader's memory budget"),
         ErrorCode::ReconfigInProgress => {
             Failure::new("Another reconfiguration is in progress -- concurrent reconfigs not supported (yet)")
         }

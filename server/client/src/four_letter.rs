@@ -1,8 +1,9 @@
 //! Sends four-letter words to the members of an ensemble.
 
 use std::io;
-use std::net::ToSocketAddrs as _;
-use std::sync::Arc;
+use std::net::{TcpStream, ToSocketAddrs as _};
+use std::sync::{Arc, mpsc};
+use std::thread;
 use std::time::Duration;
 
 use quorate_core::config::{Ensemble, Member};
@@ -29,17 +30,22 @@ impl FourLetterClient {
 
     /// Returns whether an address is known at which this member can be queried.
     pub fn can_find(ensemble: &Ensemble, member: &Member) -> bool {
-        client_address(member).is_some() || unshared_host(ensemble, member).is_some()
+        member.has_client_port() || !unshared_hosts(ensemble, member).is_empty()
     }
 
     /// Sends a four-letter word to a member and returns the response. The client port of its server line is tried in
-    /// plain text. The fallback is the port and TLS settings of the connection string.
+    /// plain text. The fallback is the secure port of its line, or else the port of the connection string, with the TLS
+    /// settings of the connection string.
     pub fn ask(&self, ensemble: &Ensemble, member: &Member, word: &str) -> io::Result<String> {
-        let plain = client_address(member).map(|address| send_word(&address, word, None));
-        match (plain, unshared_host(ensemble, member)) {
-            (Some(response), host) if response.is_ok() || self.security.is_none() || host.is_none() => response,
-            (_, Some(host)) => send_word(&(host, self.port), word, self.security.as_deref()),
-            (_, None) => Err(io::Error::other("its server line has no client port")),
+        let plain = member.client.as_deref().map(|client| send_word(client_addresses(member, client), word, None));
+        let fallback: Vec<String> = match member.secure_client.as_deref().filter(|_| self.security.is_some()) {
+            Some(secure) => client_addresses(member, secure),
+            None => unshared_hosts(ensemble, member).iter().map(|host| format!("{host}:{}", self.port)).collect(),
+        };
+        match plain {
+            Some(response) if response.is_ok() || self.security.is_none() || fallback.is_empty() => response,
+            None if fallback.is_empty() => Err(io::Error::other("its server line has no plaintext client port")),
+            _ => send_word(fallback, word, self.security.as_deref()),
         }
     }
 
@@ -51,37 +57,63 @@ impl FourLetterClient {
     }
 }
 
-/// Returns a member's host, unless another member shares it. On a shared host, the default port could belong to any of
+/// Returns the hosts of a member that no other member shares. On a shared host, the default port could belong to any of
 /// them.
-fn unshared_host(ensemble: &Ensemble, member: &Member) -> Option<String> {
-    let host = host_of(member);
-    (ensemble.members.iter().filter(|other| host_of(other) == host).count() == 1).then_some(host?)
+fn unshared_hosts<'a>(ensemble: &Ensemble, member: &'a Member) -> Vec<&'a str> {
+    let others = || ensemble.members.iter().filter(|other| other.sid != member.sid).flat_map(Member::hosts);
+    member.hosts().filter(|host| others().all(|other| other != *host)).collect()
 }
 
-fn host_of(member: &Member) -> Option<String> {
-    Some(split(&member.quorum)?.0)
-}
-
-fn split(address: &str) -> Option<(String, u16)> {
+fn split(address: &str) -> Option<(&str, u16)> {
     let (host, port) = address.rsplit_once(':')?;
-    Some((host.trim_matches(['[', ']']).to_owned(), port.parse().ok()?))
+    Some((host.trim_matches(['[', ']']), port.parse().ok()?))
 }
 
-/// Returns the host and port at which clients reach a member, if its server line has a client port.
-fn client_address(member: &Member) -> Option<(String, u16)> {
-    let (host, port) = match member.client.as_deref()? {
-        port if !port.contains(':') => (String::new(), port.parse().ok()?),
-        address => split(address)?,
-    };
-    let anywhere = host.is_empty() || quorate_net::is_any(&host);
-    Some((if anywhere { host_of(member)? } else { host }, port))
+/// Returns each `host:port` at which clients reach the port `client` of a member's line. A wildcard address stands for
+/// all of the member's hosts.
+#[must_use]
+pub fn client_addresses(member: &Member, client: &str) -> Vec<String> {
+    match split(client) {
+        Some((host, port)) if quorate_net::is_any(host) => {
+            member.hosts().map(|host| format!("{host}:{port}")).collect()
+        }
+        _ => vec![client.to_owned()],
+    }
 }
 
-/// Sends a four-letter word to each address of the host in turn, and returns the first complete response.
-fn send_word((host, port): &(String, u16), word: &str, security: Option<&ClientTls>) -> io::Result<String> {
+/// Connects to all addresses of one server at once, and returns the first that accepts. A single address is returned
+/// without a test.
+#[must_use]
+pub fn first_reachable(mut addresses: Vec<String>) -> Option<String> {
+    if addresses.len() < 2 {
+        return addresses.pop();
+    }
+    let (sender, accepted) = mpsc::channel();
+    for address in addresses {
+        let sender = sender.clone();
+        // The thread of a silent address ends by itself after the timeout. Without a thread, the address is skipped.
+        let _ = thread::Builder::new().name("reachability".into()).spawn(move || {
+            let mut resolved = address.to_socket_addrs().into_iter().flatten();
+            if resolved.any(|resolved| TcpStream::connect_timeout(&resolved, TIMEOUT).is_ok()) {
+                let _ = sender.send(address);
+            }
+        });
+    }
+    drop(sender);
+    accepted.recv_timeout(TIMEOUT).ok()
+}
+
+/// Sends a four-letter word to the first reachable of `addresses`, trying each IP address of its host in turn, and returns
+/// the first complete response.
+fn send_word(addresses: Vec<String>, word: &str, security: Option<&ClientTls>) -> io::Result<String> {
+    let address = first_reachable(addresses);
+    let (host, port) = address
+        .as_deref()
+        .and_then(split)
+        .ok_or_else(|| io::Error::other("none of its addresses accepts connections"))?;
     let probe = Probe::new(security, TIMEOUT);
     let mut last = io::Error::other("the host name has no address");
-    for address in (host.as_str(), *port).to_socket_addrs()? {
+    for address in (host, port).to_socket_addrs()? {
         match probe.send([address], host, word.as_bytes()).and_then(io::read_to_string) {
             Ok(response) => return Ok(response),
             Err(e) => last = e,

@@ -1,9 +1,11 @@
 //! Evaluates the health of an ensemble: what is wrong, how to fix it, and whether a server can be stopped safely
 //! (docs/operating.md#restart-a-server-safely).
 //!
-//! This module does no I/O. The caller queries the servers and passes in their state.
+//! The functions here do no I/O. [`cluster`] collects the state of the servers, with queries that its caller supplies.
 
+pub mod cluster;
 mod recovery;
+pub mod report;
 
 use quorate_core::event::Role;
 use quorate_core::ids::{Sid, Zxid};

@@ -13,6 +13,7 @@ pub mod four_letter;
 pub mod frame_limit;
 mod frames;
 pub mod health;
+mod keeper;
 mod link;
 pub mod paths;
 pub mod probe;
@@ -38,6 +39,7 @@ use quorate_tls::ClientTls;
 
 pub use address::Address;
 pub use event::{EventType, KeeperState, WatchedEvent};
+use keeper::Extensions;
 pub use requests::{CreateMode, Write};
 pub use sasl::Login;
 pub use watches::WatcherType;
@@ -153,6 +155,7 @@ struct State {
     /// The `addauth` credentials. They are sent again on every connection, because servers do not share them.
     identities: Vec<(String, Vec<u8>)>,
     watches: Watches,
+    extensions: Extensions,
 }
 
 impl State {
@@ -164,6 +167,28 @@ impl State {
         {
             stream.shutdown();
         }
+    }
+
+    /// Writes the request that `encode` produces for an xid, and returns the channel on which its response arrives.
+    fn submit(
+        &mut self,
+        encode: impl FnOnce(i32, &mut Vec<u8>),
+        watch: Option<(WatchKind, String)>,
+    ) -> Receiver<ReplyResult> {
+        match self.phase {
+            Phase::Connected | Phase::ConnectedReadOnly => {}
+            Phase::Connecting => return failed(Error::Lost(self.why.clone())),
+            Phase::Closed => return failed(self.closed_error()),
+        }
+        let (answer, receiver) = mpsc::channel();
+        // Negative xids are reserved for pings, events and other special messages.
+        self.xid = self.xid.checked_add(1).unwrap_or(1);
+        let mut bytes = Vec::new();
+        encode(self.xid, &mut bytes);
+        self.pending.push_back(Pending { xid: self.xid, answer, watch });
+        self.extensions.on_request();
+        self.write(&bytes);
+        receiver
     }
 
     /// Returns the error for requests on a session that has ended.
@@ -258,6 +283,7 @@ impl Client {
             seen: Zxid::ZERO,
             identities: Vec::new(),
             watches: Watches::default(),
+            extensions: Extensions::default(),
         };
         let chroot = Arc::from(settings.address.chroot.as_str());
         let shared = Arc::new(Shared { settings, listener, state: Mutex::new(state), changed: Condvar::new() });
@@ -303,23 +329,10 @@ impl Client {
 
     /// Sends a request and returns the channel on which its response arrives.
     fn send(&self, request: &Request<'_>, watch: Option<(WatchKind, String)>) -> Receiver<ReplyResult> {
-        let (answer, receiver) = mpsc::channel();
-        let mut state = self.shared.settled();
-        match state.phase {
-            Phase::Connected | Phase::ConnectedReadOnly => {
-                // Negative xids are reserved for pings, events and other special messages.
-                state.xid = state.xid.checked_add(1).unwrap_or(1);
-                let xid = state.xid;
-                let mut bytes = Vec::new();
-                request.encode(xid, &mut bytes);
-                state.pending.push_back(Pending { xid, answer, watch });
-                state.write(&bytes);
-            }
-            // These sends cannot fail, because the receiver is still in scope.
-            Phase::Connecting => _ = answer.send(Err(Error::Lost(state.why.clone()))),
-            Phase::Closed => _ = answer.send(Err(state.closed_error())),
+        match self.settled_for(request) {
+            Ok(mut state) => state.submit(|xid, bytes| request.encode(xid, bytes), watch),
+            Err(error) => failed(error),
         }
-        receiver
     }
 
     fn call(&self, request: &Request<'_>, watch: Option<(WatchKind, String)>) -> ReplyResult {
@@ -391,6 +404,14 @@ impl Client {
         self.shared.changed.notify_all();
         (self.shared.listener)(WatchedEvent::session(KeeperState::Closed));
     }
+}
+
+/// Returns the channel of a request that was not sent.
+fn failed(error: Error) -> Receiver<ReplyResult> {
+    let (answer, receiver) = mpsc::channel();
+    // This cannot fail, because the receiver is still in scope.
+    let _ = answer.send(Err(error));
+    receiver
 }
 
 fn receive(receiver: &Receiver<ReplyResult>) -> ReplyResult {

@@ -50,7 +50,8 @@ pub(super) fn run(shared: &Shared) {
                 if on_disconnect(shared, format!("{server}: {why}")) {
                     return;
                 }
-                next = better.unwrap_or(next);
+                // A local session exists only on its own server.
+                next = better.unwrap_or(next - usize::from(shared.lock().extensions.is_switching));
                 lost = Some(Instant::now());
             }
             Ok(None) => return expire(shared),
@@ -101,8 +102,11 @@ fn on_disconnect(shared: &Shared, why: String) -> bool {
     }
     state.phase = Phase::Connecting;
     state.why = why;
+    let is_switching = state.extensions.is_switching;
     drop(state);
-    (shared.listener)(WatchedEvent::session(KeeperState::Disconnected));
+    if !is_switching {
+        (shared.listener)(WatchedEvent::session(KeeperState::Disconnected));
+    }
     false
 }
 
@@ -162,7 +166,9 @@ fn connect(shared: &Shared, server: &Server) -> Result<Option<Connection>, Conne
     let read_only = response.read_only == Some(true);
     let state = if read_only { KeeperState::ConnectedReadOnly } else { KeeperState::SyncConnected };
     // Notify the listener first, so that this event precedes every response.
-    (shared.listener)(WatchedEvent::session(state));
+    if !shared.lock().extensions.is_switching {
+        (shared.listener)(WatchedEvent::session(state));
+    }
     let timeout = Duration::from_millis(u64::try_from(response.timeout).unwrap_or(0));
     on_connect(shared, &frames.stream, &response, read_only);
     Ok(Some(Connection { frames, timeout, read_only }))
@@ -220,6 +226,7 @@ fn handshake(shared: &Shared, stream: Wire) -> Result<(Frames, ConnectResponse),
 fn on_connect(shared: &Shared, stream: &Wire, response: &ConnectResponse, read_only: bool) {
     let mut state = shared.lock();
     state.stream = Some(stream.clone());
+    state.extensions.on_connect();
     // A session created by a read-only server is unknown to other servers, so it cannot be resumed.
     if !read_only {
         (state.session, state.password) = (response.session, response.password);
@@ -232,6 +239,7 @@ fn on_connect(shared: &Shared, stream: &Wire, response: &ConnectResponse, read_o
         request.encode(xid::SET_WATCHES, &mut bytes);
     }
     if !bytes.is_empty() {
+        state.extensions.on_request();
         state.write(&bytes);
     }
     state.phase = if read_only { Phase::ConnectedReadOnly } else { Phase::Connected };

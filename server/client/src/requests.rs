@@ -86,7 +86,7 @@ fn decode_reply<T>(op: i32, reply: &Reply, pick: impl FnOnce(Response<'_>) -> Op
 
 impl Client {
     /// Validates a path and prefixes it with the chroot.
-    fn server_path(&self, path: &str) -> Result<String> {
+    pub(crate) fn server_path(&self, path: &str) -> Result<String> {
         paths::check(path).map_err(Error::Invalid)?;
         Ok(self.under_chroot(path))
     }

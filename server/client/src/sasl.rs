@@ -16,6 +16,7 @@ use quorate_core::jute::Reader;
 use quorate_core::sasl::{Account, Answer, CredentialStore, Nonce, NonceGenerator, Realm, Side, Step, Token};
 use quorate_core::wire::client::{ReplyHeader, Request, Response};
 use quorate_core::wire::records::op;
+use quorate_support::input::{self, Limit};
 use quorate_support::logging;
 
 use crate::frames::Frames;
@@ -52,7 +53,7 @@ impl Login {
             return Ok(Some(Self::Tickets { own: Tickets::default(), service: service() }));
         }
         if let Some(file) = &options.sasl_users {
-            let bytes = std::fs::read(file).map_err(|e| format!("{file}: {e}"))?;
+            let bytes = input::read(file, Limit::CREDENTIALS).map_err(|e| format!("{file}: {e}"))?;
             let read = users::parse(file, &bytes).map_err(|problem| problem.to_string())?;
             read.warnings.iter().for_each(|warning| logging::print_error(&format!("warning: {warning}")));
             let (user, password) =
@@ -65,7 +66,7 @@ impl Login {
         };
         let mut system_properties = properties.system_properties();
         let file = &jaas::locate(file, &mut system_properties)?;
-        let bytes = std::fs::read(file).map_err(|e| format!("cannot read {file}: {e}"))?;
+        let bytes = input::read(file, Limit::CREDENTIALS).map_err(|e| format!("cannot read {file}: {e}"))?;
         let sections = jaas::parse_with(file, &bytes, &mut system_properties).map_err(|problem| problem.to_string())?;
         let name = properties.get("zookeeper.sasl.clientconfig").unwrap_or("Client");
         if let Some(problem) = sections.get(name).and_then(|section| section.unusable.as_ref()) {

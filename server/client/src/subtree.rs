@@ -1,5 +1,6 @@
-//! Reads a whole subtree, level by level, with pipelined requests.
+//! Reads a whole subtree: with one recursive list, or level by level with pipelined requests.
 
+use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
 use quorate_core::error::ErrorCode;
@@ -50,7 +51,35 @@ pub struct Subtree {
     pub nodes: Vec<Node>,
 }
 
+/// Appends the children of the znode at index `parent`, sorted by name.
+fn add_children(nodes: &mut Vec<Node>, parent: usize, mut names: Vec<String>) {
+    names.sort_unstable();
+    for name in names {
+        let (index, child) = (nodes.len(), Node::new(paths::child(&nodes[parent].path, &name)));
+        nodes[parent].children.push(index);
+        nodes.push(child);
+    }
+}
+
 impl Subtree {
+    /// Reads the znode `root` and all its descendants, with one recursive list if the server can list them all.
+    pub fn read_all(client: &Client, root: &str) -> Outcome<Self> {
+        let Some(descendants) = client.list_recursive(root).at(root)? else {
+            return Self::read(client, root, false, usize::MAX);
+        };
+        let mut children: HashMap<&str, Vec<String>> = HashMap::new();
+        for (parent, name) in descendants.iter().filter_map(|path| path.rsplit_once('/')) {
+            children.entry(parent).or_default().push(name.to_owned());
+        }
+        let (mut nodes, mut at) = (vec![Node::new(root.to_owned())], 0);
+        while at < nodes.len() {
+            let names = children.remove(nodes[at].path.trim_end_matches('/')).unwrap_or_default();
+            add_children(&mut nodes, at, names);
+            at += 1;
+        }
+        Ok(Self { nodes })
+    }
+
     /// Reads the znode `root` and up to `depth` levels of its descendants.
     pub fn read(client: &Client, root: &str, watch: bool, depth: usize) -> Outcome<Self> {
         paths::check(root).map_err(Error::Invalid).at(root)?;
@@ -74,16 +103,10 @@ impl Subtree {
             });
             read.at(root)?;
             for (at, found) in (first..end).zip(found) {
-                let mut names = found.unwrap_or_else(|code| {
-                    nodes[at].refused = Some(code);
-                    Vec::new()
-                });
-                names.sort_unstable();
-                for name in names.iter().filter(|_| level < depth) {
-                    let child = Node::new(paths::child(&nodes[at].path, name));
-                    let index = nodes.len();
-                    nodes[at].children.push(index);
-                    nodes.push(child);
+                match found {
+                    Ok(names) if level < depth => add_children(&mut nodes, at, names),
+                    Ok(_) => {}
+                    Err(code) => nodes[at].refused = Some(code),
                 }
             }
             (first, level) = (end, level + 1);

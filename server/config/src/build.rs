@@ -1,8 +1,8 @@
 //! Builds a [`ServerConfig`] from parsed values: resolves dependent defaults, reads referenced files and checks keys
 //! against each other.
 
-use std::collections::BTreeMap;
 use std::collections::hash_map::RandomState;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, Hasher};
 use std::net::ToSocketAddrs;
 use std::path::{Path, PathBuf};
@@ -11,12 +11,13 @@ use quorate_core::config::{Configuration, Ensemble, Member};
 use quorate_core::ids::Sid;
 use quorate_net::{is_any, without_zone};
 use quorate_support::encoding;
+use quorate_support::input::{self, Limit};
 
 use crate::members::{self, MemberLine};
 use crate::problem::{self, ConfigError, NOT_A_MEMBER, Origin, Problem};
 use crate::settings::Settings;
 use crate::system_properties::SystemProperties;
-use crate::{ListenAddress, ServerConfig, UnknownSettings, dynamic, is_absent, properties};
+use crate::{ListenAddress, ServerConfig, UnknownSettings, dynamic, inactive, is_absent, properties};
 
 /// The valid versions of a proposed configuration. A version is a zxid, and the upper bound leaves epochs for later
 /// leaders.
@@ -62,11 +63,11 @@ impl ConfigBuilder<'_> {
         self.limits();
         let mut logins = self.logins();
         self.warnings.splice(0..0, std::mem::take(&mut self.unknown).warnings(&self.system_properties));
-        self.authentication();
         self.existing_paths();
         let mut listed = self.ensemble();
         self.settings.peer.proposed = self.proposed().map(Configuration::new);
         let Some(data_dir) = self.settings.data_dir.clone().map(PathBuf::from) else {
+            self.authentication();
             self.problem("dataDir", "dataDir is not set");
             return Err(ConfigError::invalid(self.problems));
         };
@@ -85,6 +86,9 @@ impl ConfigBuilder<'_> {
         if !distributed && self.problems.is_empty() {
             self.check_standalone(listed.as_ref(), my_id, &data_dir);
         }
+        let own_line = listed.as_ref().and_then(|e| if distributed { e.member(sid?) } else { e.members.first() });
+        self.secure_client(own_line, distributed);
+        self.authentication();
         let client = match &listed {
             Some(listed) if !distributed => self.standalone_client(listed.members.first()),
             Some(listed) => self.client(sid.and_then(|sid| listed.member(sid))),
@@ -127,6 +131,7 @@ impl ConfigBuilder<'_> {
         peer.kind = me.as_ref().map_or(s.peer_type.unwrap_or_default(), |m| m.kind);
         peer.sid = if ensemble.is_some() { sid.unwrap_or_default() } else { Sid(1) };
         peer.ensemble = ensemble.map(Configuration::new);
+        peer.features.multi_address = s.multi_address;
         peer.features.lone_voter = !s.standalone_enabled;
         peer.seed = RandomState::new().build_hasher().finish();
         if !self.problems.is_empty() {
@@ -230,7 +235,7 @@ impl ConfigBuilder<'_> {
         }
         let what = "a reconfiguration was in progress. It completes if the next leader knows about it, and is discarded \
              otherwise; check the result with `quorate members`";
-        if let Err(e) = std::fs::read(&next) {
+        if let Err(e) = input::read(&next, Limit::CONFIGURATION) {
             self.problem("", format!("cannot read {next}, which may hold a pending reconfiguration: {e}"));
             return None;
         }
@@ -261,10 +266,7 @@ impl ConfigBuilder<'_> {
             lines = self.dynamic(&file)?;
         }
         match members::parse(&lines, self.settings.multi_address) {
-            Ok(ensemble) => {
-                self.warn_about_secure_ports(&lines);
-                Some(ensemble).filter(|e| !e.members.is_empty())
-            }
+            Ok(ensemble) => Some(ensemble).filter(|e| !e.members.is_empty()),
             Err(problems) => {
                 self.problems.extend(problems);
                 None
@@ -273,7 +275,7 @@ impl ConfigBuilder<'_> {
     }
 
     fn dynamic(&mut self, file: &str) -> Option<Vec<MemberLine>> {
-        let bytes = match std::fs::read(file) {
+        let bytes = match input::read(file, Limit::CONFIGURATION) {
             Ok(bytes) => bytes,
             Err(e) => {
                 self.problem("dynamicConfigFile", format!("Error processing {file}: {e}"));
@@ -296,18 +298,21 @@ impl ConfigBuilder<'_> {
                 self.problems.push(Problem::new(what).from(origin));
                 continue;
             }
-            lines.retain(|l| l.key != entry.key);
             lines.push(MemberLine { key: entry.key, value: entry.value, origin });
         }
         // A version in the file name (`zoo.cfg.dynamic.100000000`) overrides a version in the file.
         if let Some((_, version)) = file.rsplit_once(".dynamic.").filter(|(_, v)| members::hexadecimal(v).is_ok()) {
-            lines.retain(|l| l.key != "version");
             lines.push(MemberLine {
                 key: "version".into(),
                 value: version.into(),
                 origin: Origin::File(file.to_owned()),
             });
         }
+        // The last line with a key wins.
+        let mut seen = BTreeSet::new();
+        lines.reverse();
+        lines.retain(|line| seen.insert(line.key.clone()));
+        lines.reverse();
         Some(lines)
     }
 
@@ -321,7 +326,7 @@ impl ConfigBuilder<'_> {
             self.problems.push(Problem::new(what).from(Origin::File(path.display().to_string())));
             MyId::Unusable
         };
-        let bytes = match std::fs::read(&path) {
+        let bytes = match input::read(&path, Limit::VALUE) {
             Ok(bytes) => bytes,
             Err(e) => return reject(format!("cannot be read: {e}")),
         };
@@ -365,7 +370,7 @@ impl ConfigBuilder<'_> {
             }
             _ => {}
         }
-        let mut elections: Vec<&str> = listed.members.iter().map(|m| &*m.election).collect();
+        let mut elections: Vec<&str> = listed.members.iter().flat_map(Member::election_addresses).collect();
         elections.sort_unstable();
         for pair in elections.windows(2).filter(|p| p[0] == p[1]) {
             self.warnings
@@ -441,6 +446,31 @@ impl ConfigBuilder<'_> {
             self.problem("clientPort", what);
         }
         Some(listed)
+    }
+
+    /// Takes the secure client port from this server's line, if it has one. As with `clientPort`, a member's
+    /// `secureClientPort` must agree with the line, and that of a standalone server overrides it.
+    fn secure_client(&mut self, own_line: Option<&Member>, distributed: bool) {
+        let Some(listed) = own_line.and_then(|m| m.secure_client.as_deref()).map(ListenAddress::of) else { return };
+        let s = &mut self.settings;
+        if s.secure_client_port != 0 {
+            let host = s.secure_client_address.clone().filter(|host| !is_any(host));
+            let fixed = ListenAddress { host, port: s.secure_client_port };
+            if fixed.port != listed.port || !same_host(fixed.host.as_deref(), listed.host.as_deref()) {
+                let what = format!("secure client address {fixed} is different from {listed} in this server's line");
+                if distributed {
+                    self.problem("secureClientPort", format!("{what}; remove one of them"));
+                } else {
+                    self.warn("secureClientPort", format!("{what}, which has no effect"));
+                }
+                return;
+            }
+        }
+        (s.secure_client_address, s.secure_client_port) = (listed.host, listed.port);
+        // The keys were read before the line was known, when an invalid TLS setting seemed harmless.
+        let ignored = format!("; ignored because {}", inactive::CLIENT_TLS_OFF);
+        let invalid = self.warnings.extract_if(.., |warning| warning.ends_with(&ignored));
+        self.problems.extend(invalid.map(|warning| Problem::new(warning.trim_end_matches(&ignored))));
     }
 
     /// Two listeners cannot share a port, and the error of the second `bind` would blame another process.

@@ -3,6 +3,7 @@
 
 use std::path::Path;
 
+use quorate_support::input::{self, Limit};
 use quorate_tls::TlsSettings;
 
 use crate::properties::Entry;
@@ -64,7 +65,7 @@ impl Properties {
 /// Reads a properties file that may contain passwords.
 pub(crate) fn entries(file: &Path) -> Result<Vec<Entry>, String> {
     let name = file.display().to_string();
-    let bytes = std::fs::read(file).map_err(|e| format!("{name}: {e}"))?;
+    let bytes = input::read(file, Limit::CONFIGURATION).map_err(|e| format!("{name}: {e}"))?;
     // The parser's own error quotes the surrounding text, which could be a password.
     Ok(properties::parse(&name, &bytes)
         .map_err(|_| format!("{name}: malformed \\u escape; write a backslash as \\\\"))?
@@ -128,9 +129,9 @@ mod tests {
         assert!(read.secure);
         assert_eq!(read.tls.trust.location.as_deref(), Some(Path::new("/b")));
         assert_eq!(read.tls.key.location.as_deref(), Some(Path::new("/k")));
-        std::fs::write(&path, "zookeeper.ssl.crl=true\n").unwrap();
+        std::fs::write(&path, "zookeeper.ssl.ocsp=true\n").unwrap();
         let refused = read_settings("", "", Some(&path)).unwrap_err();
-        assert!(refused.contains(".properties:1: zookeeper.ssl.crl: "), "{refused}");
+        assert!(refused.contains(".properties:1: zookeeper.ssl.ocsp: "), "{refused}");
         std::fs::remove_file(&path).unwrap();
     }
 }

@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use quorate_tls::{ClientTls, Secret};
+use quorate_tls::{ClientTls, CrlSettings, Secret};
 
 use crate::args::Tls;
 use crate::client::{ClientSettings, Properties};
@@ -15,7 +15,8 @@ const PASSWORD_VARIABLE: &str = "QUORATE_KEY_PASSWORD";
 
 /// Returns the client's TLS configuration, or `None` for plaintext. `configuration` is a Java client properties file.
 pub fn security(options: &Tls, configuration: Option<&Path>) -> Result<Option<Arc<ClientTls>>, String> {
-    let ClientSettings { secure, mut tls } = ClientSettings::of(&Properties::of(configuration)?)?;
+    let properties = Properties::of(configuration)?;
+    let ClientSettings { secure, mut tls } = ClientSettings::of(&properties)?;
     if !secure && !options.is_wanted() {
         return Ok(None);
     }
@@ -26,8 +27,16 @@ pub fn security(options: &Tls, configuration: Option<&Path>) -> Result<Option<Ar
         let password = std::env::var(PASSWORD_VARIABLE).ok().map(Secret);
         (tls.key.location, tls.key.password, tls.key.password_path) = (Some(file.clone()), password, None);
     }
+    if let Some(file) = &options.crl {
+        tls.crl = CrlSettings { enabled: Some(true), location: Some(file.clone()) };
+    } else if properties.get("com.sun.net.ssl.checkRevocation").is_some_and(|value| value.eq_ignore_ascii_case("true"))
+    {
+        tls.crl.enabled.get_or_insert(true);
+    }
     let security = ClientTls::new(&tls, options.key.as_deref()).map_err(|error| {
-        let hint = if error.is_missing_key() {
+        let hint = if error.key == "crl" {
+            ", or pass --crl FILE".to_owned()
+        } else if error.is_missing_key() {
             "; if the key is in a separate file, pass --key FILE".to_owned()
         } else if error.is_about_password() {
             format!("; set the password of --cert in the environment variable {PASSWORD_VARIABLE}")

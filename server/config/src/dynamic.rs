@@ -10,9 +10,10 @@ use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
-use quorate_core::config::Ensemble;
+use quorate_core::config::{Ensemble, Member};
 use quorate_core::ids::{Epoch, Sid, Zxid};
 use quorate_support::encoding::Encoding;
+use quorate_support::input::{self, Limit};
 
 use crate::{members, properties};
 
@@ -22,7 +23,7 @@ pub const COPY_OF_LOG: &str = "# Quorate goes by its transaction log, not by thi
 
 /// Whether a `.dynamic.next` file starts with [`COPY_OF_LOG`].
 pub(super) fn is_copy_of_log(file: &Path) -> bool {
-    fs::read(file).is_ok_and(|text| text.starts_with(COPY_OF_LOG.trim_end().as_bytes()))
+    input::read(file, Limit::CONFIGURATION).is_ok_and(|text| text.starts_with(COPY_OF_LOG.trim_end().as_bytes()))
 }
 
 /// Returns the `version` entry of a dynamic configuration text.
@@ -107,8 +108,8 @@ impl DynamicFiles {
             if is_new {
                 replace(&dynamic, lines.join("\n").as_bytes())?;
             }
-            let written = fs::read(&self.config)?;
-            let pointing = point_to(&written, &dynamic, own.is_some_and(|m| m.client.is_some()), &[])?;
+            let written = input::read(&self.config, Limit::CONFIGURATION)?;
+            let pointing = point_to(&written, &dynamic, own, &[])?;
             if pointing.had_members {
                 replace(&self.path_with_suffix(".bak"), &written)?;
             }
@@ -130,7 +131,7 @@ impl DynamicFiles {
     /// need it if it replaced this server.
     fn remove_proposals_up_to(&self, version: i64) -> io::Result<()> {
         for next in [&self.path_with_suffix(".dynamic.next"), &self.next_of_zookeeper] {
-            let text = match fs::read(next) {
+            let text = match input::read(next, Limit::CONFIGURATION) {
                 Err(e) if e.kind() == io::ErrorKind::NotFound => continue,
                 text => text?,
             };
@@ -150,8 +151,11 @@ impl DynamicFiles {
         let lines: Vec<&str> = text.lines().filter(|line| !line.starts_with("version=")).collect();
         let dynamic = self.path_with_suffix(&format!(".dynamic.{:x}", members.version));
         replace(&dynamic, lines.join("\n").as_bytes())?;
-        let has_client_part = members.member(self.me).is_some_and(|m| m.client.is_some());
-        replace(&self.config, &point_to(&fs::read(&self.config)?, &dynamic, has_client_part, settings)?.text)?;
+        replace(
+            &self.config,
+            &point_to(&input::read(&self.config, Limit::CONFIGURATION)?, &dynamic, members.member(self.me), settings)?
+                .text,
+        )?;
         self.remove_proposals_up_to(i64::MAX)
     }
 }
@@ -185,12 +189,12 @@ struct RewrittenConfig {
     had_members: bool,
 }
 
-/// Rewrites `zoo.cfg` to refer to the dynamic file instead of listing members, and applies `settings`. All other lines,
-/// including comments, are kept.
+/// Rewrites `zoo.cfg` to refer to the dynamic file instead of listing members, and applies `settings`. Client ports that
+/// are in this server's line, `own`, are removed. All other lines, including comments, are kept.
 fn point_to(
     written: &[u8],
     dynamic: &Path,
-    has_client_part: bool,
+    own: Option<&Member>,
     settings: &[(&str, &str)],
 ) -> io::Result<RewrittenConfig> {
     let invalid = |what: &str| io::Error::new(io::ErrorKind::InvalidData, what.to_owned());
@@ -204,16 +208,20 @@ fn point_to(
     let is = |key: &str, name: &str| key.eq_ignore_ascii_case(name);
     let is_member = |key: &str| members::is_member_key(&key.to_ascii_lowercase());
     let is_removed = |key: &str| {
-        let client = has_client_part && (is(key, "clientPort") || is(key, "clientPortAddress"));
+        let client = own.is_some_and(|own| {
+            (own.client.is_some() && (is(key, "clientPort") || is(key, "clientPortAddress")))
+                || (own.secure_client.is_some() && (is(key, "secureClientPort") || is(key, "secureClientPortAddress")))
+        });
         let set = settings.iter().any(|(name, _)| is(key, name));
         is_member(key) || is(key, "dynamicConfigFile") || is(key, "peerType") || client || set
     };
     let pointer = format!("dynamicConfigFile={}", escaped(&dynamic.to_string_lossy()));
     let (mut text, mut pointer, mut skips) = (Vec::new(), Some(pointer), false);
+    let mut entries = read.entries.iter().peekable();
     for (at, line) in natural_lines(written).enumerate() {
         let ending = line.iter().rev().take_while(|b| matches!(b, b'\n' | b'\r')).count();
         let (content, ending) = line.split_at(line.len() - ending);
-        let entry = read.entries.iter().find(|entry| entry.line == at + 1);
+        let entry = entries.next_if(|entry| entry.line == at + 1);
         let begins = entry.is_some();
         skips = if begins { entry.is_some_and(|entry| is_removed(&entry.key)) } else { skips };
         if !skips {
@@ -276,13 +284,14 @@ mod tests {
 
     fn pointing(text: &str, has_client_part: bool) -> String {
         let dynamic = Path::new("/conf/zoo.cfg.dynamic.5");
-        String::from_utf8(point_to(text.as_bytes(), dynamic, has_client_part, &[]).unwrap().text).unwrap()
+        let own = has_client_part.then(|| Member::parse(Sid(1), "a:1:2;3").unwrap());
+        String::from_utf8(point_to(text.as_bytes(), dynamic, own.as_ref(), &[]).unwrap().text).unwrap()
     }
 
     #[test]
     fn forced_settings_replace_existing_ones() {
         let before = "reconfigEnabled=false\n# ours\nserver.1=a:1:2\ntickTime=5";
-        let set = point_to(before.as_bytes(), Path::new("/d.5"), false, &[("reconfigEnabled", "true")]).unwrap().text;
+        let set = point_to(before.as_bytes(), Path::new("/d.5"), None, &[("reconfigEnabled", "true")]).unwrap().text;
         assert_eq!(
             String::from_utf8(set).unwrap(),
             "# ours\ndynamicConfigFile=/d.5\ntickTime=5\nreconfigEnabled=true\n"

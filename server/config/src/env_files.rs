@@ -2,6 +2,9 @@
 //! source. Only plain assignments are understood; no shell is started.
 
 use std::path::Path;
+use std::rc::Rc;
+
+use quorate_support::input::{self, Limit};
 
 use crate::Environment;
 use crate::problem::Origin;
@@ -10,28 +13,33 @@ use crate::problem::Origin;
 const FILES: [&str; 2] = ["zookeeper-env.sh", "java.env"];
 /// The variables, in the order in which ZooKeeper's scripts put them on the Java command line.
 const NAMES: [&str; 2] = ["SERVER_JVMFLAGS", "JVMFLAGS"];
+/// The maximum length of a variable in bytes, which is also Linux's limit. A few lines that each double a variable
+/// would otherwise fill the memory.
+const LENGTH_MAX: usize = 128 << 10;
+/// The maximum number of fragments in a variable. Each assignment that extends the variable copies them.
+const FRAGMENTS_MAX: usize = 1000;
 
 /// A fragment of a variable's value, with its origin.
-type Fragment = (Origin, String);
+type Fragment = Rc<(Origin, String)>;
 
 /// The values of `SERVER_JVMFLAGS` and `JVMFLAGS`.
 pub(super) struct Variables([Vec<Fragment>; 2]);
 
 impl Variables {
     pub(super) fn of(environment: &Environment) -> Self {
-        let piece = |at: usize, text: &str| vec![(Origin::Variable(NAMES[at]), text.to_owned())];
+        let piece = |at: usize, text: &str| vec![Rc::new((Origin::Variable(NAMES[at]), text.to_owned()))];
         Self([piece(0, &environment.server_jvmflags), piece(1, &environment.jvmflags)])
     }
 
     /// Returns all fragments in order of increasing precedence.
-    pub(super) fn flags(self) -> impl Iterator<Item = Fragment> {
-        self.0.into_iter().flatten()
+    pub(super) fn flags(self) -> impl Iterator<Item = (Origin, String)> {
+        self.0.into_iter().flatten().map(Rc::unwrap_or_clone)
     }
 
     pub(super) fn read_files(&mut self, directory: &Path, warnings: &mut Vec<String>) {
         for name in FILES {
             let path = directory.join(name);
-            match std::fs::read(&path) {
+            match input::read(&path, Limit::CONFIGURATION) {
                 Ok(bytes) => {
                     self.read(&path.display().to_string(), &quorate_support::encoding::decode(&bytes).text, warnings);
                 }
@@ -60,7 +68,15 @@ impl Variables {
             let origin = Origin::Line(file.to_owned(), at + 1);
             let assignment = if depth == 0 { assignment(line) } else { None };
             match assignment {
-                Some(Assignment::Of(name, parts)) => self.assign(name, &parts, &origin),
+                Some(Assignment::Of(name, parts)) => match self.expand(&parts, &origin) {
+                    Some(value) => self.0[name] = value,
+                    None => warnings.push(format!(
+                        "{origin}: ignored because {} would be longer than {} KiB or {FRAGMENTS_MAX} parts; move the \
+                         settings to the configuration file",
+                        NAMES[name],
+                        LENGTH_MAX >> 10
+                    )),
+                },
                 Some(Assignment::None) => {}
                 None if line.contains("-D") || !line.contains("CLIENT_JVMFLAGS") => warnings.push(format!(
                     "{origin}: ignored because it is not a plain assignment: `{line}`; source the file before \
@@ -71,15 +87,20 @@ impl Variables {
         }
     }
 
-    fn assign(&mut self, name: usize, parts: &[Part], origin: &Origin) {
+    /// Returns the value of an assignment, or `None` if it exceeds a limit.
+    fn expand(&self, parts: &[Part], origin: &Origin) -> Option<Vec<Fragment>> {
         let mut pieces = Vec::new();
         for part in parts {
             match part {
-                Part::Text(text) => pieces.push((origin.clone(), text.clone())),
-                Part::Variable(at) => pieces.extend(self.0[*at].iter().cloned()),
+                Part::Text(text) if text.is_empty() => {}
+                Part::Text(text) => pieces.push(Rc::new((origin.clone(), text.clone()))),
+                Part::Variable(at) => pieces.extend(self.0[*at].iter().filter(|piece| !piece.1.is_empty()).cloned()),
+            }
+            if pieces.len() > FRAGMENTS_MAX {
+                return None;
             }
         }
-        self.0[name] = pieces;
+        (pieces.iter().map(|piece| piece.1.len()).sum::<usize>() <= LENGTH_MAX).then_some(pieces)
     }
 }
 

@@ -125,7 +125,7 @@ pub fn without_secrets(text: &str) -> String {
             continue;
         }
         let mut raw = vec![line];
-        while properties::continues(&logical) {
+        while raw.last().is_some_and(|last| properties::continues(last)) {
             logical.pop();
             let Some(next) = lines.next() else { break };
             logical.push_str(next.trim_start());

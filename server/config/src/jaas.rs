@@ -75,7 +75,7 @@ pub fn path(named: &str) -> &str {
 
 /// Like [`path`], but also expands `${name}`, and decodes `%20` and the like in a URL.
 pub fn locate(named: &str, properties: &mut SystemProperties) -> Result<String, String> {
-    let named = properties.expand(named).map_err(|_| format!("{named}: {UNDEFINED}"))?;
+    let named = properties.expand(named).map_err(|why| format!("{named}: {why}"))?;
     let plain = path(&named);
     if !named.trim_start_matches('=').starts_with("file:") {
         return Ok(plain.to_owned());
@@ -114,24 +114,22 @@ pub fn parse_with(
     for (name, section) in &mut sections {
         for module in &mut section.modules {
             for (key, Value(value)) in &mut module.options {
-                let problem = |what| Problem::new(format!("section {name}: {key}: {what}")).at(file, module.line);
+                let problem = |what: &str| Problem::new(format!("section {name}: {key}: {what}")).at(file, module.line);
                 match properties.expand(value) {
                     Ok(expanded) if expanded.is_empty() && !value.is_empty() => {
                         return Err(problem("the value is empty after ${…} is replaced; give the property a value"));
                     }
                     Ok(expanded) => *value = expanded,
-                    Err(undefined) if undefined.is_defined_by_java() => section.unusable = Some(problem(UNDEFINED)),
-                    Err(_) => return Err(problem(UNDEFINED)),
+                    Err(why) if why.is_defined_by_java() => {
+                        section.unusable.get_or_insert_with(|| problem(&why.to_string()));
+                    }
+                    Err(why) => return Err(problem(&why.to_string())),
                 }
             }
         }
     }
     Ok(sections)
 }
-
-/// The error for an undefined property. It omits the name, because `${…}` may be an accidental part of a password.
-const UNDEFINED: &str =
-    "${…} names a system property that is not set; set it with -DNAME=VALUE in JVMFLAGS, or write the value itself";
 
 type SyntaxError = (usize, String);
 

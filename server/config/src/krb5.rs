@@ -3,6 +3,8 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use quorate_support::input::{self, Limit};
+
 /// The key that names the file.
 pub(super) const KEY: &str = "java.security.krb5.conf";
 /// The maximum number of files to read. This limit also ends an include cycle.
@@ -47,7 +49,7 @@ impl Search {
             self.error.get_or_insert(format!("{}: more than {FILES_MAX} included files", path.display()));
             return None;
         }
-        let bytes = self.read(path, std::fs::read(path))?;
+        let bytes = self.read(path, input::read(path, Limit::CONFIGURATION))?;
         let (mut in_defaults, mut depth) = (false, 0_usize);
         for line in quorate_support::encoding::decode(&bytes).text.lines().map(str::trim) {
             let directive = |name| Some(Path::new(line.strip_prefix(name)?.strip_prefix([' ', '\t'])?.trim()));

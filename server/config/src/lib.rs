@@ -52,6 +52,7 @@ pub use quorate_net::Bind as ListenAddress;
 /// The default maximum size of a recording, in MiB.
 pub const DEFAULT_RECORD_MIB: i64 = 64;
 use quorate_support::encoding::Encoding;
+use quorate_support::input::{self, Limit};
 
 use self::key::{Key, Property};
 use self::members::MemberLine;
@@ -140,7 +141,7 @@ impl Environment {
 /// the environment.
 pub fn load(file: &Path, environment: &Environment) -> Result<ServerConfig, ConfigError> {
     let name = file.display().to_string();
-    let bytes = std::fs::read(file).map_err(|e| {
+    let bytes = input::read(file, Limit::CONFIGURATION).map_err(|e| {
         Problem::new(format!("cannot be read: {e}; see `quorate serve --help` for a minimal configuration file"))
             .from(Origin::File(name.clone()))
     })?;
@@ -173,11 +174,12 @@ pub fn load(file: &Path, environment: &Environment) -> Result<ServerConfig, Conf
 pub fn krb5_conf(file: Option<&Path>) -> Option<String> {
     let mut reader = ConfigReader::new(&Environment::of_process(), file.and_then(Path::parent));
     // A pipe can be read only once. `load` reports what is wrong with the file.
-    let bytes = file.filter(|file| file.is_file()).and_then(|file| std::fs::read(file).ok()).unwrap_or_default();
+    let file = file.filter(|file| file.is_file());
+    let bytes = file.and_then(|file| input::read(file, Limit::CONFIGURATION).ok()).unwrap_or_default();
     for entry in properties::parse("", &bytes).unwrap_or_default().entries {
         reader.file_entry("", entry);
     }
-    reader.assigned.into_iter().find(|a| a.key.name == krb5::KEY && !a.value.is_empty()).map(|a| a.value)
+    reader.assigned.into_values().find(|a| a.key.name == krb5::KEY && !a.value.is_empty()).map(|a| a.value)
 }
 
 /// Builds a configuration from ZooKeeper's legacy arguments: `<clientPort> <dataDir> [tickTime] [maxClientCnxns]`.
@@ -210,7 +212,7 @@ fn canonical_spelling(written: &str) -> Option<String> {
     if members::is_member_key(&lower) {
         return Some(lower);
     }
-    table::all()
+    table::candidates(written)
         .find(|key| key.property == Property::File && key.name.eq_ignore_ascii_case(written))
         .map(|key| key.name.to_owned())
 }
@@ -221,6 +223,30 @@ struct Assignment {
     written: String,
     value: String,
     origin: Origin,
+}
+
+/// The last value of each key, in the order in which those values were set.
+struct Latest<K, V> {
+    values: BTreeMap<K, (usize, V)>,
+    insertions: usize,
+}
+
+impl<K, V> Default for Latest<K, V> {
+    fn default() -> Self {
+        Self { values: BTreeMap::new(), insertions: 0 }
+    }
+}
+
+impl<K: Ord, V> Latest<K, V> {
+    /// Sets the value of a key, and returns its previous value.
+    fn insert(&mut self, key: K, value: V) -> Option<V> {
+        self.insertions += 1;
+        self.values.insert(key, (self.insertions, value)).map(|(_, earlier)| earlier)
+    }
+
+    fn into_values(self) -> impl Iterator<Item = V> {
+        self.values.into_values().collect::<BTreeMap<usize, V>>().into_values()
+    }
 }
 
 /// Flags and keys that the table does not know. They have no effect unless a JAAS file refers to them.
@@ -252,8 +278,9 @@ impl UnknownSettings {
 
 /// Collects assignments from all sources. The last assignment to a key wins.
 struct ConfigReader {
-    assigned: Vec<Assignment>,
-    members: Vec<MemberLine>,
+    /// Indexed by the name in the table and, if that is a pattern, by the name as written.
+    assigned: Latest<(&'static str, String), Assignment>,
+    members: Latest<String, MemberLine>,
     warnings: Vec<String>,
     /// The values as ZooKeeper would decode them, for the keys where that differs.
     in_java: BTreeMap<&'static str, String>,
@@ -266,8 +293,8 @@ impl ConfigReader {
     /// Creates a reader with the settings from the environment and from the environment files in `directory`.
     fn new(environment: &Environment, directory: Option<&Path>) -> Self {
         let mut reader = Self {
-            assigned: Vec::new(),
-            members: Vec::new(),
+            assigned: Latest::default(),
+            members: Latest::default(),
             warnings: Vec::new(),
             in_java: BTreeMap::new(),
             lacks_final_newline: false,
@@ -333,11 +360,10 @@ impl ConfigReader {
     }
 
     fn member(&mut self, line: MemberLine) {
-        if let Some(at) = self.members.iter().position(|l| l.key == line.key) {
-            let earlier = self.members.remove(at);
-            self.warn(&line.origin, format!("{}: set again; {} has no effect", line.key, earlier.origin));
+        let origin = line.origin.clone();
+        if let Some(earlier) = self.members.insert(line.key.clone(), line) {
+            self.warn(&origin, format!("{}: set again; {} has no effect", earlier.key, earlier.origin));
         }
-        self.members.push(line);
     }
 
     fn assign(&mut self, written: &str, value: &str, origin: Origin) {
@@ -353,25 +379,20 @@ impl ConfigReader {
             self.unknown.keys.push((format!("zookeeper.{property}"), format!("{origin}: {what}")));
             return;
         };
-        let same = |a: &Assignment| {
-            std::ptr::eq(a.key, key)
-                && (!key.name.ends_with('*')
-                    || a.written.trim_start_matches("zookeeper.") == written.trim_start_matches("zookeeper."))
-        };
-        if let Some(at) = self.assigned.iter().position(same) {
-            let earlier = self.assigned.remove(at);
-            if earlier.value != value {
-                self.warn(&origin, format!("{written}: set again; {} has no effect", earlier.origin));
-            }
+        let instance = if key.name.ends_with('*') { written.trim_start_matches("zookeeper.") } else { "" };
+        let new = Assignment { key, written: written.to_owned(), value: value.to_owned(), origin: origin.clone() };
+        if let Some(earlier) = self.assigned.insert((key.name, instance.to_owned()), new)
+            && earlier.value != value
+        {
+            self.warn(&origin, format!("{written}: set again; {} has no effect", earlier.origin));
         }
-        self.assigned.push(Assignment { key, written: written.to_owned(), value: value.to_owned(), origin });
     }
 
     fn finish(mut self, file: Option<&Path>) -> Result<ServerConfig, ConfigError> {
         let mut settings = Settings::default();
         let mut invalid = Vec::new();
         let (mut origins, mut properties) = (BTreeMap::new(), BTreeMap::new());
-        for Assignment { key, written, value, origin } in std::mem::take(&mut self.assigned) {
+        for Assignment { key, written, value, origin } in std::mem::take(&mut self.assigned).into_values() {
             match key.apply(&written, &value, &mut settings) {
                 Ok(None) => {}
                 Ok(Some(warning)) => self.warn(&origin, format!("{written}: {warning}")),
@@ -398,9 +419,10 @@ impl ConfigReader {
         // A misspelt key may explain an error about a missing key, so the suggestions are reported with the errors.
         let suggestions: Vec<String> =
             self.unknown.keys.iter().map(|(_, w)| w.clone()).filter(|w| w.contains("did you mean")).collect();
+        let memory = settings.memory;
         let input = build::ConfigBuilder {
             settings,
-            members: self.members,
+            members: self.members.into_values().collect(),
             warnings: self.warnings,
             problems,
             origins,
@@ -415,7 +437,9 @@ impl ConfigReader {
             e.problems.extend(suggestions.into_iter().map(Problem::new));
             e
         });
-        built.map(|config| ServerConfig { properties, ..config })
+        let mut config = ServerConfig { properties, ..built? };
+        memory.apply(&mut config);
+        Ok(config)
     }
 }
 

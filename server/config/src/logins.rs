@@ -5,6 +5,7 @@ use std::path::Path;
 
 use quorate_core::config::QuorumSaslConfig;
 use quorate_core::sasl::{Account, Answer, CredentialStore, Realm, Service, Side, Step};
+use quorate_support::input::{self, Limit};
 
 use crate::build::ConfigBuilder;
 use crate::jaas::{self, Module, Section};
@@ -119,7 +120,7 @@ impl ConfigBuilder<'_> {
     /// Returns the sections of the JAAS file, or an empty map if there is no usable file.
     fn jaas(&mut self, settings: &LoginSettings) -> BTreeMap<String, Section> {
         let Some(file) = jaas_file(settings) else { return BTreeMap::new() };
-        let read = match std::fs::read(file) {
+        let read = match input::read(file, Limit::CREDENTIALS) {
             Ok(bytes) => jaas::parse_with(file, &bytes, &mut self.system_properties),
             Err(e) => {
                 self.problem(JAAS, format!("{file} cannot be read: {e}"));
@@ -286,7 +287,7 @@ impl ConfigBuilder<'_> {
 
     /// Reads the credential file that `key` names.
     fn users(&mut self, key: &str, file: &str) -> Users {
-        match std::fs::read(file).map(|bytes| users::parse(file, &bytes)) {
+        match input::read(file, Limit::CREDENTIALS).map(|bytes| users::parse(file, &bytes)) {
             Ok(Ok(read)) if read.users.is_empty() => {
                 self.problem(key, format!("{file} contains no users; expected USER=PASSWORD lines"));
             }

@@ -3,15 +3,13 @@
 
 use std::collections::BTreeMap;
 
-use quorate_core::config::{Ensemble, Member, MemberKind};
+use quorate_core::config::{Ensemble, LineError, MAX_MEMBERS, Member, MemberKind};
 use quorate_core::ids::Sid;
 
 use crate::problem::{self, Origin, Problem};
 
-/// ZooKeeper's error message for a malformed server line.
-const MALFORMED_SERVER_LINE: &str = "does not have the form server_config or server_config;client_config where server_config is the \
-                          pipe separated list of host:port:port or host:port:port:type and client_config is port or \
-                          host:port";
+/// The maximum size of an ensemble's configuration text in bytes. It must fit into an election notification.
+const MAX_TEXT_BYTES: usize = 500 << 10;
 
 /// A configuration line that describes the ensemble. Duplicate keys have already been removed.
 #[derive(Clone, Debug)]
@@ -32,6 +30,10 @@ pub fn is_member_key(key: &str) -> bool {
 
 /// Parses member lines in any order. An ensemble without members means a standalone server.
 pub fn parse(lines: &[MemberLine], multi_address: bool) -> Result<Ensemble, Vec<Problem>> {
+    if let Some(excess) = lines.iter().filter(|line| line.key.starts_with("server.")).nth(MAX_MEMBERS) {
+        let what = format!("too many servers; an ensemble can have at most {MAX_MEMBERS}");
+        return Err(vec![Problem::new(what).from(excess.origin.clone()).key(&excess.key)]);
+    }
     let mut problems = Vec::new();
     let mut members = BTreeMap::new();
     let mut group_of: BTreeMap<i64, i64> = BTreeMap::new();
@@ -100,7 +102,12 @@ pub fn parse(lines: &[MemberLine], multi_address: bool) -> Result<Ensemble, Vec<
             }
         }
     }
-    if problems.is_empty() { Ok(Ensemble { members: members.into_values().collect(), version }) } else { Err(problems) }
+    let ensemble = Ensemble { members: members.into_values().collect(), version };
+    if ensemble.text().len() > MAX_TEXT_BYTES {
+        let what = format!("the server lines are too long; together they can have {} KiB", MAX_TEXT_BYTES >> 10);
+        problems.push(Problem::new(what));
+    }
+    if problems.is_empty() { Ok(ensemble) } else { Err(problems) }
 }
 
 enum Parsed {
@@ -131,75 +138,21 @@ pub fn hexadecimal(text: &str) -> Result<i64, String> {
         .ok_or_else(|| format!("\"{text}\" is not valid: expected a hexadecimal number"))
 }
 
-fn server(sid: i64, text: &str, multi_address: bool) -> Result<Member, String> {
-    let malformed = || format!("{text} {MALFORMED_SERVER_LINE}");
-    let mut parts = text.split(';').map(str::trim);
-    let addresses = parts.next().unwrap_or_default();
-    // As in ZooKeeper, an empty part counts as absent. ZooKeeper 3.10 puts the TLS client port after the plaintext one.
-    let client = parts.next().filter(|part| !part.is_empty());
-    let secure = parts.next().filter(|part| !part.is_empty());
-    if parts.any(|part| !part.is_empty()) || secure.is_some_and(|part| client_address(part).is_none()) {
-        return Err(malformed());
-    }
-    if addresses.contains('|') {
-        return Err(if multi_address {
-            format!("multiple addresses per server are not supported; specify one address for sid {sid}")
-        } else {
-            format!("Multiple address feature is disabled, but multiple addresses were specified for sid {sid}")
-        });
-    }
-    let (host, rest) = host_and_rest(addresses).ok_or_else(malformed)?;
-    let parts: Vec<&str> = rest.split(':').collect();
-    let (quorum, election, kind) = match parts[..] {
-        [quorum, election] => (quorum, election, MemberKind::Participant),
-        [quorum, election, kind] => (quorum, election, member_kind(kind.trim())?),
-        _ => return Err(malformed()),
+/// Parses and validates the value of a `server.N` line. The error is a message for the operator.
+pub fn server(sid: i64, text: &str, multi_address: bool) -> Result<Member, String> {
+    let explain = |error: LineError| match error {
+        LineError::Malformed | LineError::PortOutOfRange => format!("{text} {error}"),
+        _ => error.to_string(),
     };
-    let client = match client {
-        None => None,
-        Some(text) => Some(client_address(text).ok_or_else(malformed)?.into()),
-    };
-    Ok(Member {
-        sid: Sid(sid),
-        quorum: format!("{host}:{}", port(quorum).ok_or_else(malformed)?).into(),
-        election: format!("{host}:{}", port(election).ok_or_else(malformed)?).into(),
-        client,
-        kind,
-        weight: 1,
-        group: None,
-    })
-}
-
-fn member_kind(text: &str) -> Result<MemberKind, String> {
-    match text.to_ascii_lowercase().as_str() {
-        "participant" => Ok(MemberKind::Participant),
-        "observer" => Ok(MemberKind::Observer),
-        _ => Err(format!("Unrecognised peertype: {text}; expected participant or observer")),
+    let member = Member::parse(Sid(sid), text).map_err(explain)?;
+    if member.has_multiple_addresses() && !multi_address {
+        return Err(format!(
+            "Multiple address feature is disabled, but multiple addresses were specified for sid {sid}; set \
+             multiAddress.enabled=true"
+        ));
     }
-}
-
-/// Normalises `2181` or `host:2181` to `host:port`.
-fn client_address(text: &str) -> Option<String> {
-    if let Some(port) = port(text) {
-        return Some(format!("0.0.0.0:{port}"));
-    }
-    let (host, rest) = host_and_rest(text)?;
-    Some(format!("{host}:{}", port(rest)?))
-}
-
-/// Splits `text` into the host and the text after the following colon. An IPv6 host is in brackets.
-fn host_and_rest(text: &str) -> Option<(&str, &str)> {
-    let end = if text.starts_with('[') { text.find(']')? + 1 } else { text.find(':')? };
-    let (host, rest) = text.split_at(end);
-    let bare = host.trim_start_matches('[').trim_end_matches(']');
-    if bare.is_empty() || bare.contains(|c: char| c.is_whitespace() || c.is_control()) {
-        return None;
-    }
-    Some((host, rest.strip_prefix(':')?))
-}
-
-fn port(text: &str) -> Option<u16> {
-    if text.bytes().all(|b| b.is_ascii_digit()) { text.parse().ok() } else { None }
+    member.validate().map_err(explain)?;
+    Ok(member)
 }
 
 #[cfg(test)]

@@ -4,12 +4,13 @@
 use std::path::{Path, PathBuf};
 
 use quorate_core::config::Ensemble;
+use quorate_support::input::{self, Limit};
 
 use crate::build::{ConfigBuilder, MyId};
 use crate::is_absent;
 use crate::members::{self, MemberLine};
 use crate::paths::VERSION_DIR;
-use crate::problem::{Origin, Problem};
+use crate::problem::Origin;
 
 /// The epoch files, which a standalone server never writes.
 const EPOCH_FILES: [&str; 2] = ["currentEpoch", "acceptedEpoch"];
@@ -30,7 +31,8 @@ impl ConfigBuilder<'_> {
         }
         let MyId::Is(sid) = my_id else { return };
         // A server at epoch 0 has never followed a leader, so it shares no history with an ensemble.
-        let has_joined = |f: &PathBuf| !is_absent(f) && !std::fs::read(f).is_ok_and(|text| text.trim_ascii() == b"0");
+        let has_joined =
+            |f: &PathBuf| !is_absent(f) && !input::read(f, Limit::VALUE).is_ok_and(|text| text.trim_ascii() == b"0");
         let Some(epoch) = EPOCH_FILES.map(|name| data_dir.join(VERSION_DIR).join(name)).into_iter().find(has_joined)
         else {
             return;
@@ -76,23 +78,14 @@ impl ConfigBuilder<'_> {
             None => "; copy the file from another member".to_owned(),
         }
     }
-
-    /// Warns about a secure port in a server line. ZooKeeper 3.9 does not have that part, and Quorate uses
-    /// `secureClientPort`.
-    pub(super) fn warn_about_secure_ports(&mut self, lines: &[MemberLine]) {
-        for line in lines.iter().filter(|l| l.value.split(';').nth(2).is_some_and(|part| !part.trim().is_empty())) {
-            let what = "the secure port at the end of the line has no effect; set secureClientPort instead";
-            self.warnings.push(Problem::new(what).from(line.origin.clone()).key(&line.key).to_string());
-        }
-    }
 }
 
 fn lists_members(file: &Path) -> bool {
-    let Ok(bytes) = std::fs::read(file) else { return false };
+    let Ok(bytes) = input::read(file, Limit::CONFIGURATION) else { return false };
     let Ok(properties) = crate::properties::parse("", &bytes) else { return false };
     let line =
         |e: crate::properties::Entry| MemberLine { key: e.key, value: e.value, origin: Origin::File(String::new()) };
     let lines: Vec<MemberLine> = properties.entries.into_iter().map(line).collect();
     lines.iter().all(|l| members::is_member_key(&l.key))
-        && members::parse(&lines, false).is_ok_and(|ensemble| !ensemble.members.is_empty())
+        && members::parse(&lines, true).is_ok_and(|ensemble| !ensemble.members.is_empty())
 }

@@ -48,10 +48,12 @@ pub fn parse(file: &str, bytes: &[u8]) -> Result<Properties, Vec<Problem>> {
             continue;
         }
         let mut logical = String::from(line);
-        while continues(&logical) {
+        let mut last = line;
+        while continues(last) {
             logical.pop();
             let Some((_, next)) = lines.next() else { break };
-            logical.push_str(next.trim_start_matches(is_blank));
+            last = next.trim_start_matches(is_blank);
+            logical.push_str(last);
         }
         match split(&logical) {
             Ok((key, value)) => {

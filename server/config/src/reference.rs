@@ -19,9 +19,9 @@ pub fn page() -> String {
          the same way and logs a warning. Any other invalid value makes the server report the line and the expected\n\
          value, and exit with code 2.\n\n\
          These lines define the ensemble, either in the file itself or in the file that `dynamicConfigFile` names:\n\n\
-         - `server.N=host:quorumPort:electionPort[:participant|:observer][;[clientHost:]clientPort]` defines a member. N is\n\
-         0 or greater and must match that server's `<dataDir>/myid`. Put an IPv6 address in brackets. A secure port after\n\
-         the client port, as ZooKeeper 3.10 writes it, is accepted but ignored: set secureClientPort instead.\n\
+         - `server.N=host:quorumPort:electionPort[:participant|:observer][;[host:]clientPort[;[host:]securePort]]` defines a\n\
+         member. N is 0 or greater and must match that server's `<dataDir>/myid`. Put an IPv6 address in brackets. For a\n\
+         server with only a TLS client port, write `;;2281`. A server can have [several addresses](multiple-addresses.md).\n\
          - `group.G=1:2:3` and `weight.N=w` define hierarchical quorums.\n\n\
          Host names are resolved again for every connection. Without a `server.N` line the server runs standalone. It\n\
          refuses to start that way if its data shows that it was a member of an ensemble.\n",

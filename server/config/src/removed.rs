@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use quorate_core::config::{Ensemble, Member, MemberKind};
 use quorate_core::ids::Sid;
+use quorate_support::input::{self, Limit};
 
 use crate::build::ConfigBuilder;
 use crate::members::{self, MemberLine};
@@ -48,7 +49,7 @@ fn older_files(current: &Path, version: i64) -> Vec<PathBuf> {
 }
 
 fn member_in(file: &Path, sid: Sid, multi_address: bool) -> Option<Member> {
-    let entries = properties::parse("", &std::fs::read(file).ok()?).ok()?.entries;
+    let entries = properties::parse("", &input::read(file, Limit::CONFIGURATION).ok()?).ok()?.entries;
     let own = entries.into_iter().rfind(|entry| entry.key == format!("server.{sid}"))?;
     let line = MemberLine { key: own.key, value: own.value, origin: Origin::File(file.display().to_string()) };
     members::parse(&[line], multi_address).ok()?.members.pop()

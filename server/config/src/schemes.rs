@@ -53,10 +53,12 @@ impl ConfigBuilder<'_> {
     /// Resolves and checks the authentication settings that depend on several keys.
     pub(super) fn authentication(&mut self) {
         let s = &mut self.settings;
+        // A reconfiguration can add a secure port to this server's line.
+        let may_get_tls_port = s.peer.features.reconfig && s.client_tls.key.location.is_some();
         let auth = &mut s.peer.features.auth;
         // In ZooKeeper a TLS port enables the x509 provider automatically.
         let tls = s.secure_client_port != 0 || s.client_port_unification;
-        auth.x509 = s.x509_provider || tls;
+        auth.x509 = s.x509_provider || tls || may_get_tls_port;
         let x509_without_tls = s.x509_provider && !tls;
         let (sasl, sasl_logins) = (auth.sasl, auth.sasl_logins);
         let names = std::mem::take(&mut self.settings.ensemble_names);

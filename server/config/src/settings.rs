@@ -2,12 +2,14 @@
 
 pub(crate) mod http;
 pub(crate) mod logins;
+pub mod memory;
 
 use quorate_core::config::{MemberKind, PeerConfig};
 use quorate_tls::TlsSettings;
 
 use self::http::HttpSettings;
 use self::logins::LoginSettings;
+use self::memory::MemorySettings;
 use crate::DEFAULT_RECORD_MIB;
 
 /// The parsed configuration values. A field is `None` if its key is absent and its default depends on other keys.
@@ -99,6 +101,8 @@ pub struct Settings {
     pub record: Option<String>,
     /// The value of `quorate.recordSize`, in MiB.
     pub record_mib: i64,
+    /// The values of `quorate.memory.*`.
+    pub memory: MemorySettings,
     /// The values of the SASL and Kerberos keys.
     pub logins: LoginSettings,
     /// The values of `admin.*` and `metricsProvider.*`.
@@ -151,6 +155,7 @@ impl Default for Settings {
             legacy_date: false,
             record: None,
             record_mib: DEFAULT_RECORD_MIB,
+            memory: MemorySettings::default(),
             logins: LoginSettings::default(),
             http: HttpSettings::default(),
         }

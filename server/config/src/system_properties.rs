@@ -4,12 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Prefixes of properties that a JVM or ZooKeeper's scripts define, and that may have no value here.
 const DEFINED_BY_JAVA: [&str; 8] = ["java.", "jdk.", "sun.", "os.", "user.", "file.", "native.", "zookeeper.log."];
+/// The maximum number of bytes that all `${name}` together may stand for.
+const EXPANDED_MAX: usize = 16 << 20;
 
 /// Properties by name. They can hold passwords, so `Debug` shows only the names.
 #[derive(Clone, Default)]
 pub struct SystemProperties {
     values: BTreeMap<String, String>,
     used: BTreeSet<String>,
+    /// The number of bytes that have been put in place of `${name}` so far.
+    expanded: usize,
 }
 
 impl std::fmt::Debug for SystemProperties {
@@ -18,14 +22,35 @@ impl std::fmt::Debug for SystemProperties {
     }
 }
 
-/// A `${name}` without a value.
+/// Why a `${name}` cannot be replaced.
 #[derive(Debug)]
-pub(super) struct Undefined(String);
+pub(super) enum ExpandError {
+    /// The property of this name has no value.
+    Undefined(String),
+    TooLong,
+}
 
-impl Undefined {
+impl std::fmt::Display for ExpandError {
+    /// Omits the name, because `${…}` may be an accidental part of a password.
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Undefined(_) => f.write_str(
+                "${…} names a system property that is not set; set it with -DNAME=VALUE in JVMFLAGS, or write the \
+                 value itself",
+            ),
+            Self::TooLong => write!(
+                f,
+                "the values of all ${{…}} exceed the limit of {} MiB; check the properties that they name",
+                EXPANDED_MAX >> 20
+            ),
+        }
+    }
+}
+
+impl ExpandError {
     /// Whether Java would have had a value without a `-D` flag.
     pub(super) fn is_defined_by_java(&self) -> bool {
-        DEFINED_BY_JAVA.iter().any(|prefix| self.0.starts_with(prefix))
+        matches!(self, Self::Undefined(name) if DEFINED_BY_JAVA.iter().any(|prefix| name.starts_with(prefix)))
     }
 }
 
@@ -41,7 +66,7 @@ impl SystemProperties {
     }
 
     /// Replaces each `${name}`. As in Java, `${{text}}` and a `${` without `}` stay as they are, and values are not expanded again.
-    pub(super) fn expand(&mut self, text: &str) -> Result<String, Undefined> {
+    pub(super) fn expand(&mut self, text: &str) -> Result<String, ExpandError> {
         let (mut out, mut rest) = (String::new(), text);
         while let Some(start) = rest.find("${") {
             let inner = &rest[start + 2..];
@@ -51,8 +76,13 @@ impl SystemProperties {
                 out.push_str(&rest[..rest.len() - after.len()]);
             } else {
                 let value = self.values.get(name).cloned().or_else(|| built_in(name));
+                let value = value.ok_or_else(|| ExpandError::Undefined(name.to_owned()))?;
+                self.expanded += value.len();
+                if self.expanded > EXPANDED_MAX {
+                    return Err(ExpandError::TooLong);
+                }
                 out.push_str(&rest[..start]);
-                out.push_str(&value.ok_or_else(|| Undefined(name.to_owned()))?);
+                out.push_str(&value);
                 self.used.insert(name.to_owned());
             }
             rest = after;

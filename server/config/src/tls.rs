@@ -71,6 +71,13 @@ pub(super) fn path(text: &str) -> Option<PathBuf> {
     (!text.is_empty()).then(|| text.into())
 }
 
+/// Parses `true` or `false`. An empty value means the default. A misspelling is an error, because it must not turn a
+/// security check off.
+pub(super) fn switch(text: &str) -> Result<Option<bool>, String> {
+    let value = (!text.is_empty()).then(|| text.to_ascii_lowercase().parse());
+    value.transpose().map_err(|_| "expected true or false".to_owned())
+}
+
 /// Validates a store type. The value is not stored, because the type is detected from the content.
 pub(super) fn store_type(_: &mut Settings, text: &str) -> Result<Option<String>, String> {
     match text.to_ascii_uppercase().as_str() {
@@ -93,11 +100,20 @@ impl ConfigBuilder<'_> {
         let secure_client =
             (secure_port != 0).then(|| ListenAddress { host: host.filter(|h| !is_any(h)), port: secure_port });
         let s = &self.settings;
-        let clients = self.family(PortGroup::Clients, s.client_tls.clone(), secure_port != 0, both, || HostRules {
-            accepted: s.client_tls.client_host_names == Some(true) && s.client_tls.host_names != Some(false),
-            ..HostRules::default()
-        });
-        let clients = self.take(clients);
+        // A reconfiguration can add a secure port to this server's line. Until then, an invalid store is harmless.
+        let on_standby = secure_port == 0 && !both && s.peer.features.reconfig && s.client_tls.key.location.is_some();
+        let clients =
+            self.family(PortGroup::Clients, s.client_tls.clone(), secure_port != 0, both || on_standby, || HostRules {
+                accepted: s.client_tls.client_host_names == Some(true) && s.client_tls.host_names != Some(false),
+                ..HostRules::default()
+            });
+        let clients = match clients {
+            LoadResult::Failed(key, what) if on_standby => {
+                self.warn(&key, format!("{what}; a secure port that a reconfiguration adds will not open"));
+                None
+            }
+            loaded => self.take(loaded),
+        };
         let s = &self.settings;
         let (ssl_quorum, unification) = (s.ssl_quorum, s.port_unification);
         let servers = self.family(PortGroup::Servers, s.quorum_tls.clone(), ssl_quorum, unification, || {
@@ -110,6 +126,7 @@ impl ConfigBuilder<'_> {
         });
         let servers = self.take(servers);
         let (admin, metrics) = (self.admin_keys(), self.metrics_keys());
+        self.warn_about_unchecked_revocation(clients.is_some(), metrics.as_ref());
         Tls {
             secure_client: secure_client.filter(|_| clients.is_some()),
             client_port: both && clients.is_some(),
@@ -121,6 +138,26 @@ impl ConfigBuilder<'_> {
             handshake_ms: self.settings.quorum_handshake_ms,
             admin,
             metrics,
+        }
+    }
+
+    /// Warns where the settings suggest that revoked certificates are rejected, but a port would accept them.
+    fn warn_about_unchecked_revocation(&mut self, has_client_tls: bool, metrics: Option<&HttpTls>) {
+        let s = &self.settings;
+        let (client, quorum) = (s.client_tls.crl.clone(), s.quorum_tls.crl.clone());
+        let metrics_are_unchecked = !s.http.metrics_tls.crl.is_enabled()
+            && metrics.is_some_and(|tls| tls.keys.client_auth() != ClientAuth::None);
+        if client.is_enabled() && !has_client_tls {
+            self.warn("ssl.crl", "ignored because client TLS is off");
+        }
+        if metrics_are_unchecked && (client.is_enabled() || quorum.is_enabled()) {
+            let what = "revoked certificates are accepted on this port; set metricsProvider.ssl.crl.location";
+            self.warn("metricsProvider.httpsPort", what);
+        }
+        for (prefix, crl) in [("ssl.", client), ("ssl.quorum.", quorum)] {
+            if crl.location.is_some() && !crl.is_enabled() {
+                self.warn(&format!("{prefix}crl.location"), format!("no effect, because {prefix}crl is false"));
+            }
         }
     }
 
@@ -221,7 +258,7 @@ enum LoadResult {
 
 /// Returns the distinct hosts in the server lines.
 fn hosts(ensemble: &Ensemble) -> Vec<String> {
-    let addresses = ensemble.members.iter().flat_map(|m| [&m.quorum, &m.election]);
+    let addresses = ensemble.members.iter().flat_map(|m| m.quorum_addresses());
     let mut hosts: Vec<String> = addresses
         .filter_map(|address| address.rsplit_once(':'))
         .map(|(host, _)| host.trim_matches(['[', ']']).to_owned())

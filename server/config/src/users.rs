@@ -44,7 +44,10 @@ fn password(written: &str) -> (&str, Option<&'static str>) {
         return (inner, Some("the quotes are not part of the password; remove them, or escape the first one with \\"));
     }
     let mut blanks = unescaped(written).filter(|(_, c)| c.is_whitespace());
-    if let Some((at, _)) = blanks.find(|(at, _)| is_comment(&written[*at..])) {
+    // Only the first of several blanks is examined, because `is_comment` skips the others.
+    let mut run_end = None;
+    let mut begins_run = |at: usize, c: char| run_end.replace(at + c.len_utf8()) != Some(at);
+    if let Some((at, _)) = blanks.find(|(at, c)| begins_run(*at, *c) && is_comment(&written[*at..])) {
         let warning = "the comment is not part of the password; move it to a line of its own, or escape it with \\";
         return (&written[..at], Some(warning));
     }

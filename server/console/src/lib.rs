@@ -31,6 +31,7 @@ mod restore;
 mod route;
 mod sessions;
 mod status;
+mod top;
 mod tree;
 mod versions;
 mod write;
@@ -43,6 +44,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::thread::{self, Thread};
 use std::time::{Duration, Instant};
 
+use quorate_client::health::report::{DiskUsage, ServerStatus};
 use quorate_config::ServerConfig;
 use quorate_core::ids::{Millis, Sid};
 use quorate_daemon::http::{ConsoleHandler, QueryClient, QueryError};
@@ -56,7 +58,6 @@ use self::diagram::Diagram;
 use self::metrics_window::{MetricsWindow, Sample};
 use self::recipe_stats::RecipeStats;
 use self::response::{ApiError, ApiResult};
-use self::status::{DiskUsage, ServerStatus};
 use self::write::WriteSessions;
 
 /// The maximum number of HTTP connections on which the console handles a request or streams events. The rest are
@@ -73,6 +74,8 @@ const STREAM_STATUS_TTL: Duration = Duration::from_secs(5);
 struct Shared {
     config: Arc<ServerConfig>,
     querier: Mutex<QueryClient>,
+    /// Each health check gets a fork of this client, so that it does not queue behind the queries of pages.
+    checker: QueryClient,
     /// Opens the connections of the console's sessions.
     remote: Remote,
     stopping: AtomicBool,
@@ -104,17 +107,24 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
+fn unresponsive(_: QueryError) -> ApiError {
+    ApiError::new(503, "the server’s main thread is not responding: it is overloaded or shutting down")
+}
+
 impl Shared {
     /// Runs `query` on the server's thread and returns its result.
     fn query<T: Send + 'static>(
         &self,
         query: impl FnOnce(&PeerStatusProvider<'_>) -> T + Send + 'static,
     ) -> ApiResult<T> {
-        lock(&self.querier).ask(query).map_err(|why| match why {
-            QueryError::Silent | QueryError::NotServing => {
-                ApiError::new(503, "the server’s main thread is not responding: it is overloaded or shutting down")
-            }
-        })
+        lock(&self.querier).ask(query).map_err(unresponsive)
+    }
+    /// Like [`Self::query`], for the short queries that decide whether a server may stop.
+    fn check<T: Send + 'static>(
+        &self,
+        query: impl FnOnce(&PeerStatusProvider<'_>) -> T + Send + 'static,
+    ) -> ApiResult<T> {
+        self.checker.fork().ask(query).map_err(unresponsive)
     }
     fn child_lists(&self) -> MutexGuard<'_, ChildListCache> {
         lock(&self.child_lists)
@@ -180,6 +190,7 @@ impl Console {
     pub fn new(config: Arc<ServerConfig>, querier: QueryClient, remote: Remote) -> io::Result<Self> {
         let shared = Arc::new(Shared {
             config,
+            checker: querier.fork(),
             querier: Mutex::new(querier),
             remote,
             stopping: AtomicBool::new(false),

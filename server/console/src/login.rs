@@ -9,6 +9,9 @@ use crate::request::{Request, RequestExt as _};
 use crate::response::{ApiError, ApiResponse, ApiResult};
 use crate::{Shared, admin};
 
+/// The maximum size of a login request in bytes. The server keeps the credentials for as long as the token is valid.
+const LOGIN_MAX: usize = 32 << 10;
+
 /// Handles `GET about`, the page's first request: describes this server and the caller's permissions.
 pub(super) fn about(shared: &Shared, caller: &Caller) -> ApiResult {
     let config = &shared.config;
@@ -36,6 +39,10 @@ pub(super) fn about(shared: &Shared, caller: &Caller) -> ApiResult {
 
 /// Handles `POST login`, which takes a user name and password for digest authentication.
 pub(super) fn log_in(access: &Access, caller: Caller, request: &Request) -> ApiResult {
+    if request.body.len() > LOGIN_MAX {
+        let why = format!("the user name and password are too long: the limit is {} KiB", LOGIN_MAX >> 10);
+        return Err(ApiError::new(413, why));
+    }
     let body: serde_json::Value = request.json("{\"name\", \"password\"}")?;
     let (Some(name), Some(password)) = (body["name"].as_str(), body["password"].as_str()) else {
         return Err(ApiError::new(400, "expected {\"name\", \"password\"}"));

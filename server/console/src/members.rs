@@ -3,18 +3,17 @@
 use std::thread;
 use std::time::Duration;
 
+use quorate_client::four_letter::{client_addresses, first_reachable};
+use quorate_client::health::report::{NoStatus, ServerStatus, parse_srvr};
 use quorate_client::probe::{Probe, Transport};
-use quorate_config::admin_address::{admin_address, host_of};
+use quorate_config::admin_address::{admin_addresses, host_of};
 use quorate_core::config::{Ensemble, Member};
-use quorate_core::event::Role;
-use quorate_core::ids::{Sid, Zxid};
-use quorate_net::is_any;
+use quorate_core::ids::Sid;
 use quorate_tls::Keys;
 use serde::de::DeserializeOwned;
 
 use crate::Shared;
 use crate::response::ApiResult;
-use crate::status::ServerStatus;
 
 /// How long a server may take to accept a connection before it counts as unreachable.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(400);
@@ -34,15 +33,6 @@ fn exchange(
     let transport = keys.map_or(Transport::Plain, Transport::Member);
     let probe = Probe { transport, connect_timeout: CONNECT_TIMEOUT, timeout, response_max };
     probe.exchange(address, request).ok()
-}
-
-/// Why a member did not report its status.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum NoStatus {
-    /// The member's address is known, but nothing responded there.
-    Unreachable,
-    /// The member's address is not known, or the response was not a status.
-    NotQueryable,
 }
 
 /// An HTTP response from another member's admin server.
@@ -67,48 +57,6 @@ impl AdminResponse {
     }
 }
 
-/// Parses a role name.
-pub(super) fn parse_role(word: &str) -> Option<Role> {
-    const ALL: [Role; 7] = [
-        Role::Recovering,
-        Role::Looking,
-        Role::Following,
-        Role::Leading,
-        Role::Observing,
-        Role::ReadOnly,
-        Role::Standalone,
-    ];
-    ALL.into_iter().find(|role| role.name() == word)
-}
-
-/// Parses the output of the four-letter word `srvr`, from either ZooKeeper or Quorate.
-fn parse_srvr(sid: Sid, text: &str) -> Option<ServerStatus> {
-    let value = |key: &str| text.lines().find_map(|line| line.strip_prefix(key)).map(str::trim);
-    let number = |key: &str| value(key).and_then(|text| text.parse().ok());
-    if text.contains("not currently serving") {
-        return Some(ServerStatus { sid: sid.0, role: Role::Looking.name().to_owned(), ..ServerStatus::default() });
-    }
-    let mode = value("Mode:").filter(|mode| parse_role(mode).is_some())?;
-    let zxid = value("Zxid: 0x").and_then(|text| i64::from_str_radix(text, 16).ok())?;
-    let version = value("Zookeeper version:").and_then(|text| text.split(',').next()).unwrap_or_default();
-    let version = match version.split_once("-quorate-") {
-        Some((_, own)) => format!("Quorate {own}"),
-        None => format!("ZooKeeper {}", version.split('-').next().unwrap_or_default()),
-    };
-    Some(ServerStatus {
-        sid: sid.0,
-        role: mode.to_owned(),
-        serving: mode != Role::ReadOnly.name(),
-        epoch: Zxid(zxid).epoch(),
-        applied: zxid,
-        logged: zxid,
-        clients: number("Connections:"),
-        znodes: number("Node count:"),
-        version,
-        ..ServerStatus::default()
-    })
-}
-
 impl Shared {
     /// Queries another member's status. Tries its admin server first, and falls back to `srvr` on its client port,
     /// which ZooKeeper supports too.
@@ -122,11 +70,13 @@ impl Shared {
             None => false,
         } || members.iter().any(|m| m.sid != member.sid && host_of(&m.quorum) == host);
         let client = match (&member.client, &self.config.client) {
-            (Some(client), _) if !is_any(host_of(client).trim_matches(['[', ']'])) => client.to_string(),
-            (Some(client), _) => format!("{host}:{}", client.rsplit(':').next().unwrap_or_default()),
+            (Some(client), _) => first_reachable(client_addresses(member, client)).ok_or(NoStatus::Unreachable)?,
             // Guess that the member uses the same client port as this server. That is unsafe on a shared host, because
             // `srvr` does not identify the server that responds.
-            (None, Some(own)) if !shares_host => format!("{host}:{}", own.port),
+            (None, Some(own)) if !shares_host => {
+                first_reachable(member.hosts().map(|host| format!("{host}:{}", own.port)).collect())
+                    .ok_or(NoStatus::Unreachable)?
+            }
             (None, _) if self.config.http.console.servers.contains_key(&member.sid) => {
                 return Err(NoStatus::Unreachable);
             }
@@ -138,7 +88,7 @@ impl Shared {
 
     /// Returns the configured or guessed address of a member's admin server.
     fn admin(&self, member: &Member) -> Option<String> {
-        admin_address(&self.config, member)
+        first_reachable(admin_addresses(&self.config, member))
     }
 
     /// Runs a command on the admin server at `admin`. `auth` holds optional digest credentials, as `user:password`.
@@ -204,24 +154,5 @@ impl Shared {
             let asked: Vec<_> = others.iter().map(|member| (member.sid, ask(member))).collect();
             asked.into_iter().filter_map(|(sid, thread)| Some((sid, thread.join().ok()??))).collect()
         }))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn srvr_output_is_parsed() {
-        let text = "Zookeeper version: 3.9.5-3d2bc0b0ea, built on 2026-01-01 00:00 UTC\nLatency min/avg/max: 0/0.5/9\nReceived: 5\n\
-                    Sent: 4\nConnections: 2\nOutstanding: 0\nZxid: 0x700000012\nMode: follower\nNode count: 9\n";
-        let status = parse_srvr(Sid(2), text).unwrap();
-        assert_eq!((status.applied, status.epoch, status.clients, status.znodes), (0x7_0000_0012, 7, Some(2), Some(9)));
-        assert_eq!((&*status.version, status.serving), ("ZooKeeper 3.9.5", true));
-        let ours = text.replace("3.9.5-3d2bc0b0ea", "3.9.5-quorate-1.2.0-rc1");
-        assert_eq!(parse_srvr(Sid(2), &ours).unwrap().version, "Quorate 1.2.0-rc1");
-        let busy = parse_srvr(Sid(2), "This ZooKeeper instance is not currently serving requests\n").unwrap();
-        assert_eq!((&*busy.role, busy.serving), ("looking", false));
-        assert!(parse_srvr(Sid(2), "srvr is not executed because it is not in the whitelist.\n").is_none());
     }
 }

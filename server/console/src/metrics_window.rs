@@ -4,6 +4,7 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
+use quorate_client::health::report::LostLearner;
 use quorate_core::event::Role;
 use quorate_core::histogram::Histogram;
 use quorate_core::ids::{Millis, Sid};
@@ -119,13 +120,6 @@ pub(super) struct MetricsWindow {
     last: Option<Instant>,
     /// The learners that were connected at one sample and not at the next.
     lost_learners: VecDeque<LostLearner>,
-}
-
-/// A learner that disconnected while this server was the leader.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
-pub(super) struct LostLearner {
-    pub(super) at: Millis,
-    pub(super) sid: Sid,
 }
 
 impl MetricsWindow {

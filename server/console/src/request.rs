@@ -2,6 +2,7 @@
 
 use std::io::{self, ErrorKind};
 use std::str::FromStr;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 pub(super) use quorate_daemon::http::Request;
@@ -13,6 +14,31 @@ use crate::response::{ApiError, ApiResult};
 
 /// The timeout for a whole body that is read into memory, and for each chunk of a streamed body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(20);
+/// The maximum size in bytes of all bodies that are being read into memory, unless one body alone is larger.
+const UPLOADS_MAX: usize = 32 << 20;
+/// A body of at most this many bytes is always read, so that stalled uploads cannot prevent a login or a delete.
+const SMALL_BODY: usize = 64 << 10;
+
+/// The number of bytes in all [`Buffered`] bodies of this process.
+static BUFFERED: AtomicUsize = AtomicUsize::new(0);
+
+/// The number of bytes of one body that have arrived. They count towards [`UPLOADS_MAX`] until this is dropped.
+struct Buffered(usize);
+
+impl Buffered {
+    /// Counts more bytes, and returns whether there is room for them.
+    fn grow(&mut self, bytes: usize) -> bool {
+        self.0 += bytes;
+        let total = BUFFERED.fetch_add(bytes, Ordering::Relaxed) + bytes;
+        total <= UPLOADS_MAX || total == self.0 || self.0 <= SMALL_BODY
+    }
+}
+
+impl Drop for Buffered {
+    fn drop(&mut self) {
+        BUFFERED.fetch_sub(self.0, Ordering::Relaxed);
+    }
+}
 
 /// Reads typed values from a request, and reports bad ones as status 400.
 pub(super) trait RequestExt {
@@ -56,7 +82,12 @@ impl RequestBody<'_> {
             )
         };
         let (mut body, deadline) = (Vec::new(), Instant::now() + BODY_TIMEOUT);
+        let mut buffered = Buffered(0);
         while let Some(chunk) = self.0.next(deadline).map_err(incomplete)? {
+            if !buffered.grow(chunk.len()) {
+                let why = format!("the uploads in progress exceed the limit of {} MiB; try again", UPLOADS_MAX >> 20);
+                return Err(ApiError::new(503, why));
+            }
             body.extend_from_slice(&chunk);
             if body.len() > limit {
                 return Err(too_long(format!("at least {}", body.len())));
@@ -65,13 +96,14 @@ impl RequestBody<'_> {
         Ok(body)
     }
 
-    /// Copies a body of at most `limit` bytes. `UnexpectedEof` means that the client did not send such a body.
+    /// Copies a body of at most `limit` bytes. `FileTooLarge` means that the body is longer, and `UnexpectedEof` that
+    /// the client did not send all of it.
     pub(super) fn copy(&mut self, request: &Request, to: &mut impl io::Write, limit: u64) -> io::Result<()> {
         let mut copied = 0;
         let why = loop {
             match self.0.next(Instant::now() + BODY_TIMEOUT) {
                 Ok(None) => return Ok(()),
-                Ok(Some(chunk)) if chunk.len() as u64 > limit - copied => break "it is too long".to_owned(),
+                Ok(Some(chunk)) if chunk.len() as u64 > limit - copied => return Err(ErrorKind::FileTooLarge.into()),
                 Ok(Some(chunk)) => {
                     to.write_all(&chunk)?;
                     copied += chunk.len() as u64;

@@ -79,7 +79,7 @@ impl ApiError {
             ErrorCode::NoAuth => (403, "is not accessible: its ACL does not grant you this permission"),
             ErrorCode::NoChildrenForEphemerals => (409, "is ephemeral and cannot have children"),
             ErrorCode::InvalidAcl => (400, "cannot be given this ACL: it is empty, or an entry is malformed"),
-            ErrorCode::QuotaExceeded => (409, "would exceed its quota"),
+            ErrorCode::QuotaExceeded => (409, "would exceed its quota or the memory budget"),
             ErrorCode::NotReadOnly => (503, "cannot be changed now: this server has no quorum"),
             _ => return Self::new(502, format!("{path}: the request failed with {code:?} ({})", code.code())),
         };

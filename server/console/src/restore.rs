@@ -1,11 +1,9 @@
 //! Handles `POST restore`: replaces the ensemble's znodes with those of an uploaded snapshot. This server opens a
 //! session and applies the differences as ordinary transactions.
 
-use std::fs::{self, File};
-use std::path::{Path, PathBuf};
+mod upload;
 
 use quorate_client::restore::Restored;
-use quorate_config::data_dir::SIDE_DIR;
 use quorate_daemon::host::AdminAction;
 use quorate_daemon::http;
 use quorate_daemon::metrics::Counter;
@@ -19,15 +17,6 @@ use crate::{Shared, lock, write};
 
 /// The target of this module's log lines. `RUST_LOG` filters match it, so it must not change.
 const LOG_TARGET: &str = "quorate_server::console::restore";
-
-/// The temporary file that holds the uploaded snapshot. It is deleted on drop.
-struct UploadedFile(PathBuf);
-
-impl Drop for UploadedFile {
-    fn drop(&mut self) {
-        let _ = fs::remove_file(&self.0);
-    }
-}
 
 /// Builds a response in the format of the other admin commands.
 fn command_response(fields: &Value, error: Option<&str>) -> ApiResponse {
@@ -79,24 +68,11 @@ fn run(
     let Ok(_guard) = shared.restoring.try_lock() else {
         return Err(ApiError::new(429, "another snapshot is being restored"));
     };
-    let upload = UploadedFile(config.data_dir.join(SIDE_DIR).join("restore.tmp"));
-    receive(input, request, &upload.0, length)?;
-    let tree = quorate_inspect::snapshot_tree(&upload.0)
-        .map_err(|why| ApiError::new(400, format!("{why}; nothing was changed")))?;
-    drop(upload);
+    let tree = upload::receive_tree(config, request, input, length)
+        .map_err(|fault| ApiError::new(fault.status, format!("{}; nothing was changed", fault.error)))?;
     let client = write::open_as(shared, caller, false, Box::new(|_| {}))?;
     let restored = quorate_client::restore::restore_all(&client, &tree);
     let zxid = client.seen();
     client.close();
     Ok((restored.map_err(|why| ApiError::new(500, why))?, zxid.0))
-}
-
-fn receive(input: &mut RequestBody<'_>, request: &Request, to: &Path, length: u64) -> ApiResult<()> {
-    let failed =
-        |e: std::io::Error| ApiError::new(500, format!("cannot write the uploaded snapshot to {}: {e}", to.display()));
-    let mut file = File::create(to).map_err(failed)?;
-    input.copy(request, &mut file, length).map_err(|e| match e.kind() {
-        std::io::ErrorKind::UnexpectedEof => ApiError::new(400, e.to_string()),
-        _ => failed(e),
-    })
 }

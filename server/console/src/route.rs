@@ -10,7 +10,7 @@ use crate::permit::Permit;
 use crate::request::{Request, RequestBody};
 use crate::response::{ApiError, ApiResponse, ApiResult};
 use crate::{Shared, admin, assets, children, deleted, diagram, find, live, login, metrics_window, status};
-use crate::{cluster_status, recipes, restore, sessions, versions, write, znode};
+use crate::{cluster_status, recipes, restore, sessions, top, versions, write, znode};
 
 /// How a route of the API is handled.
 enum Handler {
@@ -70,6 +70,7 @@ impl ConsoleHandler for Routes {
             "condition" => status::condition(shared),
             "last_hour" => metrics_window::last_hour(shared, &request),
             "may_stop" => cluster_status::may_stop(shared, &request),
+            "top" => top::top(shared, &request),
             "restore" if request.has_parameters() => {
                 let why = "restore takes no parameters: it replaces the whole tree; nothing was changed. `quorate cli restore --dry-run \
                            FILE` lists what would change";

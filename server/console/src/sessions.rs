@@ -21,6 +21,10 @@ use crate::tree::{PAGE_MAX, TreeView, is_listed, session_id};
 /// The maximum number of ephemeral paths that are listed for one session.
 const PATHS_MAX: usize = 200;
 
+/// The maximum number of characters of a client's user names that are reported.
+const USER_MAX: usize = 500;
+/// A rate is derived from two reports of another member only if they are at most this far apart.
+const RATE_PERIOD_MAX: Duration = Duration::from_secs(60);
 /// The minimum time for which the connections reported by other members are cached.
 const CACHE_TTL: Duration = Duration::from_secs(2);
 /// The other members' reports are cached for at least this multiple of the time that it took to fetch them.
@@ -56,17 +60,25 @@ struct Connection {
     watches: Option<usize>,
     began: Millis,
     requests: u64,
+    /// The recent number of requests per second. ZooKeeper and older servers do not report it.
+    rate: Option<f64>,
     average: Option<f64>,
     max: i64,
 }
 
 /// Returns the user names among a client's authenticated identities, separated by commas.
-fn user(ids: &[Id<'_>]) -> String {
+pub(super) fn user(ids: &[Id<'_>]) -> String {
     let names = ids.iter().filter(|id| !matches!(id.scheme(), "ip" | "super"));
-    let names: Vec<&str> = names
-        .map(|id| if id.scheme() == "digest" { id.id().split(':').next().unwrap_or_default() } else { id.id() })
-        .collect();
-    names.join(", ")
+    let characters = names.enumerate().flat_map(|(index, id)| {
+        let name = id.id().chars().take_while(|c| *c != ':' || id.scheme() != "digest");
+        if index == 0 { "" } else { ", " }.chars().chain(name)
+    });
+    characters.take(USER_MAX).collect()
+}
+
+/// Converts a count for a period of `ms` to a rate per second, with one decimal place.
+pub(super) fn per_second(count: u64, ms: Millis) -> f64 {
+    (count as f64 * 10_000.0 / ms.max(1) as f64).round() / 10.0
 }
 
 /// The cached connections of the other members, with the time at which they were fetched and how long that took.
@@ -112,6 +124,15 @@ enum ConnectionReport {
 }
 
 impl SessionActivity {
+    /// Derives the rates that members do not report from their packet counts, which include pings.
+    fn derive_rates(&mut self, earlier: &Self, elapsed: Duration) {
+        let ms = Millis::try_from(elapsed.as_millis()).unwrap_or(Millis::MAX);
+        for (id, now) in self.connections.iter_mut().filter(|(_, now)| now.rate.is_none()) {
+            let then = earlier.connections.get(id).filter(|then| then.remote == now.remote);
+            now.rate = then.and_then(|then| now.requests.checked_sub(then.requests)).map(|count| per_second(count, ms));
+        }
+    }
+
     fn add(&mut self, server: Sid, report: ConnectionReport) {
         match report {
             ConnectionReport::Clients { clients, silent } => {
@@ -151,6 +172,10 @@ fn remote_activity(shared: &Shared) -> ApiResult<Arc<SessionActivity>> {
     for (server, report) in shared.command_of_others::<ConnectionReport>(&["clients", "connections"], RESPONSE_MAX)? {
         known.add(server, report);
     }
+    let earlier = shared.remote_sessions().0.clone();
+    if let Some((at, _, earlier)) = earlier.filter(|(at, ..)| (CACHE_TTL..RATE_PERIOD_MAX).contains(&at.elapsed())) {
+        known.derive_rates(&earlier, at.elapsed());
+    }
     let known = Arc::new(known);
     shared.remote_sessions().0 = Some((Instant::now(), began.elapsed(), Arc::clone(&known)));
     Ok(known)
@@ -161,6 +186,8 @@ fn local_activity(source: &PeerStatusProvider<'_>) -> SessionActivity {
     let (peer, now) = (source.peer, source.now);
     let few = peer.watches().count() <= WATCHES_MAX;
     let watches = if few { peer.watches().by_link() } else { BTreeMap::new() };
+    let activity = peer.front().activity(now.mono_ms);
+    let recent: BTreeMap<_, _> = activity.clients.iter().map(|client| (client.link, client.recent.requests)).collect();
     let mut known = SessionActivity::default();
     for c in peer.front().connections() {
         let Some(id) = c.session else { continue };
@@ -173,6 +200,7 @@ fn local_activity(source: &PeerStatusProvider<'_>) -> SessionActivity {
             watches: few.then(|| watches.get(&c.link).map_or(0, Vec::len)),
             began: now.wall_ms - (now.mono_ms - c.established_mono_ms),
             requests: c.received,
+            rate: Some(per_second(recent.get(&c.link).copied().unwrap_or(0), activity.window_ms)),
             average: (c.latency.count > 0).then(|| c.latency.total as f64 / c.latency.count as f64),
             max: c.latency.max,
         };
@@ -256,6 +284,7 @@ fn row(s: &Session) -> Value {
             "silent": here.silent,
             "watches": here.watches,
             "requests": here.requests,
+            "rate": here.rate,
             "average": here.average,
             "max": here.max,
         })
@@ -298,18 +327,23 @@ pub(super) fn sessions(shared: &Shared, caller: &Caller, request: &Request) -> A
     let filter = request.parameter("filter").unwrap_or_default().to_lowercase();
     all.retain(|s| filter.split_whitespace().all(|word| matches_filter(s, word)));
     let silent = |s: &Session| s.silent.map(|ms| ms * 1000 / s.timeout.max(1));
+    let descending = |all: &mut [Session], of: fn(&Connection) -> Option<f64>| {
+        let value = |s: &Session| s.connection.as_ref().and_then(of).unwrap_or(-1.0);
+        all.sort_by(|a, b| value(b).total_cmp(&value(a)));
+    };
     match request.parameter("sort").unwrap_or("silent") {
         // The session that is closest to expiring comes first.
         "silent" => all.sort_by_key(|s| Reverse(silent(s))),
         "owned" => all.sort_by_key(|s| Reverse(s.owned)),
         "watches" => all.sort_by_key(|s| Reverse(s.connection.as_ref().and_then(|c| c.watches))),
         "began" => all.sort_by_key(|s| s.connection.as_ref().map_or(Millis::MAX, |c| c.began)),
-        "average" => all.sort_by(|a, b| {
-            let average = |s: &Session| s.connection.as_ref().and_then(|c| c.average).unwrap_or(-1.0);
-            average(b).total_cmp(&average(a))
-        }),
+        "rate" => descending(&mut all, |c| c.rate),
+        "average" => descending(&mut all, |c| c.average),
         other => {
-            return Err(ApiError::new(400, format!("sort={other}: expected silent, owned, watches, began or average")));
+            return Err(ApiError::new(
+                400,
+                format!("sort={other}: expected silent, owned, watches, began, rate or average"),
+            ));
         }
     }
     let (from, limit) = (request.number("from")?.unwrap_or(0), request.number("limit")?.unwrap_or(100).min(PAGE_MAX));

@@ -4,56 +4,21 @@ use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant, SystemTime};
 
+use quorate_client::health::report::{Contact, DiskUsage, LoadProgress, MemoryUsage, ServerStatus};
 use quorate_config::data_dir::VERSION_DIR;
 use quorate_core::disk::inspect::{log_zxid, snapshot_zxid};
 use quorate_core::event::{Health, Role};
-use quorate_core::ids::{Epoch, Millis, Sid};
+use quorate_core::ids::Millis;
 use quorate_core::peer::View;
 use quorate_daemon::http::format_response;
-use quorate_daemon::status::history::History;
 use quorate_daemon::status::peer::PeerStatusProvider;
-use quorate_support::version;
-use serde::{Deserialize, Serialize};
+use quorate_support::{process, version};
 
-use crate::metrics_window::LostLearner;
 use crate::response::{ApiResponse, ApiResult, JSON};
 use crate::{Shared, lock};
 
 /// How long the disk usage is cached before the data directories are read again.
 const DISK_CACHE_TTL: Duration = Duration::from_secs(10);
-
-/// The disk usage of a server's snapshots and transaction logs.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
-pub(super) struct DiskUsage {
-    /// The modification time of the newest snapshot, in ms since the Unix epoch.
-    pub(super) snapshot_at: Option<Millis>,
-    pub(super) snapshot_bytes: Option<u64>,
-    /// The total size of all transaction logs.
-    pub(super) log_bytes: Option<u64>,
-    /// The capacity of the disk that holds the transaction logs.
-    pub(super) size_bytes: Option<u64>,
-}
-
-/// The progress of a server that is loading its data at startup: the current file, the bytes read and the total bytes.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(super) struct LoadProgress {
-    pub(super) file: String,
-    pub(super) read: u64,
-    pub(super) of: Option<u64>,
-}
-
-/// A member at the other end of a quorum connection: a learner of this server, or its leader.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(super) struct Contact {
-    pub(super) sid: Sid,
-    /// `leader`, `follower` or `observer`.
-    pub(super) role: String,
-    pub(super) synced: bool,
-    /// The number of packets received from the member. It grows at least every half tick while the member is
-    /// responsive.
-    pub(super) packets: u64,
-}
 
 fn contacts(view: &View, all_packets: u64) -> Vec<Contact> {
     let learners = view.learners.iter().filter_map(|learner| {
@@ -65,46 +30,6 @@ fn contacts(view: &View, all_packets: u64) -> Vec<Contact> {
         Contact { sid, role: Role::Leading.name().to_owned(), synced: true, packets }
     });
     learners.chain(leader).collect()
-}
-
-/// The status of one server, as the admin command `condition` reports it.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
-pub(super) struct ServerStatus {
-    pub(super) sid: i64,
-    /// The server's role, spelled as in the output of `srvr`.
-    pub(super) role: String,
-    /// Whether the server serves clients and accepts writes.
-    pub(super) serving: bool,
-    pub(super) epoch: Epoch,
-    /// The zxid of the newest transaction applied to the server's tree.
-    pub(super) applied: i64,
-    /// The zxid of the newest transaction in the server's log.
-    pub(super) logged: i64,
-    pub(super) clients: Option<u64>,
-    pub(super) znodes: Option<u64>,
-    /// The number of sessions in the whole ensemble.
-    pub(super) sessions: Option<u64>,
-    /// The number of requests per second.
-    pub(super) rate: Option<u64>,
-    /// The 99th percentile of request latency over the last minute, in ms.
-    pub(super) p99_ms: Option<i64>,
-    /// The 99th percentile of fsync latency over the last minute, in ms.
-    pub(super) fsync_ms: Option<i64>,
-    pub(super) free_percent: Option<u8>,
-    pub(super) disk: DiskUsage,
-    pub(super) reading: Option<LoadProgress>,
-    pub(super) uptime_ms: Option<Millis>,
-    pub(super) version: String,
-    pub(super) past: History,
-    /// The learners that disconnected while this server was the leader.
-    pub(super) gone: Vec<LostLearner>,
-    /// The members that the server is connected to, or `None` if the server does not report them.
-    pub(super) contacts: Option<Vec<Contact>>,
-    /// The state of the data directory: `empty`, `doubtful`, `damaged` or `in conflict`. `None` if it is intact.
-    pub(super) data_fault: Option<String>,
-    /// The server's wall-clock time when it reported this status, in ms since the Unix epoch.
-    pub(super) now: Millis,
 }
 
 /// Returns the free space in percent and the capacity in bytes of the disk that holds `dir`.
@@ -169,10 +94,17 @@ pub(super) fn local_status(shared: &Shared) -> ApiResult<ServerStatus> {
                     .then(|| format!("{:?}", view.health).to_lowercase())
             },
             now: source.now.wall_ms,
+            memory: MemoryUsage {
+                used_bytes: None,
+                limit_bytes: Some(peer.config().limits.memory.process_bytes).filter(|bytes| *bytes > 0),
+                tree_bytes: Some(peer.tree().memory_estimate()),
+                budget_bytes: Some(peer.config().limits.memory.tree_bytes).filter(|bytes| *bytes > 0),
+            },
+            tick_ms: Some(peer.config().timing.tick_ms),
             ..ServerStatus::default()
         }
     };
-    let status = shared.query(read_status)?;
+    let status = shared.check(read_status)?;
     let hour = shared.metrics();
     let ((p99_ms, fsync_ms), rate, gone) = (hour.last_minute_p99(), hour.rate(), hour.lost_learners());
     drop(hour);
@@ -183,6 +115,10 @@ pub(super) fn local_status(shared: &Shared) -> ApiResult<ServerStatus> {
         fsync_ms,
         free_percent: disk_space(&shared.config.data_log_dir).map(|(percent, _)| percent),
         disk: disk_usage(shared),
+        memory: MemoryUsage {
+            used_bytes: Some(process::memory().resident).filter(|bytes| *bytes > 0),
+            ..status.memory
+        },
         version: format!("Quorate {}", version::QUORATE),
         ..status
     })

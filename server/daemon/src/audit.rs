@@ -7,13 +7,25 @@ use quorate_core::error::ErrorCode;
 use quorate_core::event::AuditEntry;
 use quorate_core::jute::JStr;
 use quorate_core::wire::client::Request;
-use quorate_core::wire::opcode::Opcode;
+use quorate_core::wire::client::keeper::{self, Operation};
+use quorate_core::wire::opcode::{Opcode, WriteOp};
 use quorate_core::wire::records::{Acl, perm};
 use quorate_support::logging::{TARGET, escaped};
 use tracing::{error, info};
 
 /// The target of this module's log lines. `RUST_LOG` filters match it, so it must not change.
 const LOG_TARGET: &str = "quorate_server::audit";
+
+/// The maximum number of characters of a user name that are logged.
+const NAME_MAX: usize = 200;
+/// The maximum number of digest user names in one line. Any client can invent them, and a multi repeats them for each
+/// of its operations.
+const DIGEST_NAMES_MAX: usize = 16;
+
+/// Returns the part of a user name that is logged.
+pub(crate) fn logged_name(name: &str) -> &str {
+    name.char_indices().nth(NAME_MAX).map_or(name, |(end, _)| &name[..end])
+}
 
 /// Returns the operating system user of this process. Audit entries name this user for operations that no client
 /// requested.
@@ -102,14 +114,18 @@ fn lines(audited: &AuditEntry) -> Vec<String> {
         };
         return audited.paths.iter().map(of).collect();
     };
-    let body = Opcode::of(audited.op).and_then(|op| Request::decode_as(op, &audited.body).ok());
+    let operations = match Opcode::of(audited.op) {
+        Some(op) => Request::decode_as(op, &audited.body).ok().map(|request| vec![Operation::Standard(request)]),
+        None => Operation::decode_write(audited.op, &audited.body).ok(),
+    };
     let mut entries = Vec::new();
-    if let Some(request) = body {
-        let mut created = audited.paths.iter();
-        if audited.err != ErrorCode::Ok && matches!(request, Request::Multi(_)) {
+    if let Some(operations) = operations {
+        let mut created = audited.paths.iter().peekable();
+        let is_multi = audited.op == WriteOp::Multi.code() || audited.op == keeper::op::FORWARDED_MULTI;
+        if audited.err != ErrorCode::Ok && is_multi {
             entries.push(AuditedOp { operation: "multiOperation", ..AuditedOp::default() });
         } else {
-            collect_entries(&request, &mut created, &mut entries);
+            operations.iter().for_each(|one| collect_keeper_entries(one, &mut created, &mut entries));
         }
     }
     let (user, ip) = (users(&audited.ids), client.ip().to_canonical().to_string());
@@ -135,26 +151,48 @@ fn users(ids: &[(String, String)]) -> String {
     let (addresses, names): (Vec<_>, Vec<_>) =
         ids.iter().filter(|(scheme, _)| scheme != "super").partition(|id| id.0 == "ip");
     let mut all: Vec<&str> = Vec::new();
+    let mut digests = 0;
     for (scheme, id) in names.into_iter().chain(addresses) {
-        let name = if scheme == "digest" { id.split(':').next().unwrap_or_default() } else { id };
-        if !all.contains(&name) {
+        let is_digest = scheme == "digest";
+        digests += usize::from(is_digest);
+        let name = logged_name(if is_digest { id.split(':').next().unwrap_or_default() } else { id });
+        if (!is_digest || digests <= DIGEST_NAMES_MAX) && !all.contains(&name) {
             all.push(name);
         }
     }
+    let omitted = (digests > DIGEST_NAMES_MAX).then(|| format!("({} more)", digests - DIGEST_NAMES_MAX));
+    all.extend(omitted.as_deref());
     all.join(",")
 }
 
+/// Like [`collect_entries`], for an operation that may belong to Keeper's dialect. These are logged as they were asked
+/// for, whether or not they had an effect.
+fn collect_keeper_entries(one: &Operation<'_>, created: &mut Created<'_>, entries: &mut Vec<AuditedOp>) {
+    let (operation, znode) = match one {
+        Operation::Standard(request) => return collect_entries(request, created, entries),
+        Operation::CreateIfNotExists(create) => {
+            let path = create.path.as_deref().unwrap_or_default();
+            created.next_if(|next| *next == path);
+            ("createIfNotExists", path)
+        }
+        Operation::TryRemove { path, .. } => ("tryRemove", &**path),
+        Operation::RemoveRecursive { path, .. } => ("removeRecursive", &**path),
+        Operation::Check { .. } | Operation::List { .. } | Operation::ListRecursive { .. } => return,
+    };
+    entries.push(AuditedOp { operation, znode: znode.to_owned(), ..AuditedOp::default() });
+}
+
+/// The paths of the znodes that a transaction created, in order.
+type Created<'a> = std::iter::Peekable<std::slice::Iter<'a, String>>;
+
 /// Appends an entry for the request, or one for each operation of a multi. `created` yields the actual paths of the
 /// created znodes, including any sequence number.
-fn collect_entries<'a>(
-    request: &Request<'_>,
-    created: &mut impl Iterator<Item = &'a String>,
-    entries: &mut Vec<AuditedOp>,
-) {
+fn collect_entries(request: &Request<'_>, created: &mut Created<'_>, entries: &mut Vec<AuditedOp>) {
     let text = |path: &Option<JStr<'_>>| path.as_deref().unwrap_or_default().to_owned();
     entries.push(match request {
         Request::Create(create) => {
-            let znode = created.next().cloned().unwrap_or_else(|| text(&create.path));
+            let asked = text(&create.path);
+            let znode = created.next_if(|next| next.starts_with(&asked)).cloned().unwrap_or(asked);
             let znode_type = match create.flags {
                 0 => "persistent",
                 1 => "ephemeral",

@@ -27,6 +27,7 @@ use crate::metrics::{Basic, Counter, Metrics, Windows};
 use crate::status::StatusProvider as _;
 use crate::status::four_letter;
 use crate::status::history::History;
+use crate::status::listing::{RunningQuery, WordResponder};
 use crate::status::peer::PeerStatusProvider;
 
 /// The target of this module's log lines. `RUST_LOG` filters match it, so it must not change.
@@ -86,6 +87,7 @@ pub struct ServerHost {
     on_listening: Option<Box<dyn FnMut(Port, SocketAddr) + Send>>,
     member_files: Option<MemberFiles>,
     queries: Option<Receiver<Query>>,
+    words: RefCell<WordResponder>,
     /// The queue to the Kerberos worker threads.
     gssapi_queue: Option<GssapiQueue>,
     killed: Arc<AtomicBool>,
@@ -119,6 +121,7 @@ impl ServerHost {
             on_listening: None,
             member_files,
             queries: None,
+            words: RefCell::default(),
             gssapi_queue: None,
             killed: Arc::default(),
         }
@@ -128,6 +131,13 @@ impl ServerHost {
     #[must_use]
     pub fn answering(mut self, queries: Receiver<Query>) -> Self {
         self.queries = Some(queries);
+        self
+    }
+
+    /// Makes the host set this marker while it builds a long response to a four-letter word.
+    #[must_use]
+    pub fn marking(mut self, running: RunningQuery) -> Self {
+        self.words.get_mut().running = running;
         self
     }
 
@@ -296,7 +306,7 @@ impl Host<Recorded> for ServerHost {
         if word == *b"stmk" {
             self.trace_mask = None;
         }
-        let text = four_letter::response(word, &self.config, &self.status_provider(now, machine, caller));
+        let text = self.words.borrow_mut().response(word, &self.status_provider(now, machine, caller));
         let command = match &word {
             _ if !machine.peer.serving() => None,
             b"srst" => {
@@ -304,6 +314,7 @@ impl Host<Recorded> for ServerHost {
                 Some(AdminCommand::ResetStats)
             }
             b"crst" => Some(AdminCommand::ResetConnectionStats),
+            b"csnp" if self.snapshot != Some(machine.peer.tree().last_zxid()) => Some(AdminCommand::Snapshot),
             b"rqld" => Some(AdminCommand::HandOver(Some(machine.peer.config().sid))),
             b"ydld" if machine.peer.role() == Role::Leading => Some(AdminCommand::HandOver(None)),
             _ => None,
@@ -317,6 +328,7 @@ impl Host<Recorded> for ServerHost {
         }
         self.log_recovery_progress(machine);
         self.sample_metrics(now, machine);
+        self.words.get_mut().expire();
         let mut commands = Vec::new();
         // Run only the queries that are already queued. A caller that sends a second query expects the action of its
         // first to have taken effect, so the second must wait for the next wake-up.

@@ -15,6 +15,7 @@ use quorate_config::{Environment, ServerConfig, load};
 use quorate_core::config::{Ensemble, Member, MemberKind};
 use quorate_core::ids::{Epoch, Zxid};
 use quorate_core::lineage::FORCED_EPOCH_GAP;
+use quorate_support::input::{self, Limit};
 use serde::Serialize;
 
 const ACCEPTED_EPOCH_FILE: &str = "acceptedEpoch";
@@ -179,7 +180,7 @@ fn last_zxid(config: &ServerConfig) -> Result<Zxid, ForceError> {
 
 /// Reads the accepted epoch from its file. Returns 0 if the file is missing or does not hold a number.
 fn read_accepted_epoch(file: &Path) -> Result<Epoch, ForceError> {
-    match fs::read_to_string(file) {
+    match input::read_text(file, Limit::VALUE) {
         Ok(text) => Ok(text.trim().parse().unwrap_or_default()),
         Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(0),
         Err(e) => Err(ForceError::failed(format!("{}: {e}", file.display()))),

@@ -11,6 +11,7 @@ mod cut;
 pub mod deleted;
 pub mod force;
 mod history;
+mod import;
 mod log;
 mod newest;
 mod node;
@@ -77,6 +78,7 @@ pub fn log(options: &Log) -> Exit {
 pub fn snapshot(options: &Snapshot) -> Exit {
     exit(match &options.command {
         Some(SnapshotCommand::Restore(restore)) => restore::run(restore),
+        Some(SnapshotCommand::Import(import)) => import::run(import),
         None => snapshot::run(options),
     })
 }

@@ -20,6 +20,7 @@ use quorate_core::wire::opcode::{Opcode, WriteOp};
 use quorate_core::wire::snapshot::FileEncoder;
 use quorate_core::wire::txn::{Txn, TxnHeader};
 use quorate_net::disk::{DataDirs, DirLock, make_dir, sync_dir};
+use quorate_support::input::{self, Limit};
 use quorate_support::text;
 use serde::Serialize;
 
@@ -194,7 +195,7 @@ pub(super) fn highest_epoch_below(dir: &Path, depth: usize) -> Option<(Epoch, Pa
             return highest_epoch_below(&path, depth.checked_sub(1)?);
         }
         let epoch = match path.file_name()?.to_str()? {
-            "currentEpoch" => fs::read_to_string(&path).ok()?.trim().parse::<i32>().ok()?.into(),
+            "currentEpoch" => input::read_text(&path, Limit::VALUE).ok()?.trim().parse::<i32>().ok()?.into(),
             name => log_zxid(name).or(snapshot_zxid(name))?.epoch(),
         };
         Some((epoch, path))

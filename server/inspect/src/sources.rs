@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use quorate_core::disk::inspect::{log_zxid, snapshot_zxid};
 use quorate_core::ids::Zxid;
 use quorate_net::DataDirs;
+use quorate_support::input::{self, Limit};
 
 use crate::Result;
 
@@ -78,7 +79,7 @@ pub(super) fn siblings(file: &Path) -> Result<(Vec<DataFile>, Vec<DataFile>)> {
 /// Reads `quorate/watermark` from the data directory that holds this file. Returns `None` if there is no watermark.
 pub(super) fn watermark(file: &Path) -> Result<Option<Vec<u8>>> {
     let Some(path) = side_dir(file).map(|side| side.join("watermark")) else { return Ok(None) };
-    match fs::read(&path) {
+    match input::read(&path, Limit::VALUE) {
         Err(e) if e.kind() == ErrorKind::NotFound => Ok(None),
         read => read.map(Some).map_err(|e| format!("{}: {e}", path.display())),
     }

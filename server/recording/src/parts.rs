@@ -1,8 +1,10 @@
 //! Finds the files of one recording and puts them in order.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
+
+use quorate_support::input::{self, Limit};
 
 use crate::format::{Header, StartPoint};
 use crate::read::Recording;
@@ -30,7 +32,7 @@ impl Part {
 
     /// Returns the server's step count at the end of this file, or `None` if the file is damaged or unreadable.
     fn end(&self) -> Option<u64> {
-        let bytes = fs::read(&self.file).ok()?;
+        let bytes = input::read(&self.file, Limit::RECORDING).ok()?;
         let mut recording = Recording::open(&bytes).ok()?;
         let steps = std::iter::from_fn(|| recording.next_step()).count() as u64;
         recording.flaw.is_none().then_some(self.header.steps_before + steps)

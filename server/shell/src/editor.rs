@@ -9,6 +9,7 @@ use std::thread;
 
 use quorate_client::Client;
 use quorate_client::paths;
+use quorate_support::input::{self, Limit};
 use quorate_support::text::name;
 use rustyline::completion::{Completer, Pair};
 use rustyline::error::ReadlineError;
@@ -112,7 +113,7 @@ impl Terminal {
             }
         }
         let file = history_file();
-        let text = file.as_ref().and_then(|file| fs::read_to_string(file).ok()).unwrap_or_default();
+        let text = file.as_ref().and_then(|file| input::read_text(file, Limit::HISTORY).ok()).unwrap_or_default();
         let lines: Vec<&str> = text.lines().collect();
         let kept = &lines[lines.len().saturating_sub(LINES_MAX)..];
         for line in kept {

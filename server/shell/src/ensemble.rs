@@ -1,9 +1,10 @@
 //! The shell commands `config` and `reconfig`, which show and change the ensemble's dynamic configuration.
 
-use std::fs;
-
 use quorate_client::failure::{At as _, Failure, Outcome};
 use quorate_config::properties;
+use quorate_core::config::Member;
+use quorate_core::ids::Sid;
+use quorate_support::input::{self, Limit};
 use quorate_support::output::print_line;
 use quorate_support::text::name;
 use serde::Serialize;
@@ -20,17 +21,9 @@ fn entries(text: &str) -> Vec<(&str, &str)> {
     text.lines().filter_map(|line| line.split_once('=')).map(|(key, value)| (key.trim(), value.trim())).collect()
 }
 
-/// Returns a member's client address, which follows the semicolon in `server.N=host:port:port:role;[host:]port`.
+/// Returns the plaintext client address in the value of a `server.N` line.
 fn client_address(server: &str) -> Option<String> {
-    let (own, client) = server.split_once(';')?;
-    if client.contains(':') {
-        return Some(client.to_owned());
-    }
-    let host = match own.strip_prefix('[') {
-        Some(v6) => format!("[{}]", v6.split(']').next()?),
-        None => own.split(':').next()?.to_owned(),
-    };
-    Some(format!("{host}:{client}"))
+    Some(Member::parse(Sid(0), server).ok()?.client?.to_string())
 }
 
 pub(super) fn config(shell: &mut Shell, words: &ParsedArgs) -> Outcome {
@@ -117,7 +110,7 @@ pub(super) fn reconfig(shell: &mut Shell, words: &ParsedArgs) -> Outcome {
 
 /// Reads the server lines of a configuration file.
 fn members_of(file: &str) -> Result<String, String> {
-    let bytes = fs::read(file).map_err(|e| format!("Error processing {file}: {e}"))?;
+    let bytes = input::read(file, Limit::CONFIGURATION).map_err(|e| format!("Error processing {file}: {e}"))?;
     let found = properties::parse(file, &bytes)
         .map_err(|problems| problems.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n"))?;
     let servers = found.entries.iter().filter(|entry| entry.key.starts_with("server."));
@@ -137,8 +130,8 @@ mod tests {
     fn client_address_is_extracted() {
         let client = |server| client_address(server).unwrap_or_default();
         assert_eq!(client("127.0.0.1:1:2:participant;127.0.0.1:3"), "127.0.0.1:3");
-        assert_eq!(client("a:1:2;3"), "a:3");
-        assert_eq!(client("[::1]:1:2;3"), "[::1]:3");
+        assert_eq!(client("a:1:2;3"), "0.0.0.0:3");
+        assert_eq!(client("a:1:2|b:1:2;[::1]:3;4"), "[::1]:3");
         assert_eq!(client("a:1:2"), "");
     }
 }

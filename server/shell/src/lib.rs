@@ -1,12 +1,15 @@
-//! The commands that operate on a running ensemble: `quorate cli`, `members`, `may-stop`, `word` and `digest`.
+//! The commands that operate on a running ensemble: `quorate cli`, `members`, `status`, `top`, `may-stop`, `word` and
+//! `digest`.
 //!
 //! `quorate cli` has the commands, output and exit codes of ZooKeeper's zkCli (docs/cli.md). This package reaches
 //! servers only over the network, or through the files of a stopped server. It must not depend on the daemon, the
 //! console or the simulator.
 
+mod admin;
 pub mod args;
 mod commands;
 pub mod digest;
+mod discovery;
 mod editor;
 mod ensemble;
 mod follow;
@@ -20,12 +23,15 @@ mod resolve;
 mod restore;
 mod screen;
 mod session;
+pub mod status;
+mod table;
+pub mod top;
 mod transfer;
 pub mod word;
 mod words;
 mod write;
 
-use std::io::{self, BufRead as _, IsTerminal as _};
+use std::io::{self, IsTerminal as _};
 use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -36,6 +42,7 @@ use quorate_client::failure::{At as _, Failure, Outcome};
 use quorate_client::{Address, Client, Error, Login, Phase, Settings, terminal};
 use quorate_config::client_tls::security;
 use quorate_support::exit::Exit;
+use quorate_support::input::{self, Limit};
 use quorate_support::logging::print_error;
 use quorate_support::output::{self, print_line};
 
@@ -155,7 +162,7 @@ impl Shell {
 
     fn run_piped(&mut self) -> Result<u8, String> {
         let mut code = 0;
-        for line in io::stdin().lock().split(b'\n') {
+        for line in std::iter::from_fn(|| input::read_line(io::stdin().lock(), Limit::SHELL_LINE).transpose()) {
             let line = line.map_err(|e| format!("standard input: {e}"))?;
             let text = String::from_utf8_lossy(&line);
             let command = text.split_whitespace().next().and_then(commands::find);
@@ -247,6 +254,9 @@ fn open(options: &args::Shell, host: &str, screen: &Arc<Screen>) -> Outcome<Clie
     };
     let screen = Arc::clone(screen);
     let client = Client::connect(settings, Box::new(move |event| screen.on_event(event)))?;
+    if options.command.is_empty() {
+        client.prefer_extensions();
+    }
     if options.waitforconnection {
         client.wait_for_connection(Duration::from_millis(options.timeout)).at("")?;
     }

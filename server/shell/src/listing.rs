@@ -30,10 +30,11 @@ pub(super) fn ls(shell: &mut Shell, words: &ParsedArgs) -> Outcome {
     let watch = is_watching(words, "ls", "[-w]");
     let json = shell.is_json(words);
     if words.has("R") {
-        if watch {
-            shell.client.get(path, true).at(path)?;
+        if !watch {
+            return list_all(&Subtree::read_all(&shell.client, path)?, json);
         }
-        return list_all(&Subtree::read(&shell.client, path, watch, usize::MAX)?, json);
+        shell.client.get(path, true).at(path)?;
+        return list_all(&Subtree::read(&shell.client, path, true, usize::MAX)?, json);
     }
     let (mut names, stat) = shell.client.children(path, watch).at(path)?;
     names.sort_unstable();
@@ -133,8 +134,10 @@ fn long_list(client: &Client, parent: &str, names: &[String], json: bool) -> Out
 
 pub(super) fn tree(shell: &mut Shell, words: &ParsedArgs) -> Outcome {
     let path = words.args.first().map_or("/", String::as_str);
-    let depth = words.number("d")?.unwrap_or(usize::MAX);
-    let tree = Subtree::read(&shell.client, path, false, depth)?;
+    let tree = match words.number("d")? {
+        Some(depth) => Subtree::read(&shell.client, path, false, depth)?,
+        None => Subtree::read_all(&shell.client, path)?,
+    };
     if shell.is_json(words) {
         return list_all(&tree, true);
     }

@@ -9,6 +9,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use quorate_client::health::StopDecision;
+use quorate_client::probe::Transport;
 use quorate_config::client_tls::security;
 use quorate_support::exit::Exit;
 use quorate_support::logging::{escaped, print_error};
@@ -16,19 +17,14 @@ use quorate_support::output::print_line;
 use serde::Deserialize;
 
 use self::member::LocalMember;
+pub use crate::admin::DEV_CONFIG;
+use crate::admin::{Admin, DEFAULT_ADDRESS};
 use crate::args::MayStop;
-use quorate_client::probe::{Probe, Transport};
 
 /// The timeout for the queried admin server, which in turn waits for the other members.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The delay between attempts with `--wait`.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
-/// The maximum size of a response, in bytes.
-const RESPONSE_MAX: u64 = 64 << 10;
-/// The admin server that is queried if the command line names none.
-const DEFAULT_ADDRESS: &str = "127.0.0.1:8080";
-/// The configuration of the first server of `quorate dev`, in that command's default directory.
-pub const DEV_CONFIG: &str = "quorate-data/server-1/zoo.cfg";
 
 /// The response of the admin command `/commands/may_stop`.
 #[derive(Debug, Default, Deserialize)]
@@ -53,30 +49,7 @@ impl MayStopResponse {
     }
 }
 
-/// The address and transport of an admin server.
-struct Admin<'a> {
-    address: String,
-    /// The URL path of the admin commands, without a leading or trailing slash.
-    path: &'a str,
-    transport: Transport<'a>,
-}
-
-impl<'a> Admin<'a> {
-    /// Parses `HOST:PORT[/PATH]`.
-    fn parse(text: &'a str, transport: Transport<'a>) -> Self {
-        let (address, path) = text.split_once('/').unwrap_or((text, "commands"));
-        Self { address: address.to_owned(), path: path.trim_matches('/'), transport }
-    }
-
-    /// Sends an admin command and returns the raw HTTP response, including its headers.
-    fn get(&self, command: &str, timeout: Duration) -> std::io::Result<String> {
-        let Self { address, path, transport } = self;
-        let slash = if path.is_empty() { "" } else { "/" };
-        let request = format!("GET /{path}{slash}{command} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
-        let probe = Probe { transport: *transport, connect_timeout: timeout, timeout, response_max: RESPONSE_MAX };
-        probe.exchange(address, request.as_bytes())
-    }
-
+impl Admin<'_> {
     /// Asks whether the member with the id `server` may stop. `None` means the queried server itself.
     fn ask(&self, server: Option<i64>) -> Result<MayStopResponse, String> {
         let describe = |e: &dyn std::fmt::Display| {

@@ -9,13 +9,14 @@ use quorate_client::failure::{At as _, Failure, Outcome};
 use quorate_client::four_letter::FourLetterClient;
 use quorate_client::{Address, Client, Error, Login, Phase, Settings, terminal};
 use quorate_config::client_tls::security;
-use quorate_core::config::{Ensemble, ReconfigArgs};
+use quorate_core::config::{Ensemble, Member, ReconfigArgs};
 use quorate_core::error::ErrorCode;
 use quorate_core::ids::Sid;
 use quorate_support::exit::Exit;
 use quorate_support::output::print_line;
 use serde_json::json;
 
+use crate::admin::{LOGIN_VARIABLE, login};
 use crate::args::Members;
 use crate::args::members::MembersCommand;
 use crate::force::force;
@@ -24,8 +25,6 @@ use crate::screen::print_json;
 use status::EnsembleStatus;
 
 const CONFIG: &str = "/zookeeper/config";
-/// The environment variable that holds the digest credentials if `--login` is not given.
-const LOGIN_VARIABLE: &str = "QUORATE_LOGIN";
 /// How long the command waits for a connection, or for a leader change to complete.
 const LEADER_CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The delay between polls of the servers' state.
@@ -53,7 +52,7 @@ fn run(options: &Members) -> Outcome {
         return force(file, *yes, options);
     }
     if let Some(MembersCommand::Resolve { file, keep, yes }) = &options.deed {
-        return resolve(file.as_deref(), keep.map(Sid), *yes, login(options).as_deref(), options);
+        return resolve(file.as_deref(), keep.map(Sid), *yes, login(options.login.as_ref()).as_deref(), options);
     }
     let (address, security) = (Address::parse(&options.server)?, security(&options.tls, None)?);
     let four_letter = FourLetterClient::new(security.clone(), address.port());
@@ -70,12 +69,8 @@ fn run(options: &Members) -> Outcome {
     done
 }
 
-fn login(options: &Members) -> Option<String> {
-    options.login.clone().or_else(|| std::env::var(LOGIN_VARIABLE).ok())
-}
-
 fn run_with_session(client: &Client, options: &Members, four_letter: &FourLetterClient) -> Outcome {
-    if let Some(login) = login(options) {
+    if let Some(login) = login(options.login.as_ref()) {
         client.login("digest", login.as_bytes()).at("")?;
     }
     let current = active_config(client)?;
@@ -150,7 +145,10 @@ fn explain_invalid_change(current: &Ensemble, change: &ReconfigArgs<'_>) -> Fail
     if change.joining.is_none() {
         return Failure::new("cannot remove these members: no voter would be left");
     }
-    Failure::new("invalid server line: it is malformed, or uses the address of another member")
+    let mut lines = change.joining.unwrap_or_default().split(',').filter_map(|line| line.split_once('='));
+    let cause = lines.find_map(|(_, line)| quorate_config::members::server(0, line.trim(), true).err());
+    let cause = cause.as_deref().unwrap_or("it is malformed, or uses the address of another member");
+    Failure::new(format!("invalid server line: {cause}"))
         .hint("expected server.N=host:2888:3888;2181; for an observer, add :observer before the semicolon")
 }
 
@@ -176,6 +174,10 @@ fn reconfigure(client: &Client, change: &ReconfigArgs<'_>, next: &Ensemble) -> O
         }
         Err(Error::Refused(ErrorCode::BadArguments)) if next.voters().count() == 1 => {
             Err(Failure::new("this ensemble requires at least two voters").hint(SINGLE_VOTER_HINT))
+        }
+        Err(Error::Refused(ErrorCode::BadArguments)) if next.members.iter().any(Member::has_multiple_addresses) => {
+            Err(Failure::new("the leader refused a configuration in which a server has several addresses")
+                .hint("set multiAddress.enabled=true in zoo.cfg and restart the servers one at a time"))
         }
         answer => parse_config(answer.at(CONFIG)?.0),
     }

@@ -2,8 +2,7 @@
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::File;
-use std::io::{self, IsTerminal as _, Read as _};
+use std::io::{self, IsTerminal as _};
 use std::path::Path;
 
 use base64::Engine as _;
@@ -17,6 +16,7 @@ use quorate_client::{frame_limit, paths};
 use quorate_core::error::ErrorCode;
 use quorate_core::wire::records::{Acl, Id, perm};
 use quorate_support::encoding;
+use quorate_support::input::{self, Limit};
 use quorate_support::logging::print_error;
 use quorate_support::text::{self, name};
 use serde::de::IgnoredAny;
@@ -176,17 +176,15 @@ impl PlannedZnode {
 /// Reads an export from `file` or from standard input. `stdin_is_free` is true if the shell is not reading its commands
 /// from standard input.
 fn read_document(file: Option<&str>, stdin_is_free: bool) -> Result<Document, String> {
-    let mut bytes = Vec::new();
     let shown = file.unwrap_or("standard input");
     let read = match file {
-        Some(file) => File::open(Path::new(file)).and_then(|mut file| file.read_to_end(&mut bytes)),
+        Some(file) => input::read(file, Limit::EXPORT),
         None if !stdin_is_free || io::stdin().is_terminal() => {
             return Err("import needs a file: import PATH FILE".to_owned());
         }
-        None => io::stdin().read_to_end(&mut bytes),
+        None => input::read_stdin(Limit::EXPORT),
     };
-    read.map_err(|e| format!("{shown}: {e}"))?;
-    let bytes = encoding::as_utf8(bytes);
+    let bytes = encoding::as_utf8(read.map_err(|e| format!("{shown}: {e}"))?);
     let invalid = |e: serde_json::Error| format!("{shown}: not a valid export: {e}; nothing was written");
     let Header { quorate_export: format } = serde_json::from_slice(&bytes).map_err(invalid)?;
     if format != FORMAT {

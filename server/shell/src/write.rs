@@ -126,12 +126,17 @@ pub(super) fn delete_all(shell: &mut Shell, words: &ParsedArgs) -> Outcome {
         ))
         .hint("run deleteall on each child that you want to delete"));
     }
-    let tree = Subtree::read(client, path, false, usize::MAX)?.require_complete()?;
+    let tree = Subtree::read_all(client, path)?.require_complete()?;
     // Delete children before their parents.
     let all: Vec<String> = tree.nodes.into_iter().rev().map(|node| node.path).collect();
     if words.has("dry-run") {
         all.iter().for_each(|path| print_step(&Step { action: "delete", path }, shell.is_json(words)));
         print_error(&format!("{} would be deleted", text::count(all.len() as u64, "znode")));
+        return Ok(());
+    }
+    // The subtree is listed first even for a recursive remove, which would also delete znodes that the user cannot read.
+    let fits_one_batch = batch.is_none_or(|batch| usize::try_from(batch).is_ok_and(|batch| all.len() <= batch));
+    if fits_one_batch && client.remove_recursive(path, all.len()).at(path)? {
         return Ok(());
     }
     // Probing for a raised `jute.maxbuffer` may cost a connection, so do it only if the user chose the batch size.

@@ -25,6 +25,8 @@ use quorate_shell::args::may_stop::MAY_STOP_EXAMPLES;
 pub use quorate_shell::args::may_stop::MayStop;
 use quorate_shell::args::members::MEMBERS_EXAMPLES;
 pub use quorate_shell::args::members::Members;
+use quorate_shell::args::status::{STATUS_EXAMPLES, TOP_EXAMPLES};
+pub use quorate_shell::args::status::{Status, Top};
 use quorate_shell::args::word::WORD_EXAMPLES;
 pub use quorate_shell::args::word::Word;
 pub use quorate_sim_cli::args::Sim;
@@ -46,7 +48,7 @@ const EXAMPLES: &str = "Examples:
   quorate serve zoo.cfg                run one server from a ZooKeeper configuration file
   quorate serve 2181 ./data            run a standalone server without a configuration file
   quorate cli create /hello world      create a znode; without a command, open a shell
-  echo srvr | nc 127.0.0.1 2181        show a server's status
+  quorate status                       show the role and health of every member
   quorate config-reference | less      list all configuration keys and their differences from ZooKeeper
 
 Any ZooKeeper client can connect: kazoo, the Java and C clients, zkCli.sh -server 127.0.0.1:2181";
@@ -75,6 +77,12 @@ pub enum Command {
     /// Open an interactive shell or run one command, like zkCli.sh
     #[command(after_help = SHELL_EXAMPLES)]
     Cli(Shell),
+    /// Show every member's role, zxid, lag, version, memory and disk, even without a quorum
+    #[command(after_help = STATUS_EXAMPLES)]
+    Status(Status),
+    /// Show the busiest clients, paths and operations, live
+    #[command(after_help = TOP_EXAMPLES)]
+    Top(Top),
     /// List, add, remove or replace ensemble members, or transfer leadership
     #[command(after_help = MEMBERS_EXAMPLES)]
     Members(Members),

@@ -7,6 +7,8 @@ use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::Path;
 use std::time::Duration;
 
+use quorate_support::input::{self, Limit};
+use quorate_support::logging::print_error;
 use quorate_support::output::print_line;
 use quorate_support::text::json;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -40,11 +42,15 @@ pub fn read_stdin(servers: ClusterControl) -> io::Result<()> {
 pub(super) fn read_commands(servers: ClusterControl, as_json: bool) -> io::Result<()> {
     std::thread::Builder::new().name("typed".into()).spawn(move || {
         while wait_for_input() {
-            let mut line = String::new();
-            match io::stdin().lock().read_line(&mut line) {
-                Ok(0) | Err(_) => return,
-                Ok(_) if line.trim().is_empty() => {}
-                Ok(_) => print_line(&execute(&line, &servers, as_json).unwrap_or_else(|why| why)),
+            let line = match input::read_line(io::stdin().lock(), Limit::DEV_LINE) {
+                Ok(Some(line)) => String::from_utf8_lossy(&line).into_owned(),
+                Err(e) if e.kind() == io::ErrorKind::FileTooLarge => {
+                    return print_error(&format!("standard input is no longer read: {e}"));
+                }
+                Ok(None) | Err(_) => return,
+            };
+            if !line.trim().is_empty() {
+                print_line(&execute(&line, &servers, as_json).unwrap_or_else(|why| why));
             }
         }
     })?;

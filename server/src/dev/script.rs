@@ -6,6 +6,7 @@ use std::time::Duration;
 use quorate_core::ids::Sid;
 use quorate_sim::scenario::{self, Call, Clients, Host, Problem, Script, Step};
 use quorate_sim::spec::FaultKind;
+use quorate_support::input::{self, Limit};
 
 use super::action::{Action, Change, Request, Target, Who};
 use super::chaos;
@@ -119,7 +120,7 @@ impl Playable {
 fn scenario_text(options: &Dev) -> Result<Option<(String, String)>, String> {
     if let Some(path) = &options.scenario {
         let file = path.display().to_string();
-        let bytes = fs::read(path).map_err(|e| format!("cannot read {file}: {e}"))?;
+        let bytes = input::read(path, Limit::SCENARIO).map_err(|e| format!("cannot read {file}: {e}"))?;
         let text = scenario::text(&file, &bytes).map_err(|problem| problem.to_string())?.to_owned();
         return Ok(Some((file, text)));
     }

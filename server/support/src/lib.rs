@@ -5,9 +5,12 @@
 pub mod encoding;
 pub mod exit;
 pub mod history_report;
+pub mod input;
+pub mod load_report;
 pub mod logging;
 pub mod output;
 pub mod process;
+pub mod server_history;
 pub mod signals;
 pub mod text;
 pub mod time_text;

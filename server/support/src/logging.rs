@@ -184,6 +184,10 @@ where
         let mut line = LogRecord::default();
         event.record(&mut line);
         let meta = event.metadata();
+        // An audit line must name its znode exactly. Its other fields have limits of their own.
+        if meta.target() != TARGET {
+            shorten(&mut line.message);
+        }
         let thread = thread::current();
         let time_ms = now_ms();
         let origin = Origin {
@@ -215,6 +219,18 @@ impl Layout {
             LogFormat::Human => origin.human(&line, out),
             LogFormat::Json => origin.json(line, out),
         }
+    }
+}
+
+/// The maximum length of a message in bytes. Many messages quote text that a client has chosen.
+const MESSAGE_MAX: usize = 16 << 10;
+
+/// Removes the middle of a message that is too long. The end stays because it often has the reason or the result.
+fn shorten(message: &mut String) {
+    if message.len() > MESSAGE_MAX {
+        let boundary = |from: usize| (from..message.len()).find(|at| message.is_char_boundary(*at)).unwrap_or(from);
+        let (start, end) = (boundary(MESSAGE_MAX / 2), boundary(message.len() - MESSAGE_MAX / 4));
+        *message = format!("{}[{} bytes omitted]{}", &message[..start], end - start, &message[end..]);
     }
 }
 

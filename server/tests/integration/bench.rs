@@ -17,7 +17,9 @@ fn short_run_reports_every_selected_measurement() {
     let names: Vec<&str> = rows.iter().map(|r| r["name"].as_str().unwrap()).collect();
     for name in [
         "set: rate",
+        "set of 1 KiB: server CPU",
         "one set at a time: p50",
+        "multi of 10 sets: server CPU",
         "multi of 100 sets: server CPU",
         "connect, create an ephemeral, close: server CPU",
     ] {

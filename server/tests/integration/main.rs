@@ -1,6 +1,7 @@
 //! Tests that run the `quorate` binary or need several packages. They share one test binary, which links once.
 #![allow(clippy::unwrap_used)]
 
+mod addresses;
 mod backup;
 mod bench;
 mod cli;
@@ -11,9 +12,13 @@ mod dev;
 mod diagram;
 mod files;
 mod http;
+mod input_limits;
+mod keeper_import;
+mod memory_budget;
 mod mutants;
 mod notify;
 mod operations;
+mod overload;
 mod packaging;
 mod read_only;
 mod recording;
@@ -24,5 +29,6 @@ mod scenario_language;
 mod scenarios;
 mod sim;
 mod sim_reports;
+mod status;
 mod support;
 mod tls;

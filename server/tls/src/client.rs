@@ -10,9 +10,10 @@ use rustls::pki_types::ServerName;
 use rustls::{AlertDescription as Alert, CertificateError, ClientConfig, ClientConnection, Error, StreamOwned};
 
 use crate::identity::Identities;
-use crate::path::Role;
+use crate::path::{Role, describe};
+use crate::revocation::Revocation;
 use crate::settings::{ClientAuth, PortGroup, TlsSettings, provider};
-use crate::trust::{Trust, describe};
+use crate::trust::Trust;
 use crate::{Certificate, TlsConfigError};
 
 /// A client's TLS configuration: the CAs that it trusts and the certificate that it presents.
@@ -42,7 +43,8 @@ impl ClientTls {
                 .to_owned(),
         })?;
         let trusted = settings.trust.read_trusted(location, false).map_err(error_for("trustStore.location"))?;
-        let trust = Trust::new(trusted, ClientAuth::None).map_err(error_for("trustStore.location"))?;
+        let trust = Trust::new(trusted, ClientAuth::None, Revocation::load(settings)?)
+            .map_err(error_for("trustStore.location"))?;
         let verifier: Arc<dyn ServerCertVerifier> = Arc::new(trust);
         let builder = ClientConfig::builder_with_provider(provider.clone())
             .with_protocol_versions(&settings.protocol_versions(PortGroup::Servers))
@@ -117,9 +119,12 @@ impl ClientTls {
                 }
                 Some(subject) => format!(
                     "the server does not accept the certificate of {subject}: its trust store must contain that \
-                     certificate or its CA; see the server's log for the reason"
+                     certificate or its CA, which must not have revoked it; see the server's log for the reason"
                 ),
             },
+            Error::AlertReceived(Alert::CertificateRevoked) => {
+                format!("the certificate of {} is revoked", self.client_subject.as_deref().unwrap_or("this client"))
+            }
             Error::AlertReceived(Alert::CertificateExpired) => {
                 format!("the certificate of {} has expired", self.client_subject.as_deref().unwrap_or("this client"))
             }

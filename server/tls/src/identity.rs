@@ -11,11 +11,10 @@ use rustls::sign::CertifiedKey;
 
 use crate::Certificate;
 use crate::content::KeyEntry;
-use crate::path::{self, Role};
+use crate::path::{self, Role, describe};
 use crate::private_key::PrivateKey;
 use crate::signature::PublicKey;
 use crate::store::StoreSettings;
-use crate::trust::describe;
 
 /// The error message for a key store without a private key.
 pub(super) const NO_PRIVATE_KEY: &str = "the file contains no private key";

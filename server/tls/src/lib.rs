@@ -6,6 +6,7 @@
 mod certificate;
 mod client;
 mod content;
+mod crl;
 mod der;
 mod identity;
 mod jks;
@@ -15,6 +16,7 @@ mod pbe;
 mod pem;
 mod pkcs12;
 mod private_key;
+mod revocation;
 mod settings;
 mod signature;
 mod store;
@@ -36,7 +38,9 @@ pub use client::{ClientTls, TlsStream};
 use identity::Identities;
 use path::Role;
 pub use quorate_support::time_text::now_ms;
-pub use settings::{ClientAuth, PortGroup, TlsSettings, Version, provider};
+use revocation::Revocation;
+pub use revocation::RevocationReport;
+pub use settings::{ClientAuth, CrlSettings, PortGroup, TlsSettings, Version, provider};
 pub use store::{Secret, StoreSettings};
 use trust::Trust;
 pub use watch::watch;
@@ -82,6 +86,8 @@ pub struct Keys {
     settings: TlsSettings,
     hosts: RwLock<HostRules>,
     loaded: RwLock<Arc<LoadedStores>>,
+    /// The revocation lists, which are reloaded independently of the stores.
+    revocation: Option<Arc<Revocation>>,
 }
 
 /// The content of the key store and trust store when they were last read.
@@ -100,8 +106,13 @@ pub struct LoadedStores {
 impl Keys {
     /// Loads the key store and trust store of a group of ports.
     pub fn load(family: PortGroup, settings: TlsSettings, hosts: HostRules) -> Result<Self, TlsConfigError> {
-        let loaded = RwLock::new(Arc::new(load(family, &settings)?));
-        Ok(Self { family, settings, hosts: RwLock::new(hosts), loaded })
+        // These two groups only accept connections, so without client certificates they validate nothing.
+        let is_one_way =
+            matches!(family, PortGroup::Clients | PortGroup::Metrics) && settings.client_auth == ClientAuth::None;
+        let revocation =
+            if is_one_way || settings.trust.location.is_none() { None } else { Revocation::load(&settings)? };
+        let loaded = RwLock::new(Arc::new(load(family, &settings, revocation.clone())?));
+        Ok(Self { family, settings, hosts: RwLock::new(hosts), loaded, revocation })
     }
 
     /// Returns the stores that are currently active.
@@ -146,9 +157,24 @@ impl Keys {
         (first - now_ms()) / 1000
     }
 
+    /// Describes the revocation lists and what is wrong with them at `now`. It is empty if revocation is not checked.
+    #[must_use]
+    pub fn revocation_report(&self, now: Millis) -> RevocationReport {
+        let Some(revocation) = &self.revocation else { return RevocationReport::default() };
+        let loaded = self.loaded();
+        revocation.lists().report(&loaded.trust.anchors.certificates(), &loaded.identities.in_use(), now)
+    }
+
+    /// Returns the seconds until the first CA has no current revocation list, or `None` if no list expires. The result
+    /// is negative if that has happened.
+    #[must_use]
+    pub fn crl_seconds_left(&self) -> Option<i64> {
+        Some((self.revocation.as_ref()?.lists().first_expiry()? - now_ms()) / 1000)
+    }
+
     /// Reloads the stores. On error, the previous stores stay active.
     pub fn reload(&self) -> Result<(), TlsConfigError> {
-        let loaded = Arc::new(load(self.family, &self.settings)?);
+        let loaded = Arc::new(load(self.family, &self.settings, self.revocation.clone())?);
         *self.loaded.write().unwrap_or_else(PoisonError::into_inner) = loaded;
         Ok(())
     }
@@ -196,7 +222,11 @@ impl Credentials for Keys {
     }
 }
 
-fn load(family: PortGroup, settings: &TlsSettings) -> Result<LoadedStores, TlsConfigError> {
+fn load(
+    family: PortGroup,
+    settings: &TlsSettings,
+    revocation: Option<Arc<Revocation>>,
+) -> Result<LoadedStores, TlsConfigError> {
     let error_for = |key| move |what| TlsConfigError { key, what };
     let mut cipher_suites = settings.cipher_suites();
     // These suites limit how much data one key may encrypt. Only the network driver enforces that limit, and it does
@@ -227,7 +257,7 @@ fn load(family: PortGroup, settings: &TlsSettings) -> Result<LoadedStores, TlsCo
     };
     let own = facts("keyStore.location", &identities.in_use())?;
     let trusted_facts = facts("trustStore.location", &trusted)?;
-    let trust = Trust::new(trusted, settings.client_auth).map_err(error_for("trustStore.location"))?;
+    let trust = Trust::new(trusted, settings.client_auth, revocation).map_err(error_for("trustStore.location"))?;
     let trust = Arc::new(trust);
     let versions = settings.protocol_versions(family);
     let no_suite = |e: rustls::Error| TlsConfigError { key: "ciphersuites", what: e.to_string() };

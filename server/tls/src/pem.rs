@@ -25,14 +25,7 @@ pub(super) fn is_pem(text: &str) -> bool {
 /// Reads all certificates and keys. `password` decrypts encrypted keys.
 pub(super) fn read(text: &str, password: Option<&str>) -> Result<Content, String> {
     let (mut keys, mut certificates) = (Vec::new(), Vec::new());
-    let mut rest = text;
-    while let Some(at) = rest.find(BEGIN) {
-        let block = &rest[at + BEGIN.len()..];
-        let (label, body) = block.split_once(HYPHENS).ok_or("a BEGIN line is not terminated by -----")?;
-        let end = format!("-----END {label}-----");
-        let (body, tail) =
-            body.split_once(&end).ok_or_else(|| format!("the file is truncated: the line {end} is missing"))?;
-        rest = tail;
+    for (label, body) in blocks(text)? {
         match label {
             "CERTIFICATE" | "X509 CERTIFICATE" | "X.509 CERTIFICATE" | "TRUSTED CERTIFICATE" => {
                 // OpenSSL appends its own trust settings to a TRUSTED CERTIFICATE. Java ignores them.
@@ -49,6 +42,30 @@ pub(super) fn read(text: &str, password: Option<&str>) -> Result<Content, String
     }
     let entries = keys.into_iter().map(|key| KeyEntry { key, certificates: certificates.clone() }).collect();
     Ok(Content { certificates: certificates.clone(), ..Content::new(entries, certificates) })
+}
+
+/// Returns the encoded revocation lists in the text.
+pub(super) fn revocation_lists(text: &str) -> Result<Vec<Vec<u8>>, String> {
+    blocks(text)?
+        .into_iter()
+        .filter(|(label, _)| *label == "X509 CRL")
+        .map(|(label, body)| decode(label, body))
+        .collect()
+}
+
+/// Returns the label and the body of each block.
+fn blocks(text: &str) -> Result<Vec<(&str, &str)>, String> {
+    let (mut blocks, mut rest) = (Vec::new(), text);
+    while let Some(at) = rest.find(BEGIN) {
+        let block = &rest[at + BEGIN.len()..];
+        let (label, body) = block.split_once(HYPHENS).ok_or("a BEGIN line is not terminated by -----")?;
+        let end = format!("-----END {label}-----");
+        let (body, tail) =
+            body.split_once(&end).ok_or_else(|| format!("the file is truncated: the line {end} is missing"))?;
+        blocks.push((label, body));
+        rest = tail;
+    }
+    Ok(blocks)
 }
 
 fn private_key(label: &str, body: &str, password: Option<&str>) -> Result<PrivateKeyDer<'static>, String> {

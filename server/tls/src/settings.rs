@@ -1,5 +1,7 @@
 //! The parsed values of the `ssl.*`, `ssl.quorum.*` and `metricsProvider.ssl.*` keys.
 
+use std::path::PathBuf;
+
 use rustls::crypto::CryptoProvider;
 use rustls::crypto::ring::{self, cipher_suite as suites};
 use rustls::{SupportedCipherSuite, SupportedProtocolVersion};
@@ -73,6 +75,25 @@ pub struct TlsSettings {
     pub host_names: Option<bool>,
     /// The value of `clientHostnameVerification`, if it is set.
     pub client_host_names: Option<bool>,
+    /// The certificate revocation lists (`crl`, `crl.location`).
+    pub crl: CrlSettings,
+}
+
+/// Whether revocation is checked, and with which lists.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct CrlSettings {
+    /// The value of `crl`, if it is set.
+    pub enabled: Option<bool>,
+    /// The file or directory with the lists. Without it, they are read from the trust store.
+    pub location: Option<PathBuf>,
+}
+
+impl CrlSettings {
+    /// Whether revocation is checked. A location turns the check on unless `crl` turns it off.
+    #[must_use]
+    pub fn is_enabled(&self) -> bool {
+        self.enabled.unwrap_or(self.location.is_some())
+    }
 }
 
 /// A supported TLS version.

@@ -1,19 +1,19 @@
 //! Reads key stores and trust stores in PEM, PKCS #12 or JKS format. The format is detected from the content.
 
 use std::fmt;
-use std::fs::File;
-use std::io::Read;
+use std::fs;
+use std::io::ErrorKind;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use quorate_support::encoding;
+use quorate_support::input::{self, Limit};
 use rustls::pki_types::CertificateDer;
 
 use crate::content::Content;
 use crate::der::{INTEGER, SEQUENCE, Value};
 use crate::{jks, pem, pkcs12};
 
-/// The maximum size of a store, in bytes.
-const LENGTH_MAX: u64 = 16 << 20;
 /// The first bytes of a JCEKS store.
 const JCEKS: [u8; 4] = [0xce; 4];
 
@@ -81,15 +81,20 @@ impl StoreSettings {
     }
 }
 
-fn read_file(path: &Path) -> Result<Vec<u8>, String> {
-    let mut bytes = Vec::new();
-    let read = File::open(path).and_then(|file| file.take(LENGTH_MAX + 1).read_to_end(&mut bytes));
-    match read {
+pub(super) fn read_file(path: &Path) -> Result<Vec<u8>, String> {
+    match input::read(path, Limit::KEY_STORE) {
+        Err(e) if e.kind() == ErrorKind::FileTooLarge => Err(format!("is {e}")),
         Err(e) => Err(format!("cannot be read: {e}")),
-        Ok(0) => Err("is empty".to_owned()),
-        Ok(n) if n as u64 > LENGTH_MAX => Err(format!("is too large for a key store (over {LENGTH_MAX} bytes)")),
-        Ok(_) => Ok(bytes),
+        Ok(bytes) if bytes.is_empty() => Err("is empty".to_owned()),
+        Ok(bytes) => Ok(bytes),
     }
+}
+
+/// Metadata that changes when a file's content changes: inode, size and modification time.
+pub(super) type Fingerprint = Option<(u64, u64, i64, i64)>;
+
+pub(super) fn fingerprint(path: &Path) -> Fingerprint {
+    fs::metadata(path).ok().map(|m| (m.ino(), m.len(), m.mtime(), m.mtime_nsec()))
 }
 
 /// Detects the format of a store and parses it.

@@ -1,11 +1,14 @@
 //! Connects path validation and signature verification to rustls.
 
+use std::sync::Arc;
+
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, PeerMisbehaved, SignatureScheme};
 
-use crate::path::{self, Anchors, Role};
+use crate::path::{self, Anchors, Role, describe};
+use crate::revocation::Revocation;
 use crate::settings::ClientAuth;
 use crate::signature::{PublicKey, SCHEMES};
 
@@ -15,37 +18,43 @@ const HINTS_MAX: usize = 24 << 10;
 /// The trust store of one group of ports. Host names are verified after the handshake, when the address is known.
 #[derive(Debug)]
 pub(super) struct Trust {
-    anchors: Anchors,
+    pub(super) anchors: Anchors,
+    revocation: Option<Arc<Revocation>>,
     /// The subjects of the anchors, by which a client chooses its certificate. An empty list allows any.
     hints: Vec<DistinguishedName>,
     auth: ClientAuth,
 }
 
 impl Trust {
-    pub(super) fn new(certificates: Vec<CertificateDer<'static>>, auth: ClientAuth) -> Result<Self, String> {
+    pub(super) fn new(
+        certificates: Vec<CertificateDer<'static>>,
+        auth: ClientAuth,
+        revocation: Option<Arc<Revocation>>,
+    ) -> Result<Self, String> {
         let anchors = Anchors::new(certificates).map_err(|e| describe(&e))?;
         let mut subjects = anchors.subjects();
         if subjects.iter().map(|subject| subject.len() + 2).sum::<usize>() > HINTS_MAX {
             subjects.clear();
         }
-        Ok(Self { anchors, hints: subjects.into_iter().map(DistinguishedName::from).collect(), auth })
+        Ok(Self { anchors, revocation, hints: subjects.into_iter().map(DistinguishedName::from).collect(), auth })
     }
 
     /// Validates a chain that starts with the leaf, as a handshake would.
     pub(super) fn validate(&self, chain: &[CertificateDer<'_>], role: Role) -> Result<(), String> {
         let Some((leaf, others)) = chain.split_first() else { return Ok(()) };
-        self.anchors.validate(leaf, others, role, UnixTime::now()).map_err(|e| describe(&e))
+        self.check(leaf, others, role, UnixTime::now()).map_err(|e| describe(&e))
     }
-}
 
-/// Describes why a certificate was rejected. rustls prints most reasons as `Debug` text.
-pub(super) fn describe(error: &CertificateError) -> String {
-    match error {
-        CertificateError::Other(reason) => reason.to_string(),
-        CertificateError::UnknownIssuer => "unknown issuer: no certificate in the trust store signed it".to_owned(),
-        CertificateError::BadEncoding => "the certificate is malformed or has no subject".to_owned(),
-        CertificateError::BadSignature => "the handshake signature does not match the certificate's key".to_owned(),
-        other => other.to_string(),
+    fn check(
+        &self,
+        leaf: &[u8],
+        others: &[CertificateDer<'_>],
+        role: Role,
+        now: UnixTime,
+    ) -> Result<(), CertificateError> {
+        let lists = self.revocation.as_ref().map(|revocation| revocation.lists());
+        let status = lists.as_deref().map(|lists| lists as &dyn path::RevocationCheck);
+        self.anchors.validate(leaf, others, role, now, status)
     }
 }
 
@@ -82,7 +91,7 @@ impl ClientCertVerifier for Trust {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        self.anchors.validate(end_entity, intermediates, Role::Client, now)?;
+        self.check(end_entity, intermediates, Role::Client, now)?;
         Ok(ClientCertVerified::assertion())
     }
     fn verify_tls12_signature(
@@ -115,7 +124,7 @@ impl ServerCertVerifier for Trust {
         _: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        self.anchors.validate(end_entity, intermediates, Role::Server, now)?;
+        self.check(end_entity, intermediates, Role::Server, now)?;
         Ok(ServerCertVerified::assertion())
     }
     fn verify_tls12_signature(

@@ -1,8 +1,5 @@
-//! Reloads stores whose files change, and warns about expiring certificates.
+//! Reloads stores and revocation lists whose files change, and warns before they expire.
 
-use std::fs;
-use std::os::unix::fs::MetadataExt;
-use std::path::Path;
 use std::sync::{Arc, Weak};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -10,6 +7,7 @@ use std::time::{Duration, Instant};
 use quorate_core::ids::Millis;
 use tracing::{error, info, warn};
 
+use crate::store::fingerprint;
 use crate::{Keys, now_ms};
 
 /// The target of this module's log lines. `RUST_LOG` filters match it, so it must not change.
@@ -20,13 +18,16 @@ const LOG_TARGET: &str = "quorate_server::tls::watch";
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The interval between checks of the expiry dates.
 const EXPIRY_CHECK_INTERVAL: Duration = Duration::from_secs(86_400);
+/// The interval between checks of the revocation lists' dates. Many CAs issue lists that last a day.
+const CRL_CHECK_INTERVAL: Duration = Duration::from_secs(3600);
 /// How long before a certificate expires the warnings start, in ms (30 days).
 const WARNING_MS: Millis = 30 * 86_400_000;
 
-/// Warns about expiring certificates now and once a day. If `files` is set, also reloads stores that change. The thread
-/// ends when `keys` is dropped.
+/// Warns about expiring certificates now and once a day. If `reload` is set, also reloads stores that change.
+/// Revocation lists are always reloaded, because they expire within days. The thread ends when `keys` is dropped.
 pub fn watch(keys: &Arc<Keys>, reload: bool) -> std::io::Result<()> {
     warn_about_expiry(keys);
+    warn_about_revocation_lists(keys);
     let keys = Arc::downgrade(keys);
     thread::Builder::new().name("certificates".into()).spawn(move || keep_watching(&keys, reload))?;
     Ok(())
@@ -39,12 +40,17 @@ fn keep_watching(keys: &Weak<Keys>, reload: bool) {
     };
     let Some(mut read) = keys.upgrade().map(|keys| fingerprints(&keys)) else { return };
     let (mut seen, mut last_expiry_check) = (read.clone(), Instant::now());
+    let mut last_crl_check = Instant::now();
     loop {
         thread::sleep(POLL_INTERVAL);
         let Some(keys) = keys.upgrade() else { return };
         if last_expiry_check.elapsed() >= EXPIRY_CHECK_INTERVAL {
             last_expiry_check = Instant::now();
             warn_about_expiry(&keys);
+        }
+        if reload_revocation_lists(&keys) || last_crl_check.elapsed() >= CRL_CHECK_INTERVAL {
+            last_crl_check = Instant::now();
+            warn_about_revocation_lists(&keys);
         }
         if !reload {
             continue;
@@ -57,6 +63,7 @@ fn keep_watching(keys: &Weak<Keys>, reload: bool) {
                 Ok(()) => {
                     info!(target: LOG_TARGET, "{name}: reloaded the changed stores; they apply to new connections");
                     warn_about_expiry(&keys);
+                    warn_about_revocation_lists(&keys);
                 }
                 Err(error) => error!(target: LOG_TARGET,
                     "{prefix}{}: {}; the previous stores stay in use until the file is fixed",
@@ -68,9 +75,27 @@ fn keep_watching(keys: &Weak<Keys>, reload: bool) {
     }
 }
 
-/// Returns metadata that changes when a file's content changes: inode, size and modification time.
-fn fingerprint(path: &Path) -> Option<(u64, u64, i64, i64)> {
-    fs::metadata(path).ok().map(|m| (m.ino(), m.len(), m.mtime(), m.mtime_nsec()))
+/// Reloads the revocation lists if their files have changed. Returns whether it did.
+fn reload_revocation_lists(keys: &Keys) -> bool {
+    let Some(reloaded) = keys.revocation.as_ref().and_then(|revocation| revocation.poll()) else { return false };
+    let name = keys.family.name();
+    match &reloaded {
+        Ok(()) => info!(target: LOG_TARGET, "{name}: reloaded the revocation lists; they apply to new connections"),
+        Err(what) => error!(target: LOG_TARGET,
+            "{name}: {what}; the previous revocation lists stay in use until this is fixed or they expire"
+        ),
+    }
+    reloaded.is_ok()
+}
+
+fn warn_about_revocation_lists(keys: &Keys) {
+    let (name, report) = (keys.family.name(), keys.revocation_report(now_ms()));
+    for problem in report.problems {
+        error!(target: LOG_TARGET, "{name}: {problem}");
+    }
+    for warning in report.warnings {
+        warn!(target: LOG_TARGET, "{name}: {warning}");
+    }
 }
 
 fn warn_about_expiry(keys: &Keys) {

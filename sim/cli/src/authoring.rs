@@ -4,7 +4,6 @@ use std::io::{ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
 
 use quorate_sim::scenario::{self, Scenario};
-use quorate_support::encoding::as_utf8;
 use quorate_support::exit::SimExit;
 use quorate_support::output::{print, usage};
 
@@ -67,7 +66,7 @@ pub fn convert(options: &Convert) -> SimExit {
 /// Returns the text of a file in schema 2, and whether it had to be converted.
 fn converted(file: &Path) -> Result<(String, bool), String> {
     let name = file.display().to_string();
-    let bytes = std::fs::read(file).map(as_utf8).map_err(|e| format!("{name}: {e}"))?;
+    let bytes = source::contents(file)?;
     let (scenario, text) = source::parse(file, &bytes)?;
     if scenario::is_schema_2(text) {
         return Ok((text.to_owned(), false));

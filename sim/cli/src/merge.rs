@@ -4,6 +4,7 @@ use std::path::Path;
 
 use quorate_sim::scenario::Problem;
 use quorate_support::exit::SimExit;
+use quorate_support::input::{self, Limit};
 use quorate_support::output;
 
 use crate::args::Merge;
@@ -37,7 +38,7 @@ pub fn merge(options: &Merge) -> SimExit {
 /// Reads a report. The file holds either the summary alone or the output of `fuzz --json`, which ends with the summary.
 fn read(file: &Path) -> Result<Summary, String> {
     let name = file.display().to_string();
-    let text = std::fs::read_to_string(file).map_err(|e| format!("{name}: {e}"))?;
+    let text = input::read_text(file, Limit::REPORT).map_err(|e| format!("{name}: {e}"))?;
     parse(&name, &text)
 }
 

@@ -16,6 +16,7 @@ use std::time::{Duration, Instant};
 use quorate_sim::catalogue::{self, Row};
 use quorate_sim::scenario::Scenario;
 use quorate_support::exit::SimExit;
+use quorate_support::input::{self, Limit};
 use quorate_support::output::print;
 use quorate_support::output::{self, usage};
 use quorate_support::process;
@@ -297,7 +298,7 @@ fn print_text(options: &Mutants, text: &str) {
 
 /// Reads the results that an earlier call saved for `--resume`. Returns no entries if the file does not exist yet.
 fn read_saved_entries(file: &Path) -> Result<Vec<Entry>, String> {
-    match std::fs::read_to_string(file) {
+    match input::read_text(file, Limit::REPORT) {
         Ok(text) => {
             let mut entries = Vec::new();
             for (n, line) in text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty()) {
@@ -353,7 +354,7 @@ fn kill(options: &Mutants, found: &SearchResult) -> Kill {
 /// Returns whether the run's scenario, serialised and parsed again, reproduces the same result.
 #[must_use]
 pub fn replays(ran: &RunResult, spec: &quorate_sim::RunSpec) -> bool {
-    let text = ran.scenario("again", spec).to_json();
+    let text = ran.scenario("again", spec).to_text();
     let Ok(scenario) = Scenario::parse("again", &text) else { return false };
     findings::differences(&scenario, &seed_run::run(&scenario.spec, None, false)).is_empty()
 }

@@ -4,8 +4,8 @@ use quorate_recording::parts;
 use quorate_sim::Options;
 use quorate_sim::exhaust::Choices;
 use quorate_sim::report::{Picture, plain_text};
-use quorate_support::encoding::as_utf8;
 use quorate_support::exit::SimExit;
+use quorate_support::input::{self, Limit};
 use quorate_support::output::print;
 use quorate_support::output::print_line;
 use quorate_support::output::{self, usage};
@@ -17,7 +17,7 @@ use crate::seed_run::{self, Connections};
 use crate::shown::run_with_output;
 pub use crate::shown::write_diagram;
 use crate::suite::{self, Suite};
-use crate::{exhaust, picture, report};
+use crate::{exhaust, picture, report, source};
 
 /// Runs `quorate sim run`.
 #[must_use]
@@ -66,10 +66,10 @@ pub fn replay(options: &Replay) -> SimExit {
     }
     let name = options.file.display();
     let mut suite = Suite::new(options);
-    let bytes = match std::fs::read(&options.file).map(as_utf8) {
+    let bytes = match source::contents(&options.file) {
         Ok(bytes) => bytes,
         Err(e) => {
-            suite.add_invalid(&options.file, format!("{name}: {e}"));
+            suite.add_invalid(&options.file, e);
             return suite.finish();
         }
     };
@@ -111,9 +111,9 @@ fn replay_recording(options: &Replay, bytes: &[u8]) -> SimExit {
     let first = parts::replay_start(&parts, &options.file, build);
     let next = |steps| {
         let part = parts.iter().find(|part| part.header.steps_before == steps && part.file != first)?;
-        Some((part.file.display().to_string(), std::fs::read(&part.file).ok()?))
+        Some((part.file.display().to_string(), input::read(&part.file, Limit::RECORDING).ok()?))
     };
-    let before = if first == options.file { None } else { std::fs::read(first).ok() };
+    let before = if first == options.file { None } else { input::read(first, Limit::RECORDING).ok() };
     let bytes = before.as_deref().unwrap_or(bytes);
     let mut replayed = match crate::recording::replay::replay(bytes, next, build, trace, facts.as_mut()) {
         Ok(replayed) => replayed,

@@ -6,6 +6,7 @@ use quorate_sim::RunSpec;
 use quorate_sim::exhaust::Choices;
 use quorate_sim::scenario::{self, Expect, Problem, Scenario, VERSION};
 use quorate_support::encoding::as_utf8;
+use quorate_support::input::{self, Limit};
 
 use crate::args;
 use crate::seed_run;
@@ -15,8 +16,14 @@ use crate::seed_run;
 /// # Errors
 /// Fails if the file is unreadable or invalid, or if this build cannot enable the planted bug.
 pub fn file(path: &Path, mutant: Option<&str>) -> Result<Scenario, String> {
-    let bytes = std::fs::read(path).map(as_utf8).map_err(|e| format!("{}: {e}", path.display()))?;
-    read(path, &bytes, mutant).map(|(scenario, _)| scenario)
+    read(path, &contents(path)?, mutant).map(|(scenario, _)| scenario)
+}
+
+/// Reads a scenario file, a choice list or a recording, and converts text to UTF-8.
+pub(crate) fn contents(path: &Path) -> Result<Vec<u8>, String> {
+    let limit_of =
+        |start: &[u8]| if crate::recording::replay::is_recording(start) { Limit::RECORDING } else { Limit::SCENARIO };
+    input::read_by_start(path, limit_of).map(as_utf8).map_err(|e| format!("{}: {e}", path.display()))
 }
 
 /// Parses the contents of a scenario file, and returns the scenario with its text.

@@ -9,7 +9,6 @@ use std::{fs, thread};
 
 use quorate_sim::exhaust::Choices;
 use quorate_sim::report::plain_text;
-use quorate_support::encoding::as_utf8;
 use quorate_support::exit::SimExit;
 use quorate_support::output::{print, print_line, usage};
 use quorate_support::signals::Stop;
@@ -87,9 +86,9 @@ fn replay_file(file: &Path, named: bool, options: &Replay) -> Outcome {
     if !named && fs::metadata(file).is_ok_and(|meta| !meta.is_file()) {
         return Outcome::Skipped("not a regular file");
     }
-    let bytes = match fs::read(file).map(as_utf8) {
+    let bytes = match crate::source::contents(file) {
         Ok(bytes) => bytes,
-        Err(e) => return Outcome::Invalid(format!("{name}: {e}")),
+        Err(e) => return Outcome::Invalid(e),
     };
     if recording::replay::is_recording(&bytes) {
         return Outcome::Invalid(format!("{name}: a recording must be replayed by itself, without other files"));

@@ -53,11 +53,15 @@ pub const NEWER_DRAWS: u64 = 3_000_000;
 /// Seeds from here on also generate the faults of `draw/availability.rs`.
 pub const AVAILABILITY_DRAWS: u64 = 4_000_000;
 
+/// Seeds from here on also generate Keeper's dialect, memory budgets, greedy clients and rate limits.
+pub const EXTENSION_DRAWS: u64 = 5_000_000;
+
 /// The bugs that only seeds from `NEW_DRAWS` onwards can trigger.
 const IN_NEW_DRAWS: &[&str] = &["K13", "Q35", "Q36", "Q44", "Q65"];
 const IN_NEWER_DRAWS: &[&str] =
     &["Q50", "Q52", "Q53", "Q54", "Q55", "Q56", "Q57", "Q58", "Q59", "Q60", "Q61", "Q62", "Q63", "Q64"];
 const IN_AVAILABILITY_DRAWS: &[&str] = &["Q66", "Q67", "Q69", "Q70"];
+const IN_EXTENSION_DRAWS: &[&str] = &["Q83", "Q84", "Q85", "Q86", "Q87", "Q88", "Q89", "Q90"];
 
 impl Row {
     /// Returns the lowest seed that can trigger this bug.
@@ -67,6 +71,7 @@ impl Row {
             id if IN_NEW_DRAWS.contains(&id) => NEW_DRAWS,
             id if IN_NEWER_DRAWS.contains(&id) => NEWER_DRAWS,
             id if IN_AVAILABILITY_DRAWS.contains(&id) => AVAILABILITY_DRAWS,
+            id if IN_EXTENSION_DRAWS.contains(&id) => EXTENSION_DRAWS,
             _ => 0,
         }
     }

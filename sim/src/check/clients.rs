@@ -5,6 +5,7 @@
 //! O(log n) lookup in the model's history checks it, without a search. The `reply_content` module checks the contents
 //! of replies.
 
+pub(super) mod keeper;
 mod replies;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -22,6 +23,7 @@ use super::watch::Watches;
 use super::{Checked, broken, broken_by};
 use crate::fact::EarlierFact;
 use crate::fact::Kind;
+use crate::keeper::{Call, Part, PartResult, is_extension};
 use crate::model::{self, Model, Outcome, Rules, SaslStep};
 
 /// A reply as decoded by its client.
@@ -36,9 +38,20 @@ pub(super) struct Reply<'a> {
     pub(super) body: Option<&'a Response<'a>>,
     /// The raw bytes after the header, if the client kept them.
     pub(super) bytes: Option<&'a [u8]>,
+    /// The request and its results if they belong to Keeper's dialect. `request` and `body` are then `None`.
+    pub(super) keeper: Option<(&'a Call<'a>, &'a [PartResult<'a>])>,
     /// The virtual time at which the request was sent, in ms. `now` is the time of the reply.
     pub(super) sent_ms: Millis,
     pub(super) now: Millis,
+}
+
+/// What a proposal depends on besides the transactions before it.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Proposer {
+    /// The leader's last applied zxid, at which it looks up quotas.
+    pub(super) applied: Zxid,
+    /// The leader's memory budget in bytes, or 0.
+    pub(super) budget: u64,
 }
 
 /// The initial buffer capacity for an encoded request body, in bytes. Most bodies are smaller.
@@ -65,6 +78,8 @@ pub(super) enum ExpectedReply {
 pub(super) struct PendingRequest {
     pub(super) xid: i32,
     pub(super) op: i32,
+    /// Whether the request becomes a transaction if it is served.
+    writes: bool,
     /// The newest zxid that any client knew of when the request was sent.
     pub(super) known_before: Zxid,
     /// The identities of the connection when the request was sent.
@@ -91,6 +106,10 @@ pub(super) struct Conn {
     superseded: bool,
     /// The number of SASL frames that the client has sent.
     sasl_step: u32,
+    /// Whether the connection speaks Keeper's dialect.
+    dialect: bool,
+    /// Whether the server has announced the writes of Keeper's dialect on this connection.
+    keeper_writes: bool,
     pending: VecDeque<PendingRequest>,
     /// The events with zxid -1 (triggered by setWatches) received since the last reply.
     caught_up: Vec<(EventKind, Rc<str>)>,
@@ -111,6 +130,8 @@ pub(super) struct Opened<'a> {
 pub(super) struct PendingWrite {
     pub(super) op: i32,
     body: Vec<u8>,
+    /// Whether the request is in Keeper's dialect, and the server has announced its operations.
+    keeper: bool,
     known_before: Zxid,
     ids: Identities,
     pub(super) decided: Option<(Zxid, Vec<Outcome>, bool)>,
@@ -120,8 +141,8 @@ pub(super) struct PendingWrite {
 pub(super) struct Session {
     /// The highest zxid in any reply to this session.
     pub(super) seen: Zxid,
-    /// The highest xid among the session's committed writes.
-    last_cxid: i32,
+    /// The xid of the session's last committed write.
+    last_cxid: Option<i32>,
     pub(super) writes: BTreeMap<i32, PendingWrite>,
     closing: bool,
     /// The xids of writes sent on a connection that the session had already left.
@@ -140,9 +161,8 @@ pub(super) struct Clients {
     known: Zxid,
     /// Sessions that a leader has proposed to close.
     ending: BTreeSet<SessionId>,
-    /// For each proposed zxid, the leader's last applied zxid at the time of the proposal. Only tracked when quotas are
-    /// enforced.
-    applied_at_proposal: BTreeMap<Zxid, Zxid>,
+    /// The leader's state at each proposal. It is tracked only with enforced quotas or a memory budget.
+    proposers: BTreeMap<Zxid, Proposer>,
     /// The number of reads checked against the model.
     pub(super) reads: u64,
     /// The number of acknowledged writes.
@@ -155,7 +175,7 @@ pub(super) struct Clients {
 
 /// Whether this opcode becomes a transaction.
 fn is_write(code: i32) -> bool {
-    let Some(opcode) = Opcode::of(code) else { return false };
+    let Some(opcode) = Opcode::of(code).filter(|_| !is_extension(code)) else { return false };
     match opcode {
         Opcode::Write(
             WriteOp::Create
@@ -228,6 +248,8 @@ impl Clients {
             left: None,
             superseded: false,
             sasl_step: 0,
+            dialect: false,
+            keeper_writes: false,
             pending: VecDeque::new(),
             caught_up: Vec::new(),
         };
@@ -266,23 +288,41 @@ impl Clients {
             watches.set_sent_ids(conn, c.ids.clone());
         }
         let (ids, known_before) = (c.ids.clone(), self.known);
-        let is_served = expected == ExpectedReply::Served;
-        c.pending.push_back(PendingRequest { xid, op, known_before, ids: ids.clone(), expected });
-        if is_write(op) && is_served {
-            let mut kept = Vec::with_capacity(BODY_CAPACITY);
-            match request {
-                Some(request) => request.encode_body(&mut kept),
-                None => kept.extend_from_slice(body),
-            }
+        let pending = PendingRequest { xid, op, writes: is_write(op), known_before, ids, expected };
+        self.await_reply(conn, pending, false, |kept| match request {
+            Some(request) => request.encode_body(kept),
+            None => kept.extend_from_slice(body),
+        });
+        Ok(())
+    }
+
+    /// Records a request in Keeper's dialect.
+    pub(super) fn on_keeper_request(&mut self, conn: u64, xid: i32, call: &Call<'_>, rules: &Rules) {
+        let Some(c) = self.conns.get_mut(&conn) else { return };
+        c.dialect |= call.is_discovery();
+        let is_announced = c.dialect && (c.keeper_writes || !call.needs_writes());
+        let expected = c.expect_keeper_reply(call, is_announced, rules);
+        let (ids, known_before) = (c.ids.clone(), self.known);
+        let pending = PendingRequest { xid, op: call.op(), writes: call.is_write(), known_before, ids, expected };
+        self.await_reply(conn, pending, is_announced, |kept| call.encode_body(kept));
+    }
+
+    /// Queues a request on its connection. If it becomes a transaction, `encode` supplies the body to compare that with.
+    fn await_reply(&mut self, conn: u64, pending: PendingRequest, keeper: bool, encode: impl FnOnce(&mut Vec<u8>)) {
+        let Some(c) = self.conns.get_mut(&conn) else { return };
+        let PendingRequest { xid, op, known_before, .. } = pending;
+        if pending.writes && pending.expected == ExpectedReply::Served {
             let session = self.sessions.entry(c.session.0).or_default();
             session.closing |= op == Opcode::CloseSession.code();
             if c.superseded {
                 session.stale_xids.insert(xid);
-                return Ok(());
+            } else {
+                let (mut body, ids) = (Vec::with_capacity(BODY_CAPACITY), pending.ids.clone());
+                encode(&mut body);
+                session.writes.insert(xid, PendingWrite { op, body, keeper, known_before, ids, decided: None });
             }
-            session.writes.insert(xid, PendingWrite { op, body: kept, known_before, ids, decided: None });
         }
-        Ok(())
+        c.pending.push_back(pending);
     }
 
     /// Checks the reply to a ping.
@@ -318,11 +358,16 @@ impl Clients {
         broken_by("C6", format!("a client is told that session {session} has expired"), second, earlier)
     }
 
-    /// Records that a leader whose last applied zxid is `applied` proposes `zxid`.
-    pub(super) fn proposed(&mut self, zxid: Zxid, applied: Zxid, rules: &Rules) {
-        if rules.enforce_quota {
-            self.applied_at_proposal.insert(zxid, applied);
+    /// Records the state in which a leader proposes `zxid`.
+    pub(super) fn proposed(&mut self, zxid: Zxid, proposer: Proposer, rules: &Rules) {
+        if rules.enforce_quota || proposer.budget > 0 {
+            self.proposers.insert(zxid, proposer);
         }
+    }
+
+    /// Returns and forgets the state in which a leader proposed `zxid`.
+    pub(super) fn take_proposer(&mut self, zxid: Zxid) -> Proposer {
+        self.proposers.remove(&zxid).unwrap_or_default()
     }
 
     /// Records that a leader has proposed to close this session.
@@ -344,8 +389,13 @@ impl Clients {
 
     /// Checks that a committed transaction is the correct result of its request. The model must be in the state just
     /// before the transaction.
-    pub(super) fn check_committed(&mut self, header: &TxnHeader, txn: &Txn<'_>, model: &Model) -> Checked {
-        let applied = self.applied_at_proposal.remove(&header.zxid).unwrap_or_default();
+    pub(super) fn check_committed(
+        &mut self,
+        header: &TxnHeader,
+        txn: &Txn<'_>,
+        proposer: Proposer,
+        model: &Model,
+    ) -> Checked {
         if header.session == SessionId::NONE && header.kind == WriteOp::Reconfig.code() {
             // This was already checked when it was proposed (`inherited.rs`).
             return Ok(());
@@ -382,8 +432,8 @@ impl Clients {
                 format!("the request was sent on a connection that the session had left: {txn:?}"),
             );
         }
-        let last = session.last_cxid;
-        if header.cxid <= last {
+        // With 64-bit xids, the 31 bits of the cxid wrap around.
+        if let Some(last) = session.last_cxid.filter(|last| header.cxid.wrapping_sub(*last) << 1 <= 0) {
             // A closeSession that was in flight on an old connection still closes the session after it has moved.
             if session.closing && matches!(txn, Txn::CloseSession { .. }) {
                 return Ok(());
@@ -401,13 +451,28 @@ impl Clients {
             return broken_by("C1", what(), known, EarlierFact::about(Kind::Decided, then.0));
         }
         let Some(write) = session.writes.get_mut(&header.cxid) else { return unrequested() };
-        session.last_cxid = header.cxid;
+        session.last_cxid = Some(header.cxid);
         if header.zxid <= write.known_before {
             let second = format!("a client already knew of {} before the request was sent", write.known_before);
             return broken_by("C2", what(), second, EarlierFact::about(Kind::Decided, write.known_before.0));
         }
-        let request = Request::decode(write.op, &write.body).ok();
-        match model.explain(header.session, &write.ids, request.as_ref(), txn, applied) {
+        // Outside the dialect, a multi with its operations is malformed.
+        let call = write.call();
+        let request = call.is_none().then(|| Request::decode(write.op, &write.body).ok()).flatten();
+        let call = call.filter(|_| write.keeper);
+        let Proposer { applied, budget } = proposer;
+        if budget > 0
+            && let Some(call) = call.clone().or_else(|| request.clone().map(as_call))
+            && let Some(judged) = model.explain_refusal(header, &write.ids, &call, txn, (applied, budget))
+        {
+            let earlier = EarlierFact::about(Kind::Proposed, header.zxid.0);
+            return judged.or_else(|why| broken_by("C12", format!("{} as a refusal", what()), why, earlier));
+        }
+        let explained = match &call {
+            Some(call) => model.explain_keeper(header, &write.ids, call, txn, applied),
+            None => model.explain(header.session, &write.ids, request.as_ref(), txn, applied),
+        };
+        match explained {
             Ok(()) => Ok(()),
             Err(why) => {
                 let sequential = matches!(&request, Some(Request::Create(c)) if matches!(c.flags, 2 | 3 | 6));
@@ -430,6 +495,10 @@ impl Clients {
         if let Some(session) = self.sessions.get_mut(&header.session.0)
             && let Some(write) = session.writes.get_mut(&header.cxid)
         {
+            let outcomes = match write.keeper.then(|| write.call()).flatten() {
+                Some(call) => keeper::outcomes_by_part(&call, txn, outcomes),
+                None => outcomes,
+            };
             write.decided = Some((header.zxid, outcomes, matches!(txn, Txn::Multi(_))));
         }
         Ok(())
@@ -456,7 +525,45 @@ impl Clients {
     }
 }
 
+impl PendingWrite {
+    /// Decodes the request if it has an operation that exists only in Keeper's dialect.
+    fn call(&self) -> Option<Call<'_>> {
+        Call::decode(self.op, &self.body, false)
+    }
+}
+
+/// Converts a write of ZooKeeper into the more general form of Keeper's dialect.
+fn as_call(request: Request<'_>) -> Call<'_> {
+    match request {
+        Request::Multi(parts) => Call::Multi(parts.into_iter().map(Part::ZooKeeper).collect()),
+        other => Call::Alone(Part::ZooKeeper(other)),
+    }
+}
+
 impl Conn {
+    fn lacks_authentication(&self, rules: &Rules) -> bool {
+        rules.enforced_auth && !self.ids.iter().any(|id| id.scheme() == if rules.sasl { "sasl" } else { "digest" })
+    }
+
+    /// Returns the reply that a request in Keeper's dialect should get on this connection.
+    fn expect_keeper_reply(&mut self, call: &Call<'_>, is_announced: bool, rules: &Rules) -> ExpectedReply {
+        let (expected, ends) = match call {
+            _ if self.ending => (ExpectedReply::Unanswered, true),
+            _ if self.lacks_authentication(rules) => {
+                (ExpectedReply::Header(Some(Zxid::ZERO), ErrorCode::SessionClosedRequireSaslAuth), true)
+            }
+            Call::Alone(_) if !is_announced => (ExpectedReply::Header(Some(Zxid(-1)), ErrorCode::Unimplemented), true),
+            Call::Multi(_) if self.dialect && !is_announced => {
+                (ExpectedReply::Header(None, ErrorCode::MarshallingError), false)
+            }
+            _ if self.read_only && call.is_write() => (ExpectedReply::Header(None, ErrorCode::NotReadOnly), false),
+            _ if keeper::is_malformed_read(call) => (ExpectedReply::Header(None, ErrorCode::MarshallingError), false),
+            _ => (ExpectedReply::Served, false),
+        };
+        self.ending = ends;
+        expected
+    }
+
     /// Checks that the zxid in a reply header is committed and does not go backwards. The comparison is per session, or
     /// per connection once the session has left this connection.
     fn observe_zxid(&mut self, session: &mut Session, zxid: Zxid, model: &Model, what: impl Fn() -> String) -> Checked {
@@ -518,8 +625,13 @@ impl Conn {
             Some(Request::Sasl { .. }) => return Ok((ExpectedReply::Served, false)),
             _ => {}
         }
-        if rules.enforced_auth && !self.ids.iter().any(|id| id.scheme() == if rules.sasl { "sasl" } else { "digest" }) {
+        if self.lacks_authentication(rules) {
             return Ok((ExpectedReply::Header(Some(Zxid::ZERO), ErrorCode::SessionClosedRequireSaslAuth), true));
+        }
+        // A request that the dialect adds arrives here only if it is malformed.
+        let is_added = op == Opcode::Check.code() || is_extension(op);
+        if self.dialect && is_added && (self.keeper_writes || !Part::needs_writes(op)) {
+            return Ok((ExpectedReply::Header(None, ErrorCode::MarshallingError), false));
         }
         let writes = is_write(op) && op != Opcode::CloseSession.code();
         if self.read_only && (writes || matches!(Opcode::of(op), Some(Opcode::Write(WriteOp::Sync) | Opcode::Check))) {

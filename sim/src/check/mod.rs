@@ -5,16 +5,17 @@
 //! | `epochs` | Z1 Z2 Z3 Z11 Z16 | a durable epoch, ACKEPOCH, each vote, a newly established leader, recovery |
 //! | `log` | Z2 Z4 Z10 Z13 Z14 Z15 Z17 Z18; U1 U2 U3 at recovery | proposal, append, fsync, ACK, truncation, ACK(NEWLEADER), recovery |
 //! | `order` | Z5 Z6 Z8 Z9 Z11 Z12 D1 | a newly established leader, commit, apply |
-//! | `tree` | D3 D4 D5 D7 C10, the model's tree digest | the first commit of each transaction |
+//! | `tree` | D3 D4 D5 D7 D10 C10, the model's tree digest | the first commit of each transaction |
 //! | `state` | D1 D2 D5 D6 D9, whole trees against the model | a changed tree, recovery, a loaded or finished snapshot |
 //! | `storage` | U1 U4 U5 | an acknowledged write, a shrinking durable log, a removed file, a failed log write |
 //! | `backup` | U9 | a changed tree, the end of the run |
-//! | `clients` | C1 C2 C3 C7 C8 C9 C11 | request, reply |
+//! | `clients` | C1 C2 C3 C7 C8 C9 C11 C12 | request, reply |
 //! | `mod` | Z19 U8 | ACKEPOCH, the end of an election, a reported conflict |
 //! | `watch` | C4 C5 | change, watch event, reply |
 //! | `session` | C6 | expiry, a proposed closeSession |
 //! | `outside` | U2 U6, replacing all others; no quorum counts an id twice | every event after a fault beyond the fault model |
 //! | `liveness` | L1 L2 L3 L4 L5 L7 | the state after healing; `crate::world::healing` checks L6, L8 and L3 per request |
+//! | `crate::world::fairness` | L9 L10 | a reply, a closed connection, an expiry, the end of a server's turn |
 //! | `crate::durability` | Z13 Z14, against the bytes on disk | each acknowledgement, recovery |
 //! | `crate::erasure` | U7, also beyond the fault model | ACK(NEWLEADER) |
 //!
@@ -72,7 +73,7 @@ use crate::model::Model;
 use crate::observe::{Check, DiskFault, Down, Obs, Observation, Violation};
 use crate::quorum::Quorum;
 use crate::spec::{FaultKind, RunSpec};
-use clients::{Clients, Opened, Reply};
+use clients::{Clients, Opened, Proposer, Reply};
 use proposals::ProposalTree;
 pub use reply_counts::ReplyCounts;
 use watch::Watches;
@@ -156,6 +157,8 @@ pub struct Checks {
     impostor: Option<usize>,
     /// The ids of invariants whose violations are not reported.
     skip: Vec<String>,
+    /// The memory budget of each server in bytes, or 0.
+    budgets: Vec<u64>,
 }
 
 /// The faults that can make a server slow to notice a hung disk.
@@ -186,6 +189,7 @@ impl Checks {
             injected: BTreeSet::new(),
             impostor: crate::setup::impostor(spec),
             skip: spec.checks.skip.clone(),
+            budgets: (0..spec.servers()).map(|n| spec.limits.memory_budget_of(n)).collect(),
         };
         checks.clients.wait_ms = if spec.limits.requests > 0 { spec.limits.request_wait_ms } else { 0 };
         checks.proposals.epoch_len = crate::setup::epoch_len(spec);
@@ -255,7 +259,8 @@ impl Checks {
             Event::Acked(zxid) => log::acked(g, n, *zxid),
             Event::Proposed { zxid, hash, record } => {
                 session::proposed(g, n, record, &mut self.clients, &self.model)?;
-                self.clients.proposed(*zxid, g.zxid(g.servers[n].applied), self.model.rules());
+                let proposer = Proposer { applied: g.zxid(g.servers[n].applied), budget: self.budgets[n] };
+                self.clients.proposed(*zxid, proposer, self.model.rules());
                 inherited::proposed(g, n, *zxid, record)?;
                 log::proposed(g, n, *zxid, *hash, record)
             }
@@ -482,6 +487,7 @@ impl Checks {
             Obs::Unkept { invariant, event, lacks, .. } => {
                 broken(invariant, format!("the server reports {event:?}"), (*lacks).to_owned())
             }
+            Obs::Unfair { invariant, happened, rule, .. } => broken(invariant, (*happened).into(), (*rule).into()),
             Obs::Mended { node } => {
                 self.proposals.servers[*node].corrupted = false;
                 Ok(())
@@ -522,13 +528,31 @@ impl Checks {
             Obs::Replied { conn, xid, request, zxid, err, body, bytes, asked_ms, .. } => {
                 let (conn, xid, zxid, err, asked_ms) = (*conn, *xid, *zxid, *err, *asked_ms);
                 let (request, body, bytes) = (Some(*request), *body, *bytes);
-                self.replied(&Reply { conn, xid, request, zxid, err, body, bytes, sent_ms: asked_ms, now: o.time_ms })
+                let (keeper, now) = (None, o.time_ms);
+                self.replied(&Reply { conn, xid, request, zxid, err, body, bytes, keeper, sent_ms: asked_ms, now })
             }
             Obs::RepliedNonsense { conn, xid, zxid, err, bytes, asked_ms, .. } => {
                 let (conn, xid, zxid, err, asked_ms) = (*conn, *xid, *zxid, *err, *asked_ms);
                 let (request, body, bytes) = (None, None, Some(*bytes));
-                self.replied(&Reply { conn, xid, request, zxid, err, body, bytes, sent_ms: asked_ms, now: o.time_ms })
+                let (keeper, now) = (None, o.time_ms);
+                self.replied(&Reply { conn, xid, request, zxid, err, body, bytes, keeper, sent_ms: asked_ms, now })
             }
+            Obs::AskedKeeper { conn, xid, call, .. } => {
+                self.clients.on_keeper_request(*conn, *xid, call, self.model.rules());
+                Ok(())
+            }
+            Obs::RepliedKeeper { conn, xid, call, zxid, err, results, asked_ms, .. } => self.replied(&Reply {
+                conn: *conn,
+                xid: *xid,
+                request: None,
+                zxid: *zxid,
+                err: *err,
+                body: None,
+                bytes: None,
+                keeper: Some((call, results)),
+                sent_ms: *asked_ms,
+                now: o.time_ms,
+            }),
             Obs::Ponged { conn, zxid, .. } => self.clients.on_ping_reply(*conn, *zxid, &self.model, &mut self.watches),
             Obs::Watch { conn, zxid, kind, path, .. } => {
                 self.clients.event(*conn, *zxid, *kind, path, &mut self.watches)
@@ -595,6 +619,7 @@ impl Check for Checks {
         let node = match what.what {
             Obs::Server { node, .. }
             | Obs::Unkept { node, .. }
+            | Obs::Unfair { node, .. }
             | Obs::Voted { node, .. }
             | Obs::Stopped { node, .. }
             | Obs::Attached { node, .. } => Some(node),

@@ -7,7 +7,7 @@ use quorate_core::ids::Zxid;
 use quorate_core::wire::client::{EventKind, MultiResult, Request, Response};
 use quorate_core::wire::opcode::{Opcode, ReadOp, WriteOp};
 
-use super::clients::{PendingRequest, Reply, Session};
+use super::clients::{PendingRequest, Reply, Session, keeper};
 use super::watch::{Mode, Watches, modes_of};
 use crate::model::{Model, Outcome, WatchList, makes_ephemeral, part_code, shown};
 
@@ -146,7 +146,9 @@ pub(super) fn check_write(
         return Err(("C2", format!("the write was committed at {zxid}")));
     }
     // The log records error -112, but the session's server reports -120 to the client (docs/protocol/client.md 2.6).
-    let upgrades = local && reply.request.is_some_and(makes_ephemeral);
+    let upgrades = local
+        && (reply.request.is_some_and(makes_ephemeral)
+            || reply.keeper.is_some_and(|(call, _)| keeper::needs_global_session(call)));
     let reported_code = |code: ErrorCode| match code {
         ErrorCode::SessionExpired if upgrades => ErrorCode::EphemeralOnLocalSession,
         code => code,
@@ -154,6 +156,11 @@ pub(super) fn check_write(
     let valid = match (reply.body, outcomes.as_slice()) {
         (None, [Outcome::Error(code)]) if !multi => reported_code(*code) == reply.err,
         _ if reply.err != ErrorCode::Ok => false,
+        (_, outcomes) if reply.keeper.is_some() => reply.keeper.is_some_and(|(call, results)| {
+            let mut all = call.parts().iter().zip(results).zip(outcomes);
+            results.len() == outcomes.len()
+                && all.all(|((part, result), outcome)| keeper::reports(part, result, outcome, reported_code))
+        }),
         (Some(Response::Multi(results)), outcomes) if multi => {
             let Some(Request::Multi(parts)) = reply.request else {
                 return Err(("C2", "the request was not a multi".into()));

@@ -7,6 +7,7 @@ use quorate_core::wire::client::{EventKind, MultiResult, Request, Response};
 use quorate_core::wire::opcode::{Opcode, ReadOp, WriteOp};
 
 use super::clients::{ExpectedReply, PendingRequest, Reply};
+use crate::keeper::{Call, Part, PartResult};
 
 /// The number of checked replies by operation name and error code (0 for success).
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -78,6 +79,23 @@ const fn part_name(code: i32) -> &'static str {
     }
 }
 
+/// The name of an op inside a multi or multiRead in Keeper's dialect.
+const fn keeper_part_name(part: &Part<'_>) -> &'static str {
+    match part {
+        Part::ZooKeeper(Request::Exists { .. }) => "multiRead: exists",
+        Part::ZooKeeper(Request::GetChildren2 { .. }) => "multiRead: getChildren2",
+        Part::ZooKeeper(request) => part_name(request.op()),
+        Part::FilteredList { .. } => "multiRead: filteredList",
+        Part::ListWithData { .. } => "multiRead: listWithData",
+        Part::ListRecursive { .. } => "multiRead: listRecursive",
+        Part::CheckNotExists { .. } => "multi: checkNotExists",
+        Part::CreateIfNotExists(_) => "multi: createIfNotExists",
+        Part::RemoveRecursive { .. } => "multi: removeRecursive",
+        Part::CheckStat { .. } => "multi: checkStat",
+        Part::TryRemove { .. } => "multi: tryRemove",
+    }
+}
+
 impl ReplyCounts {
     /// Iterates over the operation names, error codes and counts.
     pub fn iter(&self) -> impl Iterator<Item = (&'static str, i32, u64)> {
@@ -115,7 +133,24 @@ impl ReplyCounts {
         self.count("connect: session is gone", ErrorCode::SessionExpired);
     }
 
+    fn keeper_reply(&mut self, call: &Call<'_>, err: ErrorCode, results: &[PartResult<'_>]) {
+        let whole = match call {
+            Call::Alone(part) if part.setting().is_some() => "getData of a Keeper setting",
+            Call::Alone(Part::ZooKeeper(_)) => "check in Keeper's dialect",
+            Call::Alone(part) => return self.count(part.name(), err),
+            Call::Multi(_) => "multi in Keeper's dialect",
+            Call::MultiRead(_) => "multiRead in Keeper's dialect",
+        };
+        self.count(whole, err);
+        for (part, result) in call.parts().iter().zip(results).filter(|_| !matches!(call, Call::Alone(_))) {
+            self.count(keeper_part_name(part), result.as_ref().err().copied().unwrap_or(ErrorCode::Ok));
+        }
+    }
+
     pub(super) fn reply(&mut self, p: &PendingRequest, reply: &Reply<'_>) {
+        if let Some((call, results)) = reply.keeper {
+            return self.keeper_reply(call, reply.err, results);
+        }
         self.count(name(p.op), reply.err);
         if reply.request.is_none() && reply.err == ErrorCode::MarshallingError {
             self.count("undecodable body", reply.err);

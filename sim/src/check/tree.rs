@@ -1,10 +1,11 @@
-//! Checks the effect of each committed transaction: D3 stats, D4 structure, D5 ephemerals and C10 identity. Also
-//! computes the model's tree digest for D1.
+//! Checks the effect of each committed transaction: D3 stats, D4 structure, D5 ephemerals, D10 the memory budget and
+//! C10 identity. Also computes the model's tree digest for D1.
 //!
 //! The model applies each transaction once, when it is committed. A transaction that contradicts the model's tree fails
 //! here.
 
 use bytes::Bytes;
+use quorate_core::ids::Zxid;
 use quorate_core::wire::txn::decode_record;
 
 use super::clients::Clients;
@@ -13,7 +14,18 @@ use super::watch::Watches;
 use super::{Checked, broken, broken_by};
 use crate::fact::EarlierFact;
 use crate::fact::Kind;
-use crate::model::Model;
+use crate::model::{Estimate, Model};
+
+/// Checks that a transaction does not grow the tree beyond the budget of the leader that proposed it. A tree that is
+/// already beyond it may stay so.
+fn check_budget(zxid: Zxid, before: Estimate, after: Estimate, budget: u64) -> Checked {
+    if after.bytes <= (before.bytes + after.slack).max(budget + after.slack) {
+        return Ok(());
+    }
+    let first = format!("{zxid} grows the tree from {} to {} bytes", before.bytes, after.bytes);
+    let second = format!("the memory budget of its leader is {budget} bytes");
+    broken_by("D10", first, second, EarlierFact::about(Kind::Proposed, zxid.0))
+}
 
 /// Applies newly committed transactions to the model in order, and checks each client write against its request.
 pub(super) fn committed(
@@ -34,7 +46,9 @@ pub(super) fn committed(
         if header.zxid != zxid {
             return broken("Z4", format!("{zxid} was proposed"), format!("its record has zxid {}", header.zxid));
         }
-        clients.check_committed(&header, &txn, model)?;
+        let proposer = clients.take_proposer(zxid);
+        clients.check_committed(&header, &txn, proposer, model)?;
+        let before = (proposer.budget > 0).then(|| model.estimate());
         let applied = match model.apply(&header, &txn) {
             Ok(applied) => applied,
             Err(why) => {
@@ -43,6 +57,9 @@ pub(super) fn committed(
                 return broken_by(id, format!("{zxid} is committed: {header:?} {txn:?}"), why, earlier);
             }
         };
+        if let Some(before) = before {
+            check_budget(zxid, before, model.estimate(), proposer.budget)?;
+        }
         entry.digest = model.digest();
         if let Some(digest) = digest.filter(|d| d.version == 2)
             && digest.digest != entry.digest

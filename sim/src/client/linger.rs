@@ -12,6 +12,7 @@ use quorate_core::jute::{JStr, Reader};
 use quorate_core::wire::client::{EventKind, ReplyHeader, Request, Response, WatcherEvent, xid};
 use quorate_core::wire::opcode::Opcode;
 
+use super::keeper::Dialect;
 use super::receive::decode_request;
 use super::{Client, ClientCtx, PendingRequest, State};
 use crate::fact::Origin;
@@ -46,7 +47,8 @@ impl Client {
         let free = self.state == State::Attached
             && self.connection.pending.is_empty()
             && self.connection.pings == 0
-            && self.abandoned.is_none();
+            && self.abandoned.is_none()
+            && !matches!(self.connection.dialect, Dialect::Keeper { .. });
         if self.behaviour.lingering == 0 || !free || self.connection.read_only.is_some() || self.leaving.is_some() {
             return false;
         }
@@ -62,6 +64,7 @@ impl Client {
         let (pending, inbuf) = (VecDeque::new(), std::mem::take(&mut self.connection.inbuf));
         self.abandoned = Some(Abandoned { conn, name: self.connection.name, pending, inbuf, next: 0, until });
         self.conn = None;
+        self.connection.dialect = Dialect::Undecided;
         self.state = State::Down(ctx.now + self.behaviour.linger.below(20_000));
         true
     }
@@ -90,14 +93,15 @@ impl Client {
             _ => Request::SetData { path: path(), data: Some(b"moved"), version: -1 },
         };
         self.next_xid += 1;
-        let mut frame = Vec::from(self.next_xid.to_be_bytes());
+        let xid = self.next_xid as i32;
+        let mut frame = Vec::from(xid.to_be_bytes());
         frame.extend_from_slice(&request.op().to_be_bytes());
         request.encode_body(&mut frame);
         ctx.actions.send_abandoned.extend_from_slice(&(frame.len() as i32).to_be_bytes());
         ctx.actions.send_abandoned.extend_from_slice(&frame);
-        let (conn, client, session, xid) = (left.name, self.number, self.session.id, self.next_xid);
+        let (conn, client, session) = (left.name, self.number, self.session.id);
         let seq = ctx.monitor.observe(Obs::Asked { conn, client, session, xid, request: &request });
-        left.pending.push_back(PendingRequest { frame, at: ctx.now, seq, listed: None });
+        left.pending.push_back(PendingRequest { frame, xid: self.next_xid, at: ctx.now, seq, listed: None });
     }
 
     /// Closes the old connection, if there is one.

@@ -36,8 +36,8 @@ impl Client {
     }
 
     fn send_token(&mut self, token: &[u8], ctx: &mut ClientCtx<'_, '_>) {
-        self.next_xid += 1;
-        self.send_request(self.next_xid, &Request::Sasl { token: Some(token) }, ctx);
+        let xid = self.take_xid();
+        self.send_request(xid, &Request::Sasl { token: Some(token) }, ctx);
     }
 
     /// Handles a SASL token from the server. `None` means that authentication was rejected.
@@ -45,7 +45,7 @@ impl Client {
         let login = std::mem::take(&mut self.connection.login);
         let (SaslState::Begun(nonce), Some(challenge)) = (&login, token) else {
             if login.is_in_progress() && token.is_some() {
-                self.restore_watches(ctx);
+                self.on_authenticated(ctx);
             }
             return;
         };

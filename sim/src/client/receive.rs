@@ -5,7 +5,8 @@ use quorate_core::jute::Reader;
 use quorate_core::wire::client::{EventKind, ReplyHeader, Request, Response, Undecodable, WatcherEvent, xid};
 use quorate_core::wire::opcode::{Opcode, ReadOp};
 
-use super::{Client, ClientCtx, State};
+use super::keeper::short_xid;
+use super::{Client, ClientCtx, PendingRequest, State};
 use crate::answer::{Answer, error_of};
 use crate::fact::Origin;
 use crate::observe::Obs;
@@ -21,11 +22,14 @@ pub(super) fn decode_request(frame: &[u8]) -> (i32, &[u8], Result<Request<'_>, U
 impl Client {
     pub(super) fn frame(&mut self, frame: &[u8], ctx: &mut ClientCtx<'_, '_>) {
         let mut reader = Reader::new(frame);
+        let upper = self.behaviour.wide_xids.then(|| reader.i32().unwrap_or_default());
         let Ok(header) = ReplyHeader::decode(&mut reader) else { return self.disconnect(ctx) };
-        let body = &frame[ReplyHeader::LEN..];
-        match header.xid {
-            xid::EVENT => self.event(&header, body, ctx),
-            xid::PING => {
+        let body = reader.rest();
+        let whole_xid = upper.map_or(header.xid.into(), |upper| i64::from(upper) << 32 | i64::from(header.xid as u32));
+        let oldest = self.connection.pending.front().map(|pending| pending.xid);
+        match i32::try_from(whole_xid) {
+            Ok(xid::EVENT) => self.event(&header, body, ctx),
+            Ok(xid::PING) => {
                 self.connection.pings = self.connection.pings.saturating_sub(1);
                 if header.err != ErrorCode::Ok {
                     // The ping was rejected because the client has not authenticated.
@@ -34,7 +38,12 @@ impl Client {
                 self.session.seen = self.session.seen.max(header.zxid);
                 ctx.monitor.observe(Obs::Ponged { conn: self.connection.name, client: self.number, zxid: header.zxid });
             }
-            _ => self.reply(&header, body, ctx),
+            // The checks see only the short xid.
+            _ if upper.is_some() && oldest != Some(whole_xid) => {
+                let text = format!("a reply has the xid {whole_xid}, and the oldest unanswered request has {oldest:?}");
+                self.report_malformed("C1", &text, ctx);
+            }
+            _ => self.reply(&ReplyHeader { xid: short_xid(whole_xid), ..header }, body, ctx),
         }
     }
 
@@ -72,11 +81,14 @@ impl Client {
 
     fn reply(&mut self, header: &ReplyHeader, body: &[u8], ctx: &mut ClientCtx<'_, '_>) {
         let Some(pending) = self.connection.pending.pop_front() else { return self.disconnect(ctx) };
-        let (op, _, request) = decode_request(&pending.frame);
+        let (op, request_body, request) = decode_request(&pending.frame);
         let (conn, client, session) = (self.connection.name, self.number, self.session.id);
         let (xid, zxid, err, asked_ms, asked_seq) =
             (header.xid, header.zxid, header.err, (pending.at / 1000) as i64, pending.seq);
         self.replies += 1;
+        if let Some(call) = self.connection.dialect.decode(op, request_body) {
+            return self.keeper_reply(&pending, &call, header, body, ctx);
+        }
         let Ok(request) = request else {
             self.answers.extend(pending.listed.map(|i| (i, Answer::of(err, None))));
             ctx.monitor.observe(Obs::RepliedNonsense { conn, client, xid, zxid, err, bytes: body, asked_ms });
@@ -96,11 +108,7 @@ impl Client {
             None => None,
         };
         if error_of(err, response) == ErrorCode::Ok && self.drops_reply(&request, ctx) {
-            self.replies -= 1;
-            self.answers.extend(pending.listed.map(|i| (i, Answer::connection_loss())));
-            ctx.monitor
-                .note(Origin::Client(client as u32), format_args!("loses the connection and the reply to xid {xid}"));
-            return self.disconnect(ctx);
+            return self.lose_reply(&pending, xid, ctx);
         }
         self.answers.extend(pending.listed.map(|i| (i, Answer::of(err, response))));
         ctx.monitor.observe(Obs::Replied {
@@ -124,6 +132,9 @@ impl Client {
         {
             self.chooser.created(path);
         }
+        if let (Request::GetData { path: Some(path), .. }, Some(Response::Data { stat, .. })) = (&request, response) {
+            self.chooser.saw(path, stat);
+        }
         if let (Request::Sasl { .. }, Some(Response::Token(token))) = (&request, response) {
             self.on_sasl_token(*token, ctx);
         }
@@ -143,8 +154,17 @@ impl Client {
         }
     }
 
+    /// Closes the connection as if a reply had not arrived.
+    pub(super) fn lose_reply(&mut self, pending: &PendingRequest, xid: i32, ctx: &mut ClientCtx<'_, '_>) {
+        self.replies -= 1;
+        self.answers.extend(pending.listed.map(|i| (i, Answer::connection_loss())));
+        let who = Origin::Client(self.number as u32);
+        ctx.monitor.note(who, format_args!("loses the connection and the reply to xid {xid}"));
+        self.disconnect(ctx);
+    }
+
     /// Records the watches that a request set or removed.
-    fn note(&mut self, request: &Request<'_>, err: ErrorCode) {
+    pub(super) fn note(&mut self, request: &Request<'_>, err: ErrorCode) {
         let ok = err == ErrorCode::Ok;
         let (list, path) = match request {
             Request::GetData { path: Some(path), watch: true } if ok => (0, path),

@@ -4,6 +4,7 @@ use quorate_core::ids::SessionId;
 use quorate_core::wire::client::Request;
 
 use super::{Client, ClientCtx, State};
+use crate::keeper::{Call, Part};
 use crate::workload::{Kind, Op};
 
 /// A rule that closes a client's connection instead of delivering the reply to a committed write.
@@ -22,13 +23,8 @@ pub(crate) struct DroppedReplies {
 }
 
 impl DroppedReplies {
-    fn matches(&self, client: usize, request: &Request<'_>) -> bool {
-        let Some((name, path)) = write_of(request) else { return false };
-        let is_below = |path: Option<&str>| path.is_some_and(|path| path.starts_with(&self.prefix));
-        let on_path = match request {
-            Request::Multi(parts) => parts.iter().filter_map(write_of).any(|(_, path)| is_below(path)),
-            _ => is_below(path),
-        };
+    fn matches(&self, client: usize, name: &str, paths: &[&str]) -> bool {
+        let on_path = paths.iter().any(|path| path.starts_with(&self.prefix));
         self.left > 0 && on_path && self.clients.contains(&client) && self.op.as_deref().is_none_or(|op| op == name)
     }
 }
@@ -70,7 +66,7 @@ impl Client {
 
     /// Sends the request that ends the session, if a fault has asked for that.
     pub(super) fn send_expiry(&mut self, ctx: &mut ClientCtx<'_, '_>) {
-        if self.agenda.expiring && !self.connection.closing && !self.connection.login.is_in_progress() {
+        if self.agenda.expiring && !self.connection.closing && !self.connection.is_starting() {
             self.connection.closing = true;
             self.send_op(&Op::new(Kind::Close, ""), ctx);
         }
@@ -78,7 +74,31 @@ impl Client {
 
     /// Returns whether a fault drops the reply to this successful request.
     pub(super) fn drops_reply(&self, request: &Request<'_>, ctx: &mut ClientCtx<'_, '_>) -> bool {
-        let Some(rule) = ctx.dropped.iter_mut().find(|rule| rule.matches(self.number, request)) else { return false };
+        let Some((name, path)) = write_of(request).filter(|_| !ctx.dropped.is_empty()) else { return false };
+        let paths: Vec<&str> = match request {
+            Request::Multi(parts) => parts.iter().filter_map(|part| write_of(part)?.1).collect(),
+            _ => path.into_iter().collect(),
+        };
+        self.drops(name, &paths, ctx)
+    }
+
+    /// Like [`Client::drops_reply`]. The writes of Keeper's dialect count as creates and deletes.
+    pub(super) fn drops_keeper_reply(&self, call: &Call<'_>, ctx: &mut ClientCtx<'_, '_>) -> bool {
+        let writes = call.parts().iter().filter_map(|part| match part {
+            Part::ZooKeeper(request) => write_of(request),
+            Part::CreateIfNotExists(_) => Some(("create", part.extension_path())),
+            Part::RemoveRecursive { .. } | Part::TryRemove { .. } => Some(("delete", part.extension_path())),
+            _ => None,
+        });
+        let (names, paths): (Vec<&str>, Vec<&str>) = writes.filter_map(|(name, path)| Some((name, path?))).unzip();
+        let name = if matches!(call, Call::Multi(_)) { Some(&"multi") } else { names.first() };
+        name.is_some_and(|name| self.drops(name, &paths, ctx))
+    }
+
+    fn drops(&self, name: &str, paths: &[&str], ctx: &mut ClientCtx<'_, '_>) -> bool {
+        let Some(rule) = ctx.dropped.iter_mut().find(|rule| rule.matches(self.number, name, paths)) else {
+            return false;
+        };
         (rule.left, rule.hit) = (rule.left - 1, true);
         true
     }

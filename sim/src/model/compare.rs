@@ -29,12 +29,12 @@ struct StoredZnode<'a> {
 }
 
 /// Returns whether each server writes this znode locally, so that its contents cannot be compared.
-fn is_local(path: &str) -> bool {
+pub(super) fn is_local(path: &str) -> bool {
     path == "/zookeeper/config"
 }
 
 /// Returns whether this is a quota statistics znode, whose data changes without a transaction of its own.
-fn is_usage(path: &str) -> bool {
+pub(super) fn is_usage(path: &str) -> bool {
     path.strip_prefix(QUOTA).is_some_and(|rest| rest.ends_with("/zookeeper_stats"))
 }
 

@@ -1,6 +1,9 @@
 //! Computes the transaction that a write must produce, from the request and the tree before it (docs/protocol/client.md
 //! 4 to 6).
 
+pub(super) mod keeper;
+mod memory;
+
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
@@ -15,6 +18,7 @@ use quorate_core::wire::txn::{CreateMode, SubTxn, Txn};
 use super::acl::{permits, stored_acl};
 use super::path::{split, valid_path};
 use super::{Model, State, next_version};
+pub use memory::Estimate;
 
 /// The transaction that one write should produce.
 #[derive(Debug)]
@@ -36,9 +40,14 @@ struct Projection<'a> {
     global: bool,
     /// The leader's last applied zxid, at which quotas are looked up.
     applied: i64,
+    /// The zxid and the time of the transaction, which a check of a stat sees after earlier operations.
+    stamp: (i64, i64),
 }
 
-impl Projection<'_> {
+impl<'a> Projection<'a> {
+    fn new(model: &'a Model, session: SessionId, applied: Zxid, stamp: (i64, i64)) -> Self {
+        Self { model, changed: BTreeMap::new(), global: model.is_alive(session), applied: applied.0, stamp }
+    }
     fn get(&self, path: &str) -> Option<&State> {
         let path = if path.is_empty() { "/" } else { path };
         match self.changed.get(path) {
@@ -55,6 +64,7 @@ impl Projection<'_> {
         self.changed.insert(path.into(), state);
     }
     fn take_effect(&mut self, want: &ExpectedTxn, session: SessionId) {
+        let (zxid, time) = self.stamp;
         match want {
             ExpectedTxn::Create { path, data, acl, mode, .. } => {
                 let owner = match mode {
@@ -67,19 +77,21 @@ impl Projection<'_> {
                     self.edit(parent, |s| {
                         s.created += 1;
                         s.children += 1;
+                        s.pzxid = zxid;
                     });
                 }
-                self.changed.insert(path.clone(), Some(State::born(0, 0, data.clone(), acl.clone(), owner)));
+                self.changed.insert(path.clone(), Some(State::born(zxid, time, data.clone(), acl.clone(), owner)));
             }
             ExpectedTxn::Delete(path) => {
                 if let Some((parent, _)) = split(path) {
-                    self.edit(parent, |s| s.children -= 1);
+                    self.edit(parent, |s| (s.children, s.pzxid) = (s.children - 1, zxid));
                 }
                 self.changed.insert(path.clone(), None);
             }
             ExpectedTxn::SetData { path, version, data } => self.edit(path, |s| {
                 s.version = *version;
                 s.data = data.clone();
+                (s.mzxid, s.mtime) = (zxid, time);
             }),
             ExpectedTxn::SetAcl { path, acl, version } => self.edit(path, |s| {
                 s.acl = acl.clone().into();
@@ -117,7 +129,7 @@ impl Model {
             _ => {}
         }
         let global = self.is_alive(session);
-        let mut view = Projection { model: self, changed: BTreeMap::new(), global, applied: applied.0 };
+        let mut view = Projection::new(self, session, applied, (0, 0));
         // Create flags are validated before the session (docs/protocol/client.md 4.1).
         if let Some(Request::Create(c)) = request
             && let Err(code) = view.mode(c, false)
@@ -352,8 +364,7 @@ impl Projection<'_> {
 
     fn delete(&self, path: Option<&str>, version: i32, ids: &[Id<'_>]) -> Prediction {
         let path = path.ok_or(ErrorCode::MarshallingError)?;
-        let special = matches!(path, "/" | "/zookeeper" | "/zookeeper/quota" | "/zookeeper/config");
-        if special || path.contains('\0') {
+        if is_reserved(path) || path.contains('\0') {
             return Err(ErrorCode::BadArguments);
         }
         let (parent, _) = split(path).ok_or(ErrorCode::BadArguments)?;
@@ -365,6 +376,11 @@ impl Projection<'_> {
         }
         Ok(ExpectedTxn::Delete(path.to_string()))
     }
+}
+
+/// Returns whether this is one of the znodes that cannot be deleted.
+fn is_reserved(path: &str) -> bool {
+    matches!(path, "/" | "/zookeeper" | "/zookeeper/quota" | "/zookeeper/config")
 }
 
 /// Checks that the expected version is the current one or -1, and returns the next version.

@@ -1,5 +1,7 @@
 //! Computes the expected result of a read at the zxid in its reply header (docs/protocol/client.md 3 to 6).
 
+mod keeper;
+
 use std::cmp::Ordering;
 
 use quorate_core::error::ErrorCode;

@@ -11,6 +11,7 @@ use quorate_core::wire::txn::{Txn, decode_record};
 
 use super::server_state::ROLES;
 use crate::fact::{Fact, Kind, Origin, epoch_text, zxid_text};
+use crate::keeper::{Call, Part, first_error};
 use crate::observe::{Down, Obs};
 use crate::spec::FaultSpec;
 use crate::time::Micros;
@@ -218,6 +219,17 @@ pub(super) fn observation(at: Micros, what: &Obs<'_>) -> Option<Fact> {
             let text = format!("is answered #{xid} at {}: {err:?}", z(*zxid));
             (client(*c), Kind::Replied, [i64::from(*xid), zxid.0, i64::from(err.code()), *asked_ms], text)
         }
+        Obs::AskedKeeper { client: c, xid, call, .. } => {
+            (client(*c), Kind::Asked, [i64::from(*xid), 0, 0, 0], format!("asks #{xid} {}", describe_call(call)))
+        }
+        Obs::RepliedKeeper { client: c, xid, zxid, err, results, asked_ms, .. } => {
+            let outcome = match first_error(*err, results) {
+                ErrorCode::Ok => "ok".into(),
+                err => format!("{err:?}"),
+            };
+            let text = format!("is answered #{xid} at {}: {outcome}", z(*zxid));
+            (client(*c), Kind::Replied, [i64::from(*xid), zxid.0, i64::from(err.code()), *asked_ms], text)
+        }
         Obs::Ponged { client: c, zxid, .. } => {
             (client(*c), Kind::Ponged, [zxid.0, 0, 0, 0], format!("receives a ping reply at {}", z(*zxid)))
         }
@@ -232,6 +244,7 @@ pub(super) fn observation(at: Micros, what: &Obs<'_>) -> Option<Fact> {
         | Obs::Disk { .. }
         | Obs::Voted { .. }
         | Obs::Unkept { .. }
+        | Obs::Unfair { .. }
         | Obs::FoundProposed { .. }
         | Obs::Mended { .. }
         | Obs::Unlinked { .. } => return None,
@@ -321,8 +334,8 @@ pub(super) fn describe_request(request: &Request<'_>) -> String {
         Request::Sync { path } => named("sync", path),
         Request::Ping => "ping".into(),
         Request::Check { path, version } => versioned(named("check", path), *version),
-        Request::Multi(parts) => multi("multi", parts),
-        Request::MultiRead(parts) => multi("multiRead", parts),
+        Request::Multi(parts) => multi("multi", parts, describe_request),
+        Request::MultiRead(parts) => multi("multiRead", parts, describe_request),
         Request::Reconfig { .. } => "reconfig".into(),
         Request::CheckWatches { path, .. } => named("checkWatches", path),
         Request::RemoveWatches { path, .. } => named("removeWatches", path),
@@ -340,6 +353,30 @@ pub(super) fn describe_request(request: &Request<'_>) -> String {
     }
 }
 
+/// Describes a request in Keeper's dialect.
+pub(super) fn describe_call(call: &Call<'_>) -> String {
+    match call {
+        Call::Alone(part) => describe_part(part),
+        Call::Multi(parts) => multi("multi", parts, describe_part),
+        Call::MultiRead(parts) => multi("multiRead", parts, describe_part),
+    }
+}
+
+fn describe_part(part: &Part<'_>) -> String {
+    let named = format!("{} {}", part.name(), part.extension_path().unwrap_or_default());
+    match part {
+        Part::ZooKeeper(request) => describe_request(request),
+        Part::CreateIfNotExists(_) => named,
+        Part::FilteredList { watch, filter, .. } | Part::ListWithData { watch, filter, .. } => {
+            watched(format!("{named} {filter:?}"), *watch)
+        }
+        Part::CheckNotExists { version, .. } | Part::CheckStat { version, .. } | Part::TryRemove { version, .. } => {
+            versioned(named, *version)
+        }
+        Part::RemoveRecursive { limit, .. } | Part::ListRecursive { limit, .. } => format!("{named} limit {limit}"),
+    }
+}
+
 fn versioned(text: String, version: i32) -> String {
     if version < 0 { text } else { format!("{text} if version {version}") }
 }
@@ -351,8 +388,8 @@ fn watched(text: String, watch: bool) -> String {
 /// The maximum number of a multi's operations that are listed.
 const MAX_LISTED_OPS: usize = 3;
 
-fn multi(name: &str, parts: &[Request<'_>]) -> String {
-    let mut text: Vec<String> = parts.iter().take(MAX_LISTED_OPS).map(describe_request).collect();
+fn multi<T>(name: &str, parts: &[T], describe: impl Fn(&T) -> String) -> String {
+    let mut text: Vec<String> = parts.iter().take(MAX_LISTED_OPS).map(describe).collect();
     if parts.len() > MAX_LISTED_OPS {
         text.push(format!("{} more", parts.len() - MAX_LISTED_OPS));
     }

@@ -63,6 +63,9 @@ triggers! {
     Healed "the fault period ends",
     End "the run ends normally",
     Transfer "a leader transfer or shutdown is requested",
+    Refusal "a write is refused in a run with a memory budget",
+    Turns "a server with a budget of work per turn answers a greedy client",
+    RateLimit "a server with a rate limit answers a client",
 }
 
 /// An invariant with a short statement of it. docs/guarantees.md has the full statements.
@@ -120,6 +123,7 @@ rules! {
     D7 Reap "the leader deletes only empty containers and expired, empty TTL znodes",
     D8 Commit "the leader predicts the result of pending transactions correctly",
     D9 Acl "every znode keeps the ACL that was set",
+    D10 Refusal "no write grows the tree beyond the memory budget",
     C1 Reply "a session’s operations take effect in the order sent",
     C2 Write "writes are linearizable",
     C3 Read "a client never sees an older state than it saw before",
@@ -131,6 +135,7 @@ rules! {
     C9 Multi "a multi is atomic",
     C10 Resume "resuming a session requires its password",
     C11 ReadAfterWrite "a session sees its own writes",
+    C12 Refusal "the memory budget refuses only writes that would grow the tree beyond it",
     U1 Write "an acknowledged write is never lost",
     U2 Corruption "corrupt data is never served",
     U3 Crash "a server restarts after any crash, or reports that its data is damaged",
@@ -148,6 +153,8 @@ rules! {
     L6 End "queues stay bounded",
     L7 Healed "elections terminate",
     L8 Transfer "leadership is never transferred to a frozen follower",
+    L9 Turns "a bystander does not wait behind a greedy client",
+    L10 RateLimit "a rate limit delays requests and never refuses them",
 }
 
 /// Returns a short statement of the invariant `id`, which may also be `panic` or `determinism`.
@@ -167,13 +174,24 @@ pub struct Exercised {
     seen: u64,
     epoch_len: u32,
     impostor: Option<usize>,
+    has_budget: bool,
+    /// The number of clients, from the first on, that are greedy towards servers with a budget of work.
+    greedy: usize,
+    has_rate_limit: bool,
 }
 
 impl Exercised {
     /// Creates a recorder for a run of `spec`.
     #[must_use]
     pub fn new(spec: &RunSpec) -> Self {
-        Self { seen: 0, epoch_len: crate::setup::epoch_len(spec), impostor: crate::setup::impostor(spec) }
+        Self {
+            seen: 0,
+            epoch_len: crate::setup::epoch_len(spec),
+            impostor: crate::setup::impostor(spec),
+            has_budget: !spec.limits.memory_budget.is_empty(),
+            greedy: if spec.limits.turn_work > 0 { spec.topology.greedy_clients as usize } else { 0 },
+            has_rate_limit: !spec.limits.rate_limits.is_empty(),
+        }
     }
 
     /// Returns the ids of the invariants that were exercised and that `spec` checks.
@@ -252,9 +270,24 @@ impl Check for Exercised {
         }
         let trigger = match what.what {
             Obs::Server { event, .. } => self.of_event(event),
-            Obs::Replied { request, err, .. } => {
+            Obs::Replied { client, request, err, .. } => {
+                if client < self.greedy {
+                    self.mark(Trigger::Turns);
+                }
+                if self.has_rate_limit {
+                    self.mark(Trigger::RateLimit);
+                }
                 self.reply(request, err == ErrorCode::Ok);
-                None
+                (self.has_budget && err == ErrorCode::QuotaExceeded).then_some(Trigger::Refusal)
+            }
+            Obs::RepliedKeeper { call, err, .. } => {
+                self.mark(Trigger::Reply);
+                match (call.is_write(), err) {
+                    (false, _) => Some(Trigger::Read),
+                    (true, ErrorCode::Ok) => Some(Trigger::Write),
+                    (true, ErrorCode::QuotaExceeded) if self.has_budget => Some(Trigger::Refusal),
+                    (true, _) => None,
+                }
             }
             Obs::Voted { .. } => Some(Trigger::Vote),
             Obs::Started { node, .. } if self.impostor == Some(node) => Some(Trigger::Impostor),

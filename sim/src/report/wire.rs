@@ -16,8 +16,9 @@ use quorate_core::wire::notification::{ElectionHandshake, Notification, VoterSta
 use quorate_core::wire::opcode::Opcode;
 use quorate_core::wire::packet::{ForwardedRequest, Packet, kind, kind_name};
 
-use super::describe::describe_request;
+use super::describe::{describe_call, describe_request};
 use crate::fact::{Class, Fact, Kind, Origin, zxid_text};
+use crate::keeper::{Call, XID_64_VERSION};
 use crate::time::Micros;
 
 /// The maximum length of a valid frame, in bytes.
@@ -63,6 +64,8 @@ enum DecodeState {
     First,
     /// Reading regular messages.
     Messages,
+    /// Reading the messages of a client connection with 64-bit xids.
+    WideMessages,
     /// Reading a snapshot.
     Snapshot,
     /// The stream could not be decoded, so bytes are only counted.
@@ -381,13 +384,18 @@ fn quorum(bytes: &[u8], up: &mut bool, reading: &mut DecodeState, decoded: &mut 
     Some(length)
 }
 
+fn describe_body(op: i32, body: &[u8]) -> Option<String> {
+    let keeper = Call::decode(op, body, true).map(|call| describe_call(&call));
+    keeper.or_else(|| Request::decode(op, body).ok().map(|request| describe_request(&request)))
+}
+
 fn describe_packet(packet: &Packet<'_>) -> String {
     let name = kind_name(packet.kind);
     let request = packet.data.and_then(|data| ForwardedRequest::decode(data).ok());
     match (packet.kind, request) {
-        (kind::REQUEST, Some(forwarded)) => match Request::decode(forwarded.op, forwarded.body) {
-            Ok(request) => format!("{name} {}", describe_request(&request)),
-            Err(_) => name.to_owned(),
+        (kind::REQUEST, Some(forwarded)) => match describe_body(forwarded.op, forwarded.body) {
+            Some(request) => format!("{name} {request}"),
+            None => name.to_owned(),
         },
         (kind::PING | kind::SYNC | kind::REVALIDATE | kind::UPTODATE, _) => name.to_owned(),
         (kind::NEWLEADER | kind::LEADERINFO | kind::FOLLOWERINFO | kind::OBSERVERINFO, _) => {
@@ -404,19 +412,25 @@ fn client(bytes: &[u8], dir: usize, reading: &mut DecodeState, decoded: &mut Dec
     };
     let length = 4 + body.len();
     if *reading == DecodeState::First {
-        *reading = DecodeState::Messages;
-        decoded.add(Class::Client, || describe_handshake(body, dir));
-        return Some(length);
+        let is_wide = body.starts_with(&XID_64_VERSION.to_be_bytes());
+        // Such a request has a byte after its version that its length does not count.
+        let extra = usize::from(is_wide && dir == 0);
+        let handshake = bytes.get(4 + extra..length + extra)?;
+        *reading = if is_wide { DecodeState::WideMessages } else { DecodeState::Messages };
+        decoded.add(Class::Client, || describe_handshake(handshake, dir));
+        return Some(length + extra);
     }
+    // Labels show the lower half of a 64-bit xid.
+    let body = if *reading == DecodeState::WideMessages { body.get(4..).unwrap_or_default() } else { body };
     let mut r = Reader::new(body);
     if dir == 0 {
         let Ok(head) = RequestHeader::decode(&mut r) else { return unknown(reading, bytes) };
         if head.op == Opcode::Ping.code() {
             decoded.add(Class::Ping, || "ping".into());
         } else {
-            decoded.add(Class::Client, || match Request::decode(head.op, &body[RequestHeader::LEN..]) {
-                Ok(request) => format!("#{} {}", head.xid, describe_request(&request)),
-                Err(_) => format!("#{} op {}", head.xid, head.op),
+            decoded.add(Class::Client, || match describe_body(head.op, &body[RequestHeader::LEN..]) {
+                Some(request) => format!("#{} {request}", head.xid),
+                None => format!("#{} op {}", head.xid, head.op),
             });
         }
         return Some(length);

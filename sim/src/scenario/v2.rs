@@ -8,6 +8,7 @@ mod duration;
 mod expect;
 mod faults;
 mod json_schema;
+mod keeper;
 mod operations;
 mod read;
 mod settings;
@@ -18,6 +19,8 @@ mod write;
 
 use std::sync::LazyLock;
 
+use quorate_core::config::Fairness;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 pub(super) use comments::blank;
@@ -29,7 +32,7 @@ pub(super) use steps::Times;
 
 use super::{FEATURES, Problem, Problems, SCHEMA_2, Scenario, strict, validate};
 use crate::json_position::{Step, offset_of};
-use crate::spec::{Generate, RunSpec};
+use crate::spec::{Generate, Limits, RunSpec};
 use read::{Context, Reader};
 use shape::{COMMENT, Key, Shape, Unit, key};
 use write::Writer;
@@ -176,6 +179,12 @@ fn sections(spec: &RunSpec) -> Value {
     file
 }
 
+/// Removes a setting from its section, because the reader of schema 1 does not accept it there.
+fn take<T: DeserializeOwned + Default>(section: &mut Value, key: &str) -> T {
+    let value = section.as_object_mut().and_then(|keys| keys.remove(key));
+    value.and_then(|value| serde_json::from_value(value).ok()).unwrap_or_default()
+}
+
 /// Builds a run's settings from a lowered file. A section with errors keeps its defaults.
 fn lower_settings(file: &Value, reader: &Reader) -> Result<RunSpec, serde_json::Error> {
     let mut all = sections(&settings::defaults());
@@ -184,14 +193,16 @@ fn lower_settings(file: &Value, reader: &Reader) -> Result<RunSpec, serde_json::
             all[name][key] = value.clone();
         }
     }
-    let mut take =
-        |section: &str, key: &str| all[section].as_object_mut().and_then(|keys| keys.remove(key)) == Some(true.into());
     let flags = [
-        take("workload", "unfinished"),
-        take("random_faults", "restart_after_healing"),
-        take("random_faults", "client_quirks"),
-        take("checks", "beyond_fault_model"),
+        take(&mut all["workload"], "unfinished"),
+        take(&mut all["random_faults"], "restart_after_healing"),
+        take(&mut all["random_faults"], "client_quirks"),
+        take(&mut all["checks"], "beyond_fault_model"),
+        take(&mut all["topology"], "keeper_writes"),
     ];
+    let clients = ["keeper_clients", "xid64_clients", "greedy_clients"].map(|key| take(&mut all["topology"], key));
+    let memory_budget = take(&mut all["limits"], "memory_budget");
+    let (turn_work, rate_limits) = (take(&mut all["limits"], "turn_work"), take(&mut all["limits"], "rate_limits"));
     let mut run: Value = SECTIONS.into_iter().map(|name| (name, all[name].take())).collect();
     (run["workload"], run["faults"]) = (json!({"generate": all["workload"]}), all["random_faults"].take());
     let mut spec: RunSpec = serde_json::from_value(run)?;
@@ -200,7 +211,10 @@ fn lower_settings(file: &Value, reader: &Reader) -> Result<RunSpec, serde_json::
         spec.faults.restart_after_healing,
         spec.faults.client_quirks,
         spec.checks.beyond_fault_model,
+        spec.topology.keeper_writes,
     ] = flags;
+    [spec.topology.keeper_clients, spec.topology.xid64_clients, spec.topology.greedy_clients] = clients;
+    spec.limits = Limits { memory_budget, turn_work, rate_limits, ..spec.limits };
     spec.timing.tick_ms = reader.context.tick_ms;
     if file["operations"].get(0).is_some() && file.get("workload").is_none() {
         spec.workload.generate.ops = 0;
@@ -222,6 +236,18 @@ fn check_settings(scenario: &Scenario, mix: &Value, reader: &mut Reader) {
     }
     for (field, what) in results.into_iter().filter_map(Result::err) {
         reader.reject(&rename(&field), what.replace("_us", ""));
+    }
+    let top = &spec.topology;
+    let kinds = [("keeper", top.keeper_clients), ("xid64", top.xid64_clients), ("greedy", top.greedy_clients)];
+    for (kind, _) in kinds.into_iter().filter(|(_, count)| *count > top.clients) {
+        reader.reject(&format!("topology.{kind}_clients"), format!("there are only {} clients", top.clients));
+    }
+    let mut limits = Fairness::default().rate_limits;
+    for (i, text) in spec.limits.rate_limits.iter().enumerate() {
+        match text.parse() {
+            Ok(limit) => limits.push(limit),
+            Err(expected) => reader.reject(&format!("limits.rate_limits[{i}]"), expected),
+        }
     }
     if spec.faults.hostile && !spec.faults.swarm {
         reader.reject("random_faults.hostile", r#"has no effect without "swarm": true"#);

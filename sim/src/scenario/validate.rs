@@ -11,7 +11,7 @@ use crate::effect::Effect;
 use crate::initial::{Histories, parse_zxid};
 use crate::quorum::Quorum;
 use crate::spec::{At, Dist, FaultKind, Generator, RunSpec, Target};
-use crate::workload::OPS;
+use crate::workload::{OPS, SCHEMA_2_OPS};
 
 /// The path of an invalid field and the error message.
 pub(super) type FieldError = (String, String);
@@ -402,11 +402,12 @@ pub(super) fn generator(spec: &RunSpec, g: &Generator, field: &str) -> Result<()
 }
 
 fn workload(spec: &RunSpec, ids: &BTreeSet<u32>) -> Result<(), FieldError> {
+    let known: Vec<&str> = OPS.iter().copied().filter(|op| !SCHEMA_2_OPS.contains(op)).collect();
     for op in spec.workload.generate.mix.keys() {
-        if !OPS.contains(&op.as_str()) {
+        if !known.contains(&op.as_str()) {
             return invalid(
                 format!("workload.generate.mix.{op}"),
-                format!("unknown operation {op:?}; expected one of {}", OPS.join(", ")),
+                format!("unknown operation {op:?}; expected one of {}", known.join(", ")),
             );
         }
     }

@@ -60,6 +60,16 @@ impl Renumbering {
         out.topology.voters = left(&self.servers[..voters]);
         out.topology.observers = left(&self.servers[voters..]);
         out.topology.clients = left(&self.clients);
+        // These settings count the first clients, and the clients that remain keep their order.
+        let top = &mut out.topology;
+        for count in [&mut top.keeper_clients, &mut top.xid64_clients, &mut top.greedy_clients] {
+            let among = self.clients.iter().take(*count as usize).flatten();
+            *count = among.max().map_or(0, |last| *last as u32 + 1);
+        }
+        if spec.limits.memory_budget.len() > 1 {
+            let kept = (0..self.servers.len()).filter(|n| self.servers[*n].is_some());
+            out.limits.memory_budget = kept.map(|n| spec.limits.memory_budget_of(n)).collect();
+        }
         let initial = spec.topology.initial.iter();
         out.topology.initial = initial.filter_map(|(name, disk)| Some((self.name(name)?, disk.clone()))).collect();
         // Groups that become empty are dropped.

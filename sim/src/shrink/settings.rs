@@ -37,6 +37,10 @@ const SIMPLIFICATIONS: &[Simplification] = &[
     |s| s.topology.forgetful_observers = false,
     |s| s.topology.observer_masters = false,
     |s| s.topology.next_files = false,
+    |s| s.topology.xid64_clients = 0,
+    |s| s.topology.keeper_writes = false,
+    |s| s.topology.keeper_clients = 0,
+    |s| s.topology.greedy_clients = 0,
     |s| s.checks.operator = false,
     |s| {
         s.topology.groups.clear();
@@ -69,6 +73,10 @@ const SIMPLIFICATIONS: &[Simplification] = &[
     |s| (s.limits.requests, s.limits.request_wait_ms, s.limits.drop_late) = (0, 0, false),
     |s| (s.limits.request_wait_ms, s.limits.drop_late) = (0, false),
     |s| s.limits.connect_tokens = 0,
+    |s| s.limits.turn_work = 0,
+    |s| s.limits.rate_limits.clear(),
+    |s| s.limits.memory_budget.clear(),
+    |s| s.limits.memory_budget = s.limits.memory_budget.iter().min().copied().into_iter().collect(),
 ];
 
 /// The number of leading entries in `SIMPLIFICATIONS` that make delays constant.

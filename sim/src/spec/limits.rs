@@ -58,6 +58,24 @@ pub struct Limits {
     /// The interval in ms at which the connection throttle adjusts its drop probability; negative disables random
     /// drops.
     pub connect_freeze_ms: i64,
+    /// The memory budgets for the tree in bytes, which the servers take in turn; none or 0 means no budget. Schema 1
+    /// cannot express this, nor the fields below.
+    #[serde(skip_deserializing, skip_serializing_if = "Vec::is_empty")]
+    pub memory_budget: Vec<u64>,
+    /// The work that one connection may cause in one turn of a server; 0 means the server's default.
+    #[serde(skip_deserializing, skip_serializing_if = "super::is_default")]
+    pub turn_work: usize,
+    /// The rate limits, written as in a server's configuration: `50 writes/s per address`.
+    #[serde(skip_deserializing, skip_serializing_if = "Vec::is_empty")]
+    pub rate_limits: Vec<String>,
+}
+
+impl Limits {
+    /// Returns the memory budget in bytes of the server with this index, or 0 if it has none.
+    #[must_use]
+    pub fn memory_budget_of(&self, server: usize) -> u64 {
+        self.memory_budget.iter().cycle().nth(server).copied().unwrap_or(0)
+    }
 }
 
 impl Default for Limits {
@@ -86,6 +104,9 @@ impl Default for Limits {
             connect_tokens: 0,
             connect_fill_ms: 1,
             connect_freeze_ms: -1,
+            memory_budget: Vec::new(),
+            turn_work: 0,
+            rate_limits: Vec::new(),
         }
     }
 }

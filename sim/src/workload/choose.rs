@@ -1,7 +1,12 @@
 //! Generates the next operation of a simulated client.
 
+mod flood;
+mod keeper;
+
 use std::collections::VecDeque;
 use std::fmt::Write;
+
+use quorate_core::wire::records::Stat;
 
 use super::OPS;
 use super::members::with_random_weights;
@@ -9,6 +14,7 @@ use super::odd::odd;
 use super::op::{AclKind, Create, Kind, Lifetime, Op, Part, ReadPart, WatchMode};
 use crate::rng::{Purpose, Stream};
 use crate::spec::RunSpec;
+pub(crate) use keeper::Announced;
 
 /// The maximum number of its own znodes that a client remembers.
 const MAX_OWN_ZNODES: usize = 16;
@@ -96,6 +102,13 @@ pub(crate) struct OpGenerator {
     /// The registers that this client creates first and then sets, so that none of its writes is rejected. If empty,
     /// it competes with the other clients for all registers.
     share: Vec<String>,
+    /// The operations that follow the last one without a pause.
+    burst: VecDeque<Op>,
+    is_greedy: bool,
+    speaks_keeper: bool,
+    announced: Announced,
+    /// The last stat that the client has read in the subtree for Keeper's operations, with its path.
+    seen: Option<(String, Stat)>,
 }
 
 impl OpGenerator {
@@ -116,6 +129,8 @@ impl OpGenerator {
                 ("/k", uses("kinds") || uses("multi-kinds")),
                 ("/h", uses("hard-quota")),
                 ("/zookeeper/quota/h", uses("hard-quota")),
+                (keeper::TOP, uses("keeper")),
+                (flood::TOP, uses("flood")),
             ];
             queued.extend(parents.into_iter().filter(|(_, there)| *there).map(|(p, _)| create(Create::PLAIN, p)));
         }
@@ -139,6 +154,11 @@ impl OpGenerator {
             moving_server: Stream::new(spec.seed, Purpose::Spec, 70).index(spec.servers()),
             has_moved: false,
             queued,
+            burst: VecDeque::new(),
+            is_greedy: client < spec.topology.greedy_clients as usize,
+            speaks_keeper: client < spec.topology.keeper_clients as usize,
+            announced: Announced::Nothing,
+            seen: None,
         }
     }
 
@@ -179,10 +199,16 @@ impl OpGenerator {
         }
     }
 
-    /// Returns the client's next operation.
-    pub(crate) fn next(&mut self) -> Op {
+    /// Returns whether the next operation should follow without a pause.
+    pub(crate) fn is_in_burst(&self) -> bool {
+        !self.burst.is_empty()
+    }
+
+    /// Returns the client's next operation, for a connection on which the server has `announced` so much.
+    pub(crate) fn next(&mut self, announced: Announced) -> Op {
         self.count += 1;
-        if let Some(op) = self.queued.pop_front() {
+        self.announced = announced;
+        if let Some(op) = self.burst.pop_front().or_else(|| self.queued.pop_front()) {
             return op;
         }
         let mut left = self.stream.below(self.total.max(1));
@@ -238,6 +264,8 @@ impl OpGenerator {
             "kinds" => return self.kinds(),
             "multi-kinds" => return self.multi_kinds(),
             "hard-quota" => return self.hard_quota(),
+            "keeper" => return self.keeper(),
+            "flood" => return self.flood(),
             "odd" => {
                 let data = self.data();
                 return odd(&mut self.stream, self.is_super, data);

@@ -1,6 +1,7 @@
 //! The compact form of operations in scenario files: a name, and one flag character for each non-default option. The
 //! meaning of a flag depends on the operation. `ExplicitOp::flags` documents them all.
 
+use super::Extension;
 use super::op::{AclKind, Create, Kind, Lifetime, Op, Part, ReadPart, WatchMode, Watched};
 use crate::spec::{At, ExplicitOp};
 
@@ -41,6 +42,14 @@ const NAMES: &[(&str, Kind, &str)] = &[
     ("sasl", Kind::Sasl, ""),
     ("reconfig", Kind::Reconfig, ""),
     ("raw", Kind::Raw, ""),
+    ("filtered-list", Kind::Keeper(Extension::FilteredList), ""),
+    ("check-not-exists", Kind::Keeper(Extension::CheckNotExists), ""),
+    ("create-if-not-exists", Kind::Keeper(Extension::CreateIfNotExists), ""),
+    ("remove-recursive", Kind::Keeper(Extension::RemoveRecursive), ""),
+    ("check-stat", Kind::Keeper(Extension::CheckStat), ""),
+    ("try-remove", Kind::Keeper(Extension::TryRemove), ""),
+    ("list-with-data", Kind::Keeper(Extension::ListWithData), ""),
+    ("list-recursive", Kind::Keeper(Extension::ListRecursive), ""),
 ];
 
 const PARTS: &[(char, Part)] = &[
@@ -61,6 +70,11 @@ const PARTS: &[(char, Part)] = &[
     ('k', Part::Check),
     ('y', Part::SetImpossible),
     ('s', Part::Set),
+    ('n', Part::Keeper(Extension::CheckNotExists)),
+    ('i', Part::Keeper(Extension::CreateIfNotExists)),
+    ('R', Part::Keeper(Extension::RemoveRecursive)),
+    ('S', Part::Keeper(Extension::CheckStat)),
+    ('t', Part::Keeper(Extension::TryRemove)),
 ];
 
 const READ_PARTS: &[(char, ReadPart)] = &[
@@ -69,6 +83,10 @@ const READ_PARTS: &[(char, ReadPart)] = &[
     ('s', ReadPart::Set),
     ('x', ReadPart::Exists),
     ('N', ReadPart::NullPath),
+    ('c', ReadPart::Children),
+    ('L', ReadPart::Keeper(Extension::FilteredList)),
+    ('D', ReadPart::Keeper(Extension::ListWithData)),
+    ('A', ReadPart::Keeper(Extension::ListRecursive)),
 ];
 
 const WATCHED: &[(char, Watched)] = &[
@@ -115,12 +133,12 @@ fn letters<T: PartialEq>(table: &[(char, T)], list: &[T]) -> String {
     list.iter().filter_map(|one| table.iter().find(|(_, meaning)| meaning == one)).map(|(letter, _)| *letter).collect()
 }
 
-/// Returns the operation names that a scenario's explicit workload may use.
+/// Returns the operation names that a file of schema 1 may use. It cannot express Keeper's dialect.
 pub(crate) fn names() -> impl Iterator<Item = &'static str> {
-    NAMES.iter().map(|(name, ..)| *name)
+    NAMES.iter().filter(|(_, kind, _)| !matches!(kind, Kind::Keeper(_))).map(|(name, ..)| *name)
 }
 
-/// Returns the valid flags of the named operation, or `None` if the name is unknown.
+/// Returns the flags that schema 1 allows for the named operation, or `None` if the name is unknown.
 pub(crate) fn flags_of(name: &str) -> Option<&'static str> {
     let (_, kind, _) = NAMES.iter().find(|(other, ..)| *other == name)?;
     Some(match kind {
@@ -135,6 +153,7 @@ pub(crate) fn flags_of(name: &str) -> Option<&'static str> {
         Kind::SetWatches(_) => "decpr",
         Kind::Multi(_) => "csdkCKTeqExXgvyfF",
         Kind::MultiRead(_) => "glsxN",
+        Kind::Keeper(_) => return None,
         _ => "",
     })
 }
@@ -189,8 +208,7 @@ impl Op {
 
     /// Converts this operation to its form in a scenario file.
     pub(crate) fn explicit(&self, client: usize, at: At) -> ExplicitOp {
-        let same = |kind: &Kind| std::mem::discriminant(kind) == std::mem::discriminant(&self.kind);
-        let name = NAMES.iter().find(|(_, kind, _)| same(kind)).map_or("sync", |(name, ..)| name);
+        let name = NAMES.iter().find(|(_, kind, _)| kind.is_like(&self.kind)).map_or("sync", |(name, ..)| name);
         let has = |key| self.kind.keys().contains(&key);
         ExplicitOp {
             client: client as u32 + 1,

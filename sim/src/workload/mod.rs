@@ -2,14 +2,16 @@
 
 mod choose;
 mod flags;
+mod keeper;
 mod members;
 mod odd;
 mod op;
 
 use crate::rng::{Purpose, Stream, hash_name};
-pub(crate) use choose::OpGenerator;
+pub(crate) use choose::{Announced, OpGenerator};
 pub use flags::is_write;
 pub(crate) use flags::{flags_of, keys_of, names};
+pub(crate) use keeper::{Extension, options, parse_stat_text, stat_text};
 pub(crate) use members::members_text;
 pub(crate) use op::{AclKind, Create, Kind, Lifetime, Op, Part, ReadPart, WatchMode, Watched};
 
@@ -53,7 +55,12 @@ pub const OPS: &[&str] = &[
     "members",
     "weights",
     "ports",
+    "keeper",
+    "flood",
 ];
+
+/// The operations of a mix that schema 1 cannot express. No random mix names them.
+pub(crate) const SCHEMA_2_OPS: &[&str] = &["keeper", "flood"];
 
 /// The operations that a random mix never includes. They occur only if a mix lists them or a generator adds them.
 const NEVER_RANDOM: &[&str] = &["members", "weights", "ports"];
@@ -81,6 +88,7 @@ const READING: &[&str] = &[
     "watching",
     "login",
     "odd",
+    "flood",
 ];
 
 /// The digest credentials that clients use, each with the resulting identity (the user and the base64 of the
@@ -103,7 +111,7 @@ pub(crate) fn random_mix(seed: u64) -> BTreeMap<String, u32> {
         let weight = if s.permille(600) { s.log_between(1, most) as u32 } else { 0 };
         mix.insert((*op).to_owned(), weight);
     }
-    for op in &OPS[FIRST_INDEPENDENT_OP..] {
+    for op in OPS[FIRST_INDEPENDENT_OP..].iter().filter(|op| !SCHEMA_2_OPS.contains(op)) {
         let mut s = Stream::new(seed, Purpose::Spec, hash_name(op));
         let drawn = s.permille(500) && !NEVER_RANDOM.contains(op);
         let weight = if drawn { s.log_between(1, 4) as u32 } else { 0 };

@@ -7,7 +7,8 @@ use quorate_core::wire::client::{self, Request};
 use quorate_core::wire::opcode::WriteOp;
 use quorate_core::wire::records::{Acl, Id, perm};
 
-use super::USERS;
+use super::{Extension, USERS};
+use crate::keeper::{self, Call};
 
 /// A kind of operation.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -51,6 +52,7 @@ pub(crate) enum Kind {
     Nap,
     /// Not a request: from now on the client connects to the named server if it can.
     Attach,
+    Keeper(Extension),
 }
 
 /// The options of a create request.
@@ -157,6 +159,7 @@ pub(crate) enum Part {
     CheckImpossible,
     /// A read, which is not allowed in a multi.
     Read,
+    Keeper(Extension),
 }
 
 /// An operation inside a multiRead.
@@ -169,6 +172,9 @@ pub(crate) enum ReadPart {
     NullPath,
     /// A write, which is not allowed in a multiRead.
     Set,
+    /// A getChildren2, which only Keeper's dialect allows here.
+    Children,
+    Keeper(Extension),
 }
 
 /// The mode of an addWatch request.
@@ -192,13 +198,26 @@ pub(crate) enum Watched {
 
 impl Kind {
     pub(crate) const fn is_write(&self) -> bool {
-        matches!(self, Self::Set | Self::Create(_) | Self::Delete | Self::Multi(_) | Self::SetAcl(_))
+        match self {
+            Self::Keeper(extension) => extension.is_write(),
+            _ => matches!(self, Self::Set | Self::Create(_) | Self::Delete | Self::Multi(_) | Self::SetAcl(_)),
+        }
+    }
+
+    /// Returns whether two kinds have the same name in scenario files.
+    pub(crate) fn is_like(&self, other: &Self) -> bool {
+        match self {
+            Self::Keeper(_) => self == other,
+            _ => std::mem::discriminant(self) == std::mem::discriminant(other),
+        }
     }
 
     /// Returns which of `path`, `data` and `version` this kind of operation uses.
     pub(super) const fn keys(&self) -> &'static [&'static str] {
         match self {
-            Self::Set | Self::Create(_) | Self::Multi(_) | Self::MultiRead(_) => &["path", "data", "version"],
+            Self::Set | Self::Create(_) | Self::Multi(_) | Self::MultiRead(_) | Self::Keeper(_) => {
+                &["path", "data", "version"]
+            }
             Self::Delete | Self::SetAcl(_) | Self::AddWatch(_) => &["path", "version"],
             Self::CheckWatches | Self::RemoveWatches | Self::Check | Self::Reconfig => &["path", "version"],
             Self::SetWatches(_) | Self::Auth => &["path", "data"],
@@ -255,22 +274,19 @@ impl Op {
     }
 
     /// Builds the client request. Returns `None` for a raw operation, which is sent as bytes.
-    pub(crate) fn request(&self) -> Option<Request<'_>> {
+    fn call(&self) -> Option<Call<'_>> {
         let path = || (!self.null_path).then_some(Cow::Borrowed(self.path.as_str()));
         let watch = self.watch;
-        Some(match &self.kind {
+        Some(Call::Alone(keeper::Part::ZooKeeper(match &self.kind {
+            Kind::Keeper(extension) => {
+                return Some(Call::Alone(extension.part(&self.path, &self.data, self.version, watch)));
+            }
             Kind::Set => self.set(path()),
             Kind::Get => Request::GetData { path: path(), watch },
             Kind::Create(create) => self.create(create, path()),
             Kind::Delete => Request::Delete { path: path(), version: self.version },
-            Kind::Multi(parts) => Request::Multi(self.parts(parts, Self::write)),
-            Kind::MultiRead(parts) => Request::MultiRead(self.parts(parts, |op, _, part, path| match part {
-                ReadPart::Get => Request::GetData { path, watch: false },
-                ReadPart::List => Request::GetChildren { path, watch: false },
-                ReadPart::Exists => Request::Exists { path, watch: false },
-                ReadPart::NullPath => Request::GetData { path: None, watch: false },
-                ReadPart::Set => op.set(path),
-            })),
+            Kind::Multi(parts) => return Some(Call::Multi(self.parts(parts, Self::write))),
+            Kind::MultiRead(parts) => return Some(Call::MultiRead(self.parts(parts, Self::read))),
             Kind::Exists => Request::Exists { path: path(), watch },
             Kind::Children => Request::GetChildren2 { path: path(), watch },
             Kind::List => Request::GetChildren { path: path(), watch },
@@ -306,14 +322,14 @@ impl Op {
             Kind::Raw => return None,
             // `Move`, `Nap` and `Attach` are never sent, so their result is unused.
             Kind::Close | Kind::Renew | Kind::Move | Kind::Nap | Kind::Attach => Request::CloseSession,
-        })
+        })))
     }
 
     /// Appends the opcode and body to `out`.
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
-        if let Some(request) = self.request() {
-            out.extend_from_slice(&request.op().to_be_bytes());
-            return request.encode_body(out);
+        if let Some(call) = self.call() {
+            out.extend_from_slice(&call.op().to_be_bytes());
+            return call.encode_body(out);
         }
         out.extend_from_slice(&self.version.to_be_bytes());
         let digits: Vec<u8> = self.data.chars().filter_map(|c| c.to_digit(16)).map(|d| d as u8).collect();
@@ -337,10 +353,28 @@ impl Op {
     fn parts<'a, P: Copy>(
         &'a self,
         parts: &[P],
-        part: impl Fn(&'a Self, usize, P, Option<JStr<'a>>) -> Request<'a>,
-    ) -> Vec<Request<'a>> {
+        part: impl Fn(&'a Self, usize, P, &'a str) -> keeper::Part<'a>,
+    ) -> Vec<keeper::Part<'a>> {
         let parts = parts.iter().zip(self.path.split(',')).enumerate();
-        parts.map(|(i, (p, path))| part(self, i, *p, Some(Cow::Borrowed(path)))).collect()
+        parts.map(|(i, (p, path))| part(self, i, *p, path)).collect()
+    }
+
+    /// Returns the options or the limit of the operation at index `i` of a multiRead.
+    pub(crate) fn read_options(&self, i: usize) -> i32 {
+        self.parts.get(i).map_or(-1, |(_, version)| *version)
+    }
+
+    fn read<'a>(&'a self, i: usize, part: ReadPart, name: &'a str) -> keeper::Part<'a> {
+        let (path, watch) = (Some(Cow::Borrowed(name)), self.watch);
+        keeper::Part::ZooKeeper(match part {
+            ReadPart::Get => Request::GetData { path, watch },
+            ReadPart::List => Request::GetChildren { path, watch },
+            ReadPart::Children => Request::GetChildren2 { path, watch },
+            ReadPart::Exists => Request::Exists { path, watch },
+            ReadPart::NullPath => Request::GetData { path: None, watch },
+            ReadPart::Set => self.set(path),
+            ReadPart::Keeper(extension) => return extension.part(name, "", self.read_options(i), watch),
+        })
     }
 
     /// Returns the data and the version of the operation at index `i` of a multi.
@@ -349,8 +383,9 @@ impl Op {
         self.parts.get(i).map_or((&self.data, shared), |(data, version)| (data, *version))
     }
 
-    fn write<'a>(&'a self, i: usize, part: Part, path: Option<JStr<'a>>) -> Request<'a> {
+    fn write<'a>(&'a self, i: usize, part: Part, name: &'a str) -> keeper::Part<'a> {
         let (data, version) = self.arguments(i, part);
+        let (path, plain) = (Some(Cow::Borrowed(name)), keeper::Part::ZooKeeper);
         let (op, flags) = match part {
             Part::Create => (WriteOp::Create, 0),
             Part::Create2 => (WriteOp::Create2, 0),
@@ -363,16 +398,17 @@ impl Op {
             Part::UnknownFlag => (WriteOp::Create, 7),
             Part::TtlWithoutFlag => (WriteOp::CreateTtl, 0),
             Part::ContainerFlag => (WriteOp::Create, 4),
-            Part::Read => return Request::GetData { path, watch: false },
-            Part::Delete => return Request::Delete { path, version },
-            Part::CheckImpossible => return Request::Check { path, version: -2 },
-            Part::Check => return Request::Check { path, version },
-            Part::SetImpossible => return Request::SetData { path, data: None, version: -2 },
-            Part::Set => return Request::SetData { path, data: Some(data.as_bytes()), version },
+            Part::Read => return plain(Request::GetData { path, watch: false }),
+            Part::Delete => return plain(Request::Delete { path, version }),
+            Part::CheckImpossible => return plain(Request::Check { path, version: -2 }),
+            Part::Check => return plain(Request::Check { path, version }),
+            Part::SetImpossible => return plain(Request::SetData { path, data: None, version: -2 }),
+            Part::Set => return plain(Request::SetData { path, data: Some(data.as_bytes()), version }),
+            Part::Keeper(extension) => return extension.part(name, data, version, false),
         };
         let ttl = if op == WriteOp::CreateTtl { 1000 } else { -1 };
         let (data, acl) = (Some(data.as_bytes()), AclKind::All.acl());
-        Request::Create(client::Create { op: op.code(), path, data, acl, flags, ttl })
+        plain(Request::Create(client::Create { op: op.code(), path, data, acl, flags, ttl }))
     }
 
     fn set<'a>(&'a self, path: Option<JStr<'a>>) -> Request<'a> {
@@ -434,8 +470,8 @@ mod tests {
     #[test]
     fn multi_has_one_operation_per_path() {
         let op = Op { version: 3, ..Op::new(Kind::Multi(vec![Part::Create, Part::Set]), "/a,/b") };
-        let Some(Request::Multi(parts)) = op.request() else { panic!("expected a multi") };
-        assert!(matches!(&parts[0], Request::Create(c) if c.path.as_deref() == Some("/a")));
-        assert!(matches!(&parts[1], Request::SetData { version: 3, .. }));
+        let Some(Call::Multi(parts)) = op.call() else { panic!("expected a multi") };
+        assert!(matches!(&parts[0], keeper::Part::ZooKeeper(Request::Create(c)) if c.path.as_deref() == Some("/a")));
+        assert!(matches!(&parts[1], keeper::Part::ZooKeeper(Request::SetData { version: 3, .. })));
     }
 }

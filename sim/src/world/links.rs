@@ -473,6 +473,7 @@ impl World<'_> {
                     None => self.deliver_to_server(id, d, receiver, &rest),
                 }
             } else {
+                self.expect_prompt_reply(host, receiver.link, bytes);
                 self.deliver_to_server(id, d, receiver, &chunk);
             }
         }

@@ -222,7 +222,7 @@ def secure_port_third(context: Context) -> None:
     rewrite(server, f"clientPort={server.client_port}", f"{server.member};{server.client_port};{free_port()}")
     rewrite(server, "clientPortAddress=127.0.0.1\n", "")
     served(server)
-    logged(server, "the secure port at the end of the line has no effect; set secureClientPort")
+    logged(server, "nothing listens on this port: ssl.keyStore.location is not set")
 
 
 @test("findings.C12")

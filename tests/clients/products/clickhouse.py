@@ -2,15 +2,21 @@
 
 from __future__ import annotations
 
+import json
+import re
 import threading
 import urllib.error
 import urllib.request
 from http.client import HTTPException
+from pathlib import Path
 from xml.sax.saxutils import escape
 
-from ..ensemble import Ensemble, free_port
-from ..harness import Context, Failure, check, same, test, until
-from .packages import INSTALL_LIMIT_S, debian
+from ..ensemble import Ensemble, four_letter, free_port
+from ..harness import Context, Failure, check, equal, same, test, until
+from ..session import Observed
+from ..subject import Program
+from .faults import kill_leader, start_ensemble
+from .packages import INSTALL_LIMIT_S, debian, pypi
 from .process import Process
 
 COMMAND = "/usr/sbin/clickhouse-server"
@@ -209,3 +215,88 @@ def clickhouse(context: Context) -> None:
     state = "SELECT is_readonly, is_session_expired, active_replicas, total_replicas FROM system.replicas"
     for replica in replicas:
         until(f"{replica} to be whole again", lambda replica=replica: replica.tried(state) == "0\t0\t2\t2")
+
+
+EMBEDDED_CONFIGURATION = """<clickhouse>
+    <zookeeper>{nodes}<session_timeout_ms>10000</session_timeout_ms></zookeeper>
+    <keeper_map_path_prefix>/maps</keeper_map_path_prefix>
+    <send_crash_reports><enabled>false</enabled></send_crash_reports>
+</clickhouse>
+"""
+
+
+class Embedded:
+    """A current ClickHouse, from chDB. It has no port for replication, so its replicated tables stay read-only."""
+
+    def __init__(self, context: Context, servers: Ensemble) -> None:
+        python = pypi(context, "chdb", "chdb-core==26.9.0") / "bin/python"
+        nodes = "".join(f"<node><host>127.0.0.1</host><port>{s.client_port}</port></node>" for s in servers.servers)
+        configuration = context.directory / "clickhouse.xml"
+        configuration.write_text(EMBEDDED_CONFIGURATION.format(nodes=nodes))
+        database = f"{context.directory / 'clickhouse'}?config-file={configuration}"
+        program = Path(__file__).parent / "programs/chdb_shell.py"
+        self._program = Program(context, [str(python), str(program), database], "clickhouse")
+        context.logs["ClickHouse"] = context.directory / "clickhouse.txt"
+
+    def run(self, query: str) -> str:
+        """The result of a query, which is repeated while ClickHouse replaces its session."""
+        result: dict[str, str] = {}
+
+        def succeeds() -> bool:
+            nonlocal result
+            self._program.send(query)
+            result = json.loads(self._program.answer(300))
+            return "rows" in result
+
+        try:
+            until(query, succeeds, 120, 0.5)
+        except Failure as failure:
+            raise Failure(f"{failure}: {result}") from None
+        return result["rows"]
+
+
+@test("products.clickhouse.dialect", INSTALL_LIMIT_S, on_request=True)
+def dialect(context: Context) -> None:
+    """ClickHouse 26.9 speaks Keeper's dialect through three killed leaders, and reads 1,000 rows in a few requests"""
+    servers = start_ensemble(context, kinds=("quorate",), **{"quorate.keeper.writes": "true"})
+    run = Embedded(context, servers).run
+    run("CREATE DATABASE shop")
+    flags = four_letter(servers.follower().client_port, "ftfl") or ""
+    check("remove_recursive\t1" in flags, f"the write flags are not announced: {flags}")
+    run("CREATE TABLE shop.prices (item UInt64, price UInt64) ENGINE = KeeperMap('/prices') PRIMARY KEY item")
+    rows, serial_ids, replicas = 0, [], []
+
+    def children(path: str) -> list[str]:
+        client = Observed(context, servers.leader().address)
+        names = sorted(client.zk.retry(client.zk.get_children, path))
+        client.close()
+        return names
+
+    def work(_: str) -> None:
+        nonlocal rows
+        run(f"INSERT INTO shop.prices SELECT number, number * 2 FROM numbers({rows}, 250)")
+        replicas.append(f"orders{len(replicas)}")
+        engine = f"ReplicatedMergeTree('/orders', '{replicas[-1]}')"
+        run(f"CREATE TABLE shop.{replicas[-1]} (item UInt64) ENGINE = {engine} ORDER BY item")
+        rows += 250
+        serial_ids.extend(map(int, run("SELECT generateSerialID('orders') FROM numbers(5)").split()))
+        equal(children("/orders/replicas"), replicas, "the replicas")
+
+    work("at the start")
+    for _ in range(3):
+        kill_leader(servers, work)
+    equal(serial_ids, sorted(set(serial_ids)), "the serial ids")
+    for replica in replicas:
+        run(f"DROP TABLE shop.{replica} SYNC")
+
+    def received() -> int:
+        answers = (four_letter(server.client_port, "srvr") or "" for server in servers.servers)
+        return sum(int(re.findall(r"Received: (\d+)", answer)[0]) for answer in answers)
+
+    before = received()
+    equal(run("SELECT count(), sum(price) FROM shop.prices"), "1000\t999000", "the prices")
+    cost = received() - before
+    context.say(f"reading 1,000 rows took {cost} requests, including pings and the words that counted them")
+    check(cost <= 30, f"{cost} requests")
+    run("DROP TABLE shop.prices SYNC")
+    check("orders" not in children("/"), "the dropped table's znodes are left")

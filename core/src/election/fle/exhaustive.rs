@@ -29,6 +29,8 @@ fn ensemble(servers: Servers) -> Ensemble {
         quorum: "h:1".into(),
         election: "h:2".into(),
         client: None,
+        secure_client: None,
+        alternates: Vec::new(),
         kind: if *votes { MemberKind::Participant } else { MemberKind::Observer },
         weight: *weight,
         group: (*group > 0).then_some(*group),

@@ -13,12 +13,13 @@
 //! halves of the ensemble could then each elect a leader. This restriction starts as soon as the proposal is in its
 //! log, because other servers may already know that it is committed.
 
+use alloc::format;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use crate::config::{Configuration, Ensemble};
+use crate::config::{Configuration, Ensemble, Member};
 use crate::event::{Action, Event, Outbox, Port};
 use crate::ids::{Sid, Zxid};
 use crate::peer::{Peer, State};
@@ -28,6 +29,12 @@ use crate::wire::txn::TxnHeader;
 
 fn parse_ensemble(text: &[u8]) -> Option<Ensemble> {
     Ensemble::read(core::str::from_utf8(text).ok()?)
+}
+
+/// Returns the client ports of a line as [`Event::PortMoves`] names them: the plaintext port, then the secure one.
+fn client_ports(member: Option<&Member>) -> [Arc<str>; 2] {
+    let secure = member.and_then(|member| member.secure_client.as_deref()).unwrap_or_default();
+    [member.and_then(|member| member.client.clone()).unwrap_or_default(), format!(";{secure}").into()]
 }
 
 impl Peer {
@@ -105,6 +112,12 @@ impl Peer {
 
     fn activate_configuration(&mut self, newer: Ensemble, text: Bytes, out: &mut Outbox) {
         let version = newer.version;
+        if !self.cfg.features.multi_address && newer.members.iter().any(Member::has_multiple_addresses) {
+            out.event(Event::Warning(format!(
+                "configuration {version:x} gives a server several addresses; set multiAddress.enabled=true on this \
+                 server, or it will not start again"
+            )));
+        }
         let next = Configuration::in_words(newer, text.clone());
         let verifier = Verifier::new(&next, self.cfg.mutants);
         let before = core::mem::replace(&mut self.verifier, verifier);
@@ -128,17 +141,21 @@ impl Peer {
         let me = self.cfg.sid;
         let Some(new) = next.member(me) else { return };
         let old = own.and_then(|own| own.member(me));
+        // A line without any client port closes none, because that would leave the server without clients.
+        let [old_plain, old_secure] = client_ports(old);
+        let [plain, secure] = client_ports(Some(new)).map(|address| new.has_client_port().then_some(address));
         let ports = [
-            (Port::Client, old.and_then(|m| m.client.as_ref()), new.client.as_ref()),
-            (Port::Quorum, old.map(|m| &m.quorum), Some(&new.quorum)),
-            (Port::Election, old.map(|m| &m.election), Some(&new.election)),
+            (Port::Client, Some(old_plain), plain),
+            (Port::Client, Some(old_secure), secure),
+            (Port::Quorum, old.map(Member::quorum_list), Some(new.quorum_list())),
+            (Port::Election, old.map(Member::election_list), Some(new.election_list())),
         ];
         // With an observer master port configured, the server listens there instead of on the quorum port until it
         // leads.
         let uses_observer_port = self.cfg.observer_port.is_some() && !matches!(self.state, State::Leading(_));
         for (port, old, new) in ports.into_iter().filter(|(port, ..)| *port != Port::Quorum || !uses_observer_port) {
-            if let Some(address) = new.filter(|new| old != Some(new)) {
-                out.push(Action::Event(Event::PortMoves { port, address: address.clone() }));
+            if let Some(address) = new.filter(|new| old.as_ref() != Some(new)) {
+                out.push(Action::Event(Event::PortMoves { port, address }));
             }
         }
     }
@@ -184,11 +201,11 @@ impl Peer {
         }
     }
 
-    /// Returns the quorum address of `leader`. A leader that was elected under a proposed configuration may not be in
+    /// Returns the quorum addresses of `leader`. A leader that was elected under a proposed configuration may not be in
     /// the active one.
     pub(in crate::peer) fn quorum_address(&self, leader: Sid) -> Option<Arc<str>> {
-        let listed = self.cfg.ensemble.as_ref().and_then(|own| own.member(leader)).map(|m| &m.quorum);
-        listed.or_else(|| self.election.as_ref()?.candidate(leader)).cloned()
+        let listed = self.cfg.ensemble.as_ref().and_then(|own| own.member(leader)).map(Member::quorum_list);
+        listed.or_else(|| self.election.as_ref()?.candidate(leader).cloned())
     }
 
     /// Adopts a newer configuration that another server announced during an election, because it is already active

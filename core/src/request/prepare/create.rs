@@ -99,6 +99,9 @@ impl PrepareContext<'_> {
         if !paths::has_parent(path) {
             return Err(ErrorCode::BadArguments);
         }
+        self.check_new_path(path, kind.sequential)?;
+        self.check_quota_text(path, c.data)?;
+        self.check_acl_length(path, c.acl.as_deref())?;
         let list = self.fix_up(c.acl.as_deref())?;
         let parent_path = paths::parent(path);
         let (parent_place, parent) = self.get(parent_path);
@@ -121,6 +124,8 @@ impl PrepareContext<'_> {
         }
         let parent = parent.node();
         self.check_quota(&path, 1, len(c.data))?;
+        let ephemeral = kind.mode == CreateMode::Plain { ephemeral: true };
+        self.budget_create(&path, c.data.map_or(0, <[u8]>::len), &list, ephemeral)?;
         let acl = self.intern_acl(&list);
         let parent_cversion = self.add_child(parent_place, parent_path, parent);
         let node = Node {

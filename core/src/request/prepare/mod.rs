@@ -4,7 +4,10 @@
 //! flight. Each transaction carries the tree digest of that projection, so that every server can verify that it reached
 //! the same state.
 
+mod bounds;
+mod budget;
 mod create;
+mod keeper;
 mod multi;
 mod ops;
 mod paths;
@@ -18,7 +21,8 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use crate::config::{Auth, PeerConfig};
+use crate::cache::Cache;
+use crate::config::{Auth, PeerConfig, RequestBounds};
 use crate::error::ErrorCode;
 use crate::hash::indexed;
 use crate::ids::{Millis, Now, SessionId, Sid, Zxid};
@@ -27,11 +31,15 @@ use crate::mutant::{Mutants, Planted};
 use crate::request::ClientRequest;
 pub use crate::request::ClientRequest as Incoming;
 use crate::session::{self, Origin, SessionTracker};
-use crate::tree::{DataTree, acl};
+use crate::tree::acl::{self, AclIndexes};
+use crate::tree::{DataTree, KnownSets};
+use crate::wire::client::keeper::is_write as is_keeper_write;
 use crate::wire::client::{Request, SharedAcl, Undecodable};
 use crate::wire::opcode::{Opcode, WriteOp};
 use crate::wire::records::Id;
 use crate::wire::txn::{Txn, TxnDigest, TxnHeader, encode_record};
+use bounds::BoundWarnings;
+use budget::Budget;
 use projection::Projection;
 use quota::QuotaViolations;
 pub use reconfig::MembershipState;
@@ -59,12 +67,14 @@ struct Rules {
     auth: Auth,
     tree_digest: bool,
     local_sessions: bool,
+    multi_address: bool,
     container_never_used_ms: Millis,
     /// The maximum size of a transaction record, in bytes. Learners would reject a larger one every time it is sent.
     record_max: usize,
     /// The number of bytes by which an ACL may grow when its "auth" entries are expanded to the client's identities.
     /// This keeps the record within the size limit.
     growth_max: usize,
+    bounds: RequestBounds,
     mutants: Mutants,
 }
 
@@ -76,7 +86,13 @@ pub struct Preparer {
     projection: Projection,
     /// The ACL of the last create or setACL, cached because most requests use the same one.
     last_acl: SharedAcl,
+    /// The indexes of the long ACLs that transactions in flight introduce.
+    #[serde(skip)]
+    long_acls: Cache<AclIndexes>,
+    bound_warnings: BoundWarnings,
     exceeded: QuotaViolations,
+    #[serde(default)]
+    budget: Budget,
 }
 
 /// The context for preparing one request: the state to validate against, the requester, and the transaction's header
@@ -85,7 +101,10 @@ struct PrepareContext<'a> {
     rules: &'a Rules,
     projection: &'a mut Projection,
     last_acl: &'a mut SharedAcl,
+    long_acls: &'a mut AclIndexes,
+    bound_warnings: &'a mut BoundWarnings,
     exceeded: &'a mut QuotaViolations,
+    budget: &'a mut Budget,
     tree: &'a DataTree,
     ids: &'a [Id<'static>],
     session: SessionId,
@@ -108,16 +127,21 @@ impl Preparer {
             auth: features.auth.clone(),
             tree_digest: features.tree_digest,
             local_sessions: features.local_sessions,
+            multi_address: features.multi_address,
             container_never_used_ms: cfg.timing.container_never_used_ms,
             record_max: cfg.limits.frame_max + cfg.limits.frame_extra,
             growth_max: acl::growth_max(&cfg.limits),
+            bounds: cfg.limits.bounds.clone(),
             mutants: cfg.mutants,
         };
         Self {
             rules,
             projection: Projection::new(tree),
             last_acl: SharedAcl::from([]),
+            long_acls: Cache::default(),
+            bound_warnings: BoundWarnings::default(),
             exceeded: QuotaViolations::default(),
+            budget: Budget::new(cfg.limits.memory.tree_bytes),
         }
     }
 
@@ -151,10 +175,10 @@ impl Preparer {
         body: impl FnOnce(&mut Self, &TxnHeader, &mut Vec<u8>) -> Result<(), Failure>,
     ) -> Outcome {
         let start = out.len();
-        let mut header =
-            TxnHeader { session: incoming.session, cxid: incoming.cxid, zxid, time: now.wall_ms, kind: incoming.op };
+        let kind = if is_keeper_write(incoming.op) { WriteOp::Multi.code() } else { incoming.op };
+        let mut header = TxnHeader { session: incoming.session, cxid: incoming.cxid, zxid, time: now.wall_ms, kind };
         header.encode(out);
-        match body(self, &header, out) {
+        match body(self, &header, out).inspect_err(|_| self.budget.roll_back(zxid)) {
             Ok(()) => {
                 if self.rules.tree_digest {
                     out.put_i32(TxnDigest::VERSION);
@@ -179,19 +203,34 @@ impl Preparer {
         }
     }
 
-    /// Takes the warning to log if the last request exceeded a quota.
+    /// Takes the warning to log if the last request exceeded a quota or a limit.
     pub fn quota_warning(&mut self) -> Option<String> {
-        self.exceeded.take()
+        self.exceeded.take().or_else(|| self.bound_warnings.take())
     }
     /// Returns the number of writes rejected by a hard quota, per top-level znode.
     #[must_use]
     pub fn quota_refusals(&self) -> Vec<(String, u64)> {
         self.exceeded.refusals()
     }
+    /// Returns the number of writes that the memory budget has refused.
+    #[must_use]
+    pub const fn memory_refusals(&self) -> u64 {
+        self.budget.refused()
+    }
+
+    /// Returns the values that applying the transactions in flight can reuse.
+    pub(crate) fn known_sets(&mut self) -> &mut KnownSets {
+        &mut self.projection.known_sets
+    }
 
     /// Tells the preparer that all transactions up to `zxid` have been applied to `tree`.
     pub fn applied(&mut self, zxid: Zxid, tree: &DataTree) {
         self.projection.applied(zxid, tree);
+        if !self.long_acls.is_empty() && self.projection.len() == 0 {
+            // The next use of the last ACL must index it again.
+            (self.long_acls, self.last_acl) = (Cache::default(), SharedAcl::from([]));
+        }
+        self.budget.applied(zxid);
     }
 
     /// Creates the context for preparing one request, assuming that its session is global.
@@ -206,7 +245,10 @@ impl Preparer {
             rules: &self.rules,
             projection: &mut self.projection,
             last_acl: &mut self.last_acl,
+            long_acls: &mut self.long_acls,
+            bound_warnings: &mut self.bound_warnings,
             exceeded: &mut self.exceeded,
+            budget: &mut self.budget,
             tree,
             ids: incoming.ids,
             session: incoming.session,
@@ -227,7 +269,14 @@ impl Preparer {
         tracker: &mut SessionTracker,
         out: &mut Vec<u8>,
     ) -> Result<(), Failure> {
-        let Some(op) = Opcode::of(incoming.op) else { return Err(Failure::Refused(ErrorCode::Unimplemented)) };
+        let Some(op) = Opcode::of(incoming.op) else {
+            if !is_keeper_write(incoming.op) {
+                return Err(Failure::Refused(ErrorCode::Unimplemented));
+            }
+            let global = self.rules.check_session(incoming, tracker)?;
+            let mut ctx = PrepareContext { global, ..self.context(incoming, header, now, tree) };
+            return Ok(ctx.keeper_write(incoming.op, incoming.body, out)?);
+        };
         match op {
             Opcode::CreateSession => return create_session(incoming, now, self.rules.mutants, tracker, out),
             Opcode::CloseSession => {
@@ -255,7 +304,8 @@ impl Preparer {
             | Opcode::Ping
             | Opcode::Error => {}
         }
-        let request = match Request::decode_as(op, incoming.body) {
+        let decoded = Request::decode_as(op, incoming.body);
+        let request = match &decoded {
             Ok(request) => request,
             // A malformed multi still consumes a zxid (docs/protocol/client.md 8.3).
             Err(Undecodable::Body(_)) if op == Opcode::Write(WriteOp::Multi) => {
@@ -270,7 +320,7 @@ impl Preparer {
         }
         let mut ctx =
             PrepareContext { global: matches!(session_check, Ok(true)), ..self.context(incoming, header, now, tree) };
-        if let Request::Create(create) = &request {
+        if let Request::Create(create) = request {
             // The flags are validated before the session (docs/protocol/client.md 4.1).
             let kind = ctx.create_kind(create)?;
             session_check?;
@@ -278,7 +328,7 @@ impl Preparer {
             return Ok(());
         }
         session_check?;
-        match &request {
+        match request {
             Request::Delete { path, version } => ctx.delete(path.as_deref(), *version, out)?,
             Request::DeleteContainer { path } => ctx.delete_container(path.as_deref(), out)?,
             Request::SetData { path, data, version } => ctx.set_data(path.as_deref(), *data, *version, out)?,

@@ -18,9 +18,12 @@ impl PrepareContext<'_> {
         }
         self.projection.begin();
         out.put_len(parts.len());
-        let mut failed = false;
+        let (first_start, mut failed) = (out.len(), false);
+        // The index and offset of the first operation that grows the tree, which fails if the budget refuses the multi.
+        let mut first_growing = None;
+        self.budget.set_in_multi(true);
         for (i, part) in parts.iter().enumerate() {
-            let start = out.len();
+            let (start, grown) = (out.len(), self.budget.growth(self.zxid));
             // Always leave space to encode the remaining operations as errors. Expanding "auth" ACL entries can make a
             // record many times larger than its request.
             let fits = |out: &Vec<u8>| out.len() + (parts.len() - i - 1) * ERROR_LEN <= self.rules.record_max;
@@ -32,9 +35,24 @@ impl PrepareContext<'_> {
                 out.truncate(start);
                 put_error(code, out);
                 failed = true;
+            } else if first_growing.is_none() {
+                let growth = self.budget.growth(self.zxid);
+                first_growing = (growth > grown).then_some((i, start));
             }
         }
+        self.budget.set_in_multi(false);
+        if !failed
+            && !parts.is_empty()
+            && let Err(code) = self.check_budget("a multi")
+        {
+            let (i, start) = first_growing.unwrap_or((0, first_start));
+            out.truncate(start);
+            put_error(code, out);
+            (i + 1..parts.len()).for_each(|_| put_error(ErrorCode::RuntimeInconsistency, out));
+            failed = true;
+        }
         if failed {
+            self.budget.roll_back(self.zxid);
             self.projection.roll_back();
         } else {
             self.projection.keep();
@@ -43,7 +61,7 @@ impl PrepareContext<'_> {
     }
 
     /// Appends the type, length and body of one operation.
-    fn part(&mut self, part: &Request<'_>, out: &mut Vec<u8>) -> Result<(), ErrorCode> {
+    pub(super) fn part(&mut self, part: &Request<'_>, out: &mut Vec<u8>) -> Result<(), ErrorCode> {
         let start = out.len();
         out.put_i32(part.op());
         out.put_i32(0);
@@ -67,14 +85,14 @@ impl PrepareContext<'_> {
 /// The encoded size of a failed operation, in bytes.
 const ERROR_LEN: usize = 12;
 
-fn put_error(code: ErrorCode, out: &mut Vec<u8>) {
+pub(super) fn put_error(code: ErrorCode, out: &mut Vec<u8>) {
     out.put_i32(Opcode::Error.code());
     out.put_len(4);
     out.put_i32(code.code());
 }
 
 /// Returns whether an operation's type, flags and path are acceptable in a write multi.
-fn is_well_formed(part: &Request<'_>) -> bool {
+pub(super) fn is_well_formed(part: &Request<'_>) -> bool {
     match part {
         Request::Create(c) => c.path.is_some() && has_known_flags(c),
         Request::Delete { path, .. } | Request::SetData { path, .. } | Request::Check { path, .. } => path.is_some(),

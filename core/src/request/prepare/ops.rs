@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use crate::error::ErrorCode;
 use crate::ids::Millis;
 use crate::mutant::Planted;
-use crate::request::prepare::projection::{Lookup, Node, NodeView};
+use crate::request::prepare::projection::{Content, Lookup, Node, NodeView};
 use crate::request::prepare::{PrepareContext, paths};
 use crate::tree::{acl, content_crc, is_counted};
 use crate::wire::client::SharedAcl;
@@ -40,6 +40,9 @@ impl PrepareContext<'_> {
             return Err(ErrorCode::NotEmpty);
         }
         let parent = parent.node();
+        if self.rules.mutants.has(Planted::BudgetRefusesShrinking) {
+            self.check_budget(path)?;
+        }
         self.remove((place, path), (parent_place, parent_path), parent);
         Txn::Delete { path: Cow::Borrowed(path) }.encode(WriteOp::Delete.code(), out);
         Ok(())
@@ -81,6 +84,7 @@ impl PrepareContext<'_> {
     }
 
     fn remove(&mut self, target: (Lookup, &str), parent_at: (Lookup, &str), mut parent: Node) {
+        self.budget.delete(self.zxid, target.1, self.projection, self.tree);
         self.projection.put(target.0, target.1, self.zxid, None);
         parent.children -= 1;
         parent.stat.pzxid = self.zxid;
@@ -94,21 +98,25 @@ impl PrepareContext<'_> {
         version: i32,
         out: &mut Vec<u8>,
     ) -> Checked {
-        let path = valid_path(path)?;
-        let (place, node) = self.get(path);
-        let node = node.ok_or(ErrorCode::NoNode)?;
+        let path = non_null_path(path)?;
+        self.check_quota_text(path, data)?;
+        let (place, node) = self.existing(path)?;
         self.require(&node, perm::WRITE)?;
-        let mut node = node.node();
-        self.check_quota(path, 0, len(data) - node.data_len as i64)?;
-        expect_version(node.stat.version, version)?;
-        let version = next_version(node.stat.version);
-        (node.stat.version, node.stat.mzxid, node.stat.mtime) = (version, self.zxid, self.time);
-        node.data_len = data.map_or(0, <[u8]>::len);
-        if is_counted(path) {
-            node.content_crc = content_crc(path, data);
+        let old = node.content();
+        let (mut stat, growth) = (old.stat, len(data) - old.data_len as i64);
+        let not_in_flight = matches!(node, NodeView::Applied(_)).then(|| node.node());
+        if self.tree.has_quotas() {
+            self.check_quota(path, 0, growth)?;
         }
-        self.projection.put(place, path, self.zxid, Some(node));
-        Txn::SetData { path: Cow::Borrowed(path), data, version }.encode(WriteOp::SetData.code(), out);
+        expect_version(stat.version, version)?;
+        self.budget_set_data(path, growth)?;
+        let version = next_version(stat.version);
+        (stat.version, stat.mzxid, stat.mtime) = (version, self.zxid, self.time);
+        let data_len = data.map_or(0, <[u8]>::len);
+        let content_crc = if is_counted(path) { content_crc(path, data) } else { 0 };
+        let new = Content { stat, data_len, content_crc };
+        self.projection.set_content(place, path, self.zxid, (&old, &new), not_in_flight);
+        Txn::encode_set_data(path, data, version, out);
         Ok(())
     }
 
@@ -120,12 +128,14 @@ impl PrepareContext<'_> {
         out: &mut Vec<u8>,
     ) -> Checked {
         let path = valid_path(path)?;
+        self.check_acl_length(path, list)?;
         let list = self.fix_up(list)?;
         let (place, node) = self.get(path);
         let node = node.ok_or(ErrorCode::NoNode)?;
         self.require(&node, perm::ADMIN)?;
         expect_version(node.stat().aversion, version)?;
         let mut node = node.node();
+        self.budget_set_acl(path, &list)?;
         let version = next_version(node.stat.aversion);
         node.stat.aversion = version;
         node.acl = self.intern_acl(&list);
@@ -135,9 +145,8 @@ impl PrepareContext<'_> {
     }
 
     pub(super) fn check(&mut self, path: Option<&str>, version: i32, out: &mut Vec<u8>) -> Checked {
-        let path = valid_path(path)?;
-        let (_, node) = self.get(path);
-        let node = node.ok_or(ErrorCode::NoNode)?;
+        let path = non_null_path(path)?;
+        let (_, node) = self.existing(path)?;
         self.require(&node, perm::READ)?;
         let current = node.stat().version;
         expect_version(current, version)?;
@@ -152,8 +161,24 @@ impl PrepareContext<'_> {
         self.projection.get(self.tree, path)
     }
 
+    /// Looks up a znode that must exist. Only a path that names no znode needs to be validated.
+    #[inline]
+    fn existing(&self, path: &str) -> Result<(Lookup, NodeView<'_>), ErrorCode> {
+        match self.get(path) {
+            // The tree accepts "" for the root, but a client may not use it.
+            (place, Some(node)) if !path.is_empty() => Ok((place, node)),
+            _ if paths::is_valid(path) => Err(ErrorCode::NoNode),
+            _ => Err(ErrorCode::BadArguments),
+        }
+    }
+
+    #[inline]
     pub(super) fn require(&self, node: &NodeView<'_>, wanted: i32) -> Checked {
-        let allowed = acl::check(node.acl(), wanted, self.ids, &self.rules.auth);
+        let (list, auth) = (node.acl(), &self.rules.auth);
+        let allowed = match self.long_acls.get(list) {
+            Some(index) => index.check(wanted, self.ids, auth),
+            None => self.tree.permits(list, wanted, self.ids, auth),
+        };
         if allowed { Ok(()) } else { Err(ErrorCode::NoAuth) }
     }
 
@@ -169,6 +194,8 @@ impl PrepareContext<'_> {
     pub(super) fn intern_acl(&mut self, list: &[Acl<'_>]) -> SharedAcl {
         if **self.last_acl != *list {
             *self.last_acl = list.iter().map(|acl| acl.clone().into_owned()).collect::<Vec<_>>().into();
+            self.long_acls.remove_unused();
+            self.long_acls.add(self.last_acl);
         }
         self.last_acl.clone()
     }
@@ -179,7 +206,7 @@ pub(super) fn non_null_path(path: Option<&str>) -> Result<&str, ErrorCode> {
     path.ok_or(ErrorCode::MarshallingError)
 }
 
-fn valid_path(path: Option<&str>) -> Result<&str, ErrorCode> {
+pub(super) fn valid_path(path: Option<&str>) -> Result<&str, ErrorCode> {
     non_null_path(path).and_then(|path| if paths::is_valid(path) { Ok(path) } else { Err(ErrorCode::BadArguments) })
 }
 

@@ -7,11 +7,12 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
+use crate::cache::Cache;
 use crate::config::TtlForms;
 use crate::hash::{IndexTable, Indexed};
 use crate::ids::{SessionId, Zxid};
 use crate::slots::Slots;
-use crate::tree::{DataTree, NodeRef, PathHash, is_counted, stat_digest};
+use crate::tree::{DataTree, KnownSet, KnownSets, NodeRef, PathHash, changed_stat_digest, is_counted, stat_digest};
 use crate::wire::client::SharedAcl;
 use crate::wire::records::{Owner, StatPersisted};
 
@@ -58,6 +59,14 @@ impl NodeView<'_> {
             Self::Applied(node) => node.data().map_or(0, <[u8]>::len),
         }
     }
+    #[inline]
+    pub(super) fn content(&self) -> Content {
+        let content_crc = match self {
+            Self::InFlight(node) => node.content_crc,
+            Self::Applied(node) => node.content_crc(),
+        };
+        Content { stat: self.stat(), data_len: self.data_len(), content_crc }
+    }
     /// Returns a copy of the znode's state for the caller to modify.
     pub(super) fn node(&self) -> Node {
         match self {
@@ -94,8 +103,32 @@ struct Entry {
     digest: u64,
 }
 
-/// The state of an entry before an operation in a multi changed it, or `None` if the entry did not exist.
-type UndoState = Option<(Zxid, Option<Node>, u64)>;
+/// The part of a projected znode that setData changes.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(super) struct Content {
+    pub(super) stat: StatPersisted,
+    pub(super) data_len: usize,
+    pub(super) content_crc: u32,
+}
+
+impl Entry {
+    /// Replaces the content of an entry whose znode exists.
+    fn set_content(&mut self, new: Content) {
+        let node = self.node.as_mut().expect("only an existing znode has content");
+        (node.stat, node.data_len, node.content_crc) = (new.stat, new.data_len, new.content_crc);
+    }
+}
+
+/// The state of an entry before an operation in a multi changed it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+enum UndoState {
+    /// The entry did not exist.
+    Absent,
+    /// The entry's zxid, znode and digest.
+    Node(Zxid, Option<Node>, u64),
+    /// The entry's zxid, content and digest.
+    Content(Zxid, Content, u64),
+}
 
 /// The znodes changed by transactions in flight, indexed by path, with the tree digest of the projected tree.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -115,10 +148,14 @@ pub(super) struct Projection {
     undo: Vec<(u32, UndoState)>,
     /// Path strings kept for reuse, because every transaction adds and removes entries.
     spare: Vec<String>,
+    #[serde(skip)]
+    pub(super) known_sets: Cache<KnownSets>,
 }
 
 /// The maximum number of spare path strings and undo log slots kept for reuse.
 const MAX_SPARE: usize = 256;
+/// The number of changes whose space is kept while none is in flight. Closing one session can need much more.
+const MAX_RETAINED_CHANGES: usize = 1 << 15;
 /// The maximum capacity of a path string kept for reuse, in bytes.
 const MAX_SPARE_PATH_BYTES: usize = 256;
 
@@ -142,6 +179,7 @@ impl Projection {
             begun: None,
             undo: Vec::new(),
             spare: Vec::new(),
+            known_sets: Cache::default(),
         }
     }
 
@@ -151,6 +189,7 @@ impl Projection {
     }
 
     /// Returns a handle for updating `path`, and the projected znode there, if any. The root must be given as "/".
+    #[inline]
     pub(super) fn get<'a>(&'a self, tree: &'a DataTree, path: &str) -> (Lookup, Option<NodeView<'a>>) {
         let hash = tree.path_hash(path);
         let slot = self.slot(path, hash);
@@ -162,6 +201,7 @@ impl Projection {
         (Lookup { hash, slot, digest: node.map_or(0, |n| n.digest()) }, node.map(NodeView::Applied))
     }
 
+    #[inline]
     fn slot(&self, path: &str, hash: PathHash) -> Option<u32> {
         let same = |at: &u32| {
             let entry = &self.entries[*at as usize];
@@ -176,6 +216,10 @@ impl Projection {
             Some(node) if is_counted(path) => stat_digest(node.content_crc, &node.stat),
             _ => 0,
         };
+        self.put_with_digest(place, path, zxid, node, digest);
+    }
+
+    fn put_with_digest(&mut self, place: Lookup, path: &str, zxid: Zxid, node: Option<Node>, digest: u64) {
         self.digest = self.digest.wrapping_sub(place.digest).wrapping_add(digest);
         let owner = self.owner(node.as_ref());
         let at = match place.slot {
@@ -190,7 +234,7 @@ impl Projection {
                 {
                     self.ephemerals.remove(&(session, at));
                 }
-                self.record_undo(at, Some(before));
+                self.record_undo(at, UndoState::Node(before.0, before.1, before.2));
                 if !repeated {
                     self.queue.push_back((zxid, at));
                 }
@@ -200,7 +244,7 @@ impl Projection {
                 let mut text = self.spare.pop().unwrap_or_default();
                 text.push_str(path);
                 let at = self.add(Entry { path: text, hash: place.hash, zxid, node, digest });
-                self.record_undo(at, None);
+                self.record_undo(at, UndoState::Absent);
                 self.queue.push_back((zxid, at));
                 at
             }
@@ -208,6 +252,40 @@ impl Projection {
         if let Some(session) = owner {
             self.ephemerals.insert((session, at));
         }
+    }
+
+    /// Records that transaction `zxid` changes the content of a znode from `old` to `new`. `not_in_flight` is a copy of
+    /// the znode if it comes from the applied tree. A znode in flight is changed in place.
+    #[inline]
+    pub(super) fn set_content(
+        &mut self,
+        place: Lookup,
+        path: &str,
+        zxid: Zxid,
+        (old, new): (&Content, &Content),
+        not_in_flight: Option<Node>,
+    ) {
+        self.known_sets.push(zxid, KnownSet { hash: place.hash, content_crc: new.content_crc });
+        let digest = if is_counted(path) {
+            changed_stat_digest(place.digest as u32, (old.content_crc, &old.stat), (new.content_crc, &new.stat)).into()
+        } else {
+            0
+        };
+        if let Some(node) = not_in_flight {
+            let Content { stat, data_len, content_crc } = *new;
+            return self.put_with_digest(place, path, zxid, Some(Node { stat, data_len, content_crc, ..node }), digest);
+        }
+        let at = place.slot.expect("a znode in flight has an entry");
+        self.digest = self.digest.wrapping_sub(place.digest).wrapping_add(digest);
+        let entry = &mut self.entries[at as usize];
+        if entry.zxid != zxid {
+            self.queue.push_back((zxid, at));
+        }
+        entry.set_content(*new);
+        if self.begun.is_some() {
+            self.undo.push((at, UndoState::Content(entry.zxid, *old, entry.digest)));
+        }
+        (entry.zxid, entry.digest) = (zxid, digest);
     }
 
     fn add(&mut self, entry: Entry) -> u32 {
@@ -250,8 +328,20 @@ impl Projection {
         paths
     }
 
+    /// Returns the number of znodes that transactions in flight change.
+    pub(super) const fn len(&self) -> usize {
+        self.entries.len()
+    }
+
+    /// Returns the paths below `path` that transactions in flight change and leave in the tree.
+    pub(super) fn changed_below<'a>(&'a self, path: &'a str) -> impl Iterator<Item = &'a str> {
+        let is_below = move |other: &&str| other.strip_prefix(path).is_some_and(|rest| rest.starts_with('/'));
+        self.entries.iter().filter(|(_, entry)| entry.node.is_some()).map(|(_, entry)| &*entry.path).filter(is_below)
+    }
+
     /// Drops the changes up to `zxid`, which have now been applied to the tree.
     pub(super) fn applied(&mut self, zxid: Zxid, tree: &DataTree) {
+        self.known_sets.drop_up_to(zxid);
         while let Some((changed, at)) = self.queue.front().copied()
             && changed <= zxid
         {
@@ -267,6 +357,9 @@ impl Projection {
                 debug_assert_eq!(self.digest, tree.digest(), "projected and applied tree digests differ at {zxid}");
             }
             self.digest = tree.digest();
+            if self.queue.capacity() > MAX_RETAINED_CHANGES {
+                (self.entries, self.by_path, self.queue) = (Slots::new(), IndexTable::new(), VecDeque::new());
+            }
         }
     }
 
@@ -289,9 +382,18 @@ impl Projection {
     pub(super) fn roll_back(&mut self) {
         let digest = self.begun.take().expect("rollback requires a preceding call to begin");
         while let Some((at, before)) = self.undo.pop() {
-            let Some((zxid, node, digest)) = before else {
-                self.remove(at);
-                continue;
+            let (zxid, node, digest) = match before {
+                UndoState::Absent => {
+                    self.remove(at);
+                    continue;
+                }
+                UndoState::Content(zxid, content, digest) => {
+                    let entry = &mut self.entries[at as usize];
+                    entry.set_content(content);
+                    (entry.zxid, entry.digest) = (zxid, digest);
+                    continue;
+                }
+                UndoState::Node(zxid, node, digest) => (zxid, node, digest),
             };
             let (old, new) = (self.owner(self.entries[at as usize].node.as_ref()), self.owner(node.as_ref()));
             if let Some(session) = old {

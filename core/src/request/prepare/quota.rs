@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
+use crate::config::MemoryBudget;
 use crate::error::ErrorCode;
 use crate::ids::Millis;
 use crate::mutant::Planted;
@@ -28,7 +29,7 @@ pub(super) struct QuotaViolations {
 }
 
 impl QuotaViolations {
-    fn warn(&mut self, now: Millis, text: impl FnOnce() -> String) {
+    pub(super) fn warn(&mut self, now: Millis, text: impl FnOnce() -> String) {
         if now < self.next {
             self.silent += 1;
             return;
@@ -44,7 +45,11 @@ impl QuotaViolations {
 
     fn count_rejection(&mut self, path: &str) {
         let name = path.trim_start_matches('/').split('/').next().unwrap_or_default();
-        *self.refused.entry(name.into()).or_default() += 1;
+        if let Some(times) = self.refused.get_mut(name) {
+            *times += 1;
+        } else if self.refused.len() < MemoryBudget::NAMESPACES && name.len() <= MemoryBudget::NAMESPACE_BYTES {
+            self.refused.insert(name.into(), 1);
+        }
     }
 
     /// Returns each top-level znode with the number of writes under it that a quota rejected.

@@ -1,11 +1,11 @@
-//! Prepares reconfig requests. The checks run in the order of docs/membership.md, with the ACL check last. The
-//! transaction holds the text of the new configuration.
+//! Prepares reconfig requests. The checks run in the order of docs/protocol/client.md 4.1, with the ACL check last
+//! unless the request is long. The transaction holds the text of the new configuration.
 
 use alloc::borrow::Cow;
 use alloc::vec::Vec;
 
 use super::{Failure, Outcome, PrepareContext, Preparer};
-use crate::config::{Ensemble, ReconfigArgs};
+use crate::config::{Ensemble, Member, ReconfigArgs, RequestBounds};
 use crate::error::ErrorCode;
 use crate::ids::{Now, SessionId, Zxid};
 use crate::request::ClientRequest;
@@ -100,24 +100,35 @@ impl Preparer {
         if config_id != -1 && config_id != members.version {
             return Err(ErrorCode::BadVersion.into());
         }
+        // ZooKeeper checks the permission last, but a client without it must not make the leader parse a long list.
+        if incoming.body.len() > RequestBounds::UNCHECKED_RECONFIG_BYTES {
+            self.context(incoming, header, now, tree).require_reconfig_permission()?;
+        }
         let change =
             ReconfigArgs { joining: joining.as_deref(), leaving: leaving.as_deref(), members: new_members.as_deref() };
         let next = members.changed(change, header.zxid.0, membership.alone)?;
-        if !(membership.in_step)(&next) {
-            return Err(ErrorCode::NewConfigNoQuorum.into());
+        if !self.rules.multi_address && next.members.iter().any(Member::has_multiple_addresses) {
+            return Err(ErrorCode::BadArguments.into());
         }
         let text = next.text();
         if !self.config_fits(text.as_bytes()) {
             return Err(ErrorCode::BadArguments.into());
         }
+        if !(membership.in_step)(&next) {
+            return Err(ErrorCode::NewConfigNoQuorum.into());
+        }
         let mut step = self.context(incoming, header, now, tree);
-        step.require(&step.get(CONFIG_NODE).1.ok_or(ErrorCode::NoNode)?, perm::WRITE)?;
+        step.require_reconfig_permission()?;
         step.write_config(text.as_bytes(), out)?;
         Ok(next)
     }
 }
 
 impl PrepareContext<'_> {
+    fn require_reconfig_permission(&self) -> Result<(), ErrorCode> {
+        self.require(&self.get(CONFIG_NODE).1.ok_or(ErrorCode::NoNode)?, perm::WRITE)
+    }
+
     /// Writes the configuration to the config znode. The znode's data version stays -1; the configuration version is
     /// part of the text and equals the znode's mzxid.
     fn write_config(&mut self, text: &[u8], out: &mut Vec<u8>) -> Result<(), ErrorCode> {

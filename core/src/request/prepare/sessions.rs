@@ -55,6 +55,7 @@ impl Preparer {
     pub(super) fn close_session(&mut self, header: &TxnHeader, tree: &DataTree, out: &mut Vec<u8>) {
         let owned = self.projection.ephemerals_of(header.session, tree);
         for path in &owned {
+            self.budget.delete(header.zxid, path, &self.projection, tree);
             let (place, _) = self.projection.get(tree, path);
             self.projection.put(place, path, header.zxid, None);
             let parent_path = paths::parent(path);

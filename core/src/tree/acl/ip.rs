@@ -3,7 +3,7 @@
 use core::net::Ipv6Addr;
 
 /// Parses an IP address into its bytes and its length in bits (32 or 128).
-fn address(text: &str) -> Option<([u8; 16], u32)> {
+fn address(text: &str) -> Option<([u8; 16], u8)> {
     let mut bytes = [0; 16];
     if text.contains(':') {
         // Only hexadecimal groups are accepted, not a trailing dotted quad.
@@ -17,23 +17,47 @@ fn address(text: &str) -> Option<([u8; 16], u32)> {
     if parts.next().is_some() { None } else { Some((bytes, 32)) }
 }
 
-/// Parses `address[/bits]` into the address bytes, the address length in bits, and the prefix length.
-fn network(text: &str) -> Option<([u8; 16], u32, u32)> {
-    let (host, bits) = match text.split_once('/') {
-        Some((host, bits)) => (host, Some(bits.parse::<u32>().ok()?)),
-        None => (text, None),
-    };
-    let (bytes, len) = address(host)?;
-    let bits = bits.unwrap_or(len);
-    if bits <= len { Some((bytes, len, bits)) } else { None }
+/// An IPv4 or IPv6 network. Networks are ordered by the length of their prefix first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Network {
+    prefix_length: u8,
+    /// The length of the addresses in bits.
+    address_length: u8,
+    /// The address, with zeros after the prefix.
+    prefix: [u8; 16],
+}
+
+impl Network {
+    /// Parses a client's address as the network that contains only that address.
+    pub(super) fn of_address(text: &str) -> Option<Self> {
+        address(text).map(|(prefix, length)| Self { prefix_length: length, address_length: length, prefix })
+    }
+
+    /// Parses `address[/bits]`.
+    pub(super) fn parse(text: &str) -> Option<Self> {
+        match text.split_once('/') {
+            Some((host, bits)) => Self::of_address(host)?.widened(bits.parse().ok()?),
+            None => Self::of_address(text),
+        }
+    }
+
+    pub(super) const fn prefix_length(self) -> u8 {
+        self.prefix_length
+    }
+
+    /// Returns the network with this prefix length that contains this one, if there is one.
+    pub(super) fn widened(self, prefix_length: u8) -> Option<Self> {
+        let mask = !u128::MAX.checked_shr(prefix_length.into()).unwrap_or(0);
+        let prefix = (u128::from_be_bytes(self.prefix) & mask).to_be_bytes();
+        (prefix_length <= self.prefix_length).then_some(Self { prefix_length, prefix, ..self })
+    }
 }
 
 pub(super) fn is_ip(text: &str) -> bool {
-    network(text).is_some()
+    Network::parse(text).is_some()
 }
 
 pub(super) fn ip_matches(peer: &str, named: &str) -> bool {
-    let (Some((peer, peer_len)), Some((net, len, bits))) = (address(peer), network(named)) else { return false };
-    let prefix = |bytes: [u8; 16]| u128::from_be_bytes(bytes).checked_shr(128 - bits).unwrap_or(0);
-    peer_len == len && prefix(peer) == prefix(net)
+    let (Some(peer), Some(network)) = (Network::of_address(peer), Network::parse(named)) else { return false };
+    peer.widened(network.prefix_length) == Some(network)
 }

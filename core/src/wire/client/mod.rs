@@ -1,6 +1,7 @@
 //! The client protocol: frames, the handshake, headers and watch events (docs/protocol/client.md 1 to 3).
 
 mod change;
+pub mod keeper;
 mod reply;
 mod request;
 pub mod words;
@@ -32,7 +33,7 @@ pub mod xid {
 /// The handshake request, which is the first frame of a client connection.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ConnectRequest<'a> {
-    /// The protocol version. It is always 0, and servers ignore it.
+    /// The protocol version. ZooKeeper's clients send 0, and its servers ignore it.
     pub protocol: i32,
     /// The newest zxid that the client has seen.
     pub last_zxid_seen: Zxid,
@@ -107,8 +108,12 @@ impl ConnectResponse {
     }
     /// Appends the encoded response as a complete frame.
     pub fn encode(&self, out: &mut Vec<u8>) {
+        self.encode_version(0, out);
+    }
+    /// Like [`ConnectResponse::encode`], with another protocol version than ZooKeeper's.
+    pub(crate) fn encode_version(&self, protocol: i32, out: &mut Vec<u8>) {
         frame(out, |out| {
-            out.put_i32(0);
+            out.put_i32(protocol);
             out.put_i32(self.timeout);
             out.put_i64(self.session.0);
             out.put_buffer(Some(&self.password));

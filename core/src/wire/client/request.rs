@@ -236,7 +236,7 @@ impl<'a> Request<'a> {
         Self::read(op, &mut Reader::new(body))
     }
 
-    fn read(op: Opcode, r: &mut Reader<'a>) -> Result<Self, Undecodable> {
+    pub(super) fn read(op: Opcode, r: &mut Reader<'a>) -> Result<Self, Undecodable> {
         Ok(match op {
             Opcode::Read(read) => match read {
                 ReadOp::Exists => Self::Exists { path: r.string()?, watch: r.bool()? },

@@ -10,9 +10,9 @@ use crate::error::Text;
 pub use crate::compat::wire_client_words::*;
 
 /// The supported four-letter words. Any other four bytes are read as a frame length.
-pub const WORDS: [&[u8; 4]; 20] = [
-    b"conf", b"cons", b"crst", b"dirs", b"dump", b"envi", b"gtmk", b"hash", b"isro", b"mntr", b"rqld", b"ruok",
-    b"srst", b"srvr", b"stat", b"stmk", b"wchc", b"wchp", b"wchs", b"ydld",
+pub const WORDS: [&[u8; 4]; 24] = [
+    b"apiv", b"conf", b"cons", b"crst", b"csnp", b"dirs", b"dump", b"envi", b"ftfl", b"gtmk", b"hash", b"isro",
+    b"lgif", b"mntr", b"rqld", b"ruok", b"srst", b"srvr", b"stat", b"stmk", b"wchc", b"wchp", b"wchs", b"ydld",
 ];
 
 /// The bytes that Telnet sends on an interrupt (Ctrl-C). They close the connection.
@@ -36,7 +36,7 @@ pub const NOT_SERVING: &str = "This ZooKeeper instance is not currently serving 
 /// Returns whether `word` gets its normal response even while the server is not serving clients.
 #[must_use]
 pub fn answered_without_quorum(word: [u8; 4]) -> bool {
-    [b"ruok", b"envi", b"gtmk", b"stmk", b"isro"].contains(&&word)
+    [b"ruok", b"apiv", b"envi", b"ftfl", b"gtmk", b"stmk", b"isro"].contains(&&word)
 }
 
 /// The first four bytes of HTTP requests, including the HTTP/2 preface.

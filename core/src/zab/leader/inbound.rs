@@ -13,7 +13,6 @@ use crate::request::QueuedRequest;
 use crate::session::Origin;
 use crate::wire::opcode::{Opcode, WriteOp};
 use crate::wire::packet::{ForwardedRequest, LearnerInfo, Packet, PacketKind, decode_ack_epoch, decode_touches, kind};
-use crate::wire::records::Id;
 use crate::zab::extensions::{
     FLAG_CLAIM, FLAG_DOUBTFUL, FLAG_EMPTY, FLAG_HEARTBEATS, QUORATE_MARKER, decode_observer_id,
 };
@@ -185,8 +184,7 @@ impl Leader {
                 let start = ctx.effects.arena.len();
                 ctx.effects.arena.extend_from_slice(request.body);
                 let body = start..ctx.effects.arena.len();
-                let owned = |ids: &Vec<Id<'_>>| ids.iter().cloned().map(Id::into_owned).collect();
-                let ids = p.auth.as_ref().map(owned).unwrap_or_default();
+                let ids = ctx.effects.share_ids(p.auth.as_deref().unwrap_or_default());
                 let origin = Origin::Learner(h.speaks_for(p.zxid));
                 let ForwardedRequest { session, cxid, op, .. } = request;
                 ctx.effects.push(Effect::Request(QueuedRequest { session, cxid, op, body, ids, origin }));

@@ -93,6 +93,8 @@ pub struct Leader {
     /// Whether this is an observer master: a follower that acts as the leader towards observers.
     #[serde(default)]
     pub(crate) relays: bool,
+    /// Whether learners may forward the writes of Keeper's dialect.
+    pub(crate) keeper_writes: bool,
     pub(crate) phase: Phase,
     pub(crate) epoch: Epoch,
     /// The last zxid of the history that this leader started with.
@@ -130,7 +132,7 @@ impl Leader {
             && ctx.cfg.observer_port.is_some()
         {
             // As an observer master, this server may have used another address for the quorum port.
-            ctx.out.push(Action::Event(Event::PortMoves { port: Port::Quorum, address: own.quorum.clone() }));
+            ctx.out.push(Action::Event(Event::PortMoves { port: Port::Quorum, address: own.quorum_list() }));
         }
         ctx.out.push(Action::Listen(Port::Quorum));
         let mut leader = Self::new(ctx, Phase::Gathering, Discovery::new(max_accepted, all_empty, ctx));
@@ -152,9 +154,10 @@ impl Leader {
 
     /// Creates the leader side of an observer master, which proposes nothing and needs no quorum.
     #[must_use]
-    pub(crate) fn observer_master(epoch: Epoch, ctx: &Ctx<'_>) -> Self {
+    pub(crate) fn observer_master(epoch: Epoch, keeper_writes: bool, ctx: &Ctx<'_>) -> Self {
         let mut leader = Self::new(ctx, Phase::Broadcast, Discovery::new(0, false, ctx));
         (leader.relays, leader.epoch, leader.last_proposed) = (true, epoch, ctx.history.committed());
+        leader.keeper_writes &= keeper_writes;
         leader
     }
 
@@ -164,6 +167,7 @@ impl Leader {
             me: ctx.cfg.sid,
             alone: ctx.cfg.ensemble.is_none(),
             relays: false,
+            keeper_writes: ctx.cfg.features.keeper_writes,
             phase,
             epoch: 0,
             initial,

@@ -5,6 +5,7 @@
 //! configuration removes, demotes or moves the leader, the leader designates a successor and commits nothing further,
 //! because its learners may already have left.
 
+use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::String;
 
@@ -96,8 +97,10 @@ impl Leader {
     /// leader.
     pub(super) fn designate_successor(&mut self, committed: &Outstanding, ctx: &Ctx<'_>) {
         let Some(change) = self.change.as_ref().filter(|change| change.at == committed.zxid) else { return };
-        let address =
-            |of: &Ensemble| of.member(self.me).filter(|m| of.is_voter(m.sid)).map(|m| normalise_address(&m.quorum));
+        let address = |of: &Ensemble| {
+            let own = of.member(self.me).filter(|m| of.is_voter(m.sid))?;
+            Some(own.quorum_addresses().map(normalise_address).collect::<BTreeSet<_>>())
+        };
         let old_address = ctx.cfg.ensemble.as_ref().and_then(|own| address(own));
         // A leader that was elected under an inherited, uncommitted configuration may have had no vote in the old one.
         if address(&change.members).is_some_and(|address| old_address.is_none_or(|old_address| old_address == address))

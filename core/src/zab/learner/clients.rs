@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 
 use crate::ids::{SessionId, Zxid};
-use crate::jute::Put;
+use crate::jute::{Put, frame};
 use crate::mutant::Planted;
 use crate::wire::opcode::{Opcode, WriteOp};
 use crate::wire::packet::{ForwardedRequest, kind};
@@ -32,12 +32,10 @@ impl Learner {
             return;
         }
         let Some(conn) = &mut self.conn else { return };
-        let mut data = Vec::with_capacity(16 + request.body.len());
-        request.encode(&mut data);
         conn.undrained += ctx.out.send_with(conn.link, |buf| {
             buf.put_i32(kind::REQUEST);
             buf.put_i64(from.0);
-            buf.put_buffer(Some(&data));
+            frame(buf, |data| request.encode(data));
             if request.op == Opcode::CreateSession.code() || ids.is_empty() {
                 buf.put_i32(-1);
             } else {

@@ -432,7 +432,7 @@ impl Learner {
         if !self.is_next_zxid(zxid, ctx) {
             return Err(GAP);
         }
-        let payload = p.shared.cloned().unwrap_or_else(|| Bytes::copy_from_slice(payload));
+        let payload = p.shared.cloned().unwrap_or_else(|| ctx.history.copy_payload(payload));
         ctx.history.push(Record { zxid, payload });
         Ok(true)
     }
@@ -614,5 +614,9 @@ impl Learner {
 
     fn leader_pings(&self) -> bool {
         matches!(self.implementation, Implementation::Quorate { pings: true, .. })
+    }
+    /// Returns whether the leader has announced that it prepares the writes of Keeper's dialect.
+    pub(crate) const fn leader_prepares_keeper_writes(&self) -> bool {
+        matches!(self.implementation, Implementation::Quorate { keeper_writes: true, .. })
     }
 }

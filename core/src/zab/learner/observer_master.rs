@@ -7,7 +7,6 @@
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, VecDeque};
-use alloc::format;
 
 use serde::{Deserialize, Serialize};
 
@@ -41,13 +40,12 @@ impl Learner {
     /// Starts accepting observers if `observerMasterPort` is configured. Called when this follower has synced.
     pub fn serve_observers(&mut self, ctx: &mut Ctx<'_>) {
         let own = ctx.cfg.ensemble.as_ref().and_then(|own| own.member(ctx.cfg.sid));
-        let host = own.and_then(|own| own.quorum.rsplit_once(':')).map(|(host, _)| host);
-        if let (Some(port), Some(host), None, false) = (ctx.cfg.observer_port, host, &self.relay, self.is_observer()) {
-            let address = format!("{host}:{port}").into();
+        if let (Some(port), Some(own), None, false) = (ctx.cfg.observer_port, own, &self.relay, self.is_observer()) {
+            let address = own.list_with_port(port);
             ctx.out.push(Action::Event(Event::PortMoves { port: Port::Quorum, address }));
             ctx.out.push(Action::Listen(Port::Quorum));
             self.relay = Some(Box::new(ObserverMaster {
-                zab: Leader::observer_master(self.epoch, ctx),
+                zab: Leader::observer_master(self.epoch, self.leader_prepares_keeper_writes(), ctx),
                 syncs: VecDeque::new(),
                 asked: BTreeMap::new(),
                 returning: BTreeMap::new(),

@@ -80,7 +80,8 @@ impl Learner {
     /// it. Such a leader commits nothing and names no successor, but keeps leading as long as a quorum follows it.
     pub(crate) fn has_deposed_leader(&self, cfg: &PeerConfig) -> bool {
         let changed = cfg.ensemble.as_ref().filter(|own| cfg.features.reconfig && Zxid(own.version).counter() > 0);
-        let is_leader = |m: &Member| m.sid == self.leader && (m.quorum == self.address || self.master != self.leader);
+        let is_leader =
+            |m: &Member| m.sid == self.leader && (m.quorum_list() == self.address || self.master != self.leader);
         self.implementation == Implementation::Other && changed.is_some_and(|own| !own.voters().any(is_leader))
     }
 

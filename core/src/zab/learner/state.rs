@@ -6,7 +6,7 @@ use crate::ids::{LinkId, Millis, Zxid};
 use crate::jute::Reader;
 use crate::wire::inbuf::InBuf;
 use crate::wire::snapshot::StreamDecoder;
-use crate::zab::extensions::{FLAG_PINGS, FLAG_VOTES, QUORATE_MARKER};
+use crate::zab::extensions::{FLAG_KEEPER_WRITES, FLAG_PINGS, FLAG_VOTES, QUORATE_MARKER};
 
 /// The protocol stage of a learner.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -67,11 +67,13 @@ pub(super) enum Implementation {
     /// The leader does not run Quorate, or has not sent LEADERINFO yet.
     Other,
     /// The leader runs Quorate. `pings` is whether both sides send heartbeats until UPTODATE. `votes` is whether the
-    /// leader's active or proposed configuration lists this learner as a voter.
+    /// leader's active or proposed configuration lists this learner as a voter. `keeper_writes` is whether it prepares
+    /// the writes of Keeper's dialect.
     Quorate {
         pings: bool,
         #[serde(default)]
         votes: bool,
+        keeper_writes: bool,
     },
 }
 
@@ -103,7 +105,11 @@ impl Implementation {
             return Self::Other;
         }
         let flags = word(8).unwrap_or_default();
-        Self::Quorate { pings: flags & FLAG_PINGS != 0, votes: flags & FLAG_VOTES != 0 }
+        Self::Quorate {
+            pings: flags & FLAG_PINGS != 0,
+            votes: flags & FLAG_VOTES != 0,
+            keeper_writes: flags & FLAG_KEEPER_WRITES != 0,
+        }
     }
 
     /// Returns whether the leader may count this learner as a voter, even if the learner believes that it has no vote.

@@ -82,6 +82,8 @@ impl Cluster {
             quorum: format!("s{sid}:2888").into(),
             election: format!("s{sid}:3888").into(),
             client: None,
+            secure_client: None,
+            alternates: Vec::new(),
             kind: MemberKind::Participant,
             weight: 1,
             group: None,
@@ -196,6 +198,9 @@ impl Cluster {
         while let Some(pending) = self.queue.pop_front() {
             assert!(self.steps < last, "the cluster is still busy after {LIVELOCK_STEPS} inputs: {pending:?}");
             self.dispatch(pending);
+            while self.queue.is_empty() && self.peer().front().needs_turn() {
+                self.step(0, Input::Tick);
+            }
         }
     }
 

@@ -5,6 +5,8 @@
 use std::path::PathBuf;
 use std::{env, fs};
 
+use quorate_support::input::{self, Limit};
+
 use rusty_s3::Credentials;
 
 pub(super) fn variable(name: &str) -> Option<String> {
@@ -17,7 +19,8 @@ fn in_profile(key: &str) -> Option<String> {
     [("AWS_SHARED_CREDENTIALS_FILE", "credentials"), ("AWS_CONFIG_FILE", "config")].into_iter().find_map(
         |(name, file)| {
             let default = || Some(PathBuf::from(variable("HOME")?).join(".aws").join(file));
-            let text = fs::read_to_string(variable(name).map(PathBuf::from).or_else(default)?).ok()?;
+            let path = variable(name).map(PathBuf::from).or_else(default)?;
+            let text = input::read_text(path, Limit::CONFIGURATION).ok()?;
             let mut is_selected = false;
             text.lines().map(str::trim).find_map(|line| {
                 if let Some((section, _)) = line.strip_prefix('[').and_then(|rest| rest.split_once(']')) {

@@ -1,6 +1,6 @@
 //! A backup in S3-compatible storage.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, Read, Seek as _};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -12,6 +12,8 @@ use rusty_s3::{Bucket, Credentials, S3Action as _, UrlStyle};
 use ureq::http::Response;
 use ureq::tls::{PemItem, RootCerts, TlsConfig, parse_pem};
 use ureq::{Agent, AsSendBody, Body};
+
+use quorate_support::input::{self, Limit};
 
 use super::{MANIFEST, Store, Versioned, aws, read_manifest};
 
@@ -33,7 +35,7 @@ type Sent = Result<Response<Body>, ureq::Error>;
 
 fn trusted_roots() -> Result<RootCerts, String> {
     let Some(file) = aws::setting(&["AWS_CA_BUNDLE"], "ca_bundle") else { return Ok(RootCerts::WebPki) };
-    let pem = fs::read(&file).map_err(|e| format!("cannot read the CA bundle {file}: {e}"))?;
+    let pem = input::read(&file, Limit::KEY_STORE).map_err(|e| format!("cannot read the CA bundle {file}: {e}"))?;
     let certificate = |item| if let Ok(PemItem::Certificate(found)) = item { Some(found) } else { None };
     let certificates: Vec<_> = parse_pem(&pem).filter_map(certificate).collect();
     if certificates.is_empty() {

@@ -27,8 +27,6 @@ pub(super) static KEYS: &[Key] = &[
     Key::new("observer.reconnectDelayMs", Zookeeper, "ms", "0", no_effect(&["0"], "set observer.election.DelayMs instead"), "How long an observer waits before it retries after failing to connect to every server."),
     Key::new("quorumCnxnTimeoutMs", Zookeeper, "ms", "-1", no_effect(&["-1"], "syncLimit sets the timeout of election connections"), "The read timeout of election connections."),
     Key::new("leader.maxTimeToWaitForEpoch", Zookeeper, "ms", "-1", no_effect(&["-1"], "initLimit sets this timeout"), "How long a newly elected leader waits for a quorum to agree on the epoch."),
-    Key::new("multiAddress.reachabilityCheckEnabled", Zookeeper, "", "true", no_effect(&["true"], "Quorate supports only one address per server"), "Checks which addresses of a server are reachable."),
-    Key::new("multiAddress.reachabilityCheckTimeoutMs", Zookeeper, "ms", "1000", no_effect(&["1000"], "Quorate supports only one address per server"), "The timeout of the reachability check."),
     Key::new("oraclePath", File, "path", "none", Rule::Text(|_, _| Ok(None)), "The oracle file that lets one server of a two-server ensemble serve on its own.")
         .java("Quorate has no oracle. The key is an error in an ensemble of one or two voters, and causes a warning \
              otherwise."),

@@ -67,8 +67,14 @@ pub(super) static KEYS: &[Key] = &[
     Key::new("dynamicConfigFile", File, "path", "none", Rule::Text(|s, v| { s.dynamic_file = path(v)?; Ok(None) }),
         "The dynamic configuration file, which holds the server, group and weight lines."),
     Key::new("multiAddress.enabled", Zookeeper, "", "false", Rule::Flag(|s, v| s.multi_address = v),
-        "Allows several addresses, separated by `|`, in a server.N line.").strict()
-        .java("Quorate supports only one address per server and rejects a line with more."),
+        "Allows several addresses, separated by `|`, in a server.N line (docs/multiple-addresses.md).").strict()
+        .java("A server can have at most 8 addresses."),
+    Key::new("multiAddress.reachabilityCheckEnabled", Zookeeper, "", "true", Rule::Flag(|s, v| s.peer.features.reachability_check = v),
+        "Once one address of a server has refused a connection, its silent addresses count as unreachable after \
+         multiAddress.reachabilityCheckTimeoutMs instead of cnxTimeout.")
+        .java("Quorate dials all addresses at once and sends no ICMP echo requests."),
+    Key::new("multiAddress.reachabilityCheckTimeoutMs", Zookeeper, "ms", "1000", int(1, MAX, |s, v| s.peer.features.reachability_check_ms = v),
+        "How long a server's other addresses may take to answer after one has refused a connection.").low(1000),
     Key::new("leaderServes", Zookeeper, "", "yes", Rule::YesNo(|s, v| s.peer.features.leader_serves = v),
         "Whether the leader accepts client connections."),
     Key::new("localSessionsEnabled", File, "", "false", Rule::Flag(|s, v| s.peer.features.local_sessions = v),

@@ -4,9 +4,9 @@ use crate::key::Property::{File, Named, Zookeeper};
 use crate::key::{Key, Rule};
 use crate::settings::Settings;
 
-const MAX: i64 = i32::MAX as i64;
+pub(super) const MAX: i64 = i32::MAX as i64;
 
-const fn int(min: i64, max: i64, set: fn(&mut Settings, i64)) -> Rule {
+pub(super) const fn int(min: i64, max: i64, set: fn(&mut Settings, i64)) -> Rule {
     Rule::Int { min, max, set }
 }
 
@@ -14,7 +14,7 @@ const fn no_effect(same: &'static [&'static str], why: &'static str) -> Rule {
     Rule::NoEffect { same, why }
 }
 
-fn to_usize(v: i64) -> usize {
+pub(super) fn to_usize(v: i64) -> usize {
     usize::try_from(v).unwrap_or(0)
 }
 
@@ -70,6 +70,9 @@ pub(super) static KEYS: &[Key] = &[
         .java("ZooKeeper does not have this key."),
     Key::new("extendedTypesEnabled", Zookeeper, "", "false", Rule::Flag(|s, v| s.peer.features.extended_types = v),
         "Enables TTL znodes. Server ids must then be at most 254."),
+    Key::new("quorate.keeper.writes", File, "", "false", Rule::Flag(|s, v| s.peer.features.keeper_writes = v),
+        "Offers ClickHouse the write operations of Keeper's dialect, such as recursive remove. Set it on every server, \
+         once all voters run a release that has it. A server offers them only while its leader has it too."),
     Key::new("emulate353TTLNodes", Zookeeper, "", "false", Rule::Flag(|s, v| s.peer.features.emulate_353 = v),
         "Recognises TTL znodes that ZooKeeper 3.5.3 created. Requires extendedTypesEnabled. Server ids must then \
          be at most 127.")

@@ -1,12 +1,18 @@
 //! The table of all configuration keys. The parser, the warnings, the `conf` command and the reference page all use it.
 
 mod absent;
+mod bounds;
 mod ensemble;
+mod fairness;
 mod http;
 mod limits;
+mod memory;
 mod security;
 mod storage;
 mod tls;
+
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
 
 use crate::key::{Key, Property};
 
@@ -14,6 +20,9 @@ use crate::key::{Key, Property};
 pub static GROUPS: &[(&str, &[Key])] = &[
     ("Ensemble and ports", ensemble::KEYS),
     ("Sessions, connections and limits", limits::KEYS),
+    ("Limits of a request", bounds::KEYS),
+    ("Memory budget", memory::KEYS),
+    ("Fairness and rate limits", fairness::KEYS),
     ("Transaction log and snapshots", storage::KEYS),
     ("Authentication", security::KEYS),
     ("TLS", tls::KEYS),
@@ -31,9 +40,29 @@ pub fn all() -> impl Iterator<Item = &'static Key> {
 #[must_use]
 pub fn find(written: &str) -> Option<&'static Key> {
     let bare = written.strip_prefix("zookeeper.").unwrap_or(written);
-    all()
+    candidates(bare)
         .filter(|key| key.matches(bare) || is_property(key, written))
         .max_by_key(|key| (!key.name.ends_with('*'), key.name.len()))
+}
+
+/// Returns the patterns, and the keys whose name or property equals `bare` apart from case and the prefix `zookeeper.`.
+/// A file can have many thousands of lines, so each must not be compared with every key.
+pub(crate) fn candidates(bare: &str) -> impl Iterator<Item = &'static Key> + use<> {
+    fn entry(name: &str) -> String {
+        name.trim_start_matches("zookeeper.").to_ascii_lowercase()
+    }
+    static PATTERNS: LazyLock<Vec<&Key>> = LazyLock::new(|| all().filter(|key| key.name.ends_with('*')).collect());
+    static INDEX: LazyLock<BTreeMap<String, Vec<&Key>>> = LazyLock::new(|| {
+        let mut index: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for key in all() {
+            index.entry(entry(key.name)).or_default().push(key);
+            if let Property::Named(name) = key.property {
+                index.entry(entry(name)).or_default().push(key);
+            }
+        }
+        index
+    });
+    PATTERNS.iter().chain(INDEX.get(&entry(bare)).into_iter().flatten()).copied()
 }
 
 fn is_property(key: &Key, written: &str) -> bool {
@@ -59,13 +88,12 @@ pub fn similar(unknown: &str) -> Option<&'static str> {
         .map(|(_, name)| name)
 }
 
-/// Returns the case-insensitive edit distance between two names, or `usize::MAX` if their lengths differ by more than
-/// 2.
+/// Returns the case-insensitive edit distance between two names, or `usize::MAX` as soon as it is known to exceed 2.
 fn distance(a: &str, b: &str) -> usize {
-    let (a, b): (Vec<u8>, Vec<u8>) = (a.to_ascii_lowercase().into_bytes(), b.to_ascii_lowercase().into_bytes());
     if a.len().abs_diff(b.len()) > 2 {
         return usize::MAX;
     }
+    let (a, b): (Vec<u8>, Vec<u8>) = (a.to_ascii_lowercase().into_bytes(), b.to_ascii_lowercase().into_bytes());
     let mut row: Vec<usize> = (0..=b.len()).collect();
     for (i, x) in a.iter().enumerate() {
         let mut diagonal = row[0];
@@ -74,6 +102,9 @@ fn distance(a: &str, b: &str) -> usize {
             let next = (diagonal + usize::from(x != y)).min(row[j] + 1).min(row[j + 1] + 1);
             diagonal = row[j + 1];
             row[j + 1] = next;
+        }
+        if row.iter().all(|d| *d > 2) {
+            return usize::MAX;
         }
     }
     row[b.len()]

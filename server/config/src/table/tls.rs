@@ -2,13 +2,13 @@
 
 use quorate_tls::Secret;
 
-use crate::key::Property::{File, Zookeeper};
+use crate::key::Property::{File, Named, Zookeeper};
 use crate::key::{Key, Rule};
-use crate::tls::{path, store_type};
+use crate::tls::{path, store_type, switch};
 
 const JAVA_TLS: &str = "Quorate does not use Java's TLS implementation";
-const REVOKED: &str = "Quorate does not check certificate revocation; remove this key, and note that a revoked certificate is then \
-     accepted until it expires or you remove its issuer from the trust store";
+const NO_OCSP: &str = "Quorate does not query OCSP responders; to reject revoked certificates, replace this key with crl=true and \
+     crl.location under the same prefix";
 
 /// Expands to the same set of keys for each prefix (`ssl.` and `ssl.quorum.`), followed by the other TLS keys.
 macro_rules! keys {
@@ -59,9 +59,14 @@ macro_rules! keys {
                     Rule::NoEffect { same: &["false"], why: "Quorate takes host names from the configuration and from certificates, never from reverse \
                          DNS" },
                     "Allows reverse DNS lookups during hostname verification."),
-                Key::new(concat!($prefix, "crl"), Zookeeper, "", "false", Rule::Only { values: &["false", ""], why: REVOKED },
-                    "Checks certificate revocation lists (CRLs)."),
-                Key::new(concat!($prefix, "ocsp"), Zookeeper, "", "false", Rule::Only { values: &["false", ""], why: REVOKED },
+                Key::new(concat!($prefix, "crl"), Zookeeper, "", "false", Rule::Text(|s, v| { s.$tls.crl.enabled = switch(v)?; Ok(None) }),
+                    concat!("If true, a certificate is rejected on ", $ports, " unless its CA has a current revocation list (CRL) that does not name it.")).strict()
+                    .java("The lists are read from files. ZooKeeper downloads them from the distribution points in each certificate."),
+                Key::new(concat!($prefix, "crl.location"), Zookeeper, "path", "the trust store",
+                    Rule::Text(|s, v| { s.$tls.crl.location = path(v); Ok(None) }),
+                    "A file or directory with the revocation lists, in PEM or DER format. They are reloaded when they change. Setting it makes crl true by default.")
+                    .java("ZooKeeper ignores this key."),
+                Key::new(concat!($prefix, "ocsp"), Zookeeper, "", "false", Rule::Only { values: &["false", ""], why: NO_OCSP },
                     "Checks certificate revocation with OCSP."),
                 Key::new(concat!($prefix, "context.supplier.class"), Zookeeper, "class", "none",
                     Rule::Only { values: &[""], why: "Quorate cannot load Java classes; set keyStore.location and trustStore.location instead" },
@@ -95,6 +100,12 @@ pub(super) static KEYS: &[Key] = keys! { families {
          regardless of the value."),
     Key::new("sslQuorumReloadCertFiles", File, "", "false", Rule::Flag(|s, v| s.quorum_cert_reload = v),
         "Reloads the quorum key store and trust store when they change."),
+    Key::new("metricsProvider.ssl.crl.location", File, "path", "none", Rule::Text(|s, v| { s.http.metrics_tls.crl.location = path(v); Ok(None) }),
+        "Like ssl.crl.location, for the client certificates on metricsProvider.httpsPort.")
+        .java("ZooKeeper ignores this key."),
+    Key::new("com.sun.net.ssl.checkRevocation", Named("com.sun.net.ssl.checkRevocation"), "", "false",
+        Rule::Text(|s, v| { if v.eq_ignore_ascii_case("true") { s.client_tls.crl.enabled.get_or_insert(true); s.quorum_tls.crl.enabled.get_or_insert(true); } Ok(None) }),
+        "Java's switch for revocation checks. If true, ssl.crl and ssl.quorum.crl are true by default."),
     Key::new("fips-mode", Zookeeper, "", "true", Rule::Flag(|s, v| s.fips_mode = v),
         "If true, host names in the certificates of other servers are not verified."),
     Key::new("ssl.quorum.handshakeDetectionTimeoutMillis", Zookeeper, "ms", "5000", Rule::Int { min: 1, max: i32::MAX as i64, set: |s, v| s.quorum_handshake_ms = v },

@@ -322,7 +322,7 @@ fn invalid_configurations_are_rejected() {
             "server.p12: the password is wrong, or the file is corrupt",
         ),
         ("dataDir=DATA\nsecureClientPort=1\nssl.enabledProtocols=TLSv1.1", "expected TLSv1.2, TLSv1.3 or both"),
-        ("dataDir=DATA\nsecureClientPort=1\nssl.crl=true", "does not check certificate revocation"),
+        ("dataDir=DATA\nsecureClientPort=1\nssl.ocsp=true", "does not query OCSP responders"),
         ("dataDir=DATA\nsecureClientPort=1\nssl.keyStore.type=BCFKS", "expected PEM, PKCS12 or JKS"),
         ("dataDir=DATA\nenforce.auth.enabled=true", "enforce.auth.schemes is empty"),
         (
@@ -682,7 +682,7 @@ fn settings_that_zookeeper_tolerates_only_warn() {
         ("sasl.serverconfig=Other", "no JAAS file has a section Other"),
         ("ensembleAuthName=a", "EnsembleAuthenticationProvider"),
         ("security.auth_to_local=RULE", "ignored because SASL is off"),
-        ("ssl.crl=true", "ignored because client TLS is off"),
+        ("ssl.ocsp=true", "ignored because client TLS is off"),
         ("ssl.quorum.keyStore.type=BCFKS", "ignored because quorum TLS is off"),
         ("metricsProvider.httpPort=-1", "ignored because metricsProvider.className"),
         ("fastleader.maxNotificationInterval=100", "lowered to the maximum interval, 100 ms"),

@@ -16,23 +16,32 @@ const epochClass = (epoch) => 'e' + (6 + (epoch % 3));
 const clock = (at) => new Date(at).toLocaleTimeString('en-GB', { hour: '2-digit', minute: '2-digit' });
 const ms = (x) => (x === null ? '–' : num(x));
 
-/** The last hour of a server: who it was, and in which epoch. */
-export function lane(server) {
-  const begin = now() - HOUR;
-  const place = (from, to) => `left:${((from - begin) / HOUR) * 100}%;width:${((to - from) / HOUR) * 100}%`;
+/** The shortest period that the lanes show, in ms. */
+const PERIOD_MIN = 10000;
+
+/** The start of the period for which any server has a role history, at most an hour ago. */
+function historyStart() {
+  const first = Math.min(...S.ensemble.servers.flatMap((s) => s.stays.map((stay) => stay.since)));
+  return Math.max(now() - HOUR, Math.min(now() - PERIOD_MIN, first));
+}
+
+/** A server's roles and epochs between two times. */
+export function lane(server, begin = historyStart(), end = now()) {
+  const period = end - begin;
+  const place = (from, to) => `left:${((from - begin) / period) * 100}%;width:${((to - from) / period) * 100}%`;
   const parts = server.stays
-    .map((stay, i, all) => ({ ...stay, from: Math.max(begin, stay.since), to: i + 1 < all.length ? all[i + 1].since : now() }))
-    .filter((stay) => stay.to > begin);
+    .map((stay, i, all) => ({ ...stay, from: Math.max(begin, stay.since), to: Math.min(end, all[i + 1]?.since ?? end) }))
+    .filter((stay) => stay.to > begin && stay.from <= end);
   const said = parts.map((p) => `${ROLES[p.role] || p.role} from ${took(now() - p.from)} to ${took(now() - p.to)} ago`).join(', ');
   const box = h('div.lane', { role: 'img', 'aria-label': said || 'no history available' });
   for (const part of parts) {
     const role = ROLES[part.role] || part.role;
-    const wide = part.to - part.from > HOUR / 5;
+    const wide = part.to - part.from > period / 5;
     box.append(h('span.seg.' + colourOf(role), { css: place(part.from, part.to), title: `${role} from ${clock(part.from)}` }, role === 'leading' && wide ? role : ''));
     if (part.epoch) box.append(h('span.track.' + epochClass(part.epoch), { css: place(part.from, part.to), title: 'epoch ' + part.epoch }));
   }
   for (const event of S.ensemble.events) {
-    if (event.sid === server.sid && event.fsyncs !== null && event.at > begin) box.append(h('span.tick', { css: `left:${((event.at - begin) / HOUR) * 100}%`, title: `${clock(event.at)} ${event.text}` }));
+    if (event.sid === server.sid && event.fsyncs !== null && event.at > begin && event.at <= end) box.append(h('span.tick', { css: `left:${((event.at - begin) / period) * 100}%`, title: `${clock(event.at)} ${event.text}` }));
   }
   if (roleOf(server) === 'down' && !parts.length) box.append(h('span.seg.down', { css: 'left:0;width:100%' }));
   return box;
@@ -96,7 +105,7 @@ function table(servers) {
   const epochs = [...new Set(servers.flatMap((s) => s.stays.map((stay) => stay.epoch)).filter(Boolean))].sort((a, b) => a - b).slice(-3);
   return [
     h('table.servers', null, h('thead', null, h('tr', null, h('th', null, 'Server'), h('th', null, 'Role'),
-      h('th.hour', null, h('div.axis', null, h('span', null, '1 hour ago'), h('span', null, 'now'))),
+      h('th.hour', null, h('div.axis', null, h('span', null, ago(historyStart())), h('span', null, 'now'))),
       HEADS.map(([text, title]) => h('th.num' + (['Epoch', 'Disk free'].includes(text) ? '.extra' : ''), { title }, text)),
       h('th.extra', null, 'Version'), h('th', null, 'Safe to restart?'))), h('tbody', null, servers.map(row))),
     h('div.legend', null, epochs.map((epoch) => h('span', null, h('i.track.' + epochClass(epoch)), 'epoch ' + epoch)),

@@ -60,8 +60,12 @@ function leaderless() {
 }
 
 function draw() {
-  const count = Math.round(HOUR / step);
   const end = Math.max(...[...known.values()].map((points) => points.at(-1)?.at ?? 0));
+  // The charts cover the time for which there are points.
+  const first = Math.min(...[...known.values()].map((points) => points[0]?.at ?? end));
+  const count = Math.max(2, Math.min(Math.round(HOUR / step), Math.round((end - first) / step) + 1));
+  const begin = end - (count - 1) * step;
+  const time = (at) => new Date(at).toLocaleTimeString('en-GB');
   // Where a point stands: gaps stay gaps.
   const place = (at) => count - 1 - Math.round((end - at) / step);
   const sids = chosen ? [chosen] : [...known.keys()].sort((a, b) => a - b);
@@ -85,7 +89,7 @@ function draw() {
       cursor.style.left = ((i ?? 0) / (count - 1)) * 100 + '%';
     }
     const at = end - (count - 1 - (i ?? 0)) * step;
-    clock.textContent = i === null ? 'now' : `${new Date(at).toLocaleTimeString('en-GB')}, ${took(Math.max(0, now() - at))} ago`;
+    clock.textContent = i === null ? 'now' : `${time(at)}, ${took(Math.max(0, now() - at))} ago`;
   }
 
   /** `lines`: names, colours and values. One without a name is drawn and not read; `read` is read in place of the values. */
@@ -100,7 +104,8 @@ function draw() {
         if (value === null || value === undefined) pen = 'M';
         else {
           // A single point is a short line.
-          text += `${pen}${i} ${y(value).toFixed(1)}` + (pen === 'M' ? `h0.6` : '');
+          const isSingle = pen === 'M' && (values[i + 1] ?? null) === null;
+          text += isSingle ? `M${i - 0.3} ${y(value).toFixed(1)}h0.6` : `${pen}${i} ${y(value).toFixed(1)}`;
           pen = 'L';
         }
       });
@@ -108,9 +113,9 @@ function draw() {
     };
     const cursor = h('span.cursor', { hidden: true });
     cursors.push(cursor);
-    const area = h('div.area', { tabindex: 0, role: 'img', 'aria-label': title + ', last hour' },
+    const area = h('div.area', { tabindex: 0, role: 'img', 'aria-label': `${title}, last ${took(end - begin)}` },
       svg('svg', { viewBox: `0 0 ${count - 1} 100`, preserveAspectRatio: 'none' },
-        gaps.map(([from, to]) => svg('rect', { x: Math.max(0, count - 1 - (end - from) / step), width: Math.max(1, (to - from) / step), y: 0, height: 100 })),
+        gaps.map(([from, to]) => svg('rect', { x: (from - begin) / step, width: Math.max(count / 360, (to - from) / step), y: 0, height: 100 })),
         marks.map((m) => svg('path', { class: 'grid', d: `M0 ${y(m)}H${count}` })),
         lines.map(({ colour, values }) => svg('path', { css: `stroke:var(--${colour})`, d: path(values) }))),
       marks.map((m) => h('small', { css: `top:${y(m)}%` }, num(m))), cursor);
@@ -121,7 +126,7 @@ function draw() {
       return h('span', null, h('i', { css: `background:var(--${colour})` }), name, ' ', value);
     });
     const to = (x) => point(Math.max(0, Math.min(count - 1, Math.round(x))));
-    area.addEventListener('pointermove', (event) => to((event.offsetX / area.clientWidth) * count));
+    area.addEventListener('pointermove', (event) => to((event.offsetX / area.clientWidth) * (count - 1)));
     area.addEventListener('pointerleave', () => point(null));
     area.addEventListener('keydown', (event) => {
       const by = { ArrowLeft: -1, ArrowRight: 1 }[event.key];
@@ -132,8 +137,8 @@ function draw() {
     });
     // The name of each line stands at its end, so that nobody needs to tell colours apart.
     let low = -9;
-    const names = (named.length > 1 ? named : []).map(({ name, values }) => [y(values.findLast((value) => value !== null) ?? 0) * 1.64, name]).sort((a, b) => a[0] - b[0]).map(([at, name]) => {
-      low = Math.max(at, low + 12);
+    const names = (named.length > 1 ? named : []).map(({ name, values }) => [y(values.findLast((value) => value !== null) ?? 0) * 1.64, name]).sort((a, b) => a[0] - b[0]).map(([at, name], i, all) => {
+      low = Math.min(Math.max(at, low + 12), 164 - 12 * (all.length - 1 - i));
       return h('small', { css: `top:${low}px` }, name.replace(/^the |,.*/g, ''));
     });
     return h('section.plot', null, h('header', null, h('b', null, title, h('span', null, ' ' + unit)), legend), h('div.drawn', null, area, h('div.names', null, names)));
@@ -157,9 +162,9 @@ function draw() {
   const worst = !chosen && sids.length > 1 ? 'ms, slowest server' : 'ms';
   const box = h('div.plots', null,
     h('section.plot.all', null, h('header', null, h('b', null, 'Role history'), clock),
-      h('div', { css: 'position:relative' }, h('ul', null, S.ensemble.servers.map((s) => h('li', null, h('b', null, 's' + s.sid), lane(s)))),
+      h('div', { css: 'position:relative' }, h('ul', null, S.ensemble.servers.map((s) => h('li', null, h('b', null, 's' + s.sid), lane(s, begin, end)))),
         h('div', { css: 'position:absolute;inset:0 0 0 30px;pointer-events:none' }, laneCursor)),
-      h('div.times', null, ['1 hour ago', '45 min', '30 min', '15 min', 'now'].map((text) => h('span', null, text)))),
+      h('div.times', null, [0, 1, 2, 3, 4].map((i) => h('span', null, time(begin + (i * (end - begin)) / 4))))),
     plot('Requests', 'per second' + whose, [{ name: 'reads', colour: 'p1', values: of('reads', sum) }, { name: 'writes', colour: 'p4', values: of('writes', sum) }]),
     plot('Latency', worst, [['p50', 'p50', 'p0'], ['p99', 'p99', 'p1'], ['p99.9', 'p999', 'p2']].map(([name, key, colour]) => ({ name, colour, values: of(key, most) })), true),
     plot('fsync', 'ms, 99th percentile', fsyncs()),
@@ -183,7 +188,7 @@ export function metricsScreen() {
     const silent = S.ensemble.servers.filter((s) => !known.get(s.sid)?.length).map((s) => 's' + s.sid).join(', ');
     const empty = () => h('div.empty', null, h('h1', null, failed || (known.size ? 'No metrics yet' : 'Loading …')), h('p', null, 'Each server keeps the last hour in memory, with one data point every 10 seconds. The first appears within 20 seconds.'));
     box.replaceChildren(...[some && picks(show), some ? draw() : empty(),
-      h('p.dim.small', { css: 'margin-top:14px' }, 'The last hour, with one data point every 10 seconds. Use the Prometheus metrics for a longer history. Yellow marks periods without a leader.', some && silent ? ` No data from ${silent}.` : '')].filter(Boolean));
+      h('p.dim.small', { css: 'margin-top:14px' }, 'Up to the last hour, with one data point every 10 seconds. Use the Prometheus metrics for a longer history. Yellow marks periods without a leader.', some && silent ? ` No data from ${silent}.` : '')].filter(Boolean));
   };
   const refresh = async () => {
     try {

@@ -5,13 +5,15 @@ import { Pages, vlist } from './list.js';
 import { closeSession } from './operate.js';
 import { S, frame, live, operateButton } from './state.js';
 
-const SORTS = { silent: 'Idle time', owned: 'Ephemerals', watches: 'Watches', began: 'Age', average: 'Avg ms' };
+const SORTS = { silent: 'Idle time', owned: 'Ephemerals', watches: 'Watches', began: 'Age', rate: 'Requests/s', average: 'Avg ms' };
 /** How often the rows in view are asked for again, ms. */
 const PACE = 2000;
 let sort = 'silent';
 let filter = '';
 
 const ms = (x) => (x === null || x === undefined ? '–' : num(x, x < 100 ? 1 : 0));
+
+const perSecond = (rate) => num(rate, rate > 0 && rate < 10 ? 1 : 0);
 
 /** How much of its timeout a session has been silent for. */
 function heard(session) {
@@ -31,12 +33,13 @@ function row(session) {
   const { connection: here, paths } = session;
   const [address, port] = here ? [here.remote.slice(0, here.remote.lastIndexOf(':')), here.remote.slice(here.remote.lastIndexOf(':'))] : [session.id, ''];
   return h('div', null,
-    h('span.mono', null, address, h('span.dim', null, port), h('span.phone.dim.small', null, `${named(session)} s${serverOf(session)}`, paths.length ? ', ' + nameOf(parentOf(paths[0])) : '')),
+    h('span.mono', null, address, h('span.dim', null, port), h('span.phone.dim.small', null, `${named(session)} s${serverOf(session)}`, here?.rate ? `, ${perSecond(here.rate)}/s` : '', paths.length ? ', ' + nameOf(parentOf(paths[0])) : '')),
     h('span.opt' + (here?.user ? '' : '.dim'), null, named(session)),
     h('span.opt', null, 's' + serverOf(session)),
     h('span.opt.mono', null, h('bdi', null, paths[0] || ''), session.owned > 1 ? h('span.dim', null, ` and ${session.owned - 1} more`) : null),
     h('span.opt.num.dim', null, here ? took(now() - here.began) : '–'),
     h('span.opt.num', null, num(here?.watches)),
+    h('span.opt.num.rate', null, perSecond(here?.rate)),
     h('span.opt.num', null, here?.average > 50 ? h('span.odd', null, ms(here.average)) : ms(here?.average)),
     heard(session));
 }
@@ -51,7 +54,7 @@ function details(session, close, gone) {
       session.paths.map((path) => h('p', null, h('a.mono', { href: addressOf(path), css: 'overflow-wrap:anywhere' }, h('bdi', null, path)))),
       session.owned > session.paths.length && h('p.dim', null, `and ${num(session.owned - session.paths.length)} more`)] : h('p', null, 'none'),
     here && here.watches !== null && [h('h2', null, 'Watches'), h('p', null, here.watches ? num(here.watches) : 'none')],
-    here && [h('h2', null, 'Latency'), h('p', null, `average ${ms(here.average)} ms, maximum ${ms(here.max)} ms`), h('p.dim', null, plural(here.requests, 'request'))],
+    here && [h('h2', null, 'Latency'), h('p', null, `average ${ms(here.average)} ms, maximum ${ms(here.max)} ms`), h('h2', null, 'Requests'), h('p', null, `${perSecond(here.rate)} per second, ${num(here.requests)} in total`)],
     h('div', { css: 'margin-top:18px' }, operateButton('Close this session …', () => closeSession(session, gone), '.danger')));
 }
 
@@ -107,7 +110,7 @@ export function sessionsScreen() {
   const empty = h('p.dim', { role: 'status', css: 'padding:16px', hidden: true });
   box.append(h('div', null,
     h('div.bar', null, h('input', { id: 'filter', type: 'search', value: filter, placeholder: isNarrow() ? 'Filter' : 'Filter by address, user, server or path', 'aria-label': 'Filter', css: 'width:340px;max-width:100%', oninput: type }), sum),
-    h('div.cells', null, plain('Client'), plain('User'), plain('Server'), sorter('owned', ''), sorter('began', '.num'), sorter('watches', '.num'), sorter('average', '.num'), sorter('silent', '')),
+    h('div.cells', null, plain('Client'), plain('User'), plain('Server'), sorter('owned', ''), sorter('began', '.num'), sorter('watches', '.num'), sorter('rate', '.num'), sorter('average', '.num'), sorter('silent', '')),
     empty, list.box), side);
   pages.reset();
   if (S.sid) show();

@@ -2,6 +2,8 @@
 
 /** Text beyond this is cut; hex shows all. */
 export const TEXT_MAX = 65536;
+/** JSON that is nested deeper stays on one line, because its indentation would grow with the square of the depth. */
+const DEPTH_MAX = 32;
 
 /** The text that these bytes are, or `null`. `cut`: more bytes follow, and a character may be cut in two. */
 export function textOf(bytes, cut = false) {
@@ -66,7 +68,8 @@ export function jsonTokens(text) {
   const tokens = text.match(/"(?:[^"\\]|\\.)*"|[{}[\],:]|[^\s{}[\],:"]+/g) || [];
   const out = [];
   let depth = 0;
-  const line = () => out.push(['', '\n' + '  '.repeat(depth)]);
+  // `level` is that of the array or object in which the line breaks.
+  const line = (level = depth) => level <= DEPTH_MAX && out.push(['', '\n' + '  '.repeat(depth)]);
   tokens.forEach((token, i) => {
     const next = tokens[i + 1];
     if (token === '{' || token === '[') {
@@ -75,7 +78,7 @@ export function jsonTokens(text) {
       if (next !== '}' && next !== ']') line();
     } else if (token === '}' || token === ']') {
       depth--;
-      if (!['{', '['].includes(tokens[i - 1])) line();
+      if (!['{', '['].includes(tokens[i - 1])) line(depth + 1);
       out.push(['', token]);
     } else if (token === ',') {
       out.push(['', ',']);

@@ -23,9 +23,6 @@ use crate::status::four_letter::NOT_SERVING;
 /// The target of this module's log lines. `RUST_LOG` filters match it, so it must not change.
 const LOG_TARGET: &str = "quorate_server::http::access";
 
-/// The maximum number of characters of a user name that are logged.
-const NAME_MAX: usize = 200;
-
 /// The refusal of a caller who lacks a permission on the root znode.
 pub(super) const NEEDS_ROOT: &str = "Not authorized: this needs every permission on the znode /";
 /// The refusal of a backup that would reveal protected znodes.
@@ -123,7 +120,7 @@ impl Caller {
     /// The caller's name for the log.
     pub fn name(&self) -> &str {
         let name = self.login.as_ref().map(|login| &*login.name).or(self.certificate.as_deref()).unwrap_or("anybody");
-        name.char_indices().nth(NAME_MAX).map_or(name, |(end, _)| &name[..end])
+        audit::logged_name(name)
     }
 
     /// Returns whether the caller has authenticated as the super user.

@@ -48,6 +48,8 @@ pub(super) struct Command {
     pub(super) name: &'static str,
     aliases: &'static [&'static str],
     pub(super) need: Requirement,
+    /// Whether the response lists all connections, sessions or watches, so that it may take long to build.
+    pub(super) is_listing: bool,
     /// Whether the command requires POST instead of GET.
     is_post: bool,
     /// Whether the console runs the command, because it queries other servers or opens a session.
@@ -62,7 +64,7 @@ type OpenStream = fn(&Arc<Feeds>, &Request, &Caller) -> Result<Response, Denial>
 type Run = fn(&mut Context<'_>) -> CommandResult;
 
 const fn command(name: &'static str, aliases: &'static [&'static str], need: Requirement, run: Run) -> Command {
-    Command { name, aliases, need, is_post: false, in_console: false, stream: None, run }
+    Command { name, aliases, need, is_listing: false, is_post: false, in_console: false, stream: None, run }
 }
 
 const fn in_console(name: &'static str, aliases: &'static [&'static str], need: Requirement) -> Command {
@@ -74,6 +76,10 @@ const fn streaming(name: &'static str, need: Requirement, open: OpenStream) -> C
 }
 
 impl Command {
+    const fn listing(self) -> Self {
+        Self { is_listing: true, ..self }
+    }
+
     const fn post(self) -> Self {
         Self { is_post: true, ..self }
     }
@@ -87,9 +93,9 @@ static COMMANDS: &[Command] = &[
     in_console("condition", &[], Requirement::Status),
     command("configuration", &["conf", "config"], Requirement::Status, a::configuration),
     command("connection_stat_reset", &["crst"], Requirement::Change, a::reset_connections),
-    command("connections", &["cons"], Requirement::Status, a::connections),
+    command("connections", &["cons"], Requirement::Status, a::connections).listing(),
     command("dirs", &[], Requirement::Status, a::dirs),
-    command("dump", &[], Requirement::Paths, a::dump),
+    command("dump", &[], Requirement::Paths, a::dump).listing(),
     command("environment", &["env", "envi"], Requirement::Status, a::environment),
     command("get_trace_mask", &["gtmk"], Requirement::Status, a::trace_mask),
     command("hash", &[], Requirement::Status, a::hash),
@@ -112,13 +118,14 @@ static COMMANDS: &[Command] = &[
     command("set_trace_mask", &["stmk"], Requirement::Change, a::set_trace_mask),
     command("snapshot", &["snap"], Requirement::Snapshot, a::snapshot),
     command("stat_reset", &["srst"], Requirement::Change, a::reset_stats),
-    command("stats", &["stat"], Requirement::Status, a::stats),
+    command("stats", &["stat"], Requirement::Status, a::stats).listing(),
     command("system_properties", &["sysp"], Requirement::Status, a::system_properties),
+    in_console("top", &[], Requirement::Paths),
     streaming("transactions", Requirement::Backup, feed::transactions),
     command("voting_view", &[], Requirement::Status, a::voting_view),
-    command("watch_summary", &["wchs"], Requirement::Status, a::watch_summary),
-    command("watches", &["wchc"], Requirement::Paths, a::watches),
-    command("watches_by_path", &["wchp"], Requirement::Paths, a::watches_by_path),
+    command("watch_summary", &["wchs"], Requirement::Status, a::watch_summary).listing(),
+    command("watches", &["wchc"], Requirement::Paths, a::watches).listing(),
+    command("watches_by_path", &["wchp"], Requirement::Paths, a::watches_by_path).listing(),
     command("zabstate", &[], Requirement::Status, a::zab_state),
 ];
 
@@ -225,7 +232,7 @@ pub(super) fn metrics(config: &ServerConfig, query_client: &mut QueryClient, req
     if let Some(age) = feed::backup_age(config) {
         family(&mut text, "quorate_backup_age_seconds", "gauge", MetricValue::Fraction(age.as_secs_f64()));
     }
-    if let Some(left) = certificate_validity(config) {
+    for left in [certificate_validity(config), crl_validity(config)].into_iter().flatten() {
         left.print(&mut text);
     }
     if config.http.process {
@@ -243,6 +250,13 @@ pub(super) fn metrics(config: &ServerConfig, query_client: &mut QueryClient, req
 fn certificate_validity(config: &ServerConfig) -> Option<Labelled> {
     let values: Vec<_> = config.tls.keys().map(|(name, keys)| (name.to_owned(), keys.seconds_left())).collect();
     (!values.is_empty()).then_some(Labelled { name: "quorate_certificate_valid_seconds", kind: "gauge", values })
+}
+
+/// Returns the seconds until the first revocation list of each kind of port expires, or `None` if none does.
+fn crl_validity(config: &ServerConfig) -> Option<Labelled> {
+    let left = config.tls.keys().filter_map(|(name, keys)| Some((name.to_owned(), keys.crl_seconds_left()?)));
+    let values: Vec<_> = left.collect();
+    (!values.is_empty()).then_some(Labelled { name: "quorate_crl_valid_seconds", kind: "gauge", values })
 }
 
 #[cfg(test)]

@@ -1,5 +1,7 @@
 //! The handlers of the admin commands. Their responses use ZooKeeper's JSON keys.
 
+use std::collections::BTreeSet;
+
 use quorate_config::data_dir::VERSION_DIR;
 use quorate_config::{ListenAddress, ServerConfig};
 use quorate_core::config::{Member, MemberKind};
@@ -15,6 +17,7 @@ use super::snapshot::{self, PendingSnapshot};
 use crate::host::AdminAction;
 use crate::metrics::{Labelled, LabelledSummary, MetricValue};
 use crate::status::four_letter::{environment_values, operation, peer_state};
+use crate::status::listing::Vitals;
 use crate::status::peer::{PeerStatusProvider, dir_sizes};
 use crate::status::{Connection, Gauges, Overview, Sessions, Sizes, StatusProvider as _, gauge_values};
 
@@ -47,45 +50,26 @@ const DIGEST_VERSION: i64 = 2;
 
 /// The liveness probe. It succeeds if the server's event loop responds.
 pub(super) fn health(c: &mut Context<'_>) -> CommandResult {
-    Ok(fields([("state", c.query_client.ask(|s| s.peer.role())?.name().into())]))
+    Ok(fields([("state", c.query_client.vitals()?.role.name().into())]))
 }
 
 /// The readiness probe. It succeeds if clients can connect to this server and write.
 pub(super) fn ready(c: &mut Context<'_>) -> CommandResult {
-    let cause =
-        |s: &PeerStatusProvider<'_>| s.peer.obstacle(s.now).or_else(|| not_ready_reason(s.peer).map(str::to_owned));
-    let (role, reason, client) = c.query_client.ask(move |s| (s.peer.role(), cause(s), s.client_address()))?;
+    let Vitals { role, not_ready, client_ports, .. } = c.query_client.vitals()?;
     let state = fields([("state", role.name().into())]);
-    match reason.or_else(|| client_port_problem(c, client.as_ref())) {
+    match not_ready.or_else(|| client_port_problem(c, &client_ports)) {
         None => Ok(state),
         Some(why) => Err(CommandError::Unavailable(state, why)),
     }
 }
 
 /// Returns the reason why clients cannot connect to this server, if there is one.
-fn client_port_problem(c: &Context<'_>, client: Option<&ListenAddress>) -> Option<String> {
-    let addresses: Vec<_> = client.into_iter().chain(&c.config.tls.secure_client).collect();
+fn client_port_problem(c: &Context<'_>, addresses: &[ListenAddress]) -> Option<String> {
     if addresses.is_empty() {
         return Some("no client port is configured: set clientPort, or secureClientPort with a key store".to_owned());
     }
-    let closed = addresses.into_iter().find(|address| c.ports.is_some_and(|bound| !bound.has(address.port)))?;
+    let closed = addresses.iter().find(|address| c.ports.is_some_and(|bound| !bound.has(address.port)))?;
     Some(format!("client port {closed} is not open yet"))
-}
-
-/// Returns the reason why clients cannot write through this server, if there is one.
-fn not_ready_reason(peer: &Peer) -> Option<&'static str> {
-    match (peer.role(), peer.serving()) {
-        (Role::Recovering, _) => Some("the server is loading its data or shutting down"),
-        (Role::Looking, _) => Some("no quorum: an election is in progress, or too few servers are reachable"),
-        (Role::ReadOnly, _) => Some("no quorum: the server is in read-only mode"),
-        (Role::Leading | Role::Following | Role::Observing | Role::Standalone, false) => {
-            Some("the server is still syncing with the ensemble")
-        }
-        (Role::Leading, true) if !peer.config().features.leader_serves => {
-            Some("the server is the leader, and leaderServes=no stops the leader from serving clients")
-        }
-        _ => None,
-    }
 }
 
 /// The fallback for commands that the console implements, when no console handler is installed. Those commands query
@@ -97,12 +81,18 @@ pub(super) fn console_unavailable(_: &mut Context<'_>) -> CommandResult {
     ))
 }
 
+fn serving_role(c: &mut Context<'_>) -> Result<Role, QueryError> {
+    let vitals = c.query_client.vitals()?;
+    vitals.serving.then_some(vitals.role).ok_or(QueryError::NotServing)
+}
+
 pub(super) fn ruok(c: &mut Context<'_>) -> CommandResult {
-    Ok(c.query_client.query_if_serving(|_| Vec::new())?)
+    serving_role(c)?;
+    Ok(Vec::new())
 }
 
 pub(super) fn is_read_only(c: &mut Context<'_>) -> CommandResult {
-    let role = c.query_client.query_if_serving(|s| s.peer.role())?;
+    let role = serving_role(c)?;
     Ok(fields([("read_only", (role == Role::ReadOnly).into())]))
 }
 
@@ -419,8 +409,8 @@ pub(super) fn voting_view(c: &mut Context<'_>) -> CommandResult {
     let members = c.query_client.query_if_serving(|s| members(s.peer))?;
     let voters = members.into_iter().filter(|m| m.kind == MemberKind::Participant).map(|m| {
         let values = fields([
-            ("server_addresses", list([&*m.quorum])),
-            ("election_addresses", list([&*m.election])),
+            ("server_addresses", list(m.quorum_addresses())),
+            ("election_addresses", list(m.election_addresses())),
             ("client_address", m.client.as_deref().unwrap_or_default().into()),
             ("learner_type", "participant".into()),
         ]);
@@ -430,20 +420,22 @@ pub(super) fn voting_view(c: &mut Context<'_>) -> CommandResult {
 }
 
 /// Formats an address the way ZooKeeper serialises its `MultipleAddresses` class.
-fn address(of: &str) -> Json {
-    let port = of.rsplit_once(':').and_then(|(_, port)| port.parse::<i64>().ok()).unwrap_or(0);
+fn address(all: &[&str]) -> Json {
+    let port = |of: &&str| of.rsplit_once(':').and_then(|(_, port)| port.parse::<i64>().ok()).unwrap_or(0);
+    let ports: BTreeSet<i64> = all.iter().map(port).collect();
+    let (one, each) = (all.first().copied().unwrap_or_default(), || list(all.iter().copied()));
     fields([
         ("empty", false.into()),
-        ("all_addresses", list([of])),
-        ("wildcard_addresses", list([format!("0.0.0.0:{port}")])),
-        ("all_ports", list([port])),
-        ("all_host_strings", list([host_of(of)])),
-        // ZooKeeper does not test reachability when there is only one address.
-        ("reachable_address", of.into()),
-        ("all_reachable_addresses", list([of])),
-        ("all_reachable_addresses_or_all", list([of])),
-        ("reachable_or_one", of.into()),
-        ("one", of.into()),
+        ("all_addresses", each()),
+        ("wildcard_addresses", list(ports.iter().map(|port| format!("0.0.0.0:{port}")))),
+        ("all_ports", list(ports)),
+        ("all_host_strings", list(all.iter().map(|of| host_of(of)))),
+        // These are the server's own addresses, so they count as reachable.
+        ("reachable_address", one.into()),
+        ("all_reachable_addresses", each()),
+        ("all_reachable_addresses_or_all", each()),
+        ("reachable_or_one", one.into()),
+        ("one", one.into()),
     ])
     .into()
 }
@@ -476,8 +468,8 @@ pub(super) fn zab_state(c: &mut Context<'_>) -> CommandResult {
     Ok(fields([
         ("myid", member.sid.0.into()),
         ("is_leader", (status.role == Role::Leading).into()),
-        ("quorum_address", address(&member.quorum)),
-        ("election_address", address(&member.election)),
+        ("quorum_address", address(&member.quorum_addresses().collect::<Vec<_>>())),
+        ("election_address", address(&member.election_addresses().collect::<Vec<_>>())),
         ("client_address", client.unwrap_or_default().into()),
         ("voting", (member.kind == MemberKind::Participant).into()),
         ("last_zxid", format!("{:#x}", status.zxid.0).into()),

@@ -49,13 +49,14 @@ use self::route::{Router, Site};
 use self::serve::Listener;
 pub use self::stream::Stream;
 use crate::host::Query;
+use crate::status::listing::RunningQuery;
 
 /// The target of this module's log lines. `RUST_LOG` filters match it, so it must not change.
 const LOG_TARGET: &str = "quorate_server::http";
 
-/// The capacity of the query queue. It holds one query from each [`QueryClient`], plus queries that timed out and are still
+/// The capacity of the query queue. It holds one query from each connection, plus queries that timed out and are still
 /// queued.
-const QUERY_QUEUE_CAPACITY: usize = 12;
+const QUERY_QUEUE_CAPACITY: usize = 2 * CONNECTIONS_MAX;
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
@@ -104,6 +105,7 @@ pub trait ConnectionHandler: Send {
 pub struct Listeners {
     listeners: Vec<Listener>,
     queries: SyncSender<Query>,
+    running: RunningQuery,
     handler: Option<Box<dyn ConnectionHandler>>,
     console: Option<Box<dyn ConsoleHandler>>,
     ports: Option<Arc<BoundPorts>>,
@@ -147,7 +149,10 @@ pub fn open(config: &ServerConfig) -> io::Result<(Listeners, Receiver<Query>)> {
         }
     }
     let (queries, receiver) = sync_channel(QUERY_QUEUE_CAPACITY);
-    Ok((Listeners { listeners, queries, handler: None, console: None, ports: None }, receiver))
+    Ok((
+        Listeners { listeners, queries, running: RunningQuery::default(), handler: None, console: None, ports: None },
+        receiver,
+    ))
 }
 
 fn listen(bind: &Bind) -> io::Result<TcpListener> {
@@ -178,7 +183,17 @@ impl Listeners {
 
     /// Creates a client for sending queries to the server that `remote` controls.
     pub fn query_client(&self, remote: Remote) -> QueryClient {
-        QueryClient { queries: self.queries.clone(), remote, next_query_at: Instant::now() }
+        QueryClient {
+            queries: self.queries.clone(),
+            remote,
+            running: self.running.clone(),
+            next_query_at: Instant::now(),
+        }
+    }
+
+    /// Returns the marker that lets the probes answer while the server's thread builds a long response.
+    pub fn running_query(&self) -> RunningQuery {
+        self.running.clone()
     }
 
     /// Adds a handler that takes over some connections of the admin port.
@@ -198,7 +213,7 @@ impl Listeners {
             return Ok(None);
         }
         let (sid, console, ports) = (config.peer.sid, self.console.take(), self.ports.take());
-        let router = Router::new(config, || self.query_client(remote.clone()), console, ports);
+        let router = Router::new(config, self.query_client(remote), console, ports);
         let (stop, stopped) = oneshot::channel();
         let (report, started) = sync_channel(1);
         // The runtime lives on its own thread only, because the caller may be inside another one.

@@ -58,7 +58,8 @@ pub(super) fn check_console_host(config: &Console, request: &Request, remote: Ip
 pub(super) fn check_command_host(config: &ServerConfig, request: &Request) -> Result<(), Denial> {
     let name = host_of(&request.authority);
     let console = &config.http.console;
-    let members = config.peer.ensemble.iter().flat_map(|ensemble| &ensemble.members).map(|member| &*member.quorum);
+    let members =
+        config.peer.ensemble.iter().flat_map(|ensemble| &ensemble.members).flat_map(|member| member.quorum_addresses());
     let bound = [config.http.admin.as_ref().map(|port| &port.bind), config.client.as_ref()];
     let bound = bound.into_iter().flatten().filter_map(|bind| bind.host.as_deref());
     let mut own = members.chain(console.servers.values().map(String::as_str)).chain(bound).map(host_of);

@@ -94,6 +94,11 @@ impl Slot {
         lock(&self.pool.0).get(&self.id).map_or(Phase::Closing, |entry| entry.phase)
     }
 
+    /// Returns the number of connections that cannot be evicted.
+    pub(super) fn busy_in_pool(&self) -> usize {
+        lock(&self.pool.0).values().filter(|entry| entry.phase >= Phase::Working).count()
+    }
+
     pub(super) fn enter(&self, phase: Phase) {
         self.update(|entry| entry.phase = phase);
     }

@@ -13,10 +13,13 @@ use super::feed::Feeds;
 use super::query::QueryClient;
 use super::request::{CommandResponse, Content, Request, Response, TEXT};
 use super::snapshot::{PendingSnapshot, Progress, SnapshotFile, SnapshotRateLimit};
-use super::{BoundPorts, lock};
+use super::{BoundPorts, CONNECTIONS_MAX, lock};
 
 /// The path below which the console's pages are.
 const CONSOLE: &str = "/console";
+
+/// The number of connections that only health checks may keep busy.
+const RESERVED: usize = 12;
 
 /// What a port is for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -53,6 +56,12 @@ struct Lane {
     snapshot_limit: SnapshotRateLimit,
 }
 
+impl Lane {
+    fn new(query_client: &QueryClient) -> Self {
+        Self { query_client: query_client.fork(), snapshot_limit: SnapshotRateLimit::default() }
+    }
+}
+
 /// The routes of all HTTP ports of one server.
 pub(super) struct Router {
     pub(super) config: Arc<ServerConfig>,
@@ -60,22 +69,36 @@ pub(super) struct Router {
     console: Option<Box<dyn ConsoleHandler>>,
     ports: Option<Arc<BoundPorts>>,
     commands: Mutex<Lane>,
-    /// Probes have their own lane, so that they never wait for a slow command.
-    probes: Mutex<Lane>,
+    /// Listings have their own lane, so that other commands and the metrics do not queue behind them.
+    listings: Mutex<Lane>,
+    /// Each probe gets a fork of this client, so that it waits for no other request.
+    probes: QueryClient,
     feeds: Arc<Feeds>,
 }
 
 impl Router {
     pub(super) fn new(
         config: Arc<ServerConfig>,
-        query_client: impl Fn() -> QueryClient,
+        probes: QueryClient,
         console: Option<Box<dyn ConsoleHandler>>,
         ports: Option<Arc<BoundPorts>>,
     ) -> Self {
-        let lane = || Mutex::new(Lane { query_client: query_client(), snapshot_limit: SnapshotRateLimit::default() });
-        let access = Access::new(Arc::clone(&config), query_client());
-        let feeds = Arc::new(Feeds::new(Arc::clone(&config), query_client()));
-        Self { config, access, console, ports, commands: lane(), probes: lane(), feeds }
+        let lane = || Mutex::new(Lane::new(&probes));
+        let access = Access::new(Arc::clone(&config), probes.fork());
+        let feeds = Arc::new(Feeds::new(Arc::clone(&config), probes.fork()));
+        Self { config, access, console, ports, commands: lane(), listings: lane(), probes, feeds }
+    }
+
+    /// Returns how many connections may be busy, this one included, for a request to be handled. The last connections
+    /// are reserved for the checks that decide whether a server is restarted or stopped.
+    pub(super) fn busy_max(&self, site: Site, request: &Request) -> usize {
+        let root = &self.config.http.commands;
+        match below(&request.path, root).filter(|_| site == Site::Admin).map(|name| name.trim_matches('/')) {
+            Some("health" | "ready" | "ruok" | "is_read_only" | "isro" | "condition") => CONNECTIONS_MAX,
+            // This check waits for other servers, so it must leave room for the probes.
+            Some("may_stop") => CONNECTIONS_MAX - RESERVED / 2,
+            _ => CONNECTIONS_MAX - RESERVED,
+        }
     }
 
     pub(super) fn route(&self, site: Site, request: Request, mut caller: Caller, upload: &mut Upload) -> Response {
@@ -137,7 +160,9 @@ impl Router {
     }
 
     fn run(&self, command: &Command, request: &Request) -> Reply {
-        let mut lane = lock(if command.need == Requirement::Probe { &self.probes } else { &self.commands });
+        let own = Mutex::new(Lane::new(&self.probes));
+        let shared = if command.is_listing { &self.listings } else { &self.commands };
+        let mut lane = lock(if command.need == Requirement::Probe { &own } else { shared });
         let Lane { query_client, snapshot_limit } = &mut *lane;
         let (config, ports) = (&*self.config, self.ports.as_deref());
         commands::run(command, &mut Context { config, query_client, request, snapshot_limit, ports })

@@ -28,6 +28,7 @@ use tokio::time::{sleep, timeout};
 
 use super::access::Caller;
 use super::body::{Chunks, Download, Sink, Upload};
+use super::commands::error_response;
 use super::pool::{CONNECTIONS_MAX, Phase, Pool, Slot};
 use super::request::{CommandResponse, Content, Request, Response, TEXT};
 use super::route::{Router, Site};
@@ -190,11 +191,12 @@ impl Server {
         slot: Arc<Slot>,
     ) -> io::Result<hyper::Response<Download>> {
         slot.enter(Phase::Working);
-        let (head, body) = request.into_parts();
+        let (busy, (head, body)) = (slot.busy_in_pool(), request.into_parts());
         let (sender, receiver) = oneshot::channel();
         let server = Arc::clone(&self);
         tokio::task::spawn_blocking(move || {
-            let Response { status, headers, content } = server.handle(site, lacks_tls, head, Upload::new(body), caller);
+            let Response { status, headers, content } =
+                server.handle(site, lacks_tls, busy, head, Upload::new(body), caller);
             match content {
                 Content::Bytes(bytes) => {
                     let bytes = Bytes::from_owner(bytes);
@@ -235,9 +237,26 @@ impl Server {
         Ok(response)
     }
 
-    fn handle(&self, site: Site, lacks_tls: bool, head: Parts, mut upload: Upload, caller: Caller) -> Response {
+    fn handle(
+        &self,
+        site: Site,
+        lacks_tls: bool,
+        busy: usize,
+        head: Parts,
+        mut upload: Upload,
+        caller: Caller,
+    ) -> Response {
         let request = if lacks_tls { Err("this port requires TLS: use https://") } else { Request::new(head) };
         let mut response = match request {
+            Ok(request) if busy > self.router.busy_max(site, &request) => {
+                let why = "too many HTTP requests are in progress; try again later";
+                let headers = "Retry-After: 1\r\nConnection: close\r\n".to_owned();
+                CommandResponse {
+                    headers,
+                    ..error_response(503, request.path.rsplit('/').next().unwrap_or_default(), why)
+                }
+                .into()
+            }
             Ok(request) => self.router.route(site, request, caller, &mut upload),
             Err(why) => CommandResponse::new(400, TEXT, format!("{why}\n")).into(),
         };

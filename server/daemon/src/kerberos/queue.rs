@@ -46,7 +46,14 @@ fn host(address: &str) -> &str {
 }
 
 fn hosts(ensemble: &Ensemble) -> HostNames {
-    Arc::new(ensemble.members.iter().map(|member| host(&member.quorum).to_owned()).collect())
+    Arc::new(
+        ensemble
+            .members
+            .iter()
+            .flat_map(|member| member.quorum_addresses())
+            .map(|address| host(address).to_owned())
+            .collect(),
+    )
 }
 
 impl GssapiQueue {

@@ -7,6 +7,7 @@ use std::fmt::{self, Write as _};
 
 use quorate_core::histogram::Histogram;
 
+use super::own::OPERATIONS;
 use super::{Advanced, Basic, Counter, Metrics, Recent, Summary};
 
 /// The value of a metric.
@@ -28,7 +29,7 @@ impl fmt::Display for MetricValue {
     }
 }
 
-/// The counters that this package or the state machine measures in every configuration.
+/// The counters that this package or the state machine measures in every configuration, besides [`OPERATIONS`].
 const COUNTED: &[Counter] = &[
     Counter::BytesReceivedCount,
     Counter::CommitCount,
@@ -39,6 +40,7 @@ const COUNTED: &[Counter] = &[
     Counter::LearnerCommitReceivedCount,
     Counter::LearnerProposalReceivedCount,
     Counter::LookingCount,
+    Counter::OpCountTotal,
     Counter::ProposalCount,
     Counter::RequestThrottleWaitCount,
     Counter::ResponseBytes,
@@ -50,6 +52,8 @@ const COUNTED: &[Counter] = &[
     Counter::StaleRequestsDropped,
     Counter::StaleSessionsExpired,
     Counter::ThrottledOps,
+    Counter::TtlNodeCreatedCount,
+    Counter::TtlNodeDeletedCount,
     Counter::UnsuccessfulHandshake,
     Counter::WatchBytes,
     // These two are correctly zero: handshakes are not limited, and an unrecoverable error exits the process.
@@ -131,6 +135,11 @@ pub struct LabelledSummary {
 const BASIC_QUANTILES: &[(&str, f64)] = &[("0.5", 0.5)];
 const ADVANCED_QUANTILES: &[(&str, f64)] = &[("0.5", 0.5), ("0.9", 0.9), ("0.99", 0.99)];
 
+/// Returns all counters that this server measures.
+fn counted() -> impl Iterator<Item = Counter> {
+    COUNTED.iter().copied().chain(OPERATIONS.map(|(counter, _)| counter))
+}
+
 impl Summary {
     /// Returns the summary's `mntr` keys, without the prefix `zk_`, and their values.
     pub(super) fn keys(&self, name: &str, percentiles: bool) -> Vec<(String, MetricValue)> {
@@ -151,7 +160,7 @@ impl Metrics {
     /// Returns the metrics that this server measures, under their `mntr` keys without the prefix `zk_`.
     #[must_use]
     pub fn measured(&self) -> Vec<(String, MetricValue)> {
-        let counters = COUNTED.iter().map(|c| (c.name().to_owned(), MetricValue::Whole(self.counter(*c))));
+        let counters = counted().map(|c| (c.name().to_owned(), MetricValue::Whole(self.counter(c))));
         let basic = RECORDED.iter().flat_map(|b| self.basic[*b as usize].keys(b.name(), false));
         let advanced = RECORDED_ADVANCED.iter().flat_map(|a| self.advanced[*a as usize].keys(a.name(), true));
         counters.chain(basic).chain(advanced).collect()
@@ -168,7 +177,7 @@ impl Metrics {
             write_header(&mut out, name, "gauge");
         }
         for counter in Counter::ALL {
-            if COUNTED.contains(counter) {
+            if counted().any(|known| known == *counter) {
                 family(&mut out, counter.name(), "counter", MetricValue::Whole(self.counter(*counter)));
             } else {
                 write_header(&mut out, counter.name(), "counter");

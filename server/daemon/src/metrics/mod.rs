@@ -2,6 +2,7 @@
 
 mod exposition;
 mod names;
+mod own;
 mod window;
 
 use std::fmt::Write as _;
@@ -13,6 +14,7 @@ use quorate_core::ids::Millis;
 
 pub use self::exposition::{Extra, Labelled, LabelledSummary, MetricValue, family, histogram};
 pub use self::names::{Advanced, Basic, Counter};
+pub(crate) use self::own::{operation_counters, overload_metrics};
 use self::window::Buckets;
 pub use self::window::Recent;
 pub(crate) use self::window::Windows;

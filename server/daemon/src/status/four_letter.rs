@@ -28,15 +28,15 @@ pub fn refusal(word: [u8; 4]) -> String {
 
 /// Whether the word changes the server's state. Each use of such a word is logged.
 pub(crate) fn changes_state(word: [u8; 4]) -> bool {
-    matches!(&word, b"crst" | b"rqld" | b"srst" | b"stmk" | b"ydld")
+    matches!(&word, b"crst" | b"csnp" | b"rqld" | b"srst" | b"stmk" | b"ydld")
 }
 
 /// Whether a word that the whitelist matches must still be refused because the whitelist does not name it.
 ///
-/// Words carry no credentials. In ZooKeeper `*` enables nothing that moves leadership, so a configuration that enforces
-/// authentication has not agreed to these two words by saying `*`.
+/// Words carry no credentials. In ZooKeeper `*` enables nothing that moves leadership or writes files, so a
+/// configuration that enforces authentication has not agreed to these words by saying `*`.
 pub(crate) fn needs_explicit_entry(word: [u8; 4], features: &Features) -> bool {
-    matches!(&word, b"rqld" | b"ydld")
+    matches!(&word, b"csnp" | b"rqld" | b"ydld")
         && !features.auth.enforced.is_empty()
         && !features.four_letter_words.iter().any(|entry| entry.as_bytes() == word)
 }
@@ -172,22 +172,23 @@ fn connection_line(out: &mut String, c: &Connection, details: bool) {
     out.push_str(")\n");
 }
 
-/// Returns the four-letter abbreviation of an opcode, as `cons` prints it after `lop=`.
+/// Returns the four-letter abbreviation of an opcode, as `cons` prints it after `lop=`. The operations of Keeper's
+/// dialect share the abbreviations of their ZooKeeper counterparts.
 #[must_use]
 pub fn operation(code: i32) -> &'static str {
     match code {
-        1 | 15 | 19 | 21 => "CREA",
-        2 | 20 => "DELE",
+        1 | 15 | 19 | 21 | 502 => "CREA",
+        2 | 20 | 503 | 505 => "DELE",
         3 => "EXIS",
         4 => "GETD",
         5 => "SETD",
         6 => "GETA",
         7 => "SETA",
-        8 | 12 => "GETC",
+        8 | 12 | 500 | 506 | 507 => "GETC",
         9 => "SYNC",
         11 => "PING",
-        13 => "CHEC",
-        14 | 22 => "MULT",
+        13 | 501 | 504 => "CHEC",
+        14 | 22 | 514 => "MULT",
         16 => "RECO",
         17 => "CHKW",
         18 => "REMW",
@@ -211,7 +212,8 @@ fn configuration(out: &mut String, config: &ServerConfig, source: &dyn StatusPro
     let text = source.ensemble_text();
     let place = config.place(text.as_deref());
     let _ = writeln!(out, "clientPort={}", place.client.map_or(-1, |a| i32::from(a.port)));
-    for name in ["secureClientPort", "dataDir", "dataLogDir", "tickTime", "maxClientCnxns"] {
+    let _ = writeln!(out, "secureClientPort={}", place.secure_client.map_or(-1, |a| i32::from(a.port)));
+    for name in ["dataDir", "dataLogDir", "tickTime", "maxClientCnxns"] {
         key(out, name);
         match name {
             "dataDir" => line(out, format_args!("dataDirSize={}", sizes.data)),

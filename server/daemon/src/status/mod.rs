@@ -2,7 +2,8 @@
 //! built.
 
 pub mod four_letter;
-pub mod history;
+mod keeper_words;
+pub mod listing;
 pub mod peer;
 
 use std::net::SocketAddr;
@@ -11,6 +12,7 @@ use quorate_core::event::Role;
 use quorate_core::histogram::Histogram;
 use quorate_core::ids::{Millis, SessionId, Zxid};
 use quorate_support::process;
+pub use quorate_support::server_history as history;
 
 use crate::metrics::{
     Advanced, Basic, Counter, Extra, Labelled, LabelledSummary, MetricValue, Metrics, Recent, average,

@@ -8,6 +8,7 @@ use std::path::Path;
 
 use quorate_config::data_dir::VERSION_DIR;
 use quorate_config::{ListenAddress, ServerConfig};
+use quorate_core::config::MemoryBudget;
 use quorate_core::event::{Health, Role};
 use quorate_core::front::{ConnectionView, Latency as CoreLatency, Usage};
 use quorate_core::histogram::Histogram;
@@ -19,6 +20,7 @@ use quorate_support::{logging, process};
 
 use crate::metrics::{
     Advanced, Basic, Counter, Extra, Labelled, LabelledSummary, MetricValue, Metrics, Recent, Windows,
+    operation_counters, overload_metrics,
 };
 use crate::status::history::History;
 use crate::status::{
@@ -231,7 +233,7 @@ impl StatusProvider for PeerStatusProvider<'_> {
         let (peer, view) = (self.peer, self.view());
         let (stats, broadcast) = (peer.front().stats(), peer.broadcast());
         let serves_observers = peer.config().observer_port.is_some();
-        let gauges = Gauges {
+        let mut gauges = Gauges {
             ephemerals: peer.tree().ephemeral_count() as u64,
             global_sessions: view.global_sessions as u64,
             local_sessions: peer.front().local_session_count() as u64,
@@ -281,6 +283,8 @@ impl StatusProvider for PeerStatusProvider<'_> {
             recent: Recent::default(),
             extra: self.extra(&view),
         };
+        gauges.counters.extend(operation_counters(peer));
+        gauges.extra.extend(overload_metrics(peer, &view));
         self.with_recent(gauges)
     }
     fn metrics(&self) -> &Metrics {
@@ -291,9 +295,6 @@ impl StatusProvider for PeerStatusProvider<'_> {
     }
 }
 
-/// The maximum number of top-level znodes whose quotas are reported.
-const QUOTAS_MAX: usize = 1000;
-
 /// Returns the quota limits, usage and violations of the top-level znodes.
 fn quotas(tree: &DataTree, view: &View) -> Vec<Labelled> {
     let of = |name| Labelled { name, kind: "gauge", values: Vec::new() };
@@ -303,8 +304,9 @@ fn quotas(tree: &DataTree, view: &View) -> Vec<Labelled> {
         of("quota_count_limit_per_namespace"),
         of("quota_count_usage_per_namespace"),
     ];
-    let names = tree.node("/zookeeper/quota").into_iter().flat_map(|quota| quota.children().take(QUOTAS_MAX));
-    for name in names {
+    let names =
+        tree.node("/zookeeper/quota").into_iter().flat_map(|quota| quota.children().take(MemoryBudget::NAMESPACES));
+    for name in names.filter(|name| name.len() <= MemoryBudget::NAMESPACE_BYTES) {
         let numbers = |what| {
             let node = tree.node(&format!("/zookeeper/quota/{name}/zookeeper_{what}"));
             node.map(|node| QuotaValues::parse(node.data())).unwrap_or_default()

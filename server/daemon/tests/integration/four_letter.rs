@@ -293,13 +293,15 @@ fn envi_has_the_keys_of_the_recording_in_its_order() {
 fn mntr_has_the_keys_of_the_recording() {
     // A labelled metric appears only once it has a label, and this fake server has no learners or paths.
     let labelled = |key: &str| key.contains("_learner_handler_") || key.contains("_per_namespace");
+    // ZooKeeper has these counters from version 3.10.
+    let newer = |key: &str| key.starts_with("zk_op_count_") || key.starts_with("zk_ttl_node_");
     for (name, server) in [("mntr.leader", leader(0, 0)), ("mntr.follower", follower(0, 0))] {
         let ours = response(b"mntr", &server);
         let theirs = vector(name);
         assert!(ours.lines().any(|line| line == "zk_throttled_ops\t3"), "the state machine's counters are included");
         let shape = |text: &str| -> BTreeSet<(String, bool)> {
             let pairs = text.lines().map(|l| l.split_once('\t').unwrap());
-            pairs.filter(|(k, _)| !labelled(k)).map(|(k, v)| (k.to_owned(), v.contains('.'))).collect()
+            pairs.filter(|(k, _)| !labelled(k) && !newer(k)).map(|(k, v)| (k.to_owned(), v.contains('.'))).collect()
         };
         let (ours_shape, theirs_shape) = (shape(&ours), shape(&theirs));
         assert_eq!(ours_shape.difference(&theirs_shape).collect::<Vec<_>>(), Vec::<&(String, bool)>::new(), "{name}");

@@ -21,6 +21,7 @@ pub const SNAPSHOT_EXAMPLES: &str = "Examples:
   quorate snapshot DIR --verify                         check that every snapshot can be loaded
   quorate snapshot snapshot.24 --compare snapshot.69    list znodes added, removed and changed from the first to the second
   quorate snapshot restore backup /var/lib/zookeeper    restore a backup into an empty dataDir
+  quorate snapshot import snapshot_42.bin.zstd DATADIR  convert a snapshot of ClickHouse Keeper
 
 FILE may come from ZooKeeper or Quorate, and may be uncompressed, gz or snappy. It is read without logs, unless --log-dir
 names them. DIR is a dataDir or its version-2: its newest snapshot is loaded and the logs after it are replayed, whereas
@@ -43,6 +44,18 @@ in a separate dataLogDir.
 
 Exit codes: 0 restored; 1 the backup is damaged or has a gap; 2 DATADIR holds data, the logs are missing, or something cannot be read or
 written. With 1 and 2 nothing was restored.";
+
+const IMPORT_EXAMPLES: &str = "Examples:
+  quorate snapshot import /var/lib/clickhouse/coordination /var/lib/zookeeper      the newest snapshot of a stopped Keeper
+  quorate snapshot import snapshot_42.bin.zstd /var/lib/zookeeper --log-dir log    on every member, then start the servers
+
+Stop ClickHouse, send Keeper the four-letter word csnp, and stop Keeper first. Znodes keep their data, ACLs, versions and sequence
+counters. Sessions, ephemeral znodes and /keeper are dropped. Keeper's changelog is not replayed, and the import is refused if it has
+writes that the snapshot lacks. Import the same snapshot, with the same options, on every member. DATADIR may hold myid and
+configuration files, but no data.
+
+Exit codes: 0 imported; 1 the snapshot is damaged, of an unknown format, too large or older than the changelog, or has a znode that
+Quorate cannot store; 2 DATADIR holds data, or something cannot be read or written. With 1 and 2 nothing was imported.";
 
 /// The options of `quorate snapshot`.
 #[derive(Debug, Args)]
@@ -93,6 +106,35 @@ pub enum SnapshotCommand {
     /// Restore a backup into an empty data directory
     #[command(after_help = RESTORE_EXAMPLES)]
     Restore(Restore),
+    /// Convert a snapshot of ClickHouse Keeper into an empty data directory
+    #[command(after_help = IMPORT_EXAMPLES)]
+    Import(Import),
+}
+
+/// The options of `quorate snapshot import`.
+#[derive(Debug, Args)]
+pub struct Import {
+    /// A snapshot file of Keeper, or its coordination or snapshot directory for the newest one
+    #[arg(value_name = "FILE|DIR")]
+    pub file: PathBuf,
+    /// The dataDir of a server that has no data yet; it is created if it does not exist
+    #[arg(value_name = "DATADIR")]
+    pub data_dir: PathBuf,
+    /// Keeper's log_storage_path [default: the snapshot's directory, or log or logs beside that]
+    #[arg(long, value_name = "DIR")]
+    pub log_dir: Option<PathBuf>,
+    /// Do not check the changelog; any writes after the snapshot are lost
+    #[arg(long, conflicts_with = "log_dir")]
+    pub ignore_changelog: bool,
+    /// The most that a file may hold after decompression [default: 100 times its size, at least 256]
+    #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u32).range(1..))]
+    pub max_size: Option<u32>,
+    /// The epoch to start at, above any that clients have seen [default: the upper half of Keeper's zxid + 65536]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(i64).range(1..=EPOCH_MAX))]
+    pub epoch: Option<Epoch>,
+    /// Print the result as a JSON object
+    #[arg(long)]
+    pub json: bool,
 }
 
 /// The options of `quorate snapshot restore`.

@@ -8,14 +8,14 @@ use std::time::Duration;
 
 use quorate_client::health::{self, StopDecision};
 use quorate_client::probe::{Probe, Transport};
-use quorate_config::admin_address::admin_address;
+use quorate_config::admin_address::admin_addresses;
 use quorate_config::problem::NOT_A_MEMBER;
-use quorate_config::{Environment, ListenAddress, ServerConfig, load};
+use quorate_config::{Environment, ServerConfig, load};
 use quorate_core::config::Member;
-use quorate_net::is_any;
 use quorate_tls::ClientTls;
 
-use super::{Admin, MayStopResponse, RESPONSE_MAX};
+use super::MayStopResponse;
+use crate::admin::{Admin, RESPONSE_MAX, local_address};
 
 /// A member that responds on none of its ports for this long is hung.
 const HUNG_TIMEOUT: Duration = Duration::from_secs(4);
@@ -59,16 +59,11 @@ impl LocalMember {
 
     /// Returns the member's own admin server, if it is enabled and has a fixed port.
     pub(super) fn admin(&self) -> Option<Admin<'_>> {
-        Some(self.admin_at(local_address(&self.config.http.admin.as_ref()?.bind)?))
+        Admin::local(&self.config, self.security.as_deref())
     }
 
     fn admin_at(&self, address: String) -> Admin<'_> {
-        let transport = match (&self.security, &self.config.tls.admin) {
-            (Some(security), _) => Transport::Client(security),
-            (None, Some(tls)) => Transport::Member(&tls.keys),
-            (None, None) => Transport::Plain,
-        };
-        Admin { address, path: self.config.http.commands.trim_matches('/'), transport }
+        Admin::of_member(&self.config, self.security.as_deref(), address)
     }
 
     fn others(&self) -> impl Iterator<Item = &Member> {
@@ -149,7 +144,7 @@ impl LocalMember {
     fn ask_others(&self) -> Option<MayStopResponse> {
         let sid = Some(self.config.peer.sid.0);
         let answers: Vec<MayStopResponse> = thread::scope(|scope| {
-            let admins = self.others().filter_map(|other| admin_address(&self.config, other));
+            let admins = self.others().flat_map(|other| admin_addresses(&self.config, other));
             let asked: Vec<_> = admins.map(|address| scope.spawn(move || self.admin_at(address).ask(sid))).collect();
             asked.into_iter().filter_map(|thread| thread.join().ok()?.ok()).collect()
         });
@@ -160,15 +155,4 @@ impl LocalMember {
             .filter(|response| !response.is(StopDecision::Down))
             .max_by_key(|response| (response.error.is_none(), !response.is(StopDecision::Unknown)))
     }
-}
-
-/// Returns the address at which a process on the same machine reaches a listener, or `None` if the system chooses the
-/// port.
-fn local_address(listener: &ListenAddress) -> Option<String> {
-    let port = Some(listener.port).filter(|port| *port > 0)?;
-    Some(match listener.host.as_deref().filter(|host| !is_any(host)) {
-        None => format!("127.0.0.1:{port}"),
-        Some(host) if host.contains(':') => format!("[{host}]:{port}"),
-        Some(host) => format!("{host}:{port}"),
-    })
 }

@@ -19,7 +19,10 @@ const CONCURRENT_QUERIES: usize = 32;
 #[derive(Serialize)]
 struct MemberStatus {
     id: i64,
+    /// The first of `addresses`.
     address: String,
+    /// All quorum addresses.
+    addresses: Vec<String>,
     role: &'static str,
     /// The mode from `srvr`. `leader`, `follower` and `observer` are in sync; `standalone` and `read-only` are not.
     /// `None` if the member is not serving or cannot be queried.
@@ -40,6 +43,7 @@ impl MemberStatus {
         Self {
             id: member.sid.0,
             address: member.quorum.to_string(),
+            addresses: member.quorum_addresses().map(str::to_owned).collect(),
             role: if member.kind == MemberKind::Participant { "participant" } else { "observer" },
             mode,
             group: member.group,
@@ -177,7 +181,7 @@ impl EnsembleStatus {
             let place = m.group.zip(m.weight).map(|(group, weight)| format!("  group {group}, weight {weight}"));
             let silent = if m.is_unasked { "unknown" } else { "down" };
             let (mode, place) = (m.mode.as_deref().unwrap_or(silent), place.unwrap_or_default());
-            print_line(&format!("{:>4}  {:<12} {mode:<10} {}{place}", m.id, m.role, m.address));
+            print_line(&format!("{:>4}  {:<12} {mode:<10} {}{place}", m.id, m.role, m.addresses.join("|")));
         }
         let verdict = match (self.quorum, self.may_fail) {
             (false, _) if !self.unasked.is_empty() => "some members could not be queried".to_owned(),

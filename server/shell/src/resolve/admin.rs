@@ -3,10 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::sync::Arc;
-use std::thread;
 use std::time::Duration;
 
-use quorate_client::probe::{Probe, Transport};
+use quorate_client::probe::Transport;
 use quorate_config::admin_address::host_of;
 use quorate_config::client_tls::security;
 use quorate_core::ids::{Position, Sid};
@@ -14,12 +13,10 @@ use quorate_support::history_report::HistoryReport;
 use quorate_tls::ClientTls;
 use serde_json::Value;
 
+use crate::admin::{Admin, DEFAULT_PORT, in_parallel};
 use crate::args::Members;
 
-const DEFAULT_PORT: u16 = 8080;
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
-const RESPONSE_MAX: u64 = 1 << 20;
 /// Discovery stops after this many addresses.
 const ADDRESSES_MAX: usize = 256;
 
@@ -47,29 +44,8 @@ impl AdminClient {
     }
 
     fn request(&self, target: &str, method: &str, command: &str, login: Option<&str>) -> Result<Value, String> {
-        let (address, path) = target.split_once('/').unwrap_or((target, "commands"));
-        if [target].into_iter().chain(login).any(|text| text.contains(char::is_control)) || target.contains(' ') {
-            return Err(format!(
-                "{target:?}: the address or the credentials contain a character that is not allowed in an HTTP \
-                 request"
-            ));
-        }
-        let path: String = path.split('/').filter(|part| !part.is_empty()).flat_map(|part| ["/", part]).collect();
-        let login = login.map(|login| format!("Authorization: digest {login}\r\n")).unwrap_or_default();
-        let request = format!(
-            "{method} {path}/{command} HTTP/1.1\r\nHost: {address}\r\n{login}Content-Length: 0\r\nConnection: close\r\n\r\n"
-        );
-        let probe = Probe {
-            transport: self.security.as_deref().map_or(Transport::Plain, Transport::Client),
-            connect_timeout: CONNECT_TIMEOUT,
-            timeout: RESPONSE_TIMEOUT,
-            response_max: RESPONSE_MAX,
-        };
-        let response = probe.exchange(address, request.as_bytes()).map_err(|e| format!("{address}: {e}"))?;
-        let body = response.split_once("\r\n\r\n").map_or("", |(_, body)| body);
-        let body: Value = serde_json::from_str(body)
-            .map_err(|_| format!("{address}: the response is not from an admin server; if it uses TLS, pass --tls"))?;
-        body["error"].as_str().map(|error| format!("{address}: {error}")).map_or(Ok(body), Err)
+        let admin = Admin::parse(target, self.security.as_deref().map_or(Transport::Plain, Transport::Client));
+        admin.call(method, command, login, RESPONSE_TIMEOUT).map_err(|error| error.text)
     }
 
     pub(super) fn history(&self, target: &str) -> Result<HistoryReport, String> {
@@ -85,10 +61,7 @@ impl AdminClient {
             if next.is_empty() {
                 return survey;
             }
-            let responses: Vec<_> = thread::scope(|scope| {
-                let threads: Vec<_> = next.iter().map(|target| scope.spawn(|| self.history(target))).collect();
-                threads.into_iter().map(|thread| thread.join().expect("a request does not panic")).collect()
-            });
+            let responses = in_parallel(&next, |target| self.history(target));
             for (target, response) in next.drain(..).zip(responses) {
                 match response {
                     Ok(report) => _ = survey.reports.entry(report.server).or_insert((target, report)),

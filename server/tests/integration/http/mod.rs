@@ -30,6 +30,7 @@ use serde_json::Value;
 
 use process::{Client, Server, exchange, get, status};
 
+use crate::memory_budget::is_newer_counter;
 use crate::support::{TempDir, eventually, free_ports};
 
 /// The JSON paths at which keys or value types deliberately differ from ZooKeeper's, each with the reason.
@@ -122,6 +123,7 @@ fn unknown_metrics(ours: &Value) -> Vec<String> {
         let parts = key.split_once('_').zip(key.strip_suffix("_per_namespace").and_then(|key| key.rsplit_once('_')));
         // ZooKeeper registers an ack latency per learner, but had no samples during the recording.
         key.ends_with("_ack_latency")
+            || is_newer_counter(key)
             || parts.is_some_and(|((of, _), (_, kind))| theirs.get(format!("{of}_app_{kind}_per_namespace")).is_some())
     };
     found.retain(|what| !what.ends_with(": missing") && !is_theirs(what));
@@ -237,7 +239,7 @@ fn prometheus() {
     let recorded: BTreeMap<&str, &str> = recorded.lines().filter_map(|l| l.split_once('\t')).collect();
     let ours = text.lines().filter_map(|l| l.strip_prefix("# TYPE ")?.split_once(' '));
     let ours = ours.filter(|(name, _)| !name.starts_with("process_") && !name.starts_with("quorate_"));
-    let ours: Vec<(&str, &str)> = ours.collect();
+    let ours: Vec<(&str, &str)> = ours.filter(|(name, _)| !is_newer_counter(name)).collect();
     for (name, kind) in &ours {
         assert!(recorded[name].starts_with(kind), "{name} {kind}: {}", recorded[name]);
     }

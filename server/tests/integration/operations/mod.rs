@@ -3,4 +3,4 @@
 
 mod log;
 mod monitoring;
-mod status;
+pub(crate) mod status;

@@ -11,7 +11,7 @@ use crate::support::{TempDir, eventually, free_ports};
 
 /// How the members of a test ensemble can query each other.
 #[derive(Clone, Copy, PartialEq)]
-enum Visibility {
+pub(crate) enum Visibility {
     /// The `server.N` lines have client ports.
     ClientPorts,
     /// They share a host and know only each other's quorum and election ports.
@@ -19,13 +19,13 @@ enum Visibility {
 }
 
 /// Three servers. `servers[i]` has the id `i + 1`.
-struct Ensemble {
-    servers: Vec<Server>,
-    dir: TempDir,
+pub(crate) struct Ensemble {
+    pub(crate) servers: Vec<Server>,
+    pub(crate) dir: TempDir,
 }
 
 impl Ensemble {
-    fn start(name: &str, visibility: Visibility, settings: &str) -> Self {
+    pub(crate) fn start(name: &str, visibility: Visibility, settings: &str) -> Self {
         let (dir, first) = (TempDir::new(name), free_ports(12));
         let line = |i: u16| {
             let client =
@@ -43,7 +43,7 @@ impl Ensemble {
     }
 
     /// The indexes of the leader and of the two followers.
-    fn roles(&self) -> [usize; 3] {
+    pub(crate) fn roles(&self) -> [usize; 3] {
         let leader = self.servers.iter().position(|server| server.command("ready").1["state"] == "leader").unwrap();
         [leader, (leader + 1) % 3, (leader + 2) % 3]
     }
@@ -72,7 +72,7 @@ impl Ensemble {
         eventually(what, || Some(self.status(index)).filter(&wanted))
     }
 
-    fn kill(&mut self, index: usize) {
+    pub(crate) fn kill(&mut self, index: usize) {
         self.servers[index].child.kill().unwrap();
         self.servers[index].child.wait().unwrap();
     }

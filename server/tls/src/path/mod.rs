@@ -50,7 +50,7 @@ macro_rules! extension {
         })
     };
 }
-use extension;
+pub(super) use extension;
 
 /// The side of a TLS connection that presents a certificate.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -85,6 +85,17 @@ fn other(reason: String) -> CertificateError {
     CertificateError::Other(OtherError(Arc::new(Reason(reason))))
 }
 
+/// Describes why a certificate was rejected. rustls prints most reasons as `Debug` text.
+pub(super) fn describe(error: &CertificateError) -> String {
+    match error {
+        CertificateError::Other(reason) => reason.to_string(),
+        CertificateError::UnknownIssuer => "unknown issuer: no certificate in the trust store signed it".to_owned(),
+        CertificateError::BadEncoding => "the certificate is malformed or has no subject".to_owned(),
+        CertificateError::BadSignature => "the handshake signature does not match the certificate's key".to_owned(),
+        other => other.to_string(),
+    }
+}
+
 /// Parses a certificate, and rejects what Java's parser rejects.
 pub(super) fn parse(der: &[u8]) -> Result<X509Certificate<'_>, CertificateError> {
     let Ok(([], certificate)) = X509Certificate::from_der(der) else { return Err(CertificateError::BadEncoding) };
@@ -95,6 +106,25 @@ pub(super) fn parse(der: &[u8]) -> Result<X509Certificate<'_>, CertificateError>
         return Err(rejected(&certificate, "names two different signature algorithms"));
     }
     Ok(certificate)
+}
+
+/// Decides whether certificates are revoked.
+pub(super) trait RevocationCheck {
+    /// Checks that `issuer`, which signed `certificate`, has a current list that does not revoke it.
+    fn check_issued(
+        &self,
+        certificate: &X509Certificate<'_>,
+        issuer: &X509Certificate<'_>,
+        now: UnixTime,
+    ) -> Result<(), CertificateError>;
+
+    /// Checks that no list revokes a certificate of the trust store. It is trusted as it is, so it needs no list.
+    /// `issuer` is `None` if the trust store lacks the issuer.
+    fn check_trusted(
+        &self,
+        certificate: &X509Certificate<'_>,
+        issuer: Option<&X509Certificate<'_>>,
+    ) -> Result<(), CertificateError>;
 }
 
 /// The certificates of a trust store.
@@ -110,10 +140,38 @@ impl Anchors {
         certificates.into_iter().map(anchor).collect::<Result<_, _>>().map(Self)
     }
 
+    pub(super) fn certificates(&self) -> Vec<X509Certificate<'_>> {
+        self.0.iter().filter_map(|(_, der)| parse(der).ok()).collect()
+    }
+
+    /// Checks that neither a trust anchor nor one of its issuers in the trust store is revoked. Java skips this, but
+    /// trust stores often hold a CA's whole chain, and a revoked intermediate CA must not stay trusted for that reason.
+    fn check_not_revoked(
+        &self,
+        anchor: &X509Certificate<'_>,
+        revocation: &dyn RevocationCheck,
+    ) -> Result<(), CertificateError> {
+        let mut certificate = anchor.clone();
+        for _ in 0..CHAIN_MAX {
+            if is_self_issued(&certificate) {
+                break;
+            }
+            let name = name::canonical(certificate.issuer());
+            let named = self.0.iter().filter(|(subject, _)| *subject == name);
+            let issuer = named
+                .filter_map(|(_, der)| parse(der).ok())
+                .find(|issuer| check_signature(&certificate, issuer).is_ok());
+            revocation.check_trusted(&certificate, issuer.as_ref())?;
+            let Some(issuer) = issuer else { break };
+            certificate = issuer;
+        }
+        Ok(())
+    }
+
     /// Returns the encoded subjects, without duplicates.
     pub(super) fn subjects(&self) -> Vec<Vec<u8>> {
-        let certificates = self.0.iter().filter_map(|(_, der)| parse(der).ok());
-        let mut subjects: Vec<_> = certificates.map(|certificate| certificate.subject().as_raw().to_vec()).collect();
+        let mut subjects: Vec<_> =
+            self.certificates().iter().map(|certificate| certificate.subject().as_raw().to_vec()).collect();
         subjects.sort();
         subjects.dedup();
         subjects
@@ -126,6 +184,7 @@ impl Anchors {
         others: &[CertificateDer<'_>],
         role: Role,
         now: UnixTime,
+        revocation: Option<&dyn RevocationCheck>,
     ) -> Result<(), CertificateError> {
         if others.len() >= CHAIN_MAX {
             return Err(other(format!("the chain has {} certificates; the limit is {CHAIN_MAX}", others.len() + 1)));
@@ -139,10 +198,10 @@ impl Anchors {
         PublicKey::of(leaf.public_key()).map_err(|what| rejected(&leaf, &format!("has a key that uses {what}")))?;
         // A pinned certificate is a trust anchor: it needs no path, and neither its dates nor its usage are checked.
         if self.0.iter().any(|(_, anchor)| anchor.as_ref() == leaf_der) {
-            return Ok(());
+            return revocation.map_or(Ok(()), |revocation| self.check_not_revoked(&leaf, revocation));
         }
         let others: Vec<_> = others.iter().map(|der| parse(der)).collect::<Result<_, _>>()?;
-        let mut search = Search { anchors: self, others: &others, now, signatures: 0, failure: None };
+        let mut search = Search { anchors: self, others: &others, now, revocation, signatures: 0, failure: None };
         if !search.complete(&mut vec![&leaf]) {
             return Err(search.failure.unwrap_or(CertificateError::UnknownIssuer));
         }
@@ -155,6 +214,7 @@ struct Search<'a> {
     anchors: &'a Anchors,
     others: &'a [X509Certificate<'a>],
     now: UnixTime,
+    revocation: Option<&'a dyn RevocationCheck>,
     /// The number of signatures verified so far.
     signatures: usize,
     /// The most informative reason so far why a path is invalid.
@@ -170,7 +230,8 @@ impl<'a> Search<'a> {
         for (_, der) in anchors.0.iter().filter(|(subject, _)| *subject == issuer) {
             let Ok(anchor) = parse(der) else { continue };
             if self.is_signed(last, &anchor) {
-                match check_anchor(&anchor).and_then(|()| check_path(path, self.now)) {
+                let checked = check_anchor(&anchor).and_then(|()| check_path(path, self.now));
+                match checked.and_then(|()| self.check_revocation(path, &anchor)) {
                     Ok(()) => return true,
                     Err(error) => self.failure = Some(error),
                 }
@@ -188,6 +249,20 @@ impl<'a> Search<'a> {
             }
         }
         false
+    }
+
+    /// Checks every certificate of a valid path, from the anchor down, so that a revoked CA is named as the cause.
+    fn check_revocation(
+        &self,
+        path: &[&X509Certificate<'_>],
+        anchor: &X509Certificate<'_>,
+    ) -> Result<(), CertificateError> {
+        let Some(revocation) = self.revocation else { return Ok(()) };
+        self.anchors.check_not_revoked(anchor, revocation)?;
+        (0..path.len()).rev().try_for_each(|at| match path.get(at + 1) {
+            Some(issuer) => revocation.check_issued(path[at], issuer, self.now),
+            None => revocation.check_issued(path[at], anchor, self.now),
+        })
     }
 
     fn is_signed(&mut self, certificate: &X509Certificate<'_>, issuer: &X509Certificate<'_>) -> bool {
@@ -218,7 +293,7 @@ pub(super) fn check_signature(
 }
 
 /// Checks that a trust anchor may issue certificates. As in Java, its dates and its other constraints do not apply.
-fn check_anchor(anchor: &X509Certificate<'_>) -> Result<(), CertificateError> {
+pub(super) fn check_anchor(anchor: &X509Certificate<'_>) -> Result<(), CertificateError> {
     // Before version 3 a certificate has no way to say that it is a CA.
     if anchor.version() == X509Version::V3 { check_issuer(anchor) } else { Ok(()) }
 }

@@ -418,6 +418,8 @@ mod tests {
             quorum: "a:1".into(),
             election: "a:2".into(),
             client: None,
+            secure_client: None,
+            alternates: Vec::new(),
             kind: MemberKind::Participant,
             weight: 1,
             group: None,

@@ -9,11 +9,12 @@ use quorate_core::request::read::is_read;
 use quorate_core::wire::client::{EventKind, Response};
 use quorate_core::wire::opcode::{Opcode, ReadOp, WriteOp};
 
-use super::{Clients, Conn, ExpectedReply, PendingRequest, Reply, Session, is_write, unknown};
+use super::{Clients, Conn, ExpectedReply, PendingRequest, Reply, Session, keeper, unknown};
 use crate::check::reply_counts::ReplyCounts;
 use crate::check::watch::Watches;
 use crate::check::{BrokenInvariant, Checked, broken, broken_by, reply_content};
 use crate::fact::{EarlierFact, Kind};
+use crate::keeper::{Call, FEATURE_FLAGS, PartResult, announces_writes};
 use crate::model::{self, Model, SaslStep};
 
 /// A reply together with the state needed to check it.
@@ -60,7 +61,7 @@ impl Clients {
         if check.pending.expected != ExpectedReply::Served {
             return Ok(None);
         }
-        if is_write(check.pending.op) {
+        if check.pending.writes {
             let done = check.check_write(seen)?;
             self.writes += u64::from(done.is_some());
             return Ok(done);
@@ -87,6 +88,9 @@ impl Conn {
 impl Reply<'_> {
     fn what(&self) -> String {
         let Self { conn, xid, request, zxid, err, body, .. } = self;
+        if let Some((call, results)) = self.keeper {
+            return format!("{call:?} (xid {xid}, connection {conn}) is answered at {zxid} with {err:?} {results:?}");
+        }
         format!("{request:?} (xid {xid}, connection {conn}) is answered at {zxid} with {err:?} {body:?}")
     }
 }
@@ -122,7 +126,7 @@ impl ReplyCheck<'_> {
     /// Checks what a reply implies about its session: the session is alive and attached to this connection (C10).
     fn check_session(&mut self) -> Checked {
         let (op, err, superseded) = (self.pending.op, self.reply.err, self.conn.superseded);
-        if superseded && self.pending.expected == ExpectedReply::Served && is_write(op) {
+        if superseded && self.pending.expected == ExpectedReply::Served && self.pending.writes {
             return self.broken(
                 "C10",
                 "the session had moved to another connection, so the server should have closed this one",
@@ -213,7 +217,7 @@ impl ReplyCheck<'_> {
     fn check_zxid(&mut self) -> Checked {
         self.observe_zxid()?;
         let zxid = self.reply.zxid;
-        if is_read(self.pending.op) {
+        if self.reply.keeper.map_or_else(|| is_read(self.pending.op), |(call, _)| !call.is_write()) {
             let writes = &self.session.writes;
             let mut later = self.conn.pending.iter().filter_map(|later| writes.get(&later.xid)?.decided.as_ref());
             if let Some((then, ..)) = later.find(|(then, ..)| *then <= zxid) {
@@ -240,6 +244,9 @@ impl ReplyCheck<'_> {
 
     /// Checks the reply to any request other than a write. Returns whether it was checked against the model's tree.
     fn check_non_write(&mut self) -> Result<bool, BrokenInvariant> {
+        if let Some((call, results)) = self.reply.keeper {
+            return self.check_keeper_read(call, results);
+        }
         let (reply, pending, model) = (self.reply, &self.pending, self.model);
         if pending.op == WriteOp::Sync.code() && reply.zxid < pending.known_before {
             let second = format!("a client already knew of {} before the sync was sent", pending.known_before);
@@ -257,6 +264,34 @@ impl ReplyCheck<'_> {
             .check_read(reply.zxid, self.conn.session, &pending.ids, read, reply.err, reply.body)
             .or_else(|why| broken_by("C3", reply.what(), why, EarlierFact::about(Kind::Decided, reply.zxid.0)))?;
         reply_content::arm(reply, model, self.watches);
+        Ok(judged)
+    }
+
+    /// Checks each result of a read in Keeper's dialect, and registers the watches that it has set.
+    fn check_keeper_read(&mut self, call: &Call<'_>, results: &[PartResult<'_>]) -> Result<bool, BrokenInvariant> {
+        let (reply, model) = (self.reply, self.model);
+        if results.len() != call.parts().len() {
+            return self.broken("C3", "each operation should have a result");
+        }
+        let mut judged = false;
+        for (part, result) in call.parts().iter().zip(results) {
+            if let Some(path) = part.setting() {
+                let data = match result.as_ref().map(|body| &body.response) {
+                    Ok(Response::Data { data, .. }) => *data,
+                    Ok(Response::Stat(_)) => continue,
+                    _ => None,
+                };
+                keeper::check_setting(path, data, model.rules(), self.conn.read_only)
+                    .or_else(|why| self.broken("C3", why))?;
+                self.conn.keeper_writes |= path == FEATURE_FLAGS && data.is_some_and(announces_writes);
+                continue;
+            }
+            judged |= model
+                .check_keeper_read(reply.zxid, self.conn.session, &self.pending.ids, part, result)
+                .or_else(|why| broken_by("C3", reply.what(), why, EarlierFact::about(Kind::Decided, reply.zxid.0)))?;
+            let (request, err) = (part.watch_equivalent(), result.as_ref().err().copied().unwrap_or(ErrorCode::Ok));
+            reply_content::arm(&Reply { request: request.as_ref(), err, ..*reply }, model, self.watches);
+        }
         Ok(judged)
     }
 }

@@ -274,6 +274,14 @@ impl Check for StoryCheck {
                 let succeeded = err == ErrorCode::Ok && !aborted;
                 self.record(StoryEvent::WriteAnswered { connection: conn, zxid: zxid.0, succeeded });
             }
+            Obs::AskedKeeper { conn, call, .. } if call.is_write() => {
+                self.record(StoryEvent::WriteSent { connection: conn });
+            }
+            Obs::RepliedKeeper { conn, call, zxid, err, results, .. } if call.is_write() => {
+                let succeeded = crate::keeper::first_error(err, results) == ErrorCode::Ok;
+                self.record(StoryEvent::WriteAnswered { connection: conn, zxid: zxid.0, succeeded });
+            }
+            Obs::RepliedKeeper { .. } => self.record(StoryEvent::ReadAnswered),
             Obs::Replied { request, .. } if matches!(Opcode::of(request.op()), Some(Opcode::Read(_))) => {
                 self.record(StoryEvent::ReadAnswered);
             }

@@ -3,11 +3,12 @@
 use serde_json::{Value, json};
 
 use super::faults::{KeyError, time};
+use super::keeper;
 use super::shape::{Hosts, Key, Shape, TAG, Unit, Variant, key};
 use crate::answer::RESULTS;
 use crate::names::{host_name, server};
 use crate::spec::{At, ExplicitOp};
-use crate::workload::{AclKind, Create, Kind, Lifetime, Op, Part, ReadPart, WatchMode, Watched};
+use crate::workload::{AclKind, Create, Extension, Kind, Lifetime, Op, Part, ReadPart, WatchMode, Watched};
 
 const ACLS: &[(&str, AclKind)] = &[
     ("open", AclKind::All),
@@ -57,6 +58,7 @@ const READ_PARTS: &[(&str, ReadPart)] = &[
     ("exists", ReadPart::Exists),
     ("set", ReadPart::Set),
     ("get-null-path", ReadPart::NullPath),
+    ("children-with-stat", ReadPart::Children),
 ];
 
 const WATCHES: &[(&str, Watched)] = &[
@@ -93,6 +95,18 @@ fn meaning<T: Copy>(table: &[(&str, T)], name: &Value) -> Option<T> {
 
 fn name_in<T: PartialEq>(table: &[(&'static str, T)], meaning: &T) -> Option<&'static str> {
     table.iter().find(|(_, known)| known == meaning).map(|(name, _)| *name)
+}
+
+/// Returns the operation of Keeper's dialect that an entry names.
+fn extension_of(entry: &Value) -> Option<Extension> {
+    keeper::OPERATIONS.iter().find(|row| entry[TAG] == row.0).map(|row| row.1)
+}
+
+/// Returns the entry for an operation of Keeper's dialect inside a multi or multi-read.
+fn raise_extension(extension: Extension, arguments: (&str, i32)) -> Value {
+    let mut part = json!({TAG: keeper::OPERATIONS.iter().find(|row| row.1 == extension).map(|row| row.0)});
+    keeper::raise(extension, arguments, &mut part);
+    part
 }
 
 fn int32() -> Shape {
@@ -148,9 +162,17 @@ fn part_shapes() -> [Shape; 3] {
     };
     let read = |(name, _): &(&'static str, ReadPart)| Variant { name, doc: "One read.", keys: vec![path()] };
     let watch = |(name, _): &(&'static str, Watched)| Variant { name, doc: "One watch.", keys: vec![path()] };
+    let extensions = |lists: bool| {
+        let rows = keeper::OPERATIONS.iter().filter(move |row| keeper::is_list(row.1) == lists);
+        rows.map(|(name, extension, doc)| Variant {
+            name,
+            doc,
+            keys: [vec![path()], keeper::keys(*extension)].concat(),
+        })
+    };
     [
-        Shape::Tagged("operation", PARTS.iter().map(write).collect()),
-        Shape::Tagged("operation", READ_PARTS.iter().map(read).collect()),
+        Shape::Tagged("operation", PARTS.iter().map(write).chain(extensions(false)).collect()),
+        Shape::Tagged("operation", READ_PARTS.iter().map(read).chain(extensions(true)).collect()),
         Shape::Tagged("kind of watch", WATCHES.iter().map(watch).collect()),
     ]
 }
@@ -187,7 +209,11 @@ fn rows() -> Vec<Row> {
         [&[key(name, shape.list(), "The parts, in order.").to("parts").required()], more, &[malformed(), expect(&[])]]
             .concat()
     };
-    let of_sets = [text("data", "data", "The data of any set, which is invalid here."), version()];
+    let of_reads = [
+        text("data", "data", "The data of any set, which is invalid here."),
+        version(),
+        flag("watch", "Each read asks for a watch, which only Keeper's dialect sets."),
+    ];
     let seen = key("zxid", Shape::Int(i64::MIN, i64::MAX), "The last zxid that the client has seen.");
     let members = Shape::map(Shape::Hosts(Hosts::Member), Shape::choice("role", MEMBERS));
     let reconfig = vec![
@@ -203,7 +229,14 @@ fn rows() -> Vec<Row> {
     ];
     let opcode = key("opcode", int32(), "The opcode.").to("version").required();
     let node = |hosts| vec![key("node", Shape::Hosts(hosts), "The server.").to("path").required()];
-    vec![
+    let extensions = keeper::OPERATIONS.iter().map(|(name, extension, doc)| {
+        let mut keys = keeper::keys(*extension);
+        keys.extend(matches!(extension, Extension::FilteredList | Extension::ListWithData).then(watch));
+        let path = key("path", Shape::Text, "The znode.").required();
+        let details: &[&str] = if keeper::is_list(*extension) { &["children"] } else { &[] };
+        (*name, Kind::Keeper(*extension), *doc, [vec![path], keys, vec![malformed(), expect(details)]].concat())
+    });
+    let mut rows = vec![
         ("create", Kind::Create(Create::PLAIN), "Creates a znode.", on_path(&create, &["path"])),
         ("set", Kind::Set, "Replaces a znode's data.", on_path(&[data(), version()], &["version"])),
         ("delete", Kind::Delete, "Deletes a znode.", on_path(&[version()], &[])),
@@ -221,7 +254,7 @@ fn rows() -> Vec<Row> {
         ("list", Kind::List, "Lists a znode's children without its stat.", on_path(&[watch()], &["children"])),
         ("count", Kind::Count, "Counts a znode's descendants.", on_path(&[], &[])),
         ("ephemerals", Kind::Ephemerals, "Lists the session's znodes with a prefix.", on_path(&[], &["children"])),
-        ("multi-read", Kind::MultiRead(Vec::new()), "Makes several reads.", list("ops", reads, &of_sets)),
+        ("multi-read", Kind::MultiRead(Vec::new()), "Makes several reads.", list("ops", reads, &of_reads)),
         ("check", Kind::Check, "Checks a version, which is valid only in a multi.", on_path(&[version()], &[])),
         ("get-acl", Kind::GetAcl, "Reads a znode's ACL.", on_path(&[], &[])),
         ("set-acl", Kind::SetAcl(AclKind::All), "Replaces a znode's ACL.", on_path(&[acl(), version()], &[])),
@@ -234,7 +267,9 @@ fn rows() -> Vec<Row> {
         ("who-am-i", Kind::WhoAmI, "Lists the connection's identities.", vec![expect(&[])]),
         ("reconfig", Kind::Reconfig, "Changes the members of the ensemble.", reconfig),
         ("raw", Kind::Raw, "Sends any bytes.", vec![opcode, text("body", "data", "In hexadecimal."), expect(&[])]),
-    ]
+    ];
+    rows.extend(extensions);
+    rows
 }
 
 static ROWS: std::sync::LazyLock<Vec<Row>> = std::sync::LazyLock::new(rows);
@@ -256,8 +291,7 @@ pub(super) fn is_operation(name: &str) -> bool {
 /// Returns the value of `do` for an operation.
 pub(in crate::scenario) fn name_of(explicit: &ExplicitOp) -> &'static str {
     let Some(op) = Op::from_explicit(explicit) else { return ExplicitOp::CONNECT };
-    let same = |row: &&Row| std::mem::discriminant(&row.1) == std::mem::discriminant(&op.kind);
-    ROWS.iter().rfind(same).map_or(ExplicitOp::CONNECT, |row| row.0)
+    ROWS.iter().rfind(|row| row.1.is_like(&op.kind)).map_or(ExplicitOp::CONNECT, |row| row.0)
 }
 
 /// Returns why `path` cannot name a znode.
@@ -320,6 +354,9 @@ const fn create_options(life: Lifetime) -> &'static [&'static str] {
 }
 
 fn lower_part(part: &Value) -> Result<Part, KeyError> {
+    if let Some(extension) = extension_of(part) {
+        return Ok(Part::Keeper(extension));
+    }
     Ok(match (meaning(CREATE_FORMS, &part["form"]), part["ephemeral"] == true, part["sequential"] == true) {
         (Some(form), false, false) => form,
         (Some(_), ..) => return Err(("ops", r#""form" cannot be combined with "ephemeral" or "sequential""#.into())),
@@ -368,7 +405,12 @@ pub(super) fn lower(step: &Value) -> Result<ExplicitOp, KeyError> {
         }
         op.path = paths.join(",");
     }
+    let arguments = |part: &Value| match extension_of(part) {
+        Some(extension) => keeper::lower(extension, part),
+        None => (text(part, "data"), number(part, "version").unwrap_or(-1)),
+    };
     match &mut op.kind {
+        Kind::Keeper(_) => (op.data, op.version) = arguments(step),
         Kind::Create(create) => *create = lower_create(step)?,
         Kind::SetAcl(acl) => *acl = meaning(ACLS, &step["acl"]).unwrap_or(AclKind::All),
         Kind::AddWatch(mode) => match (number(step, "mode"), step["recursive"] == true) {
@@ -380,9 +422,15 @@ pub(super) fn lower(step: &Value) -> Result<ExplicitOp, KeyError> {
         Kind::CheckWatches | Kind::RemoveWatches => op.version = number(step, "version").unwrap_or(ANY_WATCH),
         Kind::Multi(list) => {
             *list = parts.iter().map(lower_part).collect::<Result<_, _>>()?;
-            op.parts = parts.iter().map(|part| (text(part, "data"), number(part, "version").unwrap_or(-1))).collect();
+            op.parts = parts.iter().map(arguments).collect();
         }
-        Kind::MultiRead(list) => *list = parts.iter().filter_map(|part| meaning(READ_PARTS, &part[TAG])).collect(),
+        Kind::MultiRead(list) => {
+            let read = |part: &Value| meaning(READ_PARTS, &part[TAG]).or(extension_of(part).map(ReadPart::Keeper));
+            *list = parts.iter().filter_map(read).collect();
+            if parts.iter().any(|part| extension_of(part).is_some()) {
+                op.parts = parts.iter().map(arguments).collect();
+            }
+        }
         Kind::SetWatches(list) => {
             *list = parts.iter().filter_map(|part| meaning(WATCHES, &part[TAG])).collect();
             op.data = step["zxid"].as_i64().unwrap_or(0).to_string();
@@ -409,6 +457,9 @@ fn when(on: bool) -> Option<Value> {
 
 fn raise_part(op: &Op, i: usize, part: Part) -> Value {
     let (data, version) = op.arguments(i, part);
+    if let Part::Keeper(extension) = part {
+        return raise_extension(extension, (data, version));
+    }
     let (part, version) = if part == Part::CheckImpossible { (Part::Check, -2) } else { (part, version) };
     object([
         (TAG, Some(name_in(PARTS, &part).unwrap_or("create").into())),
@@ -460,7 +511,14 @@ pub(super) fn raise(explicit: &ExplicitOp) -> Value {
             (step["version"], step["data"]) = (op.version.into(), digits.into());
         }
         Kind::Multi(list) => parts = Some(list.iter().enumerate().map(|(i, part)| raise_part(&op, i, *part)).collect()),
-        Kind::MultiRead(list) => parts = Some(list.iter().map(|part| tagged(name_in(READ_PARTS, part))).collect()),
+        Kind::MultiRead(list) => {
+            let read = |(i, part): (usize, &ReadPart)| match part {
+                ReadPart::Keeper(extension) => raise_extension(*extension, ("", op.read_options(i))),
+                _ => tagged(name_in(READ_PARTS, part)),
+            };
+            parts = Some(list.iter().enumerate().map(read).collect());
+        }
+        Kind::Keeper(extension) => keeper::raise(*extension, (&op.data, op.version), &mut step),
         Kind::SetWatches(list) => {
             parts = Some(list.iter().map(|kind| tagged(name_in(WATCHES, kind))).collect::<Vec<_>>());
             step["zxid"] = op.data.parse::<i64>().unwrap_or_default().into();

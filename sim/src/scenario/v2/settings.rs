@@ -81,6 +81,7 @@ fn latency() -> Shape {
 
 pub(super) fn topology() -> Shape {
     let server = || Shape::Hosts(Hosts::ServerName);
+    let clients = |name, doc| key(name, Shape::Int(0, limit("clients")), doc);
     let initial = vec![
         key("log", Shape::Text.list(), "The zxids in the log, ascending, as \"EPOCH.COUNTER\"."),
         key("snapshots", Shape::Text.list(), "The zxids of the snapshots, ascending."),
@@ -108,6 +109,10 @@ pub(super) fn topology() -> Shape {
         flag("observer_masters", "Followers serve observers (observerMasterPort)."),
         flag("reconfig", "Dynamic reconfiguration is enabled."),
         flag("next_files", "A starting server finds a proposed configuration in a file, as ZooKeeper leaves it."),
+        clients("keeper_clients", "This many clients, from c1 on, speak ClickHouse Keeper's dialect."),
+        clients("xid64_clients", "This many clients, from c1 on, use 64-bit xids."),
+        flag("keeper_writes", "Servers offer the writes of Keeper's dialect (quorate.keeper.writes)."),
+        clients("greedy_clients", "This many clients, from c1 on, have up to 128 requests in flight, and send floods."),
         key("groups", Shape::Hosts(Hosts::ServerNames).list(), "The groups of a hierarchical quorum."),
         key("weights", Shape::map(server(), Shape::Int(0, limit("weights"))), "The weight of each voter in its group."),
         key("initial", Shape::map(server(), Shape::Object(initial)), "The contents of the disks before the run."),
@@ -154,6 +159,9 @@ pub(super) fn disk() -> Shape {
 
 pub(super) fn limits() -> Shape {
     let signed = |name| -limit(name);
+    let bytes = || Shape::Int(0, 1 << 40);
+    let only = |list: &Value| list.get(1).is_none().then(|| list[0].clone());
+    let budgets = bytes().mapped(|bytes| json!([bytes]), only).or(bytes().list());
     Shape::Object(vec![
         number("log_size", 0, "The bytes after which the log rolls; 0 is never."),
         number("prealloc", 0, "The bytes that are preallocated in a log file."),
@@ -188,6 +196,9 @@ pub(super) fn limits() -> Shape {
             signed("connect_freeze_ms"),
             "How often the probability of dropping a handshake is adjusted; negative is never.",
         ),
+        key("memory_budget", budgets, "The bytes that the tree may take, or a list with a budget for each server."),
+        key("turn_work", Shape::Int(1, 1 << 30), "The work of one connection in one turn; a read costs 256 or more."),
+        key("rate_limits", Shape::Text.list(), "The rate limits of each server, such as \"50 writes/s per address\"."),
     ])
 }
 

@@ -1,0 +1,175 @@
+//! Decides when a read runs, and executes it.
+
+use alloc::boxed::Box;
+use core::cell::Cell;
+
+use crate::error::ErrorCode;
+use crate::event::Outbox;
+use crate::front::conn::{ReadKind, Wait};
+use crate::front::keeper::Dialect;
+use crate::front::xids::Xids;
+use crate::front::{Front, FrontCtx};
+use crate::ids::Millis;
+use crate::request::read::{ReadContext, ReadDialect, StagedRead};
+use crate::wire::client::{ReplyHeader, Request};
+use crate::wire::opcode::Opcode;
+use crate::wire::records::op;
+
+/// A read is expensive if its work exceeds this amount, or the budget of a turn if that is less.
+const EXPENSIVE_WORK: usize = 64 << 10;
+
+impl Front {
+    /// Returns the context for a read with the first `ids` identities of a connection.
+    fn reading<'a>(&'a mut self, slot: usize, ids: usize, ctx: &'a mut FrontCtx<'_>) -> Reading<'a> {
+        let conn = &mut self.conns[slot];
+        let context = ReadContext {
+            tree: ctx.tree,
+            zxid: conn.zxid_of_read(ctx.tree.last_zxid(), ctx.cfg),
+            lists: &mut self.lists,
+            watches: ctx.watches,
+            link: conn.link,
+            session: conn.session,
+            ids: &conn.ids[..ids],
+            auth: &ctx.cfg.features.auth,
+            mutants: ctx.cfg.mutants,
+            max_results: self.buffers.max_results,
+            work: Cell::new(0),
+        };
+        (context, &mut conn.xids, ctx.out)
+    }
+
+    fn dialect(&self, slot: usize, ctx: &FrontCtx<'_>) -> ReadDialect {
+        if self.conns[slot].dialect == Dialect::Keeper {
+            ReadDialect::Keeper((self.keeper_flags(ctx.cfg), ctx.cfg.limits.frame_max))
+        } else {
+            ReadDialect::ZooKeeper
+        }
+    }
+
+    /// Decides whether a read is handled now. `work` is the part of its cost that follows from its size.
+    pub(super) fn admit_read(
+        &mut self,
+        slot: usize,
+        code: i32,
+        body: &[u8],
+        work: usize,
+        ctx: &mut FrontCtx<'_>,
+    ) -> bool {
+        let Some(budget) = self.turns.budget() else { return true };
+        let conn = &self.conns[slot];
+        let (is_queued, allowance) = (!conn.pending.is_empty(), self.turns.crowded_allowance(conn.link));
+        // An estimate costs a second lookup, which the usual read is spared.
+        let is_usual = !is_queued && allowance.is_none() && code != op::MULTI_READ && self.buffers.has_ample_room();
+        if is_usual || self.lacks_enforced_auth(slot, ctx.cfg) {
+            return true;
+        }
+        if conn.staged.is_some() {
+            return self.stage(slot, body, budget, ctx);
+        }
+        let (ids, spent, dialect) = (conn.ids.len(), conn.spent, self.dialect(slot, ctx));
+        let estimate = self.reading(slot, ids, ctx).0.estimate(code, body, dialect);
+        let cost = estimate.map_or(usize::MAX, |e| e.bytes.saturating_add(e.work).saturating_add(work));
+        let is_expensive = cost > EXPENSIVE_WORK.min(budget);
+        if is_expensive {
+            self.charge(slot, work);
+        }
+        if is_queued && is_expensive {
+            // A queued read runs as soon as the write before it is applied, whatever the budget and the memory.
+            return self.begin_wait(slot, Wait::Replies);
+        }
+        if allowance.is_some_and(|allowance| spent.saturating_add(cost) > allowance) {
+            return self.yield_turn(slot);
+        }
+        let Some(estimate) = estimate else {
+            self.conns[slot].staged = Some(Box::new(StagedRead::oversized()));
+            return true;
+        };
+        if !self.reserve_output(slot, estimate.bytes, ctx) {
+            return false;
+        }
+        if estimate.is_divisible && is_expensive {
+            self.conns[slot].staged = Some(Box::default());
+            return self.stage(slot, body, budget, ctx);
+        }
+        true
+    }
+
+    /// Encodes the next results of an expensive multiRead. Returns whether the reply can be sent now.
+    fn stage(&mut self, slot: usize, body: &[u8], budget: usize, ctx: &mut FrontCtx<'_>) -> bool {
+        let conn = &self.conns[slot];
+        let (ids, before) = (conn.ids.len(), conn.staged_bytes());
+        if conn.staged.as_ref().is_some_and(|staged| staged.is_complete()) {
+            return true;
+        }
+        if before > 0 && !self.reserve_large_output(slot, before, ctx) {
+            return false;
+        }
+        let mut staged = self.conns[slot].staged.take().unwrap_or_default();
+        let dialect = self.dialect(slot, ctx);
+        let (mut reading, ..) = self.reading(slot, ids, ctx);
+        reading.stage(&mut staged, body, dialect, budget);
+        let (work, is_complete) = (reading.work.get(), staged.is_complete());
+        self.buffers.output += staged.bytes() - before;
+        self.conns[slot].staged = Some(staged);
+        self.charge(slot, work);
+        (is_complete && work < budget) || self.yield_turn(slot)
+    }
+
+    /// Removes and returns the results that were encoded for the connection's next request.
+    pub(super) fn take_staged(&mut self, slot: usize) -> Option<Box<StagedRead>> {
+        let staged = self.conns[slot].staged.take()?;
+        self.buffers.output -= staged.bytes();
+        Some(staged)
+    }
+
+    /// Executes a read with the first `ids` identities of its connection and sends the reply.
+    #[allow(clippy::too_many_arguments)]
+    pub(super) fn read(
+        &mut self,
+        slot: usize,
+        xid: i32,
+        op: ReadKind,
+        body: &[u8],
+        ids: usize,
+        since: Millis,
+        ctx: &mut FrontCtx<'_>,
+    ) {
+        let (staged, dialect) = (self.take_staged(slot), self.dialect(slot, ctx));
+        let (mut reading, xids, outbox) = self.reading(slot, ids, ctx);
+        let (link, mut err, mut frames) = (reading.link, ErrorCode::Ok, 1);
+        let bytes = if let Some(staged) = staged {
+            let pieces;
+            (err, pieces) = reading.finish_staged(&staged, body, dialect);
+            let len = pieces.iter().map(|piece| piece.len()).sum();
+            let head = xids.send_head(link, outbox, ReplyHeader { xid, zxid: reading.zxid, err }, len);
+            pieces.into_iter().for_each(|piece| outbox.send_shared(link, piece));
+            head + len
+        } else {
+            let bytes = xids.send(link, outbox, |out| match (op, dialect) {
+                (ReadKind::ZooKeeper(op), _) => {
+                    (err, frames) = reading.reply(xid, Request::decode_as(Opcode::Read(op), body), out);
+                }
+                (ReadKind::Keeper(code), ReadDialect::Keeper(announced)) => {
+                    (err, _) = reading.answer_keeper((xid, code), body, announced, out);
+                }
+                (ReadKind::Keeper(_), ReadDialect::ZooKeeper) => unreachable!("a connection keeps its dialect"),
+            });
+            reading.work.set(reading.work.get() + bytes);
+            bytes
+        };
+        let work = reading.work.get();
+        self.charge(slot, work);
+        let op = match op {
+            ReadKind::ZooKeeper(op) => Some(Opcode::Read(op)),
+            ReadKind::Keeper(code) => Opcode::of(code),
+        };
+        if let (ErrorCode::Ok, Some(Opcode::Read(op))) = (err, op) {
+            self.namespaces.record_read(op, body, bytes);
+        }
+        let zxid = ctx.tree.last_zxid();
+        self.record_reply(slot, zxid, since, bytes, frames, ctx);
+    }
+}
+
+/// The context of a read, and what is needed to send its reply.
+type Reading<'a> = (ReadContext<'a>, &'a mut Xids, &'a mut Outbox);

@@ -1,0 +1,203 @@
+//! Shares the server's time among connections (docs/overload.md).
+//!
+//! A *turn* is one batch of inputs, which [`Front::end_turn`] ends. Every request is charged to its connection as
+//! *work*, in units of the cost of sending one byte. A connection that has spent its budget joins a queue, and each
+//! [`Front::give_turn`] serves one connection from that queue. Its requests wait unparsed in the meantime.
+
+use alloc::collections::VecDeque;
+use alloc::vec::Vec;
+
+use serde::{Deserialize, Serialize};
+
+use crate::config::PeerConfig;
+use crate::front::activity::Access;
+use crate::front::conn::Wait;
+use crate::front::{Front, FrontCtx};
+use crate::ids::LinkId;
+use crate::mutant::Planted;
+use crate::wire::records::op;
+
+/// The work of any request.
+const REQUEST_WORK: usize = 256;
+/// The work of a write, which includes logging and applying it later.
+const WRITE_WORK: usize = 2048;
+/// The work per byte of a request that consists of many small operations.
+const LIST_BYTE_WORK: usize = 16;
+/// The work per identity of the connection, because identities are checked and forwarded with each request.
+const IDENTITY_WORK: usize = 16;
+/// A turn is crowded once all connections together have spent this many budgets.
+const CROWDED_BUDGETS: usize = 4;
+/// In a crowded turn, a connection gets 1/N of its budget.
+const CROWDED_DIVISOR: usize = 16;
+/// The work that a connection gets even in a crowded turn. It covers one small request of any kind.
+const MIN_ALLOWANCE: usize = 4096;
+/// The size in bytes of the multis in flight at which further multis wait. All transactions of one fsync are applied
+/// together, and every other write waits for them.
+const MAX_MULTI_BYTES: usize = 256 << 10;
+/// A multi of at most this many bytes does not wait for other multis, unless its connection has requests pending.
+const SMALL_MULTI_BYTES: usize = 4096;
+
+/// The work spent in the current turn, and the connections that wait for another.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Turns {
+    /// The work per connection and turn. It is `None` before the first turn has ended, so that a caller that does not
+    /// divide its input into turns is never made to wait for one.
+    budget: Option<usize>,
+    /// The work of all connections in this turn.
+    spent: usize,
+    /// The slots of the connections that have spent work in this turn.
+    spenders: Vec<usize>,
+    /// The connections that wait for a turn, oldest first.
+    queue: VecDeque<LinkId>,
+    /// The connection that is being served from the queue.
+    current: Option<LinkId>,
+    /// The size in bytes of the multis in flight of open connections.
+    pub(super) multi_bytes: usize,
+    /// The connections that wait for other multis to finish, oldest first.
+    multis: VecDeque<LinkId>,
+}
+
+impl Turns {
+    pub(super) const fn budget(&self) -> Option<usize> {
+        self.budget
+    }
+
+    /// Returns the reduced budget of a connection if the turn is crowded. Many connections that each stay within their
+    /// budget could otherwise make a turn arbitrarily long.
+    pub(super) fn crowded_allowance(&self, link: LinkId) -> Option<usize> {
+        let budget = self.budget?;
+        let is_crowded = self.spent / CROWDED_BUDGETS >= budget && self.current != Some(link);
+        is_crowded.then(|| (budget / CROWDED_DIVISOR).max(MIN_ALLOWANCE))
+    }
+
+    /// Forgets the waiting connections, after all of them have been closed.
+    pub(super) fn clear(&mut self) {
+        self.queue.clear();
+        self.multis.clear();
+    }
+}
+
+/// Returns the work of a request that is known before it is executed.
+const fn work_of(code: i32, access: Option<Access>, len: usize) -> usize {
+    let is_list = matches!(code, op::MULTI | op::MULTI_READ | op::SET_WATCHES | op::SET_WATCHES2 | op::AUTH);
+    let fixed = if matches!(access, Some(Access::Write)) { WRITE_WORK } else { REQUEST_WORK };
+    fixed + if is_list { len.saturating_mul(LIST_BYTE_WORK) } else { len }
+}
+
+impl Front {
+    /// Ends a turn, which renews the budget of every connection that is not waiting for a turn.
+    pub fn end_turn(&mut self, cfg: &PeerConfig) {
+        let is_unlimited = cfg.mutants.has(Planted::TurnWithoutBudget);
+        self.turns.budget = Some(if is_unlimited { usize::MAX } else { cfg.limits.fairness.turn_work.max(1) });
+        self.turns.spent = 0;
+        while let Some(slot) = self.turns.spenders.pop() {
+            if self.conns.get(slot).is_some() {
+                self.conns[slot].spent = 0;
+            }
+        }
+    }
+
+    /// Returns whether a connection waits for [`Front::give_turn`].
+    #[must_use]
+    pub fn needs_turn(&self) -> bool {
+        !self.turns.queue.is_empty()
+    }
+
+    /// Gives a new budget to the connection that has waited longest for one, and serves it.
+    pub fn give_turn(&mut self, ctx: &mut FrontCtx<'_>) {
+        while let Some(link) = self.turns.queue.pop_front() {
+            let Some(slot) = self.slot(link) else { continue };
+            self.conns[slot].spent = 0;
+            self.turns.current = Some(link);
+            self.end_wait(slot, ctx);
+            self.turns.current = None;
+            return self.resume_blocked(ctx);
+        }
+    }
+
+    /// Decides whether a complete request frame is handled now. If so, its work is charged. If not, the connection
+    /// waits, and the frame is offered again later.
+    pub(super) fn admit(&mut self, slot: usize, frame: &[u8], ctx: &mut FrontCtx<'_>) -> bool {
+        let conn = &self.conns[slot];
+        let Some((code, body)) = conn.xids.split(frame) else { return true };
+        let access = Access::of(code);
+        let work = work_of(code, access, body.len()) + conn.ids.len() * IDENTITY_WORK;
+        let allowance = self.turns.crowded_allowance(conn.link);
+        if self.turns.budget.is_some_and(|budget| conn.spent >= budget)
+            || allowance.is_some_and(|allowance| conn.spent + work > allowance)
+        {
+            return self.yield_turn(slot);
+        }
+        let is_admitted = match access {
+            None => true,
+            Some(access) if !self.is_within_rates(slot, (code, access), body, ctx) => false,
+            Some(Access::Read) => code == op::SYNC || self.admit_read(slot, code, body, work, ctx),
+            Some(Access::Write) => code != op::MULTI || self.admit_multi(slot, body),
+        };
+        if is_admitted {
+            let conn = &mut self.conns[slot];
+            (conn.has_paid_rates, conn.waiting_since) = (false, None);
+            self.charge(slot, work);
+        }
+        is_admitted
+    }
+
+    fn admit_multi(&mut self, slot: usize, body: &[u8]) -> bool {
+        let conn = &self.conns[slot];
+        if self.turns.multi_bytes < MAX_MULTI_BYTES || (body.len() <= SMALL_MULTI_BYTES && conn.pending.is_empty()) {
+            return true;
+        }
+        self.turns.multis.push_back(conn.link);
+        self.begin_wait(slot, Wait::Multis)
+    }
+
+    /// Resumes the connections that wait for other multis, while the limit allows.
+    pub(super) fn resume_multis(&mut self, ctx: &mut FrontCtx<'_>) {
+        while self.turns.multi_bytes < MAX_MULTI_BYTES
+            && let Some(link) = self.turns.multis.pop_front()
+        {
+            if let Some(slot) = self.slot(link) {
+                self.end_wait(slot, ctx);
+            }
+        }
+    }
+
+    /// Charges work to a connection.
+    pub(super) fn charge(&mut self, slot: usize, work: usize) {
+        let conn = &mut self.conns[slot];
+        conn.meter.total.work += work as u64;
+        if self.turns.budget.is_some() {
+            if conn.spent == 0 {
+                self.turns.spenders.push(slot);
+            }
+            conn.spent += work;
+            self.turns.spent += work;
+        }
+    }
+
+    /// Makes a connection wait for its next turn because it has used up this one. Returns false.
+    pub(super) fn yield_turn(&mut self, slot: usize) -> bool {
+        self.stats.yielded += 1;
+        self.queue_for_turn(slot);
+        false
+    }
+
+    pub(super) fn queue_for_turn(&mut self, slot: usize) {
+        self.turns.queue.push_back(self.conns[slot].link);
+        self.begin_wait(slot, Wait::Turn);
+    }
+
+    /// Stops parsing a connection's input until [`Front::end_wait`]. Returns false, for "not admitted".
+    pub(super) fn begin_wait(&mut self, slot: usize, wait: Wait) -> bool {
+        let conn = &mut self.conns[slot];
+        conn.wait = Some(wait);
+        // The request throttler fails requests that have waited for long, and these waits must never do that.
+        conn.held_since = None;
+        false
+    }
+
+    pub(super) fn end_wait(&mut self, slot: usize, ctx: &mut FrontCtx<'_>) {
+        self.conns[slot].wait = None;
+        self.rescan(slot, ctx);
+    }
+}

@@ -1,0 +1,100 @@
+//! The width of a connection's xids. ClickHouse can ask for 64 bits in its handshake (docs/protocol/keeper.md).
+//!
+//! Transactions have room for only 32 bits, so the server works with a short xid and puts the client's own back into
+//! each reply. That needs no lookup, because every request gets one reply, in order.
+
+use alloc::boxed::Box;
+use alloc::collections::VecDeque;
+use alloc::vec::Vec;
+
+use serde::{Deserialize, Serialize};
+
+use crate::error::{DecodeError, ErrorCode};
+use crate::event::Outbox;
+use crate::ids::{LinkId, Zxid};
+use crate::jute::{Put, Reader, frame};
+use crate::wire::client::{ReplyHeader, RequestHeader, xid};
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) enum Xids {
+    /// Xids have 32 bits, as in ZooKeeper.
+    #[default]
+    Short,
+    /// Xids have 64 bits. These are the ones without a reply yet, oldest first. The box keeps other connections small.
+    #[allow(clippy::box_collection)]
+    Long(Box<VecDeque<i64>>),
+}
+
+impl Xids {
+    /// Returns the opcode of the frame at the start of `buf`, if enough of it has arrived.
+    pub(super) fn peek_opcode(&self, buf: &[u8]) -> Option<i32> {
+        let at = if matches!(self, Self::Short) { 8 } else { 12 };
+        Some(i32::from_be_bytes(*buf.get(at..)?.first_chunk()?))
+    }
+
+    /// Returns the opcode and the body of a request frame that has no length prefix.
+    #[inline]
+    pub(super) fn split<'a>(&self, frame: &'a [u8]) -> Option<(i32, &'a [u8])> {
+        let (code, body) = frame.get(if matches!(self, Self::Short) { 4.. } else { 8.. })?.split_first_chunk()?;
+        Some((i32::from_be_bytes(*code), body))
+    }
+
+    /// Decodes the header of the next request.
+    #[inline]
+    pub(super) fn read_header(&mut self, r: &mut Reader<'_>) -> Result<RequestHeader, DecodeError> {
+        let Self::Long(unanswered) = self else { return RequestHeader::decode(r) };
+        let (long, op) = (r.i64()?, r.i32()?);
+        unanswered.push_back(long);
+        // The short xid is never negative, so a reply cannot be taken for a watch event.
+        Ok(RequestHeader { xid: long as i32 & i32::MAX, op })
+    }
+
+    /// Sends the replies and watch events that `fill` encodes with short xids. Returns the number of bytes sent.
+    #[inline]
+    pub(super) fn send(&mut self, link: LinkId, outbox: &mut Outbox, fill: impl FnOnce(&mut Vec<u8>)) -> usize {
+        outbox.send_with(link, |out| {
+            let start = out.len();
+            fill(out);
+            if let Self::Long(unanswered) = self {
+                widen(&out.split_off(start), unanswered, out);
+            }
+        })
+    }
+
+    /// Sends the start of a reply whose body of `body_len` bytes the caller sends next. Returns the number of bytes
+    /// sent.
+    pub(super) fn send_head(&mut self, link: LinkId, outbox: &mut Outbox, head: ReplyHeader, body_len: usize) -> usize {
+        let mut encoded = Vec::new();
+        head.encode_frame(&mut encoded);
+        if let Self::Long(unanswered) = self {
+            widen(&core::mem::take(&mut encoded), unanswered, &mut encoded);
+        }
+        outbox.send_with(link, |out| {
+            out.put_len(encoded.len() - 4 + body_len);
+            out.extend_from_slice(&encoded[4..]);
+        })
+    }
+
+    /// Sends a ping reply that answers no request. Returns the number of bytes sent.
+    pub(super) fn send_extra_ping(&mut self, link: LinkId, outbox: &mut Outbox, zxid: Zxid) -> usize {
+        if let Self::Long(unanswered) = self {
+            unanswered.push_front(xid::PING.into());
+        }
+        self.send_head(link, outbox, ReplyHeader { xid: xid::PING, zxid, err: ErrorCode::Ok }, 0)
+    }
+}
+
+/// Appends these frames with long xids.
+fn widen(frames: &[u8], unanswered: &mut VecDeque<i64>, out: &mut Vec<u8>) {
+    let mut r = Reader::new(frames);
+    while let Ok(Some(reply)) = r.buffer()
+        && let Some((short, rest)) = reply.split_first_chunk()
+    {
+        let short = i32::from_be_bytes(*short);
+        let long = if short == xid::EVENT { None } else { unanswered.pop_front() };
+        frame(out, |out| {
+            out.put_i64(long.unwrap_or_else(|| short.into()));
+            out.extend_from_slice(rest);
+        });
+    }
+}

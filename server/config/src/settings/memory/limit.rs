@@ -1,0 +1,134 @@
+//! Finds out how much memory this process can use.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
+
+use quorate_support::process;
+use rustix::process::{Resource, getrlimit};
+
+/// A limit on the memory of this process.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct Limit {
+    pub(super) bytes: u64,
+    /// What imposes the limit, for the log.
+    pub(super) source: &'static str,
+}
+
+/// Returns the tightest of the limits of the cgroup, the process and the machine. It is read only once.
+pub(super) fn detect() -> Option<Limit> {
+    static LIMIT: LazyLock<Option<Limit>> = LazyLock::new(|| {
+        let read = |path: &Path| fs::read_to_string(path).ok();
+        // The program's code counts towards the address space, and the data cannot use that part.
+        let mapped = field(&read(Path::new("/proc/self/status")).unwrap_or_default(), "VmSize:").unwrap_or(0) << 10;
+        let address_space = getrlimit(Resource::As).current.map(|bytes| (bytes.saturating_sub(mapped) >> 20).max(1));
+        let limits = [
+            (Some(process::memory().total).filter(|bytes| *bytes > 0), "the machine's memory"),
+            (of_cgroup(&read), "the cgroup's limit"),
+            (address_space.map(|mib| mib << 20), "the address space that ulimit -v leaves free"),
+            (getrlimit(Resource::Data).current, "ulimit -d"),
+        ];
+        let known = limits.into_iter().filter_map(|(bytes, source)| Some(Limit { bytes: bytes?, source }));
+        known.min_by_key(|limit| limit.bytes)
+    });
+    *LIMIT
+}
+
+/// Returns the number after `label` at the start of a line.
+fn field(text: &str, label: &str) -> Option<u64> {
+    text.lines().find_map(|line| line.strip_prefix(label)?.split_whitespace().next()?.parse().ok())
+}
+
+/// Returns the lowest memory limit of this process's cgroup and its ancestors, in version 1 or 2.
+fn of_cgroup(read: &dyn Fn(&Path) -> Option<String>) -> Option<u64> {
+    let (groups, mounts) = (read(Path::new("/proc/self/cgroup"))?, read(Path::new("/proc/self/mountinfo"))?);
+    let mut limits = Vec::new();
+    for mount in mounts.lines().filter_map(Mount::parse) {
+        let Some(own) = mount.directory(&groups) else { continue };
+        if mount.is_version_2 {
+            // Above `memory.high` the kernel throttles the process so much that it would lose its quorum.
+            let directories = own.ancestors().take_while(|directory| directory.starts_with(&mount.point));
+            let files = directories.flat_map(|directory| ["memory.max", "memory.high"].map(|f| directory.join(f)));
+            limits.extend(files.filter_map(|file| field(&read(&file)?, "")));
+        } else {
+            // The hierarchical limit includes the ancestors, even those that a container cannot see.
+            let files = [("memory.limit_in_bytes", ""), ("memory.stat", "hierarchical_memory_limit ")];
+            limits.extend(files.iter().filter_map(|(file, label)| field(&read(&own.join(file))?, label)));
+        }
+    }
+    limits.into_iter().min()
+}
+
+/// A mounted cgroup hierarchy that can limit memory.
+struct Mount {
+    /// The cgroup that is visible at the mount point.
+    root: PathBuf,
+    point: PathBuf,
+    is_version_2: bool,
+}
+
+impl Mount {
+    /// Parses a line of `proc_pid_mountinfo(5)`. Returns `None` for any other kind of mount.
+    fn parse(line: &str) -> Option<Self> {
+        let (mount, file_system) = line.split_once(" - ")?;
+        let is_version_2 = match file_system.split(' ').collect::<Vec<_>>()[..] {
+            ["cgroup2", ..] => true,
+            ["cgroup", _, options] if has_memory(options) => false,
+            _ => return None,
+        };
+        let unescape = |path: &str| PathBuf::from(path.replace("\\040", " ").replace("\\134", "\\"));
+        let mut paths = mount.split(' ').skip(3).map(unescape);
+        Some(Self { root: paths.next()?, point: paths.next()?, is_version_2 })
+    }
+
+    /// Returns the directory of this process's cgroup, given the text of `/proc/self/cgroup`.
+    fn directory(&self, groups: &str) -> Option<PathBuf> {
+        let mut entries = groups.lines().filter_map(|line| line.split_once(':')?.1.split_once(':'));
+        let (_, path) =
+            entries.find(|(names, _)| if self.is_version_2 { names.is_empty() } else { has_memory(names) })?;
+        Some(self.point.join(Path::new(path).strip_prefix(&self.root).ok()?))
+    }
+}
+
+fn has_memory(controllers: &str) -> bool {
+    controllers.split(',').any(|name| name == "memory")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const VERSION_2: &str = "30 24 0:26 / /sys/fs/cgroup rw,nosuid shared:4 - cgroup2 cgroup2 rw,nsdelegate\n";
+
+    fn limit(groups: &str, mounts: &str, files: &[(&str, &str)]) -> Option<u64> {
+        let of_process = [("/proc/self/cgroup", groups), ("/proc/self/mountinfo", mounts)];
+        of_cgroup(&|path| {
+            let mut all = of_process.iter().chain(files);
+            all.find(|(name, _)| Path::new("/sys/fs/cgroup").join(name) == path).map(|(_, text)| (*text).to_owned())
+        })
+    }
+
+    #[test]
+    fn version_2_takes_the_lowest_limit_up_to_the_root() {
+        let groups = "0::/system.slice/quorate.service\n";
+        let own = ("system.slice/quorate.service/memory.max", "max\n");
+        assert_eq!(limit(groups, VERSION_2, &[own]), None);
+        let slice = ("system.slice/memory.max", "5000\n");
+        assert_eq!(limit(groups, VERSION_2, &[own, slice, ("user.slice/memory.max", "1\n")]), Some(5000));
+        let high = ("system.slice/quorate.service/memory.high", "4000\n");
+        assert_eq!(limit(groups, VERSION_2, &[own, slice, high]), Some(4000));
+        assert_eq!(limit("0::/\n", VERSION_2, &[("memory.max", "3000\n")]), Some(3000), "in a cgroup namespace");
+    }
+
+    #[test]
+    fn version_1_is_found_in_a_container_that_sees_only_its_own_group() {
+        let groups = "5:cpu,cpuacct:/docker/ab\n4:memory:/docker/ab\n0::/\n";
+        let mounts = "31 30 0:27 /docker/ab /sys/fs/cgroup/cpu ro - cgroup cgroup rw,cpu,cpuacct\n\
+                      32 30 0:28 /docker/ab /sys/fs/cgroup/memory ro master:9 - cgroup cgroup rw,memory\n";
+        let own = ("memory/memory.limit_in_bytes", "9000\n");
+        assert_eq!(limit(groups, mounts, &[own]), Some(9000));
+        let parent = ("memory/memory.stat", "cache 1\nhierarchical_memory_limit 7000\n");
+        assert_eq!(limit(groups, mounts, &[own, parent]), Some(7000));
+        assert_eq!(limit("", "nonsense - \n - cgroup2\n", &[own]), None);
+    }
+}

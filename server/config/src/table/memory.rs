@@ -1,0 +1,14 @@
+//! Keys for the memory budget.
+
+use crate::key::Property::Zookeeper;
+use crate::key::{Key, Rule};
+
+#[rustfmt::skip]
+pub(super) static KEYS: &[Key] = &[
+    Key::new("quorate.memory.budget", Zookeeper, "size, share or off", "25%", Rule::Text(|s, v| s.memory.set_budget(v).map(|()| None)),
+        "The [memory that the tree may take](memory.md): a size such as `512m`, a share of the memory limit, or `off`. \
+         Beyond it, the leader refuses writes that grow the tree with the quota error."),
+    Key::new("quorate.memory.limit", Zookeeper, "size", "detected", Rule::Text(|s, v| s.memory.set_limit(v).map(|()| None)),
+        "The memory that the server can use, such as `2g`. The budget and the limits of buffers are shares of it. The \
+         default is the lowest of the cgroup's limit, `ulimit -v`, `ulimit -d` and the machine's memory."),
+];

@@ -1,0 +1,76 @@
+//! Reads the metrics about operations and overload from the state machine.
+
+use quorate_core::peer::{Peer, View};
+use quorate_core::wire::records::op;
+
+use super::{Counter, Extra, MetricValue};
+
+/// The counter of each operation. One opcode stands for all variants of its operation.
+pub(super) const OPERATIONS: [(Counter, i32); 23] = [
+    (Counter::OpCountAddWatch, op::ADD_WATCH),
+    (Counter::OpCountCheck, op::CHECK),
+    (Counter::OpCountCheckWatches, op::CHECK_WATCHES),
+    (Counter::OpCountCloseSession, op::CLOSE_SESSION),
+    (Counter::OpCountCreate, op::CREATE),
+    (Counter::OpCountCreateSession, op::CREATE_SESSION),
+    (Counter::OpCountDelete, op::DELETE),
+    (Counter::OpCountExists, op::EXISTS),
+    (Counter::OpCountGetAcl, op::GET_ACL),
+    (Counter::OpCountGetAllChildrenNumber, op::GET_ALL_CHILDREN_NUMBER),
+    (Counter::OpCountGetChildren, op::GET_CHILDREN),
+    (Counter::OpCountGetData, op::GET_DATA),
+    (Counter::OpCountGetEphemerals, op::GET_EPHEMERALS),
+    (Counter::OpCountMulti, op::MULTI),
+    (Counter::OpCountMultiRead, op::MULTI_READ),
+    (Counter::OpCountPing, op::PING),
+    (Counter::OpCountReconfig, op::RECONFIG),
+    (Counter::OpCountRemoveWatches, op::REMOVE_WATCHES),
+    (Counter::OpCountSetAcl, op::SET_ACL),
+    (Counter::OpCountSetData, op::SET_DATA),
+    (Counter::OpCountSetWatches, op::SET_WATCHES),
+    (Counter::OpCountSync, op::SYNC),
+    (Counter::OpCountWhoAmI, op::WHO_AM_I),
+];
+
+/// Returns the counters of operations and TTL znodes, which ZooKeeper has from version 3.10.
+pub(crate) fn operation_counters(peer: &Peer) -> Vec<(Counter, u64)> {
+    let (counts, ttl) = (peer.front().stats().operations, peer.tree().ttl_counts());
+    let others = [
+        (Counter::OpCountTotal, counts.total()),
+        (Counter::TtlNodeCreatedCount, ttl.created),
+        (Counter::TtlNodeDeletedCount, ttl.deleted),
+    ];
+    OPERATIONS.into_iter().map(|(counter, code)| (counter, counts.of(code))).chain(others).collect()
+}
+
+/// Returns the metrics of the memory budget, the client buffers and fairness. A budget or limit that does not exist is
+/// left out, so that no ratio divides by zero.
+pub(crate) fn overload_metrics(peer: &Peer, view: &View) -> Vec<Extra> {
+    let (limits, front) = (&peer.config().limits, peer.front());
+    let stats = front.stats();
+    let used = [
+        ("quorate_memory_tree_bytes", peer.tree().memory_estimate()),
+        ("quorate_client_output_bytes", front.buffered_output() as u64),
+        ("quorate_client_input_bytes", front.buffered_input() as u64),
+        ("quorate_watch_bytes", peer.watches().bytes() as u64),
+    ];
+    let allowed = [
+        ("quorate_memory_budget_bytes", limits.memory.tree_bytes),
+        ("quorate_memory_limit_bytes", limits.memory.process_bytes),
+        ("quorate_client_output_limit_bytes", limits.total_output() as u64),
+        ("quorate_client_input_limit_bytes", limits.total_input() as u64),
+        ("quorate_watch_limit_bytes", limits.total_watches() as u64),
+    ];
+    let counters = [
+        ("quorate_memory_refused_writes_total", view.memory_refusals),
+        ("quorate_turns_yielded_total", stats.yielded),
+        ("quorate_rate_limited_requests_total", stats.rate_limited),
+        ("quorate_rate_limit_delay_ms_total", stats.rate_delay_ms),
+        ("quorate_reply_buffer_waits_total", stats.buffer_waits),
+        ("quorate_evicted_connections_total", stats.evicted),
+    ];
+    let gauges = used.into_iter().chain(allowed.into_iter().filter(|(_, bytes)| *bytes > 0));
+    let all = gauges.map(|gauge| ("gauge", gauge)).chain(counters.map(|counter| ("counter", counter)));
+    all.map(|(kind, (name, n))| Extra { name, kind, value: MetricValue::Whole(n.try_into().unwrap_or(i64::MAX)) })
+        .collect()
+}

@@ -1,0 +1,315 @@
+//! Finds the members of an ensemble and their ports, starting from any of them (docs/status.md#finding-the-members).
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::mpsc::{RecvTimeoutError, channel};
+use std::thread;
+use std::time::Duration;
+
+use quorate_client::failure::{Failure, Outcome};
+use quorate_client::four_letter::first_reachable;
+use quorate_client::health::report::parse_srvr;
+use quorate_client::probe::{Probe, Transport};
+use quorate_client::{Address, Client, Settings};
+use quorate_config::admin_address::{admin_address, host_of};
+use quorate_config::client_tls::security;
+use quorate_config::{Environment, ServerConfig, load};
+use quorate_core::config::{Ensemble, Member};
+use quorate_core::event::Role;
+use quorate_core::ids::Sid;
+use quorate_support::history_report::HistoryReport;
+use quorate_tls::ClientTls;
+
+use crate::admin::{Admin, DEFAULT_ADDRESS, DEFAULT_PORT, DEV_CONFIG, RESPONSE_MAX, in_parallel, local_address};
+use crate::args::status::Target;
+
+/// How long a server may take to accept a connection, and to respond.
+pub(super) const TIMEOUT: Duration = Duration::from_secs(2);
+const PROGRESS_AFTER: Duration = Duration::from_secs(2);
+const DEFAULT_CLIENT_PORT: u16 = 2181;
+/// The maximum number of addresses on the command line, and of members. Each is queried on its own thread.
+const SERVERS_MAX: usize = 256;
+
+/// The known ports of one server.
+#[derive(Clone, Default)]
+pub(super) struct Endpoint<'a> {
+    pub(super) admin: Option<Admin<'a>>,
+    pub(super) client: Option<String>,
+}
+
+impl Endpoint<'_> {
+    pub(super) fn address(&self) -> String {
+        self.client.clone().or_else(|| Some(self.admin.as_ref()?.address.clone())).unwrap_or_default()
+    }
+}
+
+/// Moves the admin servers of members with several addresses to a host that is reachable now.
+fn on_reachable_hosts(ensemble: Ensemble, mut endpoints: BTreeMap<Sid, Endpoint<'_>>) -> Servers<'_> {
+    let members: Vec<_> = ensemble.members.iter().filter(|member| member.has_multiple_addresses()).collect();
+    let reachable = in_parallel(&members, |member| {
+        let address = &endpoints.get(&member.sid)?.admin.as_ref()?.address;
+        let port = port_of(address).filter(|_| member.hosts().any(|host| host == host_of(address)))?;
+        Some((member.sid, first_reachable(member.hosts().map(|host| format!("{host}:{port}")).collect())?))
+    });
+    for (sid, address) in reachable.into_iter().flatten() {
+        if let Some(admin) = endpoints.get_mut(&sid).and_then(|endpoint| endpoint.admin.as_mut()) {
+            admin.address = address;
+        }
+    }
+    Servers::Members(ensemble, endpoints)
+}
+
+/// The servers that were found.
+pub(super) enum Servers<'a> {
+    /// The members of an ensemble, and the ports that are known besides those in the server lines.
+    Members(Ensemble, BTreeMap<Sid, Endpoint<'a>>),
+    Standalone(Endpoint<'a>),
+    /// Servers that respond but do not list their members, such as ZooKeeper without a quorum.
+    Unlisted(Vec<Endpoint<'a>>),
+}
+
+/// What one server has revealed.
+#[derive(Default)]
+struct Response<'a> {
+    endpoint: Endpoint<'a>,
+    sid: Option<Sid>,
+    ensemble: Option<Ensemble>,
+    is_standalone: bool,
+    is_serving: bool,
+    /// The admin servers of the other members.
+    others: BTreeMap<i64, String>,
+}
+
+/// The command line's choice of an ensemble, with the files that it names.
+pub(super) struct Discovery<'a> {
+    target: &'a Target,
+    pub(super) security: Option<Arc<ClientTls>>,
+    config: Option<ServerConfig>,
+    /// The first server of `quorate dev`, if the command line names no server.
+    dev: Option<ServerConfig>,
+}
+
+impl<'a> Discovery<'a> {
+    pub(super) fn new(target: &'a Target) -> Outcome<Self> {
+        if target.admin.len() + target.server.len() > SERVERS_MAX {
+            return Err(Failure::new(format!("more than {SERVERS_MAX} addresses")).hint("one running member is enough"));
+        }
+        // A member's own TLS settings apply unless the command line has others.
+        let security =
+            if target.config.is_none() || target.tls.is_wanted() { security(&target.tls, None)? } else { None };
+        let read = |file: &Path| load(file, &Environment::of_process()).map_err(|e| e.to_string());
+        let config = target.config.as_deref().map(read).transpose()?;
+        let is_default = config.is_none() && target.admin.is_empty() && target.server.is_empty();
+        Ok(Self { target, security, config, dev: is_default.then(|| read(Path::new(DEV_CONFIG)).ok()).flatten() })
+    }
+
+    /// Returns the client port that is assumed for a member whose server line has none.
+    pub(super) fn client_port(&self) -> u16 {
+        let own = self.config.as_ref().and_then(|config| Some(config.client.as_ref()?.port));
+        own.or_else(|| port_of(self.target.server.first()?)).unwrap_or(DEFAULT_CLIENT_PORT)
+    }
+
+    /// Sends a four-letter word to a client port.
+    pub(super) fn word(&self, address: &str, word: &str) -> io::Result<String> {
+        let probe = Probe { response_max: RESPONSE_MAX, ..Probe::new(self.security.as_deref(), TIMEOUT) };
+        probe.exchange(address, word.as_bytes())
+    }
+
+    fn admin(&self, text: &str) -> Admin<'_> {
+        let text = text.strip_prefix("http://").unwrap_or(text);
+        let admin = Admin::parse(text, self.security.as_deref().map_or(Transport::Plain, Transport::Client));
+        Admin { address: with_port(&admin.address, DEFAULT_PORT), ..admin }
+    }
+
+    /// Queries the servers that the command line names, or the default ones.
+    pub(super) fn servers(&self) -> Outcome<Servers<'_>> {
+        if let Some(config) = &self.config {
+            return Ok(self.configured(config));
+        }
+        let admins = self.target.admin.iter().map(|text| Endpoint { admin: Some(self.admin(text)), client: None });
+        let client = |text: &str| {
+            // A connection string may end with a chroot.
+            let address = with_port(text.split('/').next().unwrap_or_default(), DEFAULT_CLIENT_PORT);
+            Endpoint { admin: None, client: Some(address) }
+        };
+        let named: Vec<_> = admins.chain(self.target.server.iter().map(|text| client(text))).collect();
+        let mut results = in_parallel(&named, |endpoint| self.ask(endpoint.clone()));
+        if named.is_empty() {
+            results.push(self.ask(Endpoint { admin: Some(self.admin(DEFAULT_ADDRESS)), client: None }));
+            if results[0].is_err() {
+                match &self.dev {
+                    Some(dev) => return Ok(self.configured(dev)),
+                    None => results.push(self.ask(client("127.0.0.1"))),
+                }
+            }
+        }
+        let errors: Vec<_> = results.iter().filter_map(|result| result.as_ref().err().cloned()).collect();
+        let responses: Vec<_> = results.into_iter().flatten().collect();
+        if responses.is_empty() {
+            let hint = "name the admin server of a running member (HOST:8080), its client port (--server HOST:2181), or \
+                        its configuration (--config zoo.cfg)";
+            return Err(Failure::new(format!("no server responds: {}", errors.join("; "))).hint(hint));
+        }
+        combine(responses)
+    }
+
+    /// Returns the members of a configuration file, or those that the local server knows, if it runs.
+    fn configured<'c>(&'c self, config: &'c ServerConfig) -> Servers<'c> {
+        let security = self.security.as_deref();
+        let own =
+            Endpoint { admin: Admin::local(config, security), client: config.client.as_ref().and_then(local_address) };
+        let Some(in_file) = config.peer.ensemble.as_deref() else { return Servers::Standalone(own) };
+        let active = own.admin.as_ref().and_then(|admin| Ensemble::read(&history(admin).ok()?.members));
+        let ensemble = active.unwrap_or_else(|| Ensemble::clone(in_file));
+        let endpoint = |member: &Member| {
+            let admin = admin_address(config, member).map(|address| Admin::of_member(config, security, address));
+            (member.sid, if member.sid == config.peer.sid { own.clone() } else { Endpoint { admin, client: None } })
+        };
+        let endpoints = ensemble.members.iter().map(endpoint).collect();
+        on_reachable_hosts(ensemble, endpoints)
+    }
+
+    /// Asks one server for its id and its members. Only Quorate's admin server lists them without a quorum.
+    fn ask<'e>(&'e self, mut endpoint: Endpoint<'e>) -> Result<Response<'e>, String> {
+        if self.target.admin.is_empty() && endpoint.admin.is_none() {
+            endpoint.admin = endpoint.client.as_deref().and_then(|client| self.admin_next_to(client));
+        }
+        let mut response = Response::default();
+        if let Some(admin) = &endpoint.admin {
+            match history(admin) {
+                Ok(HistoryReport { server, members, in_quorum, admin_servers, .. }) => {
+                    let (sid, ensemble, is_standalone) = (Some(server), Ensemble::read(&members), members.is_empty());
+                    return Ok(Response {
+                        endpoint,
+                        sid,
+                        ensemble,
+                        is_standalone,
+                        is_serving: in_quorum,
+                        others: admin_servers,
+                    });
+                }
+                Err(Some(why)) if endpoint.client.is_none() => return Err(why),
+                Err(_) => {}
+            }
+            let configuration = admin.call("GET", "configuration", None, TIMEOUT).unwrap_or_default();
+            response.sid = configuration["server_id"].as_i64().map(Sid);
+            let port = configuration["client_port"].as_u64();
+            endpoint.client = endpoint.client.or_else(|| Some(format!("{}:{}", host_of(&admin.address), port?)));
+        }
+        if let Some(client) = &endpoint.client {
+            let srvr = self.word(client, "srvr").map_err(|e| e.to_string()).and_then(|text| {
+                parse_srvr(Sid(0), &text).ok_or_else(|| "no valid response to srvr; is it a client port?".to_owned())
+            });
+            match srvr {
+                Ok(status) if status.role == Role::Standalone.name() => response.is_standalone = true,
+                Ok(status) if status.serving => {
+                    (response.is_serving, response.ensemble) = (true, self.members_at(client))
+                }
+                Err(why) if endpoint.admin.is_none() => return Err(format!("{client}: {why}")),
+                _ => {}
+            }
+        }
+        Ok(Response { endpoint, ..response })
+    }
+
+    /// Returns the admin server on the default port of a client port's host, unless it belongs to another server.
+    fn admin_next_to(&self, client: &str) -> Option<Admin<'_>> {
+        let (admin, port) = (self.admin(host_of(client)), port_of(client)?);
+        let is_same = match admin.call("GET", "configuration", None, TIMEOUT) {
+            // A server that has only a secure client port reports -1.
+            Ok(configuration) => [i64::from(port), -1].contains(&configuration["client_port"].as_i64()?),
+            Err(error) if error.status.is_none() => false,
+            // A server without a quorum does not report its port, but its server lines may.
+            Err(_) => Ensemble::read(&history(&admin).ok()?.members)?
+                .members
+                .iter()
+                .any(|member| member.client.as_deref().is_none_or(|client| port_of(client) == Some(port))),
+        };
+        is_same.then_some(admin)
+    }
+
+    /// Reads the members from a client port: with `conf` if that word is allowed, or else from `/zookeeper/config`.
+    fn members_at(&self, client: &str) -> Option<Ensemble> {
+        let conf = self.word(client, "conf").unwrap_or_default();
+        if let Some((_, members)) = conf.split_once("membership:") {
+            return Ensemble::read(members);
+        }
+        let (address, security) = (Address::parse(client).ok()?, self.security.clone());
+        let settings = Settings { address, timeout: 5 * TIMEOUT, read_only: true, login: None, security };
+        let session = Client::connect(settings, Box::new(|_| {})).ok()?;
+        let data =
+            session.wait_for_connection(TIMEOUT).ok().and_then(|()| session.get("/zookeeper/config", false).ok());
+        session.close();
+        Ensemble::read(&String::from_utf8_lossy(&data?.0?))
+    }
+}
+
+/// Runs the admin command `history`. The error is `None` if the server lacks that command.
+fn history(admin: &Admin<'_>) -> Result<HistoryReport, Option<String>> {
+    let body = admin.call("GET", "history", None, TIMEOUT).map_err(|e| (!e.is_unknown_command()).then_some(e.text))?;
+    serde_json::from_value(body).map_err(|e| Some(format!("{}: unexpected response to history: {e}", admin.address)))
+}
+
+/// Merges the responses. The newest configuration wins, and among equal versions that of a serving member.
+fn combine(responses: Vec<Response<'_>>) -> Outcome<Servers<'_>> {
+    let listed = responses.iter().filter_map(|response| Some((response.ensemble.as_ref()?, response.is_serving)));
+    let Some((ensemble, _)) = listed.max_by_key(|(ensemble, is_serving)| (ensemble.version, *is_serving)) else {
+        return Ok(match &responses[..] {
+            [only] if only.is_standalone => Servers::Standalone(only.endpoint.clone()),
+            _ => Servers::Unlisted(responses.into_iter().map(|response| response.endpoint).collect()),
+        });
+    };
+    if ensemble.members.len() > SERVERS_MAX {
+        return Err(Failure::new(format!("the ensemble has more than {SERVERS_MAX} members")));
+    }
+    let overlaps = |other: &Ensemble| {
+        // Each member may name its own host 0.0.0.0, so only the ports are compared.
+        other.members.iter().any(|m| ensemble.member(m.sid).is_some_and(|is| port_of(&is.quorum) == port_of(&m.quorum)))
+    };
+    if let Some(other) = responses.iter().find(|r| r.is_standalone || r.ensemble.as_ref().is_some_and(|e| !overlaps(e)))
+    {
+        let text = format!("{} does not belong to the same ensemble as the other servers", other.endpoint.address());
+        return Err(Failure::new(text).hint("name the servers of one ensemble"));
+    }
+    let mut endpoints: BTreeMap<Sid, Endpoint<'_>> =
+        responses.iter().filter_map(|response| Some((response.sid?, response.endpoint.clone()))).collect();
+    for (response, admin) in responses.iter().filter_map(|response| Some((response, response.endpoint.admin.as_ref()?)))
+    {
+        for member in &ensemble.members {
+            // ZooKeeper does not know the other admin servers. A member on a host of its own probably uses the same port.
+            let host = host_of(&member.quorum);
+            let is_alone = ensemble.members.iter().filter(|m| host_of(&m.quorum) == host).count() == 1;
+            let guess = port_of(&admin.address).filter(|_| is_alone).map(|port| format!("{host}:{port}"));
+            if let Some(address) = response.others.get(&member.sid.0).cloned().or(guess) {
+                endpoints.entry(member.sid).or_default().admin.get_or_insert(Admin { address, ..admin.clone() });
+            }
+        }
+    }
+    Ok(on_reachable_hosts(ensemble.clone(), endpoints))
+}
+
+/// Runs `queries`, and tells the user if that takes a while.
+pub(super) fn with_progress<T>(queries: impl FnOnce() -> T) -> T {
+    let (done, waiting) = channel::<()>();
+    thread::scope(|scope| {
+        scope.spawn(move || {
+            if waiting.recv_timeout(PROGRESS_AFTER) == Err(RecvTimeoutError::Timeout) {
+                eprintln!("waiting for servers that are slow to respond ...");
+            }
+        });
+        let _done = done;
+        queries()
+    })
+}
+
+/// Returns the port of `host:port`, or of a bare port number.
+pub(super) fn port_of(address: &str) -> Option<u16> {
+    address.rsplit(':').next()?.parse().ok()
+}
+
+fn with_port(address: &str, default: u16) -> String {
+    let address = address.trim();
+    if address.contains(':') && !address.ends_with(']') { address.to_owned() } else { format!("{address}:{default}") }
+}

@@ -1,0 +1,249 @@
+//! `quorate status`: one table of all members of an ensemble, with or without a quorum (docs/status.md).
+
+mod query;
+
+use std::process::ExitCode;
+use std::sync::Mutex;
+
+use quorate_client::failure::{Failure, Outcome};
+use quorate_client::health::cluster::{Cluster, Collector, MemberStatus, lag};
+use quorate_client::health::report::{MemoryUsage, ServerStatus};
+use quorate_client::health::{Evidence, Finding, Severity, Verdict};
+use quorate_client::terminal::print_failure;
+use quorate_config::admin_address::host_of;
+use quorate_core::config::Member;
+use quorate_core::event::Role;
+use quorate_core::ids::{Millis, Sid};
+use quorate_net::is_any;
+use quorate_support::exit::Exit;
+use quorate_support::output::{is_output_lost, print_line};
+use quorate_support::text::{name, size};
+use serde::Serialize;
+use serde_json::json;
+
+use crate::admin::in_parallel;
+use crate::args::status::Status;
+use crate::discovery::{Discovery, Endpoint, Servers, port_of, with_progress};
+use crate::screen::print_json;
+use crate::table::Column::{Left, Right};
+use crate::table::{self, UNKNOWN, cell};
+
+/// The exit code for an ensemble that cannot accept writes.
+const NO_QUORUM: u8 = 3;
+/// The `tickTime` in ms that is assumed if no member reports its own.
+const DEFAULT_TICK_MS: Millis = 2000;
+
+/// One row of the table. A value is `None` if the member does not report it.
+#[derive(Default, Serialize)]
+struct Row {
+    id: Option<i64>,
+    address: String,
+    voter: Option<bool>,
+    /// The role as `srvr` spells it, `down` or `unknown`.
+    role: String,
+    in_sync: bool,
+    evidence: &'static str,
+    zxid: Option<String>,
+    lag: Option<i64>,
+    version: Option<String>,
+    clients: Option<u64>,
+    memory: MemoryUsage,
+    disk: Disk,
+    data_fault: Option<String>,
+}
+
+#[derive(Default, Serialize)]
+struct Disk {
+    /// The size of the transaction logs and of the newest snapshot.
+    used_bytes: Option<u64>,
+    size_bytes: Option<u64>,
+    free_percent: Option<u8>,
+}
+
+/// Returns the last applied zxid of a serving member, and otherwise the last logged one, with which it votes.
+fn zxid(status: &ServerStatus) -> Option<i64> {
+    let is_known = !status.version.is_empty() && status.role != Role::Recovering.name();
+    is_known.then_some(if status.serving { status.applied } else { status.logged })
+}
+
+impl Row {
+    fn new(address: String, status: Option<&ServerStatus>) -> Self {
+        let evidence = Evidence::Direct.name();
+        let Some(status) = status else {
+            return Self { address, evidence, role: "down".to_owned(), ..Self::default() };
+        };
+        let used_bytes = status.disk.log_bytes.map(|log| log.saturating_add(status.disk.snapshot_bytes.unwrap_or(0)));
+        Self {
+            address,
+            evidence,
+            role: status.role.clone(),
+            zxid: zxid(status).map(|zxid| format!("{zxid:#x}")),
+            version: Some(status.version.clone()).filter(|version| !version.is_empty()),
+            clients: status.clients,
+            memory: status.memory,
+            disk: Disk { used_bytes, size_bytes: status.disk.size_bytes, free_percent: status.free_percent },
+            data_fault: status.data_fault.clone(),
+            ..Self::default()
+        }
+    }
+
+    fn of_member(member: &MemberStatus, address: String, newest: i64) -> Self {
+        let (status, silent) =
+            (member.status.as_ref(), if member.evidence == Evidence::None { "unknown" } else { "down" });
+        let behind =
+            |status: &ServerStatus| if status.serving { Some(member.behind) } else { Some(lag(zxid(status)?, newest)) };
+        Self {
+            id: member.member.as_ref().map(|member| member.sid.0),
+            voter: Some(member.votes()),
+            role: member.role().unwrap_or(silent).to_owned(),
+            in_sync: member.synced,
+            evidence: member.evidence.name(),
+            lag: status.and_then(behind),
+            ..Self::new(address, status)
+        }
+    }
+
+    fn cells(&self) -> [String; 10] {
+        let is_silent_observer = self.voter == Some(false) && self.role != Role::Observing.name();
+        // Every new server is empty, which matters only if it cannot join.
+        let fault = self.data_fault.as_deref().filter(|_| !self.in_sync);
+        let notes: Vec<_> = is_silent_observer.then_some("observer").into_iter().chain(fault).collect();
+        let MemoryUsage { used_bytes, budget_bytes, .. } = self.memory;
+        let budget = self.memory.budget_percent().zip(budget_bytes);
+        let free = self.disk.free_percent.map(|percent| format!(", {percent}% free")).unwrap_or_default();
+        [
+            self.id.map_or_else(|| UNKNOWN.to_owned(), |id| format!("s{id}")),
+            self.address.clone(),
+            if notes.is_empty() { self.role.clone() } else { format!("{} ({})", self.role, notes.join(", ")) },
+            cell(self.zxid.as_ref()),
+            cell(self.lag),
+            cell(self.clients),
+            cell(self.version.as_ref()),
+            cell(used_bytes.map(size)),
+            cell(budget.map(|(percent, bytes)| format!("{percent}% of {}", size(bytes)))),
+            cell(self.disk.used_bytes.map(|bytes| size(bytes) + &free)),
+        ]
+    }
+}
+
+/// The result of the command.
+struct Report {
+    rows: Vec<Row>,
+    verdict: Verdict,
+    findings: Vec<Finding>,
+}
+
+impl Report {
+    fn of(cluster: &Cluster, address: impl Fn(&MemberStatus) -> String) -> Self {
+        let newest = cluster.rows.iter().filter_map(|row| zxid(row.status.as_ref()?)).max().unwrap_or(0);
+        let (verdict, findings) = cluster.assess();
+        Self {
+            rows: cluster.rows.iter().map(|row| Row::of_member(row, address(row), newest)).collect(),
+            verdict,
+            findings,
+        }
+    }
+
+    /// Reports servers whose ensemble is not known, so that its fault tolerance cannot be judged.
+    fn of_unlisted(discovery: &Discovery<'_>, endpoints: &[Endpoint<'_>]) -> Self {
+        let rows = in_parallel(endpoints, |endpoint| {
+            let status = query::status(discovery, endpoint, None).ok();
+            let (id, in_sync) = status.as_ref().map_or((0, false), |status| (status.sid, status.serving));
+            Row { id: (id > 0).then_some(id), in_sync, ..Row::new(endpoint.address(), status.as_ref()) }
+        });
+        let (level, badge, text) = if rows.iter().any(|row| row.in_sync) {
+            (Severity::Attention, "members unknown", "Serving.")
+        } else {
+            (Severity::Bad, "no quorum", "No quorum on these servers. They cannot accept writes.")
+        };
+        let more = "They do not list the members of an ensemble: pass --config zoo.cfg, or name the other servers too.";
+        let verdict = Verdict { level, badge: badge.to_owned(), text: text.to_owned(), more: more.to_owned() };
+        Self { rows, verdict, findings: Vec::new() }
+    }
+
+    fn print(&self) {
+        let columns = [
+            Left("SERVER"),
+            Left("ADDRESS"),
+            Left("ROLE"),
+            Left("ZXID"),
+            Right("LAG"),
+            Right("CLIENTS"),
+            Left("VERSION"),
+            Right("MEMORY"),
+            Right("BUDGET"),
+            Left("DISK"),
+        ];
+        print_line(&table::lines(columns, self.rows.iter().map(Row::cells)).join("\n"));
+        print_line(&format!("\n{} {}", self.verdict.text, self.verdict.more));
+        for Finding { title, why, remedy, .. } in &self.findings {
+            print_line(&format!("\n{}\n  {}\n  What to do: {}", name(title), name(why), name(remedy)));
+        }
+    }
+
+    fn print_json(&self) {
+        let Verdict { level, text, more, .. } = &self.verdict;
+        let finding =
+            |f: &Finding| json!({ "level": f.level.name(), "title": f.title, "why": f.why, "remedy": f.remedy });
+        print_json(&json!({
+            "level": level.name(),
+            "quorum": *level != Severity::Bad,
+            "summary": format!("{text} {more}"),
+            "members": self.rows,
+            "findings": self.findings.iter().map(finding).collect::<Vec<_>>(),
+        }));
+    }
+}
+
+/// Returns a member's client address if its server line has one, and otherwise its host.
+fn address_of(member: &Member) -> String {
+    let host = host_of(&member.quorum);
+    match member.client.as_deref() {
+        Some(client) if client.contains(':') && !is_any(host_of(client).trim_matches(['[', ']'])) => client.to_owned(),
+        client => client.and_then(port_of).map_or_else(|| host.to_owned(), |port| format!("{host}:{port}")),
+    }
+}
+
+fn collect(options: &Status) -> Outcome<Report> {
+    let discovery = Discovery::new(&options.target)?;
+    Ok(match discovery.servers()? {
+        Servers::Members(ensemble, endpoints) => {
+            let ask = |member: &Member| {
+                let endpoint = endpoints.get(&member.sid).cloned().unwrap_or_default();
+                query::status(&discovery, &endpoint, Some((&ensemble, member)))
+            };
+            let collector = Collector {
+                ask: &ask,
+                is_stopping: &|| false,
+                tick_ms: DEFAULT_TICK_MS,
+                has_observer_masters: true,
+                last_statuses: &Mutex::default(),
+            };
+            Report::of(&collector.collect(&ensemble), |row| row.member.as_ref().map(address_of).unwrap_or_default())
+        }
+        Servers::Standalone(endpoint) => {
+            let status = query::status(&discovery, &endpoint, None).map_err(|_| {
+                Failure::new(format!("the standalone server at {} does not respond", endpoint.address()))
+            })?;
+            Report::of(&Cluster::standalone(Sid(status.sid), status), |_| endpoint.address())
+        }
+        Servers::Unlisted(endpoints) => Report::of_unlisted(&discovery, &endpoints),
+    })
+}
+
+/// Runs `quorate status`.
+#[must_use]
+pub fn status(options: &Status) -> ExitCode {
+    let report = with_progress(|| collect(options));
+    let Ok(report) = report.inspect_err(print_failure) else { return Exit::Invalid.into() };
+    if options.json {
+        report.print_json()
+    } else {
+        report.print()
+    }
+    match report.verdict.level {
+        Severity::Good if !is_output_lost() => Exit::Clean.into(),
+        Severity::Good | Severity::Attention => Exit::Unexpected.into(),
+        Severity::Bad => NO_QUORUM.into(),
+    }
+}

@@ -1,0 +1,91 @@
+//! Queries the status of one server, with the best command that it supports.
+
+use quorate_client::four_letter::FourLetterClient;
+use quorate_client::health::report::{DiskUsage, MemoryUsage, NoStatus, ServerStatus, parse_srvr, product_version};
+use quorate_core::config::{Ensemble, Member};
+use quorate_core::event::Role;
+use quorate_core::ids::{Sid, Zxid};
+use serde_json::Value;
+
+use crate::admin::Admin;
+use crate::discovery::{Discovery, Endpoint, TIMEOUT};
+
+/// Tries Quorate's admin command `condition`, then `srvr` and ZooKeeper's admin commands. `member` is `None` for a server
+/// whose id is not known.
+pub(super) fn status(
+    discovery: &Discovery<'_>,
+    endpoint: &Endpoint<'_>,
+    member: Option<(&Ensemble, &Member)>,
+) -> Result<ServerStatus, NoStatus> {
+    let sid = member.map(|(_, member)| member.sid);
+    let mut zookeeper = None;
+    if let Some(admin) = &endpoint.admin {
+        match admin.call("GET", "condition", None, TIMEOUT).map(serde_json::from_value::<ServerStatus>) {
+            Ok(Ok(status)) if !status.role.is_empty() && sid.is_none_or(|sid| sid.0 == status.sid) => {
+                return Ok(status);
+            }
+            Err(error) if error.is_unknown_command() => zookeeper = zookeeper_status(admin, sid),
+            _ => {}
+        }
+    }
+    let srvr = match (&endpoint.client, member) {
+        (Some(client), _) => Some(discovery.word(client, "srvr")),
+        (None, Some((ensemble, member))) if FourLetterClient::can_find(ensemble, member) => Some(
+            FourLetterClient::new(discovery.security.clone(), discovery.client_port()).ask(ensemble, member, "srvr"),
+        ),
+        (None, _) => None,
+    };
+    let from_srvr = match srvr {
+        Some(Ok(text)) => parse_srvr(sid.unwrap_or_default(), &text).ok_or(NoStatus::NotQueryable),
+        None if endpoint.admin.is_none() => Err(NoStatus::NotQueryable),
+        Some(Err(_)) | None => Err(NoStatus::Unreachable),
+    };
+    match (from_srvr, zookeeper) {
+        // `srvr` counts its own connection.
+        (Ok(status), None) => Ok(ServerStatus { clients: status.clients.map(|n| n.saturating_sub(1)), ..status }),
+        (Ok(status), Some(other)) if other.version.is_empty() => Ok(status),
+        (_, Some(status)) => Ok(status),
+        (Err(why), None) => Err(why),
+    }
+}
+
+/// Reads the status from ZooKeeper's admin commands. Returns `None` if another server than `sid` responds.
+fn zookeeper_status(admin: &Admin<'_>, sid: Option<Sid>) -> Option<ServerStatus> {
+    let call = |command| admin.call("GET", command, None, TIMEOUT);
+    let id = match call("configuration") {
+        Ok(configuration) => configuration["server_id"].as_i64().filter(|id| sid.is_none_or(|sid| sid.0 == *id))?,
+        Err(error) => {
+            let looking = ServerStatus { role: Role::Looking.name().to_owned(), ..ServerStatus::default() };
+            return error.text.contains("not currently serving").then_some(looking);
+        }
+    };
+    let (all, environment) = (call("server_stats").ok()?, call("environment").unwrap_or_default());
+    let stats = &all["server_stats"];
+    let (role, zxid) = (stats["server_state"].as_str()?, stats["last_processed_zxid"].as_i64()?);
+    let [total, free, max] = ["total", "free", "max"].map(|name| megabytes(&environment[format!("os.memory.{name}")]));
+    let version = product_version(all["version"].as_str()?);
+    // Old versions of Quorate report the machine's memory under the names of Java's heap.
+    let heap =
+        total.zip(free).filter(|_| version.starts_with("ZooKeeper")).map(|(total, free)| total.saturating_sub(free));
+    // Both numbers count the whole directory, so they are equal if logs and snapshots share one.
+    let (data, log) = (stats["data_dir_size"].as_u64(), stats["log_dir_size"].as_u64());
+    Some(ServerStatus {
+        sid: id,
+        role: role.to_owned(),
+        serving: role != Role::ReadOnly.name(),
+        epoch: Zxid(zxid).epoch(),
+        applied: zxid,
+        logged: zxid,
+        clients: stats["num_alive_client_connections"].as_u64(),
+        znodes: all["node_count"].as_u64(),
+        memory: MemoryUsage { used_bytes: heap, limit_bytes: heap.and(max), ..MemoryUsage::default() },
+        disk: DiskUsage { log_bytes: log, snapshot_bytes: data.filter(|_| data != log), ..DiskUsage::default() },
+        version,
+        ..ServerStatus::default()
+    })
+}
+
+/// Converts a size such as `247MB` to bytes.
+fn megabytes(value: &Value) -> Option<u64> {
+    value.as_str()?.strip_suffix("MB")?.parse::<u64>().ok()?.checked_mul(1 << 20)
+}

@@ -1,0 +1,26 @@
+//! Adapts the C library's allocator to a limit on the address space.
+
+/// Makes all threads share one heap if `ulimit -v` is set. Call this before the first thread starts.
+///
+/// glibc otherwise reserves 64 MiB of address space for each thread, which would use up the limit long before the tree
+/// reaches its memory budget.
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+#[allow(unsafe_code)]
+pub(super) fn fit_address_space() {
+    use std::ffi::c_int;
+
+    use rustix::process::{Resource, getrlimit};
+
+    const M_ARENA_MAX: c_int = -8;
+    // SAFETY: This is the signature in <malloc.h>. The function takes no pointers and accepts any values.
+    unsafe extern "C" {
+        safe fn mallopt(parameter: c_int, value: c_int) -> c_int;
+    }
+    if getrlimit(Resource::As).current.is_some() {
+        mallopt(M_ARENA_MAX, 1);
+    }
+}
+
+/// Does nothing, because other allocators reserve no address space per thread.
+#[cfg(not(all(target_os = "linux", target_env = "gnu")))]
+pub(super) const fn fit_address_space() {}

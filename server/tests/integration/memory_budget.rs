@@ -1,0 +1,96 @@
+//! The keys of the memory budget, and the bounds and counters of metrics. `tests/clients/overload/memory.py` fills servers.
+
+use std::fs;
+
+use quorate_core::wire::client::{Create, Request};
+use quorate_core::wire::records::{Acl, op, perm};
+
+use crate::http::process::{Client, Server, exchange, get};
+use crate::support::{TempDir, free_ports, output_text, run_quorate, wait_until};
+
+/// The counters that ZooKeeper has from version 3.10, and that the recordings of 3.9 therefore lack.
+pub(crate) fn is_newer_counter(name: &str) -> bool {
+    name.starts_with("op_count_") || name.starts_with("ttl_node_")
+}
+
+/// Returns whether `quorate check` accepts a configuration with these lines, and what it prints.
+fn check(lines: &str) -> (bool, String) {
+    let dir = TempDir::new("memory-keys");
+    let file = dir.file("zoo.cfg");
+    fs::write(&file, format!("dataDir={}\nclientPort=2181\n{lines}\n", dir.file("data"))).unwrap();
+    let output = run_quorate(&["check", &file]);
+    (output.status.success(), output_text(&output))
+}
+
+#[test]
+fn check_shows_the_budget_and_its_source() {
+    let limit = "quorate.memory.limit=64Mi\n";
+    for (budget, expected) in [
+        ("", "budget is 16.0 MiB; the server can use 64.0 MiB (quorate.memory.limit)"),
+        ("quorate.memory.budget=50%", "budget is 32.0 MiB"),
+        ("quorate.memory.budget=1048576", "budget is 1.0 MiB"),
+        ("quorate.memory.budget=off", "the tree has no memory budget"),
+        ("quorate.memory.budget=33M", "warning: quorate.memory.budget: 33.0 MiB is more than half of the memory limit"),
+        ("quorate.memory.limit=9000t", "warning: quorate.memory.limit: 9216000.0 GiB is more than"),
+    ] {
+        let (accepted, text) = check(&format!("{limit}{budget}"));
+        assert!(accepted && text.contains(expected), "{budget}: {text}");
+    }
+    assert!(check("").1.contains("the tree's memory budget is "), "there is a budget by default");
+}
+
+#[test]
+fn a_malformed_size_is_rejected() {
+    for value in ["", "512", "-1", "0%", "101%", "1.5g", "2x", "g", "99999999999t", "é"] {
+        for key in ["quorate.memory.budget", "quorate.memory.limit"] {
+            let (accepted, text) = check(&format!("{key}={value}"));
+            assert!(!accepted && text.contains(key) && text.contains("such as 512m"), "{key}={value}: {text}");
+        }
+    }
+}
+
+#[test]
+fn metrics_keep_a_bounded_number_of_short_names() {
+    let dir = TempDir::new("namespaces");
+    let server = Server::start(&dir, 1, free_ports(1), "forceSync=no\n");
+    server.await_ready(200);
+    let mut client = Client::connect(server.client);
+    let (longest, too_long) = ("a".repeat(255), "b".repeat(256));
+    for name in [longest.clone(), too_long.clone()].into_iter().chain((0..1100).map(|n| n.to_string())) {
+        client.create(&format!("/{name}"), b"", 0);
+    }
+    let text = get(server.metrics(), "/metrics").1;
+    assert!(text.contains(&longest) && !text.contains(&too_long));
+    assert_eq!(text.matches("\nwrite_per_namespace_count{").count(), 1000);
+}
+
+#[test]
+fn operations_and_ttl_znodes_are_counted() {
+    let dir = TempDir::new("op-counts");
+    let server = Server::start(&dir, 1, free_ports(1), "extendedTypesEnabled=true\n4lw.commands.whitelist=*\n");
+    server.await_ready(200);
+    let mut client = Client::connect(server.client);
+    client.create_and_watch("/plain");
+    for path in ["/ttl1", "/ttl2"] {
+        let (path, acl) = (Some(path.into()), Some(vec![Acl::world(perm::ALL)]));
+        client.call(&Request::Create(Create { op: op::CREATE_TTL, path, data: None, acl, flags: 5, ttl: 3_600_000 }));
+    }
+    client.call(&Request::Delete { path: Some("/ttl1".into()), version: -1 });
+    let (metrics, mntr) = (get(server.metrics(), "/metrics").1, exchange(server.client, b"mntr"));
+    for (name, count) in [
+        ("op_count_create_session", 1),
+        ("op_count_create", 3),
+        ("op_count_get_data", 1),
+        ("op_count_delete", 1),
+        ("op_count_set_data", 0),
+        ("op_count_total", 6),
+        ("ttl_node_created_count", 2),
+        ("ttl_node_deleted_count", 1),
+    ] {
+        assert!(metrics.contains(&format!("\n{name} {count}\n")), "{name}: {metrics}");
+        assert!(mntr.contains(&format!("\nzk_{name}\t{count}\n")), "{name}: {mntr}");
+    }
+    exchange(server.client, b"srst");
+    let reset = "\nzk_op_count_total\t0\nzk_ttl_node_created_count\t0\n";
+    wait_until("srst to reset the counters", || exchange(server.client, b"mntr").contains(reset));
+}

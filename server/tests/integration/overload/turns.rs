@@ -1,0 +1,153 @@
+//! The budget of work per connection and turn.
+
+use quorate_core::error::ErrorCode;
+use quorate_core::jute::Reader;
+use quorate_core::wire::client::Request;
+use quorate_core::wire::records::{Acl, perm};
+
+use super::{Server, assert_all_answered, children, create, create_with, get, set};
+
+#[test]
+fn pipelined_reads_are_spread_over_turns_and_a_bystander_is_answered_at_once() {
+    let mut s = Server::new(|_| {});
+    let (greedy, bystander) = (s.connect(), s.connect());
+    s.ok(greedy, create("/a", b"x"));
+    s.send(greedy, &vec![get("/a"); 20_000]);
+    let mut replies = s.replies(greedy);
+    assert!((1000..5000).contains(&replies.len()) && s.paused.contains(&greedy), "{} replies", replies.len());
+    s.send(bystander, &[get("/a"), set("/a", b"y")]);
+    s.end_turn();
+    assert_all_answered(&s.replies(bystander), 2);
+    assert_eq!(s.replies(greedy), [], "only a tick continues the greedy client");
+    s.sleep(0);
+    replies.extend(s.replies(greedy));
+    assert_all_answered(&replies, 20_000);
+    assert!(!s.paused.contains(&greedy));
+}
+
+#[test]
+fn many_connections_cannot_make_one_turn_long() {
+    let mut s = Server::new(|_| {});
+    let (greedy, bystander): (Vec<_>, _) = ((0..50).map(|_| s.connect()).collect(), s.connect());
+    s.ok(bystander, create("/large", &vec![7; 500_000]));
+    greedy.iter().for_each(|link| s.send(*link, &[get("/large")]));
+    s.send(bystander, &[get("/")]);
+    assert_all_answered(&s.replies(bystander), 1);
+    let served = |s: &Server| greedy.iter().filter(|link| s.received.contains_key(link)).count();
+    let at_once = served(&s);
+    assert!(at_once < 12, "{at_once} large reads in one turn");
+    s.end_turn();
+    s.tick();
+    assert!(served(&s) == at_once + 1 && s.received.contains_key(&greedy[at_once]), "the oldest one is next");
+    s.sleep(0);
+    assert_eq!(served(&s), greedy.len());
+}
+
+/// Runs one multiRead on a server that divides it while another client changes what it has already read, and on a
+/// server that executes it at once after the changes.
+#[test]
+fn multi_read_over_several_turns_shows_one_state() {
+    let value = vec![1; 3000];
+    let paths = ["/changed", "/deleted", "/created", "/hidden", "/same", "/replaced"];
+    let mut parts: Vec<_> = paths.iter().cycle().take(60).map(|path| get(path)).collect();
+    parts.insert(0, children("/same"));
+    parts.push(get("/zookeeper/quota"));
+    let delete = |path: &'static str| Request::Delete { path: Some(path.into()), version: -1 };
+    let changes = [
+        set("/changed", b"new"),
+        delete("/deleted"),
+        create("/created", b"new"),
+        Request::SetAcl { path: Some("/hidden".into()), acl: Some(vec![Acl::world(perm::WRITE)]), version: -1 },
+        create("/same/child", b""),
+        Request::Multi(vec![delete("/replaced"), create("/replaced", &value)]),
+    ];
+    let start = |turn_work| {
+        let mut s = Server::new(|cfg| cfg.limits.fairness.turn_work = turn_work);
+        let (reader, writer) = (s.connect(), s.connect());
+        paths.iter().filter(|path| **path != "/created").for_each(|path| _ = s.ok(writer, create(path, &value)));
+        (s, reader, writer)
+    };
+
+    let (mut s, reader, writer) = start(16_000);
+    s.send(reader, &[Request::MultiRead(parts.clone())]);
+    (0..3).for_each(|_| s.tick());
+    for change in &changes {
+        s.send(writer, std::slice::from_ref(change));
+        s.end_turn();
+        assert_all_answered(&s.replies(writer), 1);
+    }
+    assert!(s.replies(reader).is_empty() && s.peer.front().buffered_output() > 30_000, "the read must be in progress");
+    s.sleep(0);
+    let divided = s.replies(reader);
+    assert_eq!(s.peer.front().buffered_output(), 0);
+
+    // After the changes, each of these is too cheap to be divided.
+    let (mut s, reader, writer) = start(usize::MAX);
+    changes.iter().for_each(|change| _ = s.ok(writer, change.clone()));
+    let end_len = s.ok(reader, Request::MultiRead(Vec::new())).len();
+    let mut expected = Vec::new();
+    for part in parts {
+        expected.truncate(expected.len().saturating_sub(end_len));
+        expected.extend(s.ok(reader, Request::MultiRead(vec![part])));
+    }
+    assert_all_answered(&divided, 1);
+    assert!(divided[0].body == expected);
+}
+
+#[test]
+fn multi_read_past_its_limit_fails_before_anything_is_encoded() {
+    let mut s = Server::new(|_| {});
+    let link = s.connect();
+    s.ok(link, create("/large", &vec![7; 1_000_000]));
+    s.send(link, &[Request::MultiRead(vec![get("/large"); 700])]);
+    let replies = s.replies(link);
+    assert_eq!((replies[0].err, replies[0].body.len()), (ErrorCode::MarshallingError, 0));
+    let work = s.peer.front().activity(s.now.mono_ms).clients[0].total.work;
+    assert!(work < 2_000_000, "{work}");
+}
+
+#[test]
+fn expensive_reads_between_writes_keep_their_order_and_their_budget() {
+    let mut s = Server::new(|_| {});
+    let link = s.connect_stalled();
+    let (old, new) = (vec![1; 600_000], [2]);
+    s.send(link, &[create("/a", &old)]);
+    s.sleep(0);
+    s.replies(link);
+    s.send(link, &[vec![set("/", b"")], vec![get("/a"); 15], vec![set("/a", &new), get("/a")]].concat());
+    s.sleep(0);
+    assert!(s.peer.front().buffered_output() < 2 << 20, "reads before a later write must wait for the client too");
+    s.resume(link);
+    let replies = s.replies(link);
+    assert_all_answered(&replies, 18);
+    assert!(replies[1..16].iter().all(|reply| reply.body.len() > old.len()) && replies[17].body.len() < 100);
+}
+
+#[test]
+fn large_multis_wait_for_each_other_and_a_small_one_does_not() {
+    let mut s = Server::new(|cfg| cfg.limits.fairness.turn_work = usize::MAX);
+    let (greedy, bystander) = (s.connect(), s.connect());
+    s.send(greedy, &vec![Request::Multi(vec![set("/", &[0; 1000]); 200]); 10]);
+    assert_eq!(s.peer.front().outstanding(), 2);
+    s.send(bystander, &[Request::Multi(vec![set("/", b"")])]);
+    assert_eq!(s.peer.front().outstanding(), 3);
+    s.sleep(0);
+    assert_all_answered(&s.replies(greedy), 10);
+}
+
+#[test]
+fn get_ephemerals_matches_text_prefixes() {
+    let mut s = Server::new(|_| {});
+    let (link, other) = (s.connect(), s.connect());
+    ["/a", "/a/b", "/ab", "/c"].into_iter().for_each(|path| _ = s.ok(link, create(path, b"")));
+    let own = ["/a/b/x", "/a/b/y", "/a/bx", "/a/x", "/ab/x", "/ax", "/c/x", "/x"];
+    own.into_iter().for_each(|path| _ = s.ok(link, create_with(path, b"", 1)));
+    s.ok(other, create_with("/a/other", b"", 1));
+    for prefix in ["", "/", "/a", "/a/", "/a/b", "/a/b/", "/a/b/x", "/a/b/x/", "/x", "a", "//", "//a", "/a//", "/no/x"]
+    {
+        let body = s.ok(link, Request::GetEphemerals { prefix: Some(prefix.into()) });
+        let mut found = Reader::new(&body).strings().unwrap().unwrap();
+        found.sort();
+        assert_eq!(found, own.into_iter().filter(|path| path.starts_with(prefix)).collect::<Vec<_>>(), "{prefix}");
+    }
+}
