@@ -50,7 +50,7 @@ pub const NEW_DRAWS: u64 = 2_000_000;
 /// The first seed that uses the third generation of generators.
 pub const NEWER_DRAWS: u64 = 3_000_000;
 
-/// Seeds from here on also generate the faults of `draw/availability.rs`.
+/// Seeds from here on also generate the faults of `generate/availability.rs`.
 pub const AVAILABILITY_DRAWS: u64 = 4_000_000;
 
 /// Seeds from here on also generate Keeper's dialect, memory budgets, greedy clients and rate limits.
