@@ -10,7 +10,7 @@ use std::process::Stdio;
 
 use rustix::process::Signal;
 
-use crate::support::{Process, TIMEOUT, TempDir, free_address, free_ports, quorate};
+use crate::support::{Process, TIMEOUT, TempDir, eventually, free_address, free_ports, quorate};
 
 /// A server process and its temporary directory.
 struct Running {
@@ -43,6 +43,12 @@ fn port(listener: &TcpListener) -> u16 {
     listener.local_addr().unwrap().port()
 }
 
+/// Returns the lines of two servers whose quorum and election ports are these listeners.
+fn silent_members(listeners: &[TcpListener; 2]) -> String {
+    let [quorum, election] = listeners.each_ref().map(port);
+    format!("server.2=127.0.0.1:{quorum}:{election}\nserver.3=127.0.0.1:{quorum}:{election}\n")
+}
+
 fn next(socket: &UnixDatagram) -> String {
     let mut buffer = [0; 200];
     let length = socket.recv(&mut buffer).unwrap();
@@ -67,17 +73,17 @@ fn ready_waits_for_every_port() {
     let name = format!("quorate-notify-ports-{}", std::process::id());
     let socket = UnixDatagram::bind_addr(&SocketAddr::from_abstract_name(&name).unwrap()).unwrap();
     socket.set_read_timeout(Some(TIMEOUT)).unwrap();
-    let (silent, taken) = (listen(), listen());
+    let (silent, taken) = ([listen(), listen()], listen());
     let election = port(&taken);
     let members = format!(
-        "initLimit=5\nsyncLimit=2\nelectionPortBindRetry=0\nserver.1=127.0.0.1:{}:{election}\n\
-         server.2=127.0.0.1:{1}:{1}\nserver.3=127.0.0.1:{1}:{1}\n",
+        "initLimit=5\nsyncLimit=2\nelectionPortBindRetry=0\nserver.1=127.0.0.1:{}:{election}\n{}",
         free_ports(1),
-        port(&silent)
+        silent_members(&silent)
     );
     let _server = Running::start("ports", &format!("@{name}"), &members);
     // The server dials its peers once it has started looking for a leader.
-    let _dialled = silent.accept().unwrap();
+    silent[1].set_nonblocking(true).unwrap();
+    let _dialled = eventually("a connection to the election port", || silent[1].accept().ok());
     drop(taken);
     assert_eq!(next(&socket), "READY=1\nSTATUS=looking");
     TcpStream::connect((Ipv4Addr::LOCALHOST, election)).expect("the election port is open at READY");
@@ -89,13 +95,9 @@ fn a_member_without_a_quorum_is_ready() {
     let socket = UnixDatagram::bind_addr(&SocketAddr::from_abstract_name(&name).unwrap()).unwrap();
     socket.set_read_timeout(Some(TIMEOUT)).unwrap();
     // The other two members accept connections but never respond.
-    let (silent, own) = (listen(), [free_ports(1), free_ports(1)]);
-    let members = format!(
-        "initLimit=5\nsyncLimit=2\nserver.1=127.0.0.1:{}:{}\nserver.2=127.0.0.1:{2}:{2}\nserver.3=127.0.0.1:{2}:{2}\n",
-        own[0],
-        own[1],
-        port(&silent)
-    );
+    let (silent, own) = ([listen(), listen()], [free_ports(1), free_ports(1)]);
+    let members =
+        format!("initLimit=5\nsyncLimit=2\nserver.1=127.0.0.1:{}:{}\n{}", own[0], own[1], silent_members(&silent));
     let _server = Running::start("member", &format!("@{name}"), &members);
     assert_eq!(next(&socket), "READY=1\nSTATUS=looking");
 }
