@@ -109,10 +109,12 @@ impl Shared {
                 done => return done.map_err(|e| api_error(e, path)),
             }
         }
-        let client = open_as(self, caller, false, Box::new(|_| {}))?;
-        let other = self.sessions().0.insert(key, (client.clone(), Instant::now()));
-        if let Some((other, _)) = other {
-            other.close();
+        let mut opened = Some(open_as(self, caller, false, Box::new(|_| {}))?);
+        // Another request may have opened a session meanwhile. It may be using that one, so ours is closed.
+        let keep = || (opened.take().expect("a session was just opened"), Instant::now());
+        let client = self.sessions().0.entry(key).or_insert_with(keep).0.clone();
+        if let Some(spare) = opened {
+            spare.close();
         }
         act(&client).map_err(|e| api_error(e, path))
     }
