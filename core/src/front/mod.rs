@@ -571,7 +571,7 @@ impl Front {
     fn leave_flight(&mut self, slot: usize, i: usize) {
         let state = &self.conns[slot].pending[i].state;
         self.in_flight.sub(state.len());
-        self.turns.multi_bytes -= state.multi_len();
+        self.turns.finish_multi(state.multi_len());
     }
 }
 

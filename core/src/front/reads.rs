@@ -1,6 +1,7 @@
 //! Decides when a read runs, and executes it.
 
 use alloc::boxed::Box;
+use alloc::vec::Vec;
 use core::cell::Cell;
 
 use crate::error::ErrorCode;
@@ -10,9 +11,10 @@ use crate::front::keeper::Dialect;
 use crate::front::xids::Xids;
 use crate::front::{Front, FrontCtx};
 use crate::ids::Millis;
+use crate::request::read::set_watches::{BATCH_BYTES, batches};
 use crate::request::read::{ReadContext, ReadDialect, StagedRead};
 use crate::wire::client::{ReplyHeader, Request};
-use crate::wire::opcode::Opcode;
+use crate::wire::opcode::{Opcode, ReadOp};
 use crate::wire::records::op;
 
 /// A read is expensive if its work exceeds this amount, or the budget of a turn if that is less.
@@ -58,13 +60,15 @@ impl Front {
         let Some(budget) = self.turns.budget() else { return true };
         let conn = &self.conns[slot];
         let (is_queued, allowance) = (!conn.pending.is_empty(), self.turns.crowded_allowance(conn.link));
+        let has_batches = matches!(code, op::SET_WATCHES | op::SET_WATCHES2) && body.len() > 2 * BATCH_BYTES;
         // An estimate costs a second lookup, which the usual read is spared.
-        let is_usual = !is_queued && allowance.is_none() && code != op::MULTI_READ && self.buffers.has_ample_room();
+        let may_be_divided = has_batches || code == op::MULTI_READ;
+        let is_usual = !is_queued && allowance.is_none() && !may_be_divided && self.buffers.has_ample_room();
         if is_usual || self.lacks_enforced_auth(slot, ctx.cfg) {
             return true;
         }
         if conn.staged.is_some() {
-            return self.stage(slot, body, budget, ctx);
+            return if has_batches { self.register_batch(slot, ctx) } else { self.stage(slot, body, budget, ctx) };
         }
         let (ids, spent, dialect) = (conn.ids.len(), conn.spent, self.dialect(slot, ctx));
         let estimate = self.reading(slot, ids, ctx).0.estimate(code, body, dialect);
@@ -91,7 +95,28 @@ impl Front {
             self.conns[slot].staged = Some(Box::default());
             return self.stage(slot, body, budget, ctx);
         }
+        if let Some(batches) = (has_batches && is_expensive).then(|| batches(code, body)).flatten() {
+            let staged = StagedRead::of_batches(batches);
+            self.buffers.output += staged.bytes();
+            self.conns[slot].staged = Some(Box::new(staged));
+            return self.register_batch(slot, ctx);
+        }
         true
+    }
+
+    /// Registers the next batch of a large setWatches. Returns whether the reply can be sent now.
+    fn register_batch(&mut self, slot: usize, ctx: &mut FrontCtx<'_>) -> bool {
+        let conn = &mut self.conns[slot];
+        let Some(batch) = conn.staged.as_mut().and_then(|staged| staged.next_batch()) else { return true };
+        let (ids, mut missed) = (conn.ids.len(), Vec::new());
+        self.buffers.output -= batch.len();
+        let (mut reading, xids, outbox) = self.reading(slot, ids, ctx);
+        let events = reading.restore_batch(&batch, &mut missed);
+        if events > 0 {
+            let bytes = xids.send(reading.link, outbox, |out| out.extend_from_slice(&missed));
+            self.count_sent(slot, bytes, events);
+        }
+        self.yield_turn(slot)
     }
 
     /// Encodes the next results of an expensive multiRead. Returns whether the reply can be sent now.
@@ -139,7 +164,10 @@ impl Front {
         let (link, mut err, mut frames) = (reading.link, ErrorCode::Ok, 1);
         let bytes = if let Some(staged) = staged {
             let pieces;
-            (err, pieces) = reading.finish_staged(&staged, body, dialect);
+            (err, pieces) = match op {
+                ReadKind::ZooKeeper(ReadOp::SetWatches | ReadOp::SetWatches2) => (ErrorCode::Ok, Vec::new()),
+                _ => reading.finish_staged(&staged, body, dialect),
+            };
             let len = pieces.iter().map(|piece| piece.len()).sum();
             let head = xids.send_head(link, outbox, ReplyHeader { xid, zxid: reading.zxid, err }, len);
             pieces.into_iter().for_each(|piece| outbox.send_shared(link, piece));

@@ -3,6 +3,9 @@
 //! A *turn* is one batch of inputs, which [`Front::end_turn`] ends. Every request is charged to its connection as
 //! *work*, in units of the cost of sending one byte. A connection that has spent its budget joins a queue, and each
 //! [`Front::give_turn`] serves one connection from that queue. Its requests wait unparsed in the meantime.
+//!
+//! Some steps cannot be divided, and a write takes several turns. After a long turn the queue therefore *rests*, so
+//! that a small request waits for one long step and not for several in a row.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -13,7 +16,7 @@ use crate::config::PeerConfig;
 use crate::front::activity::Access;
 use crate::front::conn::Wait;
 use crate::front::{Front, FrontCtx};
-use crate::ids::LinkId;
+use crate::ids::{LinkId, Millis};
 use crate::mutant::Planted;
 use crate::wire::records::op;
 
@@ -31,6 +34,10 @@ const CROWDED_BUDGETS: usize = 4;
 const CROWDED_DIVISOR: usize = 16;
 /// The work that a connection gets even in a crowded turn. It covers one small request of any kind.
 const MIN_ALLOWANCE: usize = 4096;
+/// A turn is long if it takes this many ms.
+const LONG_TURN_MS: Millis = 10;
+/// The length of a rest in ms, which is enough to commit a write.
+const REST_MS: Millis = 4;
 /// The size in bytes of the multis in flight at which further multis wait. All transactions of one fsync are applied
 /// together, and every other write waits for them.
 const MAX_MULTI_BYTES: usize = 256 << 10;
@@ -45,6 +52,12 @@ pub(super) struct Turns {
     budget: Option<usize>,
     /// The work of all connections in this turn.
     spent: usize,
+    /// The time of this turn's first input.
+    began: Option<Millis>,
+    /// The end of the current rest, during which every turn counts as crowded.
+    rest_until: Option<Millis>,
+    /// Whether the queue has not been served since the last rest began. It would starve if long turns renewed the rest.
+    has_rested: bool,
     /// The slots of the connections that have spent work in this turn.
     spenders: Vec<usize>,
     /// The connections that wait for a turn, oldest first.
@@ -66,8 +79,16 @@ impl Turns {
     /// budget could otherwise make a turn arbitrarily long.
     pub(super) fn crowded_allowance(&self, link: LinkId) -> Option<usize> {
         let budget = self.budget?;
-        let is_crowded = self.spent / CROWDED_BUDGETS >= budget && self.current != Some(link);
-        is_crowded.then(|| (budget / CROWDED_DIVISOR).max(MIN_ALLOWANCE))
+        let is_crowded = self.spent / CROWDED_BUDGETS >= budget || self.rest_until.is_some();
+        (is_crowded && self.current != Some(link)).then(|| (budget / CROWDED_DIVISOR).max(MIN_ALLOWANCE))
+    }
+
+    /// Records that a multi of this size in bytes is no longer in flight. Applying a very large one fills the turn.
+    pub(super) const fn finish_multi(&mut self, bytes: usize) {
+        self.multi_bytes -= bytes;
+        if bytes >= MAX_MULTI_BYTES {
+            self.spent += bytes * LIST_BYTE_WORK;
+        }
     }
 
     /// Forgets the waiting connections, after all of them have been closed.
@@ -85,8 +106,22 @@ const fn work_of(code: i32, access: Option<Access>, len: usize) -> usize {
 }
 
 impl Front {
+    /// Records the time of an input, which begins a turn unless one is under way.
+    #[inline]
+    pub fn begin_turn(&mut self, now: Millis) {
+        if self.turns.began.is_none() {
+            self.turns.began = Some(now);
+            self.turns.rest_until.take_if(|until| *until <= now);
+        }
+    }
+
     /// Ends a turn, which renews the budget of every connection that is not waiting for a turn.
-    pub fn end_turn(&mut self, cfg: &PeerConfig) {
+    pub fn end_turn(&mut self, now: Millis, cfg: &PeerConfig) {
+        let turns = &mut self.turns;
+        let was_long = turns.began.take().is_some_and(|began| now - began >= LONG_TURN_MS);
+        if was_long && (!turns.has_rested || turns.queue.is_empty()) {
+            (turns.rest_until, turns.has_rested) = (Some(now + REST_MS), true);
+        }
         let is_unlimited = cfg.mutants.has(Planted::TurnWithoutBudget);
         self.turns.budget = Some(if is_unlimited { usize::MAX } else { cfg.limits.fairness.turn_work.max(1) });
         self.turns.spent = 0;
@@ -103,12 +138,21 @@ impl Front {
         !self.turns.queue.is_empty()
     }
 
+    /// Returns the time in ms before which [`Front::give_turn`] serves nobody, if the queue is resting.
+    #[must_use]
+    pub const fn rests_until(&self) -> Option<Millis> {
+        self.turns.rest_until
+    }
+
     /// Gives a new budget to the connection that has waited longest for one, and serves it.
     pub fn give_turn(&mut self, ctx: &mut FrontCtx<'_>) {
-        while let Some(link) = self.turns.queue.pop_front() {
+        self.turns.rest_until.take_if(|until| *until <= ctx.now.mono_ms);
+        while self.turns.rest_until.is_none()
+            && let Some(link) = self.turns.queue.pop_front()
+        {
             let Some(slot) = self.slot(link) else { continue };
             self.conns[slot].spent = 0;
-            self.turns.current = Some(link);
+            (self.turns.current, self.turns.has_rested) = (Some(link), false);
             self.end_wait(slot, ctx);
             self.turns.current = None;
             return self.resume_blocked(ctx);

@@ -235,6 +235,7 @@ impl Peer {
         if matches!(self.state, State::Stopped) {
             return;
         }
+        self.front.begin_turn(now.mono_ms);
         // Most completions of socket and disk writes only update a counter, so they skip the work below. A LOOKING
         // server does not take this shortcut for socket writes, because any input may end the election.
         let mut is_bookkeeping = false;
@@ -266,7 +267,7 @@ impl Peer {
     /// Writes the buffered transactions to the log. If an fsync is in flight, they are written with the next one.
     /// This also ends the turn within which each client connection has a budget of work.
     pub fn flush(&mut self, now: Now, out: &mut Outbox) {
-        self.front.end_turn(&self.cfg);
+        self.front.end_turn(now.mono_ms, &self.cfg);
         if !matches!(self.state, State::Stopped) {
             self.disk.flush(now, out);
         }
@@ -278,8 +279,9 @@ impl Peer {
         let mut next = i64::MAX;
         let mut consider = |at: Option<Millis>| next = next.min(at.unwrap_or(i64::MAX));
         consider(self.front.next_deadline());
-        // Client work that was put off is due at once. Only a tick continues it, so other inputs never wait for it.
-        consider((self.front.needs_turn() || self.watches.has_retired()).then_some(self.started_ms));
+        // Client work that was put off continues only on a tick, so other inputs never wait for it.
+        consider(self.front.needs_turn().then(|| self.front.rests_until().unwrap_or(self.started_ms)));
+        consider(self.watches.has_retired().then_some(self.started_ms));
         consider(self.disk.next_deadline());
         consider(self.snapshot_deadline());
         consider(self.standoff.abstains_until);

@@ -4,6 +4,7 @@
 mod estimate;
 mod keeper;
 mod parts;
+pub(crate) mod set_watches;
 mod staged;
 
 use alloc::vec::Vec;

@@ -3,7 +3,7 @@
 //! A multiRead shows the tree at one zxid. Its results are therefore only a cache until the last step, which encodes
 //! the result for every znode that has changed in the meantime again.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 use core::ops::Range;
 
@@ -57,7 +57,7 @@ struct StagedResult {
     range: Range<usize>,
 }
 
-/// The results of a multiRead that have been encoded so far.
+/// The results of a multiRead that have been encoded so far, or what remains of a divided setWatches.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct StagedRead {
     /// The offset of the next operation in the request's body.
@@ -65,7 +65,9 @@ pub(crate) struct StagedRead {
     results: Vec<StagedResult>,
     /// One buffer for each turn.
     chunks: Vec<Bytes>,
-    /// The total size of the chunks, in bytes.
+    /// The batches of a setWatches that have not been registered yet.
+    batches: VecDeque<Vec<u8>>,
+    /// The total size of the chunks and batches, in bytes.
     bytes: usize,
     is_complete: bool,
 }
@@ -74,6 +76,18 @@ impl StagedRead {
     /// Returns the state of a multiRead that is known to exceed its limit, and therefore has nothing to encode.
     pub(crate) fn oversized() -> Self {
         Self { next: usize::MAX, is_complete: true, ..Self::default() }
+    }
+
+    /// Returns the state of a setWatches that is about to be registered in these batches.
+    pub(crate) fn of_batches(batches: VecDeque<Vec<u8>>) -> Self {
+        Self { bytes: batches.iter().map(Vec::len).sum(), batches, ..Self::default() }
+    }
+
+    /// Removes and returns the next batch of a setWatches.
+    pub(crate) fn next_batch(&mut self) -> Option<Vec<u8>> {
+        let batch = self.batches.pop_front()?;
+        (self.bytes, self.is_complete) = (self.bytes - batch.len(), self.batches.is_empty());
+        Some(batch)
     }
 
     /// Returns the memory that this state takes, in bytes.

@@ -43,6 +43,57 @@ fn many_connections_cannot_make_one_turn_long() {
     assert_eq!(served(&s), greedy.len());
 }
 
+#[test]
+fn a_long_turn_is_followed_by_a_rest_for_small_requests() {
+    let mut s = Server::new(|_| {});
+    let (greedy, late, bystander) = (s.connect(), s.connect(), s.connect());
+    s.ok(greedy, create("/large", &vec![7; 500_000]));
+    s.send(greedy, &vec![get("/large"); 8]);
+    s.now.mono_ms += 20;
+    s.end_turn();
+    let at_once = s.replies(greedy).len();
+    s.send(late, &[get("/large")]);
+    s.ok(bystander, set("/", b"x"));
+    assert!(s.replies(greedy).is_empty() && s.replies(late).is_empty(), "large reads wait during the rest");
+    s.sleep(10);
+    assert_eq!((at_once + s.replies(greedy).len(), s.replies(late).len()), (8, 1));
+}
+
+#[test]
+fn waiting_connections_are_served_although_every_turn_is_long() {
+    let mut s = Server::new(|_| {});
+    let greedy = s.connect();
+    s.ok(greedy, create("/large", &vec![7; 500_000]));
+    s.send(greedy, &vec![get("/large"); 8]);
+    for _ in 0..20 {
+        s.input(quorate_core::event::Input::Tick);
+        s.now.mono_ms += 20;
+        s.end_turn();
+    }
+    assert_all_answered(&s.replies(greedy), 8);
+}
+
+#[test]
+fn large_set_watches_is_spread_over_turns_and_misses_no_change() {
+    let mut s = Server::new(|_| {});
+    let (watcher, writer) = (s.connect(), s.connect());
+    let paths: Vec<String> = (0..20_000).map(|n| format!("/absent-{n}")).collect();
+    let exist = paths.iter().map(|path| path.as_str().into()).collect();
+    s.send(watcher, &[Request::SetWatches { seen: 0, data: Vec::new(), exist, child: Vec::new() }, get("/")]);
+    assert!((1..5000).contains(&s.peer.watches().count()), "{} watches in one turn", s.peer.watches().count());
+    // The first path is already watched, and the last one is not yet.
+    let changed = [&paths[0], &paths[19_999]];
+    s.send(writer, &changed.map(|path| create(path, b"")));
+    s.end_turn();
+    assert_all_answered(&s.replies(writer), 2);
+    s.sleep(0);
+    let frames = s.replies(watcher);
+    let (events, replies) = frames.split_at(2);
+    assert!(events.iter().zip(changed).all(|(event, path)| event.xid == -1 && event.body.ends_with(path.as_bytes())));
+    assert_all_answered(replies, 2);
+    assert_eq!((s.peer.watches().count(), s.peer.front().buffered_output()), (19_998, 0));
+}
+
 /// Runs one multiRead on a server that divides it while another client changes what it has already read, and on a
 /// server that executes it at once after the changes.
 #[test]
