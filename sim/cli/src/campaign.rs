@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::args::Connections;
 pub use crate::args::{Shard, Span};
-use crate::seed_run::{RunResult, UNEXPECTED};
+use crate::seed_run::{PARTLY_CHECKED, RunResult, UNEXPECTED};
 pub use service::{OUTAGE_BOUNDS_MS, Service};
 
 /// The schema version of the summary's JSON. Increment it for any change that could break a reader.
@@ -191,6 +191,9 @@ pub struct Summary {
     /// met it once more servers were healed.
     #[serde(default)]
     pub widened: u64,
+    /// The number of passing runs whose faults exceeded the fault model, after which most checks were off.
+    #[serde(default)]
+    pub outside_fault_model: u64,
     /// The number of runs that panicked.
     pub panics: u64,
     /// The number of seeds whose repeated runs differed.
@@ -279,8 +282,10 @@ impl Summary {
                 format!("{} passing runs and {other} other runs do not add up to {} runs", self.pass, self.runs),
             ));
         }
-        if self.widened > self.pass {
-            return Err(("widened", format!("{} exceeds the {} runs that passed", self.widened, self.pass)));
+        for (field, count) in [("widened", self.widened), ("outside_fault_model", self.outside_fault_model)] {
+            if count > self.pass {
+                return Err((field, format!("{count} exceeds the {} runs that passed", self.pass)));
+            }
         }
         if self.worked > self.runs {
             return Err(("worked", format!("{} exceeds the total of {} runs", self.worked, self.runs)));
@@ -297,6 +302,12 @@ impl Summary {
     /// Returns the ranges of seeds that have run, as `--seeds` takes them.
     pub(crate) fn seeds_text(&self) -> String {
         self.seeds.iter().map(|span| format!("{}..{}", span.from, span.to)).collect::<Vec<_>>().join(", ")
+    }
+
+    /// Says how many of the passing runs left the fault model, if any did.
+    pub(crate) fn caveat(&self) -> Option<String> {
+        let runs = self.outside_fault_model;
+        (runs > 0).then(|| format!("{runs} of the passing runs left the fault model, and {PARTLY_CHECKED}"))
     }
 
     /// Adds a run of `spec` to the totals. `file` is its scenario file, if one was written.
@@ -325,6 +336,7 @@ impl Summary {
         }
         let o = ran.outcome.as_ref();
         self.widened += u64::from(ran.verdict == "pass" && o.is_some_and(|o| o.widened));
+        self.outside_fault_model += u64::from(ran.verdict == "pass" && ran.story.outside_fault_model.is_some());
         let commits = o.map_or(0, |o| o.commits);
         self.worked += u64::from(commits >= MIN_COMMITS || ran.failed());
         self.commits.add(commits, before);
@@ -465,6 +477,9 @@ impl Summary {
         if self.settings.scenario.is_some() {
             let _ = write!(out, ", {} not as expected", self.unexpected);
         }
+        if let Some(caveat) = self.caveat() {
+            let _ = write!(out, "\n  {:<18} {caveat}", "partly checked");
+        }
         for (what, text) in self.service.rows(true) {
             let _ = write!(out, "\n  {what:<18} {text}");
         }
@@ -525,6 +540,7 @@ impl Summary {
         self.liveness_failures += other.liveness_failures;
         self.excused += other.excused;
         self.widened += other.widened;
+        self.outside_fault_model += other.outside_fault_model;
         self.panics += other.panics;
         self.nondeterministic += other.nondeterministic;
         self.unexpected += other.unexpected;

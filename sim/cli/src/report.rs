@@ -7,9 +7,10 @@ use quorate_sim::coverage::Reached;
 use quorate_sim::report::plain_text;
 use quorate_sim::report::story::Story;
 use quorate_sim::scenario::Scenario;
+use quorate_support::text::count;
 use serde::Serialize;
 
-use crate::seed_run::RunResult;
+use crate::seed_run::{CHECKED_OUTSIDE_FAULT_MODEL, PARTLY_CHECKED, RunResult};
 
 /// The JSON object that reports one run.
 #[derive(Debug, Serialize)]
@@ -27,6 +28,9 @@ pub struct RunJson<'a> {
     end_ms: i64,
     /// Whether the run missed a liveness deadline after disk faults and was given more healed servers.
     widened: bool,
+    /// Present if the faults exceeded the fault model, so that the verdict covers only a few invariants.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    outside_fault_model: Option<OutsideFaultModel<'a>>,
     /// The number of distinct states reached, if state coverage was requested.
     #[serde(skip_serializing_if = "Option::is_none")]
     tuples: Option<u64>,
@@ -52,6 +56,31 @@ pub struct RunJson<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     note: Option<String>,
     story: &'a Story,
+}
+
+/// What a verdict means for a run whose faults exceeded the fault model.
+#[derive(Debug, Serialize)]
+struct OutsideFaultModel<'a> {
+    reason: &'a str,
+    /// The number of acknowledged writes that were lost.
+    lost_writes: u64,
+    /// The invariants that were checked from then on.
+    checked: [&'static str; 3],
+}
+
+impl<'a> OutsideFaultModel<'a> {
+    fn of(story: &'a Story) -> Option<Self> {
+        let reason = story.outside_fault_model.as_deref()?;
+        Some(Self { reason, lost_writes: story.writes.lost, checked: CHECKED_OUTSIDE_FAULT_MODEL })
+    }
+}
+
+/// Returns the end of the verdict line of a run whose faults exceeded the fault model, and nothing for other runs.
+pub(crate) fn caveat(story: &Story) -> String {
+    story.outside_fault_model.as_ref().map_or_else(String::new, |reason| {
+        let lost = count(story.writes.lost, "acknowledged write");
+        format!("; outside the fault model ({reason}): {lost} lost, and {PARTLY_CHECKED}")
+    })
 }
 
 /// The findings that a replay reports in addition to the result of its run.
@@ -83,6 +112,7 @@ pub fn json(ran: &RunResult, mutant: Option<&str>, file: Option<&Path>, replayed
         replies: o.map_or(0, |o| o.replies),
         end_ms: o.map_or(0, |o| o.end_ms),
         widened: o.is_some_and(|o| o.widened),
+        outside_fault_model: OutsideFaultModel::of(&ran.story),
         tuples: o.and_then(|o| o.reached.as_ref()).map(Reached::count),
         invariant: v.map(|v| v.invariant),
         at_ms: v.map(|v| v.at_ms),
@@ -118,6 +148,7 @@ pub fn text(ran: &RunResult, file: Option<&Path>) -> String {
             let _ = write!(out, ", {} states covered", reached.count());
         }
     }
+    out += &caveat(&ran.story);
     out.push('\n');
     if ran.outcome.is_some() {
         let _ = write!(out, "{}", ran.story);

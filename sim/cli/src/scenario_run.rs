@@ -85,8 +85,11 @@ impl ScenarioRun {
             0 => "no outage".into(),
             _ => format!("longest outage {}", duration_text(story.longest_outage_ms)),
         };
-        let (verdict, writes) = (self.ran.verdict, story.writes);
-        format!("{file}: {verdict}, {outage}, {} writes acknowledged, {} lost\n", writes.acknowledged, writes.lost)
+        let (verdict, writes, caveat) = (self.ran.verdict, story.writes, report::caveat(story));
+        format!(
+            "{file}: {verdict}, {outage}, {} writes acknowledged, {} lost{caveat}\n",
+            writes.acknowledged, writes.lost
+        )
     }
 
     fn comparison(&self) -> String {

@@ -96,6 +96,27 @@ fn collecting_the_story_does_not_change_a_run_and_agrees_with_the_checks() {
 }
 
 #[test]
+fn a_pass_outside_the_fault_model_says_what_was_lost_and_checked() {
+    let dir = TempDir::new("outside");
+    let file = dir.join("wipe.json").display().to_string();
+    let faults = json!([{"at": "3s", "do": "wipe", "node": "all", "for": "500ms"}]);
+    std::fs::write(&file, json!({"schema": "quorate-scenario/2", "faults": faults}).to_string()).unwrap();
+
+    let result = &json_lines(&run_sim(&["replay", &file, "--json"]))[0];
+    let outside = &result["outside_fault_model"];
+    assert_eq!((&result["verdict"], &outside["checked"]), (&json!("pass"), &json!(["U2", "U6", "U7"])), "{result}");
+    let lost = number(&outside["lost_writes"]);
+    assert!(lost > 1, "{result}");
+
+    let text = output_text(&run_sim(&["replay", &file]));
+    let caveat = format!("{lost} acknowledged writes lost, and only U2, U6 and U7 were checked");
+    assert!(text.lines().next().is_some_and(|line| line.contains(&caveat)), "{text}");
+
+    let summary = output_text(&run_sim(&["fuzz", &file, "--seeds", "0..2", "--out", &dir.display().to_string()]));
+    assert!(summary.contains("2 of the passing runs left the fault model"), "{summary}");
+}
+
+#[test]
 fn every_invariant_has_a_rule() {
     for id in quorate_sim::scenario::INVARIANTS {
         assert!(RULES.iter().any(|rule| rule.id == *id), "add {id} to sim/src/report/exercised.rs");

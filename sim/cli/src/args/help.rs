@@ -89,6 +89,8 @@ listed was never reached.
                  the number of runs, in total and by verdict
   worked         runs that reached 100 commits or failed
   widened        passing runs that missed a liveness deadline after disk faults and met it with more servers healed
+  outside_fault_model
+                 passing runs whose faults exceeded the fault model, after which only U2, U6 and U7 were checked
   commits, leader_changes, faults_effective, messages, virtual_ms, reads, writes
                  each {sum, min, mean} over the runs
   operations     {OPERATION: {ERROR: count}}: client requests that the model checked, by error code (0 is success);

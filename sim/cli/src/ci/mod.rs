@@ -155,6 +155,7 @@ impl<'a> Results<'a> {
                 format!("{} passed, {} failed, {} inconclusive", totals.pass, totals.failed(), totals.excused),
             ));
         }
+        rows.extend(totals.caveat().map(|caveat| ("partly checked", caveat)));
         let simulated = totals.virtual_ms.sum as f64 / 1000.0;
         rows.push(("time", format!("{simulated:.0} s simulated in {:.1} s", totals.seconds)));
         let (commits, changes) =
