@@ -357,6 +357,22 @@ planted! {
     Q89 BudgetRefusesShrinking,
     /// A connection is served until its input is used up, whatever the work costs.
     Q90 TurnWithoutBudget,
+    /// The leader sends a learner the records of a log file that begins later than its name says.
+    Q91 LogReaderIgnoresFileName,
+    /// An observer does not report the activity of its sessions.
+    Q92 ObserverKeepsQuietAboutSessions,
+    /// A leader transfer ignores which server was requested.
+    Q93 TransferIgnoresRequestedServer,
+    /// Recovery does not activate the configuration in the snapshot.
+    Q94 RecoveryKeepsOldMembers,
+    /// Recovery doubts the log after every interrupted write.
+    Q95 InterruptedWriteIsDoubtful,
+    /// A leader steps down whenever a learner disconnects.
+    Q96 LeaderLeavesWithAnyLearner,
+    /// A server closes a connection that has been idle for a quarter of its session timeout.
+    Q97 IdleConnectionClosedEarly,
+    /// A learner whose sync ends after the snapshot votes with the configuration that it had before.
+    Q98 SnapshotOfFailedSyncKeepsOldMembers,
 }
 
 /// The former name of [`Planted`].

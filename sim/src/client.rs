@@ -4,6 +4,8 @@
 //! carries its session, last seen zxid and watches to the next server, and starts a new session when the old one has
 //! expired.
 
+mod conduct;
+mod handshake;
 mod keeper;
 mod linger;
 mod login;
@@ -14,14 +16,11 @@ mod steps;
 use std::collections::{BTreeSet, VecDeque};
 
 use quorate_core::ids::{SessionId, Zxid};
-use quorate_core::jute::JStr;
-use quorate_core::wire::client::{ConnectRequest, ConnectResponse, Request, xid};
+use quorate_core::wire::client::{Request, xid};
 
 use crate::answer::Answer;
 use crate::fact::Origin;
-use crate::keeper::XID_64_VERSION;
 use crate::monitor::Monitor;
-use crate::names::host_name;
 use crate::network::{ConnId, address_of};
 use crate::observe::Obs;
 use crate::rng::{Purpose, Stream};
@@ -29,6 +28,7 @@ use crate::spec::{At, ExplicitOp, RunSpec};
 use crate::time::Micros;
 use crate::time::NEVER;
 use crate::workload::{Announced, Create, Kind, Op, OpGenerator, credentials};
+use conduct::Conduct;
 use keeper::{Dialect, first_wide_xid, short_xid};
 use linger::Abandoned;
 use login::SaslState;
@@ -36,14 +36,10 @@ pub(crate) use pending::SentRequest;
 use receive::decode_request;
 pub(crate) use steps::DroppedReplies;
 
-/// The probability, per thousand, that a handshake to resume a session deliberately uses a wrong password.
-const WRONG_PASSWORD_PERMILLE: u64 = 30;
 /// The initial capacity in bytes of a request frame, enough for most requests.
 const FRAME_CAPACITY: usize = 96;
 /// The probability, per thousand, that a client is an old version without read-only support.
 const OLD_CLIENT_PERMILLE: u64 = 100;
-/// The probability, per thousand, that a connection skips authentication although it is required.
-const SKIP_AUTH_PERMILLE: u64 = 60;
 /// The probability, per thousand, that a client tries to resume a read-only server's session on another server.
 const RESUME_READ_ONLY_PERMILLE: u64 = 300;
 /// The maximum number of requests that a greedy client has in flight.
@@ -115,6 +111,7 @@ struct Session {
     seen: Zxid,
     /// The watched paths by kind: data, exist, child, persistent and recursive.
     watches: [BTreeSet<String>; 5],
+    conduct: Conduct,
 }
 
 /// The state of a client's connection to one server.
@@ -128,6 +125,10 @@ struct Connection {
     inbuf: Vec<u8>,
     last_received: Micros,
     last_sent: Micros,
+    /// The time of the last reply to a request.
+    last_reply: Micros,
+    /// Whether the client has not authenticated although servers require it.
+    skips_authentication: bool,
     /// Whether the handshake deliberately uses a wrong password.
     wrong_password: bool,
     /// If the server is read-only, the time at which the client starts looking for another server.
@@ -191,6 +192,8 @@ struct ClientBehaviour {
     auth_required: bool,
     /// Whether the client authenticates with SASL.
     uses_sasl: bool,
+    /// Whether the client sometimes sends a SASL response without a valid proof.
+    forges_tokens: bool,
     /// Whether the client speaks Keeper's dialect.
     keeper: bool,
     /// Whether the client asks for 64-bit xids.
@@ -259,6 +262,7 @@ impl Client {
             timeout: high as u64 * 1000,
             seen: Zxid::ZERO,
             watches: Default::default(),
+            conduct: Conduct::default(),
         };
         let behaviour = ClientBehaviour {
             gap,
@@ -272,6 +276,7 @@ impl Client {
             credentials: credentials(spec, number),
             auth_required: spec.topology.enforced_auth,
             uses_sasl: spec.topology.sasl,
+            forges_tokens: spec.topology.forged_tokens,
             keeper,
             wide_xids,
             address: address_of(host, 0).to_string(),
@@ -318,8 +323,7 @@ impl Client {
     }
     /// Returns when the oldest outstanding request was sent, if the client is connected and awake.
     pub(crate) fn waits_since(&self) -> Option<Micros> {
-        let listens = self.state == State::Attached && self.connection.silent_until == 0 && !self.paused;
-        self.connection.pending.front().filter(|_| listens).map(|pending| pending.at)
+        self.connection.pending.front().filter(|_| self.is_attentive()).map(|pending| pending.at)
     }
     /// Returns whether the client has finished.
     pub(crate) fn is_gone(&self) -> bool {
@@ -494,6 +498,7 @@ impl Client {
         match op.kind {
             Kind::Move => {
                 if self.linger(ctx) {
+                    self.session.conduct.may_have_moved = true;
                     return;
                 }
                 let who = Origin::Client(self.number as u32);
@@ -510,7 +515,9 @@ impl Client {
             Kind::Renew => (self.connection.closing, self.connection.renewing) = (true, true),
             _ => {}
         }
-        let xid = if matches!(op.kind, Kind::Close | Kind::Renew) { self.take_closing_xid() } else { self.take_xid() };
+        let closes = matches!(op.kind, Kind::Close | Kind::Renew);
+        self.session.conduct.has_closed |= closes;
+        let xid = if closes { self.take_closing_xid() } else { self.take_xid() };
         self.send(xid, |out| op.encode(out), ctx);
         if let Some(sent) = self.connection.pending.back_mut() {
             sent.listed = op.listed;
@@ -557,74 +564,6 @@ impl Client {
         [&length.to_be_bytes(), xid, rest].into_iter().for_each(|bytes| ctx.actions.send.extend_from_slice(bytes));
     }
 
-    /// Returns the protocol version of the handshake, which the response repeats.
-    const fn protocol(&self) -> i32 {
-        if self.behaviour.wide_xids { XID_64_VERSION } else { 0 }
-    }
-
-    fn connect(&mut self, ctx: &mut ClientCtx<'_, '_>) {
-        while let Some((_, server)) = self.agenda.homes.front().filter(|(at, _)| *at <= ctx.now) {
-            self.agenda.home = Some(*server);
-            self.agenda.homes.pop_front();
-        }
-        let Some(mut any) = self.stream.pick(ctx.servers) else { return };
-        if !self.behaviour.quirks
-            && let Some(last) = self.agenda.recorded_home
-        {
-            // Real clients go through their list of servers in turn.
-            any = ctx.servers.iter().copied().find(|n| *n > last).unwrap_or(ctx.servers[0]);
-        }
-        let node = self
-            .agenda
-            .next_server
-            .take()
-            .or(self.agenda.home)
-            .filter(|home| ctx.servers.contains(home))
-            .unwrap_or(any);
-        if self.agenda.recorded_home.replace(node) != Some(node) {
-            self.record(&Op::new(Kind::Attach, host_name(node)), At::Us { us: ctx.now }, ctx);
-        }
-        self.connection.node = node;
-        self.connection.last_received = ctx.now;
-        self.state = State::Connecting;
-        ctx.actions.connect = Some(node);
-    }
-
-    /// Starts the handshake on a newly established connection.
-    pub(crate) fn opened(&mut self, served_by: Option<usize>, ctx: &mut ClientCtx<'_, '_>) {
-        self.connection.node = served_by.unwrap_or(self.connection.node);
-        self.state = State::Handshake;
-        self.connection.last_received = ctx.now;
-        self.connection.inbuf.clear();
-        self.connection.wrong_password = self.session.id != SessionId::NONE
-            && self.behaviour.quirks
-            && self.stream.permille(WRONG_PASSWORD_PERMILLE);
-        let mut password = self.session.password;
-        password[0] ^= u8::from(self.connection.wrong_password);
-        let start = ctx.actions.send.len();
-        ConnectRequest {
-            protocol: self.protocol(),
-            last_zxid_seen: self.session.seen,
-            timeout: self.session.wanted_ms,
-            session: self.session.id,
-            password: Some(&password),
-            read_only: self.behaviour.takes_read_only,
-        }
-        .encode(&mut ctx.actions.send);
-        if self.behaviour.wide_xids {
-            // A byte that declines compression follows the version. The length does not count it.
-            ctx.actions.send.insert(start + 8, 0);
-        }
-        if self.behaviour.hasty > 0
-            && self.session.id != SessionId::NONE
-            && self.behaviour.haste.permille(self.behaviour.hasty)
-        {
-            // The server still processes the abandoned handshake.
-            self.disconnect(ctx);
-            self.state = State::Down(ctx.now + self.behaviour.haste.below(5_000));
-        }
-    }
-
     /// Handles a closed connection and schedules a reconnect.
     pub(crate) fn closed(&mut self, ctx: &mut ClientCtx<'_, '_>) {
         self.lost(ctx);
@@ -643,6 +582,7 @@ impl Client {
         if self.state == State::Attached {
             ctx.monitor.observe(Obs::Detached { conn: self.connection.name, client: self.number });
         }
+        self.session.conduct.may_have_moved |= self.state == State::Handshake && self.session.id != SessionId::NONE;
         if self.connection.read_only.take().is_some()
             && !(self.behaviour.quirks && self.behaviour.rng.permille(RESUME_READ_ONLY_PERMILLE))
         {
@@ -652,6 +592,7 @@ impl Client {
         let unanswered = self.connection.pending.drain(..).filter_map(|request| request.listed);
         self.answers.extend(unanswered.map(|i| (i, Answer::connection_loss())));
         self.connection.closing = false;
+        self.connection.skips_authentication = false;
         self.connection.login = SaslState::default();
         self.connection.dialect = Dialect::Undecided;
         self.connection.silent_until = 0;
@@ -684,66 +625,6 @@ impl Client {
         }
     }
 
-    fn on_connect_response(&mut self, frame: &[u8], ctx: &mut ClientCtx<'_, '_>) {
-        let Ok(response) = ConnectResponse::decode(frame) else { return self.disconnect(ctx) };
-        // The response includes the read-only byte only if the request did, and nothing follows it
-        // (docs/protocol/client.md 2.1).
-        if frame.len() != 36 + usize::from(self.behaviour.takes_read_only.is_some())
-            || frame[..4] != self.protocol().to_be_bytes()
-        {
-            let text = format!(
-                "malformed response to a handshake with read-only flag {:?}: {frame:02x?}",
-                self.behaviour.takes_read_only
-            );
-            return self.report_malformed("C10", &text, ctx);
-        }
-        if response.read_only == Some(true) && self.behaviour.takes_read_only != Some(true) {
-            return self.report_malformed(
-                "C10",
-                "a read-only server accepted a client that did not allow read-only mode",
-                ctx,
-            );
-        }
-        let (client, node) = (self.number, self.connection.node);
-        if self.connection.wrong_password {
-            if response.session != SessionId::NONE {
-                ctx.monitor.observe(Obs::Intruded { client, node, session: response.session });
-            }
-            return self.disconnect(ctx);
-        }
-        if response.session == SessionId::NONE {
-            ctx.monitor.observe(Obs::Refused { client, node, session: self.session.id });
-            self.drop_abandoned(ctx);
-            self.reset_session();
-            return self.disconnect(ctx);
-        }
-        let fresh = self.session.id == SessionId::NONE;
-        self.session.id = response.session;
-        self.session.password = response.password;
-        self.session.timeout = u64::try_from(response.timeout).unwrap_or(0).max(1) * 1000;
-        self.state = State::Attached;
-        self.attached += 1;
-        self.connection.name = (client as u64) << 32 | self.attached;
-        ctx.monitor.observe(Obs::Attached {
-            conn: self.connection.name,
-            client,
-            node,
-            session: response.session,
-            timeout_ms: i64::from(response.timeout),
-            fresh,
-            seen: self.session.seen,
-            address: &self.behaviour.address,
-            read_only: response.read_only == Some(true),
-        });
-        self.connection.read_only =
-            (response.read_only == Some(true)).then(|| ctx.now + self.behaviour.rng.between(300_000, 3_000_000));
-        self.agenda.next_op = self.agenda.next_op.max(ctx.now);
-        self.authenticate(ctx);
-        if !self.connection.is_starting() {
-            self.on_authenticated(ctx);
-        }
-    }
-
     /// Discards all state of the ended session.
     fn reset_session(&mut self) {
         self.session.id = SessionId::NONE;
@@ -751,39 +632,5 @@ impl Client {
         self.session.seen = Zxid::ZERO;
         self.session.watches = Default::default();
         self.agenda.expiring = false;
-    }
-
-    /// Authenticates the connection with the client's credentials, if it has any.
-    fn authenticate(&mut self, ctx: &mut ClientCtx<'_, '_>) {
-        if self.behaviour.auth_required && self.behaviour.quirks && self.behaviour.rng.permille(SKIP_AUTH_PERMILLE) {
-            return;
-        }
-        if self.behaviour.uses_sasl {
-            return self.start_sasl(ctx);
-        }
-        for credential in self.behaviour.credentials.clone() {
-            let auth = Some(credential.as_bytes());
-            self.send_request(xid::AUTH.into(), &Request::Auth { scheme: Some("digest".into()), auth }, ctx);
-        }
-    }
-
-    /// Registers the client's watches with the new server, as real clients do.
-    fn restore_watches(&mut self, ctx: &mut ClientCtx<'_, '_>) {
-        if self.session.watches.iter().all(BTreeSet::is_empty) {
-            return;
-        }
-        let watches = std::mem::take(&mut self.session.watches);
-        let [data, exist, child, persistent, recursive]: [Vec<JStr<'_>>; 5] =
-            watches.each_ref().map(|set| set.iter().map(|p| JStr::Borrowed(p.as_str())).collect());
-        let seen = self.session.seen.0;
-        // Like the Java client, use the older request type when it suffices (docs/protocol/client.md 16, quirk 9).
-        let request = if persistent.is_empty() && recursive.is_empty() {
-            Request::SetWatches { seen, data, exist, child }
-        } else {
-            Request::SetWatches2 { seen, data, exist, child, persistent, recursive }
-        };
-        self.send_request(xid::SET_WATCHES.into(), &request, ctx);
-        drop(request);
-        self.session.watches = watches;
     }
 }

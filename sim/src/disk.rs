@@ -122,10 +122,11 @@ impl File {
     }
 
     /// Applies a power loss, in which each sector of each unsynced write survives independently. Returns the number of
-    /// changes that survived completely, and whether any write was torn.
-    fn power_cut(&mut self, survival: SurvivalRate, sector: usize, stream: &mut Stream) -> (usize, bool) {
+    /// changes that survived completely, whether any write was torn, and whether written data survived after a lost
+    /// sector.
+    fn power_cut(&mut self, survival: SurvivalRate, sector: usize, stream: &mut Stream) -> (usize, bool, bool) {
         let changes = std::mem::take(&mut self.unsynced);
-        let (mut whole, mut torn) = (0, false);
+        let (mut whole, mut torn, mut any_lost, mut hole) = (0, false, false, false);
         for change in changes {
             let (mut kept, mut lost) = (false, false);
             match &change {
@@ -141,9 +142,9 @@ impl File {
                         let to = (from + sector - (*at as usize + from) % sector).min(data.len());
                         if survival.keeps(stream) {
                             apply(&mut self.durable, &FileChange::Write(at + from as u64, data.slice(from..to)));
-                            kept = true;
+                            (kept, hole) = (true, any_lost);
                         } else {
-                            lost = true;
+                            (lost, any_lost) = (true, true);
                         }
                         from = to;
                     }
@@ -153,7 +154,7 @@ impl File {
             torn |= kept && lost;
         }
         self.evict();
-        (whole, torn)
+        (whole, torn, hole)
     }
 }
 
@@ -244,11 +245,13 @@ pub struct PowerLossSummary {
     pub kept: usize,
     /// The files with a torn write, of which only some sectors survived.
     pub torn: Vec<String>,
+    /// The number of files in which a sector survived although an earlier one was lost.
+    pub holes: usize,
 }
 
 impl std::fmt::Display for PowerLossSummary {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Self { at_stake, kept, torn } = self;
+        let Self { at_stake, kept, torn, .. } = self;
         write!(f, "{kept} of {at_stake} changes that were not synced survive")?;
         if torn.is_empty() { Ok(()) } else { write!(f, "; torn: {}", torn.join(", ")) }
     }
@@ -567,7 +570,8 @@ impl SimDisk {
         let mut torn = Vec::new();
         for (inode, file) in &mut self.files {
             survived.at_stake += file.unsynced.len();
-            let (whole, is_torn) = file.power_cut(survival, sector, stream);
+            let (whole, is_torn, has_hole) = file.power_cut(survival, sector, stream);
+            survived.holes += usize::from(has_hole);
             survived.kept += whole;
             if is_torn {
                 torn.push(*inode);

@@ -2,11 +2,12 @@
 
 mod availability;
 mod extensions;
+mod focus;
 mod members;
 
 use quorate_core::event::Port;
 
-use crate::catalogue::{EXTENSION_DRAWS, NEW_DRAWS, NEWER_DRAWS};
+use crate::catalogue::{EXTENSION_DRAWS, NEW_DRAWS, NEWER_DRAWS, SERVICE_DRAWS};
 use crate::rng::hash_name;
 use crate::workload::random_mix;
 
@@ -23,14 +24,19 @@ const DIVERGED_TREE_PERMILLE: u64 = 5;
 /// Seeds that are multiples of this number are run twice to check determinism.
 const DETERMINISM_CHECK_INTERVAL: u64 = 16;
 
+/// Adds one feature to a run, with settings from the random stream.
+type Feature = fn(&mut Stream, &mut RunSpec);
+
 impl RunSpec {
     /// Returns the default run for `seed`, with a generated topology, workload and faults.
     #[must_use]
     pub fn seeded(seed: u64) -> Self {
-        let mut spec = Self::seeded_without_extensions(seed);
-        if seed >= EXTENSION_DRAWS {
+        let is_focused = seed >= SERVICE_DRAWS && focus::is_focused(seed);
+        let mut spec = if is_focused { focused(seed) } else { Self::seeded_without_extensions(seed) };
+        if seed >= EXTENSION_DRAWS && !is_focused {
             extensions::add(&mut spec);
         }
+        spec.checks.service = seed >= SERVICE_DRAWS;
         spec
     }
 
@@ -38,13 +44,23 @@ impl RunSpec {
     /// the run that such a seed had before those features existed.
     #[must_use]
     pub fn seeded_without_extensions(seed: u64) -> Self {
-        let mut spec = seeded(seed);
-        // Drop generated faults that fall after the fault period, because they would not be injected.
-        let end_us = (spec.timing.fault_ticks * spec.timing.tick_ms).unsigned_abs() * 1000;
-        spec.faults.explicit.retain(|f| !matches!(f.at, At::Us { us } if us > end_us));
-        rename_missing_servers(&mut spec);
-        spec
+        with_valid_faults(seeded(seed))
     }
+}
+
+/// Generates the run for a seed that dwells on one or two features.
+fn focused(seed: u64) -> RunSpec {
+    let mut spec = basic(seed);
+    focus::add(&mut spec);
+    with_valid_faults(spec)
+}
+
+fn with_valid_faults(mut spec: RunSpec) -> RunSpec {
+    // Drop generated faults that fall after the fault period, because they would not be injected.
+    let end_us = (spec.timing.fault_ticks * spec.timing.tick_ms).unsigned_abs() * 1000;
+    spec.faults.explicit.retain(|f| !matches!(f.at, At::Us { us } if us > end_us));
+    rename_missing_servers(&mut spec);
+    spec
 }
 
 /// Corrects the sides of faults that were generated before the ensemble was made smaller, so that a file with them is
@@ -63,8 +79,8 @@ fn rename_missing_servers(spec: &mut RunSpec) {
     }
 }
 
-/// Generates the spec for `seed`, before late faults are removed.
-fn seeded(seed: u64) -> RunSpec {
+/// Generates the settings that runs of every kind have.
+fn basic(seed: u64) -> RunSpec {
     let mut s = Stream::new(seed, Purpose::Spec, 0);
     let mut spec = RunSpec { seed, ..RunSpec::default() };
     spec.topology.voters = [3, 3, 3, 5, 5][s.index(5)];
@@ -109,6 +125,13 @@ fn seeded(seed: u64) -> RunSpec {
         spec.checks.core = HealedQuorum::All;
     }
     spec.checks.twice = seed.is_multiple_of(DETERMINISM_CHECK_INTERVAL);
+    spec
+}
+
+/// Generates the spec for `seed`, before late faults are removed.
+fn seeded(seed: u64) -> RunSpec {
+    let mut spec = basic(seed);
+    let feature = |number, permille| Stream::new(seed, Purpose::Spec, number).permille(permille);
     diverged_observer(seed, &mut spec);
     if seed >= NEWER_DRAWS {
         spec.checks.operator = true;

@@ -35,6 +35,7 @@ pub mod generate;
 pub mod initial;
 pub mod json_position;
 pub mod keeper;
+mod latency;
 pub mod model;
 mod monitor;
 mod names;

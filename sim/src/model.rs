@@ -567,6 +567,7 @@ impl Model {
         {
             session.owns.remove(path);
         }
+        let acl = self.acl_of(path);
         self.znodes.get_mut(path).expect("the znode was just looked up").put(zxid.0, None);
         self.aging.push_back((zxid.0, path.into()));
         self.change(zxid, parent, |s| {
@@ -578,7 +579,7 @@ impl Model {
         node.children.remove(name);
         node.child_events.push_back((zxid.0, name.into(), false));
         self.account(zxid.0, path, -1, -length);
-        self.record_change(zxid, EventKind::Deleted, path, applied);
+        self.record_change_with(acl, zxid, EventKind::Deleted, path, applied);
         Ok(())
     }
 
@@ -603,14 +604,24 @@ impl Model {
     }
 
     fn record_change(&mut self, zxid: Zxid, kind: EventKind, path: &str, applied: &mut Applied) {
-        let acl_of = |p: &str| -> Rc<[Acl<'static>]> {
-            let node = self.znodes.get(p);
-            let state = node.and_then(|n| n.states.iter().rev().find_map(|(_, s)| s.as_ref()));
-            state.map_or_else(|| Rc::from([]), |s| s.acl.clone())
-        };
-        let acl = acl_of(path);
+        self.record_change_with(self.acl_of(path), zxid, kind, path, applied);
+    }
+
+    fn acl_of(&self, path: &str) -> Rc<[Acl<'static>]> {
+        self.state(path).map_or_else(|| Rc::from([]), |state| state.acl.clone())
+    }
+
+    /// Records a change to a znode that has, or had until this change, the given ACL.
+    fn record_change_with(
+        &mut self,
+        acl: Rc<[Acl<'static>]>,
+        zxid: Zxid,
+        kind: EventKind,
+        path: &str,
+        applied: &mut Applied,
+    ) {
         let structural = kind != EventKind::DataChanged;
-        let parent_acl = parent_of(path).filter(|_| structural).map_or_else(|| acl.clone(), acl_of);
+        let parent_acl = parent_of(path).filter(|_| structural).map_or_else(|| acl.clone(), |p| self.acl_of(p));
         let number = applied.changes.len() as u32;
         let change = Change { zxid, kind, path: path.into(), number, ordered: applied.ordered, acl, parent_acl };
         self.changes.push_back(change.clone());

@@ -111,6 +111,10 @@ pub(crate) struct DiskGroundTruth {
     pub(crate) corrupt: bool,
     /// Whether the disk was erased and the server has not resynced yet.
     pub(crate) wiped: bool,
+    /// Whether a power loss left a hole in a file, or a synchronisation began, since the server last caught up.
+    pub(crate) may_be_incomplete: bool,
+    /// Whether recovery found less than a complete history, and no leader has supplied one yet.
+    pub(crate) needs_leader: bool,
     /// The index of the first epoch file that was corrupted.
     pub(crate) corrupt_epoch_file: Option<usize>,
 }

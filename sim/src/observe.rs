@@ -143,8 +143,8 @@ pub enum Obs<'a> {
         /// A description of the contradiction.
         lacks: &'a str,
     },
-    /// A server shared its time among its clients in a way that its settings rule out.
-    Unfair {
+    /// A server did something for which neither its settings nor the faults give cause, such as closing a connection.
+    Unjustified {
         /// The index of the server.
         node: usize,
         /// The id of the violated invariant.

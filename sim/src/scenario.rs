@@ -267,6 +267,7 @@ impl Scenario {
         let RunSpec { faults, workload, checks, .. } = &self.spec;
         self.expect.needs_schema_2()
             || checks.beyond_fault_model
+            || checks.service
             || !(faults.restart_after_healing && faults.client_quirks)
             || workload.generate.ops == Generate::UNTIL_HEALED
             || faults.explicit.iter().any(|fault| fault.kind.is_step() || fault.needs_resolving())

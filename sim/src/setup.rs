@@ -51,6 +51,8 @@ pub(crate) fn peer_config(
         sasl_logins: spec.topology.sasl,
         ..Auth::default()
     };
+    let authenticates =
+        spec.topology.quorum_logins && !(spec.topology.anonymous_impostor && impostor(spec) == Some(node));
     PeerConfig {
         sid: Sid(identity as i64 + 1),
         ensemble: Some(ensemble.clone()),
@@ -131,7 +133,7 @@ pub(crate) fn peer_config(
         // An observer master listens on its quorum port.
         observer_port: spec.topology.observer_masters.then(|| port_number(Port::Quorum)),
         proposed: None,
-        quorum_logins: spec.topology.quorum_logins.then_some(QuorumSaslConfig {
+        quorum_logins: authenticates.then_some(QuorumSaslConfig {
             learner_requires: true,
             speaks_first: false,
             server_requires: true,
@@ -203,7 +205,7 @@ pub(crate) fn credential_store(spec: &RunSpec, node: usize) -> CredentialStore {
     }
 }
 
-/// Returns the server that has a wrong quorum password, if any.
+/// Returns the server that has a wrong quorum password or none, if any.
 pub(crate) fn impostor(spec: &RunSpec) -> Option<usize> {
     let last = spec.servers() - 1;
     (spec.topology.impostor && spec.topology.quorum_logins).then_some(last)

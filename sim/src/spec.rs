@@ -108,6 +108,13 @@ pub struct Topology {
     /// The number of clients, from the first on, that may send many requests without waiting for replies.
     #[serde(skip_deserializing, skip_serializing_if = "is_default")]
     pub greedy_clients: u32,
+    /// Whether the impostor does not authenticate at all, instead of using a wrong password. Schema 1 cannot express
+    /// this, nor the next field.
+    #[serde(skip_deserializing, skip_serializing_if = "is_default")]
+    pub anonymous_impostor: bool,
+    /// Whether SASL clients sometimes send a response whose proof is missing or wrong.
+    #[serde(skip_deserializing, skip_serializing_if = "is_default")]
+    pub forged_tokens: bool,
     /// The groups of a hierarchical quorum, each written as `s1,s2,s3`. A quorum needs a majority of the weight in a
     /// majority of the groups. If the list is empty, a quorum is a simple majority of the voters.
     pub groups: Vec<String>,
@@ -146,6 +153,8 @@ impl Default for Topology {
             xid64_clients: 0,
             keeper_writes: false,
             greedy_clients: 0,
+            anonymous_impostor: false,
+            forged_tokens: false,
             groups: Vec::new(),
             weights: BTreeMap::new(),
             initial: BTreeMap::new(),
@@ -472,6 +481,10 @@ pub struct Checks {
     /// Whether all invariants are still checked after a fault outside the fault model. Schema 1 cannot express this.
     #[serde(skip_deserializing, skip_serializing_if = "std::ops::Not::not")]
     pub beyond_fault_model: bool,
+    /// Whether the run is judged from its clients' side throughout, and commands and claims of servers are verified
+    /// (docs/guarantees.md, "Steady service"). Schema 1 cannot express this.
+    #[serde(skip_deserializing, skip_serializing_if = "is_default")]
+    pub service: bool,
     /// The paths of the znodes that the outcome reports ([`crate::answer::Results::znodes`]).
     #[serde(skip)]
     pub znodes: Vec<String>,
@@ -487,6 +500,7 @@ impl Default for Checks {
             twice: false,
             operator: false,
             beyond_fault_model: false,
+            service: false,
             znodes: Vec::new(),
         }
     }

@@ -2,16 +2,20 @@
 //! effect at a time.
 
 mod auth;
+mod claims;
 mod clients;
+mod commands;
 mod disks;
 mod external_conns;
 mod fairness;
 mod faults;
 mod healing;
+mod health;
 mod leftovers;
 mod links;
 mod member_files;
 mod operator;
+mod service;
 mod timeouts;
 
 use crate::setup;
@@ -128,6 +132,8 @@ pub(crate) struct World<'a> {
     operator: operator::Operator,
     erasure: Erasure,
     fairness: fairness::Fairness,
+    service: service::Service,
+    commands: commands::Commands,
     /// The server whose code is running, so that a panic can be attributed to it.
     running: Option<usize>,
     between: Option<crate::StepCallback<'a>>,
@@ -189,9 +195,11 @@ impl<'a> World<'a> {
                 recorded: options.record.then(Vec::new),
             },
             counters: Counters::default(),
-            operator: operator::Operator::default(),
+            operator: operator::Operator::new(spec),
             erasure: Erasure::default(),
             fairness: fairness::Fairness::new(spec),
+            service: service::Service::new(spec),
+            commands: commands::Commands::default(),
             leadership: Leadership {
                 count: 0,
                 epoch_len: setup::epoch_len(spec),
@@ -273,6 +281,9 @@ impl<'a> World<'a> {
         self.monitor.now = at;
         if let Some(wire) = &mut self.net.messages {
             wire.now = at;
+        }
+        if at >= self.service.next_review {
+            self.review_service();
         }
         self.execute(plan);
         self.report_messages();
@@ -578,6 +589,7 @@ impl<'a> World<'a> {
                     reporter.note(self.now, who, Kind::Closed, [0; 4], format_args!("closes a connection: {why}"));
                 }
                 self.check_close(n, *link, why);
+                self.check_disconnect(n, *link, why);
                 self.close(n, *link);
             }
             Action::FourLetter { link, .. } => self.close(n, *link),
@@ -640,6 +652,11 @@ impl<'a> World<'a> {
         }
         self.monitor.observe(Obs::Server { node: n, event });
         self.check_timeouts(n, event);
+        if self.spec.checks.service {
+            self.observe_service(n, event);
+            self.observe_commands(n, event);
+            self.check_claims(n, event);
+        }
         let node = &mut self.nodes[n];
         if let Some(lacks) = node.durability.check_event(event, &node.disk) {
             self.monitor.observe(Obs::Unkept { node: n, invariant: "Z13", event, lacks: &lacks });
@@ -676,6 +693,7 @@ impl<'a> World<'a> {
         }
         self.report_unfinished_disk_ops(n);
         self.abandon_turn(n);
+        self.observe_stop(n);
         let node = &mut self.nodes[n];
         self.monitor.digest.number(self.now ^ 0xdead ^ ((n as u64) << 48));
         let held = node.end();
@@ -688,6 +706,7 @@ impl<'a> World<'a> {
             node.power = !silent;
             let (lied, by) = (node.disk.has_lied(), node.active_faults.lying_by);
             let survived = node.disk.power_cut(&mut node.crash_stream);
+            node.ground_truth.may_be_incomplete |= survived.holes > 0;
             if let Some(reporter) = &mut self.monitor.reporter {
                 let numbers = [survived.at_stake as i64, survived.kept as i64, i64::from(!survived.torn.is_empty()), 0];
                 reporter.note(self.now, Origin::Server(n as u32), Kind::Survived, numbers, format_args!("{survived}"));
@@ -716,6 +735,11 @@ impl<'a> World<'a> {
             node.booting = true;
             self.queue.push(self.now + us, SimEvent::Boot { node: n as u32, incarnation: node.incarnation });
         }
+    }
+
+    /// Reports that server `node` did something for which the run gives no cause.
+    fn unjustified(&mut self, node: usize, invariant: &'static str, happened: &str, rule: &str) {
+        self.monitor.observe(Obs::Unjustified { node, invariant, happened, rule });
     }
 
     /// Ends the run with this verdict and violation.

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_sim::catalogue::EXTENSION_DRAWS;
+use quorate_sim::catalogue::{EXTENSION_DRAWS, SERVICE_DRAWS};
 use quorate_sim::check::Checks;
 use quorate_sim::freeze::freeze;
 use quorate_sim::scenario::Scenario;
@@ -135,6 +135,26 @@ fn runs_with(count: usize, has_feature: fn(&RunSpec) -> bool) -> impl Iterator<I
     (EXTENSION_DRAWS..).map(RunSpec::seeded).filter(has_feature).take(count)
 }
 
+/// Returns the first runs that dwell on a feature.
+fn focused_runs_with(count: usize, has_feature: fn(&RunSpec) -> bool) -> impl Iterator<Item = RunSpec> {
+    (SERVICE_DRAWS..).map(RunSpec::seeded).filter(has_feature).take(count)
+}
+
+fn reconfigures_incrementally(spec: &RunSpec) -> bool {
+    spec.workload.generate.mix.contains_key("joins")
+}
+
+#[test]
+fn incremental_reconfigurations_succeed() {
+    let succeeds = |spec: RunSpec| {
+        let mut checks = Checks::new(&spec);
+        let outcome = run(&spec, &mut checks, Options::default());
+        assert_eq!(outcome.verdict, Verdict::Pass, "seed {}: {:?}", spec.seed, outcome.violation);
+        checks.judged().iter().any(|(name, err, count)| (name, err) == ("reconfig", 0) && count > 1)
+    };
+    assert!(focused_runs_with(5, reconfigures_incrementally).any(succeeds));
+}
+
 #[test]
 fn every_operation_of_keepers_dialect_is_sent_and_checked() {
     let mut checked = BTreeSet::new();
@@ -157,10 +177,14 @@ fn runs_with_the_newest_features_replay_from_their_files() {
         |spec| !spec.limits.memory_budget.is_empty(),
         |spec| !spec.limits.rate_limits.is_empty(),
     ];
-    for spec in features.into_iter().flat_map(|feature| runs_with(3, feature)) {
+    let focused: [fn(&RunSpec) -> bool; 3] =
+        [|spec| spec.topology.anonymous_impostor, |spec| spec.topology.forged_tokens, reconfigures_incrementally];
+    let focused = focused.into_iter().flat_map(|feature| focused_runs_with(2, feature));
+    for spec in features.into_iter().flat_map(|feature| runs_with(3, feature)).chain(focused) {
         let outcome = run(&spec, &mut Checks::new(&spec), Options { record: true, ..Options::default() });
         let text = Scenario::found("frozen", freeze(&spec, &outcome), &outcome).to_text();
         let read = Scenario::parse("frozen", &text).unwrap_or_else(|problem| panic!("seed {}: {problem}", spec.seed));
+        assert_eq!(read.spec.checks.service, spec.checks.service);
         let again = run(&read.spec, &mut Checks::new(&read.spec), Options::default());
         assert_eq!(again.digest, outcome.digest, "seed {}", spec.seed);
     }

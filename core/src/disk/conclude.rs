@@ -340,7 +340,8 @@ impl Disk {
                 };
                 self.late.push(DiskEvent::Warning(format!("{}: {consequence}", tear.what)));
                 truncate_at = Some(tear.place);
-                trust = if trust == Trust::Damaged || tear.interrupted { trust } else { Trust::Doubtful };
+                let is_harmless = tear.interrupted && !self.cfg.mutants.has(Planted::InterruptedWriteIsDoubtful);
+                trust = if trust == Trust::Damaged || is_harmless { trust } else { Trust::Doubtful };
             }
             Verdict::Damaged(what, at) => {
                 let text = format!(

@@ -20,7 +20,7 @@ use crate::ids::Zxid;
 use crate::mutant::{Mutants, Planted};
 use crate::wire::adler::Adler;
 use crate::wire::snapshot::FILE_HEADER_LEN;
-use crate::wire::txnlog::{PAYLOAD_MAX, Record, ScanResult, Scanner};
+use crate::wire::txnlog::{HEADER_LEN, PAYLOAD_MAX, Record, ScanResult, Scanner};
 
 /// A reader of the transaction log.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -122,6 +122,14 @@ impl LogReader {
                     return Ok(false);
                 }
                 ScanResult::Broken { what, .. } => return Err(what),
+                // After a misdirected write, valid records of a later epoch would pass for the next ones.
+                ScanResult::Record { record, start, .. }
+                    if start == HEADER_LEN as u64
+                        && record.zxid > self.file
+                        && !mutants.has(Planted::LogReaderIgnoresFileName) =>
+                {
+                    return Err("the first record is newer than the file's name says");
+                }
                 ScanResult::Record { record, .. } if record.zxid < self.after => {}
                 ScanResult::Record { record, .. } if record.zxid == self.after => self.found = true,
                 ScanResult::Record { record, .. } if record.zxid <= self.last => {}

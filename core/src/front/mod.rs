@@ -46,6 +46,7 @@ use crate::error::CloseReason;
 use crate::event::{Action, Event, Outbox, Role};
 use crate::hash::IdMap;
 use crate::ids::{LinkId, Millis, Now, SessionId, Zxid, earlier};
+use crate::mutant::Planted;
 use crate::request::QueuedRequest;
 use crate::request::lists::ChildListCache;
 use crate::sasl::{AuthFailures, NonceGenerator, Step};
@@ -517,7 +518,8 @@ impl Front {
     fn extend_idle_deadline(&mut self, slot: usize, ctx: &FrontCtx<'_>) {
         let conn = &mut self.conns[slot];
         if conn.timeout > 0 {
-            conn.idle_at = self.idle.deadline(ctx.now.mono_ms, conn.timeout.into());
+            let share = if ctx.cfg.mutants.has(Planted::IdleConnectionClosedEarly) { 4 } else { 1 };
+            conn.idle_at = self.idle.deadline(ctx.now.mono_ms, (conn.timeout / share).into());
         }
     }
 

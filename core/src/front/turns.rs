@@ -106,7 +106,7 @@ const fn work_of(code: i32, access: Option<Access>, len: usize) -> usize {
 }
 
 impl Front {
-    /// Records the time of an input, which begins a turn unless one is under way.
+    /// Records the time of an input, which begins a turn unless one has begun.
     #[inline]
     pub fn begin_turn(&mut self, now: Millis) {
         if self.turns.began.is_none() {

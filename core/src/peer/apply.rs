@@ -113,7 +113,7 @@ impl Peer {
             self.with_leader(now, out, |p, ctx| p.zab.finish_recount(ctx));
         }
         if matches!(self.state, State::Recovering) {
-            self.adopt_recovered_configuration(out);
+            self.adopt_configuration_of_tree(out);
         }
         if self.history.differs().is_some() {
             self.repair_tree(now, out);

@@ -13,6 +13,7 @@ use crate::event::{Event, Halt, Health, Outbox, Role};
 use crate::front::ServeInfo;
 use crate::hash::nth_random;
 use crate::ids::{Epoch, Millis, Now, Sid, Zxid};
+use crate::mutant::Planted;
 use crate::peer::reaper::Reaper;
 use crate::peer::rules::closed_session_retention_ms;
 use crate::peer::{LeaderState, Peer, State};
@@ -67,6 +68,10 @@ impl Peer {
 
     pub(super) fn start_election(&mut self, now: Now, out: &mut Outbox) {
         self.assert_vote_matches_disk();
+        // A sync that ended after its snapshot has left a tree whose reconfigurations are not in the log.
+        if !self.cfg.mutants.has(Planted::SnapshotOfFailedSyncKeepsOldMembers) {
+            self.adopt_configuration_of_tree(out);
+        }
         self.state = State::Looking { since: now.mono_ms, read_only: false };
         self.past.elections += 1;
         self.past.next_election_at = None;

@@ -56,12 +56,17 @@ pub const AVAILABILITY_DRAWS: u64 = 4_000_000;
 /// Seeds from here on also generate Keeper's dialect, memory budgets, greedy clients and rate limits.
 pub const EXTENSION_DRAWS: u64 = 5_000_000;
 
+/// Seeds from here on are judged from the clients' side throughout, and also generate calm runs and runs that dwell on
+/// one or two features.
+pub const SERVICE_DRAWS: u64 = 6_000_000;
+
 /// The bugs that only seeds from `NEW_DRAWS` onwards can trigger.
 const IN_NEW_DRAWS: &[&str] = &["K13", "Q35", "Q36", "Q44", "Q65"];
 const IN_NEWER_DRAWS: &[&str] =
     &["Q50", "Q52", "Q53", "Q54", "Q55", "Q56", "Q57", "Q58", "Q59", "Q60", "Q61", "Q62", "Q63", "Q64"];
 const IN_AVAILABILITY_DRAWS: &[&str] = &["Q66", "Q67", "Q69", "Q70"];
 const IN_EXTENSION_DRAWS: &[&str] = &["Q83", "Q84", "Q85", "Q86", "Q87", "Q88", "Q89", "Q90"];
+const IN_SERVICE_DRAWS: &[&str] = &["Q92", "Q93", "Q94", "Q95", "Q96", "Q97"];
 
 impl Row {
     /// Returns the lowest seed that can trigger this bug.
@@ -72,6 +77,7 @@ impl Row {
             id if IN_NEWER_DRAWS.contains(&id) => NEWER_DRAWS,
             id if IN_AVAILABILITY_DRAWS.contains(&id) => AVAILABILITY_DRAWS,
             id if IN_EXTENSION_DRAWS.contains(&id) => EXTENSION_DRAWS,
+            id if IN_SERVICE_DRAWS.contains(&id) => SERVICE_DRAWS,
             _ => 0,
         }
     }

@@ -16,6 +16,9 @@
 //! | `outside` | U2 U6, replacing all others; no quorum counts an id twice | every event after a fault beyond the fault model |
 //! | `liveness` | L1 L2 L3 L4 L5 L7 | the state after healing; `crate::world::healing` checks L6, L8 and L3 per request |
 //! | `crate::world::fairness` | L9 L10 | a reply, a closed connection, an expiry, the end of a server's turn |
+//! | `crate::world::service` | L11 C13 C6 | twice per tick, a changed role, a closed connection, an expiry |
+//! | `crate::world::commands` | L12 | twice per tick, a newly established leader |
+//! | `crate::world::claims` | Z20 U3 | twice per tick, recovery, the start of an election |
 //! | `crate::durability` | Z13 Z14, against the bytes on disk | each acknowledgement, recovery |
 //! | `crate::erasure` | U7, also beyond the fault model | ACK(NEWLEADER) |
 //!
@@ -487,7 +490,7 @@ impl Checks {
             Obs::Unkept { invariant, event, lacks, .. } => {
                 broken(invariant, format!("the server reports {event:?}"), (*lacks).to_owned())
             }
-            Obs::Unfair { invariant, happened, rule, .. } => broken(invariant, (*happened).into(), (*rule).into()),
+            Obs::Unjustified { invariant, happened, rule, .. } => broken(invariant, (*happened).into(), (*rule).into()),
             Obs::Mended { node } => {
                 self.proposals.servers[*node].corrupted = false;
                 Ok(())
@@ -619,7 +622,7 @@ impl Check for Checks {
         let node = match what.what {
             Obs::Server { node, .. }
             | Obs::Unkept { node, .. }
-            | Obs::Unfair { node, .. }
+            | Obs::Unjustified { node, .. }
             | Obs::Voted { node, .. }
             | Obs::Stopped { node, .. }
             | Obs::Attached { node, .. } => Some(node),

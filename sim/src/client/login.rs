@@ -9,6 +9,10 @@ use crate::model::LOGINS;
 
 /// The probability, per thousand, that a client authenticates as an unknown user.
 const UNKNOWN_USER_PERMILLE: u64 = 30;
+/// The probability, per thousand, that a client that forges tokens does so.
+const FORGED_TOKEN_PERMILLE: u64 = 200;
+/// What a forger sends in place of its proof: nothing, an empty one, a short one, or a guess.
+const FORGED_PROOFS: [&str; 4] = ["", "response=", "response=0", "response=00000000000000000000000000000000"];
 
 /// The progress of a client's SASL authentication.
 #[derive(Debug, Default)]
@@ -62,6 +66,17 @@ impl Client {
             return self.report_malformed("C3", "the server sent an invalid SASL challenge", ctx);
         };
         self.connection.login = SaslState::Answered;
+        if self.behaviour.forges_tokens && self.behaviour.rng.permille(FORGED_TOKEN_PERMILLE) {
+            let proof = FORGED_PROOFS[self.behaviour.rng.index(FORGED_PROOFS.len())];
+            return self.send_token(&with_proof(&answer.0, proof), ctx);
+        }
         self.send_token(&answer.0, ctx);
     }
+}
+
+/// Returns a DIGEST-MD5 response in which `proof` replaces the field that proves knowledge of the password.
+fn with_proof(token: &[u8], proof: &str) -> Vec<u8> {
+    let text = String::from_utf8_lossy(token);
+    let fields = text.split(',').map(|field| if field.starts_with("response=") { proof } else { field });
+    fields.filter(|field| !field.is_empty()).collect::<Vec<_>>().join(",").into_bytes()
 }

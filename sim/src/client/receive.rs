@@ -86,6 +86,7 @@ impl Client {
         let (xid, zxid, err, asked_ms, asked_seq) =
             (header.xid, header.zxid, header.err, (pending.at / 1000) as i64, pending.seq);
         self.replies += 1;
+        self.connection.last_reply = ctx.now;
         if let Some(call) = self.connection.dialect.decode(op, request_body) {
             return self.keeper_reply(&pending, &call, header, body, ctx);
         }

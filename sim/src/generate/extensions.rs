@@ -1,7 +1,7 @@
 //! Generates the runs with Keeper's dialect, a memory budget, greedy clients and rate limits. Each feature is drawn
 //! independently, on top of a run of any other kind.
 
-use super::boost_ops;
+use super::{Feature, boost_ops};
 use crate::rng::{Purpose, Stream};
 use crate::spec::{Generate, Limits, RunSpec};
 
@@ -9,17 +9,17 @@ use crate::spec::{Generate, Limits, RunSpec};
 const EMPTY_TREE_BYTES: u64 = 950;
 
 pub(super) fn add(spec: &mut RunSpec) {
-    keeper(spec);
-    memory_budget(spec);
-    greedy_clients(spec);
+    let features: [(u64, u64, Feature); 3] = [(90, 500, keeper), (91, 250, memory_budget), (92, 250, greedy_clients)];
+    for (number, permille, feature) in features {
+        let mut s = Stream::new(spec.seed, Purpose::Spec, number);
+        if s.permille(permille) {
+            feature(&mut s, spec);
+        }
+    }
 }
 
 /// Lets some of the clients speak Keeper's dialect.
-fn keeper(spec: &mut RunSpec) {
-    let mut s = Stream::new(spec.seed, Purpose::Spec, 90);
-    if !s.permille(500) {
-        return;
-    }
+pub(super) fn keeper(s: &mut Stream, spec: &mut RunSpec) {
     let top = &mut spec.topology;
     top.keeper_clients = s.between(1, u64::from(top.clients)) as u32;
     top.xid64_clients = if s.permille(500) { s.between(1, u64::from(top.clients)) as u32 } else { 0 };
@@ -29,20 +29,15 @@ fn keeper(spec: &mut RunSpec) {
 
 /// Sets a budget that the workload soon reaches. If the servers have different ones, a new leader may find the tree
 /// beyond its own.
-fn memory_budget(spec: &mut RunSpec) {
-    let mut s = Stream::new(spec.seed, Purpose::Spec, 91);
-    if !s.permille(250) {
-        return;
-    }
+pub(super) fn memory_budget(s: &mut Stream, spec: &mut RunSpec) {
     let count = if s.permille(600) { spec.servers() } else { 1 };
     spec.limits.memory_budget = (0..count).map(|_| EMPTY_TREE_BYTES + s.log_between(600, 8000)).collect();
 }
 
 /// Lets clients send floods of requests, to servers with short turns and sometimes with rate limits.
-fn greedy_clients(spec: &mut RunSpec) {
-    let mut s = Stream::new(spec.seed, Purpose::Spec, 92);
+pub(super) fn greedy_clients(s: &mut Stream, spec: &mut RunSpec) {
     // A run that keeps its load on until the liveness deadline has enough operations already.
-    if !s.permille(250) || spec.workload.generate.ops > Generate::default().ops {
+    if spec.workload.generate.ops > Generate::default().ops {
         return;
     }
     spec.topology.greedy_clients = s.between(1, 2).min(u64::from(spec.topology.clients) - 1) as u32;
@@ -54,7 +49,7 @@ fn greedy_clients(spec: &mut RunSpec) {
         (limits.requests, limits.outstanding, limits.client_output) = (0, default.outstanding, default.client_output);
     }
     if s.permille(500) {
-        spec.limits.rate_limits = (0..s.between(1, 2)).map(|_| rate_limit(&mut s)).collect();
+        spec.limits.rate_limits = (0..s.between(1, 2)).map(|_| rate_limit(s)).collect();
     }
 }
 

@@ -15,8 +15,7 @@ pub(crate) fn reconfigures(seed: u64) -> bool {
 }
 
 /// Enables reconfiguration, and disables the features that assume a fixed set of voters.
-pub(super) fn change_members(seed: u64, spec: &mut RunSpec) {
-    let mut s = Stream::new(seed, Purpose::Spec, 55);
+pub(super) fn enable_reconfiguration(seed: u64, s: &mut Stream, spec: &mut RunSpec) {
     let top = &mut spec.topology;
     (top.reconfig, top.super_digest, top.forgetful_observers) = (true, true, false);
     top.groups.clear();
@@ -28,6 +27,12 @@ pub(super) fn change_members(seed: u64, spec: &mut RunSpec) {
     spec.disk.budget = Budget::GoodQuorum;
     spec.faults.hostile = false;
     spec.checks.core = HealedQuorum::All;
+}
+
+/// Makes clients reconfigure the ensemble, in many runs with faults timed to hit a reconfiguration.
+pub(super) fn change_members(seed: u64, spec: &mut RunSpec) {
+    let mut s = Stream::new(seed, Purpose::Spec, 55);
+    enable_reconfiguration(seed, &mut s, spec);
     if seed >= NEWER_DRAWS && Stream::new(seed, Purpose::Spec, 71).permille(70) {
         return need_new_voter(&mut s, spec);
     }

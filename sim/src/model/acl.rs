@@ -28,21 +28,25 @@ pub enum SaslStep {
     Hello,
     /// The client authenticates as this user. The server replies with proof that it also knows the password.
     Name(&'static str),
-    /// A malformed frame, an unknown user or an extra frame. The server rejects it.
+    /// A malformed frame, a forged proof, an unknown user or an extra frame. The server rejects it.
     Nothing,
 }
 
 /// Classifies a client's SASL token. `step` is the number of frames sent before it. A simulated client that names a
-/// known user always has the right password.
+/// known user has the right password, unless its proof is missing or consists of zeros.
 #[must_use]
 pub fn sasl_step(step: u32, token: &[u8]) -> SaslStep {
     let names = |name: &str| {
         let wanted = format!("username=\"{name}\"");
         token.windows(wanted.len()).any(|part| part == wanted.as_bytes())
     };
+    let mut proofs = token.split(|byte| *byte == b',').filter_map(|field| field.strip_prefix(b"response="));
+    let has_proof = proofs.any(|proof| proof.iter().any(|digit| *digit != b'0'));
     match step {
         0 => SaslStep::Hello,
-        1 => LOGINS.iter().find(|(name, _)| names(name)).map_or(SaslStep::Nothing, |(name, _)| SaslStep::Name(name)),
+        1 if has_proof => {
+            LOGINS.iter().find(|(name, _)| names(name)).map_or(SaslStep::Nothing, |(name, _)| SaslStep::Name(name))
+        }
         _ => SaslStep::Nothing,
     }
 }

@@ -149,10 +149,12 @@ impl Model {
         if !global && !self.rules.local_sessions && request.is_some() {
             return Err(format!("session {session} is not alive, and its write produced {txn:?}"));
         }
-        if let Some(Request::Reconfig { new_members, .. }) = request
+        if let Some(Request::Reconfig { joining, leaving, new_members, .. }) = request
             && self.rules.reconfig
         {
-            return check_reconfig(new_members.as_deref(), ids, txn);
+            let before = self.state("/zookeeper/config").and_then(|config| config.data.as_deref());
+            let changed = || incremented(before?, joining.as_deref(), leaving.as_deref());
+            return check_reconfig(new_members.as_deref().map(str::to_owned).or_else(changed).as_deref(), ids, txn);
         }
         let want = match request {
             Some(Request::Multi(parts)) => return explain_multi(&mut view, session, ids, parts, txn),
@@ -162,6 +164,25 @@ impl Model {
         };
         matches(&want, txn).map_err(|e| format!("{request:?}: {e}"))
     }
+}
+
+/// Returns the server lines after an incremental reconfiguration, or `None` if the model cannot tell: the tree has no
+/// configuration before the first reconfiguration, and a server completes a line that omits its role.
+fn incremented(before: &[u8], joining: Option<&str>, leaving: Option<&str>) -> Option<String> {
+    fn by_id(line: &str) -> Option<(u64, &str)> {
+        Some((line.strip_prefix("server.")?.split_once('=')?.0.parse().ok()?, line))
+    }
+    let mut lines: BTreeMap<u64, &str> = std::str::from_utf8(before).ok()?.lines().filter_map(by_id).collect();
+    if lines.is_empty() {
+        return None;
+    }
+    for id in leaving.into_iter().flat_map(|ids| ids.split(',')) {
+        lines.remove(&id.parse().ok()?);
+    }
+    for line in joining.into_iter().flat_map(|lines| lines.split(',')) {
+        lines.extend([by_id(line).filter(|_| line.contains(":participant") || line.contains(":observer"))?]);
+    }
+    Some(lines.into_values().collect::<Vec<_>>().join("\n"))
 }
 
 /// Checks the result of a reconfig. An authorised client gets the requested members in the requested order, or an error

@@ -244,7 +244,7 @@ pub(super) fn observation(at: Micros, what: &Obs<'_>) -> Option<Fact> {
         | Obs::Disk { .. }
         | Obs::Voted { .. }
         | Obs::Unkept { .. }
-        | Obs::Unfair { .. }
+        | Obs::Unjustified { .. }
         | Obs::FoundProposed { .. }
         | Obs::Mended { .. }
         | Obs::Unlinked { .. } => return None,

@@ -66,6 +66,9 @@ triggers! {
     Refusal "a write is refused in a run with a memory budget",
     Turns "a server with a budget of work per turn answers a greedy client",
     RateLimit "a server with a rate limit answers a client",
+    Steady "a client is answered in a run that is judged from the clients’ side",
+    Command "a transfer or shutdown is requested in a run that is judged from the clients’ side",
+    Reconfig "a reconfiguration is proposed in a run that verifies the servers’ claims",
 }
 
 /// An invariant with a short statement of it. docs/guarantees.md has the full statements.
@@ -114,6 +117,7 @@ rules! {
     Z17 EpochFull "the zxid counter never wraps within an epoch",
     Z18 Sync "servers send no illegal messages",
     Z19 Impostor "an unauthenticated server cannot take part in the ensemble",
+    Z20 Reconfig "a server’s active configuration is the committed one",
     D1 Apply "servers at the same zxid have the same tree",
     D2 Snapshot "recovery restores the same tree",
     D3 Write "znode stats are exact",
@@ -136,6 +140,7 @@ rules! {
     C10 Resume "resuming a session requires its password",
     C11 ReadAfterWrite "a session sees its own writes",
     C12 Refusal "the memory budget refuses only writes that would grow the tree beyond it",
+    C13 Steady "a healthy server closes no connection without cause",
     U1 Write "an acknowledged write is never lost",
     U2 Corruption "corrupt data is never served",
     U3 Crash "a server restarts after any crash, or reports that its data is damaged",
@@ -155,6 +160,8 @@ rules! {
     L8 Transfer "leadership is never transferred to a frozen follower",
     L9 Turns "a bystander does not wait behind a greedy client",
     L10 RateLimit "a rate limit delays requests and never refuses them",
+    L11 Steady "a healthy quorum serves its clients promptly and without a break",
+    L12 Command "a leader transfer or a shutdown does what was asked",
 }
 
 /// Returns a short statement of the invariant `id`, which may also be `panic` or `determinism`.
@@ -178,6 +185,8 @@ pub struct Exercised {
     /// The number of clients, from the first on, that are greedy towards servers with a budget of work.
     greedy: usize,
     has_rate_limit: bool,
+    verifies_claims: bool,
+    judges_service: bool,
 }
 
 impl Exercised {
@@ -191,6 +200,8 @@ impl Exercised {
             has_budget: !spec.limits.memory_budget.is_empty(),
             greedy: if spec.limits.turn_work > 0 { spec.topology.greedy_clients as usize } else { 0 },
             has_rate_limit: !spec.limits.rate_limits.is_empty(),
+            verifies_claims: spec.checks.service,
+            judges_service: crate::latency::is_service_judged(spec),
         }
     }
 
@@ -224,6 +235,7 @@ impl Exercised {
             Event::Decided(_) => Trigger::Commit,
             Event::Applied { .. } => Trigger::Apply,
             Event::SessionExpired { .. } => Trigger::Expiry,
+            Event::MembersProposed(_) if self.verifies_claims => Trigger::Reconfig,
             Event::Proposed { zxid, .. } if zxid.counter() == self.epoch_len => Trigger::EpochFull,
             Event::Proposed { record, .. } => match Opcode::of(TxnHeader::decode(&mut Reader::new(record)).ok()?.kind)?
             {
@@ -277,6 +289,9 @@ impl Check for Exercised {
                 if self.has_rate_limit {
                     self.mark(Trigger::RateLimit);
                 }
+                if self.judges_service {
+                    self.mark(Trigger::Steady);
+                }
                 self.reply(request, err == ErrorCode::Ok);
                 (self.has_budget && err == ErrorCode::QuotaExceeded).then_some(Trigger::Refusal)
             }
@@ -301,7 +316,12 @@ impl Check for Exercised {
             Obs::Outside { .. } => Some(Trigger::Outside),
             Obs::Healed { .. } => Some(Trigger::Healed),
             Obs::End => Some(Trigger::End),
-            Obs::Fault(fault) if matches!(fault.kind, FaultKind::HandOver | FaultKind::Stop) => Some(Trigger::Transfer),
+            Obs::Fault(fault) if matches!(fault.kind, FaultKind::HandOver | FaultKind::Stop) => {
+                if self.judges_service {
+                    self.mark(Trigger::Command);
+                }
+                Some(Trigger::Transfer)
+            }
             _ => None,
         };
         if let Some(trigger) = trigger {

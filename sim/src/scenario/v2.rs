@@ -198,7 +198,10 @@ fn lower_settings(file: &Value, reader: &Reader) -> Result<RunSpec, serde_json::
         take(&mut all["random_faults"], "restart_after_healing"),
         take(&mut all["random_faults"], "client_quirks"),
         take(&mut all["checks"], "beyond_fault_model"),
+        take(&mut all["checks"], "service"),
         take(&mut all["topology"], "keeper_writes"),
+        take(&mut all["topology"], "anonymous_impostor"),
+        take(&mut all["topology"], "forged_tokens"),
     ];
     let clients = ["keeper_clients", "xid64_clients", "greedy_clients"].map(|key| take(&mut all["topology"], key));
     let memory_budget = take(&mut all["limits"], "memory_budget");
@@ -211,7 +214,10 @@ fn lower_settings(file: &Value, reader: &Reader) -> Result<RunSpec, serde_json::
         spec.faults.restart_after_healing,
         spec.faults.client_quirks,
         spec.checks.beyond_fault_model,
+        spec.checks.service,
         spec.topology.keeper_writes,
+        spec.topology.anonymous_impostor,
+        spec.topology.forged_tokens,
     ] = flags;
     [spec.topology.keeper_clients, spec.topology.xid64_clients, spec.topology.greedy_clients] = clients;
     spec.limits = Limits { memory_budget, turn_work, rate_limits, ..spec.limits };

@@ -9,7 +9,7 @@ use std::fmt::Write;
 use quorate_core::wire::records::Stat;
 
 use super::OPS;
-use super::members::with_random_weights;
+use super::members::{random_increment, with_random_weights};
 use super::odd::odd;
 use super::op::{AclKind, Create, Kind, Lifetime, Op, Part, ReadPart, WatchMode};
 use crate::rng::{Purpose, Stream};
@@ -270,10 +270,11 @@ impl OpGenerator {
                 let data = self.data();
                 return odd(&mut self.stream, self.is_super, data);
             }
-            "members" | "weights" | "ports" if !self.is_super && self.stream.permille(900) => {
+            "members" | "weights" | "ports" | "joins" if !self.is_super && self.stream.permille(900) => {
                 return Op { data: self.data(), ..Op::new(Kind::Set, self.register()) };
             }
             "members" => return Op::new(Kind::Reconfig, self.change_members()),
+            "joins" => return Op::new(Kind::Reconfig, random_increment(self.members.len(), &mut self.stream)),
             "weights" => {
                 let letters = if self.stream.permille(500) { self.change_members() } else { self.letters() };
                 return Op::new(Kind::Reconfig, with_random_weights(&letters, &mut self.stream));

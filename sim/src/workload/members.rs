@@ -14,6 +14,9 @@ use crate::names::{host_name, moved_port_number, port_number};
 use crate::quorum::Quorum;
 use crate::rng::Stream;
 
+/// The prefix of the path of an incremental reconfiguration that removes servers. Their ids follow.
+pub(crate) const LEAVING: &str = "leaving=";
+
 /// Returns the group and weight of a voter, or `None` for a non-voter.
 fn place(letter: char) -> Option<(usize, u32)> {
     match letter {
@@ -45,6 +48,16 @@ pub(crate) fn members_text(letters: &str) -> String {
         lines.extend(servers().filter(|server| line(*server).is_some()).map(weight));
     }
     lines.join("\n")
+}
+
+/// Returns the path of an incremental reconfiguration that adds, removes, promotes or demotes one of the `servers`.
+/// The first three stay voters, so that every configuration tolerates the loss of one server.
+pub(super) fn random_increment(servers: usize, stream: &mut Stream) -> String {
+    let n = stream.between(3.min(servers) as u64, servers.max(4) as u64 - 1) as usize;
+    match ["v", "v", "o", "-"][stream.index(4)] {
+        "-" => format!("{LEAVING}{}", n + 1),
+        role => members_text(&("-".repeat(n) + role)),
+    }
 }
 
 /// Assigns random groups or weights to the voters, such that the ensemble tolerates the loss of any one server. Returns

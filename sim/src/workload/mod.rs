@@ -12,7 +12,7 @@ pub(crate) use choose::{Announced, OpGenerator};
 pub use flags::is_write;
 pub(crate) use flags::{flags_of, keys_of, names};
 pub(crate) use keeper::{Extension, options, parse_stat_text, stat_text};
-pub(crate) use members::members_text;
+pub(crate) use members::{LEAVING, members_text};
 pub(crate) use op::{AclKind, Create, Kind, Lifetime, Op, Part, ReadPart, WatchMode, Watched};
 
 use std::collections::BTreeMap;
@@ -57,10 +57,11 @@ pub const OPS: &[&str] = &[
     "ports",
     "keeper",
     "flood",
+    "joins",
 ];
 
 /// The operations of a mix that schema 1 cannot express. No random mix names them.
-pub(crate) const SCHEMA_2_OPS: &[&str] = &["keeper", "flood"];
+pub(crate) const SCHEMA_2_OPS: &[&str] = &["keeper", "flood", "joins"];
 
 /// The operations that a random mix never includes. They occur only if a mix lists them or a generator adds them.
 const NEVER_RANDOM: &[&str] = &["members", "weights", "ports"];

@@ -305,7 +305,9 @@ impl Op {
                 config_id: self.version.into(),
             },
             Kind::Reconfig => {
-                Request::Reconfig { joining: path(), leaving: None, new_members: None, config_id: self.version.into() }
+                let leaving = self.path.strip_prefix(super::LEAVING).map(JStr::Borrowed);
+                let joining = path().filter(|_| leaving.is_none());
+                Request::Reconfig { joining, leaving, new_members: None, config_id: self.version.into() }
             }
             Kind::Sync => Request::Sync { path: path() },
             Kind::AddWatch(mode) => {

@@ -17,7 +17,6 @@ use super::World;
 use crate::client::SentRequest;
 use crate::keeper::Call;
 use crate::network::ConnId;
-use crate::observe::Obs;
 use crate::spec::{Limits, RunSpec};
 use crate::time::Micros;
 
@@ -120,10 +119,6 @@ impl World<'_> {
         self.clients.get(c).filter(|client| client.conn == Some(id) && client.is_attached()).map(|_| (c, id))
     }
 
-    fn unfair(&mut self, node: usize, invariant: &'static str, happened: &str, rule: &str) {
-        self.monitor.observe(Obs::Unfair { node, invariant, happened, rule });
-    }
-
     pub(super) fn count_timer(&mut self, n: usize) {
         self.fairness.turns[n].timers += 1;
     }
@@ -173,7 +168,7 @@ impl World<'_> {
             }
         }
         if let Some((invariant, happened, rule)) = excess {
-            self.unfair(n, invariant, &happened, &rule);
+            self.unjustified(n, invariant, &happened, &rule);
         }
     }
 
@@ -183,7 +178,7 @@ impl World<'_> {
         self.fairness.turns[n].bystanders.retain(|bystander| *bystander != c);
         if matches!(why, CloseReason::Limit { key, .. } if !CONNECTION_LIMITS.iter().any(|known| **known == **key)) {
             let happened = format!("the server closes the connection of client {}: {why}", c + 1);
-            self.unfair(n, "L10", &happened, "a client that sends too much is only delayed");
+            self.unjustified(n, "L10", &happened, "a client that sends too much is only delayed");
         }
     }
 
@@ -197,7 +192,7 @@ impl World<'_> {
         let Some(conn) = conn.and_then(|id| self.net.get(id)) else { return };
         if conn.ends[1].host as usize == n && conn.ends[1].alive && conn.dirs[0].read_paused {
             let happened = format!("session {session} expires while the server has stopped reading from its client");
-            self.unfair(n, "L10", &happened, "a client that sends too much is only delayed");
+            self.unjustified(n, "L10", &happened, "a client that sends too much is only delayed");
         }
     }
 
@@ -206,7 +201,7 @@ impl World<'_> {
         let turn = std::mem::take(&mut self.fairness.turns[n]);
         if let Some(c) = turn.bystanders.first().filter(|_| self.nodes[n].is_up()) {
             let happened = format!("the server ends a turn without answering the read of client {}", c + 1);
-            self.unfair(n, "L9", &happened, "that is the client's only request, and no rate limit applies to it");
+            self.unjustified(n, "L9", &happened, "that is the client's only request, and no rate limit applies to it");
         }
     }
 

@@ -200,6 +200,7 @@ impl World<'_> {
             self.heal_node(*n);
         }
         self.abandon(&healed);
+        self.observe_healing();
         let attachable: Vec<usize> = healed.iter().copied().filter(|n| self.attachable.contains(n)).collect();
         if !attachable.is_empty() {
             self.attachable = attachable;
@@ -460,7 +461,7 @@ impl World<'_> {
 
     /// Returns the deadlines of L1, L2 and L3 in ticks after healing. They do not depend on initLimit, which limits how
     /// long one learner may take for a large snapshot; a healthy majority does not wait for such a learner.
-    fn deadlines(&self) -> [i64; 3] {
+    pub(super) fn deadlines(&self) -> [i64; 3] {
         // A follower detects a silent leader after syncLimit, and may then elect a second server that is also silent.
         let silence = 2 * self.spec.timing.sync_limit;
         let l1 = silence + ELECTION_TICKS;

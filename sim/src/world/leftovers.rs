@@ -99,8 +99,10 @@ impl World<'_> {
 
     /// Returns the maximum time in µs that a due snapshot may take.
     pub(super) fn longest_snapshot(&self) -> Micros {
-        let size = |n: &usize| durability::log_since_snapshot(&self.nodes[*n].disk).map_or(0, |behind| behind.snapshot);
+        // The tree may have grown by the whole log since the last snapshot.
+        let behind = |n: &usize| durability::log_since_snapshot(&self.nodes[*n].disk);
+        let size = |n: &usize| behind(n).map_or(0, |behind| 4 * behind.snapshot + behind.bytes);
         let largest = self.progress.healed.iter().map(size).max().unwrap_or(0);
-        SNAPSHOT_RETRY_US + 4_000 * largest / (self.spec.limits.snapshot_pace as u64).max(1)
+        SNAPSHOT_RETRY_US + 1_000 * largest / (self.spec.limits.snapshot_pace as u64).max(1)
     }
 }

@@ -9,27 +9,34 @@ use quorate_core::ids::Zxid;
 
 use crate::observe::Down;
 use crate::quorum::Quorum;
-use crate::spec::Fault;
+use crate::spec::{Fault, RunSpec};
 use crate::world::World;
 
 /// The simulated operator's knowledge of the run, and the steps already taken.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Operator {
     /// The highest committed zxid.
     committed: Zxid,
-    /// The version and quorum of the newest active configuration, if one was reported.
-    members: Option<(i64, Quorum)>,
+    /// The version and quorum of the newest active configuration. The version is -1 until one was reported.
+    members: (i64, Quorum),
     has_initialised: bool,
 }
 
 impl Operator {
+    pub(super) fn new(spec: &RunSpec) -> Self {
+        Self { committed: Zxid::ZERO, members: (-1, Quorum::of(&spec.topology)), has_initialised: false }
+    }
+
+    /// Returns the quorum rule of the newest active configuration.
+    pub(super) const fn voters(&self) -> &Quorum {
+        &self.members.1
+    }
+
     pub(super) fn observe(&mut self, event: &Event) {
         match event {
             Event::Decided(zxid) | Event::Applied { zxid, .. } => self.committed = self.committed.max(*zxid),
-            Event::MembersInForce { version, text }
-                if self.members.as_ref().is_none_or(|(known, _)| known < version) =>
-            {
-                self.members = Some((*version, Quorum::of_members(&String::from_utf8_lossy(text))));
+            Event::MembersInForce { version, text } if self.members.0 < *version => {
+                self.members = (*version, Quorum::of_members(&String::from_utf8_lossy(text)));
             }
             _ => {}
         }
@@ -65,8 +72,7 @@ impl World<'_> {
     /// Replaces one corrupt disk with an empty one, preferring a voter's, if another voter has all committed
     /// transactions.
     fn replace_damaged_disk(&mut self) -> bool {
-        let first = Quorum::of(&self.spec.topology);
-        let voters = self.operator.members.as_ref().map_or(&first, |(_, voters)| voters);
+        let voters = self.operator.voters();
         let may_lead =
             |n: usize| !self.has_damaged_disk(n) && voters.group_and_weight(n).is_some_and(|(_, weight)| weight > 0);
         let has_all = |n: &usize| may_lead(*n) && self.nodes[*n].ground_truth.durable >= self.operator.committed;

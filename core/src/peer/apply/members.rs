@@ -22,6 +22,7 @@ use bytes::Bytes;
 use crate::config::{Configuration, Ensemble, Member};
 use crate::event::{Action, Event, Outbox, Port};
 use crate::ids::{Sid, Zxid};
+use crate::mutant::Planted;
 use crate::peer::{Peer, State};
 use crate::quorum::Verifier;
 use crate::tree::CONFIG_NODE;
@@ -58,15 +59,17 @@ impl Peer {
         }
     }
 
-    /// Adopts the configuration in the recovered tree if it is newer than the active one.
-    pub(super) fn adopt_recovered_configuration(&mut self, out: &mut Outbox) {
+    /// Adopts the configuration in the tree if it is newer than the active one. That happens when the tree comes from a
+    /// snapshot, whether the server's own or a leader's.
+    pub(in crate::peer) fn adopt_configuration_of_tree(&mut self, out: &mut Outbox) {
         let Some(own) = &self.cfg.ensemble else { return };
         let Some(node) = self.tree.node(CONFIG_NODE) else { return };
         // A reconfiguration sets the znode's version to -1. Any other version means that an operator wrote the data,
         // which activates nothing.
         let Some(data) = node.data().filter(|_| node.persisted().version == -1) else { return };
-        let Some(known) = parse_ensemble(data).filter(|known| known.version > own.version) else { return };
-        if own.shares_a_member_with(&known) {
+        let is_newer = |data: &&[u8]| Ensemble::version_of(data) > own.version;
+        let Some(known) = Some(data).filter(is_newer).and_then(parse_ensemble) else { return };
+        if own.shares_a_member_with(&known) && !self.cfg.mutants.has(Planted::RecoveryKeepsOldMembers) {
             let text = Bytes::copy_from_slice(data);
             self.learn_configuration(text, out);
         }

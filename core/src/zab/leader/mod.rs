@@ -455,7 +455,9 @@ impl Leader {
                 // A first proposal could not commit now, and would stop empty voters from counting in the next
                 // election.
                 let is_unused = !self.relays && ctx.history.last() == Zxid::ZERO;
-                if self.contact.short && is_unused && !ctx.cfg.mutants.has(Planted::LeaderServesWithoutQuorum) {
+                let gives_up =
+                    self.contact.short && is_unused && !ctx.cfg.mutants.has(Planted::LeaderServesWithoutQuorum);
+                if gives_up || (self.established() && ctx.cfg.mutants.has(Planted::LeaderLeavesWithAnyLearner)) {
                     ctx.effects.push(Effect::StepDown("the quorum was lost before the first transaction"));
                 }
             }

@@ -64,6 +64,7 @@ impl Leader {
         if !self.established() || self.is_leaving() {
             return Err("this server is not an established leader, or a leader transfer is already in progress");
         }
+        let to = to.filter(|_| !ctx.cfg.mutants.has(Planted::TransferIgnoresRequestedServer));
         let likely = self.candidates(ctx.verifier).filter(|(sid, _)| to.is_none_or(|to| to == *sid));
         let (next, _) =
             likely.min_by_key(|(_, h)| (!h.ours, h.undrained)).ok_or("no matching follower is a synced voter")?;

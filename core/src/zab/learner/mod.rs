@@ -25,6 +25,7 @@ use crate::event::{Action, Event, Health, LinkEvent, Port};
 use crate::ids::{Epoch, LinkId, Millis, SessionId, Sid, Zxid};
 use crate::jute::{Put, Reader};
 use crate::message::DecodedMessages;
+use crate::mutant::Planted;
 use crate::session::TouchTable;
 use crate::wire::inbuf::InBuf;
 use crate::wire::packet::{ForwardedRequest, LearnerInfo, Packet, PacketKind, kind};
@@ -458,7 +459,11 @@ impl Learner {
                     // check).
                     return Err(CloseReason::Timeout("a write to the transaction log has taken longer than syncLimit"));
                 }
-                let touches = self.touches.drain();
+                let mut touches = self.touches.drain();
+                if ctx.cfg.mutants.has(Planted::ObserverKeepsQuietAboutSessions) && self.kind() == MemberKind::Observer
+                {
+                    touches.clear();
+                }
                 self.send(ctx, kind::PING, p.zxid, Some(&touches));
             }
             PacketKind::Revalidate => {

@@ -8,7 +8,7 @@ use super::shape::{Hosts, Key, Shape, TAG, Unit, Variant, key};
 use crate::answer::RESULTS;
 use crate::names::{host_name, server};
 use crate::spec::{At, ExplicitOp};
-use crate::workload::{AclKind, Create, Extension, Kind, Lifetime, Op, Part, ReadPart, WatchMode, Watched};
+use crate::workload::{AclKind, Create, Extension, Kind, LEAVING, Lifetime, Op, Part, ReadPart, WatchMode, Watched};
 
 const ACLS: &[(&str, AclKind)] = &[
     ("open", AclKind::All),
@@ -219,6 +219,7 @@ fn rows() -> Vec<Row> {
     let reconfig = vec![
         key("members", members, "The role of each server in the new configuration."),
         text("joining", "joining", "A line server.N=… to add to the configuration."),
+        text("leaving", "leaving", "The ids of the servers to remove, separated by commas."),
         version(),
         expect(&[]),
     ];
@@ -368,14 +369,15 @@ fn lower_part(part: &Value) -> Result<Part, KeyError> {
 }
 
 fn lower_members(step: &Value) -> Result<String, KeyError> {
-    match (step["members"].as_object(), step["joining"].as_str()) {
-        (None, Some(line)) if line.contains('=') => Ok(line.into()),
-        (None, Some(_)) => Err(("joining", r#"expected a line such as "server.4=s4:2888:3888;2181""#.into())),
-        (Some(members), None) => {
+    match (step["members"].as_object(), step["joining"].as_str(), step["leaving"].as_str()) {
+        (None, None, Some(ids)) => Ok(format!("{LEAVING}{ids}")),
+        (None, Some(line), None) if line.contains('=') && !line.starts_with(LEAVING) => Ok(line.into()),
+        (None, Some(_), None) => Err(("joining", r#"expected a line such as "server.4=s4:2888:3888;2181""#.into())),
+        (Some(members), None, None) => {
             let count = members.keys().filter_map(|name| server(name)).max().map_or(0, |last| last + 1);
             Ok((0..count).map(|n| members.get(&host_name(n)).and_then(Value::as_str).unwrap_or("-")).collect())
         }
-        _ => Err(("", r#"give either "members" or "joining""#.into())),
+        _ => Err(("", r#"give one of "members", "joining" and "leaving""#.into())),
     }
 }
 
@@ -523,6 +525,7 @@ pub(super) fn raise(explicit: &ExplicitOp) -> Value {
             parts = Some(list.iter().map(|kind| tagged(name_in(WATCHES, kind))).collect::<Vec<_>>());
             step["zxid"] = op.data.parse::<i64>().unwrap_or_default().into();
         }
+        Kind::Reconfig if op.path.starts_with(LEAVING) => step["leaving"] = op.path[LEAVING.len()..].into(),
         Kind::Reconfig if op.path.contains('=') => step["joining"] = op.path.clone().into(),
         Kind::Reconfig => {
             let letters = op.path.chars().map(String::from).enumerate();

@@ -105,6 +105,8 @@ pub(super) fn topology() -> Shape {
         flag("sasl", "Clients authenticate with SASL."),
         flag("quorum_logins", "Servers authenticate to each other."),
         flag("impostor", "The last server has a wrong password for quorum_logins."),
+        flag("anonymous_impostor", "The impostor does not authenticate at all."),
+        flag("forged_tokens", "SASL clients sometimes send a response whose proof is missing or wrong."),
         flag("forgetful_observers", "Observers keep no log (syncEnabled=false)."),
         flag("observer_masters", "Followers serve observers (observerMasterPort)."),
         flag("reconfig", "Dynamic reconfiguration is enabled."),
@@ -264,6 +266,7 @@ pub(super) fn checks() -> Shape {
         key("skip", Shape::words("invariant", INVARIANTS.iter().copied()).list(), "Invariants that are not checked."),
         flag("twice", "The run is repeated to check that it is deterministic."),
         flag("operator", "An operator steps in if too few servers trust their disks to elect a leader."),
+        flag("service", "Whenever a quorum is healthy, clients must be served promptly and keep their connections."),
         flag("beyond_fault_model", "All invariants stay on after a fault that no ensemble can be expected to survive."),
     ])
 }

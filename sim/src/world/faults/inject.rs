@@ -1,6 +1,6 @@
 //! Applies faults to the simulated world, and ends them.
 
-use quorate_core::event::{AdminCommand, Input, LinkEvent, Role};
+use quorate_core::event::{Input, LinkEvent};
 
 use crate::clock::TRUE_RATE;
 use crate::names::server;
@@ -104,21 +104,6 @@ impl World<'_> {
             }
         }
         applies
-    }
-
-    /// Sends a server an admin command to shut down (`stop`) or to transfer leadership.
-    pub(crate) fn command(&mut self, n: usize, incarnation: u32, stop: bool) {
-        let node = &self.nodes[n];
-        let Some(peer) = node.server().filter(|_| node.incarnation == incarnation && !node.paused) else { return };
-        let command = match peer.role() {
-            _ if stop => AdminCommand::Shutdown,
-            Role::Leading => AdminCommand::HandOver(None),
-            _ => AdminCommand::HandOver(Some(peer.config().sid)),
-        };
-        if peer.role() == Role::Leading {
-            self.leadership.transfer_at = Some(self.now);
-        }
-        self.step(n, Input::Admin(command));
     }
 
     fn client_of(&self, f: &FaultSpec) -> Option<usize> {

@@ -259,6 +259,7 @@ impl World<'_> {
         if !self.apply_fault(&fault) {
             return false;
         }
+        self.observe_fault(&fault);
         if inject::is_immediate(fault.kind) {
             self.faults.mark_effective(fault.id);
         }

@@ -181,7 +181,7 @@ impl World<'_> {
     }
 
     /// Returns the server that was established as leader last, if it still leads.
-    pub(super) fn established_leader(&self) -> Option<usize> {
+    pub(in crate::world) fn established_leader(&self) -> Option<usize> {
         let n = *self.faults.roles.leaders.last()?;
         self.nodes[n]
             .server()

@@ -1,0 +1,72 @@
+//! What a client is waiting for, and what it has done that entitles a server to close its connection.
+
+use quorate_core::ids::{SessionId, Zxid};
+use quorate_core::wire::opcode::Opcode;
+
+use super::keeper::Dialect;
+use super::receive::decode_request;
+use super::{Client, PendingRequest, State};
+use crate::time::Micros;
+
+/// What a client has done in its current session that a server may react to later.
+#[derive(Debug, Default)]
+pub(super) struct Conduct {
+    /// Whether it has sent closeSession.
+    pub(super) has_closed: bool,
+    /// Whether it has left a handshake unanswered or kept an old connection. Another server may then take the session.
+    pub(super) may_have_moved: bool,
+}
+
+impl Client {
+    /// Returns whether the client is connected, reads its replies and sends pings.
+    pub(crate) fn is_attentive(&self) -> bool {
+        self.state == State::Attached && self.connection.silent_until == 0 && !self.paused
+    }
+
+    pub(crate) const fn ping_interval(&self) -> Micros {
+        self.session.timeout / 3
+    }
+
+    /// Returns the most requests that the client has in flight.
+    pub(crate) const fn pipeline(&self) -> u64 {
+        self.behaviour.pipeline as u64
+    }
+
+    pub(crate) const fn last_seen(&self) -> Zxid {
+        self.session.seen
+    }
+
+    pub(crate) const fn may_have_moved(&self) -> bool {
+        self.session.conduct.may_have_moved
+    }
+
+    /// Returns what the client is waiting for, and since when that has been next in line.
+    pub(crate) fn awaited(&self) -> Option<(&'static str, Micros)> {
+        let connection = &self.connection;
+        match connection.pending.front() {
+            _ if self.state == State::Handshake && !self.paused => Some(("its handshake", connection.last_received)),
+            // A server delays its reply to a failed authentication.
+            _ if !self.is_attentive() || connection.login.is_in_progress() => None,
+            Some(oldest) => Some(("a request", oldest.at.max(connection.last_reply))),
+            None => (connection.pings > 0).then(|| ("a ping", connection.last_sent.max(connection.last_received))),
+        }
+    }
+
+    /// Returns whether the client has done something after which a server closes the connection.
+    pub(crate) fn has_provoked_close(&self) -> bool {
+        // C3 checks the outcome of these requests, including whether the connection stays open.
+        let may_close = |pending: &PendingRequest| {
+            let (op, body, request) = decode_request(&pending.frame);
+            if self.connection.dialect.decode(op, body).is_some() {
+                return self.connection.dialect != Dialect::Keeper { writes: true };
+            }
+            let is_internal = |op| matches!(op, Opcode::CreateSession | Opcode::DeleteContainer | Opcode::Error);
+            let may_fail = |op| matches!(op, Opcode::Auth | Opcode::Sasl | Opcode::Check);
+            request.is_err() || Opcode::of(op).is_none_or(|op| is_internal(op) || may_fail(op))
+        };
+        self.connection.wrong_password
+            || self.connection.skips_authentication
+            || (self.session.id != SessionId::NONE && self.session.conduct.has_closed)
+            || self.connection.pending.iter().any(may_close)
+    }
+}

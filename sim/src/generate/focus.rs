@@ -1,0 +1,121 @@
+//! Generates runs that dwell on one feature or on a pair of features, and calm runs without faults.
+//!
+//! When each feature is drawn independently, a rare feature appears in few runs, and two rare features almost never
+//! meet. Here every pair is equally likely.
+
+use super::members::enable_reconfiguration;
+use super::{Feature, boost_ops, extensions};
+use crate::rng::{Purpose, Stream};
+use crate::spec::{Dist, FaultKind, Generate, Generator, HealedQuorum, RunSpec, Target};
+
+/// The share of runs, per thousand, that dwell on features, and the share of those that are calm.
+const FOCUSED_PERMILLE: u64 = 500;
+const CALM_PERMILLE: u64 = 300;
+
+/// The features, in the order in which they are applied. Those that choose the servers come first.
+const FEATURES: &[Feature] = &[
+    |s, spec| reconfigure(s, spec, "members"),
+    |s, spec| reconfigure(s, spec, "joins"),
+    observer_masters,
+    quorum_authentication,
+    client_authentication,
+    transfers,
+    slow_voters,
+    moving_clients,
+    |_, spec| spec.topology.local_sessions = true,
+    |s, spec| spec.timing.epoch_len = s.log_between(20, 200),
+    // Frequent snapshots, and learners that need one.
+    |s, spec| (spec.timing.snap_count, spec.timing.window) = (s.between(2, 20), s.between(1, 4)),
+    |_, spec| boost_ops(spec.seed, spec, &[("watch", 10), ("watching", 20), ("move", 2)]),
+    |_, spec| boost_ops(spec.seed, spec, &[("create-eph", 10), ("renew", 3), ("nap", 3)]),
+    |_, spec| boost_ops(spec.seed, spec, &[("sync", 30)]),
+    |_, spec| boost_ops(spec.seed, spec, &[("container", 10), ("ttl", 10), ("quota", 3), ("hard-quota", 5)]),
+    extensions::keeper,
+    extensions::memory_budget,
+    extensions::greedy_clients,
+];
+
+/// Returns whether the run of this seed dwells on features.
+pub(super) fn is_focused(seed: u64) -> bool {
+    Stream::new(seed, Purpose::Spec, 100).permille(FOCUSED_PERMILLE)
+}
+
+/// Adds one or two features to a run that has none of the special situations.
+pub(super) fn add(spec: &mut RunSpec) {
+    let mut s = Stream::new(spec.seed, Purpose::Spec, 101);
+    spec.checks.operator = true;
+    // The checks from the clients' side need a network and disks that are much faster than a tick.
+    spec.network.delay = Dist::Exp { min_us: s.log_between(1, 1000), mean_us: s.log_between(50, 3000) };
+    spec.disk.fsync = Dist::Exp { min_us: 50, mean_us: s.log_between(100, 3000) };
+    let chosen = [s.index(FEATURES.len()), s.index(FEATURES.len())];
+    for (_, feature) in FEATURES.iter().enumerate().filter(|(i, _)| chosen.contains(i)) {
+        feature(&mut s, spec);
+    }
+    if s.permille(CALM_PERMILLE) {
+        calm(&mut s, spec);
+    }
+}
+
+/// Removes all faults. Only an operator's commands and the clients' own moves remain, so nothing is tolerated.
+fn calm(s: &mut Stream, spec: &mut RunSpec) {
+    let faults = &mut spec.faults;
+    (faults.swarm, faults.hostile, faults.restart_after_healing) = (false, false, false);
+    faults.explicit.clear();
+    faults.generate.clear();
+    spec.checks.core = HealedQuorum::All;
+    spec.workload.generate.ops = Generate::UNTIL_HEALED;
+    spec.workload.generate.rate = s.between(10, 30) as u32;
+    transfers(s, spec);
+}
+
+fn reconfigure(s: &mut Stream, spec: &mut RunSpec, op: &str) {
+    // `joins` relies on the first three servers, which `members` may remove.
+    if !spec.topology.reconfig {
+        enable_reconfiguration(spec.seed, s, spec);
+        boost_ops(spec.seed, spec, &[(op, s.between(2, 9) as u32)]);
+    }
+}
+
+fn observer_masters(s: &mut Stream, spec: &mut RunSpec) {
+    spec.topology.observer_masters = true;
+    spec.topology.observers = spec.topology.observers.max(s.between(2, 3) as u32);
+}
+
+/// Makes servers authenticate. An extra observer has a wrong password, or does not authenticate at all.
+fn quorum_authentication(s: &mut Stream, spec: &mut RunSpec) {
+    let topology = &mut spec.topology;
+    topology.quorum_logins = true;
+    if !topology.reconfig && s.permille(700) {
+        (topology.impostor, topology.anonymous_impostor) = (true, s.permille(500));
+        topology.observers += 1;
+    }
+}
+
+fn client_authentication(s: &mut Stream, spec: &mut RunSpec) {
+    let topology = &mut spec.topology;
+    // Only the super user can reconfigure, and it authenticates with a digest.
+    topology.sasl = !topology.reconfig;
+    (topology.enforced_auth, topology.forged_tokens) = (s.permille(500), topology.sasl);
+    boost_ops(spec.seed, spec, &[("acl", 6), ("move", 3)]);
+}
+
+fn transfers(s: &mut Stream, spec: &mut RunSpec) {
+    for (kind, on, least) in [(FaultKind::HandOver, Target::Servers, 600), (FaultKind::Stop, Target::Leader, 100)] {
+        spec.faults.generate.push(Generator { on, ..Generator::new(kind, s.between(least, 3 * least)) });
+    }
+    spec.faults.generate.push(Generator::new(FaultKind::Stop, s.between(100, 300)));
+}
+
+/// Makes voters read slowly, while large writes fill the leader's queues for them.
+fn slow_voters(s: &mut Stream, spec: &mut RunSpec) {
+    let slow = Generator::new(FaultKind::SlowReceiver, s.between(600, 2400));
+    spec.faults.generate.push(Generator { on: Target::Voters, hold_ticks: [5, 60], ..slow });
+    spec.workload.generate.data_max = s.between(1000, 4000) as u32;
+    spec.limits.learner_queue = s.between(20_000, 60_000) as usize;
+}
+
+fn moving_clients(s: &mut Stream, spec: &mut RunSpec) {
+    spec.workload.generate.hasty = s.between(0, 400) as u32;
+    spec.workload.generate.lingering = s.between(0, 600) as u32;
+    boost_ops(spec.seed, spec, &[("move", 8)]);
+}

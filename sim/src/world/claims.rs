@@ -1,0 +1,73 @@
+//! Checks what a server says about itself against what the simulator knows: its active configuration (Z20) and the
+//! health of its disk (U3).
+
+use quorate_core::event::{Event, Health, Role};
+use quorate_core::peer::Peer;
+
+use super::World;
+use crate::names::server;
+use crate::spec::FaultKind;
+
+/// The znode that holds the text of the last applied reconfiguration.
+const CONFIG: &str = "/zookeeper/config";
+
+/// Returns the version in the text of a configuration.
+fn version_of(text: &[u8]) -> Option<i64> {
+    let (_, digits) = std::str::from_utf8(text).ok()?.rsplit_once("version=")?;
+    i64::from_str_radix(digits.trim(), 16).ok()
+}
+
+impl World<'_> {
+    /// Checks that server `n` has activated the last reconfiguration that it has applied, or a later one.
+    pub(super) fn check_active_configuration(&mut self, n: usize) {
+        let node = &self.nodes[n];
+        // A learner that is still synchronising counts no quorums, and gets the configuration at the end.
+        let counts_quorums = |peer: &&Peer| peer.serving() || matches!(peer.role(), Role::Looking | Role::Leading);
+        let Some(peer) = node.server().filter(counts_quorums) else { return };
+        let Some(active) = peer.config().ensemble.as_ref().filter(|_| self.spec.topology.reconfig) else { return };
+        // A reconfiguration leaves the znode's version at -1. Data that an operator wrote activates nothing.
+        let Some(znode) = peer.tree().node(CONFIG).filter(|znode| znode.stat().version == -1) else { return };
+        let committed = znode.data().unwrap_or_default();
+        let Some(version) = version_of(committed) else { return };
+        if active.version < version || (active.version == version && **active.text() != *committed) {
+            let [active, committed] = [active.text(), committed].map(String::from_utf8_lossy);
+            let happened = format!("the server's active configuration is {active:?}");
+            self.unjustified(n, "Z20", &happened, &format!("it has applied the reconfiguration to {committed:?}"));
+        }
+    }
+
+    /// Checks the configuration with which server `n` votes, and that it doubts its disk only with cause. Doubt excuses
+    /// a missed deadline, so it must not rest on the server's word alone.
+    pub(super) fn check_claims(&mut self, n: usize, event: &Event) {
+        let is_damaged = self.has_damaged_disk(n);
+        let truth = &mut self.nodes[n].ground_truth;
+        match event {
+            Event::ElectionStarted { .. } => self.check_active_configuration(n),
+            // A synchronisation replaces part of the history, and a crash can leave it incomplete.
+            Event::RoleChanged { role: Role::Following | Role::Observing, .. } => truth.may_be_incomplete = true,
+            Event::UpToDate { .. } | Event::Established { .. } => truth.needs_leader = false,
+            Event::Recovered { health, .. } => {
+                truth.needs_leader =
+                    *health != Health::Intact && self.counters.commits > 0 || *health == Health::Doubtful;
+                if *health == Health::Doubtful && !truth.may_be_incomplete && !is_damaged && !self.had_disk_error(n) {
+                    let rule = "no fault left a hole in its files, and no synchronisation was interrupted";
+                    self.unjustified(n, "U3", "recovery reports Doubtful", rule);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Records that server `n` has no more cause for doubt if it has caught up and its disk has nothing left to write.
+    pub(super) fn review_doubt(&mut self, n: usize) {
+        let node = &self.nodes[n];
+        if self.serves(n) && node.lanes.iter().all(|lane| lane.ops.is_empty()) {
+            self.nodes[n].ground_truth.may_be_incomplete = false;
+        }
+    }
+
+    fn had_disk_error(&self, n: usize) -> bool {
+        let is_here = |node: &Option<String>| node.as_deref().and_then(server) == Some(n);
+        self.faults.injected.iter().any(|fault| fault.kind == FaultKind::DiskError && is_here(&fault.node))
+    }
+}
