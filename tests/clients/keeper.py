@@ -125,8 +125,9 @@ def reads(context: Context) -> None:
         check(client.receive_frame().endswith(wire.text("/later")), "a part of a multiRead has set no watch")
 
         equal(plain.call(LIST, wire.read("/a") + b"\0").err, UNIMPLEMENTED, "a list on a plain connection")
-    equal(client.call(MULTI, multi((TRY_REMOVE, with_number("/later", -1)))).err, MARSHALLING, "a multi without the key")
-    equal(client.call(TRY_REMOVE, with_number("/later", -1)).err, UNIMPLEMENTED, "a write without the key")
+    removal = with_number("/later", -1)
+    equal(client.call(MULTI, multi((TRY_REMOVE, removal))).err, MARSHALLING, "a multi without the key")
+    equal(client.call(TRY_REMOVE, removal).err, UNIMPLEMENTED, "a write without the key")
 
 
 @test("keeper.writes")
