@@ -9,7 +9,7 @@ pub const BENCH_EXAMPLES: &str = "Examples:
   quorate bench                               measure only this binary; takes about three minutes
   quorate bench --against java --check        compare with ZooKeeper 3.9.6; exit with 1 if a threshold is missed
   quorate bench --rows get,set --rounds 3 --seconds 2 --against java
-  quorate bench --rows scale --against java   up to ten million znodes; needs minutes and 10 GB of disk and memory
+  quorate bench --rows scale --against java   up to ten million znodes; needs minutes and 11 GB of disk and memory
   quorate bench --tls --against java          compare get and set over TLS 1.3 with plaintext, and measure handshakes
   quorate bench --rows backup --rounds 3      latency with a following backup, and the time to back up and restore
   quorate bench --rows flood --check          a bystander's latency beside clients that flood the leader
