@@ -65,6 +65,12 @@ impl Disk {
     /// Starts a snapshot of the tree at `zxid`, whose tree digest is `digest`. This also rolls the log, so that old
     /// files can be purged.
     pub fn snapshot_begin(&mut self, zxid: Zxid, digest: u64, out: &mut Outbox) {
+        self.snapshot_begin_before(0, zxid, digest, out);
+    }
+
+    /// Like [`Disk::snapshot_begin`], if the caller knows of at least `unapplied` records after `zxid`. Zxids alone do
+    /// not tell their number across epochs.
+    pub(crate) fn snapshot_begin_before(&mut self, unapplied: u64, zxid: Zxid, digest: u64, out: &mut Outbox) {
         if self.dead {
             return;
         }
@@ -73,9 +79,9 @@ impl Disk {
         self.log.roll();
         // Records that are logged but not applied are not in this snapshot, so they count towards the next one.
         let ahead = if self.log.last.epoch() == zxid.epoch() { zxid.counter() } else { 0 };
+        let in_last_epoch = u64::from(self.log.last.counter().saturating_sub(ahead));
         // On an observer that keeps no log, the tree is ahead of the whole log.
-        let unapplied = if zxid > self.log.last { 0 } else { self.log.last.counter().saturating_sub(ahead) };
-        self.log.count = records.min(unapplied.into());
+        self.log.count = if zxid > self.log.last { 0 } else { records.min(unapplied.max(in_last_epoch)) };
         self.log.bytes = bytes / records.max(1) * self.log.count;
         let (log_records, log_bytes) = (records - self.log.count, bytes - self.log.bytes);
         self.randomise_snapshot_threshold();

@@ -220,7 +220,11 @@ impl Peer {
             if !self.history.is_tentative() {
                 self.disk.write_lineage((zxid, self.tree.digest()), self.history.lineage(), out);
             }
-            self.disk.snapshot_begin(zxid, self.tree.digest(), out);
+            let logged = self
+                .history
+                .after(zxid.max(self.history.floor()))
+                .take_while(|record| record.zxid <= self.disk.last_logged());
+            self.disk.snapshot_begin_before(logged.count() as u64, zxid, self.tree.digest(), out);
             self.walk = Some(SnapshotJob { zxid, since: now.mono_ms, next: now.mono_ms, complete: false });
         }
         let Some(walk) = &mut self.walk else { return };

@@ -438,8 +438,22 @@ impl Learner {
         Ok(true)
     }
 
+    /// Fails if the log has stalled, because clients would see stale data and no watch would fire
+    /// (docs/protocol/quorum.md 1, proposal-ack check).
+    fn check_log_progress(ctx: &Ctx<'_>) -> Result<(), CloseReason> {
+        if ctx.disk.writing_ms(ctx.now.mono_ms) > ctx.cfg.timing.tick_ms * ctx.cfg.timing.sync_limit {
+            return Err(CloseReason::Timeout("a write to the transaction log has taken longer than syncLimit"));
+        }
+        Ok(())
+    }
+
     fn on_broadcast_packet(&mut self, p: &Packet<'_>, ctx: &mut Ctx<'_>) -> Result<(), CloseReason> {
-        match PacketKind::of(p.kind) {
+        let packet = PacketKind::of(p.kind);
+        // On a slow link, the next PING can be far behind a backlog of proposals.
+        if matches!(packet, PacketKind::Proposal | PacketKind::Inform) && self.is_up() {
+            Self::check_log_progress(ctx)?;
+        }
+        match packet {
             PacketKind::Proposal => self.on_proposal(p, ctx)?,
             PacketKind::Inform => self.on_inform(p, ctx)?,
             PacketKind::Commit => self.commit(p.zxid, None, ctx)?,
@@ -453,12 +467,7 @@ impl Learner {
                 ctx.effects.push(Effect::UpToDate);
             }
             PacketKind::Ping if self.is_synced() => {
-                let limit = ctx.cfg.timing.tick_ms * ctx.cfg.timing.sync_limit;
-                if ctx.disk.writing_ms(ctx.now.mono_ms) > limit {
-                    // Clients would see stale data and no watch would fire (docs/protocol/quorum.md 1, proposal-ack
-                    // check).
-                    return Err(CloseReason::Timeout("a write to the transaction log has taken longer than syncLimit"));
-                }
+                Self::check_log_progress(ctx)?;
                 let mut touches = self.touches.drain();
                 if ctx.cfg.mutants.has(Planted::ObserverKeepsQuietAboutSessions) && self.kind() == MemberKind::Observer
                 {
