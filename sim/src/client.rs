@@ -321,9 +321,13 @@ impl Client {
         let listed = self.agenda.listed.iter().map(|(due, op)| (*due, op));
         !self.is_gone() && given.chain(listed).any(|(due, op)| due <= then && op.kind.is_write())
     }
-    /// Returns when the oldest outstanding request was sent, if the client is connected and awake.
+    /// Returns since when the oldest outstanding request has been next in line, if the client is connected and awake.
     pub(crate) fn waits_since(&self) -> Option<Micros> {
-        self.connection.pending.front().filter(|_| self.is_attentive()).map(|pending| pending.at)
+        self.connection
+            .pending
+            .front()
+            .filter(|_| self.is_attentive())
+            .map(|pending| pending.at.max(self.connection.last_reply))
     }
     /// Returns whether the client has finished.
     pub(crate) fn is_gone(&self) -> bool {
@@ -516,7 +520,7 @@ impl Client {
             _ => {}
         }
         let closes = matches!(op.kind, Kind::Close | Kind::Renew);
-        self.session.conduct.has_closed |= closes;
+        self.session.conduct.may_have_ended |= closes;
         let xid = if closes { self.take_closing_xid() } else { self.take_xid() };
         self.send(xid, |out| op.encode(out), ctx);
         if let Some(sent) = self.connection.pending.back_mut() {

@@ -19,13 +19,13 @@ mod service;
 mod timeouts;
 
 use crate::setup;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use quorate_core::config::{Configuration, PeerConfig};
 use quorate_core::event::{Action, Dir, Event, FileName, Health, Input, Outbox, Payload, Port, Role};
-use quorate_core::ids::{Epoch, Zxid};
+use quorate_core::ids::{Epoch, SessionId, Zxid};
 use quorate_core::peer::Peer;
 use quorate_core::sasl::CredentialStore;
 
@@ -134,6 +134,8 @@ pub(crate) struct World<'a> {
     fairness: fairness::Fairness,
     service: service::Service,
     commands: commands::Commands,
+    /// The sessions that a leader has declared expired.
+    expired: BTreeSet<SessionId>,
     /// The server whose code is running, so that a panic can be attributed to it.
     running: Option<usize>,
     between: Option<crate::StepCallback<'a>>,
@@ -200,6 +202,7 @@ impl<'a> World<'a> {
             fairness: fairness::Fairness::new(spec),
             service: service::Service::new(spec),
             commands: commands::Commands::default(),
+            expired: BTreeSet::new(),
             leadership: Leadership {
                 count: 0,
                 epoch_len: setup::epoch_len(spec),
@@ -614,7 +617,10 @@ impl<'a> World<'a> {
     fn event(&mut self, n: usize, event: &Event) {
         match event {
             Event::Decided(_) => self.counters.commits += 1,
-            Event::SessionExpired { session, .. } => self.check_expiry(n, *session),
+            Event::SessionExpired { session, .. } => {
+                self.expired.insert(*session);
+                self.check_expiry(n, *session);
+            }
             Event::Elected { .. } => self.nodes[n].elected_at = self.now,
             Event::Proposed { zxid, .. } if zxid.counter() == self.leadership.epoch_len => {
                 self.leadership.disrupted_at = self.now;

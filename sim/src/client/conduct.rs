@@ -11,8 +11,8 @@ use crate::time::Micros;
 /// What a client has done in its current session that a server may react to later.
 #[derive(Debug, Default)]
 pub(super) struct Conduct {
-    /// Whether it has sent closeSession.
-    pub(super) has_closed: bool,
+    /// Whether it has sent closeSession, or has the session from a read-only server, which no other server knows.
+    pub(super) may_have_ended: bool,
     /// Whether it has left a handshake unanswered or kept an old connection. Another server may then take the session.
     pub(super) may_have_moved: bool,
 }
@@ -43,11 +43,11 @@ impl Client {
     /// Returns what the client is waiting for, and since when that has been next in line.
     pub(crate) fn awaited(&self) -> Option<(&'static str, Micros)> {
         let connection = &self.connection;
-        match connection.pending.front() {
+        match self.waits_since() {
             _ if self.state == State::Handshake && !self.paused => Some(("its handshake", connection.last_received)),
             // A server delays its reply to a failed authentication.
             _ if !self.is_attentive() || connection.login.is_in_progress() => None,
-            Some(oldest) => Some(("a request", oldest.at.max(connection.last_reply))),
+            Some(since) => Some(("a request", since)),
             None => (connection.pings > 0).then(|| ("a ping", connection.last_sent.max(connection.last_received))),
         }
     }
@@ -66,7 +66,7 @@ impl Client {
         };
         self.connection.wrong_password
             || self.connection.skips_authentication
-            || (self.session.id != SessionId::NONE && self.session.conduct.has_closed)
+            || (self.session.id != SessionId::NONE && self.session.conduct.may_have_ended)
             || self.connection.pending.iter().any(may_close)
     }
 }

@@ -123,7 +123,7 @@ impl Client {
         }
         let fresh = self.session.id == SessionId::NONE;
         if fresh {
-            self.session.conduct = Conduct::default();
+            self.session.conduct = Conduct { may_have_ended: response.read_only == Some(true), ..Conduct::default() };
         }
         self.session.id = response.session;
         self.session.password = response.password;

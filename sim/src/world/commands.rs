@@ -55,7 +55,7 @@ impl World<'_> {
             if self.steady_since(n).is_some() {
                 self.commands.shutdowns.push((n, self.nodes[n].incarnation, self.now));
             }
-            self.mark_troubled(n);
+            self.observe_stop(n);
         }
         if leads || !stop {
             self.interrupt_service(self.planned_change_time());

@@ -452,7 +452,7 @@ impl World<'_> {
         let (c, at) =
             self.clients.iter().enumerate().find_map(|(c, client)| Some((c, client.waits_since().filter(is_late)?)))?;
         let text = format!(
-            "client {} got no response to a request sent at {} ms, although the healed quorum is healthy",
+            "client {} has waited for a response since {} ms, although the healed quorum is healthy",
             c + 1,
             at / 1000
         );

@@ -4,8 +4,6 @@
 //! *steady*: no healthy server stops serving, and a healthy client of such a server gets prompt answers and keeps its
 //! connection and its session. A review runs twice per tick and costs O(hosts).
 
-use std::collections::BTreeSet;
-
 use quorate_core::error::CloseReason;
 use quorate_core::event::{Event, Role};
 use quorate_core::ids::{Epoch, LinkId, SessionId};
@@ -41,7 +39,8 @@ pub(super) struct Service {
     disturbed_at: Micros,
     /// The time from which service is steady.
     steady_from: Micros,
-    /// For each server, the last time that it was seen serving, and the last time that it was not.
+    /// For each server, the last time that it was seen serving or using its disk, and the last time that it did not
+    /// serve.
     served_at: Vec<Micros>,
     unserved_at: Vec<Micros>,
     /// For each client, its connection and the time since which it has been attentive there.
@@ -51,7 +50,6 @@ pub(super) struct Service {
     /// The lowest epoch whose leader has no reason to step down. A leader does so when it meets a server that has
     /// accepted a later epoch, and at the first write after its zxids are used up.
     lasting_epoch: Epoch,
-    expired: BTreeSet<SessionId>,
 }
 
 impl Service {
@@ -70,7 +68,6 @@ impl Service {
             attentive: vec![None; clients],
             proposed: Vec::new(),
             lasting_epoch: 0,
-            expired: BTreeSet::new(),
         }
     }
 }
@@ -121,15 +118,23 @@ impl World<'_> {
         let (now, servers) = (self.now, 0..self.nodes.len());
         let troubled = || servers.clone().filter(|n| !self.is_healthy(*n)).filter_map(|n| self.nodes[n].server());
         let is_disturbed = troubled().next().is_some();
-        let has_quorum = self.are_quorum(|n| self.is_healthy(n)) && troubled().all(|peer| peer.role() != Role::Leading);
         let leader = self.established_leader().and_then(|n| self.nodes[n].server());
+        let healthy: Vec<usize> = servers.clone().filter(|n| self.is_healthy(*n)).collect();
+        // As for L1, too few of the healthy servers may be able to trust their disks.
+        let has_quorum = self.are_quorum(|n| self.is_healthy(n))
+            && troubled().all(|peer| peer.role() != Role::Leading)
+            && (leader.is_some() || self.monitor.check().excuse(&healthy).is_none());
+        // A reconfiguration may count on an observer, which cannot acknowledge it without an election.
+        let is_change_at_risk = !self.service.proposed.is_empty() && healthy.len() < self.nodes.len();
         let is_steady = leader.is_some_and(|peer| peer.epoch() >= self.service.lasting_epoch)
+            && !is_change_at_risk
             && self.are_quorum(|n| self.is_healthy(n) && self.serves(n));
         // An observer depends on its master, which can be any follower.
-        let lacks_master = self.spec.topology.observer_masters && servers.clone().any(|n| !self.is_healthy(n));
+        let lacks_master = self.spec.topology.observer_masters && healthy.len() < self.nodes.len();
         for n in servers {
             let is_observer = self.operator.voters().group_and_weight(n).is_none();
-            if self.serves(n) {
+            // A synchronisation may take long in small chunks. L2 catches one that never ends.
+            if self.serves(n) || self.nodes[n].lanes.iter().any(|lane| !lane.ops.is_empty()) {
                 self.service.served_at[n] = now;
             }
             let has_old_leader = self.nodes[n].server().is_some_and(|peer| peer.epoch() < self.service.lasting_epoch);
@@ -250,10 +255,7 @@ impl World<'_> {
                 }
                 self.service.unserved_at[n] = self.now;
             }
-            Event::SessionExpired { session, .. } => {
-                self.service.expired.insert(*session);
-                self.check_steady_expiry(n, *session);
-            }
+            Event::SessionExpired { session, .. } => self.check_steady_expiry(n, *session),
             _ => {}
         }
     }
@@ -307,7 +309,7 @@ impl World<'_> {
         let is_throttled = limits.requests > 0 && limits.drop_late;
         client.has_provoked_close()
             || (self.spec.topology.local_sessions && may_be_idle)
-            || self.service.expired.contains(&client.session())
+            || self.expired.contains(&client.session())
             || (!client.is_attached() && may_refuse)
             || match why {
                 // L6 and L10 check these.
