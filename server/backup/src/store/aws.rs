@@ -2,8 +2,8 @@
 //!
 //! No metadata service is ever asked: a backup must not go wherever a machine's role happens to allow.
 
+use std::env;
 use std::path::PathBuf;
-use std::{env, fs};
 
 use quorate_support::input::{self, Limit};
 
