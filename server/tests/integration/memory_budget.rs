@@ -1,4 +1,7 @@
 //! The keys of the memory budget, and the bounds and counters of metrics. `tests/clients/overload/memory.py` fills servers.
+//!
+//! A build with the `mutants` feature refuses to serve.
+#![cfg(not(feature = "mutants"))]
 
 use std::fs;
 
