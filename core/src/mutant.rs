@@ -360,7 +360,7 @@ planted! {
     /// The leader sends a learner the records of a log file that begins later than its name says.
     Q91 LogReaderIgnoresFileName,
     /// An observer does not report the activity of its sessions.
-    Q92 ObserverKeepsQuietAboutSessions,
+    Q92 ObserverOmitsSessionActivity,
     /// A leader transfer ignores which server was requested.
     Q93 TransferIgnoresRequestedServer,
     /// Recovery does not activate the configuration in the snapshot.

@@ -65,12 +65,12 @@ impl Disk {
     /// Starts a snapshot of the tree at `zxid`, whose tree digest is `digest`. This also rolls the log, so that old
     /// files can be purged.
     pub fn snapshot_begin(&mut self, zxid: Zxid, digest: u64, out: &mut Outbox) {
-        self.snapshot_begin_before(0, zxid, digest, out);
+        self.snapshot_begin_with_unapplied(0, zxid, digest, out);
     }
 
     /// Like [`Disk::snapshot_begin`], if the caller knows of at least `unapplied` records after `zxid`. Zxids alone do
     /// not tell their number across epochs.
-    pub(crate) fn snapshot_begin_before(&mut self, unapplied: u64, zxid: Zxid, digest: u64, out: &mut Outbox) {
+    pub(crate) fn snapshot_begin_with_unapplied(&mut self, unapplied: u64, zxid: Zxid, digest: u64, out: &mut Outbox) {
         if self.dead {
             return;
         }

@@ -4,7 +4,7 @@
 //! *work*, in units of the cost of sending one byte. A connection that has spent its budget joins a queue, and each
 //! [`Front::give_turn`] serves one connection from that queue. Its requests wait unparsed in the meantime.
 //!
-//! Some steps cannot be divided, and a write takes several turns. After a long turn the queue therefore *rests*, so
+//! Some steps cannot be divided, and a write takes several turns. The queue is therefore paused after a long turn, so
 //! that a small request waits for one long step and not for several in a row.
 
 use alloc::collections::VecDeque;
@@ -36,8 +36,8 @@ const CROWDED_DIVISOR: usize = 16;
 const MIN_ALLOWANCE: usize = 4096;
 /// A turn is long if it takes this many ms.
 const LONG_TURN_MS: Millis = 10;
-/// The length of a rest in ms, which is enough to commit a write.
-const REST_MS: Millis = 4;
+/// The length of a pause in ms, which is enough to commit a write.
+const PAUSE_MS: Millis = 4;
 /// The size in bytes of the multis in flight at which further multis wait. All transactions of one fsync are applied
 /// together, and every other write waits for them.
 const MAX_MULTI_BYTES: usize = 256 << 10;
@@ -54,10 +54,10 @@ pub(super) struct Turns {
     spent: usize,
     /// The time of this turn's first input.
     began: Option<Millis>,
-    /// The end of the current rest, during which every turn counts as crowded.
-    rest_until: Option<Millis>,
-    /// Whether the queue has not been served since the last rest began. It would starve if long turns renewed the rest.
-    has_rested: bool,
+    /// The end of the current pause, during which every turn counts as crowded.
+    paused_until: Option<Millis>,
+    /// Whether the queue has not been served since the last pause began. Renewing the pause would starve it.
+    is_turn_owed: bool,
     /// The slots of the connections that have spent work in this turn.
     spenders: Vec<usize>,
     /// The connections that wait for a turn, oldest first.
@@ -79,7 +79,7 @@ impl Turns {
     /// budget could otherwise make a turn arbitrarily long.
     pub(super) fn crowded_allowance(&self, link: LinkId) -> Option<usize> {
         let budget = self.budget?;
-        let is_crowded = self.spent / CROWDED_BUDGETS >= budget || self.rest_until.is_some();
+        let is_crowded = self.spent / CROWDED_BUDGETS >= budget || self.paused_until.is_some();
         (is_crowded && self.current != Some(link)).then(|| (budget / CROWDED_DIVISOR).max(MIN_ALLOWANCE))
     }
 
@@ -111,7 +111,7 @@ impl Front {
     pub fn begin_turn(&mut self, now: Millis) {
         if self.turns.began.is_none() {
             self.turns.began = Some(now);
-            self.turns.rest_until.take_if(|until| *until <= now);
+            self.turns.paused_until.take_if(|until| *until <= now);
         }
     }
 
@@ -119,8 +119,8 @@ impl Front {
     pub fn end_turn(&mut self, now: Millis, cfg: &PeerConfig) {
         let turns = &mut self.turns;
         let was_long = turns.began.take().is_some_and(|began| now - began >= LONG_TURN_MS);
-        if was_long && (!turns.has_rested || turns.queue.is_empty()) {
-            (turns.rest_until, turns.has_rested) = (Some(now + REST_MS), true);
+        if was_long && (!turns.is_turn_owed || turns.queue.is_empty()) {
+            (turns.paused_until, turns.is_turn_owed) = (Some(now + PAUSE_MS), true);
         }
         let is_unlimited = cfg.mutants.has(Planted::TurnWithoutBudget);
         self.turns.budget = Some(if is_unlimited { usize::MAX } else { cfg.limits.fairness.turn_work.max(1) });
@@ -138,21 +138,21 @@ impl Front {
         !self.turns.queue.is_empty()
     }
 
-    /// Returns the time in ms before which [`Front::give_turn`] serves nobody, if the queue is resting.
+    /// Returns the time in ms until which the queue of waiting connections is paused, if it is.
     #[must_use]
-    pub const fn rests_until(&self) -> Option<Millis> {
-        self.turns.rest_until
+    pub const fn paused_until(&self) -> Option<Millis> {
+        self.turns.paused_until
     }
 
     /// Gives a new budget to the connection that has waited longest for one, and serves it.
     pub fn give_turn(&mut self, ctx: &mut FrontCtx<'_>) {
-        self.turns.rest_until.take_if(|until| *until <= ctx.now.mono_ms);
-        while self.turns.rest_until.is_none()
+        self.turns.paused_until.take_if(|until| *until <= ctx.now.mono_ms);
+        while self.turns.paused_until.is_none()
             && let Some(link) = self.turns.queue.pop_front()
         {
             let Some(slot) = self.slot(link) else { continue };
             self.conns[slot].spent = 0;
-            (self.turns.current, self.turns.has_rested) = (Some(link), false);
+            (self.turns.current, self.turns.is_turn_owed) = (Some(link), false);
             self.end_wait(slot, ctx);
             self.turns.current = None;
             return self.resume_blocked(ctx);

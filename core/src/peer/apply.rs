@@ -224,7 +224,7 @@ impl Peer {
                 .history
                 .after(zxid.max(self.history.floor()))
                 .take_while(|record| record.zxid <= self.disk.last_logged());
-            self.disk.snapshot_begin_before(logged.count() as u64, zxid, self.tree.digest(), out);
+            self.disk.snapshot_begin_with_unapplied(logged.count() as u64, zxid, self.tree.digest(), out);
             self.walk = Some(SnapshotJob { zxid, since: now.mono_ms, next: now.mono_ms, complete: false });
         }
         let Some(walk) = &mut self.walk else { return };

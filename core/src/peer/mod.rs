@@ -280,7 +280,7 @@ impl Peer {
         let mut consider = |at: Option<Millis>| next = next.min(at.unwrap_or(i64::MAX));
         consider(self.front.next_deadline());
         // Client work that was put off continues only on a tick, so other inputs never wait for it.
-        consider(self.front.needs_turn().then(|| self.front.rests_until().unwrap_or(self.started_ms)));
+        consider(self.front.needs_turn().then(|| self.front.paused_until().unwrap_or(self.started_ms)));
         consider(self.watches.has_retired().then_some(self.started_ms));
         consider(self.disk.next_deadline());
         consider(self.snapshot_deadline());

@@ -469,8 +469,7 @@ impl Learner {
             PacketKind::Ping if self.is_synced() => {
                 Self::check_log_progress(ctx)?;
                 let mut touches = self.touches.drain();
-                if ctx.cfg.mutants.has(Planted::ObserverKeepsQuietAboutSessions) && self.kind() == MemberKind::Observer
-                {
+                if ctx.cfg.mutants.has(Planted::ObserverOmitsSessionActivity) && self.kind() == MemberKind::Observer {
                     touches.clear();
                 }
                 self.send(ctx, kind::PING, p.zxid, Some(&touches));
