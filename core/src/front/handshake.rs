@@ -230,6 +230,7 @@ impl Front {
     fn serve(&mut self, slot: usize, read_only: Option<bool>, ctx: &mut FrontCtx<'_>) {
         let conn = &mut self.conns[slot];
         conn.stage = Stage::Live;
+        conn.seen = ctx.tree.last_zxid();
         let response = ConnectResponse {
             timeout: conn.timeout,
             session: conn.session,

@@ -68,10 +68,6 @@ impl Peer {
 
     pub(super) fn start_election(&mut self, now: Now, out: &mut Outbox) {
         self.assert_vote_matches_disk();
-        // A sync that ended after its snapshot has left a tree whose reconfigurations are not in the log.
-        if !self.cfg.mutants.has(Planted::SnapshotOfFailedSyncKeepsOldMembers) {
-            self.adopt_configuration_of_tree(out);
-        }
         self.state = State::Looking { since: now.mono_ms, read_only: false };
         self.past.elections += 1;
         self.past.next_election_at = None;
@@ -317,6 +313,9 @@ impl Peer {
         self.syncs.clear();
         if reload {
             self.reload(out);
+        } else if !self.cfg.mutants.has(Planted::SnapshotOfFailedSyncKeepsOldMembers) {
+            // A sync that ended after its snapshot has left a tree whose reconfigurations are not in the log.
+            self.adopt_configuration_of_tree(out);
         }
     }
 
