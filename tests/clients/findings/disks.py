@@ -86,7 +86,8 @@ def stored_data(context: Context) -> None:
 @test("findings.A3")
 def read_back(context: Context) -> None:
     """whatever a request may bring is read back, also by a server with a smaller jute.maxbuffer"""
-    servers = context.ensemble(1, **{"jute.maxbuffer": 8 << 20, "snapCount": 10, "preAllocSize": 64})
+    raised = {"jute.maxbuffer": 8 << 20, "quorate.limits.pathBytes": 0, "quorate.limits.aclEntries": 0}
+    servers = context.ensemble(1, **raised, snapCount=10, preAllocSize=64)
     server = servers.servers[0]
     servers.start()
     entries = [struct.pack(">i", 31) + wire.text("digest") + wire.text(f"u{i}:x") for i in range(70_000)]
@@ -103,7 +104,8 @@ def read_back(context: Context) -> None:
         client.close()
     until("a snapshot", lambda: "snapshot.0" != max(f.name for f in (server.data / "version-2").glob("snapshot.*")))
     stop(servers)
-    del servers.settings["jute.maxbuffer"]
+    for key in raised:
+        del servers.settings[key]
     server.configure(servers.settings, [])
     servers.start()
     with wire.Client(server.client_port) as client:
