@@ -373,6 +373,14 @@ planted! {
     Q97 IdleConnectionClosedEarly,
     /// A learner whose sync ends after the snapshot votes with the configuration that it had before.
     Q98 SnapshotOfFailedSyncKeepsOldMembers,
+    /// A server adopts the round 0 that ZooKeeper reports after a reconfiguration, and stops answering votes.
+    Q99 RoundZeroIsAdopted,
+    /// An observer master lets commits overtake the response to a ZooKeeper observer's `sync`.
+    Q100 RelayedSyncIsUnordered,
+    /// A learner acknowledges NEWLEADER without storing the configuration in it.
+    Q101 ConfigurationOfNewLeaderIsNotStored,
+    /// A standalone server that has used up its zxids logs in the next epoch without recording that epoch.
+    Q102 StandaloneEpochIsNotRecorded,
 }
 
 /// The former name of [`Planted`].

@@ -1,4 +1,4 @@
-//! Extracts a server's votes for itself from the bytes that it sends on an election connection, for Z16.
+//! Extracts a server's votes from the bytes that it sends on an election connection.
 //!
 //! The bytes are parsed here (docs/protocol/quorum.md 2), because the codec in `core` is itself under test.
 
@@ -6,6 +6,8 @@ use quorate_core::ids::{Epoch, Sid, Zxid};
 
 /// The size in bytes of the fields after a frame's length: state, leader, zxid, round and epoch.
 const HEAD: usize = 36;
+/// The size above which bytes are not a frame, but a configuration text or an authentication packet.
+const FRAME_MAX: usize = 1 << 19;
 
 fn number<const N: usize>(bytes: &[u8], at: usize) -> Option<[u8; N]> {
     bytes.get(at..at.checked_add(N)?)?.try_into().ok()
@@ -19,23 +21,37 @@ fn length(bytes: &[u8], at: usize) -> Option<usize> {
     usize::try_from(i32::from_be_bytes(number(bytes, at)?)).ok()
 }
 
-/// Returns the zxid and epoch of each vote in which a LOOKING server votes for itself. `bytes` must start with a frame
-/// or with the connection's handshake. The configuration text at the end of the last frame may be missing.
-pub(crate) fn own_votes(bytes: &[u8], sid: Sid) -> impl Iterator<Item = (Zxid, Epoch)> {
+/// The fixed-size fields of a notification.
+pub(crate) struct Ballot {
+    pub(crate) is_looking: bool,
+    leader: Sid,
+    zxid: Zxid,
+    epoch: Epoch,
+    /// The offset of the round in the bytes.
+    pub(crate) round_at: usize,
+}
+
+/// Returns the notifications in `bytes`, which must start with a frame or with the connection's handshake. The
+/// configuration text at the end of the last frame may be missing.
+pub(crate) fn all(bytes: &[u8]) -> impl Iterator<Item = Ballot> {
     let has_handshake = long(bytes, 0).is_some_and(|version| version < 0);
     let mut at = if has_handshake { length(bytes, 16).map_or(bytes.len(), |address| 20 + address) } else { 0 };
     std::iter::from_fn(move || {
-        loop {
-            let frame = at + 4;
-            let size = length(bytes, at).filter(|size| *size >= HEAD)?;
-            let (looking, leader) = (length(bytes, frame)? == 0, long(bytes, frame + 4)?);
-            let (zxid, epoch) = (long(bytes, frame + 12)?, long(bytes, frame + 28)?);
-            at = frame + size;
-            if looking && leader == sid.0 {
-                return Some((Zxid(zxid), epoch));
-            }
-        }
+        let frame = at + 4;
+        at = frame + length(bytes, at).filter(|size| (HEAD..=FRAME_MAX).contains(size))?;
+        Some(Ballot {
+            is_looking: length(bytes, frame)? == 0,
+            leader: Sid(long(bytes, frame + 4)?),
+            zxid: Zxid(long(bytes, frame + 12)?),
+            epoch: long(bytes, frame + 28)?,
+            round_at: frame + 20,
+        })
     })
+}
+
+/// Returns the zxid and epoch of each vote in which a LOOKING server votes for itself.
+pub(crate) fn own_votes(bytes: &[u8], sid: Sid) -> impl Iterator<Item = (Zxid, Epoch)> {
+    all(bytes).filter(move |ballot| ballot.is_looking && ballot.leader == sid).map(|ballot| (ballot.zxid, ballot.epoch))
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@ mod availability;
 mod extensions;
 mod focus;
 mod members;
+mod procedures;
 
 use quorate_core::event::Port;
 

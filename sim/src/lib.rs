@@ -56,6 +56,7 @@ pub mod spec;
 mod time;
 pub mod workload;
 mod world;
+mod zookeeper;
 
 /// Runs custom state machines in place of servers.
 pub mod machine {

@@ -166,6 +166,16 @@ pub enum Obs<'a> {
         /// The text of the proposed configuration.
         text: &'a [u8],
     },
+    /// A server is starting without an ensemble.
+    Standalone {
+        /// The index of the server.
+        node: usize,
+    },
+    /// An operator is changing the servers' files from one list of the first servers to another, or has finished.
+    Scaling {
+        /// The old and the new number of voters. They are equal between two changes.
+        sizes: [usize; 2],
+    },
     /// A fault was injected and found a target.
     Fault(&'a FaultSpec),
     /// The run has left the fault model. From now on, servers are only required never to return wrong data.

@@ -50,6 +50,10 @@ pub(crate) enum SimEvent {
     Flap { node: u32, on: bool },
     /// An explicit client operation is due.
     Operation(u32),
+    /// The operator who scales the ensemble looks at the servers.
+    Scale,
+    /// An operator runs `quorate members force`.
+    ForceMembers,
     /// The fault period ends.
     Heal,
     /// The periodic liveness check runs.

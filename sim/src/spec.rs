@@ -115,6 +115,16 @@ pub struct Topology {
     /// Whether SASL clients sometimes send a response whose proof is missing or wrong.
     #[serde(skip_deserializing, skip_serializing_if = "is_default")]
     pub forged_tokens: bool,
+    /// The names of the servers that behave as ZooKeeper's. Schema 1 cannot express this, nor the next two fields.
+    #[serde(skip_deserializing, skip_serializing_if = "is_default")]
+    pub zookeeper: Vec<String>,
+    /// The sizes that an operator gives the ensemble in turn, by editing the servers' files. The first is the initial
+    /// size, and 1 is a standalone server.
+    #[serde(skip_deserializing, skip_serializing_if = "is_default")]
+    pub scaling: Vec<u32>,
+    /// Whether an operator continues from one server with `quorate members force`, halfway through the fault period.
+    #[serde(skip_deserializing, skip_serializing_if = "is_default")]
+    pub forced_members: bool,
     /// The groups of a hierarchical quorum, each written as `s1,s2,s3`. A quorum needs a majority of the weight in a
     /// majority of the groups. If the list is empty, a quorum is a simple majority of the voters.
     pub groups: Vec<String>,
@@ -153,6 +163,9 @@ impl Default for Topology {
             xid64_clients: 0,
             keeper_writes: false,
             greedy_clients: 0,
+            zookeeper: Vec::new(),
+            scaling: Vec::new(),
+            forced_members: false,
             anonymous_impostor: false,
             forged_tokens: false,
             groups: Vec::new(),

@@ -5,6 +5,7 @@ mod auth;
 mod claims;
 mod clients;
 mod commands;
+mod disaster;
 mod disks;
 mod external_conns;
 mod fairness;
@@ -12,9 +13,12 @@ mod faults;
 mod healing;
 mod health;
 mod leftovers;
+mod lifecycle;
 mod links;
 mod member_files;
+mod mixed;
 mod operator;
+mod scaling;
 mod service;
 mod timeouts;
 
@@ -24,9 +28,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use quorate_core::config::{Configuration, PeerConfig};
-use quorate_core::event::{Action, Dir, Event, FileName, Health, Input, Outbox, Payload, Port, Role};
+use quorate_core::event::{Action, Dir, Event, FileName, Health, Input, Payload, Port, Role};
 use quorate_core::ids::{Epoch, SessionId, Zxid};
-use quorate_core::peer::Peer;
 use quorate_core::sasl::CredentialStore;
 
 use crate::Options;
@@ -51,9 +54,6 @@ use crate::time::NEVER;
 use crate::world::faults::FaultState;
 use crate::world::healing::Progress;
 pub(crate) use external_conns::ExternalConn;
-
-/// The delay in µs before a server that exited by itself is restarted.
-const RESTART_DELAY_US: Micros = 500_000;
 
 /// Shared buffers above this size in bytes are hashed only once, because a configuration of a thousand servers is sent
 /// to all of them.
@@ -130,6 +130,9 @@ pub(crate) struct World<'a> {
     pub(crate) counters: Counters,
     pub(crate) leadership: Leadership,
     operator: operator::Operator,
+    scaling: Option<scaling::Scaling>,
+    disaster: disaster::Disaster,
+    mixed: mixed::Mixed,
     erasure: Erasure,
     fairness: fairness::Fairness,
     service: service::Service,
@@ -198,6 +201,9 @@ impl<'a> World<'a> {
             },
             counters: Counters::default(),
             operator: operator::Operator::new(spec),
+            scaling: scaling::Scaling::new(spec),
+            disaster: disaster::Disaster::default(),
+            mixed: mixed::Mixed::new(spec),
             erasure: Erasure::default(),
             fairness: fairness::Fairness::new(spec),
             service: service::Service::new(spec),
@@ -239,6 +245,7 @@ impl<'a> World<'a> {
     fn prepare(&mut self) {
         self.boot_all();
         self.schedule_faults();
+        self.schedule_procedures();
         for c in 0..self.clients.len() {
             self.schedule_client(c);
         }
@@ -316,6 +323,8 @@ impl<'a> World<'a> {
             SimEvent::Lost(i) => self.notify_lost(i),
             SimEvent::Gone(conn) => self.hang_up(conn, 0, true),
             SimEvent::Operation(i) => self.operation(i as usize),
+            SimEvent::Scale => self.continue_scaling(),
+            SimEvent::ForceMembers => self.force_members(),
             SimEvent::Heal => self.heal(),
             SimEvent::CheckLiveness => self.check_liveness(),
         }
@@ -363,55 +372,6 @@ impl<'a> World<'a> {
             reached: self.monitor.coverage.take().map(|r| r.reached),
             tail: self.monitor.take_tail(),
         }
-    }
-
-    /// Starts a server's process.
-    pub(crate) fn boot(&mut self, n: usize, incarnation: u32) {
-        let node = &mut self.nodes[n];
-        if node.incarnation != incarnation || node.is_up() || !node.booting {
-            return;
-        }
-        node.booting = false;
-        let rebooted = !node.power;
-        node.power = true;
-        if rebooted {
-            node.clock.reboot(self.now);
-        }
-        let switches = self.nodes[n].features.clone();
-        let digests = switches.tree_digest;
-        let members = self.nodes[n].members.clone().unwrap_or_else(|| self.ensemble.clone());
-        let cfg = setup::peer_config(self.spec, &members, n, self.nodes[n].identity, incarnation, switches);
-        let cfg = match self.config_overrides.get(n) {
-            Some(config_overrides) => {
-                let PeerConfig { storage, seed, trace, mutants, .. } = cfg;
-                PeerConfig { storage, seed, trace, mutants, ..config_overrides.clone() }
-            }
-            None => cfg,
-        };
-        let node = &mut self.nodes[n];
-        if let Some(own) = members.member(cfg.sid) {
-            node.bind(Port::Quorum, &own.quorum);
-            node.bind(Port::Election, &own.election);
-        }
-        let (now, script) = (node.clock.now(self.now), node.script.take());
-        let cfg = PeerConfig { proposed: node.proposed.clone(), ..cfg };
-        self.erasure.started(n);
-        self.monitor.observe(Obs::Started { node: n, digests });
-        if let Some(proposed) = &cfg.proposed {
-            self.monitor.observe(Obs::FoundProposed { node: n, text: proposed.text() });
-        }
-        self.record_active_faults();
-        self.monitor.digest.number(self.now ^ 0xb007 ^ ((n as u64) << 48));
-        self.running = Some(n);
-        let mut process = script.map_or_else(|| Process::Server(Box::new(Peer::new(cfg, now))), Process::Script);
-        if self.spec.network.typed {
-            self.nodes[n].out = Outbox::with_messages();
-        }
-        process.start(now, &mut self.nodes[n].out);
-        self.nodes[n].process = Some(process);
-        self.running = None;
-        self.end_turn(n);
-        self.retry_stalled();
     }
 
     /// Passes one input to a server and executes the resulting actions.
@@ -604,13 +564,7 @@ impl<'a> World<'a> {
             }
             Action::Event(Event::Login(step)) => self.start_auth_step(n, step),
             Action::Event(event) => self.event(n, event),
-            Action::Halt(halt) => {
-                let again = self.nodes[n].server().is_some() && !self.nodes[n].active_faults.stays_down;
-                self.stop(n, Down::Halt(halt));
-                if again {
-                    self.boot_after(n, RESTART_DELAY_US);
-                }
-            }
+            Action::Halt(halt) => self.stop_and_restart(n, Down::Halt(halt)),
         }
     }
 
@@ -653,6 +607,7 @@ impl<'a> World<'a> {
             _ => {}
         }
         self.operator.observe(event);
+        self.mixed.observe(n, event);
         if self.spec.topology.next_files {
             self.write_proposed(n, event);
         }
@@ -678,68 +633,6 @@ impl<'a> World<'a> {
                 self.monitor.observe(Obs::Unkept { node: n, invariant: "Z14", event, lacks: &hole });
             }
             self.monitor.observe(Obs::Mended { node: n });
-        }
-    }
-
-    /// Reports the disk operations in progress that will never complete.
-    fn report_unfinished_disk_ops(&mut self, n: usize) {
-        let Some(reporter) = &mut self.monitor.reporter else { return };
-        for lane in &self.nodes[n].lanes {
-            if let (Some(_), Some((_, op))) = (lane.due, lane.ops.front()) {
-                reporter.disk_interrupted(self.now, lane.began, n, op);
-            }
-        }
-    }
-
-    /// Stops a server's process. The caller must schedule a [`SimEvent::Boot`] if the server should restart.
-    pub(crate) fn stop(&mut self, n: usize, how: Down<'_>) {
-        let node = &mut self.nodes[n];
-        if !node.is_up() {
-            return;
-        }
-        self.report_unfinished_disk_ops(n);
-        self.abandon_turn(n);
-        self.observe_stop(n);
-        let node = &mut self.nodes[n];
-        self.monitor.digest.number(self.now ^ 0xdead ^ ((n as u64) << 48));
-        let held = node.end();
-        node.restore_clock_rate(self.now);
-        let cut = how == Down::PowerCut;
-        // A machine that loses power cannot close its connections. Its peers either get a reset at once (from a switch)
-        // or have to time out.
-        let silent = cut && node.crash_stream.permille(500);
-        if cut {
-            node.power = !silent;
-            let (lied, by) = (node.disk.has_lied(), node.active_faults.lying_by);
-            let survived = node.disk.power_cut(&mut node.crash_stream);
-            node.ground_truth.may_be_incomplete |= survived.holes > 0;
-            if let Some(reporter) = &mut self.monitor.reporter {
-                let numbers = [survived.at_stake as i64, survived.kept as i64, i64::from(!survived.torn.is_empty()), 0];
-                reporter.note(self.now, Origin::Server(n as u32), Kind::Survived, numbers, format_args!("{survived}"));
-            }
-            if lied {
-                self.faults.mark_effective(by);
-                self.leave_fault_model("power was lost after an fsync falsely reported success");
-            }
-        }
-        for (conn, side) in held {
-            if cut {
-                let in_flight = self.net.bytes_in_flight(conn, side);
-                let keep = self.nodes[n].crash_stream.below(in_flight + 1);
-                self.net.cut(conn, side, keep);
-            }
-            self.hang_up(conn, side, !silent);
-        }
-        self.monitor.observe(Obs::Stopped { node: n, how });
-        self.record_active_faults();
-    }
-
-    /// Schedules the start of a stopped server in `us` microseconds.
-    pub(crate) fn boot_after(&mut self, n: usize, us: Micros) {
-        let node = &mut self.nodes[n];
-        if !node.is_up() {
-            node.booting = true;
-            self.queue.push(self.now + us, SimEvent::Boot { node: n as u32, incarnation: node.incarnation });
         }
     }
 

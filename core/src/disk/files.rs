@@ -27,6 +27,8 @@ pub(super) mod name {
     pub(in crate::disk) const WATERMARK: &str = "watermark";
     pub(in crate::disk) const LINEAGE: &str = "lineage";
     pub(in crate::disk) const LINEAGE_TMP: &str = "lineage.tmp";
+    pub(in crate::disk) const MEMBERS: &str = "members";
+    pub(in crate::disk) const MEMBERS_TMP: &str = "members.tmp";
     pub(in crate::disk) const RESOLUTION: &str = "resolution";
     pub(in crate::disk) const RESOLUTION_TMP: &str = "resolution.tmp";
     /// A marker that the files in `version-2` were replaced since this server last wrote them. The driver, which can

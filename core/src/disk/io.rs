@@ -115,7 +115,7 @@ pub(super) enum TaskOutcome {
     Accepted(Epoch),
     Intent(Epoch),
     Current(Epoch),
-    /// An update of `quorate/state` or `quorate/resolution` is durable. No further action is needed.
+    /// An update of a file in `quorate/` is durable. No further action is needed.
     Health,
     /// The writes that recovery must make before it reports its result are durable.
     Recovered,

@@ -13,6 +13,7 @@ mod io;
 mod lineage;
 mod local_snapshot;
 mod log;
+mod members;
 mod preserve;
 mod purge;
 mod readers;
@@ -45,6 +46,7 @@ use crate::wire::snapshot::SnapSink;
 use crate::wire::txnlog::Record;
 use io::{Ctx, Io, Job, LogJob, Task, TaskOutcome};
 pub use lineage::lineage_of_restored;
+pub(crate) use members::UnloggedMembers;
 pub(crate) use preserve::KeptBecause;
 pub use preserve::{KEPT_DIR, purgeable_since};
 pub use resolution::resolution_file;
@@ -248,6 +250,9 @@ pub struct Disk {
     described: Vec<lineage::SnapshotId>,
     /// The set under `quorate-kept` in which the next installation or truncation preserves the old files.
     preserve: Option<Arc<str>>,
+    /// The content of `quorate/members`, if that file exists.
+    #[serde(default)]
+    members: Option<UnloggedMembers>,
     /// The content of `quorate/resolution`.
     resolution: Option<resolution::Stored>,
     /// Events that arose while no event list was available. They are delivered with the next completion.
@@ -291,6 +296,7 @@ impl Disk {
             purge: purge::Purge::new(&cfg.storage),
             described: Vec::new(),
             preserve: None,
+            members: None,
             resolution: None,
             late: Vec::new(),
         };

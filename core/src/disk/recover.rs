@@ -45,7 +45,8 @@ pub(super) mod small {
     pub(in crate::disk) const WATERMARK: usize = 5;
     pub(in crate::disk) const LINEAGE: usize = 6;
     pub(in crate::disk) const RESOLUTION: usize = 7;
-    pub(in crate::disk) const COUNT: usize = 8;
+    pub(in crate::disk) const MEMBERS: usize = 8;
+    pub(in crate::disk) const COUNT: usize = 9;
 }
 
 fn small_files() -> [FileName; small::COUNT] {
@@ -58,7 +59,13 @@ fn small_files() -> [FileName; small::COUNT] {
         side(name::WATERMARK),
         side(name::LINEAGE),
         side(name::RESOLUTION),
+        side(name::MEMBERS),
     ]
+}
+
+fn read_small_file(i: usize, io: &mut Io<'_>) {
+    let max = if i == small::MEMBERS { super::members::FILE_MAX } else { SMALL_MAX };
+    io.op(Lane::Bulk, DiskOp::ReadRange(small_files()[i].clone(), 0, max), Job::Small(i));
 }
 
 fn missing_snapshot_message(log_start: Zxid) -> String {
@@ -205,7 +212,7 @@ impl Disk {
         for (i, file) in small_files().into_iter().enumerate() {
             if r.has(if file.dir == Dir::Side { 2 } else { 0 }, &file.name) {
                 r.waiting += 1;
-                ctx.io.op(Lane::Bulk, DiskOp::ReadRange(file, 0, SMALL_MAX), Job::Small(i));
+                read_small_file(i, &mut ctx.io);
             }
         }
         if r.waiting == 0 { self.on_metadata_read(r, ctx) } else { Ok(()) }
@@ -224,8 +231,7 @@ impl Disk {
             Err(DiskError::NotFound) => SmallFile::Absent,
             Err(_) if r.tries < SMALL_TRIES => {
                 r.tries += 1;
-                let file = small_files()[i].clone();
-                ctx.io.op(Lane::Bulk, DiskOp::ReadRange(file, 0, SMALL_MAX), Job::Small(i));
+                read_small_file(i, &mut ctx.io);
                 return Ok(());
             }
             Err(_) => SmallFile::Unreadable,
@@ -244,6 +250,7 @@ impl Disk {
         }
         self.handle_replaced_directory(r);
         self.described.clear();
+        self.read_unlogged_members(r, &mut ctx.io);
         if self.read_resolution(r, &mut ctx.io) {
             r.step = Step::Resuming;
             return Ok(());

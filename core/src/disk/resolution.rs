@@ -118,7 +118,8 @@ impl Disk {
         let last = names.chain(r.mark.map(|slot| slot.mark.zxid)).max().unwrap_or_default();
         let history = logs.iter().map(|f| f.name.clone()).chain(snaps.iter().map(|s| s.name.clone()));
         let rest = [data(name::CURRENT_TMP), data(name::ACCEPTED_TMP), side(name::WATERMARK), side(name::REPLACED)];
-        let mut unlink: Vec<DiskOp> = history.chain(rest).map(DiskOp::Unlink).collect();
+        let members = self.members.take().map(|_| side(name::MEMBERS));
+        let mut unlink: Vec<DiskOp> = history.chain(rest).chain(members).map(DiskOp::Unlink).collect();
         unlink.extend([Dir::Log, Dir::Data, Dir::Side].map(DiskOp::FsyncDir));
         // No quorum relies on an observer's accepted epoch, and one from the other history could lock it out.
         let votes = self.cfg.ensemble.as_ref().is_some_and(|e| e.is_voter(self.cfg.sid));

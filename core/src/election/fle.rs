@@ -562,7 +562,8 @@ impl FastLeaderElection {
             || (same_round && quorum(self.same_round.get(&(leader, n.round))));
         if ((leads && has_quorum) || self.joins_on_follower_reports(leader, n.round)) && leader != self.me {
             // After a reconfiguration ZooKeeper reports round 0 or -1. Here round 0 means that the log is still being read.
-            self.round = n.round.max(1);
+            let lowest = i64::from(!self.mutants().has(Planted::RoundZeroIsAdopted));
+            self.round = n.round.max(lowest);
             return Reaction::Join(Decision { leader, vote: n.vote, round: n.round, nothing_anywhere: false });
         }
         // A matching vote from the same round counts towards this server's vote. Any other vote withdraws the sender's

@@ -4,8 +4,9 @@
 //! ZooKeeper stores a proposed configuration in a file next to its log, and its next leader activates that
 //! configuration without a transaction. The configuration may therefore be active on other servers while this log has
 //! no record of it. This server treats it as a proposal that follows the end of the log, and a leader proposes it as
-//! the first transaction of its epoch. Once the log extends past the configuration's version, the log shows whether it
-//! was committed.
+//! the first transaction of its epoch. For one from ZooKeeper's file, the log shows the outcome once it extends past the
+//! configuration's version. One from a NEWLEADER is stored in `quorate/members`, and stays until it is active or a later
+//! leader lacks it.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -35,13 +36,19 @@ impl Peer {
 
     fn is_ahead_of_log(&self, next: &Ensemble) -> bool {
         let is_newer = self.cfg.ensemble.as_ref().is_some_and(|own| next.version > own.version);
-        self.cfg.features.reconfig && is_newer && Zxid(next.version) > self.history.last()
+        self.cfg.features.reconfig && is_newer && (Zxid(next.version) > self.history.last() || self.is_stored(next))
     }
 
-    /// Rechecks the configuration from `zoo.cfg.dynamic.next` after recovery, and drops it if the log has superseded
-    /// it.
-    pub(super) fn inherit_from_file(&mut self, out: &mut Outbox) {
-        let Some(next) = self.inherited.take() else { return };
+    fn is_stored(&self, next: &Ensemble) -> bool {
+        self.disk.unlogged_members().proposed.is_some_and(|text| Ensemble::version_of(&text) == next.version)
+    }
+
+    /// Inherits the newer of the configurations in `quorate/members` and `zoo.cfg.dynamic.next` after recovery, and drops
+    /// it if the log has superseded it.
+    pub(super) fn inherit_from_files(&mut self, out: &mut Outbox) {
+        let stored = self.disk.unlogged_members().proposed.and_then(Configuration::read);
+        let known = stored.into_iter().chain(self.inherited.take());
+        let Some(next) = known.max_by_key(|next| (self.is_ahead_of_log(next), next.version)) else { return };
         self.inherit(next, out);
         if self.inherited.is_none() {
             out.event(Event::MembersInherited(None));
@@ -59,27 +66,24 @@ impl Peer {
         }
     }
 
-    /// Inherits the configuration that a ZooKeeper leader sent with NEWLEADER and will activate once a quorum
-    /// acknowledges it. A version whose counter is zero is ignored: that is only the initial configuration receiving
-    /// its first version.
+    /// Inherits the configuration that a leader sent with NEWLEADER and that is not in its history.
     pub(super) fn inherit_from_leader(&mut self, text: Bytes, out: &mut Outbox) {
-        let Some(next) = Configuration::read(text).filter(|_| self.cfg.features.reconfig) else { return };
-        let at = Zxid(next.version);
-        if at > self.history.last() && at.counter() > 0 && at.epoch() < self.disk.accepted_epoch() {
-            // Only one reconfiguration is in flight at a time, so any that is in this leader's history has been
-            // committed.
-            if let Some(committed) = self.history.newest_members() {
-                self.learn_configuration(committed, out);
-            }
-            self.inherit(next, out);
+        let Some(next) = Configuration::read(text) else { return };
+        // Only one reconfiguration is in flight at a time, so an earlier one in this leader's history has been committed.
+        if let Some(committed) = self.history.newest_members().filter(|t| Ensemble::version_of(t) < next.version) {
+            self.learn_configuration(committed, out);
         }
+        self.inherit(next, out);
     }
 
     /// Drops the inherited configuration once it is active, or once a later transaction or configuration has been
     /// committed.
     pub(super) fn drop_resolved_inherited(&mut self, out: &mut Outbox) {
-        let known = || self.history.applied().0.max(self.cfg.ensemble.as_ref().map_or(0, |own| own.version));
-        if self.inherited.as_ref().is_some_and(|next| next.version <= known()) {
+        let is_resolved = |next: &Arc<Configuration>| {
+            self.cfg.ensemble.as_ref().is_some_and(|own| next.version <= own.version)
+                || (next.version <= self.history.applied().0 && !self.is_stored(next))
+        };
+        if self.inherited.as_ref().is_some_and(is_resolved) {
             self.inherited = None;
             out.event(Event::MembersInherited(None));
             if matches!(self.state, State::Following(_)) {

@@ -31,8 +31,11 @@ impl Peer {
     pub(super) fn on_recovered(&mut self, now: Now, recovered: &Recovered, out: &mut Outbox) {
         self.history.commit_to(self.committed_at_start(recovered));
         self.apply_ready(now, out);
+        if let Some(active) = self.disk.unlogged_members().active {
+            self.learn_configuration(active, out);
+        }
         self.report_configuration(out);
-        self.inherit_from_file(out);
+        self.inherit_from_files(out);
         out.event(Event::Recovered {
             last_logged: recovered.last_logged,
             applied: self.history.applied(),
@@ -150,6 +153,7 @@ impl Peer {
             zab.set_proposed_version(
                 self.logged_members().map_or_else(|| self.inherited_version(), |next| Zxid(next.version)),
             );
+            zab.inherited = self.inherited_members().map(|next| next.text().clone());
             self.state = State::Leading(Box::new(self.new_leader_state(zab)));
             return;
         };

@@ -341,6 +341,12 @@ impl DataTree {
         below + usize::from(path.is_empty())
     }
 
+    /// Returns the configuration text in /zookeeper/config. A reconfiguration sets the znode's version to -1. Any other
+    /// version means that an operator wrote the data, which activates nothing.
+    pub(crate) fn committed_config(&self) -> Option<&[u8]> {
+        self.node(CONFIG_NODE).filter(|node| node.persisted().version == -1)?.data()
+    }
+
     /// Stores the configuration text in /zookeeper/config. This is not a logged transaction; each server does it
     /// locally (docs/protocol/storage.md 4).
     pub fn set_config_text(&mut self, text: Bytes, version: i64, wall_ms: Millis) {

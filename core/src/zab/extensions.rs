@@ -30,6 +30,9 @@ pub(crate) const FLAG_VOTES: i32 = 2;
 /// LEADERINFO flag: the leader prepares the writes of Keeper's dialect (docs/protocol/keeper.md).
 pub(crate) const FLAG_KEEPER_WRITES: i32 = 16;
 
+/// LEADERINFO flag: the leader has inherited a configuration, and will propose it as its first transaction.
+pub(crate) const FLAG_INHERITS: i32 = 32;
+
 /// Two bits of the flags of a LEADERINFO hold the verdict on the learner's claim. Zero means that the leader does not
 /// check claims.
 const VERDICTS: [(i32, Verdict); 3] = [(4, Verdict::Unknown), (8, Verdict::Proved), (12, Verdict::LossAccepted)];

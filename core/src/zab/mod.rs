@@ -91,7 +91,7 @@ pub enum Effect {
     HandOver(Sid),
     /// On a learner: the text of the leader's active configuration.
     Configuration(Bytes),
-    /// On a learner: the text of the configuration that a non-Quorate leader sent with NEWLEADER.
+    /// On a learner: the text of a configuration that the leader sent with NEWLEADER, and that no transaction carries.
     ConfigurationOffered(Bytes),
     /// The new leader's epoch is known. From now on, election responses carry it.
     EpochKnown(Epoch),

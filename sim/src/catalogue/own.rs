@@ -567,4 +567,32 @@ pub(super) const ROWS: &[Row] = &[
         applies: Applies::AsIs,
         violates: &["Z20"],
     },
+    Row {
+        id: "Q99",
+        source: "mixed ensembles",
+        mutation: "A server adopts the round 0 that ZooKeeper reports after a reconfiguration, and stops answering votes",
+        applies: Applies::AsIs,
+        violates: &["L11", "L2", "L7"],
+    },
+    Row {
+        id: "Q100",
+        source: "mixed ensembles",
+        mutation: "An observer master lets commits overtake the response to a ZooKeeper observer's sync",
+        applies: Applies::AsIs,
+        violates: &["Z21"],
+    },
+    Row {
+        id: "Q101",
+        source: "mixed ensembles",
+        mutation: "A learner acknowledges NEWLEADER without storing the configuration in it",
+        applies: Applies::AsIs,
+        violates: &["Z11"],
+    },
+    Row {
+        id: "Q102",
+        source: "scaling",
+        mutation: "A standalone server that has used up its zxids logs in the next epoch without recording that epoch",
+        applies: Applies::AsIs,
+        violates: &["U3"],
+    },
 ];

@@ -126,7 +126,7 @@ pub(super) fn established(g: &mut ProposalTree, n: usize, epoch: Epoch, now: Mil
 /// epoch.
 pub(super) fn role(g: &mut ProposalTree, n: usize, role: Role) {
     let s = &mut g.servers[n];
-    if role != s.role && !matches!(role, Role::Following | Role::Observing | Role::Leading) {
+    if role != s.role && !matches!(role, Role::Following | Role::Observing | Role::Leading | Role::Standalone) {
         s.synced_epoch = 0;
         s.leading_since = None;
         s.serves = false;

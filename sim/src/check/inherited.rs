@@ -6,6 +6,7 @@
 
 use bytes::Bytes;
 use quorate_core::config::Ensemble;
+use quorate_core::event::Role;
 use quorate_core::ids::{Epoch, SessionId, Zxid};
 use quorate_core::wire::txn::decode_record;
 use quorate_core::wire::txnlog::Record;
@@ -22,6 +23,8 @@ pub(super) struct InheritedConfig {
     text: Bytes,
     /// The version of the latest configuration that the server has activated since startup.
     active: Zxid,
+    /// Whether a leader sent it with NEWLEADER. The server's log then says nothing about its outcome.
+    is_from_leader: bool,
 }
 
 impl InheritedConfig {
@@ -33,6 +36,7 @@ impl InheritedConfig {
             members: Quorum::of_members(lines),
             text: Bytes::copy_from_slice(text),
             active: Zxid::ZERO,
+            is_from_leader: false,
         })
     }
 }
@@ -40,7 +44,10 @@ impl InheritedConfig {
 /// Returns the configuration that server `n` inherited, as long as its log ends before that configuration's version.
 pub(super) fn members(g: &ProposalTree, n: usize) -> Option<&Quorum> {
     let s = &g.servers[n];
-    s.found.as_ref().filter(|found| found.version > g.zxid(s.logged)).map(|found| &found.members)
+    s.found
+        .as_ref()
+        .filter(|found| found.is_from_leader || found.version > g.zxid(s.logged))
+        .map(|found| &found.members)
 }
 
 /// Returns the inherited configuration that server `n` must propose, unless its log has another pending
@@ -55,9 +62,21 @@ fn must_propose(g: &ProposalTree, n: usize) -> Option<&Quorum> {
     members(g, n).filter(|_| g.entry(s.logged).members == g.entry(committed).members)
 }
 
+/// Records a configuration that server `n` has from a leader. If the server forgets it too early, the quorum checks fail.
+pub(super) fn reported(g: &mut ProposalTree, n: usize, text: Option<&[u8]>) {
+    let s = &mut g.servers[n];
+    let Some(next) = text.and_then(InheritedConfig::read) else {
+        s.found.take_if(|found| found.is_from_leader);
+        return;
+    };
+    if s.role != Role::Recovering || s.found.as_ref().is_none_or(|found| found.version != next.version) {
+        s.found = Some(InheritedConfig { is_from_leader: true, ..next });
+    }
+}
+
 /// Records that server `n` has activated this configuration version, possibly before applying its transaction.
 pub(super) fn config_activated(g: &mut ProposalTree, n: usize, version: Zxid) {
-    known(g, n, version);
+    g.servers[n].found.take_if(|found| found.version <= version);
     if let Some(found) = &mut g.servers[n].found {
         found.active = version;
     }
@@ -65,7 +84,7 @@ pub(super) fn config_activated(g: &mut ProposalTree, n: usize, version: Zxid) {
 
 /// Records that server `n` knows the outcome of every proposal up to `up_to`.
 pub(super) fn known(g: &mut ProposalTree, n: usize, up_to: Zxid) {
-    g.servers[n].found.take_if(|found| found.version <= up_to);
+    g.servers[n].found.take_if(|found| !found.is_from_leader && found.version <= up_to);
 }
 
 pub(super) fn established(g: &mut ProposalTree, n: usize, epoch: Epoch) -> Checked {

@@ -68,7 +68,8 @@ pub(super) fn proposed(g: &mut ProposalTree, n: usize, zxid: Zxid, hash: u64, re
     if zxid.counter() > g.epoch_len {
         return broken("Z17", what(), format!("the highest zxid counter allowed in an epoch is {:#x}", g.epoch_len));
     }
-    if first_of_epoch {
+    // A standalone server moves to the next epoch without waiting for its proposals.
+    if first_of_epoch && !g.servers[n].is_standalone {
         // Ignore what later leaders have committed in the meantime: no server acknowledges this leader any more.
         let mut old = g.tip;
         while g.zxid(old).epoch() >= zxid.epoch() {
@@ -111,7 +112,7 @@ pub(super) fn logged(g: &mut ProposalTree, n: usize, zxid: Zxid, hash: u64) -> C
         return broken_by("Z14", format!("the server logs {zxid} after {}", g.zxid(end)), second, earlier);
     }
     let s = &g.servers[n];
-    if s.synced_epoch > 0 && zxid.epoch() > s.current {
+    if s.synced_epoch > 0 && zxid.epoch() > s.current && !s.is_standalone {
         let earlier = EarlierFact::of(Kind::EpochCurrent, n);
         return broken_by(
             "Z2",
@@ -242,7 +243,7 @@ pub(super) fn truncated(g: &mut ProposalTree, n: usize, to: Zxid) -> Checked {
 }
 
 fn check_keeps_committed(g: &ProposalTree, n: usize, to: ProposalId, what: impl Fn() -> String) -> Checked {
-    let had = g.last_committed(g.servers[n].logged);
+    let had = g.must_keep(n, g.servers[n].logged);
     if g.entry(g.last_committed(to)).depth < g.entry(had).depth {
         let second = format!("that removes the committed transaction {} from its log", g.zxid(had));
         return broken_by("Z10", what(), second, EarlierFact::about(Kind::Decided, g.zxid(had).0));
@@ -294,7 +295,7 @@ pub(super) fn recovered(g: &mut ProposalTree, n: usize, last: Zxid, health: Heal
         let earlier = EarlierFact::of(Kind::Durable, n);
         return broken_by("U1", format!("recovery finds a log that ends at {last} ({health:?})"), second, earlier);
     }
-    if trusted && g.entry(g.last_committed(at)).depth < g.entry(g.last_committed(durable)).depth {
+    if trusted && g.entry(g.last_committed(at)).depth < g.entry(g.must_keep(n, durable)).depth {
         let second = format!("{} was committed and durable on this server", g.zxid(g.last_committed(durable)));
         let earlier = EarlierFact::about(Kind::Decided, g.zxid(g.last_committed(durable)).0);
         return broken_by("U1", format!("recovery finds a log that ends at {last} ({health:?})"), second, earlier);

@@ -18,6 +18,8 @@
 //! | `crate::world::fairness` | L9 L10 | a reply, a closed connection, an expiry, the end of a server's turn |
 //! | `crate::world::service` | L11 C13 C6 | twice per tick, a changed role, a closed connection, an expiry |
 //! | `crate::world::commands` | L12 | twice per tick, a newly established leader |
+//! | `crate::world::scaling`, `crate::world::disaster` | L12 | once per tick during an operator's procedure |
+//! | `crate::zookeeper` | Z21 | each packet for a ZooKeeper learner |
 //! | `crate::world::claims` | Z20 U3 | twice per tick, recovery, the start of an election |
 //! | `crate::durability` | Z13 Z14, against the bytes on disk | each acknowledgement, recovery |
 //! | `crate::erasure` | U7, also beyond the fault model | ACK(NEWLEADER) |
@@ -158,6 +160,8 @@ pub struct Checks {
     injected: BTreeSet<FaultKind>,
     /// The server with a wrong quorum password, which all other servers must ignore.
     impostor: Option<usize>,
+    /// Whether any server behaves as ZooKeeper's.
+    is_mixed: bool,
     /// The ids of invariants whose violations are not reported.
     skip: Vec<String>,
     /// The memory budget of each server in bytes, or 0.
@@ -191,6 +195,7 @@ impl Checks {
             identities: BTreeMap::new(),
             injected: BTreeSet::new(),
             impostor: crate::setup::impostor(spec),
+            is_mixed: !spec.topology.zookeeper.is_empty(),
             skip: spec.checks.skip.clone(),
             budgets: (0..spec.servers()).map(|n| spec.limits.memory_budget_of(n)).collect(),
         };
@@ -261,6 +266,9 @@ impl Checks {
             }
             Event::Acked(zxid) => log::acked(g, n, *zxid),
             Event::Proposed { zxid, hash, record } => {
+                if g.servers[n].is_standalone {
+                    g.leaders.insert(zxid.epoch(), n);
+                }
                 session::proposed(g, n, record, &mut self.clients, &self.model)?;
                 let proposer = Proposer { applied: g.zxid(g.servers[n].applied), budget: self.budgets[n] };
                 self.clients.proposed(*zxid, proposer, self.model.rules());
@@ -329,13 +337,14 @@ impl Checks {
             Event::TreeReplaced { zxid, digest } => self.replaced(n, *zxid, *digest),
             Event::Recovered { .. } => {
                 self.recovered(n, event)?;
-                check_durability(&self.proposals)
+                check_durability(&self.proposals)?;
+                self.start_standalone(n, now)
             }
             Event::SyncChosen { learner, kind, to, .. } => {
                 if *kind != SyncKind::Diff
                     && let Some(s) = g.servers.iter_mut().find(|s| s.sid == *learner)
                 {
-                    s.resync = Some(*to);
+                    (s.resync, s.resync_tip) = (Some(*to), self.is_mixed.then_some(g.tip));
                 }
                 Ok(())
             }
@@ -344,7 +353,14 @@ impl Checks {
                     (self.config_version, self.reconfigs) = (*version, self.reconfigs + 1);
                 }
                 inherited::config_activated(g, n, Zxid(*version));
+                if self.is_mixed {
+                    g.activate(*version, &String::from_utf8_lossy(text));
+                }
                 g.update_voter(n, &String::from_utf8_lossy(text));
+                Ok(())
+            }
+            Event::MembersInherited(text) => {
+                inherited::reported(g, n, text.as_deref());
                 Ok(())
             }
             Event::SessionExpired { session, idle_ms, timeout_ms } => {
@@ -379,6 +395,22 @@ impl Checks {
         self.commits += new.len() as u64;
         let model = Rc::make_mut(&mut self.model);
         tree::committed(&mut self.proposals, &new, model, &mut self.clients, &mut self.watches)
+    }
+
+    /// Makes server `n` a leader if it is standalone. It commits its whole log, and continues in that log's epoch.
+    fn start_standalone(&mut self, n: usize, now: Millis) -> Checked {
+        let g = &mut self.proposals;
+        if !g.servers[n].is_standalone {
+            return Ok(());
+        }
+        let end = g.servers[n].logged;
+        let epoch = g.zxid(end).epoch();
+        order::established(g, n, epoch, g.zxid(end))?;
+        g.leaders.insert(epoch, n);
+        // The checks take epoch 0 to mean that a server is not synchronised.
+        let s = &mut g.servers[n];
+        (s.synced_epoch, s.leading_since) = (s.accepted.max(1), Some(now));
+        self.commit(end)
     }
 
     fn replaced(&mut self, n: usize, zxid: Zxid, digest: u64) -> Checked {
@@ -585,8 +617,16 @@ impl Checks {
                 // An I/O error before the restart no longer justifies a failure: it leaves nothing worse behind than a
                 // power loss does.
                 (s.corrupted_since_start, s.failing) = (false, false);
-                s.found = None;
+                (s.found, s.is_standalone) = (None, false);
                 self.proposals.digests &= *digests;
+                Ok(())
+            }
+            Obs::Standalone { node } => {
+                self.proposals.servers[*node].is_standalone = true;
+                Ok(())
+            }
+            Obs::Scaling { sizes } => {
+                self.proposals.scale(*sizes);
                 Ok(())
             }
             Obs::FoundProposed { node, text } => {

@@ -49,6 +49,8 @@ pub(super) struct Server {
     pub(super) voter: bool,
     /// The proposed configuration that the server found in a file left by ZooKeeper.
     pub(super) found: Option<InheritedConfig>,
+    /// Whether the server runs without an ensemble.
+    pub(super) is_standalone: bool,
     /// Whether the server's next proposal must be the inherited configuration.
     pub(super) must_propose_inherited: bool,
     pub(super) role: Role,
@@ -69,6 +71,9 @@ pub(super) struct Server {
     pub(super) leading_since: Option<Millis>,
     /// Set when a leader has ordered a truncation or snapshot, which may or may not be on disk if this server crashes.
     pub(super) resync: Option<Zxid>,
+    /// The newest committed entry when a leader of a mixed ensemble ordered `resync`. Such a leader also truncates its
+    /// own outstanding proposals, and then commits them without this server's acknowledgements.
+    pub(super) resync_tip: Option<ProposalId>,
     /// Whether a leader has truncated the log since currentEpoch was written. If so, that epoch implies nothing about
     /// the log until the next one is written.
     pub(super) cut: bool,
@@ -134,6 +139,10 @@ pub(super) struct ProposalTree {
     pub(super) voters: u32,
     /// Every configuration ever proposed, starting with the initial one.
     members: Vec<Quorum>,
+    /// The lists in the servers' files while an operator scales the ensemble. A quorum of either one counts.
+    scaling: Option<[Quorum; 2]>,
+    /// The version of the newest configuration that was committed or activated.
+    active_version: i64,
     /// Whether reconfiguration is enabled. If so, copies are found by scanning the servers instead of using counters.
     pub(super) reconfig: bool,
     /// The number of copies that form a quorum, if the quorum is a simple majority.
@@ -168,8 +177,10 @@ impl ProposalTree {
                 synced_epoch: 0,
                 leading_since: None,
                 resync: None,
+                resync_tip: None,
                 cut: false,
                 snapshot: false,
+                is_standalone: false,
                 found: None,
                 must_propose_inherited: false,
                 corrupted: false,
@@ -212,6 +223,8 @@ impl ProposalTree {
             voters,
             majority: quorum.majority_size().map(|majority| majority as u32),
             members: vec![quorum],
+            scaling: None,
+            active_version: 0,
             reconfig: false,
             leaders: BTreeMap::new(),
             opened: BTreeMap::new(),
@@ -226,7 +239,24 @@ impl ProposalTree {
         &self.members[self.entry(self.tip).members as usize]
     }
     pub(super) fn are_quorum(&self, quorum: &Quorum, includes: impl Fn(&Server) -> bool) -> bool {
-        quorum.is_quorum(|n| self.servers.get(n).is_some_and(&includes))
+        let holds = |quorum: &Quorum| quorum.is_quorum(|n| self.servers.get(n).is_some_and(&includes));
+        self.scaling.as_ref().map_or_else(|| holds(quorum), |lists| lists.iter().any(holds))
+    }
+    pub(super) fn scale(&mut self, sizes: [usize; 2]) {
+        (self.scaling, self.majority) = (Some(sizes.map(Quorum::plain)), None);
+    }
+    /// Records that a server has activated a configuration. If no committed transaction carries it, ZooKeeper activated it
+    /// with NEWLEADER, and it applies to everything after the committed history.
+    pub(super) fn activate(&mut self, version: i64, text: &str) {
+        if version <= self.active_version {
+            return;
+        }
+        self.active_version = version;
+        let members = Quorum::of_members(text);
+        if members != *self.quorum() {
+            self.entries[self.tip as usize].members = self.members.len() as u32;
+            self.members.push(members);
+        }
     }
     /// Returns whether the servers that satisfy the predicate form a quorum of the active configuration.
     pub(super) fn is_quorum(&self, includes: impl Fn(&Server) -> bool) -> bool {
@@ -360,6 +390,12 @@ impl ProposalTree {
             end = self.entry(end).parent;
         }
         end
+    }
+
+    /// Returns the newest committed entry that server `n` must keep of the history that ends at `end`.
+    pub(super) fn must_keep(&self, n: usize, end: ProposalId) -> ProposalId {
+        let (s, committed) = (&self.servers[n], self.last_committed(end));
+        s.resync.and(s.resync_tip).map_or(committed, |tip| self.entry_at_or_before(committed, self.zxid(tip)))
     }
 
     /// Returns whether the history that ends at `end` contains every committed transaction.

@@ -4,7 +4,7 @@
 //! meet. Here every pair is equally likely.
 
 use super::members::enable_reconfiguration;
-use super::{Feature, boost_ops, extensions};
+use super::{Feature, boost_ops, extensions, procedures};
 use crate::rng::{Purpose, Stream};
 use crate::spec::{Dist, FaultKind, Generate, Generator, HealedQuorum, RunSpec, Target};
 
@@ -35,6 +35,23 @@ const FEATURES: &[Feature] = &[
     extensions::greedy_clients,
 ];
 
+/// The settings that decide which features a run can have, in [`SETTING_PERMILLE`] of the runs that dwell on features.
+const SETTINGS: &[Feature] = &[
+    procedures::mixed_ensemble,
+    procedures::mixed_ensemble,
+    procedures::zookeeper_observers,
+    procedures::mixed_reconfiguration,
+    procedures::mixed_reconfiguration,
+    procedures::unlogged_activation,
+    procedures::scaling,
+    procedures::scaling,
+    procedures::lost_disks,
+    procedures::forced_members,
+];
+const SETTING_PERMILLE: u64 = 350;
+/// The number of features, from the first on, that choose the servers and so do not combine with a setting.
+const SERVER_FEATURES: usize = 4;
+
 /// Returns whether the run of this seed dwells on features.
 pub(super) fn is_focused(seed: u64) -> bool {
     Stream::new(seed, Purpose::Spec, 100).permille(FOCUSED_PERMILLE)
@@ -48,10 +65,16 @@ pub(super) fn add(spec: &mut RunSpec) {
     spec.network.delay = Dist::Exp { min_us: s.log_between(1, 1000), mean_us: s.log_between(50, 3000) };
     spec.disk.fsync = Dist::Exp { min_us: 50, mean_us: s.log_between(100, 3000) };
     let chosen = [s.index(FEATURES.len()), s.index(FEATURES.len())];
-    for (_, feature) in FEATURES.iter().enumerate().filter(|(i, _)| chosen.contains(i)) {
+    let mut settings = Stream::new(spec.seed, Purpose::Spec, 102);
+    let setting = settings.permille(SETTING_PERMILLE).then(|| SETTINGS[settings.index(SETTINGS.len())]);
+    let first = if setting.is_some() { SERVER_FEATURES } else { 0 };
+    for (_, feature) in FEATURES.iter().enumerate().skip(first).filter(|(i, _)| chosen.contains(i)) {
         feature(&mut s, spec);
     }
-    if s.permille(CALM_PERMILLE) {
+    if let Some(setting) = setting {
+        setting(&mut settings, spec);
+    }
+    if s.permille(CALM_PERMILLE) && !(setting.is_some() && spec.topology.next_files) {
         calm(&mut s, spec);
     }
 }

@@ -246,6 +246,8 @@ pub(super) fn observation(at: Micros, what: &Obs<'_>) -> Option<Fact> {
         | Obs::Unkept { .. }
         | Obs::Unjustified { .. }
         | Obs::FoundProposed { .. }
+        | Obs::Standalone { .. }
+        | Obs::Scaling { .. }
         | Obs::Mended { .. }
         | Obs::Unlinked { .. } => return None,
     };

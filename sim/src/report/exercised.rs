@@ -69,6 +69,7 @@ triggers! {
     Steady "a client is answered in a run that is judged from the clients’ side",
     Command "a transfer or shutdown is requested in a run that is judged from the clients’ side",
     Reconfig "a reconfiguration is proposed in a run that verifies the servers’ claims",
+    Mixed "a ZooKeeper learner finishes its synchronisation",
 }
 
 /// An invariant with a short statement of it. docs/guarantees.md has the full statements.
@@ -118,6 +119,7 @@ rules! {
     Z18 Sync "servers send no illegal messages",
     Z19 Impostor "an unauthenticated server cannot take part in the ensemble",
     Z20 Reconfig "a server’s active configuration is the committed one",
+    Z21 Mixed "a ZooKeeper learner receives nothing that it would mishandle",
     D1 Apply "servers at the same zxid have the same tree",
     D2 Snapshot "recovery restores the same tree",
     D3 Write "znode stats are exact",
@@ -181,6 +183,7 @@ pub struct Exercised {
     seen: u64,
     epoch_len: u32,
     impostor: Option<usize>,
+    zookeepers: Vec<usize>,
     has_budget: bool,
     /// The number of clients, from the first on, that are greedy towards servers with a budget of work.
     greedy: usize,
@@ -197,6 +200,7 @@ impl Exercised {
             seen: 0,
             epoch_len: crate::setup::epoch_len(spec),
             impostor: crate::setup::impostor(spec),
+            zookeepers: spec.topology.zookeeper.iter().filter_map(|name| crate::names::server(name)).collect(),
             has_budget: !spec.limits.memory_budget.is_empty(),
             greedy: if spec.limits.turn_work > 0 { spec.topology.greedy_clients as usize } else { 0 },
             has_rate_limit: !spec.limits.rate_limits.is_empty(),
@@ -281,6 +285,9 @@ impl Check for Exercised {
             return Ok(());
         }
         let trigger = match what.what {
+            Obs::Server { node, event: Event::UpToDate { .. } } if self.zookeepers.contains(&node) => {
+                Some(Trigger::Mixed)
+            }
             Obs::Server { event, .. } => self.of_event(event),
             Obs::Replied { client, request, err, .. } => {
                 if client < self.greedy {

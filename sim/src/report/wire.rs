@@ -20,13 +20,12 @@ use super::describe::{describe_call, describe_request};
 use crate::fact::{Class, Fact, Kind, Origin, zxid_text};
 use crate::keeper::{Call, XID_64_VERSION};
 use crate::time::Micros;
+use crate::zookeeper::SNAPSHOT_END;
 
 /// The maximum length of a valid frame, in bytes.
 const FRAME_MAX: usize = 4 << 20;
 /// The maximum number of packets named in one message's label.
 const MAX_NAMED_PACKETS: usize = 3;
-/// The marker that follows a snapshot sent to a learner.
-const SNAPSHOT_END: &[u8] = b"\0\0\0\x0aBenWasHere";
 
 /// What the network does with bytes when they are sent.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -202,7 +202,9 @@ fn lower_settings(file: &Value, reader: &Reader) -> Result<RunSpec, serde_json::
         take(&mut all["topology"], "keeper_writes"),
         take(&mut all["topology"], "anonymous_impostor"),
         take(&mut all["topology"], "forged_tokens"),
+        take(&mut all["topology"], "forced_members"),
     ];
+    let (zookeeper, scaling) = (take(&mut all["topology"], "zookeeper"), take(&mut all["topology"], "scaling"));
     let clients = ["keeper_clients", "xid64_clients", "greedy_clients"].map(|key| take(&mut all["topology"], key));
     let memory_budget = take(&mut all["limits"], "memory_budget");
     let (turn_work, rate_limits) = (take(&mut all["limits"], "turn_work"), take(&mut all["limits"], "rate_limits"));
@@ -218,7 +220,9 @@ fn lower_settings(file: &Value, reader: &Reader) -> Result<RunSpec, serde_json::
         spec.topology.keeper_writes,
         spec.topology.anonymous_impostor,
         spec.topology.forged_tokens,
+        spec.topology.forced_members,
     ] = flags;
+    (spec.topology.zookeeper, spec.topology.scaling) = (zookeeper, scaling);
     [spec.topology.keeper_clients, spec.topology.xid64_clients, spec.topology.greedy_clients] = clients;
     spec.limits = Limits { memory_budget, turn_work, rate_limits, ..spec.limits };
     spec.timing.tick_ms = reader.context.tick_ms;
@@ -247,6 +251,16 @@ fn check_settings(scenario: &Scenario, mix: &Value, reader: &mut Reader) {
     let kinds = [("keeper", top.keeper_clients), ("xid64", top.xid64_clients), ("greedy", top.greedy_clients)];
     for (kind, _) in kinds.into_iter().filter(|(_, count)| *count > top.clients) {
         reader.reject(&format!("topology.{kind}_clients"), format!("there are only {} clients", top.clients));
+    }
+    if top.scaling.iter().any(|size| *size > top.voters) {
+        reader.reject("topology.scaling", format!("there are only {} servers", top.voters));
+    } else if top.scaling.iter().skip(1).any(|size| *size == 1) {
+        reader.reject("topology.scaling", "only the first size can be 1");
+    } else if !top.scaling.is_empty() && (top.reconfig || top.observers > 0 || !top.groups.is_empty()) {
+        reader.reject("topology.scaling", r#"cannot be combined with "reconfig", "observers" or "groups""#);
+    }
+    if top.forced_members && !top.reconfig {
+        reader.reject("topology.forced_members", r#"needs "reconfig": true"#);
     }
     let mut limits = Fairness::default().rate_limits;
     for (i, text) in spec.limits.rate_limits.iter().enumerate() {

@@ -70,6 +70,9 @@ impl Renumbering {
             let kept = (0..self.servers.len()).filter(|n| self.servers[*n].is_some());
             out.limits.memory_budget = kept.map(|n| spec.limits.memory_budget_of(n)).collect();
         }
+        out.topology.zookeeper = spec.topology.zookeeper.iter().filter_map(|name| self.name(name)).collect();
+        let voters = out.topology.voters;
+        out.topology.scaling.retain(|size| *size <= voters);
         let initial = spec.topology.initial.iter();
         out.topology.initial = initial.filter_map(|(name, disk)| Some((self.name(name)?, disk.clone()))).collect();
         // Groups that become empty are dropped.

@@ -45,7 +45,9 @@ impl World<'_> {
             Event::ElectionStarted { .. } => self.check_active_configuration(n),
             // A synchronisation replaces part of the history, and a crash can leave it incomplete.
             Event::RoleChanged { role: Role::Following | Role::Observing, .. } => truth.may_be_incomplete = true,
-            Event::UpToDate { .. } | Event::Established { .. } => truth.needs_leader = false,
+            Event::UpToDate { .. } | Event::Established { .. } | Event::RoleChanged { role: Role::Standalone, .. } => {
+                truth.needs_leader = false;
+            }
             Event::Recovered { health, .. } => {
                 truth.needs_leader =
                     *health != Health::Intact && self.counters.commits > 0 || *health == Health::Doubtful;

@@ -3,6 +3,7 @@
 use quorate_core::event::{AdminCommand, Event, Input, Role};
 
 use super::World;
+use crate::observe::Down;
 use crate::time::Micros;
 
 /// A leader transfer that was requested while every server was healthy and serving.
@@ -28,6 +29,14 @@ impl World<'_> {
         let node = &self.nodes[n];
         let Some(peer) = node.server().filter(|_| node.incarnation == incarnation && !node.paused) else { return };
         let leads = peer.role() == Role::Leading;
+        if self.mixed.zookeepers.contains(&n) {
+            // ZooKeeper has no leader transfer, and a shutdown just ends its process.
+            if stop {
+                self.forget_commands();
+                self.stop_and_restart(n, Down::Kill);
+            }
+            return;
+        }
         let command = match (stop, leads) {
             (true, _) => AdminCommand::Shutdown,
             (false, true) => AdminCommand::HandOver(None),
@@ -48,7 +57,8 @@ impl World<'_> {
         // A leader waits half a tick for its transferee, so a slower network may get another one.
         let is_calm = self.service.round_trip <= self.ticks(1) && servers().all(|n| self.steady_since(n).is_some());
         let has_transferee = if leads { servers().any(|other| other != n && may_lead(other)) } else { may_lead(n) };
-        let transfers = has_transferee && (leads || !stop);
+        // ZooKeeper servers hold an election instead, which any server may win.
+        let transfers = has_transferee && (leads || !stop) && self.mixed.zookeepers.is_empty();
         let from = self.established_leader().filter(|_| is_calm && transfers);
         self.commands.transfer = from.map(|from| Transfer { from, to: (!leads).then_some(n), at: self.now });
         if stop {

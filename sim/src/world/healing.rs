@@ -163,7 +163,7 @@ impl World<'_> {
             self.end_clone(n);
         }
         self.heal_clients();
-        let healed = self.choose_healed_quorum();
+        let healed = self.finish_scaling().unwrap_or_else(|| self.choose_healed_quorum());
         self.heal_servers(healed);
         self.schedule_liveness_check();
         self.record_active_faults();
@@ -177,7 +177,7 @@ impl World<'_> {
         let voters = if self.spec.topology.reconfig { self.nodes.len() } else { self.spec.topology.voters as usize };
         let impostor = crate::setup::impostor(self.spec);
         let away = (0..voters).filter(|n| !self.progress.healed.contains(n) && impostor != Some(*n));
-        let away: Vec<usize> = away.collect();
+        let away: Vec<usize> = away.filter(|n| self.is_installed(*n)).collect();
         let mut healed: Vec<usize> = away.iter().copied().filter(|n| !self.has_damaged_disk(*n)).collect();
         if healed.is_empty() {
             // Doubtful servers need to reach every voter, including those with corrupt disks.
@@ -329,7 +329,8 @@ impl World<'_> {
             // Outside the fault model, the ensemble may never commit again.
             let stuck = self.relaxations.outside_fault_model
                 && self.now > self.progress.last_commit_at + self.ticks(STUCK_TICKS);
-            if !working || stuck {
+            let is_over = !working || stuck || self.disaster.has_begun();
+            if is_over && !(self.relaxations.outside_fault_model && self.recover_from_disaster()) {
                 self.finish();
             } else {
                 self.schedule_liveness_check();

@@ -217,7 +217,11 @@ impl World<'_> {
                 self.monitor.observe(Obs::Voted { node: n, zxid, epoch });
             }
         }
-        let at = self.net.send(id, side as u8, self.now, sent);
+        let at = match self.rewrite_for_zookeeper(n, id, side, sent.bytes) {
+            Some(bytes) if bytes.is_empty() => return,
+            Some(bytes) => self.net.send(id, side as u8, self.now, &Sent::bytes(&bytes)),
+            None => self.net.send(id, side as u8, self.now, sent),
+        };
         self.report_messages();
         self.arm(id, side, at);
         self.queue_drain(n, id, side);

@@ -8,6 +8,7 @@ use quorate_core::event::{Dir, Event, FileName};
 use quorate_core::ids::Zxid;
 
 use crate::observe::Down;
+use crate::queue::SimEvent;
 use crate::quorum::Quorum;
 use crate::spec::{Fault, RunSpec};
 use crate::world::World;
@@ -32,6 +33,10 @@ impl Operator {
         &self.members.1
     }
 
+    pub(super) fn set_voters(&mut self, voters: Quorum) {
+        self.members.1 = voters;
+    }
+
     pub(super) fn observe(&mut self, event: &Event) {
         match event {
             Event::Decided(zxid) | Event::Applied { zxid, .. } => self.committed = self.committed.max(*zxid),
@@ -44,6 +49,17 @@ impl Operator {
 }
 
 impl World<'_> {
+    /// Schedules the procedures that the operator carries out during the fault period.
+    pub(super) fn schedule_procedures(&mut self) {
+        if self.scaling.is_some() {
+            self.announce_sizes();
+            self.queue.push(self.ticks(1), SimEvent::Scale);
+        }
+        if self.spec.topology.forced_members {
+            self.queue.push(self.ticks(self.spec.timing.fault_ticks / 2), SimEvent::ForceMembers);
+        }
+    }
+
     /// Takes the operator's next recovery step and heals the quorum again. Returns whether a step was possible.
     pub(super) fn call_operator(&mut self) -> bool {
         let has_acted = self.spec.checks.operator && (self.initialise_empty_servers() || self.replace_damaged_disk());

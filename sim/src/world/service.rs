@@ -9,6 +9,7 @@ use quorate_core::event::{Event, Role};
 use quorate_core::ids::{Epoch, LinkId, SessionId};
 
 use super::World;
+use super::scaling::Scaling;
 use crate::client::Client;
 use crate::latency::{is_service_judged, round_trip};
 use crate::network::ConnId;
@@ -29,7 +30,7 @@ pub(super) struct Service {
     /// The time of the next review, or [`NEVER`] if the run does not have these checks.
     pub(super) next_review: Micros,
     /// Whether the network and the disks are fast enough for deadlines to apply.
-    is_judged: bool,
+    pub(super) is_judged: bool,
     pub(super) round_trip: Micros,
     /// For each host, the last time that a fault affected it.
     pub(super) troubled_at: Vec<Micros>,
@@ -122,6 +123,7 @@ impl World<'_> {
         let healthy: Vec<usize> = servers.clone().filter(|n| self.is_healthy(*n)).collect();
         // As for L1, too few of the healthy servers may be able to trust their disks.
         let has_quorum = self.are_quorum(|n| self.is_healthy(n))
+            && !self.scaling.as_ref().is_some_and(Scaling::is_changing)
             && troubled().all(|peer| peer.role() != Role::Leading)
             && (leader.is_some() || self.monitor.check().excuse(&healthy).is_none());
         // A reconfiguration may count on an observer, which cannot acknowledge it without an election.

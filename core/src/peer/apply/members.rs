@@ -25,7 +25,6 @@ use crate::ids::{Sid, Zxid};
 use crate::mutant::Planted;
 use crate::peer::{Peer, State};
 use crate::quorum::Verifier;
-use crate::tree::CONFIG_NODE;
 use crate::wire::txn::TxnHeader;
 
 fn parse_ensemble(text: &[u8]) -> Option<Ensemble> {
@@ -63,10 +62,7 @@ impl Peer {
     /// snapshot, whether the server's own or a leader's.
     pub(in crate::peer) fn adopt_configuration_of_tree(&mut self, out: &mut Outbox) {
         let Some(own) = &self.cfg.ensemble else { return };
-        let Some(node) = self.tree.node(CONFIG_NODE) else { return };
-        // A reconfiguration sets the znode's version to -1. Any other version means that an operator wrote the data,
-        // which activates nothing.
-        let Some(data) = node.data().filter(|_| node.persisted().version == -1) else { return };
+        let Some(data) = self.tree.committed_config() else { return };
         let is_newer = |data: &&[u8]| Ensemble::version_of(data) > own.version;
         let Some(known) = Some(data).filter(is_newer).and_then(parse_ensemble) else { return };
         if own.shares_a_member_with(&known) && !self.cfg.mutants.has(Planted::RecoveryKeepsOldMembers) {
@@ -185,7 +181,10 @@ impl Peer {
         if !self.cfg.features.reconfig {
             return;
         }
-        let mut logged: Vec<Bytes> = self.history.proposed_members().collect();
+        let stored = self.disk.unlogged_members().proposed;
+        let mut logged: Vec<Bytes> = self.history.proposed_members().chain(stored).collect();
+        logged.sort_by_key(|text| Ensemble::version_of(text));
+        logged.dedup();
         logged.pop();
         // Only one reconfiguration is in flight at a time, so the one before the last has been committed. Adopting it
         // also lets other servers learn it from this one.

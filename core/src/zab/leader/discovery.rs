@@ -18,7 +18,9 @@ use crate::jute::Put;
 use crate::mutant::Planted;
 use crate::quorum::{Tally, Verifier};
 use crate::wire::packet::kind;
-use crate::zab::extensions::{FLAG_KEEPER_WRITES, FLAG_PINGS, FLAG_VOTES, QUORATE_MARKER, verdict_flags};
+use crate::zab::extensions::{
+    FLAG_INHERITS, FLAG_KEEPER_WRITES, FLAG_PINGS, FLAG_VOTES, QUORATE_MARKER, verdict_flags,
+};
 use crate::zab::leader::handler::{Handler, Stage};
 use crate::zab::leader::{Leader, Phase};
 use crate::zab::{Ctx, Effect};
@@ -147,13 +149,21 @@ impl Leader {
         self.discovery.promise(self.me, intact, ctx.verifier);
         ctx.effects.push(Effect::EpochKnown(self.epoch));
         let epoch = self.epoch;
+        let flags = self.flags();
         for h in self.handlers.values_mut().filter(|h| h.stage == Stage::EpochPending) {
-            Self::send_leader_info(h, epoch, self.keeper_writes, ctx);
+            Self::send_leader_info(h, epoch, flags, ctx);
         }
         self.try_start_epoch(ctx);
     }
 
-    fn send_leader_info(h: &mut Handler, epoch: Epoch, keeper_writes: bool, ctx: &mut Ctx<'_>) {
+    /// Returns the flags of LEADERINFO that are the same for every learner.
+    fn flags(&self) -> i32 {
+        let keeper_writes = if self.keeper_writes { FLAG_KEEPER_WRITES } else { 0 };
+        let inherits = if self.inherited.is_some() && !self.established() { FLAG_INHERITS } else { 0 };
+        FLAG_PINGS | keeper_writes | inherits
+    }
+
+    fn send_leader_info(h: &mut Handler, epoch: Epoch, flags: i32, ctx: &mut Ctx<'_>) {
         h.stage = Stage::AckEpoch;
         let mut data = Vec::with_capacity(8);
         data.put_i32(crate::wire::packet::LearnerInfo::PROTOCOL);
@@ -163,8 +173,7 @@ impl Leader {
             data.put_i32(QUORATE_MARKER);
             let votes = !h.observer && h.sid.is_some_and(|sid| ctx.verifier.is_voter(sid));
             let votes = if votes && ctx.cfg.features.reconfig { FLAG_VOTES } else { 0 };
-            let keeper_writes = if keeper_writes { FLAG_KEEPER_WRITES } else { 0 };
-            data.put_i32(FLAG_PINGS | votes | keeper_writes | verdict_flags(h.verdict));
+            data.put_i32(flags | votes | verdict_flags(h.verdict));
         }
         h.send(ctx.out, kind::LEADERINFO, Zxid::new(epoch, 0), Some(&data));
     }
@@ -189,7 +198,7 @@ impl Leader {
         }
         self.choose_epoch(ctx);
         if !matches!(self.phase, Phase::Gathering | Phase::Fixing) {
-            Self::send_leader_info(h, self.epoch, self.keeper_writes, ctx);
+            Self::send_leader_info(h, self.epoch, self.flags(), ctx);
         }
     }
 

@@ -116,6 +116,9 @@ pub struct Leader {
     /// The reconfiguration in progress.
     #[serde(default)]
     change: Option<PendingReconfig>,
+    /// The text of the inherited configuration that this leader was elected with.
+    #[serde(default)]
+    pub(crate) inherited: Option<bytes::Bytes>,
     /// The leader transfer in progress.
     #[serde(default)]
     successor: Option<Transferee>,
@@ -183,6 +186,7 @@ impl Leader {
             next_check: ctx.now.mono_ms + ctx.cfg.timing.tick_ms,
             contact: Contact::new(ctx.now.mono_ms),
             change: None,
+            inherited: None,
             successor: None,
         }
     }
@@ -230,6 +234,11 @@ impl Leader {
         assert_eq!(Some(record.zxid), self.next_zxid(ctx.cfg), "ZAB: local primary order");
         self.last_proposed = record.zxid;
         self.sizes.add(record.payload.len());
+        if record.zxid.epoch() > self.epoch && !ctx.cfg.mutants.has(Planted::StandaloneEpochIsNotRecorded) {
+            // If this standalone server next starts in an ensemble, a log ahead of its epoch file would look corrupt.
+            ctx.disk.write_accepted(record.zxid.epoch(), ctx.out);
+            ctx.disk.write_current(record.zxid.epoch(), ctx.out);
+        }
         self.epoch = record.zxid.epoch();
         if ctx.cfg.trace {
             let hash = payload_hash(&record.payload);

@@ -133,8 +133,8 @@ impl Leader {
         if !ctx.cfg.features.reconfig {
             return own.text().clone();
         }
-        let pending = if self.established() { None } else { ctx.history.newest_members() };
-        match pending {
+        let pending = || self.inherited.clone().or_else(|| ctx.history.newest_members());
+        match if self.established() { None } else { pending() } {
             Some(text) => text,
             // Give an unversioned configuration a version, so that it is newer than that of any joining server.
             None if own.version == 0 && !ctx.verifier.is_joint() => {

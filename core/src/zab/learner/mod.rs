@@ -3,6 +3,7 @@
 
 mod ack;
 mod clients;
+mod members;
 pub(crate) mod observer_master;
 mod persist;
 mod protect;

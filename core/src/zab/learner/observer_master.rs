@@ -123,7 +123,8 @@ impl Learner {
         }
         let request = ForwardedRequest { session: SessionId::NONE, cxid: 0, op: WriteOp::Sync.code(), body: &[] };
         let java_observer = self.observers().and_then(|zab| zab.handlers.get(&link)).filter(|h| !h.ours);
-        let from = java_observer.and_then(|h| h.sid).map_or(Zxid::NONE, encode_observer_id);
+        let is_ordered = !ctx.cfg.mutants.has(Planted::RelayedSyncIsUnordered);
+        let from = java_observer.filter(|_| is_ordered).and_then(|h| h.sid).map_or(Zxid::NONE, encode_observer_id);
         self.forward_from(from, &request, &[], ctx);
     }
 

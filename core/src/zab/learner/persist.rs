@@ -58,6 +58,7 @@ impl Learner {
     }
 
     fn log_history(&mut self, ctx: &mut Ctx<'_>) {
+        self.store_unlogged_members(ctx);
         if self.history_must_be_logged(ctx) {
             for record in ctx.history.after(ctx.disk.last_logged().max(ctx.history.floor())) {
                 log(record, ctx.cfg, ctx.disk, ctx.out);

@@ -6,7 +6,7 @@ use crate::ids::{LinkId, Millis, Zxid};
 use crate::jute::Reader;
 use crate::wire::inbuf::InBuf;
 use crate::wire::snapshot::StreamDecoder;
-use crate::zab::extensions::{FLAG_KEEPER_WRITES, FLAG_PINGS, FLAG_VOTES, QUORATE_MARKER};
+use crate::zab::extensions::{FLAG_INHERITS, FLAG_KEEPER_WRITES, FLAG_PINGS, FLAG_VOTES, QUORATE_MARKER};
 
 /// The protocol stage of a learner.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -74,6 +74,9 @@ pub(super) enum Implementation {
         #[serde(default)]
         votes: bool,
         keeper_writes: bool,
+        /// Whether the configuration in NEWLEADER may be one that the leader has inherited and not yet activated.
+        #[serde(default)]
+        inherits: bool,
     },
 }
 
@@ -109,6 +112,7 @@ impl Implementation {
             pings: flags & FLAG_PINGS != 0,
             votes: flags & FLAG_VOTES != 0,
             keeper_writes: flags & FLAG_KEEPER_WRITES != 0,
+            inherits: flags & FLAG_INHERITS != 0,
         }
     }
 

@@ -8,8 +8,8 @@ use crate::event::Event;
 use crate::ids::Zxid;
 use crate::wire::packet::{Packet, kind};
 use crate::wire::snapshot::StreamDecoder;
-use crate::zab::learner::{Connection, GAP, Implementation, Learner, Stage, SyncBase, decode_activation};
-use crate::zab::{Ctx, Effect};
+use crate::zab::Ctx;
+use crate::zab::learner::{Connection, GAP, Learner, Stage, SyncBase, decode_activation};
 
 impl Learner {
     pub(super) fn on_sync_start(&mut self, p: &Packet<'_>, ctx: &mut Ctx<'_>) -> Result<(), CloseReason> {
@@ -134,9 +134,6 @@ impl Learner {
                 }
                 self.check_end(ctx.history.last(), ctx)?;
                 self.configuration = Bytes::copy_from_slice(p.data.unwrap_or_default());
-                if self.implementation == Implementation::Other {
-                    ctx.effects.push(Effect::ConfigurationOffered(self.configuration.clone()));
-                }
                 self.persist(ctx);
                 Ok(())
             }

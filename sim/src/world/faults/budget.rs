@@ -45,6 +45,10 @@ impl CorruptionTargets {
             // Every configuration has at least three voters, so it tolerates the loss of any one server.
             victims.truncate(1);
         }
+        if !spec.topology.zookeeper.is_empty() || !spec.topology.scaling.is_empty() {
+            // ZooKeeper cannot say that it has lost data, and one or two servers have no copy to spare.
+            victims.clear();
+        }
         Self { victims, good_copy }
     }
 }

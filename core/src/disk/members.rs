@@ -1,0 +1,101 @@
+//! The file `quorate/members`: the configurations that this server's history depends on, but that no transaction in it
+//! carries. They come from ZooKeeper, which can activate a configuration without one (docs/protocol/quorum.md 12).
+
+use alloc::vec;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::disk::Disk;
+use crate::disk::epochs::write_small;
+use crate::disk::files::{name, side};
+use crate::disk::io::{Io, Job, Task, TaskOutcome};
+use crate::disk::lineage::{frame, unframe};
+use crate::disk::recover::{Recovery, SmallFile, small};
+use crate::event::{Dir, DiskOp, Lane, Outbox};
+use crate::jute::Put as _;
+
+const MAGIC: i32 = 0x5152_4d42;
+const VERSION: i32 = 1;
+/// The maximum size of the file in bytes. Each of its two texts fits in an election notification.
+pub(super) const FILE_MAX: u64 = 2 * crate::wire::notification::FRAME_MAX as u64;
+
+/// The texts of the configurations that no transaction carries.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct UnloggedMembers {
+    pub(crate) active: Option<Bytes>,
+    /// The configuration of the last NEWLEADER, which that leader may have activated.
+    pub(crate) proposed: Option<Bytes>,
+}
+
+impl UnloggedMembers {
+    fn encode(&self) -> Vec<u8> {
+        frame(MAGIC, VERSION, |out| {
+            out.put_buffer(self.active.as_deref());
+            out.put_buffer(self.proposed.as_deref());
+        })
+    }
+
+    fn decode(bytes: &[u8]) -> Option<Self> {
+        let mut r = unframe(MAGIC, VERSION, bytes)?;
+        let mut text = || r.buffer().ok().map(|text| text.map(Bytes::copy_from_slice));
+        Some(Self { active: text()?, proposed: text()? })
+    }
+}
+
+impl Disk {
+    pub(crate) fn unlogged_members(&self) -> UnloggedMembers {
+        self.members.clone().unwrap_or_default()
+    }
+
+    /// Stores `members`, or removes the file if there are none. This becomes durable before any later disk operation.
+    pub(crate) fn write_unlogged_members(&mut self, members: UnloggedMembers, out: &mut Outbox) {
+        let members = Some(members).filter(|members| *members != UnloggedMembers::default());
+        if self.dead || members == self.members {
+            return;
+        }
+        let (tmp, file, task) = (side(name::MEMBERS_TMP), side(name::MEMBERS), Task::new(TaskOutcome::Health));
+        let task = match &members {
+            Some(members) => task
+                .step(write_small(&tmp, members.encode()))
+                .step(vec![DiskOp::Rename(tmp, file), DiskOp::FsyncDir(Dir::Side)]),
+            None => task.step(vec![DiskOp::Unlink(file), DiskOp::FsyncDir(Dir::Side)]),
+        };
+        self.members = members;
+        self.tasks.push(task, &mut Io { out, jobs: &mut self.jobs });
+    }
+
+    /// Reads `quorate/members` during recovery.
+    pub(super) fn read_unlogged_members(&mut self, r: &mut Recovery, io: &mut Io<'_>) {
+        let members = match &r.small[small::MEMBERS] {
+            SmallFile::Absent => return self.members = None,
+            // The file describes another history, or ZooKeeper's own files have superseded it.
+            _ if r.foreign || r.java_since => {
+                io.op(Lane::Bulk, DiskOp::Unlink(side(name::MEMBERS)), Job::Unawaited);
+                return self.members = None;
+            }
+            SmallFile::Bytes(bytes) => UnloggedMembers::decode(bytes),
+            SmallFile::Unreadable => None,
+        };
+        if members.is_none() {
+            r.untrusted = Some("the file quorate/members is corrupt".into());
+        }
+        self.members = Some(members.unwrap_or_default());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn format_1_stays_readable() {
+        let proposed = Bytes::from_static(b"server.1=a:2888:3888:participant\nversion=100000005");
+        let members = UnloggedMembers { active: None, proposed: Some(proposed) };
+        let sample = include_bytes!("../../tests/vectors/side-files/members-1");
+        assert_eq!(members.encode(), sample);
+        assert_eq!(UnloggedMembers::decode(sample), Some(members));
+        assert_eq!(UnloggedMembers::decode(&sample[..sample.len() - 1]), None);
+    }
+}

@@ -1,0 +1,43 @@
+//! Runs seeds and scenario files until one fails, and prints each run's digest. The tools in `tests/simulator` use it,
+//! because it builds much faster than the whole binary.
+//!
+//! `cargo run -p quorate-sim --example campaign -- 6000000..6000010 scenarios/members/*.json`
+
+use std::error::Error;
+
+use quorate_sim::scenario::Scenario;
+use quorate_sim::{Checks, Options, Outcome, RunSpec, Verdict, run};
+
+fn checked_run(name: &str, spec: &RunSpec) -> Outcome {
+    let outcome = run(spec, &mut Checks::new(spec), Options::default());
+    println!("{name} {:#018x}", outcome.digest);
+    outcome
+}
+
+fn seed(seed: u64) -> Result<(), Box<dyn Error>> {
+    let outcome = checked_run(&seed.to_string(), &RunSpec::seeded(seed));
+    match outcome.violation.filter(|_| outcome.verdict != Verdict::Excused) {
+        Some(violation) => Err(format!("seed {seed} violates {}", violation.invariant).into()),
+        None => Ok(()),
+    }
+}
+
+fn file(path: &str) -> Result<(), Box<dyn Error>> {
+    let scenario = Scenario::parse(path, &std::fs::read_to_string(path)?).map_err(|problem| problem.to_string())?;
+    if scenario.spec.mutant.is_some() {
+        println!("{path} needs a planted bug");
+        return Ok(());
+    }
+    let outcome = checked_run(path, &scenario.spec);
+    match scenario.differences(&outcome, 0).first() {
+        Some(difference) => Err(format!("{path}: {difference}").into()),
+        None => Ok(()),
+    }
+}
+
+fn main() -> Result<(), Box<dyn Error>> {
+    std::env::args().skip(1).try_for_each(|argument| match argument.split_once("..") {
+        Some((first, end)) if !argument.ends_with(".json") => (first.parse()?..end.parse()?).try_for_each(seed),
+        _ => file(&argument),
+    })
+}

@@ -1,0 +1,112 @@
+//! A simulated operator who gives up data to get the ensemble back: `quorate members force` and `quorate members resolve`
+//! (docs/recovery.md). These runs are outside the fault model, but U7 applies, and the procedures must work (L12).
+
+use quorate_core::config::{Configuration, Ensemble, Member, MemberKind};
+use quorate_core::event::{AdminCommand, Dir, FileName, Health, Input, Resolution};
+use quorate_core::ids::Zxid;
+use quorate_core::lineage::FORCED_EPOCH_GAP;
+
+use super::World;
+use crate::observe::{Down, Verdict, Violation};
+use crate::spec::FaultKind;
+use crate::time::Micros;
+
+/// The faults after which no procedure is promised to work, because servers may have exchanged anything.
+const BYZANTINE_FAULTS: &[FaultKind] =
+    &[FaultKind::Lose, FaultKind::Duplicate, FaultKind::Replay, FaultKind::Corrupt, FaultKind::Clone];
+/// How often the operator runs `members resolve`. A second run handles a server that turned out to be in conflict.
+const MAX_RESOLUTIONS: u32 = 2;
+
+/// The operator's progress at the end of a run that has left the fault model.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Disaster {
+    /// When the operator last acted.
+    acted_at: Option<Micros>,
+    resolutions: u32,
+}
+
+impl Disaster {
+    pub(super) const fn has_begun(&self) -> bool {
+        self.acted_at.is_some()
+    }
+}
+
+impl World<'_> {
+    /// Stops all servers, and makes an ensemble of one from a voter that was serving. The others return when the fault
+    /// period ends, although the manual says that they must stay down.
+    pub(super) fn force_members(&mut self) {
+        let is_voter = |n: &usize| self.operator.voters().group_and_weight(*n).is_some();
+        let Some(n) = (0..self.nodes.len()).filter(is_voter).find(|n| self.serves(*n)) else { return };
+        let Some(peer) = self.nodes[n].server() else { return };
+        let Some(own) = peer.config().ensemble.as_ref().and_then(|all| all.member(peer.config().sid)) else { return };
+        let own = Member { kind: MemberKind::Participant, group: None, weight: 1, ..own.clone() };
+        let epoch = peer.epoch() + FORCED_EPOCH_GAP;
+        self.leave_fault_model("an operator ran members force");
+        for other in 0..self.nodes.len() {
+            self.stop(other, Down::Kill);
+            self.nodes[other].booting = false;
+        }
+        self.monitor.note_of(n, format_args!("an operator runs members force"));
+        let node = &mut self.nodes[n];
+        node.disk.install(&FileName::new(Dir::Data, "acceptedEpoch"), epoch.to_string().as_bytes());
+        node.members = Some(Configuration::new(Ensemble { members: vec![own], version: Zxid::new(epoch, 0).0 }));
+        (node.proposed, node.features.lone_voter) = (None, true);
+        self.boot_after(n, 0);
+    }
+
+    /// Takes the operator's next step towards an ensemble in which every server serves. Returns whether to wait for it.
+    pub(super) fn recover_from_disaster(&mut self) -> bool {
+        let is_byzantine = self.faults.injected.iter().any(|fault| BYZANTINE_FAULTS.contains(&fault.kind));
+        let is_expected = self.spec.checks.service && self.spec.checks.liveness && self.service.is_judged;
+        if !is_expected || is_byzantine || self.spec.topology.impostor {
+            return false;
+        }
+        let all: Vec<usize> = (0..self.nodes.len()).filter(|n| self.is_installed(*n)).collect();
+        let Some(acted_at) = self.disaster.acted_at else {
+            self.net.blocks.retain(|block| block.id != 0);
+            self.heal_servers(all);
+            self.disaster.acted_at = Some(self.now);
+            return true;
+        };
+        // A server whose files make it exit at every start needs a new disk, which is another procedure.
+        let has_started = |n: &usize| self.nodes[*n].server().is_some_and(|peer| peer.recovering().is_none());
+        let Some(idle) = all.iter().copied().find(|n| !self.serves(*n)) else { return false };
+        if self.now < acted_at + self.ticks(self.deadlines()[1]) {
+            return true;
+        }
+        if !all.iter().all(has_started) {
+            return false;
+        }
+        if self.disaster.resolutions == MAX_RESOLUTIONS {
+            let text = "the server does not serve, although all servers run and an operator has run members resolve";
+            let (at_ms, node) = (self.monitor.ms(), Some(idle));
+            self.fail(
+                Verdict::LivenessFailure,
+                Violation { invariant: "L12", at_ms, node, text: text.into(), earlier: None },
+            );
+            return true;
+        }
+        self.run_resolve(&all);
+        self.disaster = Disaster { acted_at: Some(self.now), resolutions: self.disaster.resolutions + 1 };
+        true
+    }
+
+    /// Keeps the leader's history, or else the newest of a voter. Every other server that does not serve sets its own aside.
+    fn run_resolve(&mut self, all: &[usize]) {
+        let candidates = all.iter().filter_map(|n| {
+            let peer = self.nodes[*n].server()?;
+            let (sid, status) = (peer.config().sid, peer.history_status());
+            let may_lead = peer.config().ensemble.as_ref()?.member(sid).is_some_and(|own| own.weight > 0);
+            let is_voter = peer.config().ensemble.as_ref()?.is_voter(sid) && may_lead;
+            let position = if self.serves(*n) { status.claim.committed } else { status.claim.logged };
+            let rank = (self.serves(*n), status.claim.logged.zxid, status.health == Health::Intact);
+            is_voter.then_some((rank, *n, sid, position))
+        });
+        let Some((_, kept, server, committed)) = candidates.max_by_key(|(rank, ..)| *rank) else { return };
+        for n in all.iter().copied().filter(|n| !self.serves(*n)).collect::<Vec<_>>() {
+            self.monitor.note_of(n, format_args!("an operator runs members resolve --keep {server}"));
+            let resolution = if n == kept { Resolution::Keep } else { Resolution::Follow { server, committed } };
+            self.step(n, Input::Admin(AdminCommand::Resolve(resolution)));
+        }
+    }
+}

@@ -1,0 +1,153 @@
+//! Starts and stops the processes on the simulated machines.
+
+use quorate_core::config::PeerConfig;
+use quorate_core::event::{Outbox, Port};
+use quorate_core::peer::Peer;
+
+use super::World;
+use crate::fact::{Kind, Origin};
+use crate::observe::{Down, Obs};
+use crate::process::Process;
+use crate::queue::SimEvent;
+use crate::setup;
+use crate::time::Micros;
+
+/// The delay in µs before a server that exited by itself is restarted.
+const RESTART_DELAY_US: Micros = 500_000;
+
+impl World<'_> {
+    /// Returns whether machine `n` has a server. It has none before an operator adds it, or after it is removed.
+    pub(super) fn is_installed(&self, n: usize) -> bool {
+        self.scaling.as_ref().is_none_or(|scaling| scaling.is_installed(n))
+    }
+
+    /// Starts a server's process.
+    pub(crate) fn boot(&mut self, n: usize, incarnation: u32) {
+        let node = &mut self.nodes[n];
+        if node.incarnation != incarnation || node.is_up() || !node.booting {
+            return;
+        }
+        node.booting = false;
+        if !self.is_installed(n) {
+            return;
+        }
+        let node = &mut self.nodes[n];
+        let rebooted = !node.power;
+        node.power = true;
+        if rebooted {
+            node.clock.reboot(self.now);
+        }
+        let switches = self.nodes[n].features.clone();
+        let digests = switches.tree_digest;
+        let members = self.nodes[n].members.clone().unwrap_or_else(|| self.ensemble.clone());
+        let cfg = setup::peer_config(self.spec, &members, n, self.nodes[n].identity, incarnation, switches);
+        let cfg = match self.config_overrides.get(n) {
+            Some(config_overrides) => {
+                let PeerConfig { storage, seed, trace, mutants, .. } = cfg;
+                PeerConfig { storage, seed, trace, mutants, ..config_overrides.clone() }
+            }
+            None => cfg,
+        };
+        let node = &mut self.nodes[n];
+        if let Some(own) = members.member(cfg.sid) {
+            node.bind(Port::Quorum, &own.quorum);
+            node.bind(Port::Election, &own.election);
+        }
+        let (now, script) = (node.clock.now(self.now), node.script.take());
+        let mut cfg = PeerConfig { proposed: node.proposed.clone(), ..cfg };
+        if let Some(scaling) = &mut self.scaling {
+            cfg.ensemble = scaling.start(n, &self.ensemble);
+        }
+        self.erasure.started(n);
+        self.monitor.observe(Obs::Started { node: n, digests });
+        if cfg.ensemble.is_none() {
+            self.monitor.observe(Obs::Standalone { node: n });
+        }
+        if let Some(proposed) = &cfg.proposed {
+            self.monitor.observe(Obs::FoundProposed { node: n, text: proposed.text() });
+        }
+        self.record_active_faults();
+        self.monitor.digest.number(self.now ^ 0xb007 ^ ((n as u64) << 48));
+        self.running = Some(n);
+        let mut process = script.map_or_else(|| Process::Server(Box::new(Peer::new(cfg, now))), Process::Script);
+        if self.spec.network.typed {
+            self.nodes[n].out = Outbox::with_messages();
+        }
+        process.start(now, &mut self.nodes[n].out);
+        self.nodes[n].process = Some(process);
+        self.running = None;
+        self.end_turn(n);
+        self.retry_stalled();
+    }
+
+    /// Reports the disk operations in progress that will never complete.
+    pub(super) fn report_unfinished_disk_ops(&mut self, n: usize) {
+        let Some(reporter) = &mut self.monitor.reporter else { return };
+        for lane in &self.nodes[n].lanes {
+            if let (Some(_), Some((_, op))) = (lane.due, lane.ops.front()) {
+                reporter.disk_interrupted(self.now, lane.began, n, op);
+            }
+        }
+    }
+
+    /// Stops a server's process. The caller must schedule a [`SimEvent::Boot`] if the server should restart.
+    pub(crate) fn stop(&mut self, n: usize, how: Down<'_>) {
+        let node = &mut self.nodes[n];
+        if !node.is_up() {
+            return;
+        }
+        self.report_unfinished_disk_ops(n);
+        self.abandon_turn(n);
+        self.observe_stop(n);
+        let node = &mut self.nodes[n];
+        self.monitor.digest.number(self.now ^ 0xdead ^ ((n as u64) << 48));
+        let held = node.end();
+        node.restore_clock_rate(self.now);
+        let cut = how == Down::PowerCut;
+        // A machine that loses power cannot close its connections. Its peers either get a reset at once (from a switch)
+        // or have to time out.
+        let silent = cut && node.crash_stream.permille(500);
+        if cut {
+            node.power = !silent;
+            let (lied, by) = (node.disk.has_lied(), node.active_faults.lying_by);
+            let survived = node.disk.power_cut(&mut node.crash_stream);
+            node.ground_truth.may_be_incomplete |= survived.holes > 0;
+            if let Some(reporter) = &mut self.monitor.reporter {
+                let numbers = [survived.at_stake as i64, survived.kept as i64, i64::from(!survived.torn.is_empty()), 0];
+                reporter.note(self.now, Origin::Server(n as u32), Kind::Survived, numbers, format_args!("{survived}"));
+            }
+            if lied {
+                self.faults.mark_effective(by);
+                self.leave_fault_model("power was lost after an fsync falsely reported success");
+            }
+        }
+        for (conn, side) in held {
+            if cut {
+                let in_flight = self.net.bytes_in_flight(conn, side);
+                let keep = self.nodes[n].crash_stream.below(in_flight + 1);
+                self.net.cut(conn, side, keep);
+            }
+            self.hang_up(conn, side, !silent);
+        }
+        self.monitor.observe(Obs::Stopped { node: n, how });
+        self.record_active_faults();
+    }
+
+    /// Stops a server, and starts it again as a service manager would, unless it was told to stay down.
+    pub(super) fn stop_and_restart(&mut self, n: usize, how: Down<'_>) {
+        let again = self.nodes[n].server().is_some() && !self.nodes[n].active_faults.stays_down;
+        self.stop(n, how);
+        if again {
+            self.boot_after(n, RESTART_DELAY_US);
+        }
+    }
+
+    /// Schedules the start of a stopped server in `us` microseconds.
+    pub(crate) fn boot_after(&mut self, n: usize, us: Micros) {
+        let node = &mut self.nodes[n];
+        if !node.is_up() {
+            node.booting = true;
+            self.queue.push(self.now + us, SimEvent::Boot { node: n as u32, incarnation: node.incarnation });
+        }
+    }
+}
