@@ -381,6 +381,8 @@ planted! {
     Q101 ConfigurationOfNewLeaderIsNotStored,
     /// A standalone server that has used up its zxids logs in the next epoch without recording that epoch.
     Q102 StandaloneEpochIsNotRecorded,
+    /// The unsent output of a closed connection still counts as buffered.
+    Q103 OutputOfClosedConnectionStaysCounted,
 }
 
 /// The former name of [`Planted`].

@@ -38,6 +38,7 @@ impl RunSpec {
             extensions::add(&mut spec);
         }
         spec.checks.service = seed >= SERVICE_DRAWS;
+        spec.checks.monitoring = spec.checks.service && Stream::new(seed, Purpose::Spec, 104).permille(500);
         spec
     }
 
@@ -195,9 +196,12 @@ fn add_authentication(seed: u64, spec: &mut RunSpec) {
 /// reveals. A voter is never chosen, because it could become leader and spread its tree.
 fn diverged_observer(seed: u64, spec: &mut RunSpec) {
     let mut s = Stream::new(seed, Purpose::Spec, 53);
-    if !s.permille(DIVERGED_TREE_PERMILLE) {
-        return;
+    if s.permille(DIVERGED_TREE_PERMILLE) {
+        diverge_observer(&mut s, spec);
     }
+}
+
+fn diverge_observer(s: &mut Stream, spec: &mut RunSpec) {
     spec.topology.observers = spec.topology.observers.max(1);
     let voters = spec.topology.voters as usize;
     let (diverged_observer, last) = (voters + 1 + s.index(spec.topology.observers as usize), s.between(1, 8));

@@ -52,6 +52,8 @@ pub(crate) enum SimEvent {
     Operation(u32),
     /// The operator who scales the ensemble looks at the servers.
     Scale,
+    /// An operator polls a server.
+    Poll,
     /// An operator runs `quorate members force`.
     ForceMembers,
     /// The fault period ends.

@@ -96,6 +96,7 @@ pub(crate) fn peer_config(
             memory: MemoryBudget { tree_bytes: l.memory_budget_of(identity), ..MemoryBudget::default() },
             fairness: Fairness {
                 turn_work: if l.turn_work > 0 { l.turn_work } else { Fairness::default().turn_work },
+                output_bytes: l.total_output,
                 // The reader of scenario files rejects a limit that cannot be parsed.
                 rate_limits: l.rate_limits.iter().filter_map(|text| text.parse().ok()).collect(),
                 ..Fairness::default()
@@ -140,7 +141,7 @@ pub(crate) fn peer_config(
         }),
         seed: Stream::new(spec.seed, Purpose::Peer, ((u64::from(incarnation) + 1) << 32) | node as u64).any(),
         trace: true,
-        audit: false,
+        audit: spec.checks.monitoring,
         slow_request_ms: 0,
         mutants: mutants(spec),
     }

@@ -498,6 +498,9 @@ pub struct Checks {
     /// (docs/guarantees.md, "Steady service"). Schema 1 cannot express this.
     #[serde(skip_deserializing, skip_serializing_if = "is_default")]
     pub service: bool,
+    /// Whether an operator polls the servers and sends them harmless commands (L13). The audit log is on, too.
+    #[serde(skip_deserializing, skip_serializing_if = "is_default")]
+    pub monitoring: bool,
     /// The paths of the znodes that the outcome reports ([`crate::answer::Results::znodes`]).
     #[serde(skip)]
     pub znodes: Vec<String>,
@@ -514,6 +517,7 @@ impl Default for Checks {
             operator: false,
             beyond_fault_model: false,
             service: false,
+            monitoring: false,
             znodes: Vec::new(),
         }
     }

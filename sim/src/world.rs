@@ -17,6 +17,7 @@ mod lifecycle;
 mod links;
 mod member_files;
 mod mixed;
+mod monitoring;
 mod operator;
 mod scaling;
 mod service;
@@ -133,6 +134,7 @@ pub(crate) struct World<'a> {
     scaling: Option<scaling::Scaling>,
     disaster: disaster::Disaster,
     mixed: mixed::Mixed,
+    monitoring: monitoring::Monitoring,
     erasure: Erasure,
     fairness: fairness::Fairness,
     service: service::Service,
@@ -204,6 +206,7 @@ impl<'a> World<'a> {
             scaling: scaling::Scaling::new(spec),
             disaster: disaster::Disaster::default(),
             mixed: mixed::Mixed::new(spec),
+            monitoring: monitoring::Monitoring::new(spec),
             erasure: Erasure::default(),
             fairness: fairness::Fairness::new(spec),
             service: service::Service::new(spec),
@@ -324,6 +327,7 @@ impl<'a> World<'a> {
             SimEvent::Gone(conn) => self.hang_up(conn, 0, true),
             SimEvent::Operation(i) => self.operation(i as usize),
             SimEvent::Scale => self.continue_scaling(),
+            SimEvent::Poll => self.poll_server(),
             SimEvent::ForceMembers => self.force_members(),
             SimEvent::Heal => self.heal(),
             SimEvent::CheckLiveness => self.check_liveness(),

@@ -168,7 +168,8 @@ impl QuorumLink {
             kind::UPTODATE => self.phase = Phase::Broadcast,
             kind::PROPOSAL => self.proposals.extend(header(0)),
             kind::COMMIT | kind::COMMIT_AND_ACTIVATE => {
-                let txn = self.proposals.pop_front_if(|txn| txn.zxid == packet.zxid);
+                let is_next = self.proposals.front().is_some_and(|txn| txn.zxid == packet.zxid);
+                let txn = if is_next { self.proposals.pop_front() } else { None };
                 return self.commit(txn);
             }
             kind::INFORM => return self.commit(header(0)),

@@ -177,8 +177,16 @@ fn runs_with_the_newest_features_replay_from_their_files() {
         |spec| !spec.limits.memory_budget.is_empty(),
         |spec| !spec.limits.rate_limits.is_empty(),
     ];
-    let focused: [fn(&RunSpec) -> bool; 3] =
-        [|spec| spec.topology.anonymous_impostor, |spec| spec.topology.forged_tokens, reconfigures_incrementally];
+    let focused: [fn(&RunSpec) -> bool; 8] = [
+        |spec| spec.topology.anonymous_impostor,
+        |spec| spec.topology.forged_tokens,
+        reconfigures_incrementally,
+        |spec| !spec.topology.zookeeper.is_empty(),
+        |spec| !spec.topology.scaling.is_empty(),
+        |spec| spec.topology.forced_members,
+        |spec| spec.limits.total_output > 0,
+        |spec| spec.workload.generate.mix.contains_key("long-acl"),
+    ];
     let focused = focused.into_iter().flat_map(|feature| focused_runs_with(2, feature));
     for spec in features.into_iter().flat_map(|feature| runs_with(3, feature)).chain(focused) {
         let outcome = run(&spec, &mut Checks::new(&spec), Options { record: true, ..Options::default() });

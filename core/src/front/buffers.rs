@@ -15,6 +15,7 @@ use crate::error::CloseReason;
 use crate::front::conn::{Conn, Wait};
 use crate::front::{Front, FrontCtx};
 use crate::ids::{LinkId, Millis};
+use crate::mutant::Planted;
 
 /// A connection may always have this many bytes of replies unsent.
 const SMALL_BACKLOG_BYTES: usize = 64 << 10;
@@ -164,7 +165,9 @@ impl Front {
 
     /// Releases everything that a removed connection held.
     pub(super) fn release_all(&mut self, conn: &Conn, ctx: &mut FrontCtx<'_>) {
-        self.buffers.output -= conn.backlog();
+        if !ctx.cfg.mutants.has(Planted::OutputOfClosedConnectionStaysCounted) {
+            self.buffers.output -= conn.backlog();
+        }
         self.buffers.input -= conn.input;
         self.buffers.oversized.take_if(|link| *link == conn.link);
         self.wake_readers();

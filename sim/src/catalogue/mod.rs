@@ -66,7 +66,7 @@ const IN_NEWER_DRAWS: &[&str] =
     &["Q50", "Q52", "Q53", "Q54", "Q55", "Q56", "Q57", "Q58", "Q59", "Q60", "Q61", "Q62", "Q63", "Q64"];
 const IN_AVAILABILITY_DRAWS: &[&str] = &["Q66", "Q67", "Q69", "Q70"];
 const IN_EXTENSION_DRAWS: &[&str] = &["Q83", "Q84", "Q85", "Q86", "Q87", "Q88", "Q89", "Q90"];
-const IN_SERVICE_DRAWS: &[&str] = &["Q92", "Q93", "Q94", "Q95", "Q96", "Q97", "Q99", "Q100", "Q101", "Q102"];
+const IN_SERVICE_DRAWS: &[&str] = &["Q92", "Q93", "Q94", "Q95", "Q96", "Q97", "Q99", "Q100", "Q101", "Q102", "Q103"];
 
 impl Row {
     /// Returns the lowest seed that can trigger this bug.

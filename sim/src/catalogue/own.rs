@@ -595,4 +595,11 @@ pub(super) const ROWS: &[Row] = &[
         applies: Applies::AsIs,
         violates: &["U3"],
     },
+    Row {
+        id: "Q103",
+        source: "monitoring",
+        mutation: "The unsent output of a closed connection still counts as buffered",
+        applies: Applies::AsIs,
+        violates: &["L13"],
+    },
 ];

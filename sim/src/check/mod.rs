@@ -19,6 +19,7 @@
 //! | `crate::world::service` | L11 C13 C6 | twice per tick, a changed role, a closed connection, an expiry |
 //! | `crate::world::commands` | L12 | twice per tick, a newly established leader |
 //! | `crate::world::scaling`, `crate::world::disaster` | L12 | once per tick during an operator's procedure |
+//! | `crate::world::monitoring` | L13 L12 | once per tick |
 //! | `crate::zookeeper` | Z21 | each packet for a ZooKeeper learner |
 //! | `crate::world::claims` | Z20 U3 | twice per tick, recovery, the start of an election |
 //! | `crate::durability` | Z13 Z14, against the bytes on disk | each acknowledgement, recovery |
@@ -407,6 +408,7 @@ impl Checks {
         let epoch = g.zxid(end).epoch();
         order::established(g, n, epoch, g.zxid(end))?;
         g.leaders.insert(epoch, n);
+        g.forget_after(end);
         // The checks take epoch 0 to mean that a server is not synchronised.
         let s = &mut g.servers[n];
         (s.synced_epoch, s.leading_since) = (s.accepted.max(1), Some(now));

@@ -359,6 +359,16 @@ impl ProposalTree {
         at
     }
 
+    /// Forgets the proposals after `end`. A standalone server reuses the zxids that it lost in a crash, which no other
+    /// process has seen.
+    pub(super) fn forget_after(&mut self, end: ProposalId) {
+        let last = self.zxid(end);
+        let kept = self.by_zxid.partition_point(|(zxid, _)| *zxid <= last);
+        for (_, lost) in self.by_zxid.drain(kept..) {
+            self.entries[lost as usize].zxid = Zxid::NONE;
+        }
+    }
+
     /// Whether the history that ends at `end` contains `at`.
     pub(super) fn contains(&self, end: ProposalId, at: ProposalId) -> bool {
         let depth = self.entry(at).depth;

@@ -44,7 +44,7 @@ fn transfer_with_paused_follower(s: &mut Stream, spec: &mut RunSpec) {
 
 /// The tree of an observer master differs from the leader's. It must not spread that tree before the difference is
 /// detected, so it has the lowest id, no other fault is injected, and no observer needs a snapshot.
-fn diverge_observer_master(s: &mut Stream, spec: &mut RunSpec) {
+pub(super) fn diverge_observer_master(s: &mut Stream, spec: &mut RunSpec) {
     let topology = &mut spec.topology;
     (topology.voters, topology.observers, topology.observer_masters) = (3, 3, true);
     topology.forgetful_observers = false;

@@ -4,7 +4,7 @@
 //! meet. Here every pair is equally likely.
 
 use super::members::enable_reconfiguration;
-use super::{Feature, boost_ops, extensions, procedures};
+use super::{Feature, availability, boost_ops, extensions, procedures};
 use crate::rng::{Purpose, Stream};
 use crate::spec::{Dist, FaultKind, Generate, Generator, HealedQuorum, RunSpec, Target};
 
@@ -33,6 +33,8 @@ const FEATURES: &[Feature] = &[
     extensions::keeper,
     extensions::memory_budget,
     extensions::greedy_clients,
+    |_, spec| boost_ops(spec.seed, spec, &[("long-acl", 15), ("acl", 15)]),
+    tight_buffers,
 ];
 
 /// The settings that decide which features a run can have, in [`SETTING_PERMILLE`] of the runs that dwell on features.
@@ -46,9 +48,15 @@ const SETTINGS: &[Feature] = &[
     procedures::scaling,
     procedures::scaling,
     procedures::lost_disks,
+    procedures::lost_disks,
     procedures::forced_members,
+    super::diverge_observer,
+    |s, spec| {
+        (spec.topology.groups, spec.topology.weights) = Default::default();
+        availability::diverge_observer_master(s, spec);
+    },
 ];
-const SETTING_PERMILLE: u64 = 350;
+const SETTING_PERMILLE: u64 = 450;
 /// The number of features, from the first on, that choose the servers and so do not combine with a setting.
 const SERVER_FEATURES: usize = 4;
 
@@ -57,14 +65,16 @@ pub(super) fn is_focused(seed: u64) -> bool {
     Stream::new(seed, Purpose::Spec, 100).permille(FOCUSED_PERMILLE)
 }
 
-/// Adds one or two features to a run that has none of the special situations.
+/// Adds a pair of features, and up to two more, to a run that has none of the special situations.
 pub(super) fn add(spec: &mut RunSpec) {
     let mut s = Stream::new(spec.seed, Purpose::Spec, 101);
     spec.checks.operator = true;
     // The checks from the clients' side need a network and disks that are much faster than a tick.
     spec.network.delay = Dist::Exp { min_us: s.log_between(1, 1000), mean_us: s.log_between(50, 3000) };
     spec.disk.fsync = Dist::Exp { min_us: 50, mean_us: s.log_between(100, 3000) };
-    let chosen = [s.index(FEATURES.len()), s.index(FEATURES.len())];
+    let mut chosen = vec![s.index(FEATURES.len()), s.index(FEATURES.len())];
+    // These do not choose the servers, so they combine with any pair.
+    chosen.extend((0..s.below(3)).map(|_| SERVER_FEATURES + s.index(FEATURES.len() - SERVER_FEATURES)));
     let mut settings = Stream::new(spec.seed, Purpose::Spec, 102);
     let setting = settings.permille(SETTING_PERMILLE).then(|| SETTINGS[settings.index(SETTINGS.len())]);
     let first = if setting.is_some() { SERVER_FEATURES } else { 0 };
@@ -74,7 +84,9 @@ pub(super) fn add(spec: &mut RunSpec) {
     if let Some(setting) = setting {
         setting(&mut settings, spec);
     }
-    if s.permille(CALM_PERMILLE) && !(setting.is_some() && spec.topology.next_files) {
+    if s.permille(CALM_PERMILLE)
+        && !(setting.is_some() && (spec.topology.next_files || !spec.topology.initial.is_empty()))
+    {
         calm(&mut s, spec);
     }
 }
@@ -135,6 +147,13 @@ fn slow_voters(s: &mut Stream, spec: &mut RunSpec) {
     spec.faults.generate.push(Generator { on: Target::Voters, hold_ticks: [5, 60], ..slow });
     spec.workload.generate.data_max = s.between(1000, 4000) as u32;
     spec.limits.learner_queue = s.between(20_000, 60_000) as usize;
+}
+
+/// Leaves so little room for replies that reads wait for each other, and clients on slow links are disconnected.
+fn tight_buffers(s: &mut Stream, spec: &mut RunSpec) {
+    spec.limits.total_output = s.log_between(500, 8000) as usize;
+    spec.workload.generate.data_max = spec.workload.generate.data_max.max(s.between(200, 1500) as u32);
+    boost_ops(spec.seed, spec, &[("watch", 5)]);
 }
 
 fn moving_clients(s: &mut Stream, spec: &mut RunSpec) {

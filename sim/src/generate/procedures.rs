@@ -5,7 +5,7 @@ use super::members::{enable_reconfiguration, kill, logs_change, request_reconfig
 use crate::effect::Effect;
 use crate::names::host_name;
 use crate::rng::Stream;
-use crate::spec::{At, Budget, Dist, FaultKind, FaultSpec, Generator, HealedQuorum, RunSpec, Target, When};
+use crate::spec::{At, Budget, Dist, FaultKind, FaultSpec, Generator, HealedQuorum, RunSpec, Target, Timing, When};
 
 /// Makes some of the servers ZooKeeper.
 pub(super) fn mixed_ensemble(s: &mut Stream, spec: &mut RunSpec) {
@@ -14,7 +14,8 @@ pub(super) fn mixed_ensemble(s: &mut Stream, spec: &mut RunSpec) {
     topology.zookeeper = (0..servers).filter(|n| *n != quorate && s.permille(600)).map(host_name).collect();
     // ZooKeeper has neither Keeper's writes nor a way to tell a leader of a local session that was resumed.
     (topology.keeper_writes, topology.local_sessions, topology.next_files) = (false, false, false);
-    spec.faults.hostile = false;
+    // Without heartbeats during a sync, only initLimit ends the wait for a leader that has vanished.
+    (spec.timing.init_limit, spec.faults.hostile) = (Timing::default().init_limit, false);
     spec.faults.generate.push(Generator::new(FaultKind::Kill, s.between(200, 1200)));
     boost_ops(spec.seed, spec, &[("sync", 10)]);
 }

@@ -69,6 +69,7 @@ triggers! {
     Steady "a client is answered in a run that is judged from the clients’ side",
     Command "a transfer or shutdown is requested in a run that is judged from the clients’ side",
     Reconfig "a reconfiguration is proposed in a run that verifies the servers’ claims",
+    Polled "a client is answered in a run whose servers are polled",
     Mixed "a ZooKeeper learner finishes its synchronisation",
 }
 
@@ -164,6 +165,7 @@ rules! {
     L10 RateLimit "a rate limit delays requests and never refuses them",
     L11 Steady "a healthy quorum serves its clients promptly and without a break",
     L12 Command "a leader transfer or a shutdown does what was asked",
+    L13 Polled "what a server reports about itself matches the run",
 }
 
 /// Returns a short statement of the invariant `id`, which may also be `panic` or `determinism`.
@@ -184,6 +186,7 @@ pub struct Exercised {
     epoch_len: u32,
     impostor: Option<usize>,
     zookeepers: Vec<usize>,
+    is_polled: bool,
     has_budget: bool,
     /// The number of clients, from the first on, that are greedy towards servers with a budget of work.
     greedy: usize,
@@ -200,6 +203,7 @@ impl Exercised {
             seen: 0,
             epoch_len: crate::setup::epoch_len(spec),
             impostor: crate::setup::impostor(spec),
+            is_polled: spec.checks.monitoring,
             zookeepers: spec.topology.zookeeper.iter().filter_map(|name| crate::names::server(name)).collect(),
             has_budget: !spec.limits.memory_budget.is_empty(),
             greedy: if spec.limits.turn_work > 0 { spec.topology.greedy_clients as usize } else { 0 },
@@ -292,6 +296,9 @@ impl Check for Exercised {
             Obs::Replied { client, request, err, .. } => {
                 if client < self.greedy {
                     self.mark(Trigger::Turns);
+                }
+                if self.is_polled {
+                    self.mark(Trigger::Polled);
                 }
                 if self.has_rate_limit {
                     self.mark(Trigger::RateLimit);

@@ -199,6 +199,7 @@ fn lower_settings(file: &Value, reader: &Reader) -> Result<RunSpec, serde_json::
         take(&mut all["random_faults"], "client_quirks"),
         take(&mut all["checks"], "beyond_fault_model"),
         take(&mut all["checks"], "service"),
+        take(&mut all["checks"], "monitoring"),
         take(&mut all["topology"], "keeper_writes"),
         take(&mut all["topology"], "anonymous_impostor"),
         take(&mut all["topology"], "forged_tokens"),
@@ -207,6 +208,7 @@ fn lower_settings(file: &Value, reader: &Reader) -> Result<RunSpec, serde_json::
     let (zookeeper, scaling) = (take(&mut all["topology"], "zookeeper"), take(&mut all["topology"], "scaling"));
     let clients = ["keeper_clients", "xid64_clients", "greedy_clients"].map(|key| take(&mut all["topology"], key));
     let memory_budget = take(&mut all["limits"], "memory_budget");
+    let total_output = take(&mut all["limits"], "total_output");
     let (turn_work, rate_limits) = (take(&mut all["limits"], "turn_work"), take(&mut all["limits"], "rate_limits"));
     let mut run: Value = SECTIONS.into_iter().map(|name| (name, all[name].take())).collect();
     (run["workload"], run["faults"]) = (json!({"generate": all["workload"]}), all["random_faults"].take());
@@ -217,6 +219,7 @@ fn lower_settings(file: &Value, reader: &Reader) -> Result<RunSpec, serde_json::
         spec.faults.client_quirks,
         spec.checks.beyond_fault_model,
         spec.checks.service,
+        spec.checks.monitoring,
         spec.topology.keeper_writes,
         spec.topology.anonymous_impostor,
         spec.topology.forged_tokens,
@@ -224,7 +227,7 @@ fn lower_settings(file: &Value, reader: &Reader) -> Result<RunSpec, serde_json::
     ] = flags;
     (spec.topology.zookeeper, spec.topology.scaling) = (zookeeper, scaling);
     [spec.topology.keeper_clients, spec.topology.xid64_clients, spec.topology.greedy_clients] = clients;
-    spec.limits = Limits { memory_budget, turn_work, rate_limits, ..spec.limits };
+    spec.limits = Limits { memory_budget, turn_work, total_output, rate_limits, ..spec.limits };
     spec.timing.tick_ms = reader.context.tick_ms;
     if file["operations"].get(0).is_some() && file.get("workload").is_none() {
         spec.workload.generate.ops = 0;

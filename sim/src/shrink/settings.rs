@@ -80,6 +80,8 @@ const SIMPLIFICATIONS: &[Simplification] = &[
     |s| (s.limits.request_wait_ms, s.limits.drop_late) = (0, false),
     |s| s.limits.connect_tokens = 0,
     |s| s.limits.turn_work = 0,
+    |s| s.limits.total_output = 0,
+    |s| s.checks.monitoring = false,
     |s| s.limits.rate_limits.clear(),
     |s| s.limits.memory_budget.clear(),
     |s| s.limits.memory_budget = s.limits.memory_budget.iter().min().copied().into_iter().collect(),

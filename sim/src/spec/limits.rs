@@ -65,6 +65,9 @@ pub struct Limits {
     /// The work that one connection may cause in one turn of a server; 0 means the server's default.
     #[serde(skip_deserializing, skip_serializing_if = "super::is_default")]
     pub turn_work: usize,
+    /// The limit on the unsent output of all client connections of a server, in bytes; 0 means the server's default.
+    #[serde(skip_deserializing, skip_serializing_if = "super::is_default")]
+    pub total_output: usize,
     /// The rate limits, written as in a server's configuration: `50 writes/s per address`.
     #[serde(skip_deserializing, skip_serializing_if = "Vec::is_empty")]
     pub rate_limits: Vec<String>,
@@ -106,6 +109,7 @@ impl Default for Limits {
             connect_freeze_ms: -1,
             memory_budget: Vec::new(),
             turn_work: 0,
+            total_output: 0,
             rate_limits: Vec::new(),
         }
     }

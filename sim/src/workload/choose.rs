@@ -249,6 +249,10 @@ impl OpGenerator {
             "watch" => Op::new(Kind::AddWatch(WatchMode::Persistent), self.any_path()),
             "set-acl" => Op::new(Kind::SetAcl(AclKind::All), self.register()),
             "acl" => return self.rights(),
+            "long-acl" => {
+                let path = format!("/a{}", self.stream.below(4));
+                return Op { data: self.data(), version: -1, ..create(Create::with(AclKind::Long), path) };
+            }
             "container" => return self.container(),
             "ttl" => {
                 let (n, ttl) = (self.stream.below(4), self.stream.between(200, 3000) as i32);

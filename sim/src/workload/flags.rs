@@ -105,6 +105,7 @@ const ACL_FLAGS: &[(char, AclKind)] = &[
     ('n', AclKind::OtherUser),
     ('i', AclKind::Addresses),
     ('j', AclKind::FewAddresses),
+    ('L', AclKind::Long),
     ('D', AclKind::Repeated),
     ('U', AclKind::Invalid),
     ('B', AclKind::Empty),

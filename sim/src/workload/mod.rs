@@ -58,10 +58,11 @@ pub const OPS: &[&str] = &[
     "keeper",
     "flood",
     "joins",
+    "long-acl",
 ];
 
 /// The operations of a mix that schema 1 cannot express. No random mix names them.
-pub(crate) const SCHEMA_2_OPS: &[&str] = &["keeper", "flood", "joins"];
+pub(crate) const SCHEMA_2_OPS: &[&str] = &["keeper", "flood", "joins", "long-acl"];
 
 /// The operations that a random mix never includes. They occur only if a mix lists them or a generator adds them.
 const NEVER_RANDOM: &[&str] = &["members", "weights", "ports"];

@@ -127,6 +127,8 @@ pub(crate) enum AclKind {
     /// An `ip` entry that covers the addresses of all clients.
     Addresses,
     FewAddresses,
+    /// So many entries that servers index them. Several name the same user or network.
+    Long,
     /// An ACL with duplicate entries.
     Repeated,
     Invalid,
@@ -454,6 +456,13 @@ impl AclKind {
             }
             Self::Addresses => vec![entry(perm::ALL, "ip", "10.0.0.0/8")],
             Self::FewAddresses => vec![entry(perm::READ, "ip", "10.0.0.0/30"), entry(perm::ALL, "ip", "127.0.0.1")],
+            Self::Long => {
+                let networks = ["10.0.0.0/30", "10.0.0.4/31", "10.0.0.6", "10.0.0.0/30", "::1", "192.168.0.0/16"];
+                let perms = [perm::READ, perm::WRITE | perm::DELETE, perm::CREATE | perm::ADMIN].into_iter().cycle();
+                let users = [USERS[0].1, USERS[1].1, USERS[0].1, "carl:x"].map(|user| ("digest", user));
+                let ids = networks.map(|network| ("ip", network)).into_iter().chain(users);
+                ids.zip(perms).map(|((scheme, id), perms)| entry(perms, scheme, id)).collect()
+            }
             Self::Repeated => {
                 let nothing = entry(0, "digest", USERS[0].1);
                 vec![Acl::world(perm::READ), Acl::world(perm::READ), Acl::world(perm::ALL), nothing]

@@ -77,6 +77,7 @@ impl Fairness {
             is_checked: l.turn_work > 0 || !l.rate_limits.is_empty(),
             limits: l.rate_limits.iter().filter_map(|text| RateLimit::delaying(text)).collect(),
             is_only_cause: l.requests == 0
+                && l.total_output == 0
                 && l.outstanding >= default.outstanding
                 && l.client_output >= default.client_output,
             turns: (0..spec.servers()).map(|_| Turn::default()).collect(),

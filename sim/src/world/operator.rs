@@ -55,6 +55,9 @@ impl World<'_> {
             self.announce_sizes();
             self.queue.push(self.ticks(1), SimEvent::Scale);
         }
+        if self.spec.checks.monitoring {
+            self.queue.push(self.ticks(1), SimEvent::Poll);
+        }
         if self.spec.topology.forced_members {
             self.queue.push(self.ticks(self.spec.timing.fault_ticks / 2), SimEvent::ForceMembers);
         }

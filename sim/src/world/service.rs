@@ -187,7 +187,8 @@ impl World<'_> {
         // A leader slows down for a voter that still reads, instead of disconnecting it when its queue is full.
         let may_wait_for_voter =
             limits.learner_queue < default.learner_queue && self.now < self.service.disturbed_at + self.ticks(1);
-        (limits.rate_limits.is_empty() && !may_wait_for_voter).then(|| self.ticks(1) + ahead * self.service.round_trip)
+        (limits.rate_limits.is_empty() && limits.total_output == 0 && !may_wait_for_voter)
+            .then(|| self.ticks(1) + ahead * self.service.round_trip)
     }
 
     fn review_client(&mut self, c: usize) {
@@ -316,7 +317,9 @@ impl World<'_> {
             || match why {
                 // L6 and L10 check these.
                 CloseReason::Limit { .. } => true,
-                CloseReason::TooSlow => limits.client_output < Limits::default().client_output,
+                CloseReason::TooSlow => {
+                    limits.client_output < Limits::default().client_output || limits.total_output > 0
+                }
                 CloseReason::Timeout(_) => is_throttled || may_be_idle,
                 CloseReason::Replaced | CloseReason::Refused(_) => client.may_have_moved(),
                 _ => false,

@@ -18,6 +18,7 @@ const ACLS: &[(&str, AclKind)] = &[
     ("other-user", AclKind::OtherUser),
     ("all-addresses", AclKind::Addresses),
     ("few-addresses", AclKind::FewAddresses),
+    ("long", AclKind::Long),
     ("duplicates", AclKind::Repeated),
     ("invalid", AclKind::Invalid),
     ("empty", AclKind::Empty),

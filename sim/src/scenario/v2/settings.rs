@@ -202,6 +202,7 @@ pub(super) fn limits() -> Shape {
             "How often the probability of dropping a handshake is adjusted; negative is never.",
         ),
         key("memory_budget", budgets, "The bytes that the tree may take, or a list with a budget for each server."),
+        key("total_output", Shape::Int(1, 1 << 30), "The bytes of unsent replies to all clients of a server."),
         key("turn_work", Shape::Int(1, 1 << 30), "The work of one connection in one turn; a read costs 256 or more."),
         key("rate_limits", Shape::Text.list(), "The rate limits of each server, such as \"50 writes/s per address\"."),
     ])
@@ -268,6 +269,7 @@ pub(super) fn checks() -> Shape {
         key("heal", heal, "The servers that the final healing includes. The others are cut off.").to("core"),
         key("skip", Shape::words("invariant", INVARIANTS.iter().copied()).list(), "Invariants that are not checked."),
         flag("twice", "The run is repeated to check that it is deterministic."),
+        flag("monitoring", "An operator polls the servers and sends them harmless commands."),
         flag("operator", "An operator steps in if too few servers trust their disks to elect a leader."),
         flag("service", "Whenever a quorum is healthy, clients must be served promptly and keep their connections."),
         flag("beyond_fault_model", "All invariants stay on after a fault that no ensemble can be expected to survive."),

@@ -1,0 +1,150 @@
+//! A simulated operator who polls the servers and sends them harmless commands. What a server reports must match the run
+//! (L13), and each command must have its effect (L12). One server is polled per tick.
+
+use quorate_core::event::{AdminCommand, Dir, Health, Input, Port, Role};
+use quorate_core::ids::{Millis, Now, Zxid};
+use quorate_core::peer::Peer;
+
+use super::World;
+use crate::queue::SimEvent;
+use crate::rng::{Purpose, Stream};
+use crate::spec::RunSpec;
+use crate::time::Micros;
+
+/// A word that is always allowed, one that is refused, and the one that has an argument.
+const WORDS: [&[u8]; 3] = [b"srvr", b"dump", b"stmk\0\0\0\0\0\0\0\x01"];
+/// One poll in this many is followed by each kind of command.
+const POLLS_PER_COMMAND: u64 = 40;
+/// The most requests that a server may count in the turn in which it resets its statistics.
+const REQUESTS_PER_TURN: u64 = 256;
+
+/// The state of the operator.
+#[derive(Debug)]
+pub(super) struct Monitoring {
+    stream: Stream,
+    /// The snapshot that was asked for last: the server, the zxid that it had applied, and the time.
+    snapshot: Option<(usize, Zxid, Micros)>,
+}
+
+impl Monitoring {
+    pub(super) fn new(spec: &RunSpec) -> Self {
+        Self { stream: Stream::new(spec.seed, Purpose::Spec, 103), snapshot: None }
+    }
+}
+
+/// A statement about a server's reports, and whether it holds.
+type Statement = (&'static str, bool);
+
+/// Returns the statements that compare a server's reports about its clients with each other.
+fn about_clients(peer: &Peer, now: Now) -> [Statement; 6] {
+    let (front, watches, uptime) = (peer.front(), peer.watches(), peer.view(now).uptime_ms);
+    let (by_link, by_path, totals) = (watches.by_link(), watches.by_path(), watches.totals());
+    let (activity, possible) = (front.activity(now.mono_ms), 0..=uptime);
+    let unsent: usize = front.connections().map(|conn| conn.undrained).sum();
+    let latencies = front.connections().map(|conn| conn.latency).chain([front.stats().latency]);
+    let is_possible = |ms: Millis| possible.contains(&ms);
+    [
+        ("every latency is within the uptime", latencies.flat_map(|l| [l.min, l.max]).all(is_possible)),
+        ("the buffered output includes that of each connection", unsent <= front.buffered_output()),
+        (
+            "nothing is buffered without a connection",
+            front.connection_count() > 0 || front.buffered_output() + front.buffered_input() == 0,
+        ),
+        (
+            "the lists of watches have the sizes that the totals give",
+            (by_link.len(), by_path.len()) == (totals.connections, totals.paths)
+                && by_link.values().map(Vec::len).sum::<usize>() == totals.watches,
+        ),
+        ("a watched path has watchers", by_path.keys().all(|path| watches.watchers_of(path) > 0)),
+        (
+            "no client has more recent requests than requests",
+            activity.clients.iter().all(|client| client.recent.requests <= client.total.requests),
+        ),
+    ]
+}
+
+impl World<'_> {
+    /// Polls a random server, and sometimes sends it a command.
+    pub(super) fn poll_server(&mut self) {
+        self.queue.push(self.now + self.ticks(1), SimEvent::Poll);
+        let n = self.monitoring.stream.index(self.nodes.len());
+        if self.nodes[n].paused || self.nodes[n].server().is_none() {
+            return;
+        }
+        if let Some((statement, _)) = self.statements(n).into_iter().find(|(_, holds)| !holds) {
+            self.unjustified(n, "L13", "the server's reports are wrong", statement);
+        }
+        self.check_snapshot_command();
+        // The checks at the end of a run wait until the servers are idle.
+        if !self.faults.over {
+            self.send_harmless_command(n);
+        }
+    }
+
+    fn statements(&self, n: usize) -> Vec<Statement> {
+        let node = &self.nodes[n];
+        let Some(peer) = node.server() else { return Vec::new() };
+        let clients = peer.front().connections().map(|conn| (conn.link, Port::Client));
+        let mut links = peer.open_links().into_iter().map(|(link, port, _)| (link, port)).chain(clients);
+        let are_own = links.all(|(link, port)| node.port_of(link) == Some(port));
+        let (now, log, limits) = (node.clock.now(self.now), peer.log_status(), &self.spec.limits);
+        let (view, has_obstacle) = (peer.view(now), peer.obstacle(now).is_some());
+        let is_in_model = !self.relaxations.outside_fault_model && !self.spec.checks.beyond_fault_model;
+        let is_stuck = view.role == Role::Looking && matches!(view.health, Health::Damaged | Health::Doubtful);
+        let mut statements = vec![
+            ("every connection that it lists is one of its own", are_own),
+            ("its committed zxid is within its log", log.committed <= view.logged),
+            ("its log window is within the limit", log.window_entries <= 1 || log.window_bytes <= limits.window_bytes),
+            ("unapplied transactions have a size", (log.tail_entries == 0) == (log.tail_bytes == 0)),
+            ("a server that serves reports no obstacle", !(self.serves(n) && has_obstacle)),
+            ("a server that cannot trust its disk says why it has no leader", has_obstacle || !is_stuck),
+            ("histories conflict only outside the fault model", peer.conflicts(now).is_empty() || !is_in_model),
+            ("only a leader has proposal sizes", peer.proposal_sizes().is_some() == (view.role == Role::Leading)),
+        ];
+        statements.extend(about_clients(peer, now));
+        statements
+    }
+
+    fn send_harmless_command(&mut self, n: usize) {
+        let command = match self.monitoring.stream.below(POLLS_PER_COMMAND) {
+            0 => AdminCommand::Snapshot,
+            1 => AdminCommand::ResetStats,
+            2 => AdminCommand::ResetConnectionStats,
+            3 => {
+                let word = WORDS[self.monitoring.stream.index(WORDS.len())];
+                return self.send_external(n, n, Port::Client, word);
+            }
+            _ => return,
+        };
+        let received = |peer: &Peer| match command {
+            AdminCommand::ResetStats => peer.front().stats().received,
+            AdminCommand::ResetConnectionStats => peer.front().connections().map(|conn| conn.received).sum(),
+            _ => 0,
+        };
+        let before = self.nodes[n].server().map_or(0, received);
+        self.step(n, Input::Admin(command.clone()));
+        let Some(peer) = self.nodes[n].server() else { return };
+        if command == AdminCommand::Snapshot {
+            self.monitoring.snapshot = Some((n, peer.applied_zxid(), self.now));
+        } else if before > REQUESTS_PER_TURN && received(peer) >= before {
+            self.unjustified(n, "L12", "the server still has its statistics", "it was told to reset them");
+        }
+    }
+
+    /// Checks that a healthy server has the snapshot that was asked for, once it says that it is taking none.
+    fn check_snapshot_command(&mut self) {
+        let Some((n, applied, at)) = self.monitoring.snapshot else { return };
+        let node = &self.nodes[n];
+        let is_idle = node.server().is_some_and(|peer| !peer.is_taking_snapshot())
+            && node.lanes.iter().all(|lane| lane.ops.is_empty());
+        if !is_idle || self.steady_since(n).is_none_or(|since| since > at) {
+            return;
+        }
+        self.monitoring.snapshot = None;
+        let zxid = |name: &str| i64::from_str_radix(name.strip_prefix("snapshot.")?, 16).ok();
+        if node.disk.names(Dir::Data).filter_map(zxid).all(|zxid| zxid < applied.0) {
+            let rule = format!("it was told to take one at {} ms", at / 1000);
+            self.unjustified(n, "L12", &format!("the server has no snapshot at {applied} or later"), &rule);
+        }
+    }
+}
