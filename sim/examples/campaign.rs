@@ -3,6 +3,9 @@
 //!
 //! `cargo run -p quorate-sim --example campaign -- 6000000..6000010 scenarios/members/*.json`
 
+// This program reads its arguments and files, which the library must not do.
+#![allow(clippy::disallowed_methods)]
+
 use std::error::Error;
 
 use quorate_sim::scenario::Scenario;

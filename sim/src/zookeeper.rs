@@ -1,7 +1,7 @@
 //! Makes a server look like ZooKeeper on the wire, and checks that it receives nothing that ZooKeeper mishandles (Z21).
 //!
-//! The process is still a `Peer`, so ZooKeeper's own bugs are not simulated. Its traffic is rewritten to match the
-//! captures in `core/tests/vectors/quorum` (docs/protocol/quorum.md 5, 6 and 12):
+//! The process is still a `Peer`, so ZooKeeper's own bugs are not simulated. Its traffic is rewritten to have the
+//! habits that docs/protocol/quorum.md 5, 6 and 12 record from ZooKeeper:
 //!
 //! - Neither end of its connections sees Quorate's marker, so both do without every extension.
 //! - As a follower, it acknowledges outstanding proposals before NEWLEADER.

@@ -58,7 +58,7 @@ const MODULES: &[(&str, Layers)] = &[
         &[
             "answer ballot catalogue digest effect json_position keeper names past process rng time",
             "clock coverage disk fact model spec",
-            "latency quorum",
+            "latency quorum zookeeper",
             "durability erasure initial observe workload",
             "generate",
             "setup",

@@ -52,7 +52,8 @@ const SETTINGS: &[Feature] = &[
     procedures::forced_members,
     super::diverge_observer,
     |s, spec| {
-        (spec.topology.groups, spec.topology.weights) = Default::default();
+        // A transfer could make the diverged server the leader.
+        (spec.topology.groups, spec.topology.weights, spec.faults.generate) = Default::default();
         availability::diverge_observer_master(s, spec);
     },
 ];

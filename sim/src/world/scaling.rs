@@ -15,7 +15,7 @@ use crate::spec::RunSpec;
 use crate::time::Micros;
 
 /// The ticks that the operator waits between two sizes, and for a restarted server to serve.
-const PATIENCE_TICKS: i64 = 15;
+const WAIT_TICKS: i64 = 15;
 
 /// The progress of the operator. A size of `n` means the list of the first `n` servers.
 #[derive(Debug)]
@@ -73,12 +73,12 @@ impl World<'_> {
         let (from, to, waited) = (*from, *to, self.now - acted_at);
         self.queue.push(self.now + self.ticks(1), SimEvent::Scale);
         let all_serve = (0..to).all(|n| self.serves(n));
-        let is_patient = waited < self.ticks(PATIENCE_TICKS);
+        let is_waiting = waited < self.ticks(WAIT_TICKS);
         if from == to {
-            if all_serve && !is_patient {
+            if all_serve && !is_waiting {
                 self.begin_step();
             }
-        } else if all_serve || !is_patient {
+        } else if all_serve || !is_waiting {
             // A server may be unable to join until others have the new list too.
             self.roll_out(all_serve);
         }

@@ -13,6 +13,9 @@ use crate::observe::Obs;
 
 /// The length in ticks of a pause that a server is expected to detect when it resumes.
 const DETECTABLE_PAUSE_TICKS: u64 = 2;
+/// The timeouts with which a learner and a leader claim that the other is silent. The texts must match the core's.
+const SILENCE: [&str; 2] =
+    ["received nothing from the leader within syncLimit", "the learner has been silent for too long"];
 
 impl World<'_> {
     pub(super) fn check_timeouts(&mut self, n: usize, event: &Event) {
@@ -26,6 +29,19 @@ impl World<'_> {
                     let lacks =
                         format!("the learner is making progress: it last read data {} us ago", self.now - taken_at);
                     self.monitor.observe(Obs::Unkept { node: n, invariant: "L2", event, lacks: &lacks });
+                }
+            }
+            Event::LinkClosed { link, why: CloseReason::Timeout(why), .. }
+                if self.spec.checks.service && SILENCE.contains(why) =>
+            {
+                let Some((id, side)) = self.nodes[n].find(*link) else { return };
+                let Some(silence) = self.net.get(id).map(|conn| self.now - conn.dirs[1 - side].received_at) else {
+                    return;
+                };
+                // Leave a margin, because the server's clock may run fast.
+                if silence < self.ticks(self.spec.timing.sync_limit.min(self.spec.timing.init_limit)) * 3 / 4 {
+                    let lacks = format!("it last read from that connection {} ms ago", silence / 1000);
+                    self.monitor.observe(Obs::Unkept { node: n, invariant: "L11", event, lacks: &lacks });
                 }
             }
             Event::LinkClosed { link, why: CloseReason::Limit { key: "maxCnxns", limit, .. }, .. } => {

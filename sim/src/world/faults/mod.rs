@@ -270,8 +270,12 @@ impl World<'_> {
         }
         self.faults.active.push(fault.clone());
         // Record an absolute time, because the fault that this one follows may be missing from the list of injected
-        // faults.
-        let at = if matches!(fault.at, At::After { .. }) { At::Us { us: self.now } } else { fault.at.clone() };
+        // faults. Without a delay that would not do: at the same time, this fault would come first.
+        let at = match fault.at {
+            At::After { after, ticks: 0 } if self.faults.injected.iter().any(|f| f.id == after) => fault.at.clone(),
+            At::After { .. } => At::Us { us: self.now },
+            _ => fault.at.clone(),
+        };
         self.faults.injected.push(FaultSpec { at, ..fault });
         self.record_active_faults();
         true
