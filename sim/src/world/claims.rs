@@ -44,7 +44,9 @@ impl World<'_> {
         match event {
             Event::ElectionStarted { .. } => self.check_active_configuration(n),
             // A synchronisation replaces part of the history, and a crash can leave it incomplete.
-            Event::RoleChanged { role: Role::Following | Role::Observing, .. } => truth.may_be_incomplete = true,
+            Event::RoleChanged { role: Role::Following | Role::Observing, .. } | Event::EpochAcked(_) => {
+                truth.may_be_incomplete = true;
+            }
             Event::UpToDate { .. } | Event::Established { .. } | Event::RoleChanged { role: Role::Standalone, .. } => {
                 truth.needs_leader = false;
             }

@@ -2,7 +2,7 @@
 //! (docs/recovery.md). These runs are outside the fault model, but U7 applies, and the procedures must work (L12).
 
 use quorate_core::config::{Configuration, Ensemble, Member, MemberKind};
-use quorate_core::event::{AdminCommand, Dir, DiskOp, FileName, Health, Input, Resolution};
+use quorate_core::event::{AdminCommand, Dir, FileName, Health, Input, Resolution};
 use quorate_core::ids::Zxid;
 use quorate_core::lineage::FORCED_EPOCH_GAP;
 
@@ -71,11 +71,7 @@ impl World<'_> {
         // A server whose files make it exit at every start needs a new disk, which is another procedure.
         let has_started = |n: &usize| self.nodes[*n].server().is_some_and(|peer| peer.recovering().is_none());
         let Some(idle) = all.iter().copied().find(|n| !self.serves(*n)) else { return false };
-        // A leader may need long to read a history for its learners.
-        let reads = |n: usize| {
-            self.nodes[n].lanes.iter().flat_map(|lane| &lane.ops).any(|(_, op)| matches!(op, DiskOp::ReadRange(..)))
-        };
-        if self.leader().is_some_and(reads) {
+        if self.is_history_being_read() {
             self.disaster.acted_at = Some(self.now);
             return true;
         }

@@ -441,7 +441,8 @@ impl World<'_> {
 
     /// Delivers a chunk to the receiving process.
     fn take(&mut self, id: ConnId, d: usize, sender: End, receiver: End, chunk: Chunk) -> bool {
-        if let Some(conn) = self.net.get(id) {
+        // A power loss can leave an empty chunk.
+        if let Some(conn) = self.net.get(id).filter(|_| !chunk.bytes().is_empty()) {
             conn.dirs[d].received += chunk.bytes().len() as u64;
             conn.dirs[d].received_at = self.now;
         }

@@ -5,7 +5,7 @@
 //! connection and its session. A review runs twice per tick and costs O(hosts).
 
 use quorate_core::error::CloseReason;
-use quorate_core::event::{Event, Role};
+use quorate_core::event::{DiskOp, Event, Role};
 use quorate_core::ids::{Epoch, LinkId, SessionId};
 
 use super::World;
@@ -13,6 +13,7 @@ use super::scaling::Scaling;
 use crate::client::Client;
 use crate::latency::{is_service_judged, round_trip};
 use crate::network::ConnId;
+use crate::node::Node;
 use crate::quorum::Quorum;
 use crate::spec::{FaultKind, FaultSpec, Limits, RunSpec};
 use crate::time::{Micros, NEVER};
@@ -78,6 +79,13 @@ impl World<'_> {
         self.nodes[n].server().is_some_and(|peer| peer.serving() && peer.role() != Role::ReadOnly)
     }
 
+    /// Returns whether a leader or an observer master is reading its disk for a learner, which may take long.
+    pub(super) fn is_history_being_read(&self) -> bool {
+        let may_feed = |node: &&Node| node.server().is_some_and(|peer| peer.serving() || peer.role() == Role::Leading);
+        let mut ops = self.nodes.iter().filter(may_feed).flat_map(|node| &node.lanes).flat_map(|lane| &lane.ops);
+        ops.any(|(_, op)| matches!(op, DiskOp::ReadRange(..)))
+    }
+
     fn are_quorum(&self, includes: impl Fn(usize) -> bool) -> bool {
         let includes = |n: usize| n < self.nodes.len() && includes(n);
         std::iter::once(self.operator.voters()).chain(&self.service.proposed).all(|quorum| quorum.is_quorum(includes))
@@ -136,7 +144,10 @@ impl World<'_> {
         for n in servers {
             let is_observer = self.operator.voters().group_and_weight(n).is_none();
             // A synchronisation may take long in small chunks. L2 catches one that never ends.
-            if self.serves(n) || self.nodes[n].lanes.iter().any(|lane| !lane.ops.is_empty()) {
+            let is_learner =
+                self.nodes[n].server().is_some_and(|peer| matches!(peer.role(), Role::Following | Role::Observing));
+            let is_busy = self.nodes[n].lanes.iter().any(|lane| !lane.ops.is_empty());
+            if self.serves(n) || is_busy || (is_learner && self.is_history_being_read()) {
                 self.service.served_at[n] = now;
             }
             let has_old_leader = self.nodes[n].server().is_some_and(|peer| peer.epoch() < self.service.lasting_epoch);
