@@ -61,6 +61,8 @@ pub(crate) struct Progress {
     extended_at: Micros,
     /// For each server that is not serving yet: its last logged zxid, and the last time that zxid was seen to advance.
     sync_progress: BTreeMap<usize, (Zxid, Micros)>,
+    /// The number of ticks without a leader in which the elected server was reading its disk for a learner.
+    reading_ticks: i64,
     /// The number of committed transactions at the previous liveness check.
     commits: u64,
     /// The last time that a new commit was seen.
@@ -401,6 +403,9 @@ impl World<'_> {
         if invariant == "L1" && self.monitor.check().excuse(&self.progress.healed).is_some() {
             self.progress.doubted_at = self.now;
         }
+        if invariant == "L1" && self.is_history_being_read() {
+            self.progress.reading_ticks += 1;
+        }
         for n in &self.progress.healed {
             if let Some(peer) = self.nodes[*n].server().filter(|peer| !peer.serving()) {
                 let (end, grown_at) = self.progress.sync_progress.entry(*n).or_insert((peer.logged_zxid(), 0));
@@ -500,6 +505,11 @@ impl World<'_> {
         }
     }
 
+    /// Returns whether elected servers have spent most of the deadline of L1, and at least initLimit, reading for a sync.
+    fn is_sync_too_long(&self) -> bool {
+        self.progress.reading_ticks > self.spec.timing.init_limit.max(self.deadlines()[0] / 2)
+    }
+
     fn on_missed_deadline(&mut self, mut unmet: Violation) {
         unmet.at_ms = self.monitor.ms();
         match self.monitor.check().excuse(&self.progress.healed) {
@@ -512,6 +522,11 @@ impl World<'_> {
             None if unmet.invariant == "L2" && self.are_syncing() => {
                 self.progress.extended_at = self.now;
                 self.schedule_liveness_check();
+            }
+            // As in ZooKeeper, the operator must raise initLimit.
+            None if unmet.invariant == "L1" && self.spec.checks.service && self.is_sync_too_long() => {
+                unmet.text += "; inconclusive: reading the history for a follower takes longer than initLimit";
+                self.fail(Verdict::Excused, unmet);
             }
             None => self.fail(Verdict::LivenessFailure, unmet),
             Some(_) if self.extend_healed_quorum() || self.call_operator() => {
