@@ -10,7 +10,7 @@ import signal
 import socket
 import subprocess
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from .harness import Context
@@ -27,6 +27,9 @@ JAVA_PROPERTIES = (
     "java.security.auth.login.config",
     "java.security.krb5.conf",
 )
+
+# Makes a server close its client connections at every leader change, as ZooKeeper does.
+NO_HOLD: dict[str, Any] = {"quorate.failoverHold": 0}
 
 # Below the range from which the kernel takes the ports of outgoing connections: a restarted server finds its own free.
 _PORTS = range(11_000, 32_000)

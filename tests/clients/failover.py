@@ -20,7 +20,6 @@ from .harness import Context, check, equal, test, until
 from .manual.hosts import released_binary
 from .subject import CClient, GoClient, JavaClient, Kazoo, Subject
 
-HOLD: dict[str, object] = {"quorate.failoverHold": 2000}
 PROMETHEUS: dict[str, object] = {
     "metricsProvider.className": "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider",
     "metricsProvider.httpHost": "127.0.0.1",
@@ -138,7 +137,7 @@ def report_pauses(context: Context, survivor: Server, what: str, skipped: int) -
 
 
 def unnoticed(context: Context, kinds: tuple[Kind, ...], writers: int, rounds: int) -> None:
-    servers, port = context.ensemble(**HOLD), free_port()
+    servers, port = context.ensemble(), free_port()
     # The server with the lowest id loses every tie, so it is rarely the leader that has to be killed.
     survivor = servers.servers[0]
     survivor.configure(servers.settings | PROMETHEUS | {"metricsProvider.httpPort": port}, servers.members)
@@ -179,7 +178,7 @@ def fifty(context: Context) -> None:
 @test("failover.rolling")
 def rolling(context: Context) -> None:
     """in a rolling restart, no write that failed with ConnectionLoss has been executed"""
-    servers = context.serving(**HOLD)
+    servers = context.serving()
     load = Load(context, servers, servers.hosts, KINDS, 6)
     for server in servers.servers * 2:
         load.progress()
@@ -233,13 +232,13 @@ def beside_unaware_server(context: Context, servers: Ensemble) -> None:
 @test("failover.zookeeper", ci=False)
 def zookeeper(context: Context) -> None:
     """a ZooKeeper follower applies move records, and under a ZooKeeper leader connections are closed"""
-    beside_unaware_server(context, context.ensemble(kinds=("quorate", "quorate", "java"), **HOLD))
+    beside_unaware_server(context, context.ensemble(kinds=("quorate", "quorate", "java")))
 
 
 @test("failover.released", 3600, ci=False)
 def released(context: Context) -> None:
     """the same with the last release in ZooKeeper's place"""
-    servers = context.ensemble(**HOLD)
+    servers = context.ensemble()
     servers.servers[2].template = f"{released_binary(context)} serve {{cfg}}"
     beside_unaware_server(context, servers)
 

@@ -17,7 +17,8 @@ from dataclasses import replace
 from kazoo.exceptions import BadVersionError, ConnectionLoss
 
 from . import wire
-from .ensemble import Ensemble, Server
+from .ensemble import NO_HOLD, Ensemble, Server
+from .failover import change_leader_around
 from .gate import ADD_WATCH, SET_WATCHES, SET_WATCHES2, Event, Gate, Passage, watch_lists
 from .harness import Context, Failure, check, equal, raises, test, until
 from .session import Observed
@@ -286,12 +287,7 @@ def can_fail(writer: Writer, passage: Passage, who: str) -> None:
         raises(Failure, lambda copy=copy: Trial(writer, copy, who).run(), "the check of frames that were tampered with")
 
 
-@test("storm")
-def storm(context: Context) -> None:
-    """watches under steady writes, four failovers and a cut: every frame checked against the changes"""
-    servers = context.serving(tickTime=200, syncLimit=5)
-    writer = Writer(context, servers.hosts)
-    home = servers.follower()
+def start_readers(context: Context, home: Server) -> list[Reader]:
     readers = []
     for kind in (Kazoo, CClient, JavaClient):
         gate = Gate(context, home)
@@ -301,8 +297,10 @@ def storm(context: Context) -> None:
         if kind.persistent:
             subject.ok(f"addwatch {ROOT} recursive")
         readers.append(Reader(subject, gate))
-    writer.more()
-    faults(context, servers, writer, [reader.gate for reader in readers], home)
+    return readers
+
+
+def check_frames(context: Context, writer: Writer, readers: list[Reader]) -> None:
     values = writer.finish()
     for reader in readers:
         reader.finish(values)
@@ -314,3 +312,29 @@ def storm(context: Context) -> None:
         context.say(
             f"{reader.subject}: {checked} events on {len(passages)} connections, {len(writer.zxids)} changes: as due"
         )
+
+
+@test("storm")
+def storm(context: Context) -> None:
+    """watches under steady writes, four failovers and a cut: every frame checked against the changes"""
+    servers = context.serving(tickTime=200, syncLimit=5, **NO_HOLD)
+    writer = Writer(context, servers.hosts)
+    home = servers.follower()
+    readers = start_readers(context, home)
+    writer.more()
+    faults(context, servers, writer, [reader.gate for reader in readers], home)
+    check_frames(context, writer, readers)
+
+
+@test("failover.watches")
+def held(context: Context) -> None:
+    """watches fire without a gap on connections that are held through transfers and a killed leader"""
+    servers = context.serving()
+    writer = Writer(context, servers.hosts)
+    home = servers.follower()
+    readers = start_readers(context, home)
+    writer.more()
+    change_leader_around(servers, home, lambda _: writer.more())
+    check_frames(context, writer, readers)
+    for reader in readers:
+        equal(reader.subject.states, ["connected"], f"the states of {reader.subject}")

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 
 from . import gate as gates
 from . import wire
-from .ensemble import Ensemble, Server
+from .ensemble import NO_HOLD, Ensemble, Server
 from .gate import Gate, Passage, Request
 from .harness import Context, check, equal, same, test, until
 from .session import Observed
@@ -294,7 +294,7 @@ def leader(context: Context) -> None:
 @test("watches.bystander")
 def bystander(context: Context) -> None:
     """the leader is killed, and the clients of a follower, which drops them, come back to it"""
-    servers = context.serving()
+    servers = context.serving(**NO_HOLD)
     home = servers.follower()
     watchings = armed(context, home)
     victim = servers.leader()
@@ -307,7 +307,7 @@ def bystander(context: Context) -> None:
 @test("watches.frozen")
 def frozen(context: Context) -> None:
     """the leader under the clients freezes, is replaced, wakes and drops them; they come back to it"""
-    servers = context.serving(tickTime=200, syncLimit=5)
+    servers = context.serving(tickTime=200, syncLimit=5, **NO_HOLD)
     home = servers.leader()
     watchings = armed(context, home)
     heard = [len(watching.gate.last.events) for watching in watchings]

@@ -6,8 +6,8 @@ import re
 from pathlib import Path
 
 from .. import wire
-from ..ensemble import Ensemble, free_port
-from ..failover import HOLD, change_leader_around
+from ..ensemble import NO_HOLD, Ensemble, free_port
+from ..failover import change_leader_around
 from ..harness import Context, check, equal, test
 from . import faults
 from .jvm import Jvm, wait
@@ -147,8 +147,8 @@ def failover(context: Context) -> None:
 
 @test("products.flink.defaults", 2 * INSTALL_LIMIT_S, on_request=True)
 def defaults(context: Context) -> None:
-    """with Flink's default settings a killed ensemble leader restarts the job, from its last checkpoint"""
-    cluster = start(context, {})
+    """without seamless failover, a killed ensemble leader restarts a job with Flink's default settings"""
+    cluster = start(context, {}, faults.start_ensemble(context, **NO_HOLD))
     faults.kill_leader(cluster.servers, cluster.healthy)
     check(len(cluster.events("started")) > 1, "the job was not restarted, so docs/products.md is out of date")
 
@@ -156,7 +156,7 @@ def defaults(context: Context) -> None:
 @test("products.flink.seamless", 2 * INSTALL_LIMIT_S, on_request=True)
 def seamless(context: Context) -> None:
     """with seamless failover, a job with Flink's default settings is not restarted by a transfer or a killed leader"""
-    servers = faults.start_ensemble(context, **HOLD)
+    servers = faults.start_ensemble(context)
     survivor = servers.follower()
     cluster = start(context, {"high-availability.zookeeper.quorum": survivor.address}, servers)
     change_leader_around(servers, survivor, cluster.healthy)

@@ -6,8 +6,8 @@ import json
 import urllib.request
 from pathlib import Path
 
-from ..ensemble import free_port
-from ..failover import HOLD, change_leader_around
+from ..ensemble import NO_HOLD, free_port
+from ..failover import change_leader_around
 from ..harness import Context, Failure, check, equal, test, until
 from .packages import INSTALL_LIMIT_S, pypi
 from .process import Process
@@ -96,7 +96,7 @@ def spark(context: Context) -> None:
     """one of two masters leads; after a killed leader, and after its own death, the other one knows the worker"""
     installed = pypi(context, "spark", "pyspark==4.0.5")
     # Spark asks for a minute, for which a dead master would go on leading.
-    servers = context.serving(maxSessionTimeout=10_000)
+    servers = context.serving(maxSessionTimeout=10_000, **NO_HOLD)
     masters = [Master(context, name, installed, servers.hosts) for name in ("one", "two")]
     leader = leading(masters)
     context.say(f"{leader} leads")
@@ -146,7 +146,7 @@ def spark(context: Context) -> None:
 def seamless(context: Context) -> None:
     """with seamless failover, the leading master lives through a transfer and a killed leader"""
     installed = pypi(context, "spark", "pyspark==4.0.5")
-    servers = context.serving(maxSessionTimeout=10_000, **HOLD)
+    servers = context.serving(maxSessionTimeout=10_000)
     survivor = servers.follower()
     masters = [Master(context, name, installed, survivor.address) for name in ("one", "two")]
     leader = leading(masters)
