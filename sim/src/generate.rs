@@ -41,6 +41,7 @@ impl RunSpec {
         }
         spec.checks.service = seed >= SERVICE_DRAWS;
         spec.checks.monitoring = spec.checks.service && Stream::new(seed, Purpose::Spec, 104).permille(500);
+        spec.disk.keeps_own_files = seed >= FAILOVER_DRAWS && Stream::new(seed, Purpose::Spec, 106).permille(500);
         let mut failover = Stream::new(seed, Purpose::Spec, 105);
         if seed >= FAILOVER_DRAWS && failover.permille(FAILOVER_PERMILLE) {
             spec.limits.failover_hold_ms = spec.timing.tick_ms * failover.log_between(1, 30) as i64;

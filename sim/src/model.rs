@@ -5,6 +5,7 @@
 //! at a recent zxid must return ([`Model::check_read`]).
 
 mod acl;
+mod bounds;
 mod compare;
 mod exact;
 mod explain;
@@ -25,7 +26,9 @@ use quorate_core::wire::opcode::WriteOp;
 use quorate_core::wire::records::{Acl, CONTAINER_OWNER, Stat};
 use quorate_core::wire::txn::{CreateMode, SubTxn, Txn, TxnHeader};
 
+pub(crate) use acl::PROVIDER_IDS;
 pub use acl::{DIGESTS, LOGINS, SUPER, SaslStep, authenticate, ip, permits, sasl_step, shown};
+pub(crate) use bounds::{PATH_BYTES, PATH_DEPTH, QUOTA_BYTES};
 pub use compare::Difference;
 pub use exact::check_encoding;
 pub use explain::{Estimate, makes_ephemeral, part_code};

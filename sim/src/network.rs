@@ -193,7 +193,8 @@ impl Network {
     /// Scales the window sizes to the servers' send queue limits.
     pub(crate) fn sized(mut self, limits: &Limits) -> Self {
         let part = |bound: usize| (bound as u64 / WINDOW_DIVISOR).min(WINDOW);
-        self.windows = (part(limits.client_output), part(limits.learner_queue));
+        let total_output = if limits.total_output > 0 { limits.total_output } else { usize::MAX };
+        self.windows = (part(limits.client_output.min(total_output)), part(limits.learner_queue));
         self
     }
 

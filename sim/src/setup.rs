@@ -47,6 +47,8 @@ pub(crate) fn peer_config(
     let auth = Auth {
         super_digest: spec.topology.super_digest.then(|| SUPER.to_owned()),
         enforced: spec.topology.enforced_auth.then(|| scheme.to_owned()).into_iter().collect(),
+        // No client has a certificate, so this provider only decides which ACLs are valid.
+        x509: spec.topology.sasl,
         sasl: spec.topology.sasl,
         sasl_logins: spec.topology.sasl,
         ..Auth::default()

@@ -333,6 +333,10 @@ pub struct DiskSpec {
     pub fsync: Dist,
     /// The limit on permanent disk faults, such as bit rot and lost files.
     pub budget: Budget,
+    /// Whether a wipe or a restore replaces only `version-2`, as an operator of ZooKeeper would, and leaves the
+    /// directory `quorate`. Schema 1 cannot express this.
+    #[serde(skip_deserializing, skip_serializing_if = "is_default")]
+    pub keeps_own_files: bool,
 }
 
 impl Default for DiskSpec {
@@ -342,6 +346,7 @@ impl Default for DiskSpec {
             write: Dist::Exp { min_us: 10, mean_us: 50 },
             fsync: Dist::Exp { min_us: 100, mean_us: 1000 },
             budget: Budget::GoodQuorum,
+            keeps_own_files: false,
         }
     }
 }

@@ -20,6 +20,7 @@ mod member_files;
 mod mixed;
 mod monitoring;
 mod operator;
+mod reports;
 mod scaling;
 mod service;
 mod timeouts;

@@ -177,7 +177,7 @@ fn runs_with_the_newest_features_replay_from_their_files() {
         |spec| !spec.limits.memory_budget.is_empty(),
         |spec| !spec.limits.rate_limits.is_empty(),
     ];
-    let focused: [fn(&RunSpec) -> bool; 8] = [
+    let focused: [fn(&RunSpec) -> bool; 9] = [
         |spec| spec.topology.anonymous_impostor,
         |spec| spec.topology.forged_tokens,
         reconfigures_incrementally,
@@ -186,6 +186,7 @@ fn runs_with_the_newest_features_replay_from_their_files() {
         |spec| spec.topology.forced_members,
         |spec| spec.limits.total_output > 0,
         |spec| spec.workload.generate.mix.contains_key("long-acl"),
+        |spec| spec.workload.generate.mix.contains_key("edge"),
     ];
     let focused = focused.into_iter().flat_map(|feature| focused_runs_with(2, feature));
     let failover = (FAILOVER_DRAWS..).map(RunSpec::seeded).filter(|spec| spec.limits.failover_hold_ms > 0).take(3);

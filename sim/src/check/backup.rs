@@ -4,11 +4,13 @@
 //! The backup is the core's own code on the simulated disks. It only reads the servers, and has its own random stream,
 //! so it does not change the run. It moves between servers, is killed, takes snapshots and expires them at random.
 
+mod restore;
+
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use quorate_core::backup::{
-    At, Catalog, Cursor, File, LogFiles, LogTail, Recorder, Rejection, Relation, Restorer, Retention, Snapshot, Status,
+    Catalog, Cursor, File, Frame, LogFiles, LogTail, Recorder, Rejection, Relation, Retention, Snapshot, Status,
     Storage, TailError,
 };
 use quorate_core::config::TtlForms;
@@ -23,7 +25,6 @@ use quorate_core::zab::payload_hash;
 use super::proposals::{ProposalTree, ROOT};
 use super::{BrokenInvariant, Checked, broken};
 use crate::disk::SimDisk;
-use crate::model::Model;
 use crate::rng::{Purpose, Stream};
 
 /// The size of a read from a log, in bytes. It is small, so that records often span chunks.
@@ -91,6 +92,17 @@ fn rejected(snapshot: Zxid, why: Rejection) -> Checked {
     broken("U9", format!("the backup rejects the snapshot at {snapshot}: {why:?}"), "it is committed".into())
 }
 
+/// Checks that a message of the feed arrives as it was sent.
+fn transmit(frame: &Frame) -> Checked {
+    let mut bytes = Vec::new();
+    frame.encode(&mut bytes);
+    let received = Frame::decode(&Bytes::from(bytes).slice(size_of::<i32>()..));
+    if received.as_ref() == Some(frame) {
+        return Ok(());
+    }
+    broken("U9", format!("the backup receives {received:?}"), format!("the server sent {frame:?}"))
+}
+
 impl Backup {
     pub(super) fn new(seed: u64) -> Self {
         Self {
@@ -150,7 +162,10 @@ impl Backup {
         let mut tail = self.feed.take().map_or_else(|| LogTail::new(end), |(_, tail)| tail);
         while tail.after() < status.committed {
             match tail.read(&status, &mut Logs(disk)) {
-                Ok(records) => records.iter().try_for_each(|record| self.push(g, record, &status))?,
+                Ok(records) => {
+                    records.first().map_or(Ok(()), |record| transmit(&Frame::Transaction(record.clone())))?;
+                    records.iter().try_for_each(|record| self.push(g, record, &status))?;
+                }
                 // Another server may still have the transactions, so a gap is not always recorded at once.
                 Err(TailError::Unavailable) if self.random.permille(500) => {
                     self.save();
@@ -235,39 +250,11 @@ impl Backup {
     }
 
     fn begin_chain(&mut self, peer: &Peer, status: &Status, gap: Option<String>) -> Checked {
+        transmit(&Frame::Status(status.clone()))?;
         let snapshot = self.snapshot(peer);
         let zxid = snapshot.zxid;
         self.recorder.begin_chain(snapshot, status, gap).or_else(|why| rejected(zxid, why))?;
         self.commit();
-        Ok(())
-    }
-
-    /// Restores a random transaction of a random segment, and the end of the backup.
-    pub(super) fn finish(&mut self, model: &Model) -> Checked {
-        self.violation.take().map_or(Ok(()), Err)?;
-        self.commit();
-        let catalog = &self.manifest.0;
-        let Some(newest) = catalog.chains.last() else { return Ok(()) };
-        let fails = |what: String, why: String| broken("U9", format!("the backup {what}"), why);
-        catalog.validate().or_else(|why| fails("has an invalid manifest".into(), why))?;
-        let mut restorer = Restorer { catalog, storage: &mut self.files, ttl_forms: self.ttl_forms };
-        let mut choices = vec![newest.first().zxid];
-        if !catalog.segments.is_empty() {
-            let segment = &catalog.segments[self.random.index(catalog.segments.len())];
-            let after = segment.after.max(catalog.chains[0].first().zxid);
-            let listed = restorer.transactions(after, segment.last, &mut |record| choices.push(record.zxid));
-            listed.or_else(|why| fails("cannot be read".into(), format!("{why:?}")))?;
-        }
-        for zxid in [choices[self.random.index(choices.len())], newest.last] {
-            let compared = match restorer.resolve(At::Zxid(zxid)).and_then(|point| restorer.tree(point.zxid)) {
-                Ok(tree) => model.compare(&tree, zxid, None).map_err(|difference| difference.text),
-                Err(why) => Err(format!("{why:?}")),
-            };
-            match compared {
-                Ok(is_compared) => self.restores += u64::from(is_compared),
-                Err(why) => return fails(format!("is restored at {zxid}"), why),
-            }
-        }
         Ok(())
     }
 }

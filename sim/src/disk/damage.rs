@@ -211,6 +211,16 @@ impl SimDisk {
         *self = Self { full, lying, next: self.next, ..Self::new(sector) };
     }
 
+    /// Replaces the files in the directory `quorate` with those on another disk.
+    pub(crate) fn copy_own_files(&mut self, from: &Self) {
+        let directory = &mut self.directories[slot(Dir::Side)];
+        directory.cache.clear();
+        directory.durable.clear();
+        for name in from.names(Dir::Side).map(|name| FileName::new(Dir::Side, name)) {
+            self.install(&name, from.bytes(&name).unwrap_or_default());
+        }
+    }
+
     /// Returns a backup of the disk's current contents.
     pub(crate) fn copy(&self) -> Self {
         self.clone()

@@ -29,13 +29,14 @@ const FEATURES: &[Feature] = &[
     |s, spec| (spec.timing.snap_count, spec.timing.window) = (s.between(2, 20), s.between(1, 4)),
     |_, spec| boost_ops(spec.seed, spec, &[("watch", 10), ("watching", 20), ("move", 2)]),
     |_, spec| boost_ops(spec.seed, spec, &[("create-eph", 10), ("renew", 3), ("nap", 3)]),
-    |_, spec| boost_ops(spec.seed, spec, &[("sync", 30)]),
+    slow_syncs,
     |_, spec| boost_ops(spec.seed, spec, &[("container", 10), ("ttl", 10), ("quota", 3), ("hard-quota", 5)]),
     extensions::keeper,
     extensions::memory_budget,
     extensions::greedy_clients,
     |_, spec| boost_ops(spec.seed, spec, &[("long-acl", 15), ("acl", 15)]),
     tight_buffers,
+    |_, spec| boost_ops(spec.seed, spec, &[("edge", 15), ("odd", 5)]),
 ];
 
 /// The settings that decide which features a run can have, in [`SETTING_PERMILLE`] of the runs that dwell on features.
@@ -112,7 +113,7 @@ fn reconfigure(s: &mut Stream, spec: &mut RunSpec, op: &str) {
     // `joins` relies on the first three servers, which `members` may remove.
     if !spec.topology.reconfig {
         enable_reconfiguration(spec.seed, s, spec);
-        boost_ops(spec.seed, spec, &[(op, s.between(2, 9) as u32)]);
+        boost_ops(spec.seed, spec, &[(op, s.between(2, 9) as u32), ("edge", 3)]);
     }
 }
 
@@ -136,7 +137,7 @@ fn client_authentication(s: &mut Stream, spec: &mut RunSpec) {
     // Only the super user can reconfigure, and it authenticates with a digest.
     topology.sasl = !topology.reconfig;
     (topology.enforced_auth, topology.forged_tokens) = (s.permille(500), topology.sasl);
-    boost_ops(spec.seed, spec, &[("acl", 6), ("move", 3)]);
+    boost_ops(spec.seed, spec, &[("acl", 6), ("move", 3), ("edge", 3)]);
 }
 
 fn transfers(s: &mut Stream, spec: &mut RunSpec) {
@@ -173,6 +174,16 @@ fn leader_changes(s: &mut Stream, spec: &mut RunSpec) {
     spec.disk.fsync = Dist::Exp { min_us: 200, mean_us: s.log_between(1000, 10_000) };
 }
 
+/// Pipelines syncs and writes, on disks so fast that a write can commit before an earlier sync is confirmed.
+pub(super) fn slow_syncs(s: &mut Stream, spec: &mut RunSpec) {
+    spec.network.delay = Dist::Exp { min_us: 100, mean_us: s.log_between(1000, 3000) };
+    spec.disk.fsync = Dist::Exp { min_us: 50, mean_us: s.log_between(100, 500) };
+    spec.disk.write = Dist::Exp { min_us: 5, mean_us: 20 };
+    let workload = &mut spec.workload.generate;
+    (workload.pipeline, workload.rate) = (workload.pipeline.max(8), s.log_between(200, 2000) as u32);
+    boost_ops(spec.seed, spec, &[("sync", 30), ("set", 20)]);
+}
+
 /// Makes voters read slowly, while large writes fill the leader's queues for them.
 fn slow_voters(s: &mut Stream, spec: &mut RunSpec) {
     let slow = Generator::new(FaultKind::SlowReceiver, s.between(600, 2400));
@@ -185,7 +196,9 @@ fn slow_voters(s: &mut Stream, spec: &mut RunSpec) {
 fn tight_buffers(s: &mut Stream, spec: &mut RunSpec) {
     spec.limits.total_output = s.log_between(500, 8000) as usize;
     spec.workload.generate.data_max = spec.workload.generate.data_max.max(s.between(200, 1500) as u32);
-    boost_ops(spec.seed, spec, &[("watch", 5)]);
+    spec.topology.clients = spec.topology.clients.max(s.between(4, 10) as u32);
+    spec.workload.generate.rate = s.log_between(100, 3000) as u32;
+    boost_ops(spec.seed, spec, &[("watch", 5), ("get", 20), ("multi-read", 10)]);
 }
 
 fn moving_clients(s: &mut Stream, spec: &mut RunSpec) {

@@ -26,6 +26,7 @@ pub(super) fn zookeeper_observers(s: &mut Stream, spec: &mut RunSpec) {
     spec.topology.observers = spec.topology.observers.max(2);
     mixed_ensemble(s, spec);
     spec.topology.zookeeper = (spec.topology.voters as usize..spec.servers()).map(host_name).collect();
+    super::focus::slow_syncs(s, spec);
 }
 
 /// Reconfigures a mixed ensemble, and restarts servers that must then join it.

@@ -20,6 +20,21 @@ pub const SUPER: &str = "super:BDYfsKZtexvW+zRgsJ2N0pMNlLY=";
 /// The SASL users and their passwords.
 pub const LOGINS: &[(&str, &str)] = &[("ann", "a"), ("bob", "b"), ("guest", "")];
 
+/// The identities that clients put in ACLs for the schemes that need a provider, each with whether it is valid: an X.500
+/// name (RFC 2253), or a Kerberos principal.
+pub(crate) const PROVIDER_IDS: &[(&str, &str, bool)] = &[
+    ("x509", "CN=ann, OU=Data+L=Oslo; O=Example", true),
+    ("x509", r#"CN="Doe, Ann",O=A\+B\2C"#, true),
+    ("x509", "OID.2.5.4.3=#0c03616e6e", true),
+    ("x509", "ann", false),
+    ("x509", "NAME=ann", false),
+    ("x509", "CN=a<b", false),
+    ("x509", r#"CN="ann"#, false),
+    ("sasl", "ann", true),
+    ("sasl", "zk/s1@EXAMPLE.COM", true),
+    ("sasl", "ann@A@B", false),
+];
+
 /// The step of a SASL exchange that a client's frame represents, which determines the reply (docs/protocol/client.md
 /// 9.3).
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -134,8 +149,13 @@ fn within(address: &str, named: &str) -> bool {
     length == bits && (free >= 128 || address >> free == net >> free)
 }
 
-/// Validates the ACL that a client sends and returns the ACL to store (docs/protocol/client.md 9.2).
-pub(super) fn stored_acl(acl: Option<&[Acl<'_>]>, ids: &[Id<'_>]) -> Result<Vec<Acl<'static>>, ErrorCode> {
+/// Validates the ACL that a client sends and returns the ACL to store (docs/protocol/client.md 9.2). `has_providers`
+/// says whether the servers know the schemes `sasl` and `x509`.
+pub(super) fn stored_acl(
+    acl: Option<&[Acl<'_>]>,
+    ids: &[Id<'_>],
+    has_providers: bool,
+) -> Result<Vec<Acl<'static>>, ErrorCode> {
     let mut kept: Vec<Acl<'static>> = Vec::new();
     let list = acl.unwrap_or_default();
     for (i, entry) in list.iter().enumerate() {
@@ -161,7 +181,7 @@ pub(super) fn stored_acl(acl: Option<&[Acl<'_>]>, ids: &[Id<'_>]) -> Result<Vec<
                 }
                 continue;
             }
-            _ => false,
+            scheme => has_providers && PROVIDER_IDS.contains(&(scheme, entry.id.id(), true)),
         };
         if !valid {
             return Err(ErrorCode::InvalidAcl);
@@ -200,16 +220,16 @@ mod tests {
     fn lists() {
         let entry = |scheme, id| Acl { perms: 31, id: Id::new(scheme, id) };
         let ann = Id::new("digest", DIGESTS[0].1);
-        let auth = stored_acl(Some(&[entry("auth", ""), entry("auth", "")]), &[ip("1.1.1.1"), ann.clone()]);
+        let auth = stored_acl(Some(&[entry("auth", ""), entry("auth", "")]), &[ip("1.1.1.1"), ann.clone()], false);
         assert_eq!(auth, Ok(vec![Acl { perms: 31, id: ann }]));
         for bad in [entry("digest", "a"), entry("digest", "a:"), entry("digest", "a:b:c"), entry("super", "x")] {
-            assert_eq!(stored_acl(Some(&[bad]), &[]), Err(ErrorCode::InvalidAcl));
+            assert_eq!(stored_acl(Some(&[bad]), &[], false), Err(ErrorCode::InvalidAcl));
         }
         for good in [entry("digest", "a:b"), entry("digest", ":b"), entry("ip", "10.0.0.0/8"), entry("ip", "::1")] {
-            assert_eq!(stored_acl(Some(std::slice::from_ref(&good)), &[]), Ok(vec![good.clone()]));
+            assert_eq!(stored_acl(Some(std::slice::from_ref(&good)), &[], false), Ok(vec![good.clone()]));
         }
-        assert_eq!(stored_acl(None, &[]), Err(ErrorCode::InvalidAcl));
+        assert_eq!(stored_acl(None, &[], false), Err(ErrorCode::InvalidAcl));
         let null = Acl { perms: 1, id: Id { scheme: Some("world".into()), id: None } };
-        assert_eq!(stored_acl(Some(&[null]), &[]), Err(ErrorCode::MarshallingError));
+        assert_eq!(stored_acl(Some(&[null]), &[], false), Err(ErrorCode::MarshallingError));
     }
 }

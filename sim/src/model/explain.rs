@@ -16,6 +16,7 @@ use quorate_core::wire::records::{Acl, CONTAINER_OWNER, Id, perm};
 use quorate_core::wire::txn::{CreateMode, SubTxn, Txn};
 
 use super::acl::{permits, stored_acl};
+use super::bounds::{check_data, check_new_path};
 use super::path::{split, valid_path};
 use super::{Model, State, next_version};
 pub use memory::Estimate;
@@ -303,11 +304,13 @@ impl Projection<'_> {
         if !path.contains('/') || path.contains('\0') {
             return Err(ErrorCode::BadArguments);
         }
-        let acl = stored_acl(c.acl.as_deref(), ids)?;
+        let sequential = matches!(c.flags, 2 | 3 | 6);
+        check_new_path(path, sequential)?;
+        check_data(path, c.data)?;
+        let acl = stored_acl(c.acl.as_deref(), ids, self.model.rules.sasl)?;
         let (parent, _) = split(path).unwrap_or(("/", ""));
         let parent_state = self.get(parent).ok_or(ErrorCode::NoNode)?;
         check_permission(parent_state, perm::CREATE, ids)?;
-        let sequential = matches!(c.flags, 2 | 3 | 6);
         let path = if sequential { format!("{path}{:010}", parent_state.created) } else { path.to_string() };
         if !valid_path(&path) {
             return Err(ErrorCode::BadArguments);
@@ -347,6 +350,7 @@ impl Projection<'_> {
         match request {
             Request::Delete { path, version } => self.delete(path.as_deref(), *version, ids),
             Request::SetData { path, data, version } => {
+                check_data(path.as_deref().unwrap_or_default(), *data)?;
                 let (path, state) = self.existing(path.as_deref())?;
                 check_permission(state, perm::WRITE, ids)?;
                 let length = |data: Option<&[u8]>| data.map_or(0, |d| d.len() as i64);
@@ -360,7 +364,7 @@ impl Projection<'_> {
                 if !valid_path(text) {
                     return Err(ErrorCode::BadArguments);
                 }
-                let acl = stored_acl(acl.as_deref(), ids)?;
+                let acl = stored_acl(acl.as_deref(), ids, self.model.rules.sasl)?;
                 let (path, state) = self.existing(Some(text))?;
                 check_permission(state, perm::ADMIN, ids)?;
                 Ok(ExpectedTxn::SetAcl { path, acl, version: check_version(*version, state.aversion)? })

@@ -204,6 +204,7 @@ fn lower_settings(file: &Value, reader: &Reader) -> Result<RunSpec, serde_json::
         take(&mut all["topology"], "anonymous_impostor"),
         take(&mut all["topology"], "forged_tokens"),
         take(&mut all["topology"], "forced_members"),
+        take(&mut all["disk"], "keeps_own_files"),
     ];
     let (zookeeper, scaling) = (take(&mut all["topology"], "zookeeper"), take(&mut all["topology"], "scaling"));
     let clients = ["keeper_clients", "xid64_clients", "greedy_clients"].map(|key| take(&mut all["topology"], key));
@@ -225,6 +226,7 @@ fn lower_settings(file: &Value, reader: &Reader) -> Result<RunSpec, serde_json::
         spec.topology.anonymous_impostor,
         spec.topology.forged_tokens,
         spec.topology.forced_members,
+        spec.disk.keeps_own_files,
     ] = flags;
     (spec.topology.zookeeper, spec.topology.scaling) = (zookeeper, scaling);
     [spec.topology.keeper_clients, spec.topology.xid64_clients, spec.topology.greedy_clients] = clients;

@@ -18,6 +18,7 @@ const SIMPLIFICATIONS: &[Simplification] = &[
     |s| s.limits = Limits::default(),
     |s| s.disk.budget = Default::default(),
     |s| s.disk.sector = 512,
+    |s| s.disk.keeps_own_files = false,
     |s| s.timing.snap_count = MANY,
     |s| s.timing.window = 500,
     |s| s.timing.epoch_len = u64::from(u32::MAX - 1),

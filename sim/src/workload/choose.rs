@@ -9,7 +9,8 @@ use std::fmt::Write;
 use quorate_core::wire::records::Stat;
 
 use super::OPS;
-use super::members::{random_increment, with_random_weights};
+use super::edge::edge;
+use super::members::{members_text, random_increment, with_random_weights};
 use super::odd::odd;
 use super::op::{AclKind, Create, Kind, Lifetime, Op, Part, ReadPart, WatchMode};
 use crate::rng::{Purpose, Stream};
@@ -276,6 +277,10 @@ impl OpGenerator {
             "hard-quota" => return self.hard_quota(),
             "keeper" => return self.keeper(),
             "flood" => return self.flood(),
+            "edge" => {
+                let (register, members) = (self.register(), members_text(&self.letters()));
+                return edge(&mut self.stream, register, &members);
+            }
             "odd" => {
                 let data = self.data();
                 return odd(&mut self.stream, self.is_super, data);

@@ -1,6 +1,7 @@
 //! The workload of simulated clients: their operations and how the next one is chosen.
 
 mod choose;
+mod edge;
 mod flags;
 mod keeper;
 mod members;
@@ -60,10 +61,11 @@ pub const OPS: &[&str] = &[
     "joins",
     "long-acl",
     "late-auth",
+    "edge",
 ];
 
 /// The operations of a mix that schema 1 cannot express. No random mix names them.
-pub(crate) const SCHEMA_2_OPS: &[&str] = &["keeper", "flood", "joins", "long-acl", "late-auth"];
+pub(crate) const SCHEMA_2_OPS: &[&str] = &["keeper", "flood", "joins", "long-acl", "late-auth", "edge"];
 
 /// The operations that a random mix never includes. They occur only if a mix lists them or a generator adds them.
 const NEVER_RANDOM: &[&str] = &["members", "weights", "ports"];

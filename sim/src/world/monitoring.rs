@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use quorate_core::event::{AdminCommand, Dir, Health, Input, Port, Role};
-use quorate_core::ids::{Millis, Now, Zxid};
+use quorate_core::event::{AdminCommand, Dir, Input, Port};
+use quorate_core::ids::Zxid;
 use quorate_core::peer::Peer;
 
 use super::World;
@@ -40,37 +40,6 @@ impl Monitoring {
     }
 }
 
-/// A statement about a server's reports, and whether it holds.
-type Statement = (&'static str, bool);
-
-/// Returns the statements that compare a server's reports about its clients with each other.
-fn about_clients(peer: &Peer, now: Now) -> [Statement; 6] {
-    let (front, watches, uptime) = (peer.front(), peer.watches(), peer.view(now).uptime_ms);
-    let (by_link, by_path, totals) = (watches.by_link(), watches.by_path(), watches.totals());
-    let (activity, possible) = (front.activity(now.mono_ms), 0..=uptime);
-    let unsent: usize = front.connections().map(|conn| conn.undrained).sum();
-    let latencies = front.connections().map(|conn| conn.latency).chain([front.stats().latency]);
-    let is_possible = |ms: Millis| possible.contains(&ms);
-    [
-        ("every latency is within the uptime", latencies.flat_map(|l| [l.min, l.max]).all(is_possible)),
-        ("the buffered output includes that of each connection", unsent <= front.buffered_output()),
-        (
-            "nothing is buffered without a connection",
-            front.connection_count() > 0 || front.buffered_output() + front.buffered_input() == 0,
-        ),
-        (
-            "the lists of watches have the sizes that the totals give",
-            (by_link.len(), by_path.len()) == (totals.connections, totals.paths)
-                && by_link.values().map(Vec::len).sum::<usize>() == totals.watches,
-        ),
-        ("a watched path has watchers", by_path.keys().all(|path| watches.watchers_of(path) > 0)),
-        (
-            "no client has more recent requests than requests",
-            activity.clients.iter().all(|client| client.recent.requests <= client.total.requests),
-        ),
-    ]
-}
-
 impl World<'_> {
     /// Polls a random server, and sometimes sends it a command.
     pub(super) fn poll_server(&mut self) {
@@ -79,38 +48,12 @@ impl World<'_> {
         if self.nodes[n].paused || self.nodes[n].server().is_none() {
             return;
         }
-        if let Some((statement, _)) = self.statements(n).into_iter().find(|(_, holds)| !holds) {
-            self.unjustified(n, "L13", "the server's reports are wrong", statement);
-        }
+        self.check_reports(n);
         self.check_snapshot_command();
         // The checks at the end of a run wait until the servers are idle.
         if !self.faults.over {
             self.send_harmless_command(n);
         }
-    }
-
-    fn statements(&self, n: usize) -> Vec<Statement> {
-        let node = &self.nodes[n];
-        let Some(peer) = node.server() else { return Vec::new() };
-        let clients = peer.front().connections().map(|conn| (conn.link, Port::Client));
-        let mut links = peer.open_links().into_iter().map(|(link, port, _)| (link, port)).chain(clients);
-        let are_own = links.all(|(link, port)| node.port_of(link) == Some(port));
-        let (now, log, limits) = (node.clock.now(self.now), peer.log_status(), &self.spec.limits);
-        let (view, has_obstacle) = (peer.view(now), peer.obstacle(now).is_some());
-        let is_in_model = !self.relaxations.outside_fault_model && !self.spec.checks.beyond_fault_model;
-        let is_stuck = view.role == Role::Looking && matches!(view.health, Health::Damaged | Health::Doubtful);
-        let mut statements = vec![
-            ("every connection that it lists is one of its own", are_own),
-            ("its committed zxid is within its log", log.committed <= view.logged),
-            ("its log window is within the limit", log.window_entries <= 1 || log.window_bytes <= limits.window_bytes),
-            ("unapplied transactions have a size", (log.tail_entries == 0) == (log.tail_bytes == 0)),
-            ("a server that serves reports no obstacle", !(self.serves(n) && has_obstacle)),
-            ("a server that cannot trust its disk says why it has no leader", has_obstacle || !is_stuck),
-            ("histories conflict only outside the fault model", peer.conflicts(now).is_empty() || !is_in_model),
-            ("only a leader has proposal sizes", peer.proposal_sizes().is_some() == (view.role == Role::Leading)),
-        ];
-        statements.extend(about_clients(peer, now));
-        statements
     }
 
     fn send_harmless_command(&mut self, n: usize) {
@@ -126,6 +69,7 @@ impl World<'_> {
                 let word = WORDS[self.monitoring.stream.index(WORDS.len())];
                 return self.send_external(n, n, Port::Client, word);
             }
+            4 => return self.check_stored_data(n),
             _ => return,
         };
         let received = |peer: &Peer| match command {

@@ -33,8 +33,9 @@ pub struct StoryCheck {
     until_start: BTreeSet<(usize, u64)>,
     /// The pauses that may be active, as the name of the paused host and the fault's id.
     pauses: Vec<(String, u64)>,
-    /// The last zxid that each server found in its log when it started.
-    recovered: Vec<Zxid>,
+    /// The last zxid that each server found in its log when it started, until it has served standalone. A
+    /// standalone server announces its role again when it begins a new epoch, and has then lost nothing.
+    recovered: Vec<Option<Zxid>>,
     newest_epoch: Epoch,
     configuration_version: i64,
     outside_fault_model: bool,
@@ -66,7 +67,7 @@ impl StoryCheck {
             pauses: Vec::new(),
             fault_ends: BTreeSet::new(),
             until_start: BTreeSet::new(),
-            recovered: vec![Zxid::ZERO; spec.servers()],
+            recovered: vec![None; spec.servers()],
             newest_epoch: -1,
             configuration_version: 0,
             outside_fault_model: false,
@@ -92,14 +93,15 @@ impl StoryCheck {
     fn server_event(&mut self, node: usize, event: &Event) {
         let server = node as u32 + 1;
         match event {
-            Event::Recovered { last_logged, .. } => self.recovered[node] = *last_logged,
+            Event::Recovered { last_logged, .. } => self.recovered[node] = Some(*last_logged),
             // Delayed acknowledgements can establish a leader that has already been replaced. It can commit nothing.
             Event::Established { epoch, last_logged } if *epoch > self.newest_epoch || self.outside_fault_model => {
                 self.newest_epoch = *epoch;
                 self.record(StoryEvent::Leading { server, epoch: *epoch, history: Some(last_logged.0) });
             }
             Event::RoleChanged { role: Role::Standalone, epoch } => {
-                self.record(StoryEvent::Leading { server, epoch: *epoch, history: Some(self.recovered[node].0) });
+                let history = self.recovered[node].take().map(|zxid| zxid.0);
+                self.record(StoryEvent::Leading { server, epoch: *epoch, history });
             }
             Event::UpToDate { epoch, .. } => self.record(StoryEvent::Following { server, epoch: *epoch }),
             Event::RoleChanged { role: Role::Leading, .. } => {}

@@ -159,6 +159,7 @@ pub(super) fn disk() -> Shape {
         key("write", latency(), "The latency of other disk operations."),
         number("sector", 1, "The bytes that a power loss keeps or loses together."),
         key("budget", budget, "How many disks may be damaged within the fault model."),
+        flag("keeps_own_files", "A wipe or a restore replaces only version-2, and leaves the directory quorate."),
     ])
 }
 

@@ -3,6 +3,7 @@
 use quorate_core::event::Dir;
 use quorate_core::ids::Zxid;
 
+use crate::disk::SimDisk;
 use crate::observe::Down;
 use crate::rng::{Purpose, Stream};
 use crate::spec::{Budget, Choice, Fault};
@@ -36,9 +37,8 @@ impl World<'_> {
             Fault::StaleRead { choice } => self.nodes[n].disk.damage_sector(true, fault_id, &mut rng(choice)),
             Fault::Misdirected { choice } => self.nodes[n].disk.misdirect(&mut rng(choice)),
             Fault::Wipe => {
-                self.down(n, Down::Kill);
+                self.replace_disk(n, SimDisk::wipe);
                 let node = &mut self.nodes[n];
-                node.disk.wipe();
                 node.ground_truth.durable = Zxid::ZERO;
                 (node.ground_truth.wiped, node.ground_truth.corrupt) = (true, false);
                 self.monitor.note_of(n, format_args!("disk: wiped"));
@@ -65,8 +65,7 @@ impl World<'_> {
             }
             Fault::Restore => {
                 let Some(copy) = self.nodes[n].backup.take() else { return false };
-                self.down(n, Down::Kill);
-                self.nodes[n].disk.restore(copy);
+                self.replace_disk(n, |disk| disk.restore(copy));
                 self.leave_fault_model("a disk was restored from an old backup");
                 Some("restored from an old backup".into())
             }
@@ -76,6 +75,18 @@ impl World<'_> {
         self.monitor.note_of(n, format_args!("disk: {what}"));
         self.record_permanent_damage(n);
         true
+    }
+
+    /// Stops server `n` and replaces what is on its disk.
+    fn replace_disk(&mut self, n: usize, replace: impl FnOnce(&mut SimDisk)) {
+        self.down(n, Down::Kill);
+        let node = &mut self.nodes[n];
+        // A disk that is corrupt is replaced as a whole.
+        let old = (self.spec.disk.keeps_own_files && !node.ground_truth.corrupt).then(|| node.disk.copy());
+        replace(&mut node.disk);
+        if let Some(old) = old {
+            node.disk.copy_own_files(&old);
+        }
     }
 
     fn rot(&mut self, n: usize, stream: &mut Stream) -> bool {

@@ -1,0 +1,184 @@
+//! Compares what a server reports to an operator with the run, and its reports with each other (L13).
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use quorate_core::disk::inspect::{Finding, LogCheck, log_zxid, snapshot_zxid};
+use quorate_core::event::{Dir, FileName, Health, Port, Role};
+use quorate_core::front::FrontStats;
+use quorate_core::histogram::Histogram;
+use quorate_core::ids::{Millis, Now, SessionId, Zxid};
+use quorate_core::peer::{Peer, View};
+use quorate_core::tree::{DataTree, node_digest};
+
+use super::World;
+use crate::disk::SimDisk;
+
+/// A statement about a server's reports, and whether it holds.
+type Statement = (&'static str, bool);
+
+/// Returns the statements that compare a server's reports about its clients with each other.
+fn about_clients(peer: &Peer, now: Now) -> [Statement; 8] {
+    let (front, watches, uptime) = (peer.front(), peer.watches(), peer.view(now).uptime_ms);
+    let (by_link, by_path, totals) = (watches.by_link(), watches.by_path(), watches.totals());
+    let (activity, possible) = (front.activity(now.mono_ms), 0..=uptime);
+    let unsent: usize = front.connections().map(|conn| conn.undrained).sum();
+    let latencies = front.connections().map(|conn| conn.latency).chain([front.stats().latency]);
+    let is_possible = |ms: Millis| possible.contains(&ms);
+    let local_sessions: usize = front.local_sessions().iter().map(|(_, sessions)| sessions.len()).sum();
+    [
+        ("every latency is within the uptime", latencies.flat_map(|l| [l.min, l.max]).all(is_possible)),
+        ("the buffered output includes that of each connection", unsent <= front.buffered_output()),
+        (
+            "nothing is buffered without a connection",
+            front.connection_count() > 0 || front.buffered_output() + front.buffered_input() == 0,
+        ),
+        (
+            "the lists of watches have the sizes that the totals give",
+            (by_link.len(), by_path.len()) == (totals.connections, totals.paths)
+                && by_link.values().map(Vec::len).sum::<usize>() == totals.watches,
+        ),
+        ("a watched path has watchers", by_path.keys().all(|path| watches.watchers_of(path) > 0)),
+        (
+            "no client has more recent requests than requests",
+            activity.clients.iter().all(|client| client.recent.requests <= client.total.requests),
+        ),
+        ("every local session has a time of expiry", local_sessions == front.local_session_count()),
+        (
+            "a connection has been sent a packet for each answered request",
+            front.connections().all(|conn| conn.sent >= conn.latency.count),
+        ),
+    ]
+}
+
+fn is_consistent(histogram: &Histogram) -> bool {
+    let Histogram { count, sum, min, max, .. } = *histogram;
+    let mut filled = histogram.buckets().filter(|(_, count)| *count > 0);
+    (min * count as i64..=max * count as i64).contains(&sum)
+        && histogram.buckets().map(|(_, count)| count).sum::<u64>() == count
+        && filled.next().is_none_or(|(bound, _)| min <= bound)
+}
+
+/// Returns the statements that compare a server's traffic counters with each other.
+fn about_traffic(stats: &FrontStats) -> [Statement; 6] {
+    let FrontStats { latency, reads, updates, response_min, response_max, .. } = stats;
+    let replies = stats.bytes_sent.saturating_sub(stats.event_bytes) as i64;
+    [
+        ("every histogram adds up", stats.fired.iter().chain([reads, updates]).all(is_consistent)),
+        (
+            "the latency is that of the reads and the updates",
+            (latency.count, latency.total, latency.max)
+                == (reads.count + updates.count, reads.sum + updates.sum, reads.max.max(updates.max)),
+        ),
+        ("a packet was sent for each answered request", stats.sent >= latency.count),
+        ("no more operations are counted than packets", stats.operations.total() <= stats.received + stats.handshakes),
+        ("the last reply's size is within the range", (*response_min..=*response_max).contains(&stats.response_last)),
+        (
+            "the bytes sent include the events and the replies",
+            stats.bytes_sent >= stats.event_bytes && replies >= response_min * latency.count as i64,
+        ),
+    ]
+}
+
+/// Returns whether a leader with nothing in flight will expire exactly the sessions in its tree.
+fn tracks_sessions(peer: &Peer, view: &View) -> bool {
+    let is_idle = view.serving && view.outstanding_proposals == 0 && view.applied == view.logged;
+    let tracked: BTreeSet<SessionId> = view.expiry.iter().flat_map(|(_, sessions)| sessions).copied().collect();
+    !is_idle || view.role != Role::Leading || tracked.iter().eq(peer.tree().sessions().keys())
+}
+
+/// Returns the statements that compare a tree's totals with its znodes. This takes O(znodes).
+fn about_tree(tree: &DataTree) -> [Statement; 4] {
+    let (mut unvisited, mut znodes) = (vec!["/".to_owned()], Vec::new());
+    while let Some(path) = unvisited.pop() {
+        let Some(znode) = tree.node(&path) else { continue };
+        unvisited.extend(znode.children().map(|name| format!("{}/{name}", path.trim_end_matches('/'))));
+        znodes.push((path, znode));
+    }
+    let digests = znodes.iter().map(|(path, znode)| node_digest(path, znode.data(), &znode.persisted()));
+    let ephemerals = znodes.iter().filter(|(_, znode)| tree.is_ephemeral(znode)).count();
+    [
+        ("every znode knows its path", znodes.iter().all(|(path, znode)| znode.path() == *path)),
+        ("the digest is the sum of the znodes' digests", digests.fold(0, u64::wrapping_add) == tree.digest()),
+        ("it counts its ephemeral znodes", ephemerals == tree.ephemeral_count()),
+        (
+            "it lists the ACL of every znode as in use",
+            znodes.iter().all(|(_, znode)| tree.acls_in_use().any(|acl| acl == znode.acl())),
+        ),
+    ]
+}
+
+/// Returns the last zxid that the offline tools find in the files, unless they find a problem.
+fn inspect(disk: &SimDisk) -> Option<Zxid> {
+    let base = disk.names(Dir::Data).filter_map(snapshot_zxid).max().unwrap_or(Zxid::ZERO);
+    let mut logs: Vec<(Zxid, &str)> = disk.names(Dir::Log).filter_map(|name| Some((log_zxid(name)?, name))).collect();
+    logs.sort_unstable();
+    let needed = &logs[logs.iter().rposition(|(first, _)| *first <= base).unwrap_or(0)..];
+    let mut check = LogCheck::new(base, disk.bytes(&FileName::new(Dir::Side, "watermark")));
+    for (i, (_, name)) in needed.iter().enumerate() {
+        let bytes = disk.bytes(&FileName::new(Dir::Log, name))?;
+        check.begin_file(name, bytes.len() as u64, i + 1 == needed.len());
+        check.feed(Bytes::copy_from_slice(bytes), true, &mut |_, _| {});
+    }
+    let last = check.last();
+    (check.finish() == Finding::Whole).then_some(last)
+}
+
+impl World<'_> {
+    /// Checks what server `n` reports when it is polled.
+    pub(super) fn check_reports(&mut self, n: usize) {
+        let statements = self.statements(n);
+        self.require(n, statements);
+    }
+
+    /// Checks the tree and the files of server `n`, which takes much longer than a poll.
+    pub(super) fn check_stored_data(&mut self, n: usize) {
+        let node = &self.nodes[n];
+        let Some(peer) = node.server().filter(|_| self.steady_since(n).is_some()) else { return };
+        let mut statements = Vec::from(about_tree(peer.tree()));
+        let is_idle = node.lanes.iter().all(|lane| lane.ops.is_empty());
+        if is_idle && peer.backup_status(Now::default()).is_ok() && !self.relaxations.outside_fault_model {
+            let is_whole = inspect(&node.disk) == Some(peer.logged_zxid());
+            statements.push(("an inspection of its files finds its whole log", is_whole));
+        }
+        self.require(n, statements);
+    }
+
+    fn require(&mut self, n: usize, statements: Vec<Statement>) {
+        if let Some((statement, _)) = statements.into_iter().find(|(_, holds)| !holds) {
+            self.unjustified(n, "L13", "the server's reports are wrong", statement);
+        }
+    }
+
+    fn statements(&self, n: usize) -> Vec<Statement> {
+        let node = &self.nodes[n];
+        let Some(peer) = node.server() else { return Vec::new() };
+        let clients = peer.front().connections().map(|conn| (conn.link, Port::Client));
+        let mut links = peer.open_links().into_iter().map(|(link, port, _)| (link, port)).chain(clients);
+        let are_own = links.all(|(link, port)| node.port_of(link) == Some(port));
+        let (now, log, limits) = (node.clock.now(self.now), peer.log_status(), &self.spec.limits);
+        let (view, has_obstacle) = (peer.view(now), peer.obstacle(now).is_some());
+        let is_in_model = !self.relaxations.outside_fault_model && !self.spec.checks.beyond_fault_model;
+        let is_stuck = view.role == Role::Looking && matches!(view.health, Health::Damaged | Health::Doubtful);
+        let broadcast = peer.broadcast();
+        let mut statements = vec![
+            ("every connection that it lists is one of its own", are_own),
+            ("its committed zxid is within its log", log.committed <= view.logged),
+            ("its log window is within the limit", log.window_entries <= 1 || log.window_bytes <= limits.window_bytes),
+            ("unapplied transactions have a size", (log.tail_entries == 0) == (log.tail_bytes == 0)),
+            ("a server that serves reports no obstacle", !(self.serves(n) && has_obstacle)),
+            ("a server that cannot trust its disk says why it has no leader", has_obstacle || !is_stuck),
+            ("histories conflict only outside the fault model", peer.conflicts(now).is_empty() || !is_in_model),
+            ("only a leader has proposal sizes", peer.proposal_sizes().is_some() == (view.role == Role::Leading)),
+            ("each of its commits has a latency", broadcast.commits == broadcast.quorum_ack.count),
+            ("an election takes no longer than the uptime", (0..=view.uptime_ms).contains(&view.last_election_ms)),
+            (
+                "an idle leader tracks the sessions in its tree",
+                self.spec.topology.local_sessions || !is_in_model || tracks_sessions(peer, &view),
+            ),
+        ];
+        statements.extend(about_clients(peer, now));
+        statements.extend(about_traffic(peer.front().stats()));
+        statements
+    }
+}
