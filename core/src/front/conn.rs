@@ -181,7 +181,7 @@ pub(super) struct Conn {
     /// Whether the connection is scheduled to have its session kept alive while reading is paused.
     pub(super) has_keep_alive: bool,
     /// When the next request began waiting in the request throttler, in ms of the monotonic clock.
-    pub(super) held_since: Option<Millis>,
+    pub(super) throttled_since: Option<Millis>,
     /// Whether the idle deadline had passed at the last check. If the client is still silent at the next check, the
     /// connection is closed.
     pub(super) idle_overdue: bool,
@@ -252,7 +252,7 @@ impl Conn {
             paused: false,
             throttled: false,
             has_keep_alive: false,
-            held_since: None,
+            throttled_since: None,
             idle_overdue: false,
             idle_at,
             wait: None,

@@ -8,7 +8,7 @@ use crate::config::{Features, PeerConfig};
 use crate::error::{CloseReason, DecodeError};
 use crate::event::Role;
 use crate::front::conn::Stage;
-use crate::front::hold::tolerance;
+use crate::front::hold::silence_limit;
 use crate::front::keeper::{Handshake, without_compression_flag};
 use crate::front::rules::is_ahead;
 use crate::front::xids::Xids;
@@ -134,7 +134,7 @@ impl Front {
         let timeout = i64::from(request.timeout).min(timing.max_session_ms).max(timing.min_session_ms);
         let timeout = i32::try_from(timeout).unwrap_or(i32::MAX);
         self.conns[slot].timeout = timeout;
-        self.shortest_tolerance = earlier(self.shortest_tolerance, Some(tolerance(timeout, ctx.cfg)));
+        self.shortest_silence_limit = earlier(self.shortest_silence_limit, Some(silence_limit(timeout, ctx.cfg)));
         if request.session == SessionId::NONE {
             return self.create_session(slot, timeout, request.read_only, ctx);
         }

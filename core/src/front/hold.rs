@@ -48,7 +48,7 @@ pub(super) struct Submission {
 /// Returns how long a session is served without news from the leader, in ms. Half of the timeout leaves a margin for
 /// activity that the leader has not heard of. PINGs are half a tick apart, so less than a tick would close healthy
 /// connections.
-pub(super) fn tolerance(timeout: i32, cfg: &PeerConfig) -> Millis {
+pub(super) fn silence_limit(timeout: i32, cfg: &PeerConfig) -> Millis {
     (Millis::from(timeout) / 2).max(cfg.timing.tick_ms)
 }
 
@@ -130,8 +130,8 @@ impl Front {
             }
             let conn = &mut self.conns[slot];
             // The request throttler fails requests that have waited for long, and a hold must never do that.
-            (conn.withheld, conn.held_since) = (Some(Vec::new()), None);
-            let deadline = contact.min(conn.replied_at) + tolerance(conn.timeout, ctx.cfg);
+            (conn.withheld, conn.throttled_since) = (Some(Vec::new()), None);
+            let deadline = contact.min(conn.replied_at) + silence_limit(conn.timeout, ctx.cfg);
             if deadline < until && !is_endless {
                 deadlines.schedule(conn.link, deadline);
             }
@@ -245,16 +245,16 @@ impl Front {
     }
 
     /// Returns a lower bound on the time in ms for which every session may be served without news from the leader.
-    pub(crate) const fn shortest_tolerance(&self) -> Option<Millis> {
-        self.shortest_tolerance
+    pub(crate) const fn shortest_silence_limit(&self) -> Option<Millis> {
+        self.shortest_silence_limit
     }
 
     /// Closes the connections whose sessions might expire elsewhere, because the last contact was `silence` ms ago.
     pub(crate) fn close_without_contact(&mut self, silence: Millis, ctx: &mut FrontCtx<'_>) {
         let cfg = ctx.cfg;
-        let limit = |conn: &Conn| (conn.timeout > 0).then(|| tolerance(conn.timeout, cfg));
+        let limit = |conn: &Conn| (conn.timeout > 0).then(|| silence_limit(conn.timeout, cfg));
         self.fall_back_where(Fallback::NoContact, |conn| limit(conn).is_some_and(|limit| limit <= silence), ctx);
-        self.shortest_tolerance = self.conns.iter().filter_map(|(_, conn)| limit(conn)).min();
+        self.shortest_silence_limit = self.conns.iter().filter_map(|(_, conn)| limit(conn)).min();
         self.resume_blocked(ctx);
     }
 }

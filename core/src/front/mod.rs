@@ -165,8 +165,8 @@ pub struct Front {
     by_address: BTreeMap<IpAddr, usize>,
     serving: Option<ServeInfo>,
     hold: Option<Hold>,
-    /// A lower bound on [`hold::tolerance`] over all connections.
-    shortest_tolerance: Option<Millis>,
+    /// A lower bound on [`hold::silence_limit`] over all connections.
+    shortest_silence_limit: Option<Millis>,
     is_draining: bool,
     ids: SessionIdGenerator,
     throttle: Throttle,
@@ -230,7 +230,7 @@ impl Front {
             by_address: BTreeMap::new(),
             serving: None,
             hold: None,
-            shortest_tolerance: None,
+            shortest_silence_limit: None,
             is_draining: false,
             ids: SessionIdGenerator::new(cfg, now),
             throttle: Throttle::new(&cfg.limits.connects, cfg.seed, now.mono_ms),
@@ -381,7 +381,7 @@ impl Front {
 
     /// Stops serving after this server has lost its role, and closes every client connection without a reply.
     pub fn stop_serving(&mut self, ctx: &mut FrontCtx<'_>) {
-        (self.serving, self.hold, self.shortest_tolerance) = (None, None, None);
+        (self.serving, self.hold, self.shortest_silence_limit) = (None, None, None);
         let slots: Vec<usize> = self.conns.iter().map(|(slot, _)| slot).collect();
         for slot in slots {
             self.drop_conn(slot, CloseReason::Done, ctx);

@@ -41,7 +41,7 @@ impl Front {
                 Stage::Live if self.conns[slot].is_held() => break,
                 Stage::Live => {
                     if rest.is_empty() {
-                        self.conns[slot].held_since = None;
+                        self.conns[slot].throttled_since = None;
                         break;
                     }
                     if self.must_wait(slot, ctx) {
@@ -53,7 +53,7 @@ impl Front {
                     let len = match frame_len(rest, ctx.cfg.limits.frame_max) {
                         Ok(Some(len)) => len,
                         Ok(None) => {
-                            self.conns[slot].held_since = None;
+                            self.conns[slot].throttled_since = None;
                             break;
                         }
                         Err(e) => {
@@ -64,7 +64,7 @@ impl Front {
                         }
                     };
                     let Some(frame) = rest.get(4..4 + len) else {
-                        self.conns[slot].held_since = None;
+                        self.conns[slot].throttled_since = None;
                         break;
                     };
                     if !self.admit(slot, frame, ctx) {

@@ -236,7 +236,7 @@ impl Front {
         let conn = &mut self.conns[slot];
         conn.wait = Some(wait);
         // The request throttler fails requests that have waited for long, and these waits must never do that.
-        conn.held_since = None;
+        conn.throttled_since = None;
         false
     }
 

@@ -70,8 +70,8 @@ impl Front {
         let throttled = self.is_throttled(&ctx.cfg.limits.requests);
         let blocked = throttled || self.is_blocked(slot, ctx);
         let conn = &mut self.conns[slot];
-        if throttled && conn.held_since.is_none() {
-            conn.held_since = Some(ctx.now.mono_ms);
+        if throttled && conn.throttled_since.is_none() {
+            conn.throttled_since = Some(ctx.now.mono_ms);
             self.stats.waited += 1;
         }
         if blocked && (throttled || self.in_flight.requests >= self.in_flight_max.requests) {
@@ -173,7 +173,7 @@ impl Front {
 
     /// Returns how long the connection's current request has waited in the throttler, in ms.
     fn throttled_for(&self, slot: usize, ctx: &FrontCtx<'_>) -> Millis {
-        self.conns[slot].held_since.map_or(0, |since| ctx.now.mono_ms - since)
+        self.conns[slot].throttled_since.map_or(0, |since| ctx.now.mono_ms - since)
     }
 
     /// Implements `request_stale_latency_check`: closes the connection if its request has waited longer than the

@@ -47,10 +47,10 @@ impl Peer {
     }
 
     fn contact_deadline(&self) -> Option<Millis> {
-        let tolerance = self.front.shortest_tolerance()?;
+        let silence_limit = self.front.shortest_silence_limit()?;
         let has_leader = !matches!(self.front.serving()?.role, Role::Standalone | Role::ReadOnly);
         let applies = has_leader && !self.cfg.mutants.has(Planted::SessionServedWithoutContact);
-        applies.then_some(self.failover.contact + tolerance)
+        applies.then_some(self.failover.contact + silence_limit)
     }
 
     /// Returns when [`Peer::close_overdue_connections`] must next be called.

@@ -77,7 +77,7 @@ impl World<'_> {
     }
 
     /// Returns the longest time in ms for which a session may be served or held without news from the leader.
-    fn tolerance(&self, timeout_ms: Millis) -> Millis {
+    fn silence_limit(&self, timeout_ms: Millis) -> Millis {
         (timeout_ms / 2).max(self.spec.timing.tick_ms)
     }
 
@@ -155,7 +155,7 @@ impl World<'_> {
         };
         let rule = if server.unserved_since.is_some() {
             "it has no leader".to_owned()
-        } else if needs_contact && silence > self.tolerance(self.clients[c].timeout_ms()) {
+        } else if needs_contact && silence > self.silence_limit(self.clients[c].timeout_ms()) {
             format!("it has heard from no other server for {silence} ms, over half of the session timeout")
         } else {
             return;
@@ -174,7 +174,7 @@ impl World<'_> {
         }
         let held = now - *server.unserved_since.get_or_insert(now);
         let timeout = peer.front().connections().filter_map(|conn| conn.session.map(|_| conn.timeout_ms)).min();
-        if timeout.is_some_and(|timeout| held > hold.min(self.tolerance(timeout.into()))) {
+        if timeout.is_some_and(|timeout| held > hold.min(self.silence_limit(timeout.into()))) {
             let happened = format!("the server has held a connection for {held} ms without a leader");
             self.unjustified(
                 n,
