@@ -6,6 +6,7 @@ import collections
 import json
 import re
 import shlex
+import signal
 import statistics
 import subprocess
 import threading
@@ -13,10 +14,11 @@ import urllib.error
 import urllib.request
 from collections.abc import Callable
 from pathlib import Path
+from typing import Any
 
 from . import wire
 from .ensemble import Ensemble, Server, four_letter, free_port
-from .harness import Context, check, equal, test, until
+from .harness import Context, check, equal, raises, test, until
 from .manual.hosts import released_binary
 from .subject import CClient, GoClient, JavaClient, Kazoo, Subject
 
@@ -128,6 +130,18 @@ def metric(port: int, name: str) -> dict[str, int]:
     return {labels: int(value) for labels, value in found}
 
 
+def admin_server(port: int) -> dict[str, Any]:
+    return {"admin.enableServer": "true", "admin.serverAddress": "127.0.0.1", "admin.serverPort": port}
+
+
+def status_of(request: urllib.request.Request) -> int:
+    try:
+        with urllib.request.urlopen(request, timeout=30) as answer:
+            return answer.status
+    except urllib.error.HTTPError as refusal:
+        return refusal.code
+
+
 def report_pauses(context: Context, survivor: Server, what: str, skipped: int) -> int:
     """Prints the lengths of the holds after the first `skipped`, and returns the number of all holds."""
     pauses = [int(ms) for ms in re.findall(r"through a leader change of (\d+) ms", survivor.log_text())]
@@ -136,11 +150,22 @@ def report_pauses(context: Context, survivor: Server, what: str, skipped: int) -
     return len(pauses)
 
 
+def export_metrics(servers: Ensemble, server: Server) -> int:
+    """Gives a server that is not running yet a Prometheus port, and returns the port."""
+    port = free_port()
+    server.configure(servers.settings | PROMETHEUS | {"metricsProvider.httpPort": port}, servers.members)
+    return port
+
+
+def fallbacks(port: int) -> dict[str, int]:
+    return {reason: count for reason, count in metric(port, "fallbacks_total").items() if count}
+
+
 def unnoticed(context: Context, kinds: tuple[Kind, ...], writers: int, rounds: int) -> None:
-    servers, port = context.ensemble(), free_port()
+    servers = context.ensemble()
     # The server with the lowest id loses every tie, so it is rarely the leader that has to be killed.
     survivor = servers.servers[0]
-    survivor.configure(servers.settings | PROMETHEUS | {"metricsProvider.httpPort": port}, servers.members)
+    port = export_metrics(servers, survivor)
     servers.start()
     load = Load(context, servers, survivor.address, kinds, writers)
     transfers = 0
@@ -155,7 +180,7 @@ def unnoticed(context: Context, kinds: tuple[Kind, ...], writers: int, rounds: i
         load.progress()
     report_pauses(context, survivor, "kills, and transfers that prepare one", holds)
     resent = metric(port, "resent_requests_total")[""]
-    equal({reason: n for reason, n in metric(port, "fallbacks_total").items() if n}, {}, "fallbacks")
+    equal(fallbacks(port), {}, "fallbacks")
     for writer in load.writers:
         equal(writer.client.states, ["connected"], f"the states of {writer.client}")
     writes, failures = load.finish()
@@ -200,6 +225,63 @@ def resume(server: Server, session: wire.Session) -> wire.Client:
             return None
 
     return until(f"{server} to accept the session", attempt)
+
+
+def stall_write(servers: Ensemble, server: Server, path: str) -> tuple[wire.Client, Server]:
+    """Freezes the leader and sends a create through a follower. Returns the waiting client and the leader."""
+    if servers.leader() is server:
+        transfer_to(servers, servers.follower())
+    client, leader = wire.Client(server.client_port), servers.leader()
+    leader.freeze()
+    client.send(wire.CREATE, wire.create(path, b""))
+    until("the write to be forwarded", lambda: "Outstanding: 1" in (four_letter(server.client_port, "srvr") or ""))
+    return client, leader
+
+
+@test("failover.moved")
+def moved(context: Context) -> None:
+    """a write is not sent again after its session has moved, and a later write with the same xid does not answer it"""
+    servers = context.ensemble(5, **{"quorate.failoverHold": 30_000})
+    first = servers.servers[0]
+    port = export_metrics(servers, first)
+    servers.start()
+    old, leader = stall_write(servers, first, "/old")
+    first.freeze()
+    leader.kill9()
+    other = next(server for server in servers.servers if server not in (first, leader))
+    with old, resume(other, old.session) as new:
+        reply = new.call(wire.CREATE, wire.create("/new", b""))
+        equal((reply.xid, reply.err), (1, 0), "the xid and the result of the first write on the new connection")
+        first.thaw()
+        raises(ConnectionError, old.receive, "waiting for a reply on the old connection")
+        until(f"{first} to serve again", first.serves)
+        equal(fallbacks(port), {'{key="moved"}': 1}, "fallbacks")
+        new.call(wire.SYNC, wire.text("/"))
+        equal(sorted(new.call(wire.GET_CHILDREN, wire.read("/")).children()), ["new", "zookeeper"], "the znodes")
+
+
+# Draining ends after two seconds, which a busy machine may not leave to the test.
+@test("failover.draining", ci=False)
+def draining(context: Context) -> None:
+    """a server that stops is not ready, answers the write that it has accepted, and executes no later one"""
+    servers, port = context.ensemble(), free_port()
+    first = servers.servers[0]
+    first.configure(servers.settings | admin_server(port), servers.members)
+    servers.start()
+    client, leader = stall_write(servers, first, "/accepted")
+    ready = urllib.request.Request(f"http://127.0.0.1:{port}/commands/ready")
+    equal(status_of(ready), 200, "the readiness before the shutdown")
+    assert first.process is not None
+    first.process.send_signal(signal.SIGTERM)
+    until(f"{first} not to be ready", lambda: status_of(ready) == 503)
+    with client:
+        client.send(wire.CREATE, wire.create("/late", b""))
+        leader.thaw()
+        equal(client.receive().err, 0, "the result of the accepted write")
+        raises(ConnectionError, client.receive, "waiting for a reply to the late write")
+    equal(first.wait_exit(), 0, "the exit code")
+    with wire.Client(leader.client_port) as reader:
+        equal(sorted(reader.call(wire.GET_CHILDREN, wire.read("/")).children()), ["accepted", "zookeeper"], "znodes")
 
 
 def beside_unaware_server(context: Context, servers: Ensemble) -> None:
@@ -247,17 +329,12 @@ def released(context: Context) -> None:
 def shed(context: Context) -> None:
     """shed_connections closes the requested share of the connections, and needs credentials"""
     port = free_port()
-    settings = {"admin.enableServer": "true", "admin.serverAddress": "127.0.0.1", "admin.serverPort": port}
-    (server,) = context.serving(1, **settings).servers
+    (server,) = context.serving(1, **admin_server(port)).servers
     clients = [wire.Client(server.client_port) for _ in range(8)]
 
-    def status_of(body: str, headers: dict[str, str]) -> int:
-        request = urllib.request.Request(f"http://127.0.0.1:{port}/commands/shed_connections", body.encode(), headers)
-        try:
-            with urllib.request.urlopen(request, timeout=30) as answer:
-                return answer.status
-        except urllib.error.HTTPError as refusal:
-            return refusal.code
+    def post(body: str, headers: dict[str, str]) -> int:
+        url = f"http://127.0.0.1:{port}/commands/shed_connections"
+        return status_of(urllib.request.Request(url, body.encode(), headers))
 
     def is_open(client: wire.Client) -> bool:
         try:
@@ -267,8 +344,8 @@ def shed(context: Context) -> None:
         return True
 
     credentials = {"Authorization": "digest operator:secret"}
-    equal(status_of('{"percentage": 100}', {}), 401, "the status without credentials")
-    equal(status_of('{"percentage": 101}', credentials), 400, "the status for 101 %")
+    equal(post('{"percentage": 100}', {}), 401, "the status without credentials")
+    equal(post('{"percentage": 101}', credentials), 400, "the status for 101 %")
     (documented,) = re.findall(r"^    (curl .*)", MANUAL_PAGE.read_text(), re.MULTILINE)
     command = shlex.split(documented.replace("localhost:8080", f"127.0.0.1:{port}"))
     answer = json.loads(subprocess.run(command, capture_output=True, timeout=30, check=True).stdout)
