@@ -7,9 +7,11 @@ import json
 import re
 import shlex
 import signal
+import socket
 import statistics
 import subprocess
 import threading
+import time
 import urllib.error
 import urllib.request
 from collections.abc import Callable
@@ -17,7 +19,7 @@ from pathlib import Path
 from typing import Any
 
 from . import wire
-from .ensemble import Ensemble, Server, four_letter, free_port
+from .ensemble import NO_HOLD, Ensemble, Server, four_letter, free_port
 from .harness import Context, check, equal, raises, test, until
 from .manual.hosts import released_binary
 from .subject import CClient, GoClient, JavaClient, Kazoo, Subject
@@ -33,6 +35,8 @@ KINDS: tuple[Kind, ...] = (JavaClient, CClient, Kazoo)
 WRITES_PER_PARENT = 5000
 # The time between two writes of one client, which leaves the servers some CPU.
 GAP_S = 0.002
+STORM_SESSIONS = 10_000
+HANDSHAKES_AT_ONCE = 500
 
 
 class Writer:
@@ -282,6 +286,34 @@ def draining(context: Context) -> None:
     equal(first.wait_exit(), 0, "the exit code")
     with wire.Client(leader.client_port) as reader:
         equal(sorted(reader.call(wire.GET_CHILDREN, wire.read("/")).children()), ["accepted", "zookeeper"], "znodes")
+
+
+def attach(server: Server, sessions: list[wire.Session]) -> None:
+    """Opens or resumes the sessions, many at a time, and leaves them without a connection."""
+    for first in range(0, len(sessions), HANDSHAKES_AT_ONCE):
+        wave = sessions[first : first + HANDSHAKES_AT_ONCE]
+        connections = [socket.create_connection(("127.0.0.1", server.client_port), timeout=60) for _ in wave]
+        for session, connection in zip(wave, connections, strict=True):
+            connection.sendall(session.hello())
+        for session, connection in zip(wave, connections, strict=True):
+            with connection, connection.makefile("rb") as stream:
+                check(session.accept(stream.read(int.from_bytes(stream.read(4)))), "a session has expired")
+
+
+@test("failover.resumes", 600, ci=False)
+def resumes(context: Context) -> None:
+    """10,000 sessions move to a follower; prints how long that takes with and without move records"""
+    for what, settings in (("with move records", {}), ("without", NO_HOLD)):
+        servers = context.serving(maxSessionTimeout=600_000, **settings)
+        sessions = [wire.Session(timeout_ms=600_000) for _ in range(STORM_SESSIONS)]
+        attach(servers.leader(), sessions)
+        seconds = []
+        for server in [server for server in servers.servers if server is not servers.leader()] * 2:
+            began = time.monotonic()
+            attach(server, sessions)
+            seconds.append(time.monotonic() - began)
+        context.say(f"{what}: median {statistics.median(seconds):.2f} s")
+        equal(servers.close(), [], "the shutdown")
 
 
 def beside_unaware_server(context: Context, servers: Ensemble) -> None:

@@ -48,8 +48,6 @@ class JavaClass:
     refused: str = ""
     # How many servers in each test are subclasses of ZooKeeper's, and so stay in the JVM.
     in_jvm: int = 0
-    # The name below `apache.`, if it is not the class's.
-    label: str = ""
     # Whether a full run leaves it out.
     on_request: bool = True
     # Whether it reads files that the tests jar lacks. They come from Debian's source package.
@@ -58,6 +56,7 @@ class JavaClass:
 
 BEANS = "reads JMX beans of the JVM that runs the test"
 HOST_NAME = "connects to the machine's host name, which the isolated network lacks"
+DELETED_LOGS = "deletes every log, after which Quorate waits for an operator (docs/differences.md)"
 CLASSES = [
     JavaClass(
         "test.ReconfigTest",
@@ -77,8 +76,7 @@ CLASSES = [
     JavaClass("server.quorum.StandaloneDisabledTest", 2, refused="startObserver"),
     JavaClass("server.quorum.ReconfigDuringLeaderSyncTest", 2, in_jvm=1),
     JavaClass("server.quorum.ReconfigRecoveryTest", 6),
-    JavaClass("test.QuorumZxidSyncTest", 1, left_out={"testLateLogs": "run it as apache.testLateLogs"}, on_request=False),
-    JavaClass("test.QuorumZxidSyncTest", 1, left_out={"testBehindLeader": "runs on its own"}, label="testLateLogs"),
+    JavaClass("test.QuorumZxidSyncTest", 1, left_out={"testLateLogs": DELETED_LOGS}, on_request=False),
     JavaClass(
         "test.ClientSSLTest",
         5,
@@ -138,7 +136,7 @@ def register(suite: JavaClass) -> None:
         run_class(context, suite)
 
     body.__doc__ = f"ZooKeeper's own class: {suite.tests} of {suite.tests + len(suite.left_out)} tests"
-    label = suite.label or suite.name.rpartition(".")[2]
+    label = suite.name.rpartition(".")[2]
     test(f"apache.{label}", LIMIT_S + 60, ci=False, on_request=suite.on_request)(body)
 
 
