@@ -25,7 +25,9 @@ impl World<'_> {
                 let Some((id, side)) = self.nodes[n].find(*link) else { return };
                 let Some(conn) = self.net.get(id) else { return };
                 let (learner, taken_at) = (conn.ends[1 - side].host as usize, conn.dirs[side].received_at);
-                if self.spec.is_voter(learner) && taken_at > 0 && self.now - taken_at < tick / 4 {
+                // A leader does not slow down for an observer, and a reconfiguration may have made the learner one.
+                let votes = self.spec.is_voter(learner) && self.operator.voters().group_and_weight(learner).is_some();
+                if votes && taken_at > 0 && self.now - taken_at < tick / 4 {
                     let lacks =
                         format!("the learner is making progress: it last read data {} us ago", self.now - taken_at);
                     self.monitor.observe(Obs::Unkept { node: n, invariant: "L2", event, lacks: &lacks });
