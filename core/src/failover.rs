@@ -21,7 +21,7 @@ pub enum Fallback {
     NoContact,
     /// The tree was replaced or is wrong, so results and watch events are missing.
     Snapshot,
-    /// The server rejoined the same leader, and a write may still be on its way there.
+    /// The server rejoined the same leader, and a write may still be on its way there or an observer master has changed.
     SameEpoch,
     /// The old or the new leader does not log session moves.
     LeaderUnsupported,

@@ -5,7 +5,7 @@ use crate::front::FrontEffect;
 use crate::ids::{Now, Zxid};
 use crate::peer::requests::skips_quorum_check;
 use crate::peer::{Peer, State};
-use crate::session::{self, Origin};
+use crate::session;
 use crate::zab::Effect;
 use crate::zab::leader::confirm::SyncOrigin;
 use crate::zab::learner::observer_master::is_observer_master_effect;
@@ -110,7 +110,7 @@ impl Peer {
                         session::clock(ctx.now, ctx.cfg.mutants),
                         session,
                         timeout,
-                        Origin::Learner(from),
+                        p.zab.origin(from, link),
                     );
                     if skips_quorum_check(valid, ctx.cfg.mutants) {
                         let before = valid.then(|| p.zab.last_proposed());

@@ -159,6 +159,11 @@ impl Peer {
         let is_same_epoch = self.failover.served_epoch == Some(self.epoch());
         self.failover.served_epoch = self.leaders_previous_epoch().map(|_| self.epoch());
         self.failover.contact = now.mono_ms;
+        // Under the same leader, sessions are still owned through the previous observer master.
+        let may_be_relayed = self.cfg.observer_port.is_some() && (self.is_observer() || self.cfg.features.reconfig);
+        if self.front.is_holding() && is_same_epoch && may_be_relayed {
+            self.close_connections(Fallback::SameEpoch, now, out);
+        }
         if self.front.is_holding() {
             self.syncs.clear();
         }

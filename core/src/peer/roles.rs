@@ -186,7 +186,7 @@ impl Peer {
         Some((next.sid, next.list_with_port(port)))
     }
 
-    fn is_observer(&self) -> bool {
+    pub(super) fn is_observer(&self) -> bool {
         self.member_kind() == MemberKind::Observer
     }
 
@@ -323,7 +323,10 @@ impl Peer {
         self.effects.clear();
         self.syncs.clear();
         if reload {
-            self.reload(out);
+            // Reloading a large tree would only delay a shutdown.
+            if !self.stopping {
+                self.reload(out);
+            }
         } else if !self.cfg.mutants.has(Planted::SnapshotOfFailedSyncKeepsOldMembers) {
             // A sync that ended after its snapshot has left a tree whose reconfigurations are not in the log.
             self.adopt_configuration_of_tree(out);

@@ -37,6 +37,12 @@ impl Peer {
         }
     }
 
+    /// Returns whether this server is a leader that has stopped proposing, so that another can take over.
+    #[must_use]
+    pub fn is_transferring_leadership(&self) -> bool {
+        matches!(&self.state, State::Leading(p) if p.zab.is_leaving())
+    }
+
     /// Handles a request to transfer leadership to `to`. If `to` is `None`, a leader picks the transferee and a
     /// follower asks for leadership itself.
     pub(super) fn transfer_leadership(&mut self, now: Now, to: Option<Sid>, out: &mut Outbox) {

@@ -19,6 +19,24 @@ pub enum Origin {
     Local,
     /// The learner with this server id.
     Learner(Sid),
+    /// An observer, through an observer master. Requests through different masters can overtake each other, so an
+    /// observer that changes its master counts as another owner.
+    Relayed {
+        /// The id of the observer.
+        observer: Sid,
+        /// The id of the observer master.
+        master: Sid,
+    },
+}
+
+impl Origin {
+    /// Returns the origin of a request that a client of `server` sent, and that the learner `sender` forwarded.
+    pub(crate) fn forwarded(server: Sid, sender: Option<Sid>) -> Self {
+        match sender {
+            Some(master) if master != server => Self::Relayed { observer: server, master },
+            _ => Self::Learner(server),
+        }
+    }
 }
 
 /// The status of a session, as it applies to a request that came through a particular server.

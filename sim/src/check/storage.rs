@@ -117,7 +117,8 @@ pub(super) fn after_failure(g: &ProposalTree, n: usize, event: &Event, now: Mill
 pub(super) fn while_writing(g: &ProposalTree, n: usize, event: &Event, now: Millis, bound: Millis) -> Checked {
     let s = &g.servers[n];
     let Some(since) = s.writing.filter(|since| now > since + 3 * bound) else { return Ok(()) };
-    if s.serves || s.leading_since.is_some() {
+    // The clients of a standalone server have no other server to go to.
+    if s.role != Role::Standalone && (s.serves || s.leading_since.is_some()) {
         let known = format!("its log writes have been stalled for {} ms", now - since);
         return broken_by(
             "U5",

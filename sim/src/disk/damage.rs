@@ -199,9 +199,12 @@ impl SimDisk {
         // The name of the next log file would have been above every logged zxid.
         let names = self.directories[slot(Dir::Log)].cache.keys();
         let newest = names.filter_map(|n| i64::from_str_radix(n.strip_prefix("log.")?, 16).ok()).max();
-        let name = format!("log.{:x}", newest.unwrap_or(0).max(after) + 1000 + stream.below(1000) as i64);
-        self.install(&FileName::new(Dir::Log, &name), b"");
-        done.push(name);
+        // A crash leaves at most one empty log file, because the next start removes it.
+        if newest.is_none_or(|first| self.length(&FileName::new(Dir::Log, &format!("log.{first:x}"))) != Some(0)) {
+            let name = format!("log.{:x}", newest.unwrap_or(0).max(after) + 1000 + stream.below(1000) as i64);
+            self.install(&FileName::new(Dir::Log, &name), b"");
+            done.push(name);
+        }
         done.join(", ")
     }
 

@@ -19,6 +19,7 @@ use crate::rng::{Purpose, Stream};
 use crate::spec::{Generate, HealedQuorum};
 use crate::time::Micros;
 use crate::world::World;
+use crate::world::service::RECOVERY_ROUND_TRIPS;
 
 /// The number of ticks allowed for an election. It covers starting and reading the disks, two or three rounds of
 /// notifications, one connection timeout, and the timeout of a leader that gets no followers. The maximum over 1,500
@@ -510,6 +511,22 @@ impl World<'_> {
         self.progress.reading_ticks > self.spec.timing.init_limit.max(self.deadlines()[0] / 2)
     }
 
+    /// Returns whether the speed of the network or of a disk explains a missed deadline. Each reason is bounded.
+    fn is_slow_but_progressing(&self, invariant: &str) -> bool {
+        let overdue_from = self.deadline_start() + self.ticks(self.deadlines()[0]);
+        match invariant {
+            // The deadline assumes that a round trip takes at most a few ticks. An elected server that gives up too early
+            // doubles its wait each time. `is_sync_too_long` limits the reading.
+            "L1" => {
+                let allowance = if self.service.is_judged { 0 } else { RECOVERY_ROUND_TRIPS * self.service.round_trip };
+                self.now < overdue_from.saturating_add(allowance) || self.is_history_being_read()
+            }
+            // A learner logs nothing while it receives a snapshot, for which it has initLimit.
+            "L2" => self.is_history_being_read() && self.now < overdue_from + self.ticks(self.spec.timing.init_limit),
+            _ => false,
+        }
+    }
+
     fn on_missed_deadline(&mut self, mut unmet: Violation) {
         unmet.at_ms = self.monitor.ms();
         match self.monitor.check().excuse(&self.progress.healed) {
@@ -527,6 +544,9 @@ impl World<'_> {
             None if unmet.invariant == "L1" && self.spec.checks.service && self.is_sync_too_long() => {
                 unmet.text += "; inconclusive: reading the history for a follower takes longer than initLimit";
                 self.fail(Verdict::Excused, unmet);
+            }
+            None if self.spec.checks.service && self.is_slow_but_progressing(unmet.invariant) => {
+                self.schedule_liveness_check();
             }
             None => self.fail(Verdict::LivenessFailure, unmet),
             Some(_) if self.extend_healed_quorum() || self.call_operator() => {

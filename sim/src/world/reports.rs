@@ -84,7 +84,9 @@ fn about_traffic(stats: &FrontStats) -> [Statement; 6] {
 fn tracks_sessions(peer: &Peer, view: &View) -> bool {
     let is_idle = view.serving && view.outstanding_proposals == 0 && view.applied == view.logged;
     let tracked: BTreeSet<SessionId> = view.expiry.iter().flat_map(|(_, sessions)| sessions).copied().collect();
-    !is_idle || view.role != Role::Leading || tracked.iter().eq(peer.tree().sessions().keys())
+    // A leader that is transferring its leadership leaves an expired session to its successor.
+    let is_leaving = peer.is_transferring_leadership();
+    !is_idle || is_leaving || view.role != Role::Leading || tracked.iter().eq(peer.tree().sessions().keys())
 }
 
 /// Returns the statements that compare a tree's totals with its znodes. This takes O(znodes).

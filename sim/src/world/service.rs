@@ -21,7 +21,7 @@ use crate::time::{Micros, NEVER};
 /// The ticks in which a healthy server must serve when every other server is healthy or down.
 const RECOVERY_TICKS: i64 = 20;
 /// The round trips of an election and a synchronisation.
-const RECOVERY_ROUND_TRIPS: u64 = 10;
+pub(super) const RECOVERY_ROUND_TRIPS: u64 = 10;
 /// The ticks that a client's ping takes to reach the leader through an observer and its master.
 const RELAY_TICKS: i64 = 3;
 

@@ -5,7 +5,7 @@
 //! when a client is rejected by the connection limit.
 
 use quorate_core::error::CloseReason;
-use quorate_core::event::{Event, Port};
+use quorate_core::event::{Event, Port, Role};
 
 use super::World;
 use crate::network::End;
@@ -24,10 +24,13 @@ impl World<'_> {
             Event::LinkClosed { link, sid: Some(_), why: CloseReason::TooSlow, .. } => {
                 let Some((id, side)) = self.nodes[n].find(*link) else { return };
                 let Some(conn) = self.net.get(id) else { return };
-                let (learner, taken_at) = (conn.ends[1 - side].host as usize, conn.dirs[side].received_at);
+                let (learner, sent) = (conn.ends[1 - side].host as usize, &conn.dirs[side]);
+                // After the window has shrunk, the leader cannot see that the learner reads what was buffered before.
+                let (taken_at, is_visible) = (sent.received_at, !sent.narrow || sent.drained <= sent.received);
                 // A leader does not slow down for an observer, and a reconfiguration may have made the learner one.
                 let votes = self.spec.is_voter(learner) && self.operator.voters().group_and_weight(learner).is_some();
-                if votes && taken_at > 0 && self.now - taken_at < tick / 4 {
+                let follows = self.nodes[learner].server().is_none_or(|peer| peer.role() != Role::Observing);
+                if votes && follows && is_visible && taken_at > 0 && self.now - taken_at < tick / 4 {
                     let lacks =
                         format!("the learner is making progress: it last read data {} us ago", self.now - taken_at);
                     self.monitor.observe(Obs::Unkept { node: n, invariant: "L2", event, lacks: &lacks });

@@ -26,7 +26,7 @@ impl Rules {
     ) -> Result<bool, Failure> {
         let ended = match incoming.origin {
             Origin::Local => Failure::Dropped,
-            Origin::Learner(_) => Failure::Logged(ErrorCode::SessionExpired),
+            Origin::Learner(_) | Origin::Relayed { .. } => Failure::Logged(ErrorCode::SessionExpired),
         };
         if incoming.session == SessionId::NONE && incoming.origin == Origin::Local {
             // This is the leader's own request.

@@ -91,6 +91,13 @@ impl ConfirmationQueue {
             self.complete_round(new);
         }
     }
+    /// Recounts the echoes, and adds that of the leader `me` if it was not a voter before. The new quorum may need it.
+    pub(super) fn recount_with_leader(&mut self, old: &Verifier, new: &Verifier, me: Sid) {
+        self.recount(old, new);
+        if self.in_round() && !old.is_voter(me) {
+            self.echo(new, me);
+        }
+    }
     /// Returns the number of requests that have not been answered yet.
     #[must_use]
     pub fn waiting(&self) -> usize {
@@ -126,5 +133,22 @@ impl ConfirmationQueue {
             return None;
         }
         self.ready.pop_front().map(|w| w.origin)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_leader_that_becomes_a_voter_during_a_round_counts_itself() {
+        let (me, sync) = (Sid(1), SyncOrigin::Client(LinkId(7)));
+        let (old, new) = (Verifier::alone(Sid(2)), Verifier::alone(me));
+        let mut queue = ConfirmationQueue::default();
+        queue.add(sync, Zxid::ZERO);
+        queue.start(&old, me);
+        assert_eq!(queue.pop(Zxid::ZERO), None);
+        queue.recount_with_leader(&old, &new, me);
+        assert_eq!(queue.pop(Zxid::ZERO), Some(sync));
     }
 }

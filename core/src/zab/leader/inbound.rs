@@ -185,7 +185,7 @@ impl Leader {
                 ctx.effects.arena.extend_from_slice(request.body);
                 let body = start..ctx.effects.arena.len();
                 let ids = ctx.effects.share_ids(p.auth.as_deref().unwrap_or_default());
-                let origin = Origin::Learner(h.speaks_for(p.zxid));
+                let origin = Origin::forwarded(h.speaks_for(p.zxid), h.sid);
                 let ForwardedRequest { session, cxid, op, .. } = request;
                 ctx.effects.push(Effect::Request(QueuedRequest { session, cxid, op, body, ids, origin }));
             }
@@ -214,6 +214,11 @@ impl Leader {
             | PacketKind::Unknown => {}
         }
         Ok(())
+    }
+
+    /// Returns the origin of a request that a client of `server` sent, and that arrived on `link`.
+    pub(crate) fn origin(&self, server: Sid, link: LinkId) -> Origin {
+        Origin::forwarded(server, self.handlers.get(&link).and_then(|h| h.sid))
     }
 
     /// Acknowledges to a Quorate learner that a local session was resumed, by echoing the ping request that the learner

@@ -60,13 +60,13 @@ impl Leader {
     pub fn change_members(&mut self, at: Zxid, members: Ensemble, ctx: &mut Ctx<'_>) {
         let joint = ctx.verifier.active().joined_with(&members);
         let before = core::mem::replace(ctx.verifier, joint);
-        self.confirm.recount(&before, ctx.verifier);
+        self.confirm.recount_with_leader(&before, ctx.verifier, self.me);
         self.change = Some(PendingReconfig { at, members, before });
     }
 
     /// Ends a reconfiguration and recounts all pending ACKs and echoes under the new quorum rules.
     pub fn recount(&mut self, old: &Verifier, new: &Verifier) {
-        self.confirm.recount(old, new);
+        self.confirm.recount_with_leader(old, new, self.me);
         let change = self.change.take();
         let before = |zxid| change.as_ref().filter(|c| c.needs_only_old_quorum(zxid, new)).map(|c| &c.before);
         for o in &mut self.outstanding {

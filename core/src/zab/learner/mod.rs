@@ -205,6 +205,8 @@ impl Learner {
 
     fn connect(&mut self, ctx: &mut Ctx<'_>) {
         self.tries += 1;
+        // Only a leader that has sent LEADERINFO on this connection expects heartbeats.
+        self.beat_at = Millis::MAX;
         self.stage = Stage::Connecting { retry_at: None };
         let link = ctx.out.connect(Port::Quorum, &self.address);
         self.conn = Some(Connection { link, inbuf: InBuf::default(), undrained: 0, paused: false });

@@ -296,6 +296,6 @@ impl ReplyCheck<'_> {
     }
 }
 
-const fn sets_watches(code: i32) -> bool {
+pub(super) const fn sets_watches(code: i32) -> bool {
     matches!(Opcode::of(code), Some(Opcode::Read(ReadOp::SetWatches | ReadOp::SetWatches2)))
 }
