@@ -599,12 +599,13 @@ impl Links {
             }
             LinkState::Channel(sid) => {
                 let Some(len) = frame_len(buf, known)? else { return Ok(0) };
-                if let Some(remote) = self.remotes.get_mut(sid) {
-                    remote.heard_ms = ctx.now.mono_ms;
-                    remote.unreachable = false;
-                    remote.silences = 0;
-                }
+                // A frame that is ignored counts as silence: after a corrupted length, every later frame may be one.
                 if let Some(n) = Notification::read(&buf[4..len], known).map_err(CloseReason::Undecodable)? {
+                    if let Some(remote) = self.remotes.get_mut(sid) {
+                        remote.heard_ms = ctx.now.mono_ms;
+                        remote.unreachable = false;
+                        remote.silences = 0;
+                    }
                     deliver(sid, &n);
                 }
                 Ok(len)
