@@ -413,6 +413,8 @@ planted! {
     Q117 SessionServedWithoutContact,
     /// A server that is stopped closes connections whose writes are in flight.
     Q118 ShutdownDoesNotDrain,
+    /// A learner retries at once, however often its sync has failed.
+    Q119 FailedSyncsAreRetriedAtOnce,
 }
 
 /// The former name of [`Planted`].

@@ -23,6 +23,7 @@ mod operator;
 mod reports;
 mod scaling;
 mod service;
+mod slow_syncs;
 mod timeouts;
 
 use crate::setup;

@@ -15,6 +15,7 @@ use crate::event::{Dir, DiskOp, Lane, Outbox};
 use crate::hash::nth_random;
 use crate::ids::{Millis, Zxid};
 use crate::mutant::Planted;
+use crate::wire::txnlog::FRAME_LEN;
 
 /// The delay before a failed snapshot is retried, in ms. A full disk is unlikely to be freed immediately.
 const RETRY_DELAY_MS: Millis = 10_000;
@@ -65,12 +66,18 @@ impl Disk {
     /// Starts a snapshot of the tree at `zxid`, whose tree digest is `digest`. This also rolls the log, so that old
     /// files can be purged.
     pub fn snapshot_begin(&mut self, zxid: Zxid, digest: u64, out: &mut Outbox) {
-        self.snapshot_begin_with_unapplied(0, zxid, digest, out);
+        self.snapshot_begin_with_unapplied([], zxid, digest, out);
     }
 
-    /// Like [`Disk::snapshot_begin`], if the caller knows of at least `unapplied` records after `zxid`. Zxids alone do
-    /// not tell their number across epochs.
-    pub(crate) fn snapshot_begin_with_unapplied(&mut self, unapplied: u64, zxid: Zxid, digest: u64, out: &mut Outbox) {
+    /// Like [`Disk::snapshot_begin`], given the payload sizes of the logged records after `zxid` that the caller knows.
+    /// Zxids alone tell neither their size nor, across epochs, their number.
+    pub(crate) fn snapshot_begin_with_unapplied(
+        &mut self,
+        sizes: impl IntoIterator<Item = usize>,
+        zxid: Zxid,
+        digest: u64,
+        out: &mut Outbox,
+    ) {
         if self.dead {
             return;
         }
@@ -78,11 +85,14 @@ impl Disk {
         let (records, bytes) = (self.log.count, self.log.bytes);
         self.log.roll();
         // Records that are logged but not applied are not in this snapshot, so they count towards the next one.
+        let (unapplied, unapplied_bytes) =
+            sizes.into_iter().fold((0, 0), |(count, bytes), size| (count + 1, bytes + (size + FRAME_LEN) as u64));
         let ahead = if self.log.last.epoch() == zxid.epoch() { zxid.counter() } else { 0 };
         let in_last_epoch = u64::from(self.log.last.counter().saturating_sub(ahead));
         // On an observer that keeps no log, the tree is ahead of the whole log.
         self.log.count = if zxid > self.log.last { 0 } else { records.min(unapplied.max(in_last_epoch)) };
-        self.log.bytes = bytes / records.max(1) * self.log.count;
+        let unknown = self.log.count.saturating_sub(unapplied);
+        self.log.bytes = bytes.min(unapplied_bytes + bytes / records.max(1) * unknown);
         let (log_records, log_bytes) = (records - self.log.count, bytes - self.log.bytes);
         self.randomise_snapshot_threshold();
         let id = self.files.next_stream();

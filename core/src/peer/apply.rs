@@ -220,11 +220,10 @@ impl Peer {
             if !self.history.is_tentative() {
                 self.disk.write_lineage((zxid, self.tree.digest()), self.history.lineage(), out);
             }
-            let logged = self
-                .history
-                .after(zxid.max(self.history.floor()))
-                .take_while(|record| record.zxid <= self.disk.last_logged());
-            self.disk.snapshot_begin_with_unapplied(logged.count() as u64, zxid, self.tree.digest(), out);
+            let last_logged = self.disk.last_logged();
+            let later = self.history.after(zxid.max(self.history.floor()));
+            let sizes = later.take_while(|record| record.zxid <= last_logged).map(|record| record.payload.len());
+            self.disk.snapshot_begin_with_unapplied(sizes, zxid, self.tree.digest(), out);
             self.walk = Some(SnapshotJob { zxid, since: now.mono_ms, next: now.mono_ms, complete: false });
         }
         let Some(walk) = &mut self.walk else { return };

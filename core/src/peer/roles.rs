@@ -29,6 +29,12 @@ use crate::zab::learner::Learner;
 /// Limits the backoff of a leader that repeatedly steps down without a quorum: it waits at most 2 to this power ticks.
 const MAX_BACKOFF_EXPONENT: u32 = 3;
 
+/// The number of failed syncs in a row that a learner retries at once. Races between elections cause a few.
+const PROMPT_SYNC_RETRIES: u32 = 8;
+
+/// The number of further failures over which the delay before a retry grows to one tick.
+const SYNC_BACKOFF_STEPS: u32 = 8;
+
 impl Peer {
     pub(super) fn on_recovered(&mut self, now: Now, recovered: &Recovered, out: &mut Outbox) {
         self.history.commit_to(self.committed_at_start(recovered));
@@ -53,7 +59,9 @@ impl Peer {
             self.state = State::Settling;
         } else if self.cfg.ensemble.is_none() {
             self.start_standalone(now, recovered, out);
-        } else if self.standoff.is_in_conflict() && self.past.next_election_at.is_some() {
+        } else if self.past.next_election_at.is_some()
+            && (self.standoff.is_in_conflict() || self.past.failed_syncs > PROMPT_SYNC_RETRIES)
+        {
             // Each attempt may transfer a snapshot, so the delay between attempts also holds across a reload.
             self.state = State::Settling;
         } else if !self.planted_at_start(recovered, out) {
@@ -312,6 +320,7 @@ impl Peer {
                     let delay = nth_random(self.cfg.seed, self.past.elections) % (max_delay as u64 + 1);
                     self.past.next_election_at = Some(now.mono_ms + delay as Millis).filter(|_| delay > 0);
                 }
+                self.back_off_after_failed_syncs(now);
             }
             State::Looking { .. } | State::Settling => {}
             other @ (State::Recovering | State::Stopped) => {
@@ -330,6 +339,16 @@ impl Peer {
         } else if !self.cfg.mutants.has(Planted::SnapshotOfFailedSyncKeepsOldMembers) {
             // A sync that ended after its snapshot has left a tree whose reconfigurations are not in the log.
             self.adopt_configuration_of_tree(out);
+        }
+    }
+
+    /// Delays the next election of a learner whose syncs keep failing. A leader may refuse them for minutes, for example
+    /// while it replaces a file that it cannot read.
+    fn back_off_after_failed_syncs(&mut self, now: Now) {
+        let steps = self.past.failed_syncs.saturating_sub(PROMPT_SYNC_RETRIES).min(SYNC_BACKOFF_STEPS);
+        let delay = self.cfg.timing.tick_ms * Millis::from(steps) / Millis::from(SYNC_BACKOFF_STEPS);
+        if delay > 0 && !self.cfg.mutants.has(Planted::FailedSyncsAreRetriedAtOnce) {
+            self.past.next_election_at = self.past.next_election_at.max(Some(now.mono_ms + delay));
         }
     }
 

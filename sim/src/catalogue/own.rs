@@ -18,6 +18,7 @@ pub(super) const RARE: &[(&str, &str)] = &[
     ("Q34", "election/a-leader-that-lost-its-learners-without-a-word.json"),
     ("Q91", "disk/a-later-log-file-written-over-an-earlier-one.json"),
     ("Q98", "members/a-sync-that-ends-after-its-snapshot.json"),
+    ("Q119", "disk/a-leader-replaces-an-unreadable-file.json"),
     ("Q80", "disk/an-empty-majority-erases-nothing.json"),
     ("Q68", "members/a-joiner-accepted-an-epoch-that-never-began.json"),
 ];
@@ -601,5 +602,12 @@ pub(super) const ROWS: &[Row] = &[
         mutation: "The unsent output of a closed connection still counts as buffered",
         applies: Applies::AsIs,
         violates: &["L13"],
+    },
+    Row {
+        id: "Q119",
+        source: "fresh seeds, 2026-12 (s)",
+        mutation: "A learner retries at once, however often its sync has failed",
+        applies: Applies::AsIs,
+        violates: &["L7"],
     },
 ];

@@ -193,9 +193,9 @@ impl World<'_> {
         let server = self.failover.servers[n].clone();
         if *why == CloseReason::Done && server.drains_until.is_none_or(|until| self.own_ms(n) < until) {
             // A reset that is still on its way to the server has already destroyed replies.
-            let is_whole = |id: &ConnId| self.net.get(*id).is_some_and(|conn| conn.dirs[0].fin.is_none());
-            let whole = self.clients[c].conn.filter(is_whole);
-            self.failover.orderly.extend(whole);
+            let is_open_at_client = |id: &ConnId| self.net.get(*id).is_some_and(|conn| conn.dirs[0].fin.is_none());
+            let open = self.clients[c].conn.filter(is_open_at_client);
+            self.failover.orderly.extend(open);
         }
         let is_voter = self.operator.voters().group_and_weight(n).is_some();
         let Some(at) = self.failover.planned_at.filter(|_| is_voter && server.drains_until.is_none()) else { return };

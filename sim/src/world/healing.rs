@@ -4,10 +4,7 @@
 //! The other servers stay faulty. The checks know which conditions are still unmet, and this module knows their
 //! deadlines. It also winds the run down: the workload finishes, the ensemble becomes idle, and all sessions end.
 
-use std::collections::BTreeMap;
-
 use quorate_core::event::{Port, Role};
-use quorate_core::ids::Zxid;
 
 use crate::fact::EarlierFact;
 use crate::fact::Kind;
@@ -19,7 +16,7 @@ use crate::rng::{Purpose, Stream};
 use crate::spec::{Generate, HealedQuorum};
 use crate::time::Micros;
 use crate::world::World;
-use crate::world::service::RECOVERY_ROUND_TRIPS;
+use crate::world::slow_syncs::SyncProgress;
 
 /// The number of ticks allowed for an election. It covers starting and reading the disks, two or three rounds of
 /// notifications, one connection timeout, and the timeout of a leader that gets no followers. The maximum over 1,500
@@ -60,10 +57,7 @@ pub(crate) struct Progress {
     doubted_at: Micros,
     /// The last time that a deadline was missed for a valid reason. Deadlines restart from this time.
     extended_at: Micros,
-    /// For each server that is not serving yet: its last logged zxid, and the last time that zxid was seen to advance.
-    sync_progress: BTreeMap<usize, (Zxid, Micros)>,
-    /// The number of ticks without a leader in which the elected server was reading its disk for a learner.
-    reading_ticks: i64,
+    pub(super) syncs: SyncProgress,
     /// The number of committed transactions at the previous liveness check.
     commits: u64,
     /// The last time that a new commit was seen.
@@ -404,32 +398,7 @@ impl World<'_> {
         if invariant == "L1" && self.monitor.check().excuse(&self.progress.healed).is_some() {
             self.progress.doubted_at = self.now;
         }
-        if invariant == "L1" && self.is_history_being_read() {
-            self.progress.reading_ticks += 1;
-        }
-        for n in &self.progress.healed {
-            if let Some(peer) = self.nodes[*n].server().filter(|peer| !peer.serving()) {
-                let (end, grown_at) = self.progress.sync_progress.entry(*n).or_insert((peer.logged_zxid(), 0));
-                if std::mem::replace(end, peer.logged_zxid()) < *end {
-                    *grown_at = self.now;
-                }
-            }
-        }
-    }
-
-    /// Returns whether every healed server that is not serving yet found its leader in time and is still making
-    /// progress in that sync. A leader that reads its log in 64-byte chunks may be slower than the clients' writes,
-    /// which is not a stall.
-    fn are_syncing(&self) -> bool {
-        let in_time = self.deadline_start() + self.ticks(self.deadlines()[0]);
-        let lately = self.now.saturating_sub(self.ticks(self.spec.timing.sync_limit));
-        let is_syncing = |n: &usize| {
-            self.nodes[*n].elected_at <= in_time
-                && self.progress.sync_progress.get(n).is_some_and(|(_, at)| *at > lately)
-        };
-        let serves = |n: &usize| self.nodes[*n].server().is_some_and(|peer| peer.serving());
-        let mut behind = self.progress.healed.iter().filter(|n| !serves(n)).peekable();
-        behind.peek().is_some() && behind.all(is_syncing)
+        self.note_sync_progress(invariant);
     }
 
     /// Returns a violation if a client has failed to close its session for longer than reconnecting and getting a
@@ -478,7 +447,7 @@ impl World<'_> {
 
     /// Returns the time from which deadlines are measured: when the quorum was healed and had read its disks. Deadlines
     /// restart when the leader steps down because of zxid counter exhaustion or a reconfiguration.
-    fn deadline_start(&self) -> Micros {
+    pub(super) fn deadline_start(&self) -> Micros {
         self.progress
             .healed_at
             .max(self.progress.read_at)
@@ -506,27 +475,6 @@ impl World<'_> {
         }
     }
 
-    /// Returns whether elected servers have spent most of the deadline of L1, and at least initLimit, reading for a sync.
-    fn is_sync_too_long(&self) -> bool {
-        self.progress.reading_ticks > self.spec.timing.init_limit.max(self.deadlines()[0] / 2)
-    }
-
-    /// Returns whether the speed of the network or of a disk explains a missed deadline. Each reason is bounded.
-    fn is_slow_but_progressing(&self, invariant: &str) -> bool {
-        let overdue_from = self.deadline_start() + self.ticks(self.deadlines()[0]);
-        match invariant {
-            // The deadline assumes that a round trip takes at most a few ticks. An elected server that gives up too early
-            // doubles its wait each time. `is_sync_too_long` limits the reading.
-            "L1" => {
-                let allowance = if self.service.is_judged { 0 } else { RECOVERY_ROUND_TRIPS * self.service.round_trip };
-                self.now < overdue_from.saturating_add(allowance) || self.is_history_being_read()
-            }
-            // A learner logs nothing while it receives a snapshot, for which it has initLimit.
-            "L2" => self.is_history_being_read() && self.now < overdue_from + self.ticks(self.spec.timing.init_limit),
-            _ => false,
-        }
-    }
-
     fn on_missed_deadline(&mut self, mut unmet: Violation) {
         unmet.at_ms = self.monitor.ms();
         match self.monitor.check().excuse(&self.progress.healed) {
@@ -541,11 +489,11 @@ impl World<'_> {
                 self.schedule_liveness_check();
             }
             // As in ZooKeeper, the operator must raise initLimit.
-            None if unmet.invariant == "L1" && self.spec.checks.service && self.is_sync_too_long() => {
+            None if self.spec.checks.service && self.is_sync_too_long(unmet.invariant) => {
                 unmet.text += "; inconclusive: reading the history for a follower takes longer than initLimit";
                 self.fail(Verdict::Excused, unmet);
             }
-            None if self.spec.checks.service && self.is_slow_but_progressing(unmet.invariant) => {
+            None if self.spec.checks.service && self.has_allowance(unmet.invariant) => {
                 self.schedule_liveness_check();
             }
             None => self.fail(Verdict::LivenessFailure, unmet),

@@ -26,11 +26,11 @@ impl World<'_> {
                 let Some(conn) = self.net.get(id) else { return };
                 let (learner, sent) = (conn.ends[1 - side].host as usize, &conn.dirs[side]);
                 // After the window has shrunk, the leader cannot see that the learner reads what was buffered before.
-                let (taken_at, is_visible) = (sent.received_at, !sent.narrow || sent.drained <= sent.received);
+                let (taken_at, leader_sees_reads) = (sent.received_at, !sent.narrow || sent.drained <= sent.received);
                 // A leader does not slow down for an observer, and a reconfiguration may have made the learner one.
                 let votes = self.spec.is_voter(learner) && self.operator.voters().group_and_weight(learner).is_some();
                 let follows = self.nodes[learner].server().is_none_or(|peer| peer.role() != Role::Observing);
-                if votes && follows && is_visible && taken_at > 0 && self.now - taken_at < tick / 4 {
+                if votes && follows && leader_sees_reads && taken_at > 0 && self.now - taken_at < tick / 4 {
                     let lacks =
                         format!("the learner is making progress: it last read data {} us ago", self.now - taken_at);
                     self.monitor.observe(Obs::Unkept { node: n, invariant: "L2", event, lacks: &lacks });
