@@ -102,7 +102,9 @@ impl Row {
 
 /// Returns all known bugs in catalogue order.
 pub fn rows() -> impl Iterator<Item = &'static Row> {
-    [sync::ROWS, pipeline::ROWS, tree::ROWS, classical::ROWS, own::ROWS, failover::ROWS].into_iter().flatten()
+    [sync::ROWS, pipeline::ROWS, tree::ROWS, classical::ROWS, own::ROWS, failover::ROWS, own::LATER_ROWS]
+        .into_iter()
+        .flatten()
 }
 
 #[cfg(test)]

@@ -603,11 +603,13 @@ pub(super) const ROWS: &[Row] = &[
         applies: Applies::AsIs,
         violates: &["L13"],
     },
-    Row {
-        id: "Q119",
-        source: "fresh seeds, 2026-12 (s)",
-        mutation: "A learner retries at once, however often its sync has failed",
-        applies: Applies::AsIs,
-        violates: &["L7"],
-    },
 ];
+
+/// The bugs whose numbers follow those of seamless failover.
+pub(super) const LATER_ROWS: &[Row] = &[Row {
+    id: "Q119",
+    source: "fresh seeds, 2026-12 (s)",
+    mutation: "A learner retries at once, however often its sync has failed",
+    applies: Applies::AsIs,
+    violates: &["L7"],
+}];
