@@ -415,6 +415,10 @@ planted! {
     Q118 ShutdownDoesNotDrain,
     /// A learner retries at once, however often its sync has failed.
     Q119 FailedSyncsAreRetriedAtOnce,
+    /// A leader expires sessions during a transfer, although it can no longer propose to close them.
+    Q120 SessionsExpireDuringTransfer,
+    /// A purge queues the removals again that an earlier purge still has in flight.
+    Q121 PurgeRepeatsQueuedRemovals,
 }
 
 /// The former name of [`Planted`].

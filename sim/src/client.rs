@@ -64,6 +64,8 @@ struct PendingRequest {
     frame: Vec<u8>,
     xid: i64,
     at: Micros,
+    /// The unanswered pings that were sent before it. Under a throttler, each of them waits for a turn.
+    pings_ahead: u32,
     seq: u64,
     /// The index of the request in the scenario's list of operations.
     listed: Option<usize>,
@@ -127,7 +129,7 @@ struct Connection {
     inbuf: Vec<u8>,
     last_received: Micros,
     last_sent: Micros,
-    /// The time of the last reply to a request.
+    /// The time of the last reply to a request, or to a ping that the oldest request was queued behind.
     last_reply: Micros,
     /// Whether the client has not authenticated although servers require it.
     skips_authentication: bool,
@@ -563,7 +565,8 @@ impl Client {
             (None, Ok(request)) => ctx.monitor.observe(Obs::Asked { conn, client, session, xid, request: &request }),
             (None, Err(_)) => ctx.monitor.observe(Obs::AskedNonsense { conn, client, xid, op, body }),
         };
-        self.connection.pending.push_back(PendingRequest { frame, xid: whole_xid, at: ctx.now, seq, listed: None });
+        let (at, pings_ahead) = (ctx.now, self.connection.pings);
+        self.connection.pending.push_back(PendingRequest { frame, xid: whole_xid, at, pings_ahead, seq, listed: None });
         self.connection.last_sent = ctx.now;
     }
 

@@ -27,7 +27,7 @@ pub(super) struct Purge {
     /// Whether a purge starts as soon as nothing blocks it.
     due: bool,
     run: Option<PurgeRun>,
-    /// The files whose removal is in flight or has failed. The next purge retries them.
+    /// The files whose removal is in flight or has failed. The next purge retries those that failed.
     pub(super) removing: BTreeMap<DiskOpId, FileName>,
 }
 
@@ -112,7 +112,13 @@ impl Disk {
         let old: Vec<FileName> = self.files.snaps.iter().filter(|s| s.zxid < zxid).map(|s| s.name.clone()).collect();
         let old: Vec<FileName> = old.into_iter().filter(|name| !self.readers.reads(name)).collect();
         self.files.snaps.retain(|s| !old.contains(&s.name));
-        let retries = core::mem::take(&mut self.purge.removing).into_values().filter(|name| !self.files.contains(name));
+        // Repeating the removals in flight would keep a disk busy forever once they take longer than the purge interval.
+        let is_planted = self.cfg.mutants.has(Planted::PurgeRepeatsQueuedRemovals);
+        let (in_flight, failed): (BTreeMap<_, _>, BTreeMap<_, _>) = core::mem::take(&mut self.purge.removing)
+            .into_iter()
+            .partition(|(ticket, _)| io.jobs.get(*ticket).is_some() && !is_planted);
+        self.purge.removing = in_flight;
+        let retries = failed.into_values().filter(|name| !self.files.contains(name));
         for name in retries.chain(old_logs).chain(old).collect::<Vec<_>>() {
             let ticket = io.op(Lane::Bulk, DiskOp::Unlink(name.clone()), Job::Removal);
             self.purge.removing.insert(ticket, name);

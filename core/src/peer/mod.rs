@@ -307,7 +307,7 @@ impl Peer {
                     consider(Some(p.zab.next_deadline()));
                 }
                 if p.zab.established() {
-                    consider(p.tracker.next_deadline());
+                    consider(p.next_expiry(self.cfg.mutants));
                     consider(Some(p.reaper.next_deadline()));
                 }
             }

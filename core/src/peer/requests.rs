@@ -7,7 +7,7 @@ use core::ops::Deref;
 use crate::config::Ensemble;
 use crate::error::ErrorCode;
 use crate::event::{Event, Outbox};
-use crate::ids::{LinkId, Now, SessionId, Zxid};
+use crate::ids::{LinkId, Millis, Now, SessionId, Zxid};
 use crate::mutant::{Mutants, Planted};
 use crate::peer::{LeaderState, Peer, State};
 use crate::request::ClientRequest;
@@ -217,7 +217,7 @@ impl Peer {
             return;
         }
         let mut expired = Vec::new();
-        if p.tracker.next_deadline().is_some_and(|at| at <= session::clock(now, self.cfg.mutants)) {
+        if p.next_expiry(self.cfg.mutants).is_some_and(|at| at <= session::clock(now, self.cfg.mutants)) {
             // A client cannot ping while it waits for its move record to commit.
             for session in p.zab.resuming().filter(|_| !p.moves.is_empty()) {
                 p.tracker.goes_on(session::clock(now, self.cfg.mutants), session);
@@ -291,6 +291,13 @@ impl Peer {
 }
 
 impl LeaderState {
+    /// Returns when the next session may expire. None does during a transfer: its close could not be proposed, so its
+    /// client would be told of an expiry that the next leader knows nothing about.
+    pub(super) fn next_expiry(&self, mutants: Mutants) -> Option<Millis> {
+        let may_expire = !self.zab.is_leaving() || mutants.has(Planted::SessionsExpireDuringTransfer);
+        self.tracker.next_deadline().filter(|_| may_expire)
+    }
+
     /// Returns the zxid of the next proposal, or `None` if this server cannot propose.
     fn next_zxid(&self, ctx: &mut Ctx<'_>) -> Option<Zxid> {
         if !self.zab.established() || self.zab.is_leaving() {

@@ -19,6 +19,8 @@ pub(super) const RARE: &[(&str, &str)] = &[
     ("Q91", "disk/a-later-log-file-written-over-an-earlier-one.json"),
     ("Q98", "members/a-sync-that-ends-after-its-snapshot.json"),
     ("Q119", "disk/a-leader-replaces-an-unreadable-file.json"),
+    ("Q120", "failover/a-session-times-out-during-a-transfer.json"),
+    ("Q121", "disk/a-purge-outlasts-its-interval.json"),
     ("Q80", "disk/an-empty-majority-erases-nothing.json"),
     ("Q68", "members/a-joiner-accepted-an-epoch-that-never-began.json"),
 ];
@@ -606,10 +608,26 @@ pub(super) const ROWS: &[Row] = &[
 ];
 
 /// The bugs whose numbers follow those of seamless failover.
-pub(super) const LATER_ROWS: &[Row] = &[Row {
-    id: "Q119",
-    source: "fresh seeds, 2026-12 (s)",
-    mutation: "A learner retries at once, however often its sync has failed",
-    applies: Applies::AsIs,
-    violates: &["L7"],
-}];
+pub(super) const LATER_ROWS: &[Row] = &[
+    Row {
+        id: "Q119",
+        source: "fresh seeds, 2026-12 (s)",
+        mutation: "A learner retries at once, however often its sync has failed",
+        applies: Applies::AsIs,
+        violates: &["L7"],
+    },
+    Row {
+        id: "Q120",
+        source: "fresh seeds, 2026-12 (s)",
+        mutation: "A leader expires sessions during a transfer, although it can no longer propose to close them",
+        applies: Applies::AsIs,
+        violates: &["C6"],
+    },
+    Row {
+        id: "Q121",
+        source: "fresh seeds, 2026-12 (s)",
+        mutation: "A purge queues the removals again that an earlier purge still has in flight",
+        applies: Applies::AsIs,
+        violates: &["L6"],
+    },
+];

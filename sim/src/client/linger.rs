@@ -101,7 +101,14 @@ impl Client {
         ctx.actions.send_abandoned.extend_from_slice(&frame);
         let (conn, client, session) = (left.name, self.number, self.session.id);
         let seq = ctx.monitor.observe(Obs::Asked { conn, client, session, xid, request: &request });
-        left.pending.push_back(PendingRequest { frame, xid: self.next_xid, at: ctx.now, seq, listed: None });
+        left.pending.push_back(PendingRequest {
+            frame,
+            xid: self.next_xid,
+            at: ctx.now,
+            pings_ahead: 0,
+            seq,
+            listed: None,
+        });
     }
 
     /// Closes the old connection, if there is one.

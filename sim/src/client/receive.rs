@@ -31,6 +31,12 @@ impl Client {
             Ok(xid::EVENT) => self.event(&header, body, ctx),
             Ok(xid::PING) => {
                 self.connection.pings = self.connection.pings.saturating_sub(1);
+                if self.connection.pending.front().is_some_and(|pending| pending.pings_ahead > 0) {
+                    self.connection.last_reply = ctx.now;
+                }
+                for pending in &mut self.connection.pending {
+                    pending.pings_ahead = pending.pings_ahead.saturating_sub(1);
+                }
                 if header.err != ErrorCode::Ok {
                     // The ping was rejected because the client has not authenticated.
                     return;

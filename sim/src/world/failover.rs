@@ -23,6 +23,8 @@ struct Server {
     unserved_since: Option<Millis>,
     /// The epoch in which it last began to serve, and the one before that.
     epochs: [Epoch; 2],
+    /// Whether it serves in read-only mode, which promises no contact with a leader.
+    is_read_only: bool,
     /// Whether its tree was replaced since it stopped serving.
     is_replaced: bool,
     /// Whether a leader has sent it a snapshot since the last planned transfer began.
@@ -109,6 +111,7 @@ impl World<'_> {
                 failover.established.insert(*epoch);
                 server.epochs = [*epoch, server.epochs[0]];
             }
+            Event::RoleChanged { role, .. } => server.is_read_only = *role == Role::ReadOnly,
             Event::TreeReplaced { .. } => server.is_replaced = true,
             Event::SyncChosen { learner, kind: SyncKind::Snap, .. } => {
                 failover.servers.get_mut(learner.0 as usize - 1).into_iter().for_each(|s| s.got_snapshot = true);
@@ -149,6 +152,8 @@ impl World<'_> {
         let has_fixed_voters =
             !self.spec.topology.reconfig && self.scaling.is_none() && !self.spec.topology.forced_members;
         let needs_contact = match self.nodes[n].server().map(quorate_core::peer::Peer::role) {
+            // The role is the one after the step, which may have ended read-only mode after this frame.
+            _ if server.is_read_only => false,
             Some(Role::Following | Role::Observing) => true,
             Some(Role::Leading) => has_fixed_voters && !self.operator.voters().is_quorum(|voter| voter == n),
             _ => false,

@@ -149,7 +149,7 @@ impl World<'_> {
             let is_learner =
                 self.nodes[n].server().is_some_and(|peer| matches!(peer.role(), Role::Following | Role::Observing));
             let is_busy = self.nodes[n].lanes.iter().any(|lane| !lane.ops.is_empty());
-            if self.serves(n) || is_busy || (is_learner && self.is_history_being_read()) {
+            if self.serves(n) || is_busy || (is_learner && self.is_history_being_read()) || self.cannot_see_quorum(n) {
                 self.service.served_at[n] = now;
             }
             let has_old_leader = self.nodes[n].server().is_some_and(|peer| peer.epoch() < self.service.lasting_epoch);
@@ -167,6 +167,16 @@ impl World<'_> {
         } else if !is_steady {
             service.steady_from = service.steady_from.max(next_tick);
         }
+    }
+
+    /// Returns whether a quorum serves, but only with servers that a partition hides from server `n`. As in ZooKeeper,
+    /// a server joins an established leader only after it has heard from a quorum that follows it.
+    fn cannot_see_quorum(&self, n: usize) -> bool {
+        let is_hidden =
+            |m: usize| self.net.blocks.iter().any(|rule| (rule.from[m] && rule.to[n]) || (rule.from[n] && rule.to[m]));
+        !self.faults.over
+            && self.are_quorum(|m| self.serves(m))
+            && !self.are_quorum(|m| self.serves(m) && !is_hidden(m))
     }
 
     /// Checks that a healthy server joins a healthy quorum in time.
@@ -196,7 +206,14 @@ impl World<'_> {
         let (limits, default) = (&self.spec.limits, Limits::default());
         // Under these limits, a request waits for those of all other clients.
         let is_throttled = limits.requests > 0 || limits.outstanding < default.outstanding;
-        let ahead = if is_throttled { self.clients.iter().map(Client::pipeline).sum() } else { 1 };
+        let ahead = if is_throttled {
+            self.clients.iter().map(Client::pipeline).sum()
+        } else if limits.learner_queue < default.learner_queue {
+            // A small queue also limits the bytes in flight, and the connections then take turns.
+            self.clients.len() as u64
+        } else {
+            1
+        };
         // A leader slows down for a voter that still reads, instead of disconnecting it when its queue is full.
         let may_wait_for_voter =
             limits.learner_queue < default.learner_queue && self.now < self.service.disturbed_at + self.ticks(1);
