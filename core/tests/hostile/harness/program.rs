@@ -98,8 +98,9 @@ impl Profile {
             tick_ms: 2000,
             min_session_ms: 4000,
             max_session_ms: 40_000,
-            // Disable the container check, so that only client requests consume zxids.
+            // Disable the container check and move records, so that only client requests consume zxids.
             container_check_ms: 1 << 40,
+            failover_hold_ms: 0,
             ..Timing::default()
         };
         let storage = Storage { prealloc_bytes: 0, ..Storage::default() };

@@ -162,6 +162,8 @@ impl Profile {
             fs::write(data.join("myid"), id.to_string()).unwrap();
             // Generous limits keep an ensemble with short ticks from losing its quorum on a loaded machine.
             text += &format!("initLimit=50\nsyncLimit=50\n{members}");
+            // The vectors hold ZooKeeper's zxids, which move records would shift.
+            text += "quorate.failoverHold=0\n";
         }
         // If a key is repeated, the last value wins.
         self.cfg.iter().fold(text, |text, (k, v)| format!("{text}{k}={}\n", value(v)))
