@@ -35,6 +35,9 @@ struct LogReader {
     at: u64,
     /// Whether the previous file had data after its last valid record.
     torn: bool,
+    /// The value of `Files::chain` when the reader was opened. A purge raises that, but keeps the files being read.
+    #[serde(default)]
+    chain: Zxid,
 }
 
 /// A reader of a snapshot file.
@@ -103,13 +106,7 @@ impl LogReader {
     }
 
     /// Decodes `bytes` into `records`. Returns whether the log has a gap, or an error if the file is corrupt.
-    fn take(
-        &mut self,
-        bytes: Bytes,
-        files: &Files,
-        mutants: Mutants,
-        records: &mut Vec<Record>,
-    ) -> Result<bool, &'static str> {
+    fn take(&mut self, bytes: Bytes, mutants: Mutants, records: &mut Vec<Record>) -> Result<bool, &'static str> {
         self.at += bytes.len() as u64;
         self.scanner.feed(bytes);
         loop {
@@ -134,7 +131,7 @@ impl LogReader {
                 ScanResult::Record { record, .. } if record.zxid == self.after => self.found = true,
                 ScanResult::Record { record, .. } if record.zxid <= self.last => {}
                 ScanResult::Record { record, .. } => {
-                    let unproved = record.zxid.epoch() != self.last.epoch() && (self.last < files.chain || self.torn);
+                    let unproved = record.zxid.epoch() != self.last.epoch() && (self.last < self.chain || self.torn);
                     let gap = unproved || !follows(self.last, record.zxid);
                     if !self.found || (gap && !mutants.has(Planted::LogWithGapBelowSnapshotIsRead)) {
                         return Ok(true);
@@ -235,7 +232,7 @@ impl Disk {
         let snapshot = files.snaps.iter().any(|s| s.trusted && s.zxid == after);
         let found = after == files.chain || (after > files.chain && (snapshot || after.counter() == 0));
         let scanner = Scanner::new(PAYLOAD_MAX);
-        let reader = LogReader { after, found, last: after, file, scanner, at: 0, torn: false };
+        let reader = LogReader { after, found, last: after, file, scanner, at: 0, torn: false, chain: files.chain };
         let id = self.readers.add(Kind::Log(reader));
         self.read_next(id, out);
         id
@@ -325,7 +322,7 @@ impl Disk {
             Kind::Log(l) => {
                 let mut records = Vec::new();
                 let taken = match bytes {
-                    Some(bytes) => l.take(bytes, &self.files, self.cfg.mutants, &mut records),
+                    Some(bytes) => l.take(bytes, self.cfg.mutants, &mut records),
                     None => Ok(false),
                 };
                 let Ok(gap) = taken else {

@@ -413,6 +413,10 @@ fn corrupt_epoch_file_does_not_disable_the_watermark() {
 fn read(rig: &mut Rig, after: Zxid) -> (Vec<Zxid>, LogEnd) {
     rig.events.clear();
     let reader = rig.call(|d, out| d.open_log(after, out));
+    read_to_end(rig, reader)
+}
+
+fn read_to_end(rig: &mut Rig, reader: ReaderId) -> (Vec<Zxid>, LogEnd) {
     let mut zxids = Vec::new();
     loop {
         rig.settle().expect("no power loss is scheduled");
@@ -655,6 +659,22 @@ fn files_being_read_are_not_purged() {
     rig.settle().expect("no power loss is scheduled");
     assert_eq!(rig.store.names(Dir::Log).first().map(String::as_str), Some("log.100000004"));
     assert!(read(&mut rig, z(1, 1)).1 == LogEnd::Gap, "it was purged");
+}
+
+#[test]
+fn purge_does_not_make_a_reader_take_a_new_epoch_for_a_gap() {
+    let mut rig = with_history(&config(), 1);
+    let all = [z(1, 1), z(1, 2), z(1, 3), z(2, 1), z(2, 2), z(2, 3), z(2, 4)];
+    for pair in all.windows(2) {
+        rig.snapshot(pair[0]);
+        rig.append(&[pair[1]]);
+        rig.settle().expect("no power loss is scheduled");
+    }
+    let reader = rig.call(|d, out| d.open_log(z(0, 0), out));
+    rig.call(Disk::purge);
+    rig.settle().expect("no power loss is scheduled");
+    assert!(!rig.store.names(Dir::Data).contains(&"snapshot.100000003".to_owned()), "the purge must have run");
+    assert_eq!(read_to_end(&mut rig, reader), (all.to_vec(), LogEnd::Last));
 }
 
 /// A learner that cannot decode a snapshot disconnects before the reader reaches the checksum at the end of the file.
