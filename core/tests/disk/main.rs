@@ -5,6 +5,8 @@ mod crash;
 mod harness;
 mod hostile;
 mod matrix;
+mod purge;
+mod readers;
 mod recorded;
 mod store;
 mod trust;
