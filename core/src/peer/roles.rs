@@ -347,7 +347,7 @@ impl Peer {
     fn back_off_after_failed_syncs(&mut self, now: Now) {
         let steps = self.past.failed_syncs.saturating_sub(PROMPT_SYNC_RETRIES).min(SYNC_BACKOFF_STEPS);
         let delay = self.cfg.timing.tick_ms * Millis::from(steps) / Millis::from(SYNC_BACKOFF_STEPS);
-        // The delay hides the livelock of the second planted bug in its scenario.
+        // With the delay, the scenario of `NewRoundForgetsNewVoter` no longer reaches its livelock.
         let is_planted = self.cfg.mutants.has(Planted::FailedSyncsAreRetriedAtOnce)
             || self.cfg.mutants.has(Planted::NewRoundForgetsNewVoter);
         if delay > 0 && !is_planted {

@@ -18,8 +18,17 @@ fn version_of(text: &[u8]) -> Option<i64> {
 }
 
 impl World<'_> {
+    /// Checks the active configuration of server `n`. A server that stops during a synchronisation never activates that
+    /// of its snapshot, and needs it only if it starts an election, which `check_claims` covers.
+    pub(super) fn review_active_configuration(&mut self, n: usize) {
+        let is_looking = self.nodes[n].server().is_some_and(|peer| peer.role() == Role::Looking);
+        if !(is_looking && self.is_stopping(n)) {
+            self.check_active_configuration(n);
+        }
+    }
+
     /// Checks that server `n` has activated the last reconfiguration that it has applied, or a later one.
-    pub(super) fn check_active_configuration(&mut self, n: usize) {
+    fn check_active_configuration(&mut self, n: usize) {
         let node = &self.nodes[n];
         // A learner that is still synchronising counts no quorums, and gets the configuration at the end.
         let counts_quorums = |peer: &&Peer| peer.serving() || matches!(peer.role(), Role::Looking | Role::Leading);

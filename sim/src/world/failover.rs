@@ -100,6 +100,11 @@ impl World<'_> {
         *until = Some(until.map_or(now + DRAIN_MS, |_| now));
     }
 
+    /// Returns whether the process of server `n` has been told to stop.
+    pub(super) fn is_stopping(&self, n: usize) -> bool {
+        self.failover.servers[n].drains_until.is_some()
+    }
+
     pub(super) fn observe_failover(&mut self, n: usize, event: &Event) {
         let (now, failover) = (self.own_ms(n), &mut self.failover);
         let server = &mut failover.servers[n];

@@ -118,7 +118,7 @@ impl World<'_> {
         self.review_conditions();
         self.check_commands();
         for n in 0..self.nodes.len() {
-            self.check_active_configuration(n);
+            self.review_active_configuration(n);
             self.review_doubt(n);
             self.check_recovery(n);
         }
