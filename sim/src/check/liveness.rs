@@ -33,6 +33,19 @@ const MAX_LEADERS: u64 = 3;
 /// 1,500 seeds was 29, and the time limit of L1 allows about 100.
 const MAX_ELECTION_ROUNDS: u32 = 80;
 
+/// The election rounds of a learner that loses its leader: its own, and the later one that the others have reached.
+const ROUNDS_PER_LEADER_CHANGE: u32 = 2;
+
+impl Healed {
+    /// Records that a leader has used up its zxid counter. Simulated epochs can be shorter than a synchronisation, so a
+    /// correct learner may need new elections after each of them.
+    pub(super) fn epoch_exhausted(&mut self) {
+        for rounds in &mut self.rounds {
+            *rounds = rounds.saturating_sub(ROUNDS_PER_LEADER_CHANGE);
+        }
+    }
+}
+
 impl Checks {
     /// Records that the fault period is over.
     pub fn healed(&mut self) {

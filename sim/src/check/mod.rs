@@ -272,6 +272,9 @@ impl Checks {
                 if g.servers[n].is_standalone {
                     g.leaders.insert(zxid.epoch(), n);
                 }
+                if zxid.counter() == g.epoch_len {
+                    self.healed.epoch_exhausted();
+                }
                 session::proposed(g, n, record, &mut self.clients, &self.model)?;
                 let proposer = Proposer { applied: g.zxid(g.servers[n].applied), budget: self.budgets[n] };
                 self.clients.proposed(*zxid, proposer, self.model.rules());
