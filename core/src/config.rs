@@ -209,7 +209,7 @@ impl Default for Timing {
             container_check_ms: 60_000,
             container_never_used_ms: 0,
             container_max_per_minute: 10_000,
-            failover_hold_ms: 0,
+            failover_hold_ms: 2000,
         }
     }
 }

@@ -28,8 +28,6 @@ JAVA_PROPERTIES = (
     "java.security.krb5.conf",
 )
 
-# Turns seamless failover on.
-HOLD: dict[str, Any] = {"quorate.failoverHold": 2000}
 # Makes a server close its client connections at every leader change, as ZooKeeper does.
 NO_HOLD: dict[str, Any] = {"quorate.failoverHold": 0}
 

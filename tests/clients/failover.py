@@ -19,7 +19,7 @@ from pathlib import Path
 from typing import Any
 
 from . import wire
-from .ensemble import HOLD, NO_HOLD, Ensemble, Server, four_letter, free_port
+from .ensemble import NO_HOLD, Ensemble, Server, four_letter, free_port
 from .harness import Context, check, equal, raises, test, until
 from .manual.hosts import released_binary
 from .subject import CClient, GoClient, JavaClient, Kazoo, Subject
@@ -166,7 +166,7 @@ def fallbacks(port: int) -> dict[str, int]:
 
 
 def unnoticed(context: Context, kinds: tuple[Kind, ...], writers: int, rounds: int) -> None:
-    servers = context.ensemble(**HOLD)
+    servers = context.ensemble()
     # The server with the lowest id loses every tie, so it is rarely the leader that has to be killed.
     survivor = servers.servers[0]
     port = export_metrics(servers, survivor)
@@ -207,7 +207,7 @@ def fifty(context: Context) -> None:
 @test("failover.rolling")
 def rolling(context: Context) -> None:
     """in a rolling restart, no write that failed with ConnectionLoss has been executed"""
-    servers = context.serving(**HOLD)
+    servers = context.serving()
     load = Load(context, servers, servers.hosts, KINDS, 6)
     for server in servers.servers * 2:
         load.progress()
@@ -268,7 +268,7 @@ def moved(context: Context) -> None:
 @test("failover.draining", ci=False)
 def draining(context: Context) -> None:
     """a server that stops is not ready, answers the write that it has accepted, and executes no later one"""
-    servers, port = context.ensemble(**HOLD), free_port()
+    servers, port = context.ensemble(), free_port()
     first = servers.servers[0]
     first.configure(servers.settings | admin_server(port), servers.members)
     servers.start()
@@ -303,7 +303,7 @@ def attach(server: Server, sessions: list[wire.Session]) -> None:
 @test("failover.resumes", 600, ci=False)
 def resumes(context: Context) -> None:
     """10,000 sessions move to a follower; prints how long that takes with and without move records"""
-    for what, settings in (("with move records", HOLD), ("without", NO_HOLD)):
+    for what, settings in (("with move records", {}), ("without", NO_HOLD)):
         servers = context.serving(maxSessionTimeout=600_000, **settings)
         sessions = [wire.Session(timeout_ms=600_000) for _ in range(STORM_SESSIONS)]
         attach(servers.leader(), sessions)
@@ -346,13 +346,13 @@ def beside_unaware_server(context: Context, servers: Ensemble) -> None:
 @test("failover.zookeeper", ci=False)
 def zookeeper(context: Context) -> None:
     """a ZooKeeper follower applies move records, and under a ZooKeeper leader connections are closed"""
-    beside_unaware_server(context, context.ensemble(kinds=("quorate", "quorate", "java"), **HOLD))
+    beside_unaware_server(context, context.ensemble(kinds=("quorate", "quorate", "java")))
 
 
 @test("failover.released", 3600, ci=False)
 def released(context: Context) -> None:
     """the same with the last release in ZooKeeper's place"""
-    servers = context.ensemble(**HOLD)
+    servers = context.ensemble()
     servers.servers[2].template = f"{released_binary(context)} serve {{cfg}}"
     beside_unaware_server(context, servers)
 

@@ -17,7 +17,7 @@ from dataclasses import replace
 from kazoo.exceptions import BadVersionError, ConnectionLoss
 
 from . import wire
-from .ensemble import HOLD, NO_HOLD, Ensemble, Server
+from .ensemble import NO_HOLD, Ensemble, Server
 from .failover import change_leader_around
 from .gate import ADD_WATCH, SET_WATCHES, SET_WATCHES2, Event, Gate, Passage, watch_lists
 from .harness import Context, Failure, check, equal, raises, test, until
@@ -329,7 +329,7 @@ def storm(context: Context) -> None:
 @test("failover.watches")
 def held(context: Context) -> None:
     """watches fire without a gap on connections that are held through transfers and a killed leader"""
-    servers = context.serving(**HOLD)
+    servers = context.serving()
     writer = Writer(context, servers.hosts)
     home = servers.follower()
     readers = start_readers(context, home)

@@ -6,7 +6,7 @@ import re
 from pathlib import Path
 
 from .. import wire
-from ..ensemble import HOLD, NO_HOLD, Ensemble, free_port
+from ..ensemble import NO_HOLD, Ensemble, free_port
 from ..failover import change_leader_around
 from ..harness import Context, check, equal, test
 from . import faults
@@ -156,7 +156,7 @@ def defaults(context: Context) -> None:
 @test("products.flink.seamless", 2 * INSTALL_LIMIT_S, on_request=True)
 def seamless(context: Context) -> None:
     """with seamless failover, a job with Flink's default settings is not restarted by a transfer or a killed leader"""
-    servers = faults.start_ensemble(context, **HOLD)
+    servers = faults.start_ensemble(context)
     survivor = servers.follower()
     cluster = start(context, {"high-availability.zookeeper.quorum": survivor.address}, servers)
     change_leader_around(servers, survivor, cluster.healthy)

@@ -6,7 +6,7 @@ import json
 import urllib.request
 from pathlib import Path
 
-from ..ensemble import HOLD, NO_HOLD, free_port
+from ..ensemble import NO_HOLD, free_port
 from ..failover import change_leader_around
 from ..harness import Context, Failure, check, equal, test, until
 from .packages import INSTALL_LIMIT_S, pypi
@@ -146,7 +146,7 @@ def spark(context: Context) -> None:
 def seamless(context: Context) -> None:
     """with seamless failover, the leading master lives through a transfer and a killed leader"""
     installed = pypi(context, "spark", "pyspark==4.0.5")
-    servers = context.serving(maxSessionTimeout=10_000, **HOLD)
+    servers = context.serving(maxSessionTimeout=10_000)
     survivor = servers.follower()
     masters = [Master(context, name, installed, survivor.address) for name in ("one", "two")]
     leader = leading(masters)

@@ -73,9 +73,9 @@ pub(super) static KEYS: &[Key] = &[
     Key::new("quorate.keeper.writes", File, "", "false", Rule::Flag(|s, v| s.peer.features.keeper_writes = v),
         "Offers ClickHouse the write operations of Keeper's dialect, such as recursive remove. Set it on every server, \
          once all voters run a release that has it. A server offers them only while its leader has it too."),
-    Key::new("quorate.failoverHold", File, "ms", "0", int(0, MAX, |s, v| s.peer.timing.failover_hold_ms = v),
-        "The longest time for which client connections are kept open through a leader change; 2000 is a good value. \
-         It also makes a server drain its connections before it stops. Set it on every server. 0 turns this off."),
+    Key::new("quorate.failoverHold", File, "ms", "2000", int(0, MAX, |s, v| s.peer.timing.failover_hold_ms = v),
+        "The longest time for which client connections are kept open through a leader change. 0 turns seamless \
+         failover off, and with it the draining of connections before the server stops."),
     Key::new("emulate353TTLNodes", Zookeeper, "", "false", Rule::Flag(|s, v| s.peer.features.emulate_353 = v),
         "Recognises TTL znodes that ZooKeeper 3.5.3 created. Requires extendedTypesEnabled. Server ids must then \
          be at most 127.")
