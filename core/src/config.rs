@@ -8,6 +8,7 @@ mod committed;
 mod fairness;
 mod member;
 mod memory;
+mod options;
 mod throttle;
 
 use alloc::collections::BTreeMap;
@@ -28,6 +29,7 @@ pub use change::ReconfigArgs;
 pub use fairness::{Fairness, RateLimit, RateScope, RateUnit};
 pub use member::{LineError, MAX_ADDRESSES, MAX_MEMBERS, PeerAddress};
 pub use memory::MemoryBudget;
+pub use options::{BudgetError, PeerOptions};
 pub use throttle::RequestThrottle;
 
 #[doc(hidden)]

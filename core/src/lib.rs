@@ -70,7 +70,7 @@ pub mod watch;
 pub mod wire;
 pub mod zab;
 
-pub use config::{Configuration, Ensemble, Member, MemberKind, PeerConfig};
+pub use config::{BudgetError, Configuration, Ensemble, Member, MemberKind, PeerConfig, PeerOptions};
 pub use error::{CloseReason, DiskError, ErrorCode};
 pub use event::{
     Action, AdminCommand, Dir, DiskOp, DiskReply, Event, FileName, Halt, Input, Lane, LinkEvent, Outbox, Payload, Port,

@@ -15,6 +15,8 @@ const ASSUMED_MEMORY_BYTES: u64 = 4 << 30;
 const MIN_SHARE_BYTES: usize = 8 << 20;
 /// The maximum size of the results of one multiRead or getEphemerals, however much memory there is, in bytes.
 const MAX_RESULTS_BYTES: usize = 64 << 20;
+/// The maximum length of a multiRead in Keeper's dialect, however much memory there is, in bytes.
+const MAX_KEEPER_REQUEST_BYTES: usize = 64 << 20;
 
 /// How the server shares its time and its buffers among clients.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -66,6 +68,13 @@ impl Limits {
     #[must_use]
     pub fn max_results(&self) -> usize {
         self.share(8).min(MAX_RESULTS_BYTES)
+    }
+
+    /// Returns the limit on the length of a multiRead in Keeper's dialect, in bytes. ClickHouse puts any number of paths
+    /// into one, where it would send ZooKeeper a request for each.
+    #[must_use]
+    pub fn max_keeper_request(&self) -> usize {
+        (self.total_input() / 2).min(MAX_KEEPER_REQUEST_BYTES).max(self.frame_max)
     }
 
     fn share(&self, divisor: u64) -> usize {

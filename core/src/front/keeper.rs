@@ -4,6 +4,7 @@
 //! The dialect belongs to the connection, because Keeper's multiRead has ZooKeeper's opcode and another reply.
 
 use alloc::boxed::Box;
+use alloc::format;
 use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
@@ -12,12 +13,13 @@ use crate::config::PeerConfig;
 use crate::error::{CloseReason, ErrorCode};
 use crate::event::Event;
 use crate::front::conn::{HeaderZxid, ReadKind, RequestState};
+use crate::front::handshake::invalid_length_reason;
 use crate::front::requests::is_ephemeral;
 use crate::front::xids::Xids;
 use crate::front::{Front, FrontCtx};
 use crate::request::finish::KeeperWrite;
-use crate::wire::client::Request;
 use crate::wire::client::keeper::{self, Flags, Operation};
+use crate::wire::client::{Request, frame_len};
 use crate::wire::opcode::{Opcode, WriteOp};
 use crate::wire::records::op;
 
@@ -36,11 +38,17 @@ pub(super) struct KeeperState {
     /// Whether the current leader prepares the dialect's writes. Connections end when that changes, so a client
     /// can rely on the flags for as long as its connection lasts.
     writes: bool,
+    /// Whether the dialect is turned off, so that ClickHouse takes this server for ZooKeeper.
+    is_off: bool,
     warned_of_compression: bool,
+    warned_of_long_write: bool,
 }
 
 /// The length that ClickHouse gives its connect request. It does not count the bytes that its extensions add.
 const CONNECT_REQUEST_LEN: usize = 45;
+
+/// The length of a request's header with a 32-bit xid. The limit on a write does not depend on the width of its xid.
+const REQUEST_HEADER_LEN: usize = 8;
 
 /// The values of the connect request's protocol version by which ClickHouse asks for an extension.
 mod version {
@@ -51,6 +59,8 @@ mod version {
 
 const NO_COMPRESSION: &str = "a ClickHouse client asks for compression, which Quorate does not support; turn off use_compression in its \
      <zookeeper> section";
+const NO_LONG_XIDS: &str = "a ClickHouse client asks for 64-bit xids, which quorate.keeper.enabled=false turns off; turn off use_xid_64 in \
+     its <zookeeper> section";
 const NO_TRACING: &str = "a ClickHouse client asks to send tracing contexts, which Quorate does not support; turn off \
      pass_opentelemetry_tracing_context in its <zookeeper> section";
 
@@ -65,6 +75,11 @@ pub(super) enum Handshake {
 }
 
 impl Front {
+    pub(crate) const fn with_keeper_dialect(mut self, is_enabled: bool) -> Self {
+        self.keeper.is_off = !is_enabled;
+        self
+    }
+
     /// Sets whether the leader under which this server is about to serve prepares the dialect's writes.
     pub const fn offer_keeper_writes(&mut self, offered: bool) {
         self.keeper.writes = offered;
@@ -77,7 +92,15 @@ impl Front {
     /// Returns the features that this server announces to clients of the dialect.
     #[must_use]
     pub const fn keeper_flags(&self, cfg: &PeerConfig) -> Flags {
+        if self.keeper.is_off {
+            return Flags::NONE;
+        }
         Flags::new(&cfg.features, self.keeper.writes && (self.serving.is_some() || self.is_holding()))
+    }
+
+    /// Returns what a connection of the dialect is told about this server.
+    pub(super) fn keeper_offer(&self, cfg: &PeerConfig) -> Flags {
+        self.keeper_flags(cfg).with_max_request(cfg.limits.max_keeper_request())
     }
 
     /// Classifies a connect request whose frame has this body.
@@ -86,6 +109,7 @@ impl Front {
             return Handshake::Standard;
         };
         match i32::from_be_bytes(*asked) {
+            version::LONG_XIDS if self.keeper.is_off => Handshake::Refused(CloseReason::Refused(NO_LONG_XIDS)),
             version::LONG_XIDS if rest[0] == 0 => Handshake::LongXids,
             version::LONG_XIDS => Handshake::Refused(CloseReason::Refused(NO_COMPRESSION)),
             version::TRACING => Handshake::Refused(CloseReason::Refused(NO_TRACING)),
@@ -97,6 +121,49 @@ impl Front {
             }
             _ => Handshake::Standard,
         }
+    }
+
+    /// Returns the length of the request at the start of `buf`, or `None` if its length prefix is incomplete. In the
+    /// dialect it may exceed `jute.maxbuffer`.
+    #[inline]
+    pub(super) fn request_len(&self, slot: usize, buf: &[u8], cfg: &PeerConfig) -> Result<Option<usize>, CloseReason> {
+        frame_len(buf, cfg.limits.frame_max).or_else(|e| {
+            let limit = cfg.limits.max_keeper_request();
+            match invalid_length_reason(buf, e, cfg) {
+                CloseReason::Limit { asked, .. } if self.conns[slot].dialect == Dialect::Keeper => {
+                    let (key, what) = ("/keeper/max_request_size", "bytes in one request of Keeper's dialect");
+                    if asked <= limit { Ok(Some(asked)) } else { Err(CloseReason::Limit { key, limit, asked, what }) }
+                }
+                reason => Err(reason),
+            }
+        })
+    }
+
+    /// Refuses a request of the dialect that exceeds `jute.maxbuffer` and is not a multiRead. Returns whether the
+    /// connection is still open.
+    fn refuse_long_request(
+        &mut self,
+        slot: usize,
+        (xid, code): (i32, i32),
+        asked: usize,
+        ctx: &mut FrontCtx<'_>,
+    ) -> bool {
+        self.take_staged(slot);
+        if keeper::is_write(code) || matches!(Opcode::of(code), Some(Opcode::Write(_))) {
+            // ClickHouse compares its writes with the announced limit too, and would lose its session with the connection.
+            let state = RequestState::Header { zxid: HeaderZxid::Last, err: ErrorCode::BadArguments };
+            let limit = ctx.cfg.limits.frame_max;
+            if !core::mem::replace(&mut self.keeper.warned_of_long_write, true) {
+                ctx.out.event(Event::Warning(format!(
+                    "refused a write of {asked} bytes from session 0x{:x} with BadArguments, because it exceeds \
+                     jute.maxbuffer={limit}; further ones are not logged",
+                    self.conns[slot].session.0
+                )));
+            }
+            return self.enqueue(slot, xid, state, ctx);
+        }
+        let (key, limit, what) = ("jute.maxbuffer", ctx.cfg.limits.frame_max, "bytes in one request");
+        self.close_after_pending(slot, 0, None, CloseReason::Limit { key, limit, asked, what }, ctx)
     }
 
     /// Handles a request if it needs the dialect. Returns whether the connection is still open, or `None` if the
@@ -111,12 +178,17 @@ impl Front {
     ) -> Option<bool> {
         let dialect = &mut self.conns[slot].dialect;
         if *dialect == Dialect::Undecided && !matches!(code, op::AUTH | op::SASL | op::PING) {
-            *dialect = if asks_for_flags(code, body) { Dialect::Keeper } else { Dialect::ZooKeeper };
+            *dialect =
+                if !self.keeper.is_off && asks_for_flags(code, body) { Dialect::Keeper } else { Dialect::ZooKeeper };
         }
         if *dialect != Dialect::Keeper {
             return None;
         }
+        let len = REQUEST_HEADER_LEN + body.len();
         match code {
+            _ if len > ctx.cfg.limits.frame_max && code != op::MULTI_READ => {
+                Some(self.refuse_long_request(slot, (xid, code), len, ctx))
+            }
             keeper::op::CHECK_NOT_EXISTS..=keeper::op::TRY_REMOVE if !self.keeper.writes => None,
             op::GET_DATA
             | op::EXISTS

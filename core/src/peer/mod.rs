@@ -32,7 +32,7 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use crate::config::{Configuration, PeerConfig};
+use crate::config::{Configuration, PeerConfig, PeerOptions};
 use crate::disk::{Disk, DiskEvent};
 use crate::election::{Decision, Election};
 use crate::event::{AdminCommand, Event, Halt, Input, LinkEvent, Outbox, Port, Role};
@@ -130,6 +130,7 @@ struct Buffers {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Peer {
     cfg: PeerConfig,
+    options: PeerOptions,
     verifier: Verifier,
     /// A configuration that a ZooKeeper leader proposed and that is not in this server's log.
     inherited: Option<Arc<Configuration>>,
@@ -176,6 +177,12 @@ impl Peer {
     /// Creates a server. It does nothing until [`Peer::start`] is called.
     #[must_use]
     pub fn new(cfg: PeerConfig, now: Now) -> Self {
+        Self::with_options(cfg, PeerOptions::default(), now)
+    }
+
+    /// Creates a server like [`Peer::new`], with further settings.
+    #[must_use]
+    pub fn with_options(cfg: PeerConfig, options: PeerOptions, now: Now) -> Self {
         let verifier = match &cfg.ensemble {
             Some(ensemble) => Verifier::new(ensemble, cfg.mutants),
             None => Verifier::alone(cfg.sid),
@@ -190,7 +197,7 @@ impl Peer {
             tree: DataTree::new(cfg.seed, cfg.features.ttl_forms()).planted(cfg.mutants),
             history: History::new(cfg.limits.window_count, cfg.limits.window_bytes),
             watches: WatchManager::new(cfg.seed).planted(cfg.mutants),
-            front: Front::new(&cfg, now),
+            front: Front::new(&cfg, now).with_keeper_dialect(options.keeper_dialect),
             election,
             quorum_auth: QuorumAuth::new(&cfg).filter(|_| cfg.ensemble.is_some()),
             state: State::Recovering,
@@ -215,6 +222,7 @@ impl Peer {
             verifier,
             inherited: cfg.proposed.clone(),
             cfg,
+            options,
         }
     }
 

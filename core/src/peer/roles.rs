@@ -201,7 +201,7 @@ impl Peer {
     fn new_leader_state(&self, zab: Leader) -> LeaderState {
         LeaderState {
             zab,
-            prepare: Preparer::new(&self.cfg, &self.tree),
+            prepare: Preparer::with_options(&self.cfg, &self.options, &self.tree),
             tracker: new_tracker(&self.cfg),
             reaper: Reaper::new(),
             moves: VecDeque::new(),
@@ -237,7 +237,7 @@ impl Peer {
         let cfg = self.cfg.clone();
         let tree = &self.tree;
         if let State::Leading(p) | State::Standalone(p) = &mut self.state {
-            p.prepare = Preparer::new(&cfg, tree);
+            p.prepare = Preparer::with_options(&cfg, &self.options, tree);
             // Start the reaper only now: in the step that establishes the leader, the tree did not yet contain the
             // quorum's history.
             p.reaper.start(now.mono_ms, &cfg.timing);

@@ -2,8 +2,8 @@
 //! file has an image, it is the first frame after the header. It holds the server's state and its counters of links and
 //! disk operations, serialised with `postcard`.
 //!
-//! The header frame holds the writer's version and build id, followed by the [`Header`] as JSON, so that any build can
-//! read it after the configuration has gained or lost fields.
+//! The header frame holds the writer's version and build id, followed by the [`Header`] and the server's options as
+//! JSON, so that any build can read it after the configuration has gained or lost fields.
 //!
 //! A step is a call to the state machine (tag, time, payload) followed by its result: 0 for no actions, or 1 and four
 //! bytes of the digest of all actions so far. The result is missing if the process died during the step.
@@ -11,7 +11,7 @@
 use std::net::{IpAddr, SocketAddr};
 
 use bytes::Bytes;
-use quorate_core::config::PeerConfig;
+use quorate_core::config::{PeerConfig, PeerOptions};
 use quorate_core::error::DiskError;
 use quorate_core::event::{AdminCommand, DiskReply, Input, LinkEvent, Port};
 use quorate_core::ids::{DiskOpId, LinkId, Now, Sid};
@@ -75,10 +75,16 @@ impl Header {
     /// Encodes the start of a file: the magic bytes and the header frame.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
+        self.encode_with(&PeerOptions::default())
+    }
+
+    /// Like [`Header::encode`], for a server that was created with these options.
+    pub(super) fn encode_with(&self, options: &PeerOptions) -> Vec<u8> {
         // Serialising these types cannot fail.
         let mut body = postcard::to_allocvec(&(&self.version, self.build)).unwrap_or_default();
         let mut json = serde_json::to_value(self).unwrap_or_default();
         json["proposed"] = serde_json::to_value(&self.config.proposed).unwrap_or_default();
+        json["options"] = serde_json::to_value(options).unwrap_or_default();
         body.extend(json.to_string().bytes());
         let mut out = MAGIC.to_vec();
         out.extend_from_slice(&frame_head(&body));
@@ -89,21 +95,21 @@ impl Header {
     /// Decodes the body of a header frame in the current format.
     #[must_use]
     pub fn decode(body: &[u8]) -> Option<Self> {
-        Self::decode_format(FORMAT, body)
+        Self::decode_format(FORMAT, body).map(|(header, _)| header)
     }
 
     /// Decodes the header frame of any released format. A setting that its writer did not know has the default value.
-    pub(super) fn decode_format(format: u8, body: &[u8]) -> Option<Self> {
+    pub(super) fn decode_format(format: u8, body: &[u8]) -> Option<(Self, PeerOptions)> {
         let recorded = if format < 4 {
             legacy::header(format, body)?
         } else {
             serde_json::from_slice(postcard::take_from_bytes::<(&str, u64)>(body).ok()?.1).ok()?
         };
-        let mut json = serde_json::json!({ "config": PeerConfig::default(), "proposed": null });
+        let mut json = serde_json::json!({ "config": PeerConfig::default(), "proposed": null, "options": {} });
         overlay(&mut json, recorded);
         let mut header = Self::deserialize(&json).ok()?;
         header.config.proposed = Deserialize::deserialize(json.get("proposed")?).ok()?;
-        Some(header)
+        Some((header, Deserialize::deserialize(json.get("options")?).ok()?))
     }
 }
 

@@ -24,7 +24,7 @@ mod writer;
 use std::io;
 use std::path::PathBuf;
 
-use quorate_core::config::PeerConfig;
+use quorate_core::config::{PeerConfig, PeerOptions};
 use quorate_core::event::{Input, Outbox};
 use quorate_core::ids::{Millis, Now};
 use quorate_core::peer::Peer;
@@ -171,14 +171,19 @@ pub struct Recorded {
 impl Recorded {
     /// Creates a `Peer`, and starts recording it if `to` is given.
     pub fn new(config: PeerConfig, now: Now, to: Option<&RecordTo>) -> io::Result<Self> {
-        let recorder = match to {
-            None => None,
-            Some(to) => Some(Self::recorder(&config, now, to)?),
-        };
-        Ok(Self { peer: Peer::new(config, now), recorder })
+        Self::with_options(config, PeerOptions::default(), now, to)
     }
 
-    fn recorder(config: &PeerConfig, now: Now, to: &RecordTo) -> io::Result<Recorder> {
+    /// Like [`Recorded::new`], with further settings.
+    pub fn with_options(config: PeerConfig, options: PeerOptions, now: Now, to: Option<&RecordTo>) -> io::Result<Self> {
+        let recorder = match to {
+            None => None,
+            Some(to) => Some(Self::recorder(&config, &options, now, to)?),
+        };
+        Ok(Self { peer: Peer::with_options(config, options, now), recorder })
+    }
+
+    fn recorder(config: &PeerConfig, options: &PeerOptions, now: Now, to: &RecordTo) -> io::Result<Recorder> {
         let header = Header {
             version: version::QUORATE.into(),
             build: build_id(),
@@ -195,7 +200,7 @@ impl Recorded {
             header.build
         );
         let part = to.size / 8 * 3;
-        let writer = Writer::start(&to.file, largest_image(part), header).map_err(|e| {
+        let writer = Writer::start(&to.file, largest_image(part), header, options.clone()).map_err(|e| {
             io::Error::new(e.kind(), format!("cannot write the recording: {e}; choose another file with --record FILE"))
         })?;
         let (body, digest) = (Vec::with_capacity(FRAME_SIZE + FRAME_SIZE / 8), Digest::new());

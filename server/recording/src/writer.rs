@@ -12,6 +12,7 @@ use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
+use quorate_core::config::PeerOptions;
 use quorate_core::event::{Input, Outbox};
 use quorate_core::peer::Peer;
 use quorate_net::join_until;
@@ -122,13 +123,13 @@ fn rotate_old_recordings(file: &Path) -> io::Result<()> {
 
 impl Writer {
     /// Rotates earlier recordings and starts a new one.
-    pub(super) fn start(file: &Path, largest_image: u64, header: Header) -> io::Result<Self> {
+    pub(super) fn start(file: &Path, largest_image: u64, header: Header, options: PeerOptions) -> io::Result<Self> {
         // The recording of a crashed process must survive a few automatic restarts.
         if !is_disposable(file) {
             rotate_old_recordings(file)?;
         }
         let beginning = create(file)?;
-        let head = header.encode();
+        let head = header.encode_with(&options);
         beginning.write_all_at(&head, 0)?;
         let (sender, frames) = sync_channel::<Frame>(QUEUE_CAPACITY);
         let (recycle, recycled) = sync_channel(QUEUE_CAPACITY);
@@ -138,6 +139,7 @@ impl Writer {
         let mut files = RecordingFiles {
             file: file.to_owned(),
             header,
+            options,
             beginning,
             parts: [None, None],
             at,
@@ -199,6 +201,7 @@ impl Drop for Writer {
 struct RecordingFiles {
     file: PathBuf,
     header: Header,
+    options: PeerOptions,
     beginning: File,
     /// The files `FILE.1` and `FILE.2`. They are overwritten in turn, which is cheaper than creating new files.
     parts: [Option<File>; 2],
@@ -223,7 +226,8 @@ impl RecordingFiles {
             let image = image.filter(|image| (image.len() as u64) < self.largest_image);
             let (begins, steps_before) =
                 (if image.is_some() { StartPoint::Image } else { StartPoint::Middle }, frame.steps_before);
-            head = Header { begins, steps_before, digest, now: frame.last, ..self.header.clone() }.encode();
+            head = Header { begins, steps_before, digest, now: frame.last, ..self.header.clone() }
+                .encode_with(&self.options);
             if let Some(image) = image {
                 head.extend_from_slice(&frame_head(&image));
                 head.extend_from_slice(&image);

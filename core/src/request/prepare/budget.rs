@@ -222,6 +222,6 @@ impl PrepareContext<'_> {
                  quorate.memory.budget={limit}]"
             )
         });
-        Err(ErrorCode::QuotaExceeded)
+        Err(self.rules.budget_error.into())
     }
 }

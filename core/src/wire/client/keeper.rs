@@ -38,7 +38,7 @@ pub const MAX_REQUEST_SIZE_PATH: &str = "/keeper/max_request_size";
 /// What clients from before the feature flags read instead of them. It stands for filtered lists and multiRead.
 pub const API_VERSION: &str = "2";
 
-/// When a server offers a feature.
+/// When a server that speaks the dialect offers a feature.
 #[derive(Clone, Copy)]
 enum Offered {
     Always,
@@ -68,22 +68,32 @@ const FLAGS: [(&str, Offered); 15] = [
 /// The features that a server announces.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Flags {
+    reads: bool,
     writes: bool,
     ttl: bool,
+    /// The value of [`MAX_REQUEST_SIZE_PATH`], in bytes; 0 means no limit.
+    pub(crate) max_request: usize,
 }
 
 impl Flags {
+    /// The flags of a server whose dialect is turned off.
+    pub(crate) const NONE: Self = Self { reads: false, writes: false, ttl: false, max_request: 0 };
+
     /// Returns the flags of a server with these features. `writes` says whether its leader prepares the operations 501
     /// to 505.
     #[must_use]
     pub const fn new(features: &Features, writes: bool) -> Self {
-        Self { writes, ttl: features.extended_types }
+        Self { reads: true, writes, ttl: features.extended_types, max_request: 0 }
+    }
+
+    pub(crate) const fn with_max_request(self, max_request: usize) -> Self {
+        Self { max_request, ..self }
     }
 
     /// Returns the name of each feature, and whether it is offered.
     pub fn list(self) -> impl Iterator<Item = (&'static str, bool)> {
         FLAGS.into_iter().map(move |(name, offered)| match offered {
-            Offered::Always => (name, true),
+            Offered::Always => (name, self.reads),
             Offered::WithWrites => (name, self.writes),
             Offered::WithTtl => (name, self.ttl),
         })

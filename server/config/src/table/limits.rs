@@ -70,6 +70,9 @@ pub(super) static KEYS: &[Key] = &[
         .java("ZooKeeper does not have this key."),
     Key::new("extendedTypesEnabled", Zookeeper, "", "false", Rule::Flag(|s, v| s.peer.features.extended_types = v),
         "Enables TTL znodes. Server ids must then be at most 254."),
+    Key::new(crate::settings::options::KEEPER_ENABLED, Zookeeper, "", "true", Rule::Flag(|_, _| ()),
+        "Offers clients of this server [Keeper's dialect](clickhouse.md). If false, ClickHouse uses the server as it uses \
+         ZooKeeper.").strict(),
     Key::new("quorate.keeper.writes", File, "", "false", Rule::Flag(|s, v| s.peer.features.keeper_writes = v),
         "Offers ClickHouse the write operations of Keeper's dialect, such as recursive remove. Set it on every server, \
          once all voters run a release that has it. A server offers them only while its leader has it too."),

@@ -1,0 +1,47 @@
+//! The settings that are not fields of [`PeerConfig`](super::PeerConfig).
+
+use serde::{Deserialize, Serialize};
+
+use crate::error::ErrorCode;
+
+/// Further settings of a `Peer`. Callers can write a [`PeerConfig`](super::PeerConfig) as a literal, so it gains no
+/// fields, and new settings go here.
+///
+/// The default of each setting is the behaviour from before it existed, which is what `Peer::new` and older recordings
+/// get. `quorate serve` may choose another.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct PeerOptions {
+    /// The error with which this server, as the leader, refuses a write over the memory budget
+    /// (`quorate.memory.budgetError`).
+    pub budget_error: BudgetError,
+    /// Whether clients may speak ClickHouse Keeper's dialect (`quorate.keeper.enabled`).
+    pub keeper_dialect: bool,
+}
+
+impl Default for PeerOptions {
+    fn default() -> Self {
+        Self { budget_error: BudgetError::default(), keeper_dialect: true }
+    }
+}
+
+/// The error for a write over the memory budget (docs/memory.md).
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum BudgetError {
+    /// -8: the only code that all client libraries know and that says nothing about a znode, an ACL or the session.
+    BadArguments,
+    /// -125, which came with ZooKeeper 3.7. Some clients that do not know it crash.
+    #[default]
+    QuotaExceeded,
+}
+
+impl From<BudgetError> for ErrorCode {
+    fn from(error: BudgetError) -> Self {
+        match error {
+            BudgetError::BadArguments => Self::BadArguments,
+            BudgetError::QuotaExceeded => Self::QuotaExceeded,
+        }
+    }
+}
