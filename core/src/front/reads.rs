@@ -42,7 +42,7 @@ impl Front {
 
     fn dialect(&self, slot: usize, ctx: &FrontCtx<'_>) -> ReadDialect {
         if self.conns[slot].dialect == Dialect::Keeper {
-            ReadDialect::Keeper((self.keeper_flags(ctx.cfg), ctx.cfg.limits.frame_max))
+            ReadDialect::Keeper((self.keeper_offer(ctx.cfg), ctx.cfg.limits.frame_max))
         } else {
             ReadDialect::ZooKeeper
         }

@@ -6,7 +6,7 @@ use alloc::sync::Arc;
 
 use crate::error::{CloseReason, DecodeError, ErrorCode};
 use crate::front::conn::{Conn, HeaderZxid, PendingRequest, ReadKind, RequestState, Stage};
-use crate::front::handshake::{FirstFrame, invalid_length_reason};
+use crate::front::handshake::FirstFrame;
 use crate::front::hold::Submission;
 use crate::front::{Front, FrontCtx, FrontEffect, FrontEffects};
 use crate::ids::{SessionId, Zxid};
@@ -14,7 +14,7 @@ use crate::jute::Reader;
 use crate::mutant::Planted;
 use crate::request::QueuedRequest;
 use crate::session::Origin;
-use crate::wire::client::{MultiHeader, RequestHeader, check_write, frame_len};
+use crate::wire::client::{MultiHeader, RequestHeader, check_write};
 use crate::wire::opcode::{Opcode, WriteOp};
 use crate::wire::records::{Acl, Id};
 
@@ -50,14 +50,14 @@ impl Front {
                     if self.must_wait_for_byte_limit(slot, rest) {
                         break;
                     }
-                    let len = match frame_len(rest, ctx.cfg.limits.frame_max) {
+                    let len = match self.request_len(slot, rest, ctx.cfg) {
                         Ok(Some(len)) => len,
                         Ok(None) => {
                             self.conns[slot].throttled_since = None;
                             break;
                         }
-                        Err(e) => {
-                            if !self.close_after_pending(slot, 0, None, invalid_length_reason(rest, e, ctx.cfg), ctx) {
+                        Err(reason) => {
+                            if !self.close_after_pending(slot, 0, None, reason, ctx) {
                                 return None;
                             }
                             continue;

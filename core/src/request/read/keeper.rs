@@ -146,8 +146,8 @@ impl<'a> KeeperRead<'_, 'a> {
         match path {
             keeper::FEATURE_FLAGS_PATH => Some(self.flags.bytes().into()),
             keeper::API_VERSION_PATH => Some(keeper::API_VERSION.into()),
-            keeper::MAX_REQUEST_SIZE_PATH if self.frame_max < MIN_ANNOUNCED_REQUEST_BYTES => Some(vec![b'0']),
-            keeper::MAX_REQUEST_SIZE_PATH => Some(self.frame_max.to_string().into_bytes()),
+            keeper::MAX_REQUEST_SIZE_PATH if self.flags.max_request < MIN_ANNOUNCED_REQUEST_BYTES => Some(vec![b'0']),
+            keeper::MAX_REQUEST_SIZE_PATH => Some(self.flags.max_request.to_string().into_bytes()),
             _ => None,
         }
     }
