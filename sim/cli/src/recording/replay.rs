@@ -199,7 +199,9 @@ impl<'a> Replayer<'a> {
     fn open(recording: &Recording<'_>, out: &mut Replayed, picture: Option<&'a mut Picture>) -> Result<Self, String> {
         let header = &recording.header;
         let server: Option<Stepped> = match (header.begins, recording.image.filter(|_| out.same_build)) {
-            (StartPoint::Start, _) => Some((Peer::new(header.config.clone(), header.now), Outbox::new())),
+            (StartPoint::Start, _) => {
+                Some((Peer::with_options(header.config.clone(), recording.options.clone(), header.now), Outbox::new()))
+            }
             (_, Some(image)) => Some(
                 postcard::from_bytes(image)
                     .map_err(|e| format!("cannot decode the server state at the start of the recording: {e}"))?,
