@@ -3,6 +3,8 @@
 //! An identity applies to the requests read after its `auth` request, never to earlier ones. The reply is sent in
 //! request order, which works with every client library (docs/protocol/client.md 16, quirk 3).
 
+use serde::{Deserialize, Serialize};
+
 use crate::config::PeerConfig;
 use crate::error::{CloseReason, ErrorCode};
 use crate::event::Role;
@@ -19,7 +21,25 @@ use crate::wire::records::perm;
 /// request, and a quorum packet has only `frame_extra` bytes to spare beyond the largest request.
 const MAX_IDENTITY_BYTES: usize = 64 << 10;
 
+/// The outcomes of `auth` requests with the scheme `ensemble` since the last reset.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct EnsembleAuthCounts {
+    /// The number of clients that named this ensemble.
+    pub succeeded: u64,
+    /// The number of clients that named another ensemble.
+    pub failed: u64,
+    /// The number of requests that were not checked, because the client or this server has no name.
+    pub skipped: u64,
+}
+
 impl Front {
+    /// Returns the outcomes of the `ensemble` scheme.
+    #[must_use]
+    pub const fn ensemble_auth(&self) -> EnsembleAuthCounts {
+        self.ensemble_auth
+    }
+
     /// Handles an `auth` request. Returns whether the connection is still open.
     pub(super) fn on_auth(&mut self, slot: usize, xid: i32, body: &[u8], ctx: &mut FrontCtx<'_>) -> bool {
         let (scheme, auth) = match Request::decode_as(Opcode::Auth, body) {
@@ -30,11 +50,15 @@ impl Front {
             }
         };
         if let (Some("ensemble"), Some(names)) = (scheme.as_deref(), &ctx.cfg.features.auth.ensemble_names) {
-            let named = auth.filter(|name| !name.is_empty() && !names.is_empty());
-            if named.is_some_and(|name| !names.iter().any(|known| known.as_bytes() == name)) {
-                // Close without a reply, so that the client tries another server.
-                let why = CloseReason::Refused("the client expects an ensemble name that is not in ensembleAuthName");
-                return self.close_after_pending(slot, xid, None, why, ctx);
+            match auth.filter(|name| !name.is_empty() && !names.is_empty()) {
+                None => self.ensemble_auth.skipped += 1,
+                Some(name) if names.iter().any(|known| known.as_bytes() == name) => self.ensemble_auth.succeeded += 1,
+                Some(_) => {
+                    self.ensemble_auth.failed += 1;
+                    // Close without a reply, so that the client tries another server.
+                    let why = "the client expects an ensemble name that is not in ensembleAuthName";
+                    return self.close_after_pending(slot, xid, None, CloseReason::Refused(why), ctx);
+                }
             }
             let state = RequestState::Header { zxid: HeaderZxid::Fixed(0), err: ErrorCode::Ok };
             return self.enqueue(slot, xid, state, ctx);

@@ -62,6 +62,7 @@ use crate::wire::opcode::{Opcode, WriteOp};
 use crate::wire::records::Id;
 use activity::Sampler;
 pub use activity::{Activity, ClientActivity, OperationActivity, PathActivity, Traffic};
+pub use auth::EnsembleAuthCounts;
 use buffers::Buffers;
 use conn::{Conn, RequestState, Stage};
 use hold::{HELD_INPUT_BYTES, Hold};
@@ -191,6 +192,8 @@ pub struct Front {
     sampler: Sampler,
     stats: FrontStats,
     namespaces: Namespaces,
+    #[serde(default)]
+    ensemble_auth: EnsembleAuthCounts,
     nonces: NonceGenerator,
     failures: AuthFailures,
     /// Schedules the delayed replies to failed SASL authentications.
@@ -257,6 +260,7 @@ impl Front {
             sampler: Sampler::new(now.mono_ms),
             stats: FrontStats::new(),
             namespaces: Namespaces::default(),
+            ensemble_auth: EnsembleAuthCounts::default(),
             nonces: NonceGenerator::new(cfg.seed, 0),
             failures: AuthFailures::default(),
             refusals: IdleQueue::new(1),

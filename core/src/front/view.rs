@@ -261,6 +261,7 @@ impl Front {
     pub fn reset_stats(&mut self) {
         self.stats = FrontStats::new();
         self.namespaces = Namespaces::default();
+        self.ensemble_auth = super::EnsembleAuthCounts::default();
     }
     /// Resets the statistics of every connection, for the `crst` command.
     pub fn reset_connection_stats(&mut self) {
