@@ -70,10 +70,15 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
                 }
                 Action::Event(Event::PortMoves { port, address }) => moves.push((*port, address.clone())),
                 Action::FourLetter { link, word } => {
-                    let reply = host.four_letter(now, machine, io.links.remote(*link), *word);
-                    io.links.send(*link, |l, spares| l.out.copy(reply.text.as_bytes(), spares));
+                    let client = io.links.remote(*link);
+                    if let Some(source) = host.four_letter_stream(now, machine, client, *word) {
+                        io.links.send(*link, |l, _| l.out.end_with(source));
+                    } else {
+                        let reply = host.four_letter(now, machine, client, *word);
+                        io.links.send(*link, |l, spares| l.out.copy(reply.text.as_bytes(), spares));
+                        io.deferred.extend(reply.command.map(DeferredInput::Admin));
+                    }
                     io.close(*link, &CloseReason::Done, now.mono_ms);
-                    io.deferred.extend(reply.command.map(DeferredInput::Admin));
                 }
                 Action::Event(Event::Login(step)) => {
                     io.deferred.extend(host.login(step).map(|answer| DeferredInput::Login(step.link, answer)));

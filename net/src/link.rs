@@ -191,7 +191,9 @@ impl Link {
     }
     /// Returns whether any data is waiting to be sent.
     pub(crate) fn has_queued(&self) -> bool {
-        !self.out.is_empty() || matches!(&self.transport, Transport::Tls(session) if session.has_ciphertext())
+        !self.out.is_empty()
+            || self.out.has_rest()
+            || matches!(&self.transport, Transport::Tls(session) if session.has_ciphertext())
     }
     pub(crate) fn wants_write(&self) -> bool {
         !self.blocked && (self.has_queued() || matches!(self.phase, Phase::Closing))
@@ -405,6 +407,16 @@ impl Link {
                     return FlushOutcome { sent, finished: false };
                 }
                 let Some(stream) = &mut self.stream else { return FlushOutcome { sent, finished: false } };
+                if self.out.has_rest() {
+                    if self.out.refill(spares).is_err() {
+                        // A reset tells the client that the response is incomplete.
+                        let _ = socket2::SockRef::from(&*stream).set_linger(Some(std::time::Duration::ZERO));
+                        return FlushOutcome { sent, finished: true };
+                    }
+                    if self.out.is_empty() {
+                        continue;
+                    }
+                }
                 let written = match &mut self.transport {
                     Transport::Tls(session) => {
                         let written = session.write(stream, &mut self.out, spares);

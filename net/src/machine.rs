@@ -1,5 +1,6 @@
 //! The interfaces between the event loop, the state machine and the host process.
 
+use std::io::Read;
 use std::net::SocketAddr;
 
 use quorate_core::event::{AdminCommand, Event, Halt, Port};
@@ -23,6 +24,18 @@ pub trait Host<M> {
     fn event(&mut self, now: Now, event: &Event);
     /// Returns the response to a four-letter word. The client's address is `None` if it is no longer available.
     fn four_letter(&mut self, now: Now, machine: &M, client: Option<SocketAddr>, word: [u8; 4]) -> FourLetterReply;
+    /// Returns the response to a word that may be too long to build at once. It is read as the client receives it, and
+    /// a read error resets the connection. With `None`, [`Host::four_letter`] is called.
+    fn four_letter_stream(
+        &mut self,
+        now: Now,
+        machine: &M,
+        client: Option<SocketAddr>,
+        word: [u8; 4],
+    ) -> Option<Box<dyn Read + Send + Sync>> {
+        let (_, _, _, _) = (now, machine, client, word);
+        None
+    }
     /// Called when the event loop is woken, for example by [`Remote::wake`](crate::Remote::wake), so that the host can
     /// serve requests from other threads. The returned commands are passed to the state machine.
     fn woken(&mut self, now: Now, machine: &M) -> Vec<AdminCommand> {

@@ -1,7 +1,8 @@
 //! The send queue of a link.
 
 use std::collections::VecDeque;
-use std::io::{self, IoSlice, Write};
+use std::fmt;
+use std::io::{self, IoSlice, Read, Write};
 
 use bytes::Bytes;
 
@@ -46,17 +47,53 @@ impl Chunk {
     }
 }
 
+/// Bytes that are produced only when everything before them has been sent.
+struct Source(Box<dyn Read + Send + Sync>);
+
+impl fmt::Debug for Source {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Source")
+    }
+}
+
 /// The send queue of one link. The core bounds its size by tracking how many bytes have been sent.
 #[derive(Debug, Default)]
 pub(crate) struct OutQueue {
     chunks: VecDeque<Chunk>,
     /// The number of bytes of the first chunk that have been sent.
     sent: usize,
+    rest: Option<Source>,
 }
 
 impl OutQueue {
     pub(crate) fn is_empty(&self) -> bool {
         self.chunks.is_empty()
+    }
+
+    /// Makes `source` the last thing that the link sends.
+    pub(crate) fn end_with(&mut self, source: Box<dyn Read + Send + Sync>) {
+        self.rest = Some(Source(source));
+    }
+
+    /// Whether the source of [`OutQueue::end_with`] may have more bytes.
+    pub(crate) const fn has_rest(&self) -> bool {
+        self.rest.is_some()
+    }
+
+    /// Reads the next buffer from that source, if the queue is empty.
+    pub(crate) fn refill(&mut self, pool: &mut BufferPool) -> io::Result<()> {
+        let Some(Source(source)) = self.rest.as_mut().filter(|_| self.chunks.is_empty()) else { return Ok(()) };
+        let mut buffer = pool.take();
+        buffer.resize(BUFFER_MAX_BYTES, 0);
+        let count = source.read(&mut buffer)?;
+        buffer.truncate(count);
+        if count == 0 {
+            self.rest = None;
+            pool.put(buffer);
+        } else {
+            self.chunks.push_back(Chunk::Own(buffer));
+        }
+        Ok(())
     }
 
     /// The number of queued bytes.
@@ -85,7 +122,7 @@ impl OutQueue {
     }
 
     pub(crate) fn clear(&mut self, pool: &mut BufferPool) {
-        self.sent = 0;
+        (self.sent, self.rest) = (0, None);
         for chunk in self.chunks.drain(..) {
             if let Chunk::Own(buffer) = chunk {
                 pool.put(buffer);

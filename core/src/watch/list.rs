@@ -73,6 +73,18 @@ impl WatchManager {
         found.len()
     }
 
+    /// Returns each watched path with its connections in the data watch table, which may be none. The order is
+    /// arbitrary, and nothing is copied.
+    pub fn data_watches(&self) -> impl Iterator<Item = (&str, impl Iterator<Item = LinkId>)> {
+        let table = &self.table;
+        let watch = move |at: u32| (at != NIL).then(|| &table.watches[at as usize]);
+        table.paths.iter().map(move |(_, path)| {
+            let watches = core::iter::successors(watch(path.first), move |previous| watch(previous.path_next));
+            let watches = watches.filter(|watch| watch.modes.has(Modes::DATA_TABLE));
+            (&*path.text, watches.map(move |watch| table.conns[watch.conn as usize].link))
+        })
+    }
+
     /// Returns the paths in the data watch table for each connection, both in ascending order.
     #[must_use]
     pub fn by_link(&self) -> BTreeMap<LinkId, Vec<String>> {
