@@ -129,7 +129,44 @@ impl<'a> SubTxn<'a> {
     }
 }
 
+/// One change to a znode; see [`Txn::changes`].
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Change<'a> {
+    /// A [`Txn::Create`], [`Txn::Delete`], [`Txn::SetData`] or [`Txn::SetAcl`].
+    pub op: Txn<'a>,
+    /// The type of the operation, if it is part of a multi. Otherwise the transaction's header has the type.
+    pub kind_in_multi: Option<i32>,
+}
+
 impl<'a> Txn<'a> {
+    /// Returns the changes that the transaction makes to znodes, in order. A failed multi makes none.
+    ///
+    /// Closing a session deletes its ephemeral znodes. Logs from before ZooKeeper 3.6 do not name them, so those
+    /// deletions are missing.
+    pub fn changes(&self) -> impl Iterator<Item = Change<'a>> {
+        let (single, parts, deleted): (_, &[_], &[_]) = match self {
+            Self::Multi(_) if self.is_failed_multi() => (None, &[], &[]),
+            Self::Multi(parts) => (None, parts, &[]),
+            Self::CloseSession { paths } => (None, &[], paths.as_deref().unwrap_or_default()),
+            single => (Some(single.clone()), &[], &[]),
+        };
+        let deletions = deleted.iter().map(|path| Self::Delete { path: path.clone() });
+        let operations = parts.iter().filter_map(|part| {
+            let op = Self::decode(part.kind, &mut Reader::new(part.body)).ok()?;
+            Some(Change { op, kind_in_multi: Some(part.kind) })
+        });
+        let all = single.into_iter().chain(deletions).map(|op| Change { op, kind_in_multi: None }).chain(operations);
+        all.filter(|change| change.op.path().is_some() && !matches!(change.op, Self::Check { .. }))
+    }
+
+    /// Returns whether this is a multi of which one operation failed. It is logged with the operations before that one,
+    /// but none of them takes effect.
+    #[must_use]
+    pub fn is_failed_multi(&self) -> bool {
+        matches!(self, Self::Multi(parts) if parts.iter().any(|part| part.kind == op::ERROR))
+    }
+
     /// Returns the path of the znode that the transaction applies to, if it applies to a single znode.
     #[must_use]
     pub fn path(&self) -> Option<&str> {

@@ -1,11 +1,13 @@
 //! Compares the tree with the model on random histories, applied both live and as a replay over fuzzy snapshots.
 
+use std::collections::BTreeMap;
+
 use quickcheck::{QuickCheck, TestResult};
 use quorate_core::error::ErrorCode;
 use quorate_core::ids::Zxid;
 use quorate_core::tree::{Applied, DataTree};
 use quorate_core::wire::records::{Acl, Id, op, perm};
-use quorate_core::wire::txn::{CreateMode, decode_record};
+use quorate_core::wire::txn::{CreateMode, Txn, decode_record};
 
 use crate::body::Body;
 use crate::model::{AclList, Events, Model, Op, open_acl};
@@ -147,6 +149,46 @@ fn a_live_history_equals_the_model() {
         let mut pair = TreeAndModel::new();
         for i in 0..choices.len() {
             pair.step(&choices[i..]);
+        }
+        pair.model.assert_same(&pair.tree);
+        TestResult::passed()
+    }
+    QuickCheck::new().tests(100).quickcheck(run as fn(Choices) -> TestResult);
+}
+
+/// A copy that applies only the listed changes must always equal the tree, also after multis that fail.
+#[test]
+fn changes_are_the_difference_between_the_trees() {
+    fn contents(model: &Model) -> BTreeMap<String, (Option<Vec<u8>>, AclList)> {
+        model.nodes.iter().map(|(path, node)| (path.clone(), (node.data.clone(), node.acl.clone()))).collect()
+    }
+    fn run(choices: Choices) -> TestResult {
+        let mut pair = TreeAndModel { since_3_6: true, ..TreeAndModel::new() };
+        let mut copy = contents(&pair.model);
+        for i in 0..choices.len() {
+            let (session, op) = match next_op(&pair.model, &choices[i..]) {
+                (session, op @ (Op::Create { .. } | Op::Delete(_) | Op::SetData(..))) if i % 4 == 0 => {
+                    let failed = Op::Multi(vec![op, Op::Error(ErrorCode::BadVersion)]);
+                    pair.apply(session, &failed);
+                    (session, failed)
+                }
+                _ => pair.step(&choices[i..]),
+            };
+            let payload = op.payload(session, pair.zxid);
+            for change in decode_record(&payload).expect("well formed").1.changes() {
+                assert_eq!(change.kind_in_multi.is_some(), matches!(op, Op::Multi(_)));
+                let path = change.op.path().expect("a change has a path");
+                let path = path.strip_suffix('/').unwrap_or(path).to_owned();
+                let owned = |acl: Vec<Acl<'_>>| acl.into_iter().map(Acl::into_owned).collect();
+                match change.op {
+                    Txn::Create { data, acl, .. } => _ = copy.insert(path, (data.map(<[u8]>::to_vec), owned(acl))),
+                    Txn::Delete { .. } => _ = copy.remove(&path).expect("the znode exists"),
+                    Txn::SetData { data, .. } => copy.get_mut(&path).expect("exists").0 = data.map(<[u8]>::to_vec),
+                    Txn::SetAcl { acl, .. } => copy.get_mut(&path).expect("exists").1 = owned(acl),
+                    other => panic!("{other:?} is no change"),
+                }
+            }
+            assert_eq!(copy, contents(&pair.model), "{op:?}");
         }
         pair.model.assert_same(&pair.tree);
         TestResult::passed()

@@ -10,9 +10,10 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use quorate_core::ids::{Millis, SessionId, Zxid};
+use quorate_core::wire::records::op;
 use quorate_core::wire::txn::{CreateMode, Txn, TxnHeader};
 
-use crate::changes::{self, DecodedTxn, is_within};
+use crate::changes::{DecodedTxn, is_within};
 use crate::reader::{self, LogItem};
 use crate::sources::DataFile;
 use crate::{Result, sources};
@@ -77,7 +78,7 @@ impl Scan<'_> {
             self.running.retain(|_, run| header.time.saturating_sub(run.ended) <= PAUSE_MAX);
             self.pruned = header.time;
         }
-        self.visit(header, txn);
+        txn.changes().for_each(|change| self.visit(header, &change.op));
         if self.found.len() > 2 * LISTED_MAX {
             self.found = self.newest().into_iter().map(|found| (found.path.clone(), found)).collect();
         }
@@ -86,12 +87,11 @@ impl Scan<'_> {
 
     fn visit(&mut self, header: &TxnHeader, txn: &Txn<'_>) {
         match txn {
-            Txn::Multi(parts) => parts.iter().filter_map(changes::decode_op).for_each(|txn| self.visit(header, &txn)),
-            Txn::CloseSession { paths } => paths.iter().flatten().for_each(|path| _ = self.ephemeral.remove(&**path)),
             // A list shows only names that the parent's current ACL has protected.
             Txn::SetAcl { path, .. } | Txn::Create { path, .. } if **path == *self.parent && self.only.is_none() => {
                 self.found.clear();
             }
+            Txn::Delete { path } if header.kind == op::CLOSE_SESSION => _ = self.ephemeral.remove(&**path),
             Txn::Delete { path } => self.delete(header, path),
             Txn::Create { path, .. } | Txn::SetData { path, .. } => {
                 let Some(child) = self.child_of(path) else { return };

@@ -136,20 +136,17 @@ impl Tracker<'_> {
 
     fn visit(&mut self, change: &DecodedTxn<'_>, out: &mut Out) {
         let header = &change.header;
-        match &change.txn {
-            Some(Txn::Multi(parts)) => {
-                for sub in parts {
-                    if let Some(txn) = changes::decode_op(sub) {
-                        self.visit_op(header, sub.kind, &txn, true, out);
-                    }
-                }
-            }
-            Some(txn) => self.visit_op(header, header.kind, txn, false, out),
-            None => {}
+        let Some(txn) = &change.txn else { return };
+        // Before 3.6, the record does not list the znodes that are deleted with the session.
+        if matches!(txn, Txn::CloseSession { paths: None }) && self.owner == Some(header.session) {
+            self.visit_op(header, None, &Txn::Delete { path: self.path.into() }, out);
         }
+        txn.changes().for_each(|change| self.visit_op(header, change.kind_in_multi, &change.op, out));
     }
 
-    fn visit_op(&mut self, header: &TxnHeader, kind: i32, txn: &Txn<'_>, in_multi: bool, out: &mut Out) {
+    fn visit_op(&mut self, header: &TxnHeader, kind_in_multi: Option<i32>, txn: &Txn<'_>, out: &mut Out) {
+        let (kind, in_multi) = (kind_in_multi.unwrap_or(header.kind), kind_in_multi.is_some());
+        let with_session = kind == Opcode::CloseSession.code();
         let own = |path: &str| path == self.path;
         let change = match txn {
             Txn::Create { path, mode, .. } if own(path) => {
@@ -161,8 +158,6 @@ impl Tracker<'_> {
             Txn::Delete { path } if own(path) => "deleted",
             Txn::SetData { path, .. } if own(path) => "set",
             Txn::SetAcl { path, .. } if own(path) => "acl",
-            Txn::CloseSession { paths: Some(paths) } if paths.iter().any(|path| own(path)) => "deleted",
-            Txn::CloseSession { paths: None } if self.owner == Some(header.session) => "deleted",
             _ => return,
         };
         if matches!(change, "deleted" | "expired") {
@@ -170,16 +165,13 @@ impl Tracker<'_> {
         }
         self.changes += 1;
         if self.json {
-            let fields = if let Txn::CloseSession { .. } = txn { None } else { Some(txn) };
-            let fields = fields.map_or_else(|| Fields::of_type(kind), |txn| changes::fields(kind, Some(txn)));
+            let fields = if with_session { Fields::of_type(kind) } else { changes::fields(kind, Some(txn)) };
             out.object(&ChangeJson { stamp: header.into(), change, in_multi, fields });
             return;
         }
         let TxnHeader { session, cxid, zxid, time, .. } = *header;
-        let what = match txn {
-            Txn::CloseSession { .. } => "deleted with its session".to_owned(),
-            _ => changes::describe(kind, Some(txn)),
-        };
+        let what =
+            if with_session { "deleted with its session".to_owned() } else { changes::describe(kind, Some(txn)) };
         let multi = if in_multi { " (in a multi)" } else { "" };
         out.line(&format!("{} zxid {zxid} session {session} cxid {cxid:#x} {what}{multi}", text::time(time)));
     }

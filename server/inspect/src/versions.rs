@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use quorate_core::ids::{Millis, SessionId, Zxid};
 use quorate_core::wire::txn::Txn;
 
-use crate::changes::{self, DecodedTxn};
+use crate::changes::DecodedTxn;
 use crate::reader::{self, LogItem};
 use crate::{Result, sources};
 
@@ -62,9 +62,6 @@ impl FileVersions {
             Txn::Delete { path: at } | Txn::SetAcl { path: at, .. } if **at == *path => {
                 *self = Self { found: Vec::new(), ends: true }
             }
-            Txn::Multi(parts) => {
-                parts.iter().filter_map(changes::decode_op).for_each(|txn| self.visit(path, change, &txn));
-            }
             _ => {}
         }
     }
@@ -115,7 +112,7 @@ pub fn versions(log_dir: &Path, path: &str, to: Zxid, limits: &Limits) -> Result
                     if let Some(change) = DecodedTxn::new(&record.payload)
                         && let Some(txn) = &change.txn
                     {
-                        seen.visit(path, &change, txn);
+                        txn.changes().for_each(|each| seen.visit(path, &change, &each.op));
                         if seen.found.len() > 2 * limits.count {
                             seen.trim(limits);
                         }
