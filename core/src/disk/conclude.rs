@@ -9,13 +9,14 @@ use alloc::vec::Vec;
 use crate::disk::epochs::{write_epoch, write_state};
 use crate::disk::files::{LogFile, LogPosition, name};
 use crate::disk::io::{Io, Task, TaskOutcome};
+use crate::disk::preserve::keep_unreadable;
 use crate::disk::reconcile::{EpochDifference, EpochFiles, EpochValue, UnknownEpoch, reconcile};
 use crate::disk::recover::{BASE, Recovery, SmallFile, small};
 use crate::disk::resolution::Stored;
 use crate::disk::scan::Verdict;
 use crate::disk::state::{Install, StateRecord, Trust};
 use crate::disk::watermark::Mark;
-use crate::disk::{Disk, DiskEvent, KeptBecause, Recovered, SESSION_ID_RESERVATION_MS};
+use crate::disk::{Disk, DiskEvent, KEPT_DIR, KeptBecause, Recovered, SESSION_ID_RESERVATION_MS};
 use crate::event::{Dir, DiskOp, Halt, Health, Resolution};
 use crate::ids::{Epoch, Millis, Zxid};
 use crate::mutant::Planted;
@@ -257,7 +258,8 @@ impl Disk {
         // Session ids must never be reused, even if the wall clock has gone backwards.
         let ids_from = self.wall.max(self.state.ids + 1);
         self.state.ids = ids_from + SESSION_ID_RESERVATION_MS;
-        let mut steps = self.recovery_steps(r, truncate_at, health, &ends);
+        let mut steps = vec![self.keep_unreadable_logs(r, &verdict, health, last)];
+        steps.extend(self.recovery_steps(r, truncate_at, health, &ends));
         steps.extend(self.recover_watermark(r, health, last));
         r.outcome = Some(self.outcome(r, health, last, ids_from));
         self.files.chain = r.base.map_or(Zxid::ZERO, |i| self.files.snaps[i].zxid);
@@ -269,6 +271,24 @@ impl Disk {
         Self::enter_writing_step(r);
         let task = steps.into_iter().fold(Task::new(TaskOutcome::Recovered), Task::step);
         self.tasks.push(task, io);
+    }
+
+    /// Returns the operations that keep the logs which could not be read, before anything removes or truncates them.
+    fn keep_unreadable_logs(&mut self, r: &Recovery, verdict: &Verdict, health: Health, last: Zxid) -> Vec<DiskOp> {
+        let Some(scan) = r.scan.as_ref().filter(|_| r.fatal.is_none()) else { return Vec::new() };
+        let mut ops: Vec<DiskOp> = scan.foreign.iter().map(|i| keep_unreadable(&self.files.logs[*i].name)).collect();
+        if let Verdict::Torn(tear) = verdict
+            && tear.keep
+            && health != Health::Damaged
+        {
+            let set = KeptBecause::Torn.set_name(self.wall, last);
+            self.late.push(DiskEvent::Warning(format!("the log is kept as it was in {KEPT_DIR}/{set}")));
+            ops.extend(self.files.logs.iter().enumerate().skip(tear.place.file).map(|(i, log)| {
+                let copy = i == tear.place.file && keeps_records(tear.place.at);
+                DiskOp::Preserve { file: log.name.clone(), set: set.clone(), copy }
+            }));
+        }
+        ops
     }
 
     /// Builds the result to report in [`DiskEvent::Recovered`].

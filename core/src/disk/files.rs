@@ -63,6 +63,25 @@ fn parse_hex_zxid(text: &str) -> Option<Zxid> {
     i64::from_str_radix(text, 16).ok().filter(|_| digits).map(Zxid)
 }
 
+/// The problem with a file for which [`renamed_log`] or [`renamed_snapshot`] returns a zxid.
+pub const RENAMED: &str = "the name has an unknown suffix, so the file is not read. Give it its original name and \
+                           content, or move it out of version-2";
+
+/// Returns the zxid in a name of the form `log.ZXID.SUFFIX`, which ZooKeeper takes for a log. No server writes such a
+/// file, but an operator may have compressed or renamed one.
+#[must_use]
+pub fn renamed_log(name: &str) -> Option<Zxid> {
+    parse_hex_zxid(name.strip_prefix("log.")?.split_once('.')?.0)
+}
+
+/// Returns the zxid in a name of the form `snapshot.ZXID.SUFFIX`, unless a server writes that suffix. ZooKeeper leaves
+/// a file that ends with `.tmp` if it stops while it receives a snapshot.
+#[must_use]
+pub fn renamed_snapshot(name: &str) -> Option<Zxid> {
+    let zxid = parse_hex_zxid(name.strip_prefix("snapshot.")?.split_once('.')?.0)?;
+    (SnapFile::parse(name, 0).is_none() && !name.ends_with(".tmp")).then_some(zxid)
+}
+
 /// A log file.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct LogFile {
@@ -77,6 +96,9 @@ impl LogFile {
     pub(super) fn parse(name: &str, len: u64) -> Option<Self> {
         let first = parse_hex_zxid(name.strip_prefix("log.")?)?;
         Some(Self { name: FileName::new(Dir::Log, name), first, end: len })
+    }
+    pub(super) fn is_renamed(&self) -> bool {
+        renamed_log(&self.name.name).is_some()
     }
 }
 
@@ -150,9 +172,20 @@ pub(super) struct Files {
 }
 
 impl Files {
+    /// Sets the logs. A renamed log stands in for its missing original, so that recovery does not skip over it.
     pub(super) fn set_logs(&mut self, list: &[(String, u64)]) {
         self.logs = list.iter().filter_map(|(name, len)| LogFile::parse(name, *len)).collect();
+        for (name, len) in list {
+            if let Some(first) = renamed_log(name).filter(|first| self.logs.iter().all(|f| f.first != *first)) {
+                self.logs.push(LogFile { name: FileName::new(Dir::Log, name), first, end: *len });
+            }
+        }
         self.logs.sort_by(|a, b| (a.first, &a.name).cmp(&(b.first, &b.name)));
+    }
+    /// Forgets the renamed logs that a snapshot at `zxid` does not need. They then stay where they are.
+    pub(super) fn forget_renamed_logs(&mut self, zxid: Zxid) {
+        let needed = self.logs.get(self.log_from(zxid)).map_or(Zxid::ZERO, |f| f.first);
+        self.logs.retain(|f| f.first >= needed || !f.is_renamed());
     }
     pub(super) fn set_snaps(&mut self, list: &[(String, u64)]) {
         self.snaps = list.iter().filter_map(|(name, len)| SnapFile::parse(name, *len)).collect();

@@ -1,7 +1,6 @@
 //! Recovery's rules for file names and log integrity, for offline tools that inspect a server's files.
 
 use alloc::string::String;
-use alloc::vec::Vec;
 
 use bytes::Bytes;
 
@@ -11,6 +10,7 @@ use super::watermark;
 use crate::ids::Zxid;
 use crate::mutant::Mutants;
 
+pub use super::files::{RENAMED, renamed_log, renamed_snapshot};
 #[doc(hidden)]
 pub use crate::compat::disk_inspect::*;
 
@@ -60,6 +60,8 @@ pub enum Finding {
 pub struct LogCheck {
     scan: LogScan,
     files: usize,
+    /// The zxid that the log must reach.
+    needed: Zxid,
 }
 
 impl LogCheck {
@@ -67,15 +69,27 @@ impl LogCheck {
     /// `watermark` is the contents of `quorate/watermark`.
     #[must_use]
     pub fn new(base: Zxid, watermark: Option<&[u8]>) -> Self {
+        Self::with_unreadable(base, watermark, &[])
+    }
+
+    /// Like [`LogCheck::new`], if the snapshots at these zxids cannot be read. The log must then cover them.
+    #[must_use]
+    pub fn with_unreadable(base: Zxid, watermark: Option<&[u8]>, snapshots: &[Zxid]) -> Self {
         let mark = watermark.and_then(watermark::read).map(|slot| slot.mark);
-        let setup = ScanParams { base, mark, unread: Vec::new(), max: SEARCH_PAYLOAD_MAX, mutants: Mutants::default() };
-        Self { scan: LogScan::new(setup), files: 0 }
+        let (unread, mutants) = (snapshots.to_vec(), Mutants::default());
+        let scan = LogScan::new(ScanParams { base, mark, unread, max: SEARCH_PAYLOAD_MAX, mutants });
+        Self { scan, files: 0, needed: snapshots.iter().copied().fold(base, Zxid::max) }
     }
 
     /// Starts the next file, which is `length` bytes long. `newest` is set for the last file of the log.
     pub fn begin_file(&mut self, name: &str, length: u64, newest: bool) {
         self.scan.begin_file(self.files, name, log_zxid(name).unwrap_or(Zxid::ZERO), length, newest);
         self.files += 1;
+    }
+
+    /// Reports that the current file takes the place of a missing log, but has a suffix; see [`renamed_log`].
+    pub fn mark_renamed(&mut self) {
+        self.scan.mark_renamed();
     }
 
     /// Checks the next bytes of the current file; `eof` marks the last ones. Calls `each` for every valid record after
@@ -104,9 +118,8 @@ impl LogCheck {
     /// Returns the finding. Call this after all files have been fed.
     #[must_use]
     pub fn finish(mut self) -> Finding {
-        let last = self.scan.last;
         let place = |place: LogPosition| (place.file, place.at);
-        match self.scan.finish(last) {
+        match self.scan.finish(self.needed) {
             Verdict::Whole => Finding::Whole,
             Verdict::Torn(tear) => {
                 let (file, at) = place(tear.place);

@@ -14,6 +14,15 @@ use crate::ids::{Millis, Zxid};
 /// The directory next to each `version-2` that holds the sets of kept files.
 pub const KEPT_DIR: &str = "quorate-kept";
 
+/// The set of files that could not be read. Its name is constant, so that each file is kept once, however often it is
+/// found.
+const UNREADABLE: &str = "unreadable";
+
+/// Returns the operation that keeps a file which cannot be read, because it may be removed or replaced later.
+pub(super) fn keep_unreadable(file: &FileName) -> DiskOp {
+    DiskOp::Preserve { file: file.clone(), set: UNREADABLE.into(), copy: false }
+}
+
 /// The reason why a set of files is kept. It forms the last part of the set's name.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) enum KeptBecause {
@@ -25,6 +34,8 @@ pub(crate) enum KeptBecause {
     Forced,
     /// `quorate members resolve` chose another history, or accepted damage to this one.
     Resolved,
+    /// Recovery truncated an unreadable end of the log that may be more than an interrupted write.
+    Torn,
 }
 
 impl KeptBecause {
@@ -34,6 +45,7 @@ impl KeptBecause {
             Self::Unrelated => "unrelated",
             Self::Forced => "forced",
             Self::Resolved => "resolved",
+            Self::Torn => "torn",
         }
     }
 

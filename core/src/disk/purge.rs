@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::config::Storage;
 use crate::disk::io::{Ctx, Io, Job};
+use crate::disk::preserve::keep_unreadable;
 use crate::disk::state::Trust;
 use crate::disk::stream::{Stream, StreamEvent};
 use crate::disk::{Disk, DiskEvent, Phase};
@@ -167,6 +168,7 @@ impl Disk {
                 let text =
                     alloc::format!("{} is corrupt and does not count towards the snapshots to retain", name.name);
                 ctx.events.push(DiskEvent::Warning(text));
+                ctx.io.op(Lane::Bulk, keep_unreadable(&name), Job::Unawaited);
                 // A corrupt snapshot must not be sent to learners either.
                 snap.trusted = false;
                 let zxid = snap.zxid;

@@ -11,8 +11,9 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::disk::epochs::{Epochs, write_state};
-use crate::disk::files::{data, name, side, snapshot_name};
+use crate::disk::files::{RENAMED, data, name, renamed_log, renamed_snapshot, side, snapshot_name};
 use crate::disk::io::{Ctx, Io, Job, LogJob, Task, TaskOutcome};
+use crate::disk::preserve::keep_unreadable;
 use crate::disk::scan::{LogScan, ScanParams};
 use crate::disk::state::StateRecord;
 use crate::disk::stream::{Stream, StreamEvent};
@@ -266,6 +267,10 @@ impl Disk {
                 ctx.io.op(Lane::Bulk, DiskOp::Unlink(data(tmp)), Job::Unawaited);
             }
         }
+        let renamed = r.lists[0].iter().filter(|(name, _)| renamed_snapshot(name).is_some());
+        for (name, _) in renamed.chain(r.lists[1].iter().filter(|(name, _)| renamed_log(name).is_some())) {
+            self.late.push(DiskEvent::Warning(format!("{name}: {RENAMED}")));
+        }
         let first = self.files.snaps.len().checked_sub(1);
         self.load_snapshot(r, first, ctx);
         Ok(())
@@ -279,6 +284,8 @@ impl Disk {
             return false;
         }
         self.state.behind = install.zxid;
+        // The installation may not have kept a copy of these.
+        self.files.logs.retain(|f| !f.is_renamed());
         // The rename of the state record may only be in the page cache. It must be durable before any file is removed.
         let mut task = Task::new(TaskOutcome::Resumed).step(vec![DiskOp::FsyncDir(Dir::Side)]);
         if written {
@@ -330,7 +337,7 @@ impl Disk {
             self.conclude(r, Some(what.to_string()), &mut ctx.io);
             return;
         }
-        self.scan_logs(r, Zxid::ZERO, 0, ctx);
+        self.scan_logs(r, Zxid::ZERO, ctx);
     }
 
     /// Handles a completed read of the snapshot or log file that is being loaded.
@@ -395,6 +402,7 @@ impl Disk {
             let snap = &self.files.snaps[i];
             self.late.push(DiskEvent::Warning(format!("{} is not used: {problem}", snap.name.name)));
             r.unread.push(snap.zxid);
+            ctx.io.op(Lane::Bulk, keep_unreadable(&snap.name), Job::Unawaited);
             self.load_snapshot(r, i.checked_sub(1), ctx);
         }
     }
@@ -427,11 +435,16 @@ impl Disk {
             self.conclude(r, Some(missing_snapshot_message(r.log_start())), &mut ctx.io);
             return;
         }
-        let from = self.files.log_from(zxid);
-        self.scan_logs(r, zxid, from, ctx);
+        self.scan_logs(r, zxid, ctx);
     }
 
-    fn scan_logs(&mut self, r: &mut Recovery, base: Zxid, from: usize, ctx: &mut Ctx<'_>) {
+    fn scan_logs(&mut self, r: &mut Recovery, base: Zxid, ctx: &mut Ctx<'_>) {
+        // Without a snapshot, every log is needed.
+        let from = r.base.map_or(0, |_| {
+            self.files.forget_renamed_logs(base);
+            self.files.log_from(base)
+        });
+        r.unread.extend(r.lists[0].iter().filter_map(|(name, _)| renamed_snapshot(name)));
         self.log.count = 0;
         self.log.bytes = 0;
         let setup = ScanParams {
@@ -461,6 +474,11 @@ impl Disk {
         }
         if let Some(scan) = &mut r.scan {
             scan.begin_file(i, &name.name, first, end, i + 1 == self.files.logs.len());
+            if file.is_renamed() {
+                scan.mark_renamed();
+                self.conclude(r, None, &mut ctx.io);
+                return;
+            }
         }
         let id = self.files.next_stream();
         let mut stream = Stream::new(id, name, 0, Some(end), self.cfg.storage.chunk_bytes);

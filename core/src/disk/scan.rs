@@ -8,13 +8,13 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::disk::files::{LogPosition, follows};
+use crate::disk::files::{LogPosition, RENAMED, follows};
 use crate::disk::watermark::Mark;
 use crate::ids::Zxid;
 use crate::mutant::{Mutants, Planted};
 use crate::wire::opcode::Opcode;
 use crate::wire::txn::TxnHeader;
-use crate::wire::txnlog::{self, HEADER_LEN, PAYLOAD_MAX, Record, ScanResult, Scanner, TailSearch};
+use crate::wire::txnlog::{self, HEADER_LEN, PAYLOAD_MAX, Record, START_LEN, ScanResult, Scanner, TailSearch};
 
 /// An invalid region at which a log file's valid records end.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -29,6 +29,20 @@ pub(super) struct Tear {
     pub(super) within: bool,
     /// Whether the invalid data is only the beginning of one record, which therefore was never acknowledged.
     pub(super) interrupted: bool,
+    /// Whether the invalid data may be more than the beginning of one record, so that it must be kept.
+    pub(super) keep: bool,
+    /// Whether the file is not a log at all; see [`txnlog::is_foreign`].
+    foreign: bool,
+}
+
+/// The record or file header at which a file's valid records end.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct Broken {
+    what: String,
+    /// The offset at which the record ends according to its length field.
+    end: Option<u64>,
+    /// Whether no record can begin with these bytes, so that an interrupted write does not explain them.
+    is_garbage: bool,
 }
 
 /// The result of scanning the log.
@@ -59,9 +73,9 @@ pub(super) struct ScanParams {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 enum Mode {
     Records(Scanner),
-    /// The valid records ended at this offset, and the rest of the file is being searched for more. If a corrupt record
-    /// caused that, the last field holds the problem and the end offset that the record's header claims.
-    Behind(TailSearch, u64, Option<(String, Option<u64>)>),
+    /// The valid records ended at this offset, and the rest of the file is being searched for more. The last field is
+    /// set if a corrupt record caused that.
+    Behind(TailSearch, u64, Option<Broken>),
     /// The scan has stopped, because the log is corrupt or no file is open.
     Over,
 }
@@ -91,8 +105,10 @@ pub(super) struct LogScan {
     /// The valid records that are not known to be durable, by offset. Only rewriting them guarantees that they become
     /// durable.
     rewrite: Vec<(u64, Vec<u8>)>,
-    /// The header of the current file.
-    header: Vec<u8>,
+    /// The first [`START_LEN`] bytes of the current file.
+    start: Vec<u8>,
+    /// The indices of the files that are not logs, or that have a suffix.
+    pub(super) foreign: Vec<usize>,
 }
 
 impl LogScan {
@@ -112,7 +128,8 @@ impl LogScan {
             warnings: Vec::new(),
             unsure: 0,
             rewrite: Vec::new(),
-            header: Vec::new(),
+            start: Vec::new(),
+            foreign: Vec::new(),
         }
     }
 
@@ -121,7 +138,7 @@ impl LogScan {
         self.file = index;
         self.name = name.into();
         self.first = first;
-        self.header.clear();
+        self.start.clear();
         self.unsure = match self.setup.mark {
             Some(mark) if mark.file == first => mark.offset,
             Some(mark) if mark.file < first => 0,
@@ -145,8 +162,8 @@ impl LogScan {
     /// Scans the next bytes of the current file; `eof` marks the last ones. Records after the snapshot are passed to
     /// `deliver`, which may reject them.
     pub(super) fn feed(&mut self, bytes: Bytes, eof: bool, deliver: &mut dyn FnMut(Zxid, Bytes) -> Result<(), String>) {
-        let missing = HEADER_LEN.saturating_sub(self.header.len()).min(bytes.len());
-        self.header.extend_from_slice(&bytes[..missing]);
+        let missing = START_LEN.saturating_sub(self.start.len()).min(bytes.len());
+        self.start.extend_from_slice(&bytes[..missing]);
         match &mut self.mode {
             Mode::Over => return,
             Mode::Records(scanner) => scanner.feed(bytes),
@@ -176,7 +193,11 @@ impl LogScan {
         let next = self.rewrite.last().map(|(at, bytes)| at + bytes.len() as u64);
         if next != Some(start) {
             let is_first_record = start == HEADER_LEN as u64;
-            self.rewrite.push(if is_first_record { (0, self.header.clone()) } else { (start, Vec::new()) });
+            self.rewrite.push(if is_first_record {
+                (0, self.start[..HEADER_LEN].to_vec())
+            } else {
+                (start, Vec::new())
+            });
         }
         if let Some((_, bytes)) = self.rewrite.last_mut() {
             txnlog::encode(&record.payload, bytes);
@@ -201,6 +222,13 @@ impl LogScan {
         );
     }
 
+    /// Reports that the current file's name has a suffix. Such a file is never read, because it may be an operator's
+    /// copy of an abandoned history.
+    pub(super) fn mark_renamed(&mut self) {
+        self.foreign.push(self.file);
+        self.mark_damaged(format!("{}: {RENAMED}", self.name), Some(LogPosition { file: self.file, at: 0 }));
+    }
+
     fn mark_damaged(&mut self, what: String, at: Option<LogPosition>) {
         // If a tear precedes the corruption, the valid data ends at the tear.
         let at = self.tear.as_ref().map(|t| t.place).or(at);
@@ -211,7 +239,11 @@ impl LogScan {
     fn start_search(&mut self, at: u64, broken: Option<&'static str>, eof: bool) {
         let Mode::Records(scanner) = &mut self.mode else { return };
         let rest = scanner.take_rest();
-        let broken = broken.map(|what| (what.into(), txnlog::declared_end(at, &rest)));
+        let broken = broken.map(|what| Broken {
+            what: what.into(),
+            end: txnlog::declared_end(at, &rest),
+            is_garbage: at > 0 && !txnlog::may_begin_record(&rest),
+        });
         let mut search = TailSearch::new(at, self.setup.max);
         // Search the corrupt record's own bytes too, because a wrong length may span valid records.
         search.feed(&rest, eof);
@@ -223,10 +255,16 @@ impl LogScan {
         let place = LogPosition { file: self.file, at };
         self.ends.push(place);
         let within = search.found.is_some();
-        let interrupted = search.breaks_off(broken.as_ref().and_then(|(_, end)| *end));
-        let what = match (broken, search.found) {
-            (Some((what, _)), None) => format!("{what} at byte {at}"),
-            (Some((what, _)), Some((zxid, _))) => format!("{what} at byte {at}, followed by the valid record {zxid}"),
+        let foreign = txnlog::is_foreign(&self.start);
+        let (end, is_garbage) = broken.as_ref().map_or((None, false), |broken| (broken.end, broken.is_garbage));
+        let interrupted = search.breaks_off(end) && !is_garbage && !foreign;
+        let keep = !interrupted || search.has_data_from(end.unwrap_or(at + START_LEN as u64));
+        let what = match (broken.map(|broken| broken.what), search.found) {
+            (Some(what), None) if foreign => {
+                format!("{what} at byte {at}: this is not a transaction log, or it is compressed or encrypted")
+            }
+            (Some(what), None) => format!("{what} at byte {at}"),
+            (Some(what), Some((zxid, _))) => format!("{what} at byte {at}, followed by the valid record {zxid}"),
             (None, Some((zxid, _))) => format!("a hole at byte {at}, followed by the valid record {zxid}"),
             (None, None) if search.nonzero => format!("invalid data after byte {at}"),
             (None, None) => return,
@@ -235,11 +273,12 @@ impl LogScan {
             return;
         }
         let what = format!("{}: {what}", self.name);
-        match &self.tear {
-            None => self.tear = Some(Tear { place, first: self.first, what, within, interrupted }),
+        self.foreign.extend(foreign.then_some(self.file));
+        match &mut self.tear {
+            None => self.tear = Some(Tear { place, first: self.first, what, within, interrupted, keep, foreign }),
             // If two consecutive files are torn, the valid data ends at the first tear.
-            Some(_) if within => self.mark_damaged(what, None),
-            Some(_) => {}
+            Some(_) if within || foreign => self.mark_damaged(what, None),
+            Some(first) => first.keep |= keep,
         }
     }
 
@@ -352,8 +391,8 @@ impl LogScan {
         match tear {
             None => Verdict::Whole,
             // Data before the watermark was durable, so a tear there is corruption. Without a watermark, a valid record
-            // after the tear proves the same.
-            Some(t) if self.was_durable(&t) => Verdict::Damaged(t.what, at),
+            // after the tear proves the same. No crash leaves a file that is not a log.
+            Some(t) if t.foreign || self.was_durable(&t) => Verdict::Damaged(t.what, at),
             Some(t) => Verdict::Torn(t),
         }
     }

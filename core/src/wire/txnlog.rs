@@ -48,6 +48,8 @@ pub const HEADER_LEN: usize = 16;
 pub const FRAME_LEN: usize = 13;
 /// The size in bytes of the checksum and length that precede the payload.
 const PREFIX_LEN: usize = 12;
+/// The number of bytes at the start of a file that [`is_foreign`] examines.
+pub const START_LEN: usize = HEADER_LEN + PREFIX_LEN;
 const MAGIC: i32 = 0x5a4b_4c47;
 const VERSION: i32 = 2;
 const END: u8 = b'B';
@@ -65,6 +67,22 @@ pub fn file_header() -> [u8; HEADER_LEN] {
     header[..4].copy_from_slice(&MAGIC.to_be_bytes());
     header[4..8].copy_from_slice(&VERSION.to_be_bytes());
     header
+}
+
+/// Returns whether a file that begins with these bytes is neither a log nor what a power loss leaves of a new one. It
+/// may be compressed, encrypted or in another format.
+#[must_use]
+pub fn is_foreign(start: &[u8]) -> bool {
+    let (header, rest) = start.split_at(start.len().min(HEADER_LEN));
+    // Any part of an unsynced write may be lost, and then reads as zeros.
+    let is_part_of_header = header.iter().zip(file_header()).all(|(byte, written)| *byte == 0 || *byte == written);
+    !((header.starts_with(&MAGIC.to_be_bytes()) || is_part_of_header) && may_begin_record(rest))
+}
+
+/// Returns whether these bytes can be the start of a record, even if parts of it were lost. A checksum has only 32
+/// bits, and a length is not negative.
+pub(crate) fn may_begin_record(bytes: &[u8]) -> bool {
+    bytes.iter().take(4).all(|byte| *byte == 0) && bytes.get(8).is_none_or(|byte| *byte < 0x80)
 }
 
 /// Appends a log record with this payload and returns its checksum.
@@ -310,6 +328,11 @@ impl TailSearch {
     pub fn breaks_off(&self, end: Option<u64>) -> bool {
         let is_complete = |(at, byte): (u64, u8)| byte == END || end.is_some_and(|end| at + 1 == end);
         self.found.is_none() && !self.last.is_some_and(is_complete)
+    }
+
+    /// Returns whether any searched byte at or after `offset` is not zero.
+    pub(crate) fn has_data_from(&self, offset: u64) -> bool {
+        self.last.is_some_and(|(at, _)| at >= offset)
     }
 
     fn record_at(&self, p: usize) -> Candidate {

@@ -10,3 +10,4 @@ mod readers;
 mod recorded;
 mod store;
 mod trust;
+mod unreadable;

@@ -113,7 +113,7 @@ fn name(kind: i32) -> String {
 }
 
 /// Decodes one operation of a multi. Returns `None` if it is malformed.
-pub(super) fn decode_op<'a>(part: &SubTxn<'a>) -> Option<Txn<'a>> {
+fn decode_op<'a>(part: &SubTxn<'a>) -> Option<Txn<'a>> {
     Txn::decode(part.kind, &mut Reader::new(part.body)).ok()
 }
 

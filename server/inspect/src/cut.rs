@@ -59,7 +59,7 @@ pub(super) fn run(options: &Cut) -> Result<bool> {
     let _lock = if options.in_place { lock_data_dir(log, options.data_dir.as_deref())? } else { None };
     let mut out = Out::new();
     let parts = plan_cut(log, options.after, &mut out).map_err(|e| format!("{shown}: {e}"))?;
-    if parts.end < HEADER_LEN as u64 {
+    if parts.end < HEADER_LEN as u64 || (options.in_place && parts.lost == 0 && sources::is_foreign(log)) {
         return Err(format!("{shown}: not a transaction log, or its header is damaged"));
     }
     let mut also = Vec::new();

@@ -81,7 +81,7 @@ pub(super) fn read(
 
 /// Returns whether the damage is only a torn end of the newest log, which a server truncates during recovery.
 fn is_harmless(log: &DataFile, damage: &Damage) -> bool {
-    damage.resumes.is_none() && sources::is_newest_log(log)
+    damage.resumes.is_none() && sources::is_newest_log(log) && !sources::is_foreign(log)
 }
 
 fn describe_damage(shown: &str, damage: &Damage, last: Zxid) -> String {

@@ -8,9 +8,11 @@ use std::thread;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::disk::inspect::SEARCH_PAYLOAD_MAX;
+use quorate_core::disk::inspect::{LogCheck, SEARCH_PAYLOAD_MAX};
 use quorate_core::ids::Zxid;
 use quorate_core::wire::txnlog::{PAYLOAD_MAX, Record, ScanResult, Scanner, TailSearch};
+
+use crate::sources::DataFile;
 
 /// The number of bytes read at once.
 pub(super) const CHUNK_BYTES: usize = 1 << 20;
@@ -24,7 +26,7 @@ const QUIET_PERIOD: Duration = Duration::from_secs(10);
 /// An item reported while a log file is read.
 #[derive(Debug)]
 pub(super) enum LogItem<'a> {
-    /// An intact record, and the byte offset of its end.
+    /// An intact record, and the byte offset of its end. [`check`] gives the end of its chunk.
     Record(&'a Record, u64),
     /// Bytes that are not a valid record.
     Damage(Damage),
@@ -54,11 +56,44 @@ pub(super) fn read_chunk(file: &mut impl Read) -> io::Result<Bytes> {
     Ok(bytes.into())
 }
 
+/// Returns a scanner for the record at `offset`, or for the whole file if that is 0. It limits a record's length to the
+/// file's, so that a corrupt length field cannot make it wait for more.
+pub(super) fn scanner(file: &File, offset: u64) -> io::Result<Scanner> {
+    let max = PAYLOAD_MAX.min(usize::try_from(file.metadata()?.len()).unwrap_or(PAYLOAD_MAX).max(CHUNK_BYTES));
+    Ok(if offset == 0 { Scanner::new(max) } else { Scanner::at(offset, max) })
+}
+
+/// Passes one log to `check`, which applies the rules of a server's recovery. Calls `each` for the records that it
+/// accepts and after every chunk, until the file ends, the check is over or `each` breaks.
+pub(super) fn check(
+    log: &DataFile,
+    is_newest: bool,
+    check: &mut LogCheck,
+    each: &mut dyn FnMut(LogItem<'_>) -> ControlFlow<()>,
+) -> crate::Result<()> {
+    let unreadable = |e: io::Error| format!("{}: {e}", log.shown());
+    let mut file = File::open(&log.path).map_err(unreadable)?;
+    check.begin_file(&log.name(), file.metadata().map_err(unreadable)?.len(), is_newest);
+    if log.is_renamed() {
+        check.mark_renamed();
+    }
+    let (mut read, mut is_over) = (0, false);
+    while !is_over && !check.is_over() {
+        let bytes = read_chunk(&mut file).map_err(unreadable)?;
+        let eof = bytes.len() < CHUNK_BYTES;
+        read += bytes.len() as u64;
+        check.feed(bytes, eof, &mut |zxid, payload| {
+            is_over = is_over || each(LogItem::Record(&Record { zxid, payload }, read)).is_break();
+        });
+        is_over = is_over || eof || each(LogItem::Progress(read)).is_break();
+    }
+    Ok(())
+}
+
 /// Calls `each` for every item of the file in order, until the file ends or `each` breaks.
 pub(super) fn read(path: &Path, each: &mut dyn FnMut(LogItem<'_>) -> ControlFlow<()>) -> io::Result<()> {
     let mut file = File::open(path)?;
-    let max = PAYLOAD_MAX.min(usize::try_from(file.metadata()?.len()).unwrap_or(PAYLOAD_MAX).max(CHUNK_BYTES));
-    let (mut scanner, mut eof, mut read, mut retries) = (Scanner::new(max), false, 0, RETRIES);
+    let (mut scanner, mut eof, mut read, mut retries) = (scanner(&file, 0)?, false, 0, RETRIES);
     loop {
         let (at, what) = match scanner.next(eof) {
             ScanResult::More => {
@@ -101,7 +136,7 @@ pub(super) fn read(path: &Path, each: &mut dyn FnMut(LogItem<'_>) -> ControlFlow
         };
         file.seek(SeekFrom::Start(resume))?;
         (read, eof) = (resume, false);
-        scanner = if resume == 0 { Scanner::new(max) } else { Scanner::at(resume, max) };
+        scanner = self::scanner(&file, resume)?;
     }
 }
 

@@ -1,7 +1,7 @@
 //! Rebuilds the tree that a backup holds: the newest readable snapshot, then every transaction logged after it.
 
 use std::fmt;
-use std::fs::File;
+use std::ops::ControlFlow;
 use std::path::Path;
 use std::thread;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use quorate_core::wire::txn::{TxnDigest, decode_record};
 use quorate_support::text;
 
 use crate::out::Out;
-use crate::reader::{self, CHUNK_BYTES};
+use crate::reader::{self, CHUNK_BYTES, LogItem};
 use crate::sources::{self, DataFile};
 use crate::{Result, snapshot_file};
 
@@ -280,23 +280,17 @@ impl Replay {
     /// Applies the records that follow the tree's last zxid.
     fn read(&mut self, logs: &[DataFile], watermark: Option<&[u8]>, out: &mut Out) -> Result<Finding> {
         let base = self.tree.last_zxid();
-        let first = logs.partition_point(|log| log.zxid <= Some(Zxid(base.0.saturating_add(1)))).saturating_sub(1);
         let mut check = LogCheck::new(base, watermark);
-        for (index, log) in logs.iter().enumerate().skip(first) {
-            let unreadable = |e: std::io::Error| format!("{}: {e}", log.shown());
-            let mut file = File::open(&log.path).map_err(unreadable)?;
-            check.begin_file(&log.name(), file.metadata().map_err(unreadable)?.len(), index + 1 == logs.len());
-            loop {
-                let bytes = reader::read_chunk(&mut file).map_err(unreadable)?;
-                let eof = bytes.len() < CHUNK_BYTES;
-                check.feed(bytes, eof, &mut |zxid, payload| self.apply(zxid, &payload));
-                if self.is_over() || check.is_over() {
-                    return Ok(check.finish());
+        for (index, log) in logs.iter().enumerate().skip(sources::first_after(logs, base)) {
+            reader::check(log, index + 1 == logs.len(), &mut check, &mut |item| {
+                match item {
+                    LogItem::Record(record, _) => self.apply(record.zxid, &record.payload),
+                    _ => out.progress(|| format!("{}: replayed up to {}", log.shown(), self.tree.last_zxid())),
                 }
-                if eof {
-                    break;
-                }
-                out.progress(|| format!("{}: replayed up to {}", log.shown(), self.tree.last_zxid()));
+                if self.is_over() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+            })?;
+            if self.is_over() || check.is_over() {
+                break;
             }
         }
         Ok(check.finish())

@@ -2,6 +2,7 @@
 
 use std::fs::File;
 
+use quorate_core::disk::inspect::RENAMED;
 use quorate_core::wire::snapshot::{FileDecoder, SnapSink, Trailer};
 use quorate_net::disk::open_snapshot;
 use quorate_support::text;
@@ -14,7 +15,7 @@ use crate::sources::DataFile;
 /// Reports a snapshot that is skipped. Returns whether it is damaged, as opposed to still being written.
 pub(super) fn report_unreadable(source: &DataFile, what: &str, out: &mut Out) -> bool {
     // ZooKeeper writes a snapshot under its final name.
-    let written = reader::is_fresh(&source.path);
+    let written = reader::is_fresh(&source.path) && !source.is_renamed();
     let why = if written { "perhaps still being written" } else { "damaged" };
     out.note(&format!("{}: {why}: {what}", source.shown()));
     !written
@@ -26,6 +27,9 @@ pub(super) fn load(
     sink: &mut impl SnapSink,
     out: &mut Out,
 ) -> Result<std::result::Result<Trailer, String>> {
+    if source.is_renamed() {
+        return Ok(Err(RENAMED.to_owned()));
+    }
     let shown = source.shown();
     File::open(&source.path).map_err(|e| format!("{shown}: {e}"))?;
     let mut file = match open_snapshot(&source.path) {

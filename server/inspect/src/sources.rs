@@ -4,8 +4,9 @@ use std::fs;
 use std::io::{ErrorKind, Read as _};
 use std::path::{Path, PathBuf};
 
-use quorate_core::disk::inspect::{log_zxid, snapshot_zxid};
+use quorate_core::disk::inspect::{self, renamed_log, renamed_snapshot};
 use quorate_core::ids::Zxid;
+use quorate_core::wire::txnlog;
 use quorate_net::DataDirs;
 use quorate_support::input::{self, Limit};
 
@@ -19,11 +20,25 @@ pub(super) struct DataFile {
     pub(super) zxid: Option<Zxid>,
 }
 
-type NameParser = fn(&str) -> Option<Zxid>;
+/// How the zxid is read from the names of one kind of file.
+#[derive(Clone, Copy)]
+struct Names {
+    regular: fn(&str) -> Option<Zxid>,
+    /// Parses a name to which an operator has added a suffix.
+    renamed: fn(&str) -> Option<Zxid>,
+}
+
+const LOGS: Names = Names { regular: inspect::log_zxid, renamed: renamed_log };
+const SNAPSHOTS: Names = Names { regular: inspect::snapshot_zxid, renamed: renamed_snapshot };
 
 impl DataFile {
-    fn new(path: &Path, names: NameParser) -> Self {
-        Self { path: path.to_path_buf(), zxid: path.file_name().and_then(|name| names(&name.to_string_lossy())) }
+    fn new(path: &Path, names: Names) -> Self {
+        let zxid = path.file_name().and_then(|name| (names.regular)(&name.to_string_lossy()));
+        Self { path: path.to_path_buf(), zxid }
+    }
+    /// Returns whether the file was found in a directory in place of a missing original, with a suffix in its name.
+    pub(super) fn is_renamed(&self) -> bool {
+        self.zxid.is_some() && has_unknown_suffix(&self.name())
     }
     pub(super) fn shown(&self) -> String {
         quorate_support::text::path(&self.path.to_string_lossy())
@@ -34,28 +49,48 @@ impl DataFile {
     }
 }
 
+fn has_unknown_suffix(name: &str) -> bool {
+    renamed_log(name).or(renamed_snapshot(name)).is_some()
+}
+
+/// Returns the logs and snapshots next to `file` that have a suffix in their names, sorted.
+pub(super) fn renamed_siblings(file: &Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(directory(file)).into_iter().flatten().flatten();
+    let renamed = entries.filter(|entry| has_unknown_suffix(&entry.file_name().to_string_lossy()));
+    let mut paths: Vec<PathBuf> = renamed.map(|entry| entry.path()).collect();
+    paths.sort();
+    paths
+}
+
+/// Returns whether a file is no log at all, as opposed to a log with damage.
+pub(super) fn is_foreign(log: &DataFile) -> bool {
+    let mut start = Vec::new();
+    let read = fs::File::open(&log.path).and_then(|file| file.take(txnlog::START_LEN as u64).read_to_end(&mut start));
+    read.is_ok() && txnlog::is_foreign(&start)
+}
+
 /// Expands files and directories into log files. The logs of each directory are sorted by zxid.
 pub(super) fn logs(given: &[PathBuf]) -> Result<Vec<DataFile>> {
     let mut found = Vec::new();
     for path in given {
-        found.extend(files(path, log_zxid, "transaction logs (log.ZXID)", "dataLogDir")?);
+        found.extend(files(path, LOGS, "transaction logs (log.ZXID)", "dataLogDir")?);
     }
     Ok(found)
 }
 
 /// Expands a file or directory into snapshot files, oldest first.
 pub(super) fn snapshots(given: &Path) -> Result<Vec<DataFile>> {
-    files(given, snapshot_zxid, "snapshots (snapshot.ZXID)", "dataDir")
+    files(given, SNAPSHOTS, "snapshots (snapshot.ZXID)", "dataDir")
 }
 
 /// Returns the logs of a data directory. The list is empty if the directory has none or does not exist.
 pub(super) fn logs_in(dir: &Path) -> Result<Vec<DataFile>> {
-    find(dir, log_zxid)
+    find(dir, LOGS)
 }
 
 /// Returns the snapshots of a data directory. The list is empty if the directory has none or does not exist.
 pub(super) fn snapshots_in(dir: &Path) -> Result<Vec<DataFile>> {
-    find(dir, snapshot_zxid)
+    find(dir, SNAPSHOTS)
 }
 
 /// Returns whether these snapshots are in a server's data directory, as opposed to a folder where an operator collects
@@ -66,6 +101,11 @@ pub(super) fn are_in_data_dir(snapshots: &[DataFile]) -> bool {
     oldest.zxid == Some(Zxid::ZERO) || dir.ends_with("version-2") || dir.join("currentEpoch").exists()
 }
 
+/// Returns the index of the first log that may hold a transaction after `zxid`.
+pub(super) fn first_after(logs: &[DataFile], zxid: Zxid) -> usize {
+    logs.partition_point(|log| log.zxid <= Some(Zxid(zxid.0.saturating_add(1)))).saturating_sub(1)
+}
+
 /// Returns the directory that holds a file.
 pub(super) fn directory(file: &Path) -> &Path {
     file.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."))
@@ -73,7 +113,7 @@ pub(super) fn directory(file: &Path) -> &Path {
 
 /// Returns the logs and the snapshots in the same directory as `file`.
 pub(super) fn siblings(file: &Path) -> Result<(Vec<DataFile>, Vec<DataFile>)> {
-    Ok((list(directory(file), log_zxid)?, list(directory(file), snapshot_zxid)?))
+    Ok((list(directory(file), LOGS)?, list(directory(file), SNAPSHOTS)?))
 }
 
 /// Reads `quorate/watermark` from the data directory that holds this file. Returns `None` if there is no watermark.
@@ -109,7 +149,7 @@ pub(super) fn refuse_snapshot(log: &DataFile) -> Result<()> {
     }
 }
 
-fn files(given: &Path, names: NameParser, what: &str, key: &str) -> Result<Vec<DataFile>> {
+fn files(given: &Path, names: Names, what: &str, key: &str) -> Result<Vec<DataFile>> {
     let shown = given.display();
     let meta = fs::metadata(given).map_err(|e| format!("{shown}: {e}"))?;
     if !meta.is_dir() {
@@ -125,7 +165,7 @@ fn files(given: &Path, names: NameParser, what: &str, key: &str) -> Result<Vec<D
 }
 
 /// Lists the matching files in a directory's `version-2`, or, if it has none, those in the directory itself.
-fn find(given: &Path, names: NameParser) -> Result<Vec<DataFile>> {
+fn find(given: &Path, names: Names) -> Result<Vec<DataFile>> {
     for dir in [DataDirs::under(given).data, given.to_path_buf()] {
         let exists = dir.try_exists().map_err(|e| format!("{}: {e}", dir.display()))?;
         let found = if exists { list(&dir, names)? } else { Vec::new() };
@@ -137,12 +177,14 @@ fn find(given: &Path, names: NameParser) -> Result<Vec<DataFile>> {
 }
 
 /// Lists the matching files of one directory, sorted by zxid. A file that cannot be examined is an error, because
-/// skipping it would silently lose its transactions.
-fn list(dir: &Path, names: NameParser) -> Result<Vec<DataFile>> {
+/// skipping it would silently lose its transactions. For the same reason, a renamed file stands in for its missing
+/// original.
+fn list(dir: &Path, names: Names) -> Result<Vec<DataFile>> {
     let unreadable = |e| format!("{}: {e}", dir.display());
     let mut found = Vec::new();
     for entry in fs::read_dir(dir).map_err(unreadable)? {
-        let source = DataFile::new(&entry.map_err(unreadable)?.path(), names);
+        let mut source = DataFile::new(&entry.map_err(unreadable)?.path(), names);
+        source.zxid = source.zxid.or_else(|| (names.renamed)(&source.name()));
         if source.zxid.is_none() {
             continue;
         }
@@ -156,6 +198,7 @@ fn list(dir: &Path, names: NameParser) -> Result<Vec<DataFile>> {
     }
     // Of two snapshots with the same zxid, the uncompressed one counts as newer, as in a server's recovery.
     let is_compressed = |source: &DataFile| source.name().matches('.').count() > 1;
-    found.sort_by_key(|source| (source.zxid, !is_compressed(source), source.path.clone()));
+    found.sort_by_key(|source| (source.zxid, source.is_renamed(), !is_compressed(source), source.path.clone()));
+    found.dedup_by(|later, earlier| later.zxid == earlier.zxid && later.is_renamed());
     Ok(found)
 }

@@ -7,10 +7,10 @@ use std::time::{Duration, Instant, SystemTime};
 
 use quorate_core::ids::Zxid;
 use quorate_core::wire::txn::{Txn, TxnHeader};
-use quorate_core::wire::txnlog::{PAYLOAD_MAX, ScanResult, Scanner};
+use quorate_core::wire::txnlog::ScanResult;
 
-use crate::changes::{self, DecodedTxn};
-use crate::reader::{CHUNK_BYTES, read_chunk};
+use crate::changes::DecodedTxn;
+use crate::reader::{self, CHUNK_BYTES, read_chunk};
 use crate::sources::DataFile;
 use crate::{Result, sources};
 
@@ -55,7 +55,7 @@ fn first_log(logs: &[DataFile], limits: &Limits) -> Option<Zxid> {
 
 impl Tail {
     /// Calls `each` for every new transaction up to the zxid `to`, oldest first. For a multi, it calls `each` once per
-    /// operation.
+    /// change that took effect.
     pub fn poll(
         &mut self,
         log_dir: &Path,
@@ -96,9 +96,7 @@ fn read(
 ) -> std::io::Result<Option<Reached>> {
     let mut file = File::open(&log.path)?;
     file.seek(SeekFrom::Start(*offset))?;
-    // Limit the record length to the file size, so that a corrupt length field cannot make the scanner wait for more.
-    let max = PAYLOAD_MAX.min(usize::try_from(file.metadata()?.len()).unwrap_or(PAYLOAD_MAX).max(CHUNK_BYTES));
-    let mut scanner = if *offset == 0 { Scanner::new(max) } else { Scanner::at(*offset, max) };
+    let mut scanner = reader::scanner(&file, *offset)?;
     let mut eof = false;
     loop {
         match scanner.next(eof) {
@@ -112,9 +110,7 @@ fn read(
             ScanResult::Record { record, end, .. } => {
                 if let Some(DecodedTxn { header, txn: Some(txn), .. }) = DecodedTxn::new(&record.payload) {
                     match &txn {
-                        Txn::Multi(parts) => {
-                            parts.iter().filter_map(changes::decode_op).for_each(|part| each(&header, &part));
-                        }
+                        Txn::Multi(_) => txn.changes().for_each(|change| each(&header, &change.op)),
                         txn => each(&header, txn),
                     }
                 }

@@ -1,20 +1,20 @@
 //! `quorate log --verify`: checks log files by the rules of a server's recovery.
 
-use std::fs::File;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::Duration;
 
-use quorate_core::disk::inspect::{Finding, LogCheck};
+use quorate_core::disk::inspect::{Finding, LogCheck, RENAMED};
 use quorate_core::ids::Zxid;
+use quorate_core::wire::snapshot::NullSink;
 use quorate_support::text;
 use serde::Serialize;
 
-use crate::Result;
 use crate::out::Out;
-use crate::reader::{self, CHUNK_BYTES, LogItem};
+use crate::reader::{self, LogItem};
 use crate::sources::{self, DataFile};
+use crate::{Result, snapshot_file};
 
 /// How many times recently modified logs are checked again, because a server may have been in the middle of writing a
 /// record.
@@ -55,6 +55,16 @@ struct CheckResult {
     contents: Vec<Content>,
 }
 
+/// What a server would find when it starts.
+struct Recovery {
+    /// The zxid of the newest readable snapshot.
+    base: Option<Zxid>,
+    /// The newer snapshots, which cannot be read, and the problem with each.
+    unreadable: Vec<(DataFile, String)>,
+    last: Zxid,
+    damage: Option<String>,
+}
+
 pub(super) fn run(given: &[PathBuf], json: bool) -> Result<bool> {
     let logs = sources::logs(given)?;
     logs.iter().try_for_each(sources::refuse_snapshot)?;
@@ -86,14 +96,21 @@ fn print(report: &Report, out: &mut Out) {
 
 fn report(logs: &[DataFile], out: &mut Out) -> Result<Report> {
     let (all, snapshots) = sources::siblings(&logs[0].path)?;
+    let is_whole_dir = logs.len() == all.len() && logs[0].zxid.is_some();
     // The watermark describes the end of the newest log. An older log needs none, because its successor shows where it
     // must end.
     let newest = logs.last().is_some_and(sources::is_newest_log);
     let watermark = if newest { sources::watermark(&logs[0].path)? } else { None };
-    let snapshots: Vec<Zxid> = snapshots.iter().filter_map(|snapshot| snapshot.zxid).collect();
-    let first = first_zxid(&logs[0])?;
-    let CheckResult { finding, last, contents } =
-        check_logs(logs, Zxid(first.0 - 1), &snapshots, watermark.as_deref(), out)?;
+    let zxids: Vec<Zxid> = snapshots.iter().filter_map(|snapshot| snapshot.zxid).collect();
+    let start = Start { base: Zxid(first_zxid(&logs[0])?.0 - 1), watermark: watermark.as_deref(), unreadable: &[] };
+    let CheckResult { finding, last, contents } = check_logs(logs, start, &zxids, out)?;
+    let is_sound = finding == Finding::Whole || (newest && matches!(finding, Finding::Torn { .. }));
+    // A file under another name is not among those that a server would read.
+    let needs_recovery = !snapshots.is_empty() && logs[0].zxid.is_some() && (is_whole_dir || !is_sound);
+    let recovery = needs_recovery.then(|| recover(&snapshots, &all, is_sound, out)).transpose()?;
+    if is_whole_dir {
+        note_unread_files(logs, recovery.as_ref(), out);
+    }
     let name = |file: usize| logs[file].shown();
     let report = Report {
         verdict: "whole",
@@ -104,6 +121,10 @@ fn report(logs: &[DataFile], out: &mut Out) -> Result<Report> {
         server: None,
         files: contents,
     };
+    if is_sound && let Some(Recovery { damage: Some(what), last, .. }) = &recovery {
+        let (what, server) = (Some(what.clone()), Some(consequence(recovery.as_ref(), *last)));
+        return Ok(Report { verdict: "damaged", last_zxid: last.to_string(), what, server, ..report });
+    }
     Ok(match finding {
         Finding::Whole => report,
         Finding::Torn { file, at, what, interrupted } if newest => {
@@ -117,48 +138,81 @@ fn report(logs: &[DataFile], out: &mut Out) -> Result<Report> {
             Report { verdict: "torn", file, offset, what, server: Some(server.to_owned()), ..report }
         }
         Finding::Torn { file, at, what, .. } => {
-            let server = Some(consequence(&all, &snapshots, last, out)?);
+            let server = Some(consequence(recovery.as_ref(), last));
             Report { verdict: "damaged", file: Some(name(file)), offset: Some(at), what: Some(what), server, ..report }
         }
         Finding::Damaged { place, what } => {
-            let server = Some(consequence(&all, &snapshots, last, out)?);
+            let server = Some(consequence(recovery.as_ref(), last));
             let (file, offset) = (place.map(|(file, _)| name(file)), place.map(|(_, at)| at));
             Report { verdict: "damaged", file, offset, what: Some(what), server, ..report }
         }
     })
 }
 
-/// Implements [`super::newest`]. Like a server, it starts from the newest snapshot and checks only the logs after it.
-pub(super) fn newest(data_dir: &Path, log_dir: &Path) -> Result<(Zxid, Option<String>)> {
-    let snapshots = sources::snapshots_in(data_dir)?;
-    let base = snapshots.last().and_then(|snapshot| snapshot.zxid).unwrap_or(Zxid::ZERO);
-    let logs = sources::logs_in(log_dir)?;
-    let Some(last) = logs.last() else { return Ok((base, None)) };
-    let from = logs.partition_point(|log| log.zxid <= Some(base.next())).saturating_sub(1);
-    let watermark = sources::watermark(&snapshots.last().unwrap_or(last).path)?;
-    let checked = check_logs(&logs[from..], base, &[], watermark.as_deref(), &mut Out::new())?;
-    let damage = if let Finding::Damaged { what, .. } = checked.finding { Some(what) } else { None };
-    Ok((checked.last.max(base), damage))
+/// Reports the files of a directory that a server cannot read, even if it does not need them.
+fn note_unread_files(logs: &[DataFile], recovery: Option<&Recovery>, out: &mut Out) {
+    for path in sources::renamed_siblings(&logs[0].path) {
+        out.note(&format!("warning: {}: {RENAMED}", text::path(&path.to_string_lossy())));
+    }
+    for log in logs.iter().filter(|log| !log.is_renamed() && sources::is_foreign(log)) {
+        out.note(&format!("warning: {}: not a transaction log, or compressed or encrypted", log.shown()));
+    }
+    let snapshots = recovery.iter().flat_map(|recovery| &recovery.unreadable);
+    for (snapshot, what) in snapshots.filter(|(snapshot, _)| !snapshot.is_renamed()) {
+        snapshot_file::report_unreadable(snapshot, what, out);
+    }
 }
 
-/// Describes what a server would do about damage after the zxid `last`. A server reads only the logs after its newest
-/// snapshot.
-fn consequence(all: &[DataFile], snapshots: &[Zxid], last: Zxid, out: &mut Out) -> Result<String> {
-    if let Some(base) = snapshots.last().copied().filter(|base| *base > last) {
-        let from = all.partition_point(|log| log.zxid <= Some(base.next())).saturating_sub(1);
-        let checked = check_logs(&all[from..], base, &[], None, out)?;
-        if !matches!(checked.finding, Finding::Damaged { .. }) {
-            return Ok(format!(
-                "would start from snapshot {base}, which is newer than the damage, and lose no data; the damage \
-                 affects only the history and recovery from older snapshots"
-            ));
+/// Implements [`super::last_recoverable_zxid`].
+pub(super) fn newest(data_dir: &Path, log_dir: &Path) -> Result<(Zxid, Option<String>)> {
+    let found = recover(&sources::snapshots_in(data_dir)?, &sources::logs_in(log_dir)?, false, &mut Out::new())?;
+    Ok((found.last, found.damage))
+}
+
+/// Reads what a server reads: the newest readable snapshot, and the logs after it. If the logs are known to be `sound`,
+/// they are read again only to see whether they make up for an unreadable snapshot.
+fn recover(snapshots: &[DataFile], logs: &[DataFile], sound: bool, out: &mut Out) -> Result<Recovery> {
+    let mut found = Recovery { base: None, unreadable: Vec::new(), last: Zxid::ZERO, damage: None };
+    for snapshot in snapshots.iter().rev() {
+        match snapshot_file::load(snapshot, &mut NullSink, out) {
+            Ok(Ok(_)) => {
+                found.base = snapshot.zxid;
+                break;
+            }
+            Ok(Err(what)) | Err(what) => found.unreadable.push((snapshot.clone(), what)),
         }
     }
-    Ok(format!(
-        "an ensemble member would start, and would not count towards a quorum until it has synced from the leader; \
-         a standalone server would refuse to start: restore a backup, or accept the loss of everything after \
+    found.last = found.base.unwrap_or(Zxid::ZERO);
+    if found.base.is_none() && !snapshots.is_empty() {
+        found.damage = Some("no snapshot can be read".to_owned());
+    } else if !sound || !found.unreadable.is_empty() {
+        let beside = snapshots.last().or(logs.last()).filter(|_| !logs.is_empty());
+        let watermark = beside.map_or(Ok(None), |file| sources::watermark(&file.path))?;
+        let unreadable: Vec<Zxid> = found.unreadable.iter().filter_map(|(snapshot, _)| snapshot.zxid).collect();
+        let start = Start { base: found.last, watermark: watermark.as_deref(), unreadable: &unreadable };
+        let checked = check_logs(&logs[sources::first_after(logs, found.last)..], start, &[], out)?;
+        found.last = checked.last;
+        found.damage = if let Finding::Damaged { what, .. } = checked.finding { Some(what) } else { None };
+    }
+    Ok(found)
+}
+
+/// Describes what a server would do about damage after the zxid `last`. `recovery` is `None` if its snapshots are not
+/// known.
+fn consequence(recovery: Option<&Recovery>, last: Zxid) -> String {
+    if let Some(Recovery { base: Some(base), damage: None, .. }) = recovery {
+        return format!(
+            "would start from snapshot {base}, which is newer than the damage, and lose no data; the damage \
+             affects only the history and recovery from older snapshots"
+        );
+    }
+    let last = recovery.map_or(last, |recovery| recovery.last);
+    let unless = if recovery.is_none() { "unless its dataDir has a snapshot newer than the damage, " } else { "" };
+    format!(
+        "{unless}an ensemble member would start, and would not count towards a quorum until it has synced from the \
+         leader; a standalone server would refuse to start: restore a backup, or accept the loss of everything after \
          {last} (quorate log cut --help)"
-    ))
+    )
 }
 
 /// Returns the zxid of the log's first record, or the zxid in its name if that record is unreadable.
@@ -175,29 +229,32 @@ fn first_zxid(log: &DataFile) -> Result<Zxid> {
     read.map(|()| first).map_err(|e| format!("{}: {e}", log.shown()))
 }
 
-/// Checks the logs after the zxid `base`. A learner that was synced with a snapshot has a valid gap before that
-/// snapshot, so the check restarts there.
-fn check_logs(
-    logs: &[DataFile],
+/// The state from which logs are checked.
+#[derive(Clone, Copy)]
+struct Start<'a> {
+    /// The zxid that the first record must follow.
     base: Zxid,
-    snapshots: &[Zxid],
-    watermark: Option<&[u8]>,
-    out: &mut Out,
-) -> Result<CheckResult> {
-    let (mut from, mut base, mut retries) = (0, base, RETRIES);
+    watermark: Option<&'a [u8]>,
+    /// The zxids of unreadable snapshots, which the logs must cover.
+    unreadable: &'a [Zxid],
+}
+
+/// Checks a sequence of logs. A learner that was synced with one of the `snapshots` has a valid gap before it, so the
+/// check restarts there.
+fn check_logs(logs: &[DataFile], start: Start<'_>, snapshots: &[Zxid], out: &mut Out) -> Result<CheckResult> {
+    let (mut from, mut base, mut retries) = (0, start.base, RETRIES);
     let mut contents: Vec<Content> =
         logs.iter().map(|log| Content { file: log.shown(), ..Content::default() }).collect();
     loop {
         contents[from..]
             .iter_mut()
             .for_each(|content| *content = Content { file: content.file.clone(), ..Content::default() });
-        let mut check = LogCheck::new(base, watermark);
+        let mut check = LogCheck::with_unreadable(base, start.watermark, start.unreadable);
         for (i, log) in logs.iter().enumerate().skip(from) {
             if check.is_over() {
                 break;
             }
-            feed(log, i + 1 == logs.len(), &mut check, &mut contents[i], out)
-                .map_err(|e| format!("{}: {e}", log.shown()))?;
+            feed(log, i + 1 == logs.len(), &mut check, &mut contents[i], out)?;
         }
         let last = check.last();
         let finding = shifted(check.finish(), from);
@@ -240,29 +297,20 @@ fn shifted(finding: Finding, from: usize) -> Finding {
     }
 }
 
-fn feed(
-    log: &DataFile,
-    newest: bool,
-    check: &mut LogCheck,
-    content: &mut Content,
-    out: &mut Out,
-) -> std::io::Result<()> {
-    let mut file = File::open(&log.path)?;
-    let length = file.metadata()?.len();
-    check.begin_file(&log.name(), length, newest);
-    let mut read = 0;
-    loop {
-        let bytes = reader::read_chunk(&mut file)?;
-        let eof = bytes.len() < CHUNK_BYTES;
-        read += bytes.len() as u64;
-        check.feed(bytes, eof, &mut |zxid, _| {
-            content.transactions += 1;
-            content.first.get_or_insert_with(|| zxid.to_string());
-            content.last = Some(zxid.to_string());
-        });
-        if eof || check.is_over() {
-            return Ok(());
+fn feed(log: &DataFile, newest: bool, check: &mut LogCheck, content: &mut Content, out: &mut Out) -> Result<()> {
+    let length = log.path.metadata().map_or(0, |meta| meta.len());
+    reader::check(log, newest, check, &mut |item| {
+        match item {
+            LogItem::Record(record, _) => {
+                content.transactions += 1;
+                content.first.get_or_insert_with(|| record.zxid.to_string());
+                content.last = Some(record.zxid.to_string());
+            }
+            LogItem::Progress(read) => {
+                out.progress(|| format!("{}: {} of {}", log.shown(), text::size(read), text::size(length)));
+            }
+            LogItem::Damage(_) => {}
         }
-        out.progress(|| format!("{}: {} of {}", log.shown(), text::size(read), text::size(length)));
-    }
+        ControlFlow::Continue(())
+    })
 }

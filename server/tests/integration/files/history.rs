@@ -1,5 +1,10 @@
+use std::path::Path;
+use std::time::Duration;
+
 use quorate_core::wire::records::{Acl, op, perm};
 use quorate_core::wire::txn::Txn;
+use quorate_core::{ErrorCode, Zxid};
+use quorate_inspect::{deleted, tail, versions};
 
 use crate::files::fixtures::{ALICE, BOB, DataDir, Log, create, json_lines, quorate, snapshot};
 
@@ -69,4 +74,26 @@ fn history_starts_from_the_snapshot_before_the_logs() {
     assert!(lines[0].contains("version 3") && lines.len() == 2, "{out}");
     let (_, out, _) = quorate(&["history", "/b", "--data", scratch.dir(), "--json"]);
     assert_eq!(json_lines(&out)[0]["exists"], false);
+}
+
+#[test]
+fn failed_multi_changes_nothing_for_any_reader() {
+    let scratch = DataDir::new("failed-multi");
+    let error = || (op::ERROR, Txn::Error(ErrorCode::BadVersion));
+    let set = Txn::SetData { path: "/a".into(), data: Some(b"never"), version: 1 };
+    let log = Log::from(1)
+        .create(ALICE, "/a", b"first", false)
+        .multi(BOB, &[(op::SET_DATA, set), error()])
+        .set(ALICE, "/a", b"second", 1)
+        .multi(BOB, &[(op::DELETE, Txn::Delete { path: "/a".into() }), error()]);
+    scratch.write("log.1", &log.bytes);
+    assert_eq!(changes(&scratch, "/a"), ["0x1 created alice", "0x3 set alice"]);
+
+    let (dir, timeout) = (Path::new(scratch.dir()), Duration::from_secs(60));
+    let values = versions::versions(dir, "/a", Zxid(4), &versions::Limits { count: 9, bytes: 99, timeout }).unwrap();
+    assert_eq!(values.iter().map(|value| &value.data[..]).collect::<Vec<_>>(), [&b"second"[..], b"first"]);
+    assert_eq!(deleted::deleted_children(dir, "/", None, Zxid(4), timeout).unwrap(), (vec![], true));
+    let (limits, mut seen) = (tail::Limits { age: timeout, bytes: 1 << 20, timeout }, Vec::new());
+    tail::Tail::default().poll(dir, Zxid(4), &limits, &mut |header, _| seen.push(header.zxid.0)).unwrap();
+    assert_eq!(seen, [1, 3]);
 }

@@ -156,6 +156,65 @@ fn gap_is_corruption_unless_a_snapshot_covers_it() {
 }
 
 #[test]
+fn compressed_or_renamed_log_is_damage() {
+    let newest = Log::from(10).up_to(19).bytes;
+    let mut packed = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::default());
+    packed.write_all(&newest).unwrap();
+    let packed = packed.finish().unwrap();
+    for (name, bytes) in [("log.a", &packed), ("log.a.gz", &packed), ("log.a.bak", &newest)] {
+        let scratch = DataDir::new("foreign");
+        scratch.write("log.1", &Log::from(1).up_to(9).bytes);
+        scratch.write("snapshot.9", &snapshot(9, &[]));
+        let file = scratch.write(name, bytes);
+        let (code, report) = verdict(scratch.dir());
+        assert_eq!((code, &report["verdict"], &report["file"]), (1, &"damaged".into(), &file.clone().into()));
+        assert!(report["server"].as_str().unwrap().contains("a standalone server would refuse to start"), "{report}");
+        assert_eq!(quorate(&["snapshot", scratch.dir()]).0, 1, "{name}");
+        // A file that is named is judged by its content.
+        let expected = i32::from(*bytes == packed);
+        assert_eq!((verdict(&file).0, quorate(&["log", &file]).0), (expected, expected), "{name}");
+    }
+}
+
+#[test]
+fn copy_next_to_its_original_is_only_reported() {
+    let scratch = DataDir::new("copy");
+    scratch.write("log.1", &Log::from(1).up_to(9).bytes);
+    scratch.write("log.1.gz", b"\x1f\x8b");
+    let (code, _, err) = quorate(&["log", scratch.dir(), "--verify"]);
+    assert!(code == 0 && err.contains("log.1.gz: the name has an unknown suffix"), "{code} {err}");
+}
+
+#[test]
+fn unreadable_snapshot_is_damage_unless_the_log_covers_it() {
+    for name in ["snapshot.c", "snapshot.c.xz"] {
+        let scratch = DataDir::new("snapshot");
+        scratch.write("snapshot.0", &snapshot(0, &[]));
+        scratch.write(name, b"ZKSN");
+        for (last, expected) in [(9, 1), (12, 0)] {
+            scratch.write("log.1", &Log::from(1).up_to(last).bytes);
+            let (code, out, err) = quorate(&["log", scratch.dir(), "--verify"]);
+            assert!(code == expected && err.contains(name), "{code} {out} {err}");
+        }
+    }
+}
+
+/// The stray log is of another ensemble, with zxids far beyond every snapshot's.
+#[test]
+fn prediction_starts_from_the_snapshot_that_a_server_loads() {
+    let scratch = DataDir::new("stray");
+    scratch.write("log.1", &Log::from(1).up_to(5).bytes);
+    scratch.write("log.3", &Log::from(0x3_0000_0001).up_to(0x3_0000_0004).bytes);
+    scratch.write("log.6", &Log::from(6).up_to(12).bytes);
+    scratch.write("snapshot.7", &snapshot(7, &[]));
+    scratch.write("snapshot.c", b"ZKSN");
+    let server = || verdict(scratch.dir()).1["server"].as_str().unwrap().to_owned();
+    assert!(server().starts_with("would start from snapshot 0x7"), "{}", server());
+    scratch.write("snapshot.7", b"ZKSN");
+    assert!(server().contains("a standalone server would refuse to start"), "{}", server());
+}
+
+#[test]
 fn format_1_samples_are_intact() {
     for name in ["alone", "member"] {
         let dir = format!("{}/tests/data/format-1/{name}", env!("CARGO_MANIFEST_DIR"));
