@@ -47,8 +47,11 @@ for module in (
     "failover",
     "products",
     "apache",
+    "parity",
 ):
     importlib.import_module(f".{module}", __package__)
+
+parity_report = importlib.import_module(".parity.report", __package__)
 
 LOG_LINES_SHOWN = 30
 LOG_LINE_WIDTH = 240
@@ -76,6 +79,7 @@ def main() -> int:
         command=arguments.command or default_command(target, arguments.server),
         rounds=arguments.rounds or (3 if arguments.ci else 10),
         clients=arguments.clients,
+        reuse=arguments.reuse,
     )
     # kazoo logs what the tests provoke on purpose.
     logging.basicConfig(level=logging.CRITICAL)
@@ -92,7 +96,10 @@ def main() -> int:
         print(f"{verdict:>7}  {test.name}  ({time.monotonic() - started:.1f} s)\n", flush=True)
         return verdict == "passed"
 
+    parity_report.begin(selected)
     failed = lanes.failures(selected, passes, arguments.jobs)
+    if options.kinds != ["java"]:
+        parity_report.finish(selected)
     if failed:
         print(f"failed: {' '.join(failed)}\nTheir servers' directories: {relative(root)}")
     print(f"{time.monotonic() - began:.0f} s in all, servers: {arguments.server}")
@@ -122,7 +129,15 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--rounds", type=int, help="rounds of kill9")
     parser.add_argument("--clients", type=int, default=32, help="writing clients of kill9")
     parser.add_argument("--keep", action="store_true", help="keep the servers' directories of passed tests too")
+    parser.add_argument(
+        "--reuse",
+        type=Path,
+        metavar="DIRECTORY",
+        help="parity: take ZooKeeper's results for unchanged conditions from here (target/clients-parity/zookeeper)",
+    )
     arguments = parser.parse_args()
+    if arguments.reuse and not arguments.reuse.is_dir():
+        parser.error(f"--reuse: {arguments.reuse} is not a directory; a run of parity without --reuse creates it")
     unknown = set(arguments.server.split(",")) - {"quorate", "java"}
     if unknown:
         parser.error(f"--server: unknown kind {', '.join(sorted(unknown))}")

@@ -74,6 +74,8 @@ class Options:
     command: str
     rounds: int
     clients: int
+    # The directory with the results of ZooKeeper that the parity suite may reuse.
+    reuse: Path | None = None
 
 
 class Context:

@@ -1,0 +1,130 @@
+"""Runs a condition on both kinds of server, and decides whether Quorate was worse."""
+
+from __future__ import annotations
+
+import ast
+import asyncio
+import contextlib
+import dataclasses
+import hashlib
+import inspect
+import json
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from ..harness import Context, check, test
+from ..maven import zookeeper_classpath
+from ..products.packages import INSTALL_LIMIT_S, debian
+from ..subject import PROGRAMS
+from .network import private_network
+from .observed import Observed
+from .rig import Rig, Setup
+from .tools import DRIVERS, WORK, drivers
+
+Body = Callable[[Rig], Awaitable[None]]
+
+COUNTS = ("errors", "disconnects", "lost_sessions", "lost_events", "client_crashes", "server_crashes")
+# The modules that decide what ZooKeeper's clients see, apart from the condition itself.
+APPARATUS = ("client", "libraries", "member", "network", "observed", "rig", "tools")
+SAVED = WORK / "zookeeper"
+ROWS = WORK / "rows"
+RUN_LIMIT_S = 400
+
+
+@dataclass(frozen=True)
+class Known:
+    """A known way in which Quorate is worse. The counts that it names are reported, and do not fail the test."""
+
+    reason: str
+    counts: tuple[str, ...]
+
+
+def fingerprint(body: Body, setup: Setup) -> str:
+    """Returns a hash of the code that a result depends on. Comments and the module's other conditions are left out."""
+    programs = sorted([*DRIVERS.glob("*.*"), *DRIVERS.glob("*/*.*"), *PROGRAMS.glob("client.*")])
+    jars = [Path(jar).name for jar in zookeeper_classpath().split(":")]
+    parts = [repr(setup), *jars, *(path.read_text(errors="replace") for path in programs)]
+    parts += [ast.unparse(ast.parse(Path(__file__).with_name(f"{name}.py").read_text())) for name in APPARATUS]
+    for node in ast.parse(inspect.getsource(inspect.getmodule(body))).body:
+        if not (isinstance(node, ast.AsyncFunctionDef) and node.decorator_list):
+            parts.append(ast.unparse(node))
+        elif node.name == body.__name__:
+            parts += map(ast.unparse, node.body)
+    return hashlib.sha256("\0".join(parts).encode()).hexdigest()
+
+
+def observe(context: Context, kind: str, body: Body, setup: Setup) -> Observed:
+    """Runs the condition on three new servers."""
+    if setup.lossy:
+        debian(context, {"iproute2": "ip", "nftables": "nft"})
+    rig = Rig(context, kind, setup, drivers(context) if setup.libraries else {})
+    with private_network() if setup.lossy else contextlib.nullcontext():
+        return asyncio.run(asyncio.wait_for(rig.run(body), RUN_LIMIT_S))
+
+
+def reference(context: Context, body: Body, setup: Setup) -> tuple[Observed, bool]:
+    """Returns ZooKeeper's outcome, and whether it is that of an earlier run."""
+    file, code = f"{context.name}.json", fingerprint(body, setup)
+    if context.options.reuse and (context.options.reuse / file).exists():
+        saved = json.loads((context.options.reuse / file).read_text())
+        if saved["fingerprint"] == code:
+            return Observed(**saved["observed"]), True
+        context.say("the condition has changed since ZooKeeper's result was saved")
+    observed = observe(context, "java", body, setup)
+    (SAVED / file).write_text(json.dumps({"fingerprint": code, "observed": dataclasses.asdict(observed)}))
+    return observed, False
+
+
+def worse_counts(quorate: Observed, zookeeper: Observed, *, exhausts_memory: bool) -> list[str]:
+    """Returns the counts in which Quorate was worse. ZooKeeper's crash never excuses one of Quorate."""
+    allowed = {count: getattr(zookeeper, count) for count in COUNTS} | {"server_crashes": 0}
+    if exhausts_memory and zookeeper.server_crashes:
+        # Refusing a write is better than exiting.
+        del allowed["errors"]
+    return [count for count, most in allowed.items() if getattr(quorate, count) > most]
+
+
+def as_json(observed: Observed) -> dict[str, Any]:
+    return {"errors": observed.errors, **dataclasses.asdict(observed)}
+
+
+def describe(observed: Observed) -> str:
+    counts = [f"{count.replace('_', ' ')}: {n}" for count in COUNTS if (n := getattr(observed, count))]
+    causes = [f"{n} x {cause}" for cause, n in observed.failures.items()]
+    return "; ".join([*counts, *causes, f"longest pause {observed.pause_s} s", *observed.evidence])
+
+
+def condition(*, known: Known | None = None, exhausts_memory: bool = False, **needs: Any) -> Callable[[Body], Body]:
+    """Registers a condition under its function's name. `needs` are the fields of `Setup`."""
+    setup = Setup(**needs)
+
+    def register(body: Body) -> Body:
+        def compare(context: Context) -> None:
+            for directory in (SAVED, ROWS):
+                directory.mkdir(parents=True, exist_ok=True)
+            zookeeper, reused = reference(context, body, setup)
+            context.say(f"ZooKeeper{' (saved)' if reused else ''}: {describe(zookeeper)}")
+            if context.options.kinds == ["java"]:
+                return
+            quorate = observe(context, "quorate", body, setup)
+            context.say(f"Quorate: {describe(quorate)}")
+            worse = worse_counts(quorate, zookeeper, exhausts_memory=exhausts_memory)
+            unexcused = [count for count in worse if not known or count not in known.counts]
+            row = {
+                "verdict": "worse" if unexcused else "known exception" if worse else "not worse",
+                "worse_in": worse,
+                "exception": known.reason if known and worse != unexcused else None,
+                "zookeeper_reused": reused,
+                "quorate": as_json(quorate),
+                "zookeeper": as_json(zookeeper),
+            }
+            (ROWS / f"{context.name}.json").write_text(json.dumps(row))
+            check(not unexcused, f"Quorate was worse than ZooKeeper in: {', '.join(unexcused)}")
+
+        compare.__doc__ = body.__doc__
+        test(f"parity.{body.__name__.replace('_', '-')}", INSTALL_LIMIT_S, on_request=True)(compare)
+        return body
+
+    return register
