@@ -15,6 +15,9 @@ from ..reconfig.stage import SUPER, digest
 from .runbook import ROOT, Writer, blocks, execute, run, settled
 
 RELEASE = "86d3871"
+LATEST_RELEASE = "e6cf843c"
+# The environment variables that may name a ready binary of each release.
+RELEASE_VARIABLES = {RELEASE: "QUORATE_RELEASED", LATEST_RELEASE: "QUORATE_LATEST_RELEASE"}
 EXAMPLE_ADDRESS = re.compile(r"10\.0\.0\.(\d+):2888:3888;2181")
 
 
@@ -229,26 +232,26 @@ def lose_majority(context: Context) -> None:
     writer.verify(site[1:])
 
 
-def released_binary(context: Context) -> Path:
-    """The binary that QUORATE_RELEASED names, or else a build of the release from the git history."""
-    if named := os.environ.get("QUORATE_RELEASED"):
+def released_binary(context: Context, release: str = RELEASE) -> Path:
+    """The binary that the release's environment variable names, or else a build from the git history."""
+    if named := os.environ.get(RELEASE_VARIABLES[release]):
         return Path(named).resolve()
-    directory = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve() / f"release-{RELEASE}"
+    directory = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve() / f"release-{release}"
     built = directory / "target/debug/quorate"
     if not built.exists():
-        context.say(f"building {RELEASE} in {directory}")
+        context.say(f"building {release} in {directory}")
         directory.mkdir(parents=True, exist_ok=True)
-        sources = subprocess.run(["git", "archive", RELEASE], cwd=ROOT, stdout=subprocess.PIPE, check=True).stdout
+        sources = subprocess.run(["git", "archive", release], cwd=ROOT, stdout=subprocess.PIPE, check=True).stdout
         subprocess.run(["tar", "-x"], cwd=directory, input=sources, check=True)
         build = ["cargo", "build", "--locked", "--quiet", "-p", "quorate", "--target-dir", "target"]
         subprocess.run(build, cwd=directory, check=True)
     return built
 
 
-@test("manual.upgrade", limit_s=CARGO_LIMIT_S, ci=False)
-def rolling_upgrade(context: Context) -> None:
-    """The last release is upgraded to this build, rolled back and upgraded again, without losing the session."""
-    site, released = hosts(context, 3), released_binary(context)
+def upgrade_and_roll_back(context: Context, release: str) -> None:
+    """Follows "Rolling upgrade" three times under a writing client, which must lose no write and keep its session."""
+    site, released = hosts(context, 3), released_binary(context, release)
+    check(released.resolve() != binary(context).resolve(), f"the binary under test is that of {release}")
     for host in site:
         host.binary = host.packages["./quorate_OLD.deb"] = released
     start(site, "snapCount=50\n" + lines(3))
@@ -262,3 +265,15 @@ def rolling_upgrade(context: Context) -> None:
             equal(Path(f"/proc/{host.process.pid}/exe").resolve(), expected.resolve(), f"the binary of {host}")
             settled(writer, site)
     check(writer.client.retry(writer.client.exists, "/session"), "the writer's session has expired")
+
+
+@test("manual.upgrade", limit_s=CARGO_LIMIT_S, ci=False)
+def rolling_upgrade(context: Context) -> None:
+    """Release 86d3871 is upgraded to this build, rolled back and upgraded again, without losing the session."""
+    upgrade_and_roll_back(context, RELEASE)
+
+
+@test("manual.upgrade-latest", limit_s=CARGO_LIMIT_S, ci=False)
+def rolling_upgrade_from_latest(context: Context) -> None:
+    """Release e6cf843c is upgraded to this build, rolled back and upgraded again, without losing the session."""
+    upgrade_and_roll_back(context, LATEST_RELEASE)
