@@ -126,12 +126,12 @@ async def slow_writers(rig: Rig) -> None:
 
 @condition()
 async def stalled_readers(rig: Rig) -> None:
-    """The link of 60 clients stalls for 5 s while each receives 900 kB."""
+    """The link of 30 clients stalls for 5 s while each receives three values of 900 kB."""
     await rig.fill(["/large"], 900_000)
     link = rig.link()
-    readers = await rig.clients(60, rig.leader, link=link)
-    link.bytes_per_s = 500_000
-    reads = asyncio.gather(*(reader.get("/large") for reader in readers))
+    readers = await rig.clients(30, rig.leader, link=link)
+    link.bytes_per_s = 1e6
+    reads = asyncio.gather(*(reader.get("/large") for reader in readers * 3))
     await asyncio.sleep(0.5)
     held = await link.stall(5)
     await reads
