@@ -1,7 +1,7 @@
 //! The interface between a driver and the state machine that it runs: a [`Peer`], or a script that tests the driver.
 
 use crate::event::{Input, Outbox};
-use crate::ids::{Millis, Now};
+use crate::ids::{LinkId, Millis, Now};
 use crate::peer::Peer;
 
 /// A state machine that turns inputs into actions. Drivers depend only on this trait, so tests can replace the server
@@ -17,6 +17,12 @@ pub trait Machine {
     }
     /// Returns the time at which [`Machine::step`] next needs an [`Input::Tick`], in ms on the monotonic clock.
     fn next_deadline(&self) -> Option<Millis>;
+    /// Returns the most bytes that the driver should read from a link at once, which is at least 1. A driver that
+    /// reads more only makes the state machine use more memory.
+    fn read_limit(&self, link: LinkId) -> usize {
+        let _ = link;
+        usize::MAX
+    }
 }
 
 impl Machine for Peer {
@@ -31,5 +37,8 @@ impl Machine for Peer {
     }
     fn next_deadline(&self) -> Option<Millis> {
         Self::next_deadline(self)
+    }
+    fn read_limit(&self, link: LinkId) -> usize {
+        self.front().read_limit(link)
     }
 }

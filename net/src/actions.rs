@@ -12,7 +12,7 @@ use quorate_core::ids::{LinkId, Millis, Now};
 use socket2::SockRef;
 use tracing::{debug, info, warn};
 
-use crate::driver::{DeferredInput, Driver, Io};
+use crate::driver::{DeferredInput, Driver, Io, LAST_REPLIES_MS};
 use crate::link::{Phase, Target, Transport};
 use crate::listeners::{bind_error_message, wildcard_addresses};
 use crate::machine::{ExitReason, Host, Machine};
@@ -647,7 +647,13 @@ impl Io {
                 self.try_next(id, slot);
             }
             Phase::Closing => self.on_linger_timeout(id, slot, now),
-            Phase::Lingering => self.links.remove(slot),
+            Phase::Lingering => match &mut link.stalled_ms {
+                Some(ms) if *ms + self.settings.limits.linger_ms < LAST_REPLIES_MS => {
+                    *ms += self.settings.limits.linger_ms.max(1);
+                    self.linger(slot, now);
+                }
+                _ => self.links.remove(slot),
+            },
             Phase::Resolving | Phase::Open => {}
         }
         false

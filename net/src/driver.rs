@@ -43,8 +43,12 @@ const LINKS_PER_CLOCK_CHECK: usize = 8;
 const SMALL_QUEUE_BYTES: usize = 64 << 10;
 /// The maximum number of readiness events handled in one loop iteration.
 const MAX_EVENTS_PER_TURN: usize = 1024;
-/// How long send queues may drain after the state machine halts, in ms.
+/// How long the send queues for other servers may drain after the state machine halts, in ms.
 const DRAIN_TIMEOUT_MS: Millis = 500;
+/// How long a client may take to read its last replies and close its end after an orderly close or a halt, in ms.
+pub(crate) const LAST_REPLIES_MS: Millis = 2000;
+/// The minimum interval between two retries of the writes to clients whose sockets were full, in ms.
+const WRITE_RETRY_MS: Millis = 250;
 /// How long to wait for the disk lanes after the event loop exits.
 const LANES_STOP_TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -95,6 +99,7 @@ pub(crate) struct Io {
     /// The earliest time for the next tick. It keeps the loop from spinning if the state machine's deadline stays in
     /// the past.
     next_tick: Millis,
+    next_write_retry: Millis,
 }
 
 /// The event loop that connects one state machine to real sockets and disks. It runs on the thread that calls
@@ -164,6 +169,7 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
             completions: Vec::new(),
             shutdown_at: None,
             next_tick: 0,
+            next_write_retry: 0,
         };
         Ok(Self { machine: make(io.clock.now())?, host, out: Outbox::new(), io })
     }
@@ -210,6 +216,7 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
             self.on_woken();
         }
         self.run_timers();
+        self.retry_client_writes();
         self.accept();
         self.read();
         self.tick();
@@ -367,9 +374,11 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
     }
 
     fn read_link(&mut self, slot: usize, buffer: &mut [u8]) {
-        if self.io.handshakes.capacity() == 0 && self.io.links.at(slot).is_some_and(|link| link.is_handshaking()) {
+        let Some(link) = self.io.links.at(slot) else { return };
+        let limit = self.machine.read_limit(link.id);
+        if self.io.handshakes.capacity() == 0 && link.is_handshaking() {
             self.io.links.hold(slot);
-        } else if let Some((link, result)) = self.io.links.read(slot, buffer) {
+        } else if let Some((link, result)) = self.io.links.read(slot, buffer, limit) {
             self.on_read(slot, link, result, buffer);
         }
     }
@@ -422,6 +431,14 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
         if self.io.shutdown_at.is_some_and(|at| at <= now) && self.io.ended.is_none() {
             warn!("shutdown timed out; exiting without completing it");
             self.io.ended = Some(ExitReason::ShutdownTimeout);
+        }
+    }
+
+    fn retry_client_writes(&mut self) {
+        let now = self.io.clock.now().mono_ms;
+        if now >= self.io.next_write_retry {
+            self.io.next_write_retry = now + WRITE_RETRY_MS;
+            self.io.links.retry_client_writes();
         }
     }
 
@@ -496,12 +513,16 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
     /// Flushes the send queues for a limited time after a halt. Input from clients is discarded until they close their
     /// end, because exiting with unread input resets the connection, which can destroy the last replies.
     fn drain(&mut self, events: &mut Events) {
-        let until = self.io.clock.now().mono_ms + DRAIN_TIMEOUT_MS;
+        let start = self.io.clock.now().mono_ms;
+        // Whoever connects meanwhile is refused at once, and can try another server.
+        (0..PortKey::COUNT).for_each(|key| self.io.listeners.close(PortKey(key)));
         self.io.lanes.submit();
         self.flush();
         loop {
             let has_input = self.discard_input();
-            let is_done = !self.io.links.any_queued() && !self.io.links.any_lingering_client();
+            let has_clients = self.io.links.any_lingering_client();
+            let until = start + if has_clients { LAST_REPLIES_MS } else { DRAIN_TIMEOUT_MS };
+            let is_done = !has_clients && !self.io.links.any_queued();
             if is_done || self.io.clock.now().mono_ms >= until {
                 return;
             }

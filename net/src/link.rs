@@ -211,8 +211,8 @@ impl Link {
         }
     }
 
-    /// Reads from the link once. Sets `ready` if more data may be available.
-    pub(crate) fn read(&mut self, buffer: &mut [u8]) -> ReadOutcome {
+    /// Reads from the socket once, at most `limit` bytes. Sets `ready` if more data may be available.
+    pub(crate) fn read(&mut self, buffer: &mut [u8], limit: usize) -> ReadOutcome {
         if let Transport::Tls(session) = &mut self.transport
             && let Some(failure) = session.failure.take()
         {
@@ -233,8 +233,8 @@ impl Link {
             // A paused link is not read, so a write failure must be reported here.
             Phase::Open if self.paused && self.broken => self.fail(),
             Phase::Open if self.paused => ReadOutcome::Nothing,
-            Phase::Open | Phase::Securing => self.read_open(buffer),
-            Phase::Closing | Phase::Lingering => match self.receive(buffer) {
+            Phase::Open | Phase::Securing => self.read_open(buffer, limit),
+            Phase::Closing | Phase::Lingering => match self.receive(buffer, limit) {
                 Ok(Some(0)) => self.on_eof(),
                 Ok(_) => ReadOutcome::Nothing,
                 Err(_) => self.fail(),
@@ -244,12 +244,13 @@ impl Link {
     }
 
     /// Reads from the socket once. Returns `Some(0)` at EOF, and `None` if no data is available yet.
-    fn receive(&mut self, buffer: &mut [u8]) -> io::Result<Option<usize>> {
+    fn receive(&mut self, buffer: &mut [u8], limit: usize) -> io::Result<Option<usize>> {
         let Some(stream) = &mut self.stream else { return Ok(None) };
-        match stream.read(buffer) {
+        let len = buffer.len().min(limit.max(1));
+        match stream.read(&mut buffer[..len]) {
             Ok(n) => {
                 // After a short read the socket is empty, and the poller will report new data.
-                self.ready = n > 0 && (n == buffer.len() || self.peer_closing);
+                self.ready = n > 0 && (n == len || self.peer_closing);
                 self.has_received |= n > 0;
                 Ok(Some(n))
             }
@@ -262,7 +263,7 @@ impl Link {
         }
     }
 
-    fn read_open(&mut self, buffer: &mut [u8]) -> ReadOutcome {
+    fn read_open(&mut self, buffer: &mut [u8], limit: usize) -> ReadOutcome {
         if let Transport::Unknown(credentials) = &self.transport {
             let mut first = [0];
             // Only peek, so that TLS data stays in the socket buffer until a handshake thread has capacity.
@@ -287,7 +288,7 @@ impl Link {
             }
         }
         if let Transport::Plain = self.transport {
-            return match self.receive(buffer) {
+            return match self.receive(buffer, limit) {
                 Ok(None) => ReadOutcome::Nothing,
                 Ok(Some(0)) => self.on_eof(),
                 Ok(Some(n)) if self.is_open() => ReadOutcome::Bytes(n),
@@ -302,7 +303,7 @@ impl Link {
         // TLS records are read into the upper half of the buffer and decrypted into the lower half.
         let (plain, raw) = buffer.split_at_mut(buffer.len() / 2);
         let kept = session.restore_partial(raw);
-        match self.receive(&mut raw[kept..]) {
+        match self.receive(&mut raw[kept..], limit) {
             Ok(None) => ReadOutcome::Nothing,
             Ok(Some(0)) => self.on_eof(),
             Ok(Some(n)) if self.is_open() => self.decrypt(raw, kept + n, plain),

@@ -175,9 +175,10 @@ impl Links {
         self.slots.iter().flatten().any(Link::has_queued)
     }
 
-    /// Returns whether a client has yet to close a connection that this server has closed.
+    /// Returns whether a client has yet to read its output, or to close a connection that this server has closed.
     pub(crate) fn any_lingering_client(&self) -> bool {
-        self.slots.iter().flatten().any(|link| link.port == Port::Client && matches!(link.phase, Phase::Lingering))
+        let lingers = |link: &Link| matches!(link.phase, Phase::Lingering) || link.has_queued();
+        self.slots.iter().flatten().any(|link| link.port == Port::Client && lingers(link))
     }
 
     // ----- reading and writing -----------------------------------------------------------------------------------
@@ -197,6 +198,17 @@ impl Links {
         {
             link.dirty = true;
             self.dirty.push(slot);
+        }
+    }
+
+    /// Tries to write again to the clients whose sockets were full. The poller reports a socket as writable only when
+    /// much of its buffer is free, so a client that reads slowly would otherwise seem to have stalled.
+    pub(crate) fn retry_client_writes(&mut self) {
+        for slot in 0..self.slots.len() {
+            if let Some(link) = self.at(slot).filter(|link| link.port == Port::Client && link.is_open()) {
+                link.on_writable();
+                self.mark_dirty(slot);
+            }
         }
     }
 
@@ -262,13 +274,13 @@ impl Links {
         Some((slot, result))
     }
 
-    /// Reads once from a link that was taken from the ready list.
-    pub(crate) fn read(&mut self, slot: usize, buffer: &mut [u8]) -> Option<(LinkId, ReadOutcome)> {
+    /// Reads at most `limit` bytes from the socket of a link that was taken from the ready list.
+    pub(crate) fn read(&mut self, slot: usize, buffer: &mut [u8], limit: usize) -> Option<(LinkId, ReadOutcome)> {
         let link = self.slots[slot].as_mut()?;
         if !mem::take(&mut link.ready) {
             return None;
         }
-        let result = link.read(buffer);
+        let result = link.read(buffer, limit);
         let id = link.id;
         if link.ready {
             self.ready.push(slot);

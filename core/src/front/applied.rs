@@ -7,7 +7,7 @@ use crate::error::{CloseReason, ErrorCode};
 use crate::front::audit;
 use crate::front::conn::{HeaderZxid, RequestState, Stage};
 use crate::front::rules::has_moved;
-use crate::front::{EVENT_BACKLOG_FACTOR, Front, FrontCtx, TOTAL_EVENT_BACKLOG_FACTOR};
+use crate::front::{Front, FrontCtx};
 use crate::ids::Zxid;
 use crate::mutant::Planted;
 use crate::request::finish::AppliedWrite;
@@ -37,40 +37,32 @@ impl Front {
     }
 
     fn notify(&mut self, zxid: Zxid, changes: &[NodeChange], ctx: &mut FrontCtx<'_>) {
+        self.events.begin_transaction();
+        let (mut fired, mut frame) = (core::mem::take(&mut self.fired), core::mem::take(&mut self.event_frame));
         for change in changes {
-            let mut fired = core::mem::take(&mut self.fired);
             ctx.watches.fire(change, &mut fired);
+            if fired.is_empty() {
+                continue;
+            }
             self.stats.record_fired(&fired);
-            for (link, kind) in fired.drain(..) {
+            frame.clear();
+            encode_event(change.kind, &change.path, zxid, &mut frame);
+            let mut stored = None;
+            for (link, _) in fired.drain(..) {
                 let Some(slot) = self.slot(link) else { continue };
                 if !self.conns[slot].may_be_notified_of(change, ctx.tree, ctx.cfg) {
                     continue;
                 }
-                let bytes = self.conns[slot].send(ctx.out, |out| encode_event(kind, &change.path, zxid, out));
-                self.count_sent(slot, bytes, 1);
-                self.stats.event_bytes += bytes as u64;
-                self.conns[slot].events += bytes;
-                self.events += bytes;
-                if let Some(slot) = self.slow_connection_to_close(slot, ctx.cfg.limits.client_output_bytes) {
-                    self.drop_conn(slot, CloseReason::TooSlow, ctx);
-                } else if let Some(slot) = self.overflowing_connection() {
+                self.send_event(slot, (change.kind, &frame), &mut stored, ctx);
+                if let Some(slot) = self.overflowing_connection() {
                     self.evict_reader(slot, ctx);
                 }
             }
-            self.fired = fired;
+            if let Some(run) = stored {
+                self.events.release(run);
+            }
         }
-    }
-
-    /// Returns the connection to close, if the event just sent on `slot` has pushed the backlog of events over the
-    /// limit for one connection or for all connections together.
-    fn slow_connection_to_close(&self, slot: usize, bound: usize) -> Option<usize> {
-        if self.conns[slot].events > bound.saturating_mul(EVENT_BACKLOG_FACTOR) {
-            return Some(slot);
-        }
-        if self.events <= bound.saturating_mul(TOTAL_EVENT_BACKLOG_FACTOR) {
-            return None;
-        }
-        self.conns.iter().max_by_key(|(_, conn)| conn.events).map(|(slowest, _)| slowest)
+        (self.fired, self.event_frame) = (fired, frame);
     }
 
     fn finish(&mut self, header: &TxnHeader, txn: &Txn<'_>, result: &OpResult, ctx: &mut FrontCtx<'_>) {

@@ -4,6 +4,9 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
+/// The capacity in bytes that a queue may keep beyond its needs.
+const SPARE_BYTES: usize = 16 << 10;
+
 /// A byte queue with contiguous contents. It moves each byte a bounded number of times and reuses its allocation.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct ByteQueue {
@@ -24,6 +27,10 @@ impl ByteQueue {
     pub(super) fn push(&mut self, bytes: &[u8]) {
         self.buf.extend_from_slice(bytes);
     }
+    /// Allocates room for exactly `n` more bytes.
+    pub(super) fn reserve(&mut self, n: usize) {
+        self.buf.reserve_exact(n);
+    }
     /// Removes the first `n` bytes from the queue.
     pub(super) fn consume(&mut self, n: usize) {
         assert!(n <= self.len(), "cannot consume more bytes than the queue holds");
@@ -31,13 +38,16 @@ impl ByteQueue {
         if self.start == self.buf.len() {
             self.buf.clear();
             self.start = 0;
-            if self.buf.capacity() > 64 << 10 {
+            if self.buf.capacity() > SPARE_BYTES {
                 self.buf = Vec::new();
             }
         } else if self.start > self.buf.len() / 2 {
             // This moves no more bytes than were consumed since the last compaction.
             self.buf.drain(..self.start);
             self.start = 0;
+            if self.buf.capacity() > SPARE_BYTES.max(4 * self.buf.len()) {
+                self.buf.shrink_to_fit();
+            }
         }
     }
 }

@@ -11,13 +11,14 @@ use serde::{Deserialize, Serialize};
 use crate::error::{CloseReason, ErrorCode};
 use crate::event::Outbox;
 use crate::front::activity::Meter;
+use crate::front::admission::NextRequest;
 use crate::front::audit::UnauditedWrite;
 use crate::front::bytequeue::ByteQueue;
 use crate::front::hold::Submission;
 use crate::front::keeper::Dialect;
-use crate::front::rates::Reservation;
 use crate::front::sasl::SaslState;
-use crate::front::sink::Sink;
+use crate::front::spool::{Sink, Spool};
+use crate::front::stalls::Progress;
 use crate::front::view::Latency;
 use crate::front::xids::Xids;
 use crate::ids::{LinkId, Millis, SessionId, Zxid};
@@ -42,33 +43,6 @@ pub(super) enum Stage {
     Live,
     /// The connection is closing: pending requests are still answered, but further input is ignored.
     Closing,
-}
-
-/// What a connection's next request waits for before it is parsed.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub(super) enum Wait {
-    /// The connection has used up its turn.
-    Turn,
-    /// A rate limit delays the request.
-    Rate,
-    /// There is no memory for the reply.
-    Room,
-    /// The request is an expensive read, and earlier requests have not been answered.
-    Replies,
-    /// The request is a multi, and too many are in flight.
-    Multis,
-}
-
-impl Wait {
-    pub(super) const fn name(self) -> &'static str {
-        match self {
-            Self::Turn => "turn",
-            Self::Rate => "rate limit",
-            Self::Room => "reply buffer",
-            Self::Replies => "earlier requests",
-            Self::Multis => "other multis",
-        }
-    }
 }
 
 /// A request whose reply has not been sent yet.
@@ -168,40 +142,33 @@ pub(super) struct Conn {
     pub(super) last_move: Zxid,
     /// When the last reply was sent, in ms of the monotonic clock.
     pub(super) replied_at: Millis,
-    /// The output that waits for the end of a leader change. It is `Some` exactly while the connection is held.
-    pub(super) withheld: Option<Vec<u8>>,
-    /// The number of output bytes that the driver has not yet reported as written.
+    pub(super) spool: Spool,
+    /// The bytes of output that the driver has not yet reported as written, and of the replies in the spool.
     pub(super) undrained: usize,
-    /// An upper bound on how many of the unwritten output bytes are watch events.
-    pub(super) events: usize,
     /// Whether the driver was told to stop reading from this connection.
     pub(super) paused: bool,
-    /// Whether the connection is in the queue of those waiting for the in-flight load to drop.
-    pub(super) throttled: bool,
-    /// Whether the connection is scheduled to have its session kept alive while reading is paused.
-    pub(super) has_keep_alive: bool,
-    /// When the next request began waiting in the request throttler, in ms of the monotonic clock.
-    pub(super) throttled_since: Option<Millis>,
+    /// When the session is next renewed while the client is kept waiting, in ms of the monotonic clock.
+    pub(super) keep_alive_at: Option<Millis>,
     /// Whether the idle deadline had passed at the last check. If the client is still silent at the next check, the
     /// connection is closed.
     pub(super) idle_overdue: bool,
     /// When the connection times out if it stays idle, in ms of the monotonic clock.
     pub(super) idle_at: Millis,
-    pub(super) wait: Option<Wait>,
-    /// When the next request first had to wait, in ms of the monotonic clock.
-    pub(super) waiting_since: Option<Millis>,
+    pub(super) next: NextRequest,
     /// The work charged to the connection in this turn.
     pub(super) spent: usize,
     /// The results that have been encoded for the next request, which is an expensive multiRead.
     pub(super) staged: Option<Box<StagedRead>>,
     /// The bytes of `inbox` and `bodies` that are counted in the total of all connections.
     pub(super) input: usize,
-    /// The bytes that the client must still read in this interval, while other reads wait for memory.
-    pub(super) must_read: usize,
-    /// Whether the next request has already been charged to the rate limits.
-    pub(super) has_paid_rates: bool,
-    /// What the next request has reserved, while a rate limit delays it.
-    pub(super) reservations: Vec<Reservation>,
+    /// The size of the incomplete request for which memory has been reserved, or 0.
+    pub(super) reserved: usize,
+    /// The bytes at the start of `inbox` whose pings have been answered.
+    pub(super) searched: usize,
+    /// The client's progress in reading its output.
+    pub(super) reading: Progress,
+    /// The client's progress in sending a large request.
+    pub(super) sending: Progress,
     pub(super) meter: Meter,
     pub(super) stats: ConnStats,
     /// The writes that have no result yet, kept for the audit log.
@@ -246,23 +213,20 @@ impl Conn {
             since: Zxid::ZERO,
             last_move: Zxid::ZERO,
             replied_at: now,
-            withheld: None,
+            spool: Spool::default(),
             undrained: 0,
-            events: 0,
             paused: false,
-            throttled: false,
-            has_keep_alive: false,
-            throttled_since: None,
+            keep_alive_at: None,
             idle_overdue: false,
             idle_at,
-            wait: None,
-            waiting_since: None,
+            next: NextRequest::default(),
             spent: 0,
             staged: None,
             input: 0,
-            must_read: 0,
-            has_paid_rates: false,
-            reservations: Vec::new(),
+            reserved: 0,
+            searched: 0,
+            reading: Progress::default(),
+            sending: Progress::default(),
             meter: Meter::default(),
             stats: ConnStats {
                 established: now,
@@ -281,7 +245,12 @@ impl Conn {
 
     /// Sends the replies and watch events that `fill` encodes, and returns the number of bytes sent.
     pub(super) fn send(&mut self, out: &mut Outbox, fill: impl FnOnce(&mut Vec<u8>)) -> usize {
-        self.xids.send(&mut Sink { link: self.link, outbox: out, withheld: &mut self.withheld }, fill)
+        self.xids.send(&mut Sink { link: self.link, outbox: out, spool: &mut self.spool }, fill)
+    }
+
+    /// Returns the bytes of replies and events that have not been written to the socket.
+    pub(super) const fn unsent(&self) -> usize {
+        self.undrained + self.spool.event_bytes()
     }
 
     /// Adds an identity unless the connection already has it.

@@ -22,9 +22,6 @@ use crate::ids::{LinkId, Millis, SessionId, Zxid};
 use crate::mutant::Planted;
 use crate::wire::opcode::{Opcode, WriteOp};
 
-/// A held connection is read, so that a close is noticed, until this many bytes are buffered.
-pub(super) const HELD_INPUT_BYTES: usize = 64 << 10;
-
 /// A leader change in progress.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Hold {
@@ -54,7 +51,7 @@ pub(super) fn silence_limit(timeout: i32, cfg: &PeerConfig) -> Millis {
 
 impl Conn {
     pub(super) const fn is_held(&self) -> bool {
-        self.withheld.is_some()
+        self.spool.is_held
     }
 
     pub(super) fn awaits_transaction(&self) -> bool {
@@ -129,8 +126,7 @@ impl Front {
                 continue;
             }
             let conn = &mut self.conns[slot];
-            // The request throttler fails requests that have waited for long, and a hold must never do that.
-            (conn.withheld, conn.throttled_since) = (Some(Vec::new()), None);
+            conn.spool.is_held = true;
             let deadline = contact.min(conn.replied_at) + silence_limit(conn.timeout, ctx.cfg);
             if deadline < until && !is_endless {
                 deadlines.schedule(conn.link, deadline);
@@ -177,7 +173,8 @@ impl Front {
         let mut resent = 0;
         for link in &links {
             let Some(slot) = self.slot(*link) else { continue };
-            ctx.out.send(*link, &self.conns[slot].withheld.take().unwrap_or_default());
+            self.conns[slot].spool.is_held = false;
+            self.send_spooled(slot, ctx);
             self.touch_if(true, self.session_info(slot), ctx);
             let unanswered = self.conns[slot].pending.len();
             if ctx.cfg.mutants.has(Planted::InputOvertakesResend) && self.conns[slot].awaits_transaction() {

@@ -4,11 +4,12 @@
 //! so many can be in flight. A read, ping or auth reply that follows a write waits in the connection's queue, with its
 //! bytes in a per-connection buffer. One connection's queue never blocks another's.
 //!
-//! **Limits.** Memory per connection is bounded: one incomplete frame, the bodies of queued reads, and unsent replies.
-//! At a limit, input is left unparsed and the driver is told to pause reading. `buffers` bounds the memory of all
-//! connections together, `turns` shares the server's time among them, and `rates` applies the configured rate limits.
+//! **Limits.** `admission` decides whether a connection's next request is handled now. If not, its input is left
+//! unparsed and the driver is told to pause reading. The limits that it applies are in `in_flight`, `input`, `buffers`,
+//! `turns` and `rates`. `keep_alive` keeps a waiting client connected, and `stalls` closes one that makes no progress.
 
 mod activity;
+mod admission;
 mod applied;
 mod audit;
 mod auth;
@@ -20,6 +21,9 @@ mod handshake;
 mod hold;
 pub mod identity;
 mod idle;
+mod in_flight;
+mod input;
+mod keep_alive;
 mod keeper;
 mod local;
 mod namespaces;
@@ -31,11 +35,11 @@ mod reads;
 mod requests;
 mod rules;
 mod sasl;
-mod sink;
+mod spool;
+mod stalls;
 mod throttle;
 mod turns;
 mod view;
-mod waiting;
 mod xids;
 
 use alloc::collections::{BTreeMap, VecDeque};
@@ -46,7 +50,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::config::PeerConfig;
 use crate::error::CloseReason;
-use crate::event::{Action, Event, Outbox, Role};
+use crate::event::{Event, Outbox, Role};
 use crate::hash::IdMap;
 use crate::ids::{LinkId, Millis, Now, SessionId, Zxid, earlier};
 use crate::mutant::Planted;
@@ -62,11 +66,14 @@ use crate::wire::opcode::{Opcode, WriteOp};
 use crate::wire::records::Id;
 use activity::Sampler;
 pub use activity::{Activity, ClientActivity, OperationActivity, PathActivity, Traffic};
+use admission::Admission;
 pub use auth::EnsembleAuthCounts;
 use buffers::Buffers;
 use conn::{Conn, RequestState, Stage};
-use hold::{HELD_INPUT_BYTES, Hold};
+use hold::Hold;
 use idle::IdleQueue;
+use in_flight::InFlight;
+use input::InputMemory;
 use keeper::KeeperState;
 use local::LocalSessions;
 use namespaces::Namespaces;
@@ -75,10 +82,10 @@ pub use operations::OperationCounts;
 use orphans::Orphans;
 pub use rates::RateLimitUsage;
 use rates::Rates;
+use spool::EventLog;
 use throttle::Throttle;
 use turns::Turns;
 pub use view::{ConnectionView, FrontStats, Latency};
-use waiting::InFlight;
 
 /// Work that the client front end requests from the rest of the server.
 #[derive(Clone, PartialEq, Debug)]
@@ -178,10 +185,11 @@ pub struct Front {
     /// The requests of all connections that wait for the ensemble. `in_flight_max` is the limit.
     in_flight: InFlight,
     in_flight_max: InFlight,
-    /// The connections that wait for the in-flight load to drop, oldest first.
-    throttled: VecDeque<LinkId>,
-    /// An upper bound on the bytes of unsent watch events, summed over all connections.
-    events: usize,
+    admission: Admission,
+    input: InputMemory,
+    events: EventLog,
+    /// When the progress of the clients is checked next, in ms of the monotonic clock.
+    stall_check_at: Option<Millis>,
     /// The writes still in flight whose connections have closed.
     orphans: Orphans,
     /// On a learner, the connections whose syncs the leader has not answered yet, in request order.
@@ -203,23 +211,15 @@ pub struct Front {
     lists: ChildListCache,
     /// A reusable buffer for the watchers that one change triggers.
     fired: Vec<(LinkId, EventKind)>,
+    /// A reusable buffer for the event that they get.
+    event_frame: Vec<u8>,
     keeper: KeeperState,
 }
 
 /// ZooKeeper's default trace mask.
 const DEFAULT_TRACE_MASK: i64 = 306;
-/// The number of pending requests at which the server stops reading from a connection.
-const MAX_PENDING_REQUESTS: usize = 4096;
 /// The grace period in ms between finding a connection idle and closing it.
 const IDLE_GRACE_MS: Millis = 100;
-/// The maximum number of reads queued behind a write. They are answered together with the write, even if the client is
-/// not currently reading its replies.
-const MAX_QUEUED_READS: usize = 16;
-/// A connection is closed when its unsent watch events exceed this multiple of the per-connection output limit.
-const EVENT_BACKLOG_FACTOR: usize = 16;
-/// When the unsent watch events of all connections exceed this multiple of the per-connection output limit, the
-/// connection with the largest backlog is closed.
-const TOTAL_EVENT_BACKLOG_FACTOR: usize = 256;
 
 impl Front {
     /// Creates a front end that has no connections and is not serving yet.
@@ -248,10 +248,12 @@ impl Front {
                 } else {
                     cfg.limits.outstanding
                 },
-                bytes: waiting::max_in_flight_bytes(cfg),
+                bytes: in_flight::max_in_flight_bytes(cfg),
             },
-            throttled: VecDeque::new(),
-            events: 0,
+            admission: Admission::default(),
+            input: InputMemory::new(&cfg.limits),
+            events: EventLog::new(cfg.limits.total_output()),
+            stall_check_at: None,
             orphans: Orphans::default(),
             syncs: VecDeque::new(),
             turns: Turns::default(),
@@ -267,6 +269,7 @@ impl Front {
             trace_mask: DEFAULT_TRACE_MASK,
             lists: ChildListCache::default(),
             fired: Vec::new(),
+            event_frame: Vec::new(),
             keeper: KeeperState::default(),
         }
     }
@@ -299,7 +302,7 @@ impl Front {
     #[must_use]
     pub fn next_deadline(&self) -> Option<Millis> {
         let connections = earlier(self.idle.next_deadline(), self.local.next_deadline());
-        let waits = earlier(self.rates.delayed.next_deadline(), self.buffers.check_at);
+        let waits = earlier(self.rates.next_deadline(), self.stall_check_at);
         earlier(earlier(self.keep_alives.next_deadline(), self.refusals.next_deadline()), earlier(connections, waits))
     }
 
@@ -341,7 +344,6 @@ impl Front {
     /// Removes a connection from every table and returns it. Its writes in flight become orphans.
     fn remove_conn(&mut self, slot: usize, ctx: &mut FrontCtx<'_>) -> Conn {
         let conn = self.conns.remove(slot);
-        self.events -= conn.events;
         self.by_link.remove(&conn.link.0);
         if self.by_session.get(&conn.session.0) == Some(&(slot as u32)) {
             self.by_session.remove(&conn.session.0);
@@ -360,12 +362,11 @@ impl Front {
                 self.in_flight.sub(len);
             }
         }
-        self.rates.refund(&conn);
         self.release_all(&conn, ctx);
         conn
     }
 
-    /// Closes a connection after its buffered output has been written.
+    /// Closes a connection after the driver has written the output that it has. The spool is discarded.
     fn drop_conn(&mut self, slot: usize, reason: CloseReason, ctx: &mut FrontCtx<'_>) {
         let conn = self.remove_conn(slot, ctx);
         if reason != CloseReason::Done {
@@ -396,9 +397,7 @@ impl Front {
         self.idle.clear();
         self.keep_alives.clear();
         self.refusals.clear();
-        self.throttled.clear();
-        self.turns.clear();
-        self.rates.delayed.clear();
+        self.admission = Admission::default();
         self.syncs.clear();
         self.lists = ChildListCache::default();
     }
@@ -409,13 +408,13 @@ impl Front {
         let now = ctx.now.mono_ms;
         self.keep_alive(ctx);
         self.resume_delayed(ctx);
-        self.check_progress(ctx);
+        self.close_stalled(ctx);
         self.send_delayed_sasl_failures(ctx);
         while let Some(links) = self.idle.pop_due(now) {
             for link in links {
                 let Some(slot) = self.slot(link) else { continue };
                 let conn = &mut self.conns[slot];
-                if conn.paused && conn.stage == Stage::Live {
+                if conn.is_kept_waiting() {
                     // The client only appears idle, because the server is not reading from it.
                     conn.idle_at = self.idle.deadline(now, conn.timeout.into());
                 }
@@ -496,6 +495,7 @@ impl Front {
         self.extend_idle_deadline(slot, ctx);
         let conn = &mut self.conns[slot];
         conn.meter.total.bytes_received += bytes.len() as u64;
+        conn.sending.add(bytes.len());
         conn.inject_ping_during_hold(ctx);
         if conn.inbox.is_empty() {
             // Parse directly from the input, so that complete frames are not copied.
@@ -514,21 +514,22 @@ impl Front {
     /// Records that the driver has written `bytes` bytes of a connection's output to the socket.
     pub fn drained(&mut self, link: LinkId, bytes: usize, ctx: &mut FrontCtx<'_>) {
         let Some(slot) = self.slot(link) else { return };
-        let was_full = self.conns[slot].undrained > ctx.cfg.limits.client_output_bytes;
+        let conn = &self.conns[slot];
+        let (was_full, has_spooled) = (conn.unsent() > ctx.cfg.limits.client_output_bytes, !conn.spool.is_empty());
         self.release_output(slot, bytes);
-        let conn = &mut self.conns[slot];
-        let events = conn.events.min(conn.undrained);
-        self.events -= conn.events - events;
-        conn.events = events;
+        if has_spooled {
+            self.send_spooled(slot, ctx);
+        }
         if was_full {
             // The client's pings are not being read, so consuming output counts as activity instead.
             self.extend_idle_deadline(slot, ctx);
             let conn = &self.conns[slot];
             self.touch_if(conn.stage == Stage::Live && !conn.moved, self.session_info(slot), ctx);
-            self.progress(slot, ctx);
-            self.resume_multis(ctx);
-            self.enforce_totals(ctx);
         }
+        if was_full || has_spooled {
+            self.progress(slot, ctx);
+        }
+        self.resume_blocked(ctx);
     }
 
     /// Extends the idle deadline of a connection that was active. Before the handshake, the deadline is not extended.
@@ -543,48 +544,12 @@ impl Front {
     /// Resumes parsing the connection's buffered input.
     fn rescan(&mut self, slot: usize, ctx: &mut FrontCtx<'_>) {
         self.advance_window(ctx.now.mono_ms);
-        let mut inbox = core::mem::take(&mut self.conns[slot].inbox);
+        let inbox = core::mem::take(&mut self.conns[slot].inbox);
         if let Some(used) = self.scan(slot, inbox.bytes(), ctx) {
-            inbox.consume(used);
             self.conns[slot].inbox = inbox;
+            self.consume_input(slot, used);
             self.update_flow_control(slot, ctx);
         }
-    }
-
-    /// Tells the driver to pause or resume reading from a connection, as its limits require.
-    fn update_flow_control(&mut self, slot: usize, ctx: &mut FrontCtx<'_>) {
-        let pause = match self.conns[slot].stage {
-            Stage::AwaitingHandshake => false,
-            Stage::Creating(_) | Stage::Revalidating(_) | Stage::ResumingLocal(_) => !self.conns[slot].inbox.is_empty(),
-            Stage::Live if self.conns[slot].is_held() => self.conns[slot].inbox.len() >= HELD_INPUT_BYTES,
-            Stage::Live => {
-                // A throttled connection is queued for resumption only if it has buffered input, so pause only then.
-                let held = self.is_throttled(&ctx.cfg.limits.requests) && !self.conns[slot].inbox.is_empty();
-                held || self.exceeds_byte_limit(slot, self.conns[slot].inbox.bytes()) || self.is_blocked(slot, ctx)
-            }
-            Stage::Closing => true,
-        };
-        let conn = &mut self.conns[slot];
-        let input = conn.inbox.len() + conn.bodies.len();
-        self.buffers.input = self.buffers.input + input - core::mem::replace(&mut conn.input, input);
-        if pause != conn.paused {
-            conn.paused = pause;
-            ctx.out.push(if pause { Action::Pause(conn.link) } else { Action::Resume(conn.link) });
-        }
-        self.schedule_keep_alive(slot, ctx);
-    }
-
-    /// Returns whether a limit or a pending sync or SASL step prevents reading more requests from this connection.
-    fn is_blocked(&self, slot: usize, ctx: &FrontCtx<'_>) -> bool {
-        let (conn, limits) = (&self.conns[slot], &ctx.cfg.limits);
-        conn.undrained > limits.client_output_bytes
-            || conn.pending.len() >= MAX_PENDING_REQUESTS
-            || conn.bodies.len() > limits.frame_max
-            || conn.reads >= MAX_QUEUED_READS
-            || (self.in_flight.requests >= self.in_flight_max.requests && !conn.pending.is_empty())
-            || conn.awaits_sync(ctx.cfg)
-            || conn.login.is_pending()
-            || conn.wait.is_some()
     }
 
     /// Records that the pending request at index `i` of a connection no longer waits for the ensemble.

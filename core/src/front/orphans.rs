@@ -6,7 +6,7 @@ use alloc::collections::{BTreeMap, VecDeque};
 
 use serde::{Deserialize, Serialize};
 
-use crate::front::waiting::InFlight;
+use crate::front::in_flight::InFlight;
 use crate::ids::SessionId;
 use crate::wire::opcode::Opcode;
 

@@ -1,10 +1,8 @@
 //! The per-connection queue of pending requests, which keeps replies in request order (docs/protocol/client.md 12).
 
-use alloc::vec::Vec;
-
 use crate::error::{CloseReason, ErrorCode};
-use crate::front::conn::{HeaderZxid, PendingRequest, RequestState, Stage, Wait};
-use crate::front::sink::Sink;
+use crate::front::conn::{HeaderZxid, PendingRequest, RequestState, Stage};
+use crate::front::spool::Sink;
 use crate::front::{Front, FrontCtx};
 use crate::ids::{LinkId, Millis, SessionId, Zxid};
 use crate::jute::{Put, Reader, frame};
@@ -15,18 +13,15 @@ impl Front {
     pub(super) fn advance(&mut self, slot: usize, ctx: &mut FrontCtx<'_>) -> bool {
         loop {
             let conn = &mut self.conns[slot];
-            let Some(head) = conn.pending.front() else {
-                conn.wait.take_if(|wait| *wait == Wait::Replies);
-                return true;
-            };
-            // Closing a held connection would discard its replies.
-            let loses_output = |withheld: &Vec<u8>| match head.state {
-                RequestState::End { reply, .. } => reply.is_some() || !withheld.is_empty(),
-                RequestState::LoginRefused(_) => true,
+            let Some(head) = conn.pending.front() else { return true };
+            // Closing a connection discards its spool.
+            let loses_output = match head.state {
+                RequestState::End { reply: None, .. } => !conn.spool.is_empty(),
+                RequestState::End { .. } | RequestState::LoginRefused(_) => !conn.spool.is_empty() || conn.is_held(),
                 _ => false,
             };
             if head.state.is_in_flight()
-                || conn.withheld.as_ref().is_some_and(loses_output)
+                || loses_output
                 || matches!(head.state, RequestState::Login)
                 || (matches!(head.state, RequestState::Read { .. }) && conn.holds_reads(ctx.cfg))
             {
@@ -59,7 +54,7 @@ impl Front {
             RequestState::Synced { len } => {
                 let zxid = ctx.tree.last_zxid();
                 let conn = &mut self.conns[slot];
-                let mut sink = Sink { link: conn.link, outbox: ctx.out, withheld: &mut conn.withheld };
+                let mut sink = Sink { link: conn.link, outbox: ctx.out, spool: &mut conn.spool };
                 let bytes = conn.xids.send(&mut sink, |out| {
                     frame(out, |out| {
                         ReplyHeader { xid, zxid, err: ErrorCode::Ok }.encode(out);

@@ -1,10 +1,10 @@
 //! Applies the configured rate limits (docs/overload.md).
 //!
-//! Each bucket stores the time at which its operations so far will have been paid for. A request adds its cost when it
-//! arrives, and waits until that time is at most a second away. Connections that share a bucket are thus served in
-//! order of arrival, and each is woken once.
+//! Each bucket stores the time at which its operations so far will have been paid for, which may be at most a second
+//! away. A request that does not fit joins the bucket's queue, whose members pay for one operation each in turn.
+//! Nothing is paid in advance, so nobody waits for the whole of a large multi, or for a client that has left.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::format;
 use alloc::vec::Vec;
 use core::hash::{Hash, Hasher};
@@ -12,12 +12,12 @@ use core::hash::{Hash, Hasher};
 use serde::{Deserialize, Serialize};
 use siphasher::sip::SipHasher13;
 
+use crate::config::RateLimit;
 use crate::event::Event;
 use crate::front::activity::Access;
-use crate::front::conn::{Conn, Wait};
-use crate::front::idle::IdleQueue;
+use crate::front::admission::Wait;
 use crate::front::{Front, FrontCtx};
-use crate::ids::Millis;
+use crate::ids::{LinkId, Millis};
 use crate::request::read::paths;
 use crate::tree::acl;
 
@@ -40,21 +40,53 @@ pub struct RateLimitUsage {
 /// Identifies a bucket by the index of its limit and a hash of the address or identity.
 type BucketKey = (usize, u64);
 
-/// What a delayed request has added to a bucket, in ns.
-pub(super) type Reservation = (BucketKey, i64);
+/// The operations of a delayed request that a bucket has yet to allow.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+struct Debt {
+    link: LinkId,
+    operations: usize,
+    /// When the delay began, in ms of the monotonic clock.
+    since: Millis,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct Bucket {
+    /// The cost of one operation, in ns.
+    cost: i64,
+    /// When the operations so far will have been paid for, in ns of the monotonic clock.
+    paid_at: i64,
+    queue: VecDeque<Debt>,
+}
+
+impl Bucket {
+    /// Pays for this many operations if that is possible now, and returns whether it was.
+    fn pay(&mut self, operations: usize, now: Millis) -> bool {
+        let now = now.saturating_mul(NANOS_PER_MS);
+        let paid_at = now.max(self.paid_at).saturating_add(self.cost.saturating_mul(operations as i64));
+        let fits = paid_at - now <= NANOS_PER_SECOND;
+        if fits {
+            self.paid_at = paid_at;
+        }
+        fits
+    }
+
+    /// Returns when one more operation can be paid for, in ms of the monotonic clock.
+    fn next_payment(&self, now: Millis) -> Millis {
+        now.max((self.paid_at + self.cost - NANOS_PER_SECOND + NANOS_PER_MS - 1).div_euclid(NANOS_PER_MS))
+    }
+}
 
 /// The state of all rate limits.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Rates {
-    /// When each bucket will be paid for, in ns of the monotonic clock.
-    buckets: BTreeMap<BucketKey, i64>,
+    buckets: BTreeMap<BucketKey, Bucket>,
     /// The number of buckets at which the idle ones are removed.
     prune_at: usize,
     usage: Vec<RateLimitUsage>,
     /// The earliest time for the next warning about each limit, in ms of the monotonic clock.
     next_warning: Vec<Millis>,
-    /// Schedules the end of each delay.
-    pub(super) delayed: IdleQueue,
+    /// The buckets with a queue, by the time of their next payment.
+    due: BTreeSet<(Millis, BucketKey)>,
 }
 
 impl Rates {
@@ -64,34 +96,66 @@ impl Rates {
             prune_at: MIN_BUCKETS,
             usage: alloc::vec![RateLimitUsage::default(); limits],
             next_warning: alloc::vec![Millis::MIN; limits],
-            delayed: IdleQueue::new(1),
+            due: BTreeSet::new(),
         }
     }
 
-    /// Adds `cost` ns to a bucket, and returns the time in ms for which the request must wait. A limit that only
-    /// counts ignores the requests over it, because their backlog would otherwise grow without end.
-    fn reserve(&mut self, key: BucketKey, cost: i64, count_only: bool, now: Millis) -> Millis {
-        let now = now.saturating_mul(NANOS_PER_MS);
+    pub(super) fn next_deadline(&self) -> Option<Millis> {
+        self.due.first().map(|(at, _)| *at)
+    }
+
+    /// Charges a request to a bucket of `limit`, and returns whether it is within the limit. If not, it joins the
+    /// queue, unless the limit only counts.
+    fn charge(&mut self, key: BucketKey, limit: &RateLimit, debt: Debt) -> bool {
+        let (now, now_ns) = (debt.since, debt.since.saturating_mul(NANOS_PER_MS));
         if self.buckets.len() >= self.prune_at {
-            self.buckets.retain(|_, paid_at| *paid_at > now);
+            self.buckets.retain(|_, bucket| bucket.paid_at > now_ns || !bucket.queue.is_empty());
             self.prune_at = MIN_BUCKETS.max(2 * self.buckets.len());
         }
-        let bucket = self.buckets.entry(key).or_insert(now);
-        let paid_at = now.max(*bucket).saturating_add(cost);
-        let wait = (paid_at - now - NANOS_PER_SECOND).max(0);
-        if wait == 0 || !count_only {
-            *bucket = paid_at;
+        let bucket = self.buckets.entry(key).or_insert_with(|| Bucket {
+            cost: NANOS_PER_SECOND / i64::from(limit.per_second.max(1)),
+            paid_at: now_ns,
+            queue: VecDeque::new(),
+        });
+        if bucket.queue.is_empty() && bucket.pay(debt.operations, now) {
+            return true;
         }
-        (wait + NANOS_PER_MS - 1) / NANOS_PER_MS
+        if !limit.count_only {
+            if bucket.queue.is_empty() {
+                self.due.insert((bucket.next_payment(now), key));
+            }
+            bucket.queue.push_back(debt);
+        }
+        false
     }
 
-    /// Returns to the buckets what the delayed request of a closed connection had reserved.
-    pub(super) fn refund(&mut self, conn: &Conn) {
-        for (key, cost) in &conn.reservations {
-            if let Some(paid_at) = self.buckets.get_mut(key) {
-                *paid_at -= cost;
+    /// Lets the queues pay what is due, and returns the debts that are settled. Requests that no longer wait pay
+    /// nothing.
+    fn collect(&mut self, now: Millis, is_waiting: impl Fn(LinkId) -> bool) -> Vec<Debt> {
+        let mut settled = Vec::new();
+        while let Some((at, key)) = self.due.first().copied()
+            && at <= now
+        {
+            self.due.pop_first();
+            let bucket = self.buckets.get_mut(&key).expect("a bucket with a queue is kept");
+            while let Some(debt) = bucket.queue.pop_front() {
+                if !is_waiting(debt.link) {
+                    continue;
+                }
+                if !bucket.pay(1, now) {
+                    bucket.queue.push_front(debt);
+                    self.due.insert((bucket.next_payment(now + 1), key));
+                    break;
+                }
+                if debt.operations > 1 {
+                    bucket.queue.push_back(Debt { operations: debt.operations - 1, ..debt });
+                } else {
+                    self.usage[key.0].delay_ms += (now - debt.since).unsigned_abs();
+                    settled.push(debt);
+                }
             }
         }
+        settled
     }
 }
 
@@ -109,48 +173,47 @@ impl Front {
         &self.rates.usage
     }
 
-    /// Returns whether the rate limits let a read or a write run now. If not, the connection waits.
+    /// Decides whether the rate limits let a read or a write run now.
     #[inline]
-    pub(super) fn is_within_rates(
+    pub(super) fn admit_rates(
         &mut self,
         slot: usize,
         op: (i32, Access),
         body: &[u8],
         ctx: &mut FrontCtx<'_>,
-    ) -> bool {
-        self.rates.usage.is_empty() || self.conns[slot].has_paid_rates || self.pay_rates(slot, op, body, ctx)
+    ) -> Result<(), Wait> {
+        if self.rates.usage.is_empty() || self.conns[slot].next.unpaid_rates.is_some() {
+            return Ok(());
+        }
+        let unpaid = self.charge_rates(slot, op, body, ctx);
+        self.conns[slot].next.unpaid_rates = Some(unpaid);
+        if unpaid == 0 { Ok(()) } else { Err(Wait::Rate) }
     }
 
-    fn pay_rates(&mut self, slot: usize, op: (i32, Access), body: &[u8], ctx: &mut FrontCtx<'_>) -> bool {
+    /// Charges a request to the limits that match it, and returns the number of queues that it has joined.
+    fn charge_rates(&mut self, slot: usize, op: (i32, Access), body: &[u8], ctx: &mut FrontCtx<'_>) -> usize {
         let (now, conn, rates) = (ctx.now.mono_ms, &mut self.conns[slot], &mut self.rates);
-        conn.has_paid_rates = true;
         if acl::is_super(&conn.ids) {
-            return true;
+            return 0;
         }
-        let mut reservations = core::mem::take(&mut conn.reservations);
-        let (mut delay, mut is_exceeded) = (0, false);
+        let (mut unpaid, mut is_exceeded) = (0, false);
         for (i, limit) in ctx.cfg.limits.fairness.rate_limits.iter().enumerate() {
-            let (mut known_cost, mut wait) = (None, 0);
+            let (mut counted, mut exceeded) = (None, 0);
             let ids = conn.ids.iter().map(|id| (id.scheme(), id.id()));
             limit.for_each_owner(conn.remote.ip().to_canonical(), ids, |owner| {
-                let cost = *known_cost.get_or_insert_with(|| {
-                    let operations = limit.count(op.1 == Access::Write, paths(op.0, body));
-                    (operations as i64).saturating_mul(NANOS_PER_SECOND) / i64::from(limit.per_second.max(1))
-                });
-                let owner = owner_hash(owner, ctx.cfg.seed);
-                if cost > 0 {
-                    wait = wait.max(rates.reserve((i, owner), cost, limit.count_only, now));
-                    reservations.extend((!limit.count_only).then_some(((i, owner), cost)));
+                let operations = *counted.get_or_insert_with(|| limit.count(op.1 == Access::Write, paths(op.0, body)));
+                let debt = Debt { link: conn.link, operations, since: now };
+                if operations > 0 && !rates.charge((i, owner_hash(owner, ctx.cfg.seed)), limit, debt) {
+                    exceeded += 1;
                 }
             });
-            if wait == 0 {
+            if exceeded == 0 {
                 continue;
             }
             is_exceeded = true;
             rates.usage[i].exceeded += 1;
             if !limit.count_only {
-                rates.usage[i].delay_ms += wait.unsigned_abs();
-                delay = delay.max(wait);
+                unpaid += exceeded;
             }
             if rates.next_warning[i] <= now {
                 rates.next_warning[i] = now + WARNING_INTERVAL_MS;
@@ -163,22 +226,21 @@ impl Front {
         }
         conn.meter.total.limited += u64::from(is_exceeded);
         self.stats.rate_limited += u64::from(is_exceeded);
-        self.stats.rate_delay_ms += delay.unsigned_abs();
-        if delay == 0 {
-            reservations.clear();
-        } else {
-            rates.delayed.schedule(conn.link, now + delay);
-        }
-        conn.reservations = reservations;
-        delay == 0 || self.begin_wait(slot, Wait::Rate)
+        unpaid
     }
 
-    /// Resumes the connections whose delay has passed.
+    /// Resumes the connections whose requests have been paid for.
     pub(super) fn resume_delayed(&mut self, ctx: &mut FrontCtx<'_>) {
-        while let Some(links) = self.rates.delayed.pop_due(ctx.now.mono_ms) {
-            for link in links {
-                let Some(slot) = self.slot(link) else { continue };
-                self.conns[slot].reservations.clear();
+        let (now, conns, by_link) = (ctx.now.mono_ms, &self.conns, &self.by_link);
+        let is_waiting = |link: LinkId| {
+            by_link.get(&link.0).is_some_and(|slot| conns[*slot as usize].next.wait() == Some(Wait::Rate))
+        };
+        for debt in self.rates.collect(now, is_waiting) {
+            let Some(slot) = self.slot(debt.link) else { continue };
+            let unpaid = self.conns[slot].next.unpaid_rates.as_mut().expect("a delayed request has been charged");
+            *unpaid -= 1;
+            if *unpaid == 0 {
+                self.stats.rate_delay_ms += (now - debt.since).unsigned_abs();
                 self.end_wait(slot, ctx);
             }
         }

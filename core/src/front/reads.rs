@@ -5,9 +5,10 @@ use alloc::vec::Vec;
 use core::cell::Cell;
 
 use crate::error::ErrorCode;
-use crate::front::conn::{ReadKind, Wait};
+use crate::front::admission::Wait;
+use crate::front::conn::ReadKind;
 use crate::front::keeper::Dialect;
-use crate::front::sink::Sink;
+use crate::front::spool::Sink;
 use crate::front::xids::Xids;
 use crate::front::{Front, FrontCtx};
 use crate::ids::Millis;
@@ -37,7 +38,7 @@ impl Front {
             max_results: self.buffers.max_results,
             work: Cell::new(0),
         };
-        (context, &mut conn.xids, Sink { link: conn.link, outbox: ctx.out, withheld: &mut conn.withheld })
+        (context, &mut conn.xids, Sink { link: conn.link, outbox: ctx.out, spool: &mut conn.spool })
     }
 
     fn dialect(&self, slot: usize, ctx: &FrontCtx<'_>) -> ReadDialect {
@@ -56,8 +57,8 @@ impl Front {
         body: &[u8],
         work: usize,
         ctx: &mut FrontCtx<'_>,
-    ) -> bool {
-        let Some(budget) = self.turns.budget() else { return true };
+    ) -> Result<(), Wait> {
+        let Some(budget) = self.turns.budget() else { return Ok(()) };
         let conn = &self.conns[slot];
         let (is_queued, allowance) = (!conn.pending.is_empty(), self.turns.crowded_allowance(conn.link));
         let has_batches = matches!(code, op::SET_WATCHES | op::SET_WATCHES2) && body.len() > 2 * BATCH_BYTES;
@@ -65,7 +66,7 @@ impl Front {
         let may_be_divided = has_batches || code == op::MULTI_READ;
         let is_usual = !is_queued && allowance.is_none() && !may_be_divided && self.buffers.has_ample_room();
         if is_usual || self.lacks_enforced_auth(slot, ctx.cfg) {
-            return true;
+            return Ok(());
         }
         if conn.staged.is_some() {
             return if has_batches { self.register_batch(slot, ctx) } else { self.stage(slot, body, budget, ctx) };
@@ -79,18 +80,16 @@ impl Front {
         }
         if is_queued && is_expensive {
             // A queued read runs as soon as the write before it is applied, whatever the budget and the memory.
-            return self.begin_wait(slot, Wait::Replies);
+            return Err(Wait::Replies);
         }
         if allowance.is_some_and(|allowance| spent.saturating_add(cost) > allowance) {
-            return self.yield_turn(slot);
+            return Err(self.yield_turn());
         }
         let Some(estimate) = estimate else {
             self.conns[slot].staged = Some(Box::new(StagedRead::oversized()));
-            return true;
+            return Ok(());
         };
-        if !self.reserve_output(slot, estimate.bytes, ctx) {
-            return false;
-        }
+        self.reserve_output(slot, estimate.bytes)?;
         if estimate.is_divisible && is_expensive {
             self.conns[slot].staged = Some(Box::default());
             return self.stage(slot, body, budget, ctx);
@@ -101,13 +100,13 @@ impl Front {
             self.conns[slot].staged = Some(Box::new(staged));
             return self.register_batch(slot, ctx);
         }
-        true
+        Ok(())
     }
 
-    /// Registers the next batch of a large setWatches. Returns whether the reply can be sent now.
-    fn register_batch(&mut self, slot: usize, ctx: &mut FrontCtx<'_>) -> bool {
+    /// Registers the next batch of a large setWatches. Succeeds when the reply can be sent.
+    fn register_batch(&mut self, slot: usize, ctx: &mut FrontCtx<'_>) -> Result<(), Wait> {
         let conn = &mut self.conns[slot];
-        let Some(batch) = conn.staged.as_mut().and_then(|staged| staged.next_batch()) else { return true };
+        let Some(batch) = conn.staged.as_mut().and_then(|staged| staged.next_batch()) else { return Ok(()) };
         let (ids, mut missed) = (conn.ids.len(), Vec::new());
         self.buffers.output -= batch.len();
         let (mut reading, xids, mut sink) = self.reading(slot, ids, ctx);
@@ -116,18 +115,18 @@ impl Front {
             let bytes = xids.send(&mut sink, |out| out.extend_from_slice(&missed));
             self.count_sent(slot, bytes, events);
         }
-        self.yield_turn(slot)
+        Err(self.yield_turn())
     }
 
-    /// Encodes the next results of an expensive multiRead. Returns whether the reply can be sent now.
-    fn stage(&mut self, slot: usize, body: &[u8], budget: usize, ctx: &mut FrontCtx<'_>) -> bool {
+    /// Encodes the next results of an expensive multiRead. Succeeds when the reply can be sent.
+    fn stage(&mut self, slot: usize, body: &[u8], budget: usize, ctx: &mut FrontCtx<'_>) -> Result<(), Wait> {
         let conn = &self.conns[slot];
         let (ids, before) = (conn.ids.len(), conn.staged_bytes());
         if conn.staged.as_ref().is_some_and(|staged| staged.is_complete()) {
-            return true;
+            return Ok(());
         }
-        if before > 0 && !self.reserve_large_output(slot, before, ctx) {
-            return false;
+        if before > 0 {
+            self.reserve_large_output(slot, before)?;
         }
         let mut staged = self.conns[slot].staged.take().unwrap_or_default();
         let dialect = self.dialect(slot, ctx);
@@ -137,7 +136,7 @@ impl Front {
         self.buffers.output += staged.bytes() - before;
         self.conns[slot].staged = Some(staged);
         self.charge(slot, work);
-        (is_complete && work < budget) || self.yield_turn(slot)
+        if is_complete && work < budget { Ok(()) } else { Err(self.yield_turn()) }
     }
 
     /// Removes and returns the results that were encoded for the connection's next request.

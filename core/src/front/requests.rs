@@ -40,22 +40,12 @@ impl Front {
                 },
                 Stage::Live if self.conns[slot].is_held() => break,
                 Stage::Live => {
-                    if rest.is_empty() {
-                        self.conns[slot].throttled_since = None;
-                        break;
-                    }
-                    if self.must_wait(slot, ctx) {
-                        break;
-                    }
-                    if self.must_wait_for_byte_limit(slot, rest) {
+                    if rest.is_empty() || self.obstacle(slot, rest, ctx).is_some() {
                         break;
                     }
                     let len = match self.request_len(slot, rest, ctx.cfg) {
                         Ok(Some(len)) => len,
-                        Ok(None) => {
-                            self.conns[slot].throttled_since = None;
-                            break;
-                        }
+                        Ok(None) => break,
                         Err(reason) => {
                             if !self.close_after_pending(slot, 0, None, reason, ctx) {
                                 return None;
@@ -63,12 +53,13 @@ impl Front {
                             continue;
                         }
                     };
-                    let Some(frame) = rest.get(4..4 + len) else {
-                        self.conns[slot].throttled_since = None;
-                        break;
-                    };
-                    if !self.admit(slot, frame, ctx) {
-                        self.conns[slot].waiting_since.get_or_insert(ctx.now.mono_ms);
+                    let Some(frame) = rest.get(4..4 + len) else { break };
+                    if self.conns[slot].is_answered_ping(at, frame) {
+                        at += 4 + len;
+                        continue;
+                    }
+                    if let Err(wait) = self.admit(slot, frame, ctx) {
+                        self.set_wait(slot, Some(wait), ctx.now.mono_ms);
                         // A client whose request has to wait is still active.
                         touched |= !self.conns[slot].moved && !self.lacks_enforced_auth(slot, ctx.cfg);
                         break;

@@ -4,7 +4,7 @@
 use crate::config::PeerConfig;
 use crate::error::ErrorCode;
 use crate::front::conn::{Conn, PendingRequest, RequestState};
-use crate::front::sink::Sink;
+use crate::front::spool::{Sink, Spool};
 use crate::front::{Front, FrontCtx};
 use crate::ids::{SessionId, Zxid};
 use crate::mutant::Planted;
@@ -21,7 +21,7 @@ impl Conn {
             return true;
         }
         let early = usize::from(cfg.mutants.has(Planted::OutputAtItsBoundIsTooMuch));
-        self.undrained + early > cfg.limits.client_output_bytes
+        self.unsent() + early > cfg.limits.client_output_bytes
             && (!self.pending.iter().any(|p| p.state.is_in_flight())
                 || cfg.mutants.has(Planted::SlowReadSeesLaterWrite))
     }
@@ -91,7 +91,10 @@ impl Front {
 impl Conn {
     pub(super) fn inject_ping_during_hold(&mut self, ctx: &mut FrontCtx<'_>) {
         if ctx.cfg.mutants.has(Planted::PingAnsweredDuringHold) && self.is_held() {
-            self.xids.send_extra_ping(&mut Sink { link: self.link, outbox: ctx.out, withheld: &mut None }, self.seen);
+            self.xids.send_early_ping(
+                &mut Sink { link: self.link, outbox: ctx.out, spool: &mut Spool::default() },
+                self.seen,
+            );
         }
     }
 }

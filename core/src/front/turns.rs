@@ -7,14 +7,13 @@
 //! Some steps cannot be divided, and a write takes several turns. The queue is therefore paused after a long turn, so
 //! that a small request waits for one long step and not for several in a row.
 
-use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
 use crate::config::PeerConfig;
 use crate::front::activity::Access;
-use crate::front::conn::Wait;
+use crate::front::admission::{Line, Wait};
 use crate::front::{Front, FrontCtx};
 use crate::ids::{LinkId, Millis};
 use crate::mutant::Planted;
@@ -44,7 +43,7 @@ const MAX_MULTI_BYTES: usize = 256 << 10;
 /// A multi of at most this many bytes does not wait for other multis, unless its connection has requests pending.
 const SMALL_MULTI_BYTES: usize = 4096;
 
-/// The work spent in the current turn, and the connections that wait for another.
+/// The work spent in the current turn.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Turns {
     /// The work per connection and turn. It is `None` before the first turn has ended, so that a caller that does not
@@ -60,14 +59,10 @@ pub(super) struct Turns {
     is_turn_owed: bool,
     /// The slots of the connections that have spent work in this turn.
     spenders: Vec<usize>,
-    /// The connections that wait for a turn, oldest first.
-    queue: VecDeque<LinkId>,
     /// The connection that is being served from the queue.
     current: Option<LinkId>,
     /// The size in bytes of the multis in flight of open connections.
     pub(super) multi_bytes: usize,
-    /// The connections that wait for other multis to finish, oldest first.
-    multis: VecDeque<LinkId>,
 }
 
 impl Turns {
@@ -91,10 +86,8 @@ impl Turns {
         }
     }
 
-    /// Forgets the waiting connections, after all of them have been closed.
-    pub(super) fn clear(&mut self) {
-        self.queue.clear();
-        self.multis.clear();
+    pub(super) const fn has_room_for_multis(&self) -> bool {
+        self.multi_bytes < MAX_MULTI_BYTES
     }
 }
 
@@ -119,7 +112,7 @@ impl Front {
     pub fn end_turn(&mut self, now: Millis, cfg: &PeerConfig) {
         let turns = &mut self.turns;
         let was_long = turns.began.take().is_some_and(|began| now - began >= LONG_TURN_MS);
-        if was_long && (!turns.is_turn_owed || turns.queue.is_empty()) {
+        if was_long && (!turns.is_turn_owed || self.admission.is_empty(Line::Turn)) {
             (turns.paused_until, turns.is_turn_owed) = (Some(now + PAUSE_MS), true);
         }
         let is_unlimited = cfg.mutants.has(Planted::TurnWithoutBudget);
@@ -135,7 +128,7 @@ impl Front {
     /// Returns whether a connection waits for [`Front::give_turn`].
     #[must_use]
     pub fn needs_turn(&self) -> bool {
-        !self.turns.queue.is_empty()
+        !self.admission.is_empty(Line::Turn)
     }
 
     /// Returns the time in ms until which the queue of waiting connections is paused, if it is.
@@ -147,63 +140,35 @@ impl Front {
     /// Gives a new budget to the connection that has waited longest for one, and serves it.
     pub fn give_turn(&mut self, ctx: &mut FrontCtx<'_>) {
         self.turns.paused_until.take_if(|until| *until <= ctx.now.mono_ms);
-        while self.turns.paused_until.is_none()
-            && let Some(link) = self.turns.queue.pop_front()
+        if self.turns.paused_until.is_none()
+            && let Some(slot) = self.first_in(Line::Turn)
         {
-            let Some(slot) = self.slot(link) else { continue };
+            self.leave(Line::Turn);
             self.conns[slot].spent = 0;
-            (self.turns.current, self.turns.is_turn_owed) = (Some(link), false);
+            (self.turns.current, self.turns.is_turn_owed) = (Some(self.conns[slot].link), false);
             self.end_wait(slot, ctx);
             self.turns.current = None;
-            return self.resume_blocked(ctx);
+            self.resume_blocked(ctx);
         }
     }
 
-    /// Decides whether a complete request frame is handled now. If so, its work is charged. If not, the connection
-    /// waits, and the frame is offered again later.
-    pub(super) fn admit(&mut self, slot: usize, frame: &[u8], ctx: &mut FrontCtx<'_>) -> bool {
+    /// Returns the work that follows from a request's opcode and size, if the connection's turn has room for it.
+    #[inline]
+    pub(super) fn admit_work(&mut self, slot: usize, op: (i32, Option<Access>), len: usize) -> Result<usize, Wait> {
         let conn = &self.conns[slot];
-        let Some((code, body)) = conn.xids.split(frame) else { return true };
-        let access = Access::of(code);
-        let work = work_of(code, access, body.len()) + conn.ids.len() * IDENTITY_WORK;
+        let work = work_of(op.0, op.1, len) + conn.ids.len() * IDENTITY_WORK;
         let allowance = self.turns.crowded_allowance(conn.link);
         if self.turns.budget.is_some_and(|budget| conn.spent >= budget)
             || allowance.is_some_and(|allowance| conn.spent + work > allowance)
         {
-            return self.yield_turn(slot);
+            return Err(self.yield_turn());
         }
-        let is_admitted = match access {
-            None => true,
-            Some(access) if !self.is_within_rates(slot, (code, access), body, ctx) => false,
-            Some(Access::Read) => code == op::SYNC || self.admit_read(slot, code, body, work, ctx),
-            Some(Access::Write) => code != op::MULTI || self.admit_multi(slot, body),
-        };
-        if is_admitted {
-            let conn = &mut self.conns[slot];
-            (conn.has_paid_rates, conn.waiting_since) = (false, None);
-            self.charge(slot, work);
-        }
-        is_admitted
+        Ok(work)
     }
 
-    fn admit_multi(&mut self, slot: usize, body: &[u8]) -> bool {
-        let conn = &self.conns[slot];
-        if self.turns.multi_bytes < MAX_MULTI_BYTES || (body.len() <= SMALL_MULTI_BYTES && conn.pending.is_empty()) {
-            return true;
-        }
-        self.turns.multis.push_back(conn.link);
-        self.begin_wait(slot, Wait::Multis)
-    }
-
-    /// Resumes the connections that wait for other multis, while the limit allows.
-    pub(super) fn resume_multis(&mut self, ctx: &mut FrontCtx<'_>) {
-        while self.turns.multi_bytes < MAX_MULTI_BYTES
-            && let Some(link) = self.turns.multis.pop_front()
-        {
-            if let Some(slot) = self.slot(link) {
-                self.end_wait(slot, ctx);
-            }
-        }
+    pub(super) fn admit_multi(&self, slot: usize, body: &[u8]) -> Result<(), Wait> {
+        let is_exempt = body.len() <= SMALL_MULTI_BYTES && self.conns[slot].pending.is_empty();
+        if is_exempt || self.turns.has_room_for_multis() { Ok(()) } else { Err(Wait::Multis) }
     }
 
     /// Charges work to a connection.
@@ -219,29 +184,9 @@ impl Front {
         }
     }
 
-    /// Makes a connection wait for its next turn because it has used up this one. Returns false.
-    pub(super) fn yield_turn(&mut self, slot: usize) -> bool {
+    /// Counts that a connection has used up its turn, and returns the wait for its next one.
+    pub(super) const fn yield_turn(&mut self) -> Wait {
         self.stats.yielded += 1;
-        self.queue_for_turn(slot);
-        false
-    }
-
-    pub(super) fn queue_for_turn(&mut self, slot: usize) {
-        self.turns.queue.push_back(self.conns[slot].link);
-        self.begin_wait(slot, Wait::Turn);
-    }
-
-    /// Stops parsing a connection's input until [`Front::end_wait`]. Returns false, for "not admitted".
-    pub(super) fn begin_wait(&mut self, slot: usize, wait: Wait) -> bool {
-        let conn = &mut self.conns[slot];
-        conn.wait = Some(wait);
-        // The request throttler fails requests that have waited for long, and these waits must never do that.
-        conn.throttled_since = None;
-        false
-    }
-
-    pub(super) fn end_wait(&mut self, slot: usize, ctx: &mut FrontCtx<'_>) {
-        self.conns[slot].wait = None;
-        self.rescan(slot, ctx);
+        Wait::Turn
     }
 }

@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use crate::error::{DecodeError, ErrorCode};
-use crate::front::sink::Sink;
+use crate::front::spool::Sink;
 use crate::ids::Zxid;
 use crate::jute::{Put, Reader, frame};
 use crate::wire::client::{ReplyHeader, RequestHeader, xid};
@@ -75,8 +75,8 @@ impl Xids {
         })
     }
 
-    /// Sends a ping reply that answers no request. Returns the number of bytes sent.
-    pub(super) fn send_extra_ping(&mut self, sink: &mut Sink<'_>, zxid: Zxid) -> usize {
+    /// Sends a ping reply ahead of the replies to earlier requests. Returns the number of bytes sent.
+    pub(super) fn send_early_ping(&mut self, sink: &mut Sink<'_>, zxid: Zxid) -> usize {
         if let Self::Long(unanswered) = self {
             unanswered.push_front(xid::PING.into());
         }

@@ -319,6 +319,26 @@ fn deadline_triggers_a_tick() {
     assert!(start.elapsed().as_millis() >= 25);
 }
 
+/// A socket that is closed while the client still writes is reset, and the client then fails before it reads.
+#[test]
+fn client_that_pauses_through_a_halt_reads_its_last_reply() {
+    let mut world = TestServer::start(|seen, out| {
+        if let Seen::Bytes(link, _) = seen {
+            out.send(*link, b"last");
+            out.close(*link, CloseReason::Done);
+            out.push(Action::Halt(Halt::Shutdown));
+        }
+    });
+    let mut stream = world.client();
+    for _ in 0..12 {
+        stream.write_all(b"request").expect("the server must wait for the client");
+        thread::sleep(Duration::from_millis(80));
+    }
+    assert_eq!(read_all(&mut stream), (b"last".to_vec(), true));
+    drop(stream);
+    assert!(matches!(world.wait_for_exit(), ExitReason::Halt(Halt::Shutdown)));
+}
+
 #[test]
 fn stuck_shutdown_times_out() {
     let mut world = TestServer::start(|_, _| {});

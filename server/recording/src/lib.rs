@@ -26,7 +26,7 @@ use std::path::PathBuf;
 
 use quorate_core::config::{PeerConfig, PeerOptions};
 use quorate_core::event::{Input, Outbox};
-use quorate_core::ids::{Millis, Now};
+use quorate_core::ids::{LinkId, Millis, Now};
 use quorate_core::peer::Peer;
 use quorate_net::Machine;
 use quorate_support::version;
@@ -253,5 +253,8 @@ impl Machine for Recorded {
     }
     fn next_deadline(&self) -> Option<Millis> {
         self.peer.next_deadline()
+    }
+    fn read_limit(&self, link: LinkId) -> usize {
+        self.peer.read_limit(link)
     }
 }

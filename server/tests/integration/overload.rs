@@ -3,6 +3,7 @@
 //! The server is a `Peer` with a disk in memory and a clock that only the test advances, so no result depends on speed.
 
 mod activity;
+mod back_pressure;
 mod rates;
 mod totals;
 mod turns;
@@ -15,6 +16,7 @@ use quorate_core::error::{CloseReason, ErrorCode};
 use quorate_core::event::{Action, Event, Input, LinkEvent, Outbox, Port};
 use quorate_core::ids::{LinkId, Millis, Now, SessionId, Zxid};
 use quorate_core::jute::Reader;
+use quorate_core::machine::Machine;
 use quorate_core::memory::MemoryDisk;
 use quorate_core::peer::Peer;
 use quorate_core::wire::client::{ConnectRequest, Create, ReplyHeader, Request, xid};
@@ -158,6 +160,15 @@ impl Server {
         let mut frames = Vec::new();
         requests.iter().zip(1..).for_each(|(request, xid)| request.encode(xid, &mut frames));
         self.input(Input::Link { link, event: LinkEvent::Bytes(&frames) });
+    }
+
+    /// Delivers the start of `unsent` as the driver would in one read, unless the connection is paused or closed.
+    fn read_from(&mut self, link: LinkId, unsent: &mut &[u8]) {
+        if !self.paused.contains(&link) && !self.closed.contains_key(&link) && !unsent.is_empty() {
+            let (now, later) = unsent.split_at(unsent.len().min(128 << 10).min(self.peer.read_limit(link)));
+            *unsent = later;
+            self.input(Input::Link { link, event: LinkEvent::Bytes(now) });
+        }
     }
 
     /// Returns the frames that a client has received since the last call.

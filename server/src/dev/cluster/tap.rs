@@ -105,6 +105,9 @@ impl Machine for TappedMachine {
     fn next_deadline(&self) -> Option<Millis> {
         self.inner.next_deadline()
     }
+    fn read_limit(&self, link: LinkId) -> usize {
+        self.inner.read_limit(link)
+    }
 }
 
 pub(super) struct TappedHost {

@@ -45,18 +45,48 @@ fn requests_over_the_rate_are_delayed_and_all_succeed() {
 }
 
 #[test]
-fn session_outlives_a_delay_of_many_timeouts_and_its_client_hears_from_the_server() {
+fn session_outlives_a_delay_of_many_timeouts_and_each_ping_is_answered_once() {
     let mut s = limited("1 writes/s per address");
-    let link = s.connect();
-    s.send(link, &[Request::Multi(vec![set("/", b""); 61])]);
+    let (link, silent) = (s.connect(), s.connect_from("10.0.0.2"));
+    for link in [link, silent] {
+        s.send(link, &[Request::Multi(vec![set("/", b""); 61]), get("/")]);
+    }
     for _ in 0..59_000 / (TIMEOUT_MS / 3) {
         s.sleep((TIMEOUT_MS / 3).into());
-        let frames = s.frames(link);
-        assert!(!frames.is_empty() && frames.iter().all(|frame| frame.xid == xid::PING), "{frames:?}");
+        assert!(!s.paused.contains(&link) && s.frames(link).is_empty() && s.frames(silent).is_empty());
+        s.send(link, &[Request::Ping]);
+        assert_eq!(s.frames(link).iter().map(|frame| frame.xid).collect::<Vec<_>>(), [xid::PING]);
     }
     s.sleep(2000);
-    assert_all_answered(&s.replies(link), 1);
+    assert_all_answered(&s.frames(link), 2);
+    assert_all_answered(&s.frames(silent), 2);
     assert!(s.closed.is_empty() && !s.events.iter().any(|e| matches!(e, Event::SessionExpired { .. })));
+}
+
+#[test]
+fn a_write_takes_turns_with_the_operations_of_a_large_multi() {
+    let mut s = limited("50 writes/s for subtree /");
+    let (batch, other) = (s.connect(), s.connect());
+    s.send(batch, &[Request::Multi(vec![set("/", b""); 1500])]);
+    s.sleep(500);
+    s.send(other, &[set("/", b"")]);
+    s.sleep(40);
+    assert_all_answered(&s.replies(other), 1);
+    s.sleep(28_400);
+    assert_eq!(s.replies(batch), []);
+    s.sleep(100);
+    assert_all_answered(&s.replies(batch), 1);
+}
+
+#[test]
+fn nobody_waits_for_the_requests_of_clients_that_have_left() {
+    let mut s = limited("10 writes/s for subtree /");
+    let (gone, other): (Vec<_>, _) = ((0..200).map(|_| s.connect()).collect(), s.connect());
+    gone.iter().chain([&other]).for_each(|link| s.send(*link, &[set("/", b"")]));
+    s.sleep(0);
+    gone.into_iter().for_each(|link| s.disconnect(link));
+    s.sleep(100);
+    assert_all_answered(&s.replies(other), 1);
 }
 
 #[test]
@@ -115,7 +145,7 @@ fn subtree_limit_counts_each_operation_inside_the_subtree() {
 }
 
 #[test]
-fn connections_share_a_rate_in_turn_and_a_closed_one_returns_its_share() {
+fn connections_share_a_rate_in_turn() {
     let mut s = limited("10 writes/s for subtree /");
     let (greedy, modest, gone) = (s.connect(), s.connect(), s.connect());
     s.send(greedy, &vec![set("/", b""); 1000]);

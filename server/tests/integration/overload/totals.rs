@@ -1,16 +1,15 @@
-//! The limits on the output, the input and the watches of all connections together.
+//! The limits on the replies and the watches of all connections together.
 
 use quorate_core::error::CloseReason;
-use quorate_core::event::{Input, LinkEvent};
 use quorate_core::wire::client::{Request, xid};
 
-use super::{Server, assert_all_answered, create, get, set};
+use super::{Server, assert_all_answered, create, get};
 
-const LIMIT: usize = 8 << 20;
+pub(super) const LIMIT: usize = 8 << 20;
 const VALUE_BYTES: usize = 500_000;
 
 /// Returns a server whose totals are all [`LIMIT`], with a large value at `/large`.
-fn server() -> Server {
+pub(super) fn server() -> Server {
     let mut s = Server::new(|cfg| {
         let fairness = &mut cfg.limits.fairness;
         (fairness.output_bytes, fairness.input_bytes, fairness.watch_bytes) = (LIMIT, LIMIT, LIMIT);
@@ -74,40 +73,6 @@ fn only_one_reply_at_a_time_may_exceed_the_limit() {
 }
 
 #[test]
-fn unread_events_are_bounded_in_total() {
-    let mut s = server();
-    let writer = s.connect();
-    let path = format!("/{}", "p".repeat(3000));
-    s.ok(writer, create(&path, b""));
-    for _ in 0..20 {
-        let link = s.connect_stalled();
-        s.ok(link, Request::AddWatch { path: Some("/".into()), mode: 1 });
-    }
-    for _ in 0..5 {
-        s.ok(writer, Request::Multi(vec![set(&path, b""); 100]));
-        assert!(s.peer.front().buffered_output() <= 2 * LIMIT);
-    }
-    assert!((1..20).contains(&s.closed.len()) && !s.closed.contains_key(&writer), "{:?}", s.closed);
-}
-
-#[test]
-fn incomplete_requests_are_bounded_in_total() {
-    let mut s = server();
-    let (mut frame, bystander) = (Vec::new(), s.connect());
-    set("/large", &vec![0; 1_000_000]).encode(1, &mut frame);
-    s.input(Input::Link { link: bystander, event: LinkEvent::Bytes(&frame[..100]) });
-    for n in 1..=80 {
-        let link = s.connect();
-        s.input(Input::Link { link, event: LinkEvent::Bytes(&frame[..frame.len() - 1]) });
-        assert!(s.peer.front().buffered_input() <= LIMIT);
-        assert_eq!(s.closed.len(), usize::saturating_sub(n, LIMIT / frame.len()));
-    }
-    assert!(s.closed.values().all(|why| names_key(Some(why), "quorate.fairness.maxInputBytes")));
-    s.input(Input::Link { link: bystander, event: LinkEvent::Bytes(&frame[100..200_000]) });
-    assert!(!s.closed.contains_key(&bystander));
-}
-
-#[test]
 fn client_with_most_watches_is_closed_and_others_keep_theirs() {
     let mut s = server();
     let (greedy, bystander) = (s.connect(), s.connect());
@@ -126,6 +91,24 @@ fn client_with_most_watches_is_closed_and_others_keep_theirs() {
     s.sleep(0);
     assert_eq!(s.frames(bystander).iter().map(|frame| frame.xid).collect::<Vec<_>>(), [xid::EVENT, 1]);
     assert_eq!(s.peer.watches().bytes(), 0);
+}
+
+#[test]
+fn watches_may_use_what_the_tree_leaves_of_its_budget() {
+    let mut s = Server::new(|cfg| {
+        cfg.limits.memory.process_bytes = 8 * LIMIT as u64;
+        cfg.limits.memory.tree_bytes = 2 * LIMIT as u64;
+    });
+    let (watcher, writer) = (s.connect(), s.connect());
+    let mut names = (0..).map(|n| format!("/{n:0>30000}"));
+    while s.peer.watches().bytes() < 2 * LIMIT {
+        s.call(watcher, Request::Exists { path: Some(names.next().unwrap().into()), watch: true });
+    }
+    for n in 0..20 {
+        assert!(n > 15 || s.closed.is_empty());
+        s.ok(writer, create(&format!("/{n}"), &vec![7; VALUE_BYTES]));
+    }
+    assert!(names_key(s.closed.get(&watcher), "quorate.fairness.maxWatchBytes"), "{:?}", s.closed);
 }
 
 #[test]

@@ -6,6 +6,8 @@ import contextlib
 import re
 import socket
 import struct
+import threading
+from concurrent.futures import ThreadPoolExecutor
 
 from ... import wire
 from ...ensemble import four_letter
@@ -13,7 +15,7 @@ from ...harness import check, equal, until
 from .lab import MIB, Client, Lab, accepted
 from .table import case
 
-ADD_WATCH, QUOTA_EXCEEDED = 106, -125
+ADD_WATCH, OVER_BUDGET = 106, -8
 CLOSING = "Closing connection with"
 
 
@@ -59,10 +61,10 @@ def tree(lab: Lab, size: int) -> bool:
     client, value = lab.client(), bytes(64 << 10)
     errors = client.errors(wire.CREATE, (wire.create(f"/{number}", value) for number in range(size // len(value))))
     client.ok(wire.DELETE, wire.delete("/0"))
-    return all(accepted(error, QUOTA_EXCEEDED) for error in errors)
+    return all(accepted(error, OVER_BUDGET) for error in errors)
 
 
-@case("watches", "M/8", exact=False, memory=128 * MIB)
+@case("watches", "M/8, and what the tree leaves of its budget", exact=False, memory=128 * MIB)
 def watches(lab: Lab, size: int) -> bool:
     """Watches on missing znodes with paths of 32 KiB."""
     client = lab.client()
@@ -78,17 +80,26 @@ def unfinished_requests(lab: Lab, size: int) -> bool:
     """Many clients send all but the last byte of a large request, and then that byte."""
     request = wire.request(0, wire.SET_DATA, wire.set_data("/missing", bytes(MIB - 100)))
     clients = [lab.client() for _ in range(size // MIB)]
-    for client in clients:
+    may_finish = threading.Event()
+
+    def send(client: Client) -> None:
         with contextlib.suppress(ConnectionError):
             client.socket.sendall(request[:-1])
-    await_close(lab)
-    for client in clients:
-        with contextlib.suppress(ConnectionError):
+            may_finish.wait()
             client.socket.sendall(request[-1:])
+
+    # Each client needs a thread, because the server does not read from those that wait for memory.
+    with ThreadPoolExecutor(len(clients)) as pool:
+        sent = pool.map(send, clients)
+        try:
+            await_close(lab)
+        finally:
+            may_finish.set()
+        list(sent)
     return all(client.is_open() for client in clients)
 
 
-@case("unread replies and events", "M/16", exact=False, memory=256 * MIB)
+@case("unread replies", "M/16", exact=False, memory=256 * MIB)
 def unread_replies(lab: Lab, size: int) -> bool:
     """Many clients ask for a value of 7 MiB, and read nothing until all have asked."""
     lab.start({"jute.maxbuffer": 9 * MIB})
@@ -100,7 +111,7 @@ def unread_replies(lab: Lab, size: int) -> bool:
     return all(client.is_open() for client in clients)
 
 
-@case("unread events of one connection", "16 MiB", exact=False, memory=1024 * MIB)
+@case("unread events, each counted once", "M/8", exact=False, memory=128 * MIB)
 def unread_events(lab: Lab, size: int) -> bool:
     """A client does not read while a znode with a path of 32 KiB changes under its persistent watch."""
     path, writer, watcher = "/".ljust(32 << 10, "a"), lab.client(), slow_client(lab)

@@ -1,0 +1,97 @@
+//! Keeps the session and the connection of a client alive while its next request waits (docs/overload.md).
+//!
+//! The client's pings are behind that request, and it would take a long silence for a dead server. So the server renews
+//! the session itself, and looks ahead in the input for pings. It answers only those that it finds, because some
+//! client libraries close the connection at a reply that they did not ask for.
+
+use crate::front::conn::{Conn, Stage};
+use crate::front::spool::Sink;
+use crate::front::{Front, FrontCtx};
+use crate::ids::Millis;
+use crate::wire::client::next_frame;
+use crate::wire::records::op;
+
+impl Conn {
+    /// Returns whether the server holds back this client's requests, so that its silence means nothing.
+    pub(super) fn is_kept_waiting(&self) -> bool {
+        self.stage == Stage::Live && (self.paused || self.next.is_overtaken)
+    }
+
+    /// Returns whether the frame at this offset of the input is a ping that has already been answered.
+    pub(super) fn is_answered_ping(&self, offset: usize, frame: &[u8]) -> bool {
+        offset < self.searched && self.is_ping(frame)
+    }
+
+    fn is_ping(&self, frame: &[u8]) -> bool {
+        self.xids.split(frame).is_some_and(|(code, _)| code == op::PING)
+    }
+}
+
+impl Front {
+    /// Schedules the next keep-alive of a connection that is kept waiting, unless an earlier one is scheduled.
+    pub(super) fn schedule_keep_alive(&mut self, slot: usize, ctx: &FrontCtx<'_>) {
+        let conn = &mut self.conns[slot];
+        if !conn.is_kept_waiting() {
+            return;
+        }
+        // The least patient clients ping after 3/20 of their timeout, and give up after 8/20.
+        let divisor = if conn.next.delayed_since.is_some() && !conn.next.is_overtaken { 12 } else { 3 };
+        let at = ctx.now.mono_ms + (Millis::from(conn.timeout) / divisor).max(1);
+        if conn.keep_alive_at.is_none_or(|scheduled| at < scheduled) {
+            conn.keep_alive_at = Some(at);
+            self.keep_alives.schedule(conn.link, at);
+        }
+    }
+
+    /// Renews the sessions of the connections that are kept waiting, and lets pings overtake a long wait.
+    ///
+    /// A client that does not consume its output is excluded. It shows that it is alive by reading its replies.
+    pub(super) fn keep_alive(&mut self, ctx: &mut FrontCtx<'_>) {
+        let now = ctx.now.mono_ms;
+        while let Some(links) = self.keep_alives.pop_due(now) {
+            for link in links {
+                let Some(slot) = self.slot(link) else { continue };
+                let conn = &mut self.conns[slot];
+                if conn.keep_alive_at.take_if(|at| *at <= now).is_none() || !conn.is_kept_waiting() {
+                    continue;
+                }
+                let is_excused = conn.unsent() <= ctx.cfg.limits.client_output_bytes && !conn.moved;
+                let is_long =
+                    conn.next.delayed_since.is_some_and(|since| now - since >= Millis::from(conn.timeout) / 24);
+                self.touch_if(is_excused, self.session_info(slot), ctx);
+                if is_long {
+                    self.conns[slot].next.is_overtaken = true;
+                    self.extend_idle_deadline(slot, ctx);
+                    self.rescan(slot, ctx);
+                } else {
+                    self.schedule_keep_alive(slot, ctx);
+                }
+            }
+        }
+    }
+
+    /// Answers the pings that have arrived behind a request that has waited for long.
+    pub(super) fn answer_overtaking_pings(&mut self, slot: usize, ctx: &mut FrontCtx<'_>) {
+        let conn = &self.conns[slot];
+        if !conn.next.is_overtaken || conn.moved || conn.is_held() || self.lacks_enforced_auth(slot, ctx.cfg) {
+            return;
+        }
+        loop {
+            let conn = &mut self.conns[slot];
+            let Ok(Some(frame)) = next_frame(&conn.inbox.bytes()[conn.searched..], usize::MAX) else { return };
+            if conn.unsent() > ctx.cfg.limits.client_output_bytes {
+                return;
+            }
+            let is_ping = conn.is_ping(frame);
+            conn.searched += 4 + frame.len();
+            if is_ping {
+                let mut sink = Sink { link: conn.link, outbox: ctx.out, spool: &mut conn.spool };
+                let bytes = conn.xids.send_early_ping(&mut sink, conn.seen);
+                conn.replied_at = ctx.now.mono_ms;
+                self.stats.operations.add(op::PING);
+                self.count_received(slot);
+                self.count_sent(slot, bytes, 1);
+            }
+        }
+    }
+}
