@@ -96,10 +96,9 @@ def main() -> int:
         print(f"{verdict:>7}  {test.name}  ({time.monotonic() - started:.1f} s)\n", flush=True)
         return verdict == "passed"
 
-    parity_report.begin(selected)
     failed = lanes.failures(selected, passes, arguments.jobs)
     if options.kinds != ["java"]:
-        parity_report.finish(selected)
+        parity_report.finish(root, selected)
     if failed:
         print(f"failed: {' '.join(failed)}\nTheir servers' directories: {relative(root)}")
     print(f"{time.monotonic() - began:.0f} s in all, servers: {arguments.server}")

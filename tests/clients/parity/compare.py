@@ -29,7 +29,6 @@ COUNTS = ("errors", "disconnects", "lost_sessions", "lost_events", "client_crash
 # The modules that decide what ZooKeeper's clients see, apart from the condition itself.
 APPARATUS = ("client", "libraries", "member", "network", "observed", "rig", "tools")
 SAVED = WORK / "zookeeper"
-ROWS = WORK / "rows"
 RUN_LIMIT_S = 400
 
 
@@ -39,6 +38,11 @@ class Known:
 
     reason: str
     counts: tuple[str, ...]
+
+
+def row_file(root: Path, name: str) -> Path:
+    """Returns the file for a condition's row. The runner empties `root` at the start of every run."""
+    return root / f"{name}.json"
 
 
 def fingerprint(body: Body, setup: Setup) -> str:
@@ -102,8 +106,7 @@ def condition(*, known: Known | None = None, exhausts_memory: bool = False, **ne
 
     def register(body: Body) -> Body:
         def compare(context: Context) -> None:
-            for directory in (SAVED, ROWS):
-                directory.mkdir(parents=True, exist_ok=True)
+            SAVED.mkdir(parents=True, exist_ok=True)
             zookeeper, reused = reference(context, body, setup)
             context.say(f"ZooKeeper{' (saved)' if reused else ''}: {describe(zookeeper)}")
             if context.options.kinds == ["java"]:
@@ -120,7 +123,7 @@ def condition(*, known: Known | None = None, exhausts_memory: bool = False, **ne
                 "quorate": as_json(quorate),
                 "zookeeper": as_json(zookeeper),
             }
-            (ROWS / f"{context.name}.json").write_text(json.dumps(row))
+            row_file(context.directory.parent, context.name).write_text(json.dumps(row))
             check(not unexcused, f"Quorate was worse than ZooKeeper in: {', '.join(unexcused)}")
 
         compare.__doc__ = body.__doc__

@@ -5,30 +5,20 @@ from __future__ import annotations
 import collections
 import json
 import os
-import shutil
 from collections.abc import Sequence
+from pathlib import Path
 from typing import Any
 
 from ..harness import Test
-from .compare import COUNTS, ROWS
+from .compare import COUNTS, row_file
 from .tools import WORK
 
 HEADINGS = ("condition", *(count.replace("_", " ") for count in COUNTS), "longest pause (s)", "verdict")
 
 
-def conditions(tests: Sequence[Test]) -> list[Test]:
-    return [test for test in tests if test.name.startswith("parity.")]
-
-
-def begin(tests: Sequence[Test]) -> None:
-    """Removes the rows of the last run."""
-    if conditions(tests):
-        shutil.rmtree(ROWS, ignore_errors=True)
-
-
-def load(test: Test) -> dict[str, Any]:
+def load(root: Path, test: Test) -> dict[str, Any]:
     """Returns the row that a condition has written, perhaps in another process."""
-    file = ROWS / f"{test.name}.json"
+    file = row_file(root, test.name)
     row = json.loads(file.read_text()) if file.exists() else {"verdict": "did not finish"}
     return {"condition": test.name.removeprefix("parity."), "description": test.summary, **row}
 
@@ -61,9 +51,9 @@ def markdown(rows: Sequence[dict[str, Any]]) -> str:
     return "\n\n".join(filter(None, paragraphs)) + "\n"
 
 
-def finish(tests: Sequence[Test]) -> None:
+def finish(root: Path, tests: Sequence[Test]) -> None:
     """Prints and writes the table, if any of the tests is a condition."""
-    if rows := [load(test) for test in conditions(tests)]:
+    if rows := [load(root, test) for test in tests if test.name.startswith("parity.")]:
         table = markdown(rows)
         (WORK / "parity.md").write_text(table)
         (WORK / "parity.json").write_text(json.dumps({"format": 1, "conditions": rows}, indent=2) + "\n")
