@@ -1,5 +1,12 @@
 //! Finds the position of a value in JSON text, so that a validation error can name its line and column.
 
+use std::collections::BTreeMap;
+
+/// The length in bytes from which an [`Index`] lists the entries of an array or object. Shorter ones are scanned.
+const INDEXED_BYTES: usize = 1024;
+/// The deepest nesting that the JSON parser accepts.
+const DEPTH_MAX: usize = 128;
+
 /// One step of a path into a JSON value.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Step {
@@ -41,15 +48,80 @@ pub fn locate(text: &str, path: &str) -> Position {
 
 /// Like [`locate`], but returns a byte offset. With `key`, it is the offset of the value's key.
 pub(crate) fn offset_of(text: &str, path: &[Step], key: bool) -> usize {
-    let mut scan = Scan { bytes: text.as_bytes(), at: 0 };
-    scan.skip_whitespace();
-    let mut entry = scan.at;
-    for step in path {
-        let here = scan.at;
-        let Some(found) = scan.enter(step) else { return here };
-        entry = found;
+    Index::default().offset_of(text, path, key)
+}
+
+/// The entries of the long arrays and objects in one text, so that finding many values does not read it many times.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Index {
+    /// The offsets of each array's items, by the array's offset.
+    arrays: BTreeMap<usize, Vec<usize>>,
+    /// The offsets of each object's keys, by the object's offset.
+    objects: BTreeMap<usize, BTreeMap<String, usize>>,
+}
+
+impl Index {
+    /// Reads `text` once. It need not be valid JSON.
+    pub(crate) fn new(text: &str) -> Self {
+        let (mut index, mut scan) = (Self::default(), Scan { bytes: text.as_bytes(), at: 0 });
+        let mut open: Vec<(usize, Vec<usize>)> = Vec::new();
+        let mut begins_entry = false;
+        while open.len() <= DEPTH_MAX {
+            scan.skip_whitespace();
+            let (at, byte) = (scan.at, scan.peek());
+            if let Some((_, entries)) = open.last_mut().filter(|_| begins_entry && !matches!(byte, b'}' | b']')) {
+                entries.push(at);
+            }
+            begins_entry = matches!(byte, b'{' | b'[' | b',');
+            match byte {
+                0 => break,
+                b'{' | b'[' => open.push((at, Vec::new())),
+                b'}' | b']' => match open.pop().filter(|(start, _)| at - start >= INDEXED_BYTES) {
+                    Some((start, items)) if scan.bytes[start] == b'[' => _ = index.arrays.insert(start, items),
+                    Some((start, keys)) => {
+                        // Of duplicate keys, the first one counts.
+                        let keys = keys.into_iter().rev().map(|at| (Scan { at, ..scan }.string(), at));
+                        index.objects.insert(start, keys.collect());
+                    }
+                    None => {}
+                },
+                _ => {}
+            }
+            if byte == b'"' { scan.skip_string() } else { scan.at += 1 }
+        }
+        index
     }
-    if key { entry } else { scan.at }
+
+    /// Returns the offset and the length of the first array with more than `max` items.
+    pub(crate) fn array_longer_than(&self, max: usize) -> Option<(usize, usize)> {
+        self.arrays.iter().map(|(at, items)| (*at, items.len())).find(|(_, length)| *length > max)
+    }
+
+    /// Like [`offset_of`]. `text` must be the one that was indexed.
+    pub(crate) fn offset_of(&self, text: &str, path: &[Step], key: bool) -> usize {
+        let mut scan = Scan { bytes: text.as_bytes(), at: 0 };
+        scan.skip_whitespace();
+        let mut entry = scan.at;
+        for step in path {
+            let here = scan.at;
+            let indexed = match step {
+                Step::Key(key) => self.objects.get(&here).map(|keys| keys.get(key)),
+                Step::Index(i) => self.arrays.get(&here).map(|items| items.get(*i)),
+            };
+            let found = match indexed {
+                None => scan.enter(step),
+                Some(found) => found.copied().inspect(|at| {
+                    scan.at = *at;
+                    if matches!(step, Step::Key(_)) {
+                        scan.key();
+                    }
+                }),
+            };
+            let Some(found) = found else { return here };
+            entry = found;
+        }
+        if key { entry } else { scan.at }
+    }
 }
 
 /// Converts a byte offset to a line and column.
@@ -135,15 +207,25 @@ impl Scan<'_> {
             self.at += 1;
         }
     }
-    fn string(&mut self) -> String {
-        let start = self.at + 1;
+    fn skip_string(&mut self) {
         self.at += 1;
         while self.at < self.bytes.len() && self.peek() != b'"' {
             self.at += if self.peek() == b'\\' { 2 } else { 1 };
         }
-        let text = String::from_utf8_lossy(self.bytes.get(start..self.at).unwrap_or_default()).into_owned();
         self.at += 1;
-        text
+    }
+    fn string(&mut self) -> String {
+        let start = self.at + 1;
+        self.skip_string();
+        String::from_utf8_lossy(self.bytes.get(start..self.at - 1).unwrap_or_default()).into_owned()
+    }
+    /// Reads a key, and moves to its value.
+    fn key(&mut self) -> String {
+        let key = self.string();
+        self.skip_whitespace();
+        self.at += 1;
+        self.skip_whitespace();
+        key
     }
     /// Skips one value of any type.
     fn skip(&mut self) {
@@ -152,7 +234,7 @@ impl Scan<'_> {
             self.skip_whitespace();
             match self.peek() {
                 0 => return,
-                b'"' => drop(self.string()),
+                b'"' => self.skip_string(),
                 b'{' | b'[' => {
                     depth += 1;
                     self.at += 1;
@@ -188,13 +270,7 @@ impl Scan<'_> {
             }
             let entry = self.at;
             let found = match step {
-                Step::Key(key) => {
-                    let found = self.string() == *key;
-                    self.skip_whitespace();
-                    self.at += 1;
-                    self.skip_whitespace();
-                    found
-                }
+                Step::Key(key) => self.key() == *key,
                 Step::Index(n) => i == *n,
             };
             if found {
@@ -213,6 +289,23 @@ impl Scan<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn index_finds_what_a_scan_finds() {
+        let items: Vec<String> = (0..200).map(|i| format!(r#"{{"k": [{i}, "],\"{{"], "e": {{}}}}"#)).collect();
+        let keys: Vec<String> = (0..200).map(|i| format!(r#""n{}" : [{i}]"#, i % 150)).collect();
+        let text = format!(" {{\"list\": [{}],\n\"map\": {{ {} }}}}", items.join(" ,\n"), keys.join(", "));
+        let index = Index::new(&text);
+        assert_eq!((index.arrays.len(), index.objects.len()), (1, 2));
+        assert_eq!((index.array_longer_than(199), index.array_longer_than(200)), (Some((10, 200)), None));
+        for i in 0..=200 {
+            for path in [format!("list[{i}].k[1]"), format!("map.n{i}[0]"), format!("map.n{i}"), format!("map[{i}]")] {
+                for key in [false, true] {
+                    assert_eq!(index.offset_of(&text, &steps(&path), key), offset_of(&text, &steps(&path), key));
+                }
+            }
+        }
+    }
 
     #[test]
     fn values_are_found() {

@@ -26,7 +26,7 @@ use serde_json::Value;
 pub use bounds::{BOUNDS, Bound};
 pub use expectations::{ExpectedAnswer, ExpectedZnode, Figures, Range};
 pub use invariants::INVARIANTS;
-pub use problem::{Problem, Problems, is_schema_2, text};
+pub use problem::{Locator, Problem, Problems, is_schema_2, text};
 pub use script::{Action, Call, Clients, Operation, Script, Step};
 pub use v2::json_schema;
 
@@ -211,6 +211,7 @@ impl Scenario {
         let unclosed =
             |byte| Problem::byte(file, text, byte, String::new(), "this comment is never closed with */".into());
         let plain = v2::blank(text).map_err(unclosed)?;
+        problem::check_list_lengths(file, &plain)?;
         let value = match serde_json::from_str::<Value>(&plain) {
             Err(e) if !plain.contains(SCHEMA) => return Err(v2::syntax_error(file, &plain, &e).into()),
             parsed => parsed.unwrap_or_default(),

@@ -412,3 +412,10 @@ fn kept_files_of_schema_2_pass() {
         assert_eq!(code, 0, "{name}: {result}");
     }
 }
+
+/// The items are invalid too, so the message shows that the file was refused before they were read.
+#[test]
+fn a_list_beyond_the_limit_is_refused_before_it_is_parsed() {
+    let (code, text) = replay(&file(&format!("\"operations\": [{}x]", "x,".repeat(1_000_000))), &[]);
+    assert!(code == 2 && text.contains("s.json:2:15: operations: the list has 1000001 items"), "{code} {text}");
+}

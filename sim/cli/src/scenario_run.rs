@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use quorate_sim::report::plain_text;
 use quorate_sim::report::story::duration_text;
-use quorate_sim::scenario::{Difference, Problem};
+use quorate_sim::scenario::{Difference, Locator};
 use quorate_support::exit::SimExit;
 
 use crate::args::Replay;
@@ -30,8 +30,8 @@ impl ScenarioRun {
     /// Runs the scenario in `bytes`, which were read from `file`. Fails if they are not a valid scenario.
     pub(crate) fn new(file: &Path, bytes: &[u8], options: &Replay) -> Result<Self, String> {
         let (scenario, text) = source::read(file, bytes, options.mutant.as_deref())?;
-        let file_name = file.display().to_string();
-        let place = |d: Difference| Problem::at(&file_name, text, d.field, d.what).to_string();
+        let locator = Locator::new(&file.display().to_string(), text);
+        let place = |d: Difference| locator.problem(d.field, d.what).to_string();
         let spec = &scenario.spec;
         let (ran, diagram_written) = run_with_output(spec, &scenario.name, Some(file), &options.shown, |shown| {
             seed_run::run_with_options(spec, shown)

@@ -13,7 +13,9 @@ use quorate_support::exit::SimExit;
 use quorate_support::output::{print, print_line, usage};
 use quorate_support::signals::Stop;
 use quorate_support::text::count;
-use serde_json::{Value, json};
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+use serde_json::json;
 
 use crate::args::Replay;
 use crate::campaign::{Settings, Summary};
@@ -71,11 +73,19 @@ fn files_of(options: &Replay) -> Result<Vec<(PathBuf, bool)>, String> {
 /// Recognises the other JSON files that Quorate puts next to scenarios. Any other file must be a valid scenario, so
 /// that a mistake in one cannot go unnoticed.
 fn other_kind(bytes: &[u8]) -> Option<&'static str> {
-    let value: Value = serde_json::from_slice(bytes).ok()?;
-    let is_schema = value["$schema"].as_str().is_some_and(|url| url.contains("json-schema.org"));
-    match value["kind"].as_str() {
+    // Only these keys are kept, because a large scenario would take many times its size in memory.
+    #[derive(Deserialize)]
+    struct Heading {
+        #[serde(rename = "$schema")]
+        url: Option<String>,
+        kind: Option<String>,
+        schema: Option<IgnoredAny>,
+    }
+    let Heading { url, kind, schema } = serde_json::from_slice(bytes).ok()?;
+    let is_schema = url.is_some_and(|url| url.contains("json-schema.org"));
+    match kind.as_deref() {
         Some("campaign") => Some("a campaign report"),
-        _ if is_schema && value.get("schema").is_none() => Some("a JSON Schema"),
+        _ if is_schema && schema.is_none() => Some("a JSON Schema"),
         _ => None,
     }
 }

@@ -39,7 +39,12 @@ impl Choices {
     /// Returns whether the text is JSON with the schema of a choices file.
     #[must_use]
     pub fn claims(text: &str) -> bool {
-        serde_json::from_str(text).is_ok_and(|v: serde_json::Value| v.get("schema").is_some_and(|s| s == SCHEMA))
+        // The text may be a large scenario, whose other keys would take many times its size in memory.
+        #[derive(Deserialize)]
+        struct Heading {
+            schema: String,
+        }
+        serde_json::from_str(text).is_ok_and(|heading: Heading| heading.schema == SCHEMA)
     }
 
     /// Parses a choices file. `file` is only used in error messages.

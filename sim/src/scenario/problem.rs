@@ -5,7 +5,7 @@ use std::fmt;
 use serde_json::Value;
 
 use super::{SCHEMA_2, v2};
-use crate::json_position::{field_at, locate, offset_of, position, steps};
+use crate::json_position::{Index, field_at, offset_of, position, steps};
 
 /// An error in a JSON file, with its position and field.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -61,15 +61,56 @@ pub fn is_schema_2(text: &str) -> bool {
         .is_some_and(|schema: Result<Value, _>| schema.is_ok_and(|schema| schema == SCHEMA_2 || schema.is_object()))
 }
 
+/// Creates errors for the fields of one valid scenario file, and reads the file only once for all of them.
+#[derive(Clone, Debug)]
+pub struct Locator {
+    file: String,
+    /// The text without its comments.
+    plain: String,
+    is_schema_2: bool,
+    index: Index,
+    /// The offset at which each line after the first begins.
+    lines: Vec<usize>,
+}
+
+impl Locator {
+    /// Indexes `text`, which is the content of `file`.
+    #[must_use]
+    pub fn new(file: &str, text: &str) -> Self {
+        let plain = v2::blank(text).unwrap_or_default();
+        let (index, lines) = (Index::new(&plain), plain.match_indices('\n').map(|(at, _)| at + 1).collect());
+        Self { file: file.into(), plain, is_schema_2: text.contains(SCHEMA_2) && is_schema_2(text), index, lines }
+    }
+
+    /// Like [`Problem::at`].
+    #[must_use]
+    pub fn problem(&self, field: impl Into<String>, what: impl Into<String>) -> Problem {
+        let field = field.into();
+        let field = if self.is_schema_2 { v2::rename(&field) } else { field };
+        let byte = self.index.offset_of(&self.plain, &steps(&field), false).min(self.plain.len());
+        let before = self.lines.partition_point(|start| *start <= byte);
+        let column = byte - self.lines[..before].last().unwrap_or(&0) + 1;
+        Problem { file: self.file.clone(), line: before + 1, column, field, what: what.into() }
+    }
+}
+
+/// Refuses a list with too many items before the text is parsed, which takes many times its size in memory.
+pub(super) fn check_list_lengths(file: &str, plain: &str) -> Result<(), Problem> {
+    let index = if plain.len() > 2 * v2::MAX_ITEMS { Index::new(plain) } else { Index::default() };
+    let Some((byte, length)) = index.array_longer_than(v2::MAX_ITEMS) else { return Ok(()) };
+    let place = position(plain, byte);
+    let field = field_at(plain, place.line, place.column - 1);
+    let what = format!("the list has {length} items; no list may have more than {}", v2::MAX_ITEMS);
+    Err(Problem::byte(file, plain, byte, field, what))
+}
+
 impl Problem {
     /// Creates an error for a field of a valid JSON text. If the field is absent, the error points to its closest
-    /// existing parent. A field of schema 1 is renamed if the text uses schema 2.
+    /// existing parent. A field of schema 1 is renamed if the text uses schema 2. This reads the whole text; for many errors,
+    /// use a [`Locator`].
     #[must_use]
     pub fn at(file: &str, text: &str, field: impl Into<String>, what: impl Into<String>) -> Self {
-        let field = field.into();
-        let field = if text.contains(SCHEMA_2) && is_schema_2(text) { v2::rename(&field) } else { field };
-        let place = locate(&v2::blank(text).unwrap_or_default(), &field);
-        Self { file: file.into(), line: place.line, column: place.column, field, what: what.into() }
+        Locator::new(file, text).problem(field, what)
     }
 
     /// Creates an error at this byte offset in the text.

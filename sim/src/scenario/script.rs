@@ -5,7 +5,7 @@ use core::time::Duration;
 use serde_json::Value;
 
 use super::v2::{self, Times};
-use super::{ExpectedAnswer, Problem, Problems, Scenario};
+use super::{ExpectedAnswer, Locator, Problem, Problems, Scenario};
 use crate::spec::{At, ExplicitOp, Fault, FaultSpec, Host};
 use crate::workload::{Create, Kind, Op};
 
@@ -24,8 +24,7 @@ pub struct Script {
     pub steps: Vec<Step>,
     /// The client operations, in the order of the file.
     pub operations: Vec<Operation>,
-    file: String,
-    text: String,
+    locator: Locator,
 }
 
 /// One fault of a script.
@@ -259,8 +258,7 @@ impl Script {
             settings,
             steps: spec.faults.explicit.iter().enumerate().map(step).collect(),
             operations: spec.workload.explicit.iter().enumerate().map(operation).collect(),
-            file: file.into(),
-            text: text.into(),
+            locator: Locator::new(file, text),
             scenario,
         })
     }
@@ -268,6 +266,6 @@ impl Script {
     /// Creates an error at the position of a field, such as `faults[2].torn` or `timing.tick`.
     #[must_use]
     pub fn problem(&self, field: &str, what: impl Into<String>) -> Problem {
-        Problem::at(&self.file, &self.text, field, what)
+        self.locator.problem(field, what)
     }
 }

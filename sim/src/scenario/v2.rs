@@ -28,6 +28,7 @@ pub(super) use duration::format as format_duration;
 pub(super) use faults::name_of as fault_name;
 pub(super) use operations::name_of as operation_name;
 pub(super) use read::shown;
+pub(super) use shape::MAX_ITEMS;
 pub(super) use steps::Times;
 
 use super::{FEATURES, Problem, Problems, SCHEMA_2, Scenario, strict, validate};

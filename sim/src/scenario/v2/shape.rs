@@ -160,7 +160,7 @@ pub(super) struct Variant {
 }
 
 /// The limit for lists that have no limit of their own.
-const MAX_ITEMS: usize = 1_000_000;
+pub(in crate::scenario) const MAX_ITEMS: usize = 1_000_000;
 
 impl Shape {
     /// Creates a choice among words that are lowered to themselves.
