@@ -22,6 +22,8 @@ use snapshot::Snapshot;
 
 /// The default of `jute.maxbuffer` in bytes, less room for the rest of a request.
 const DEFAULT_DATA_MAX: usize = (1 << 20) - 1024;
+/// The number of paths that a warning names.
+const NAMED_MAX: usize = 10;
 
 /// The result of the command in JSON.
 #[derive(Debug, Serialize)]
@@ -39,6 +41,7 @@ struct Report {
     epoch: Epoch,
     dropped_sessions: u64,
     dropped_ephemerals: u64,
+    dropped_orphans: Vec<String>,
     changelog_checked: bool,
     warnings: Vec<String>,
 }
@@ -78,6 +81,7 @@ pub(super) fn run(options: &Import) -> crate::Result<bool> {
         epoch: state.start.epoch(),
         dropped_sessions: snapshot.sessions,
         dropped_ephemerals: snapshot.ephemerals,
+        dropped_orphans: snapshot.orphans,
         changelog_checked,
         warnings,
     };
@@ -106,11 +110,12 @@ impl Report {
 }
 
 fn read(options: &Import, out: &mut Out) -> Result<Checked> {
-    let source = find_snapshot(&options.file)?;
+    let mut warnings = Vec::new();
+    let source = find_snapshot(&options.file, &mut warnings)?;
     let mut input = Input::open(&source, options.max_size, false).map_err(|error| error.at(&source))?;
-    let mut snapshot = Snapshot::read(&mut input, out).map_err(|error| error.at(&source))?;
+    let mut snapshot = Snapshot::read(&mut input, options.drop_orphans, out).map_err(|error| error.at(&source))?;
     snapshot.log_index = snapshot.log_index.or_else(|| numbers_in_name(&source, "snapshot_").map(|[index]| index));
-    let mut warnings = warnings_about(&snapshot);
+    warnings.extend(warnings_about(&snapshot));
     if !input.has_checksum {
         warnings.push("the file has no checksum, so damage within a value would go unnoticed".to_owned());
     }
@@ -141,7 +146,27 @@ fn warnings_about(snapshot: &Snapshot) -> Vec<String> {
     if let Some(path) = &snapshot.miscounted {
         warnings.push(format!("Keeper had miscounted the children of {path}; all that it stored are imported"));
     }
+    if !snapshot.orphans.is_empty() {
+        let count = text::count(snapshot.orphans.len() as u64, "orphaned znode");
+        warnings.push(format!("dropped {count}: {}", name_some(snapshot.orphans.iter().map(|path| text::path(path)))));
+    }
+    if !snapshot.high_counters.is_empty() {
+        let left = snapshot.high_counters.iter().map(|(counter, path)| format!("{path} ({} left)", i32::MAX - counter));
+        warnings.push(format!(
+            "sequence counters end at {}, after which sequential creates fail; recreate the tables or other objects \
+             that own {}",
+            i32::MAX,
+            name_some(left)
+        ));
+    }
     warnings
+}
+
+/// Lists the first few items, and counts the others.
+fn name_some(items: impl ExactSizeIterator<Item = String>) -> String {
+    let more = items.len().saturating_sub(NAMED_MAX);
+    let named = items.take(NAMED_MAX).collect::<Vec<_>>().join(", ");
+    if more == 0 { named } else { format!("{named} and {more} more") }
 }
 
 /// Parses the numbers in a file name such as `changelog_1_100000.bin.zstd`.
@@ -162,15 +187,24 @@ fn numbered_files<const N: usize>(dir: &Path, prefix: &str) -> Result<Vec<([u64;
     Ok(files)
 }
 
-/// Returns `path` itself, or the newest snapshot in that directory.
-fn find_snapshot(path: &Path) -> Result<PathBuf> {
+/// Returns `path` itself, or the newest complete snapshot in that directory.
+fn find_snapshot(path: &Path, warnings: &mut Vec<String>) -> Result<PathBuf> {
     if !path.is_dir() {
         return Ok(path.to_owned());
     }
     let dir = Some(path.join("snapshots")).filter(|dir| dir.is_dir()).unwrap_or_else(|| path.to_owned());
-    let what = "has no file snapshot_INDEX.bin.zstd; send Keeper csnp, and name its snapshot_storage_path";
-    let newest = numbered_files::<1>(&dir, "snapshot_")?.pop();
-    newest.map(|(_, file)| file).ok_or_else(|| Error::Unreadable(what.to_owned()).at(&dir))
+    for (_, file) in numbered_files::<1>(&dir, "snapshot_")?.into_iter().rev() {
+        // Keeper creates this marker before it writes a snapshot, and removes it afterwards.
+        let marker = format!("tmp_{}", file.file_name().unwrap_or_default().to_string_lossy());
+        if !dir.join(&marker).exists() {
+            return Ok(file);
+        }
+        let (file, marker) = (text::path(&file.to_string_lossy()), text::path(&marker));
+        warnings.push(format!("skipped {file}, which Keeper has not finished, as {marker} shows"));
+    }
+    let what =
+        "has no file snapshot_INDEX.bin.zstd that is complete; send Keeper csnp, and name its snapshot_storage_path";
+    Err(Error::Unreadable(what.to_owned()).at(&dir))
 }
 
 /// Returns the changelog files in `log_dir`, or else in the places where Keeper's usual configurations put them.

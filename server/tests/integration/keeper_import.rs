@@ -36,3 +36,56 @@ fn a_damaged_file_is_refused_before_anything_is_written() {
         }
     }
 }
+
+/// Builds an uncompressed snapshot of format version 6. Each znode is a path, its number of children and its counter.
+fn snapshot(znodes: &[(&str, i32, i32)]) -> Vec<u8> {
+    // The version; then no metadata, zxid 0, no digest, the next session id and no ACLs.
+    let mut bytes = [&[6][..], &[0; 1 + 8 + 1 + 8 + 8], &(znodes.len() as u64).to_le_bytes()].concat();
+    for (path, children, counter) in znodes {
+        bytes.push(u8::try_from(path.len()).unwrap());
+        bytes.extend(path.as_bytes());
+        // No data, the open ACL, two zxids, two times, three versions and no owner.
+        bytes.extend([0; 1 + 8 + 32 + 12 + 8]);
+        bytes.extend([&children.to_le_bytes()[..], &[0; 8], &counter.to_le_bytes()].concat());
+    }
+    bytes.extend(0_u64.to_le_bytes());
+    bytes
+}
+
+/// Imports a directory of these files. Returns the exit code and all output.
+fn import(files: &[(&str, &[u8])], options: &[&str]) -> (i32, String) {
+    let dir = TempDir::new("import");
+    fs::create_dir(dir.join("keeper")).unwrap();
+    files.iter().for_each(|(name, bytes)| fs::write(dir.join("keeper").join(name), bytes).unwrap());
+    let output = run_quorate(&[&["snapshot", "import", &dir.file("keeper"), &dir.file("data")], options].concat());
+    assert_eq!(dir.join("data").exists(), output.status.success());
+    (output.status.code().unwrap(), output_text(&output))
+}
+
+#[test]
+fn orphans_are_dropped_only_on_request() {
+    let whole = [("/", 1, 0), ("/a", 1, 0), ("/a/b", 0, 0)];
+    let file = snapshot(&[&whole[..], &[("/a/gone/x", 1, 0), ("/a/gone/x/y", 0, 0)]].concat());
+    let (code, text) = import(&[("snapshot_1.bin", &file)], &[]);
+    assert!(code == 1 && text.contains("/a/gone/x is missing") && text.contains("--drop-orphans"), "{text}");
+    let (code, text) = import(&[("snapshot_1.bin", &file)], &["--drop-orphans"]);
+    assert!(code == 0 && text.contains("dropped 2 orphaned znodes: /a/gone/x, /a/gone/x/y"), "{text}");
+    let digest = |text: &str| text.split_once("digest ").unwrap().1.lines().next().unwrap().to_owned();
+    assert_eq!(digest(&text), digest(&import(&[("snapshot_1.bin", &snapshot(&whole))], &[]).1));
+}
+
+#[test]
+fn an_unfinished_snapshot_is_skipped() {
+    let file = snapshot(&[("/", 0, 0)]);
+    let files = [("snapshot_1.bin", &file[..]), ("snapshot_2.bin", &file[..9]), ("tmp_snapshot_2.bin", &[])];
+    let (code, text) = import(&files, &[]);
+    assert!(code == 0 && text.contains("snapshot_2.bin, which Keeper has not finished"), "{text}");
+    assert_eq!((import(&files[..2], &[]).0, import(&files[1..], &[]).0), (1, 2));
+}
+
+#[test]
+fn a_counter_near_its_end_is_reported() {
+    let file = snapshot(&[("/", 2, 0), ("/high", 0, i32::MAX - 1), ("/low", 0, 1_000_000_000)]);
+    let (code, text) = import(&[("snapshot_1.bin", &file)], &[]);
+    assert!(code == 0 && text.contains("/high (1 left)") && !text.contains("/low"), "{text}");
+}

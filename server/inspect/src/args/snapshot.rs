@@ -126,6 +126,9 @@ pub struct Import {
     /// Do not check the changelog; any writes after the snapshot are lost
     #[arg(long, conflicts_with = "log_dir")]
     pub ignore_changelog: bool,
+    /// Leave out znodes whose parent is missing or ephemeral, with their descendants
+    #[arg(long)]
+    pub drop_orphans: bool,
     /// The most that a file may hold after decompression [default: 100 times its size, at least 256]
     #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u32).range(1..))]
     pub max_size: Option<u32>,

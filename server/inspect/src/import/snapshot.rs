@@ -25,6 +25,9 @@ const OPEN_ACL: i64 = -1;
 /// The longest TTL that a znode can store, in ms: 34 years.
 const TTL_MAX: i64 = 0xff_ffff_ffff;
 
+/// A sequence counter from which the operator is warned that it will soon reach its end, [`i32::MAX`].
+const COUNTER_HIGH: i32 = 2_000_000_000;
+
 /// A znode as Keeper stores it, with the sequence counter in place of `stat.cversion`.
 struct Znode {
     path: String,
@@ -48,11 +51,15 @@ pub(super) struct Snapshot {
     pub(super) largest_data: usize,
     /// A znode whose stored number of children is wrong. Keeper itself only logs that.
     pub(super) miscounted: Option<String>,
+    /// The paths of the orphans and their descendants, sorted.
+    pub(super) orphans: Vec<String>,
+    /// The sequence counters that are near their end, with their paths.
+    pub(super) high_counters: Vec<(i32, String)>,
 }
 
 impl Snapshot {
     /// Reads the whole file, which also verifies its checksum.
-    pub(super) fn read(input: &mut Input, out: &mut Out) -> Result<Self> {
+    pub(super) fn read(input: &mut Input, drop_orphans: bool, out: &mut Out) -> Result<Self> {
         let version = read_version(input)?;
         let metadata = input.string("metadata", TEXT_MAX)?;
         // Raft's metadata is a type byte, the log index, the term, a size and the members.
@@ -86,10 +93,23 @@ impl Snapshot {
             ttl_znodes: 0,
             largest_data: 0,
             miscounted: None,
+            orphans: Vec::new(),
+            high_counters: Vec::new(),
         };
         snapshot.load(znodes, zxid, out)?;
+        if let Some(first) = snapshot.orphans.first().filter(|_| !drop_orphans) {
+            return Err(Error::Refused(format!(
+                "the parent of {} is missing or ephemeral; unless the file is damaged, pass --drop-orphans to leave out \
+                 {} that no path from the root leads to",
+                text::path(first),
+                text::count(snapshot.orphans.len() as u64, "znode")
+            )));
+        }
         match &snapshot.miscounted {
-            Some(path) if !input.has_checksum => Err(damaged(format!("the number of children of {path} is wrong"))),
+            // The znode that has lost a child may still count it.
+            Some(path) if !input.has_checksum && snapshot.orphans.is_empty() => {
+                Err(damaged(format!("the number of children of {path} is wrong")))
+            }
             _ => Ok(snapshot),
         }
     }
@@ -98,14 +118,20 @@ impl Snapshot {
     fn load(&mut self, mut znodes: Vec<Znode>, mut zxid: Zxid, out: &mut Out) -> Result<()> {
         // A path sorts after its prefixes, so parents come first.
         znodes.sort_unstable_by(|a, b| a.path.cmp(&b.path));
-        self.miscounted = check_structure(&znodes)?;
+        let is_orphan;
+        (is_orphan, self.miscounted) = check_structure(&znodes)?;
         let count = znodes.len();
         for (done, znode) in znodes.into_iter().enumerate() {
             let Znode { path, data, acl, stat, is_ephemeral, .. } = znode;
             zxid = zxid.max(stat.czxid).max(stat.mzxid).max(stat.pzxid);
-            if is_ephemeral {
+            if is_orphan[done] {
+                self.orphans.push(path);
+            } else if is_ephemeral {
                 self.ephemerals += 1;
             } else if !is_keepers_own(&path) {
+                if stat.cversion >= COUNTER_HIGH {
+                    self.high_counters.push((stat.cversion, text::path(&path)));
+                }
                 self.ttl_znodes +=
                     u64::from(matches!(Owner::of(stat.ephemeral_owner, TtlForms::Extended), Owner::Ttl(_)));
                 self.largest_data = self.largest_data.max(data.len());
@@ -250,24 +276,29 @@ fn skip_sessions(input: &mut Input) -> Result<u64> {
     Ok(count)
 }
 
-/// Checks that the sorted znodes form a tree. Returns the first path whose stored number of children is wrong.
-fn check_structure(znodes: &[Znode]) -> Result<Option<String>> {
+/// Checks that the sorted znodes form a tree. Returns for each whether it is an orphan or below one, and the first path
+/// whose stored number of children is wrong.
+fn check_structure(znodes: &[Znode]) -> Result<(Vec<bool>, Option<String>)> {
     let shown = |znode: &Znode| text::path(&znode.path);
     if znodes.first().is_none_or(|root| root.path != "/" || root.stat.ephemeral_owner != 0) {
         return Err(damaged("the root is missing or not persistent"));
     }
-    let mut children = vec![0_i64; znodes.len()];
-    for (previous, znode) in znodes.iter().zip(&znodes[1..]).filter(|(_, znode)| !is_keepers_own(&znode.path)) {
-        if previous.path == znode.path {
+    let (mut children, mut is_orphan) = (vec![0_i64; znodes.len()], vec![false; znodes.len()]);
+    for (index, znode) in znodes.iter().enumerate().skip(1).filter(|(_, znode)| !is_keepers_own(&znode.path)) {
+        if znodes[index - 1].path == znode.path {
             return Err(damaged(format!("{} is stored twice", shown(znode))));
         }
         let parent = &znode.path[..znode.path.rfind('/').unwrap_or(0).max(1)];
         match znodes.binary_search_by(|other| other.path.as_str().cmp(parent)) {
-            Ok(at) if !znodes[at].is_ephemeral => children[at] += 1,
-            _ => return Err(damaged(format!("the parent of {} is missing or ephemeral", shown(znode)))),
+            Ok(at) if !znodes[at].is_ephemeral => {
+                children[at] += 1;
+                is_orphan[index] = is_orphan[at];
+            }
+            _ => is_orphan[index] = true,
         }
     }
     // Keeper's releases differ in whether they count their own znodes, so the root and /keeper are not compared.
     let mut compared = znodes.iter().zip(children).skip(1).filter(|(znode, _)| !is_keepers_own(&znode.path));
-    Ok(compared.find(|(znode, found)| i64::from(znode.children) != *found).map(|(znode, _)| shown(znode)))
+    let miscounted = compared.find(|(znode, found)| i64::from(znode.children) != *found);
+    Ok((is_orphan, miscounted.map(|(znode, _)| shown(znode))))
 }
