@@ -5,8 +5,9 @@
 //! refuses a client that has seen a newer zxid than its own. So the restored snapshot has no sessions and a much higher epoch. Both depend
 //! only on the backup, so every member writes the same file.
 
-use std::fs::{self, File};
+use std::fs::{self, OpenOptions, Permissions};
 use std::io::{self, ErrorKind, Write as _};
+use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
@@ -249,10 +250,15 @@ fn refuse_history(dirs: &DataDirs) -> Result<()> {
     Ok(())
 }
 
-/// Creates the data directories and locks them, so that no server starts there during the restore.
+/// Creates the data directories and locks them, so that no server starts there during the restore. New directories
+/// are private, because the snapshot holds every znode, whatever its ACL.
 fn create_and_lock(dirs: &DataDirs) -> io::Result<DirLock> {
-    make_dir(dirs.path(Dir::Data))?;
-    make_dir(dirs.path(Dir::Side))?;
+    for dir in [Dir::Base, Dir::Data, Dir::Side].map(|dir| dirs.path(dir)) {
+        if !dir.is_dir() {
+            make_dir(dir)?;
+            fs::set_permissions(dir, Permissions::from_mode(0o700))?;
+        }
+    }
     dirs.claim()
 }
 
@@ -261,7 +267,7 @@ fn write(tree: &mut DataTree, zxid: Zxid, to: &Path) -> io::Result<u64> {
     let dir = to.parent().unwrap_or(Path::new("."));
     let part = dir.join("restore.part");
     let mut fill = || -> io::Result<u64> {
-        let mut file = File::create(&part)?;
+        let mut file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&part)?;
         let (mut encoder, header) = FileEncoder::new();
         file.write_all(&header)?;
         replay::serialise(tree, |chunk| {

@@ -1,6 +1,7 @@
 //! Commands that rebuild a tree from a directory: `quorate snapshot DIR` and `quorate snapshot restore`.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
 use serde_json::Value;
@@ -147,4 +148,20 @@ fn the_epoch_jumps_and_every_member_gets_the_same_file() {
     assert!(restore(&scratch, &[scratch.dir(), "--epoch", "3"]).unwrap_err().1.contains("must be above"));
     let (code, _, err) = quorate(&["snapshot", "restore", scratch.dir(), &format!("{}/new/version-2", scratch.dir())]);
     assert!(code == 2 && err.contains("name its parent, the dataDir"), "{err}");
+}
+
+#[test]
+fn restored_data_is_private_and_an_existing_directory_keeps_its_mode() {
+    let scratch = DataDir::new("mode");
+    let file = scratch.write("snapshot.5", &snapshot(5, &[("/secret", b"x", 0)]));
+    let mode = |path: &str| fs::metadata(path).unwrap().permissions().mode() & 0o777;
+    let (new, existing) = (format!("{}/new", scratch.dir()), format!("{}/existing", scratch.dir()));
+    fs::create_dir(&existing).unwrap();
+    fs::set_permissions(&existing, fs::Permissions::from_mode(0o750)).unwrap();
+    for (target, expected) in [(new, 0o700), (existing, 0o750)] {
+        let (code, out, err) = quorate(&["snapshot", "restore", "--json", &file, &target]);
+        assert_eq!(code, 0, "{err}");
+        let written = mode(json_lines(&out)[0]["file"].as_str().unwrap());
+        assert_eq!((mode(&target), mode(&format!("{target}/version-2")), written), (expected, 0o700, 0o600));
+    }
 }
