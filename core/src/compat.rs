@@ -183,3 +183,6 @@ mod methods {
         }
     }
 }
+
+// Released as unwind safe. Its only cell is a counter.
+impl core::panic::RefUnwindSafe for crate::request::read::ReadContext<'_> {}

@@ -10,3 +10,7 @@ pub(crate) mod root {
 pub(crate) mod disk {
     pub use crate::disk::DirLock as Claim;
 }
+
+// The ports were unwind safe before they had TLS settings. A panic cannot leave those half changed: they are only read.
+impl std::panic::UnwindSafe for crate::TlsModes {}
+impl std::panic::RefUnwindSafe for crate::TlsModes {}

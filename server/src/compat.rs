@@ -502,3 +502,7 @@ pub(crate) mod serve {
     pub use crate::dev::dev;
     pub use quorate_support::output::{is_output_lost, print, print_line};
 }
+
+// Released as unwind safe. The cluster's state is behind locks that stay usable after a panic.
+impl std::panic::UnwindSafe for crate::dev::cluster::ClusterControl {}
+impl std::panic::RefUnwindSafe for crate::dev::cluster::ClusterControl {}

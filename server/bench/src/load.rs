@@ -112,6 +112,10 @@ pub struct Load {
     answered: u64,
 }
 
+// Released as unwind safe, before connections could use TLS.
+impl std::panic::UnwindSafe for Load {}
+impl std::panic::RefUnwindSafe for Load {}
+
 #[derive(Debug)]
 struct Connection {
     stream: Transport,

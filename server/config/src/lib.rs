@@ -10,6 +10,7 @@ pub mod args;
 mod build;
 pub mod client;
 pub mod client_tls;
+mod compat;
 pub mod console;
 pub mod data_dir;
 pub mod dynamic;
