@@ -10,7 +10,6 @@ use crate::error::ErrorCode;
 use crate::event::{AuditEntry, Event};
 use crate::front::{Front, FrontCtx};
 use crate::ids::Millis;
-use crate::jute::Reader;
 use crate::tree::{Applied, OpResult};
 use crate::wire::client::{EventKind, keeper};
 use crate::wire::opcode::WriteOp;
@@ -73,17 +72,8 @@ impl Front {
 
 /// Appends the final path of every znode that the transaction creates, including any sequence suffix.
 fn collect_created_paths(txn: &Txn<'_>, paths: &mut Vec<String>) {
-    match txn {
-        Txn::Create { path, .. } => paths.push(path.to_string()),
-        Txn::Multi(parts) => {
-            for part in parts {
-                if let Ok(txn) = Txn::decode(part.kind, &mut Reader::new(part.body)) {
-                    collect_created_paths(&txn, paths);
-                }
-            }
-        }
-        _ => {}
-    }
+    let created = txn.changes().filter(|change| matches!(change.op, Txn::Create { .. }));
+    paths.extend(created.filter_map(|change| change.op.path().map(String::from)));
 }
 
 /// Returns the error code of a transaction's result. For a multi, that is the code of the first failed operation.

@@ -94,6 +94,7 @@ impl Namespaces {
                 self.add_write(path.as_bytes(), data.map_or(0, <[u8]>::len));
             }
             Txn::Delete { path } => self.add_write(path.as_bytes(), 0),
+            Txn::Multi(_) if txn.is_failed_multi() => {}
             Txn::Multi(parts) => {
                 parts.iter().filter_map(SubTxn::written).for_each(|(path, data)| self.add_write(path, data));
             }
