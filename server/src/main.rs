@@ -2,18 +2,24 @@
 
 use std::process::ExitCode;
 
-use clap::Parser;
+use clap::{CommandFactory as _, FromArgMatches as _};
 use quorate_server::args::{Cli, Command};
 use quorate_server::{check, dev, serve};
 use quorate_shell::args::cli::with_two_dashes;
 use quorate_shell::{digest, may_stop, status, top, word};
 use quorate_support::exit::Exit;
+use quorate_support::logging::print_error;
 use quorate_support::output;
 
 fn main() -> ExitCode {
-    let command = Cli::parse_from(with_two_dashes(std::env::args_os())).command;
+    let matches = Cli::command().get_matches_from(with_two_dashes(std::env::args_os()));
+    let mut command = Cli::from_arg_matches(&matches).unwrap_or_else(|e| e.format(&mut Cli::command()).exit()).command;
     #[cfg(feature = "kerberos")]
     export_krb5_conf(&command);
+    if let Err(why) = dev::choose_ensemble(&mut command, &matches) {
+        print_error(&format!("error: {why}"));
+        return Exit::Invalid.into();
+    }
     let exit: Exit = match command {
         Command::Serve(options) => serve::serve(&options),
         Command::Check(options) => check::check(&options),

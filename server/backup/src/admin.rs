@@ -151,7 +151,7 @@ impl Server {
         let fatal = |hint: &str| Failure::Fatal(format!("{self}: {why}{hint}").into());
         match status {
             401 | 403 if why.contains("uthoriz") || why.contains("uthenticat") => {
-                fatal("; pass --login USER:PASSWORD, and check the password")
+                fatal("; pass --login-file FILE or --login USER:PASSWORD, and check the password")
             }
             400 | 401 | 403 => fatal(""),
             410 => Failure::Unavailable(format!("{self}: {why}")),

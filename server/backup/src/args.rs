@@ -12,10 +12,12 @@ use quorate_inspect::args::log::zxid;
 /// The examples of `quorate backup --help`.
 pub const BACKUP_EXAMPLES: &str = "\
 Examples:
-  quorate backup /backup/zk --admin zk1:8080 --login super:secret
+  quorate backup /backup/zk --admin zk1:8080 --login-file login
   quorate backup s3://bucket/zk --follow --keep-for 7d --admin zk1:8080,zk2:8080,zk3:8080 --login-file login
   quorate backup list /backup/zk
   quorate backup verify /backup/zk
+
+The file of --login-file holds one line, such as super:PASSWORD.
 
 S3 settings come from the AWS_* environment variables and from ~/.aws. `quorate restore` reads the backup.
 
@@ -25,7 +27,7 @@ Exit codes: 0 success; 1 the backup failed or is damaged; 2 usage error.";
 pub const CHANGES_EXAMPLES: &str = "\
 Examples:
   quorate changes --admin zk1:8080 --path /app
-  quorate changes --admin zk1:8080 --from 0x100000001 --no-follow --login super:secret
+  quorate changes --admin zk1:8080 --from 0x100000001 --no-follow --login-file login
   quorate changes --admin zk1:8080,zk2:8080,zk3:8080 --resume position >> changes.jsonl
 
 Exit codes: 0 success; 1 the start is no longer available, or no server can be used; 2 usage error.";
@@ -36,10 +38,11 @@ pub struct Connection {
     /// Admin servers of the ensemble; name all of them for failover [default: port 8080 on the hosts of --server]
     #[arg(long, value_name = "HOST:PORT[/PATH]", value_delimiter = ',')]
     pub admin: Vec<String>,
-    /// Servers whose admin port is 8080, as comma-separated host:port pairs [default: localhost]
+    /// Servers whose admin port is 8080, as comma-separated host:port pairs [default: QUORATE_DEV_DIR or
+    /// QUORATE_CONNECT, then localhost, then a `quorate dev` running in this directory]
     #[arg(long, value_name = "HOST:PORT")]
     pub server: Option<String>,
-    /// Digest credentials to authenticate with [default: the environment variable QUORATE_LOGIN]
+    /// Digest credentials, which other users of this machine can see in the process list [default: the environment variable QUORATE_LOGIN]
     #[arg(long, value_name = "USER:PASSWORD")]
     pub login: Option<String>,
     /// File that holds USER:PASSWORD, which keeps the password out of the process list

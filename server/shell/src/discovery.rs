@@ -22,7 +22,7 @@ use quorate_core::ids::Sid;
 use quorate_support::history_report::HistoryReport;
 use quorate_tls::ClientTls;
 
-use crate::admin::{Admin, DEFAULT_ADDRESS, DEFAULT_PORT, DEV_CONFIG, RESPONSE_MAX, in_parallel, local_address};
+use crate::admin::{Admin, DEFAULT_ADDRESS, DEFAULT_PORT, RESPONSE_MAX, in_parallel, local_address};
 use crate::args::status::Target;
 
 /// How long a server may take to accept a connection, and to respond.
@@ -87,8 +87,6 @@ pub(super) struct Discovery<'a> {
     target: &'a Target,
     pub(super) security: Option<Arc<ClientTls>>,
     config: Option<ServerConfig>,
-    /// The first server of `quorate dev`, if the command line names no server.
-    dev: Option<ServerConfig>,
 }
 
 impl<'a> Discovery<'a> {
@@ -101,8 +99,7 @@ impl<'a> Discovery<'a> {
             if target.config.is_none() || target.tls.is_wanted() { security(&target.tls, None)? } else { None };
         let read = |file: &Path| load(file, &Environment::of_process()).map_err(|e| e.to_string());
         let config = target.config.as_deref().map(read).transpose()?;
-        let is_default = config.is_none() && target.admin.is_empty() && target.server.is_empty();
-        Ok(Self { target, security, config, dev: is_default.then(|| read(Path::new(DEV_CONFIG)).ok()).flatten() })
+        Ok(Self { target, security, config })
     }
 
     /// Returns the client port that is assumed for a member whose server line has none.
@@ -139,10 +136,7 @@ impl<'a> Discovery<'a> {
         if named.is_empty() {
             results.push(self.ask(Endpoint { admin: Some(self.admin(DEFAULT_ADDRESS)), client: None }));
             if results[0].is_err() {
-                match &self.dev {
-                    Some(dev) => return Ok(self.configured(dev)),
-                    None => results.push(self.ask(client("127.0.0.1"))),
-                }
+                results.push(self.ask(client("127.0.0.1")));
             }
         }
         let errors: Vec<_> = results.iter().filter_map(|result| result.as_ref().err().cloned()).collect();

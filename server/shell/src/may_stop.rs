@@ -3,7 +3,6 @@
 
 mod member;
 
-use std::path::Path;
 use std::process::ExitCode;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -73,18 +72,6 @@ impl Admin<'_> {
     }
 }
 
-/// Asks the default admin server. If that fails and `quorate dev` runs in this directory, asks its first server.
-fn ask_default(default: &Admin<'_>, dev_config: &Path, server: Option<i64>) -> Result<MayStopResponse, String> {
-    default.ask(server).or_else(|why| {
-        let dev = LocalMember::load(dev_config, None).ok().flatten();
-        let response = dev.as_ref().and_then(LocalMember::admin).and_then(|admin| admin.ask(server).ok());
-        let mut response =
-            response.ok_or(format!("{why}. For a server on another port, pass HOST:PORT or --config zoo.cfg"))?;
-        response.why.get_or_insert_default().push_str(" (Asked `quorate dev` in ./quorate-data.)");
-        Ok(response)
-    })
-}
-
 /// Runs `quorate may-stop`, which retries until the answer is yes or `--wait` has elapsed.
 #[must_use]
 pub fn may_stop(options: &MayStop) -> ExitCode {
@@ -113,7 +100,8 @@ fn final_answer(options: &MayStop) -> Result<MayStopResponse, String> {
         Some(Some(member)) => member.ask(),
         Some(None) => Ok(MayStopResponse::not_a_member()),
         None if options.address.is_empty() => {
-            ask_default(&Admin::parse(DEFAULT_ADDRESS, transport), Path::new(DEV_CONFIG), options.server)
+            let answer = Admin::parse(DEFAULT_ADDRESS, transport).ask(options.server);
+            answer.map_err(|why| format!("{why}. For a server on another port, pass HOST:PORT or --config zoo.cfg"))
         }
         None => Admin::parse(&options.address, transport).ask(options.server),
     };
@@ -125,40 +113,5 @@ fn final_answer(options: &MayStop) -> Result<MayStopResponse, String> {
             return result;
         }
         thread::sleep(RETRY_INTERVAL.min(wait.saturating_sub(began.elapsed())));
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::io::{BufRead as _, BufReader, Write as _};
-    use std::net::TcpListener;
-
-    use super::*;
-
-    /// Starts an HTTP server that sends this body once, and returns its port.
-    fn mock(body: &'static str) -> u16 {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let port = listener.local_addr().unwrap().port();
-        thread::spawn(move || {
-            let (mut stream, _) = listener.accept().unwrap();
-            BufReader::new(&stream).lines().map(Result::unwrap).find(String::is_empty);
-            write!(stream, "HTTP/1.1 200 OK\r\n\r\n{body}").unwrap();
-        });
-        port
-    }
-
-    #[test]
-    fn without_an_address_the_dev_ensemble_is_the_fallback() {
-        let file = std::env::temp_dir().join(format!("quorate-may-stop-{}.cfg", std::process::id()));
-        let ask = || {
-            let other_program = format!("127.0.0.1:{}", mock("<html>"));
-            ask_default(&Admin::parse(&other_program, Transport::Plain), &file, None)
-        };
-        assert!(ask().unwrap_err().contains("--config"));
-        let port = mock(r#"{"answer": "yes", "short": "Yes", "why": "It does not vote."}"#);
-        std::fs::write(&file, format!("dataDir=unused\nclientPort=1\nadmin.serverPort={port}\n")).unwrap();
-        let response = ask();
-        std::fs::remove_file(&file).unwrap();
-        assert!(response.unwrap().why.unwrap().contains("quorate dev"));
     }
 }

@@ -110,6 +110,11 @@ fn respond(mut caller: &UnixStream, servers: &ClusterControl) -> io::Result<()> 
     }
 }
 
+/// Returns whether a `quorate dev` runs in this directory.
+pub(super) fn is_running(dir: &Path) -> bool {
+    UnixStream::connect(dir.join(SOCKET)).is_ok()
+}
+
 /// Sends a command to the `quorate dev` that runs in this directory and returns its response. The inner error means
 /// that the command was rejected.
 pub fn send_command(dir: &Path, line: &str) -> io::Result<Result<String, String>> {

@@ -18,6 +18,7 @@ mod proxy;
 mod run;
 mod script;
 mod status;
+mod target;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -35,6 +36,7 @@ use launch::{Launched, cannot_start, launch};
 use status::Status;
 
 pub use plan::Plan;
+pub use target::choose_ensemble;
 
 #[doc(hidden)]
 pub use crate::compat::dev::*;
@@ -42,7 +44,9 @@ pub use crate::compat::dev::*;
 /// The target of this module's log lines. `RUST_LOG` filters match it, so it must not change.
 const LOG_TARGET: &str = "quorate_server::serve";
 
-/// The variable that tells `quorate dev LINE` the directory of the cluster whose command has run it.
+/// The variable that tells a command of a dev cluster the connect string.
+const CONNECT_VARIABLE: &str = "QUORATE_CONNECT";
+/// The variable that tells a command of a dev cluster its directory.
 const DIR_VARIABLE: &str = "QUORATE_DEV_DIR";
 /// How long the greeting waits for the other servers once there is a leader.
 const GREETING_TIMEOUT: Duration = Duration::from_secs(5);

@@ -322,7 +322,7 @@ impl Site {
     }
 }
 
-fn server_dir(dir: &Path, sid: Sid) -> PathBuf {
+pub(super) fn server_dir(dir: &Path, sid: Sid) -> PathBuf {
     dir.join(format!("server-{sid}"))
 }
 

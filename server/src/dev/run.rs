@@ -13,7 +13,7 @@ use quorate_sim::report::story::{Story, duration_text};
 use quorate_support::exit::{Exit, SimExit};
 use quorate_support::logging::{self, print_error};
 use quorate_support::output::{print, print_line};
-use quorate_support::text::{count, json};
+use quorate_support::text::{count, escape_controls, json, name};
 use rustix::process::Signal;
 use serde::Serialize;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGQUIT, SIGTERM};
@@ -27,7 +27,7 @@ use super::plan::PORTS_PER_SERVER;
 use super::player::{Player, Progress};
 use super::script::Playable;
 use super::status::Status;
-use super::{DIR_VARIABLE, LOG_TARGET, ports};
+use super::{CONNECT_VARIABLE, DIR_VARIABLE, LOG_TARGET, ports};
 use crate::args::Dev;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -181,11 +181,11 @@ impl Run<'_> {
         if self.options.json {
             print_line(&json(&status));
         } else {
-            print_error(&format!("quorate dev: QUORATE_CONNECT={} QUORATE_DEV_API={api}", status.connect));
+            print_error(&format!("quorate dev: {CONNECT_VARIABLE}={} QUORATE_DEV_API={api}", status.connect));
         }
         let dir = self.servers.site().map(|site| site.dir.clone()).unwrap_or_default();
         let environment: Vec<(&str, OsString)> = vec![
-            ("QUORATE_CONNECT", status.connect.into()),
+            (CONNECT_VARIABLE, status.connect.into()),
             ("QUORATE_DEV_API", api.into()),
             (DIR_VARIABLE, dir.into()),
         ];
@@ -254,7 +254,7 @@ impl Outcome {
         let Self { command_exit_code, seed, story, progress, .. } = self;
         let command = command_exit_code.map(|code| format!("; the command exited with {code}")).unwrap_or_default();
         let mut text = format!("\nquorate dev: ran for {}{command}\n{story}", duration_text(story.duration_ms));
-        let mut line = |heading: &str, line: &str| text += &format!("  {heading:<9} {line}\n");
+        let mut line = |heading: &str, line: &str| text += &format!("  {heading:<9} {}\n", name(line));
         progress.skipped_steps.iter().take(SKIPPED_SHOWN).for_each(|step| line("skipped", step));
         if let more @ 1.. = progress.skipped_steps.len().saturating_sub(SKIPPED_SHOWN) {
             line("skipped", &format!("and {more} more"));
@@ -273,6 +273,8 @@ impl Outcome {
             _ => {}
         }
         progress.unmet_expectations.iter().for_each(|unmet| line("UNMET", unmet));
-        text + "Real timing is not deterministic: another run with the same steps can tell a different story.\n"
+        text += "Real timing is not deterministic: another run with the same steps can tell a different story.\n";
+        // Paths and values come from the scenario file and from clients.
+        escape_controls(&text, &['\n']).into_owned()
     }
 }

@@ -102,6 +102,7 @@ pub(crate) fn quorate() -> Command {
     {
         command.env_remove(name);
     }
+    command.env_remove("QUORATE_CONNECT").env_remove("QUORATE_DEV_DIR");
     command
 }
 

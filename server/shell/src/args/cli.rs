@@ -23,7 +23,8 @@ Exit codes (of the last command): 0 success; 1 the command failed or its syntax 
 /// The options of `quorate cli`.
 #[derive(Clone, Debug, Args)]
 pub struct Shell {
-    /// Servers to connect to: comma-separated host:port pairs, optionally followed by a chroot such as /app
+    /// Servers to connect to: comma-separated host:port pairs, optionally followed by a chroot such as /app.
+    /// QUORATE_CONNECT, or a `quorate dev` running in this directory, can replace the default
     #[arg(long, value_name = "HOST:PORT", default_value = "localhost:2181")]
     pub server: String,
     /// Session timeout in milliseconds

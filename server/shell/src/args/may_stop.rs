@@ -20,8 +20,8 @@ Exit codes: 0 yes; 1 no or not yet (the reason is printed); 2 usage error or no 
 /// The options of `quorate may-stop`.
 #[derive(Debug, Args)]
 pub struct MayStop {
-    /// The admin server to query; append /PATH if its commands are not under /commands [default: 127.0.0.1:8080, then a
-    /// `quorate dev` running in this directory]
+    /// The admin server to query; append /PATH if its commands are not under /commands [default: QUORATE_DEV_DIR or
+    /// QUORATE_CONNECT, then 127.0.0.1:8080, then a `quorate dev` running in this directory]
     #[arg(value_name = "HOST:PORT", default_value = "", hide_default_value = true)]
     pub address: String,
     /// Check the local member that runs with this zoo.cfg. With --wait, members that are checked at the same time take

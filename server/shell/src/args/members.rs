@@ -28,7 +28,8 @@ Exit codes: 0 success (with --dry-run: the change is possible); 1 the change was
 /// The options of `quorate members`.
 #[derive(Debug, Args)]
 pub struct Members {
-    /// Servers to connect to: comma-separated host:port pairs
+    /// Servers to connect to: comma-separated host:port pairs.
+    /// QUORATE_CONNECT, or a `quorate dev` running in this directory, can replace the default
     #[arg(long, value_name = "HOST:PORT", default_value = "localhost:2181", global = true)]
     pub server: String,
     /// Digest credentials to authenticate with

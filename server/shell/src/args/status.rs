@@ -34,7 +34,8 @@ Exit codes: 0 success; 1 some members are missing from the last sample; 2 usage 
 #[derive(Debug, Args)]
 pub struct Target {
     /// Admin servers of any members, separated by commas; append /PATH if their commands are not under /commands
-    /// [default: 127.0.0.1:8080, then a `quorate dev` running in this directory, then the client port 127.0.0.1:2181]
+    /// [default: QUORATE_DEV_DIR or QUORATE_CONNECT, then 127.0.0.1:8080, then a `quorate dev` running in this
+    /// directory, then the client port 127.0.0.1:2181]
     #[arg(value_name = "HOST:PORT", value_delimiter = ',')]
     pub admin: Vec<String>,
     /// Client ports of any members, separated by commas. Without admin servers, port 8080 of these hosts is tried too

@@ -58,7 +58,7 @@ impl LocalMember {
     }
 
     /// Returns the member's own admin server, if it is enabled and has a fixed port.
-    pub(super) fn admin(&self) -> Option<Admin<'_>> {
+    fn admin(&self) -> Option<Admin<'_>> {
         Admin::local(&self.config, self.security.as_deref())
     }
 

@@ -57,6 +57,33 @@ fn a_command_gets_an_ensemble_and_decides_the_exit_code() {
 }
 
 #[test]
+fn every_command_finds_the_ensemble_even_without_its_first_server() {
+    let dir = TempDir::new("dev-tools");
+    let script = r#"q() { "$QUORATE" "$@"; }
+        q cli -q create /found && q word srvr && q may-stop --wait 60 && q top --once && q members resolve --dry-run &&
+        q dev kill 1 && q dev wait && q cli -q create /without-1 && q members list && q backup copy --login super:dev &&
+        q restore --from copy --path /found --as /restored --yes --login super:dev &&
+        q changes --from 0x100000001 --no-follow && { q status --json; true; } &&
+        QUORATE_DEV_DIR=gone q restore --from copy --path /found --show &&
+        QUORATE_DEV_DIR=gone q members list --server "$QUORATE_CONNECT" && QUORATE_DEV_DIR=gone q cli ls /"#;
+    let output = run(&dir, &["--", "sh", "-c", script]);
+    let text = output_text(&output);
+    for expected in ["Created /without-1", "2/3 voters", r#""role":"down""#, "QUORATE_DEV_DIR: gone holds no ensemble"]
+    {
+        assert!(text.contains(expected), "{expected}: {text}");
+    }
+    assert_eq!((output.status.code(), text.matches("holds no ensemble").count()), (Some(2), 1), "{text}");
+}
+
+#[test]
+fn the_report_escapes_what_a_terminal_would_interpret() {
+    let dir = TempDir::new("dev-escapes");
+    write_scenario(&dir, r#""duration": "1s", "topology": {"servers": 1}, "expect": {"znodes": {"/a\u202eb": "x"}}"#);
+    let text = output_text(&run(&dir, &["--scenario", "s.json"]));
+    assert!(text.contains("UNMET") && text.contains(r"/a\u{202e}b") && !text.contains('\u{202e}'), "{text}");
+}
+
+#[test]
 fn a_signal_ends_the_command_and_cleans_up() {
     let dir = TempDir::new("dev-signal");
     for (signal, code) in [(Signal::TERM, 143), (Signal::INT, 130), (Signal::HUP, 129)] {
