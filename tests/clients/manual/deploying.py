@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
-from ..harness import Context, equal, test, until
+import os
+import subprocess
+
+from ..harness import Context, check, equal, test, until
+from ..reconfig.stage import SUPER, digest
 from .hosts import hosts, leader_last, restart
 from .runbook import Writer, blocks
 
@@ -11,9 +15,14 @@ PAGE = "deploying.md"
 
 @test("manual.deploy", ci=False)
 def deploy(context: Context) -> None:
-    """the page's zoo.cfg and commands give an ensemble that survives a rolling restart and the loss of its leader"""
+    """the page gives an ensemble that every tool works with, and that survives restarts and the loss of its leader"""
     site = hosts(context, 3)
     (config,), (start,), (verify,) = (blocks(PAGE, heading) for heading in ("Configure", "Start", "Verify"))
+    check("admin.serverAddress" not in config, "the other servers must reach the admin port")
+    # All hosts share the loopback address, so their admin ports differ.
+    admin_ports = ",".join(f"{host.sid}=127.0.0.1:{host.admin_port}" for host in site)
+    config = config.replace("super:HASH", digest(SUPER))
+    config += f"admin.serverAddress=127.0.0.1\nquorate.console.servers={admin_ports}\n"
     for host in site:
         host.cfg.write_text(host.translate(config).replace("=8080", f"={host.admin_port}"))
         # The stand-in for systemd has no boot, so enabling the unit only starts it.
@@ -22,6 +31,28 @@ def deploy(context: Context) -> None:
         host.shell(verify.replace("quorate members", f"quorate members --admin 127.0.0.1:{host.admin_port}"))
     equal(sorted(host.mode() for host in site), ["follower", "follower", "leader"], "the roles")
 
+    first, admin = site[0], f"127.0.0.1:{site[0].admin_port}"
+
+    def tool(command: str, login: str = SUPER) -> subprocess.CompletedProcess[str]:
+        environment = os.environ | {"QUORATE_LOGIN": login}
+        arguments = [first.binary, *command.split()]
+        return subprocess.run(arguments, env=environment, cwd=context.directory, capture_output=True, text=True, check=False)
+
+    (protect,) = blocks(PAGE, "Protect the data")
+    first.shell(protect.replace("quorate cli", f"quorate cli --server {first.address}"))
+    until("downloads to be refused", lambda: tool(f"backup refused --admin {admin}", "other:user").returncode == 1)
+    members = f"members --server {first.address} --admin {admin}"
+    for command in (
+        f"top --once {admin}",
+        f"backup copy --admin {admin}",
+        f"{members} lead {leader_last(site)[0].sid}",
+        f"{members} resolve --dry-run",
+        first.translate(f"{members} add server.3=10.0.0.3:2888:3888;2181"),
+    ):
+        until("all servers to serve", lambda: all(host.serves() for host in site))
+        done = tool(command)
+        equal(done.returncode, 0, f"quorate {command} ({done.stdout}{done.stderr})")
+
     writer = Writer(context, site)
     for host in leader_last(site):
         restart(host)
@@ -29,3 +60,11 @@ def deploy(context: Context) -> None:
     *followers, leader = leader_last(site)
     leader.kill9()
     writer.verify(followers)
+
+    survivor, replaced = followers
+    replaced.kill9()
+    replaced.replace_disk()
+    (replaced.data / "myid").write_text(f"{replaced.sid}\n")
+    replaced.start()
+    status = f"status 127.0.0.1:{survivor.admin_port}"
+    until("status to name the replaced disk", lambda: f"s{replaced.sid} is empty" in tool(status).stdout)

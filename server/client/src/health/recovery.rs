@@ -90,7 +90,16 @@ pub(super) fn outage(all: &[ServerState], quorum: &Quorum<'_>) -> Vec<Finding> {
         ));
     }
     if !missing.is_empty() {
-        let if_lost = if (quorum.is)(&running) {
+        // Only a server's admin port reports the state of its data.
+        let unreported = select(all, |s| s.votes && s.role.is_some() && s.logged.is_none());
+        let if_lost = if (quorum.is)(&running) && !unreported.is_empty() {
+            format!(
+                "The running voters are enough for a quorum, unless one has lost its data, which is not known of {}. \
+                 Their logs name the cause. If it is an empty or damaged disk, {resolve} Otherwise check that they \
+                 can reach each other’s election and quorum ports.",
+                server_list(&unreported)
+            )
+        } else if (quorum.is)(&running) {
             "The running voters are enough for a quorum: check that they can reach each other’s election and \
              quorum ports."
                 .to_owned()

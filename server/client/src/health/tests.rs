@@ -156,6 +156,10 @@ fn a_restore_is_advised_only_if_no_running_server_has_data() {
     let deadlocked = with_empty("eex");
     assert!(deadlocked.contains("members resolve") && !deadlocked.contains("members force"), "{deadlocked}");
     assert!(with_empty("exx").contains("restore a backup"));
+    let mut without_admin_port = ensemble("eex");
+    assert!(!advice(&without_admin_port).contains("members resolve"));
+    without_admin_port[1].logged = None;
+    assert!(advice(&without_admin_port).contains("members resolve"));
 }
 
 #[test]
