@@ -66,6 +66,8 @@ pub(super) fn watch(shell: &mut Shell, words: &ParsedArgs) -> Outcome {
 }
 
 fn follow(client: &Client, events: &Receiver<WatchedEvent>, interrupt: &AtomicBool, json: bool) -> Outcome {
+    // The session's first connection may be reported after the watch has subscribed.
+    let mut was_disconnected = false;
     while !interrupt.load(Ordering::Relaxed) {
         let event = match events.recv_timeout(POLL_INTERVAL) {
             Ok(event) => event,
@@ -74,12 +76,17 @@ fn follow(client: &Client, events: &Receiver<WatchedEvent>, interrupt: &AtomicBo
         };
         match (event.kind, event.state) {
             (EventType::None, KeeperState::Disconnected) => {
+                was_disconnected = true;
                 print_error(&"connection lost; changes made before it is restored will not be shown");
             }
             (EventType::None, KeeperState::Expired | KeeperState::AuthFailed | KeeperState::Closed) => {
                 return Err(Failure::new("Session expired").hint("use `connect` to open a new session"));
             }
-            (EventType::None, _) => print_error(&"reconnected"),
+            (EventType::None, _) => {
+                if std::mem::take(&mut was_disconnected) {
+                    print_error(&"reconnected");
+                }
+            }
             _ => {
                 if !print_bytes(format_event(client, &event, json).as_bytes()) {
                     break;

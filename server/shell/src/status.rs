@@ -82,7 +82,8 @@ impl Row {
             clients: status.clients,
             memory: status.memory,
             disk: Disk { used_bytes, size_bytes: status.disk.size_bytes, free_percent: status.free_percent },
-            data_fault: status.data_fault.clone(),
+            // Every new server starts empty, which matters only while it cannot serve.
+            data_fault: status.data_fault.clone().filter(|fault| !status.serving || fault != "empty"),
             ..Self::default()
         }
     }
@@ -105,7 +106,6 @@ impl Row {
 
     fn cells(&self) -> [String; 10] {
         let is_silent_observer = self.voter == Some(false) && self.role != Role::Observing.name();
-        // Every new server is empty, which matters only if it cannot join.
         let fault = self.data_fault.as_deref().filter(|_| !self.in_sync);
         let notes: Vec<_> = is_silent_observer.then_some("observer").into_iter().chain(fault).collect();
         let MemoryUsage { used_bytes, budget_bytes, .. } = self.memory;

@@ -357,7 +357,7 @@ fn watch_follows_a_subtree_until_ctrl_c() {
             .args(["cli", "--json", "-server", &server.address(), "watch", "/f"])
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
-            .stderr(Stdio::null()),
+            .stderr(Stdio::piped()),
     );
     let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
     // Repeat the write until an event arrives, because the watch may not be registered yet.
@@ -378,6 +378,7 @@ fn watch_follows_a_subtree_until_ctrl_c() {
     assert_eq!(created.unwrap()["event"], "NodeCreated");
     child.signal(Signal::INT);
     assert_eq!(child.wait().unwrap().code(), Some(0));
+    assert_eq!(std::io::read_to_string(child.stderr.take().unwrap()).unwrap(), "", "the connection was never lost");
 }
 
 #[test]
