@@ -109,7 +109,6 @@ def reads(context: Context) -> None:
 
         client = connect(context, server, READS)
         equal(client.call(MULTI_READ, missing).body, result(wire.GET_DATA, wire.NO_NODE) + END, "Keeper's form")
-        equal(client.call(wire.GET_DATA, wire.read("/keeper/max_request_size")).data(), b"1048575", "size limit")
         for kind, names in enumerate((["e", "p", "secret"], ["p", "secret"], ["e"])):
             equal(sorted(client.call(LIST, wire.read("/a") + bytes([kind])).children()), names, f"filter {kind}")
         body = client.call(LIST_WITH_DATA, wire.read("/a/p") + b"\0\0\1").body
@@ -157,6 +156,49 @@ def bounds(context: Context) -> None:
     check(exists(client, "/guarded/leaf"), "a refused remove has deleted a znode")
     for path in ("/", "/zookeeper", "relative"):
         equal(client.call(REMOVE_ALL, with_number(path, 9)).err, BAD_ARGUMENTS, f"a remove of {path}")
+
+
+@test("keeper.sizes")
+def sizes(context: Context) -> None:
+    """a multiRead may exceed jute.maxbuffer up to the announced limit, and a longer write fails but keeps its session"""
+    server = started(context, 1, **{"quorate.memory.limit": "256m"}).servers[0]
+    client = connect(context, server, READS)
+    limit = int(client.call(wire.GET_DATA, wire.read("/keeper/max_request_size")).data())
+    equal(limit, 8 << 20, "the announced limit")
+    path = "/" + "x" * 113
+    create(client, path)
+    part = (wire.EXISTS, wire.read(path))
+    answer = client.call(MULTI_READ, multi(part)).body.removesuffix(END)
+    count = (limit - 8 - len(END)) // (len(multi(part)) - len(END))
+    # The multiRead arrives while a write is in flight.
+    client.send(wire.CREATE, wire.create("/before", b""))
+    client.send(MULTI_READ, multi(*[part] * count))
+    equal(client.receive().err, 0, "the write before the multiRead")
+    check(client.receive().body == answer * count + END, f"wrong reply to a multiRead of {count} paths")
+
+    long_create = wire.create("/long", bytes(1 << 20))
+    equal(client.call(wire.CREATE, long_create).err, BAD_ARGUMENTS, "a create beyond jute.maxbuffer")
+    equal(client.call(MULTI, multi((wire.CREATE, long_create))).err, BAD_ARGUMENTS, "a multi beyond jute.maxbuffer")
+    check(not exists(client, "/long"), "a refused write has created its znode")
+    raises(OSError, lambda: client.call(MULTI_READ, multi(*[part] * (count + 1))), "a multiRead beyond the limit")
+    raises(OSError, lambda: exists(connect(context, server, READS), "/" + "x" * (1 << 20)), "another long read")
+    plain = wire.Client(server.client_port)
+    context.cleanup(plain.drop)
+    raises(OSError, lambda: plain.call(MULTI_READ, multi(*[part] * 10_000)), "a long multiRead without the dialect")
+
+
+@test("keeper.off")
+def off(context: Context) -> None:
+    """with quorate.keeper.enabled=false, a server looks like ZooKeeper to ClickHouse"""
+    server = started(context, 1, **WRITES, **{"quorate.keeper.enabled": "false"}).servers[0]
+    client = wire.Client(server.client_port)
+    context.cleanup(client.drop)
+    for path in (FLAGS, "/keeper/api_version"):
+        equal(client.call(wire.GET_DATA, wire.read(path)).err, wire.NO_NODE, path)
+    equal(client.call(LIST, wire.read("/") + b"\0").err, UNIMPLEMENTED, "a filtered list")
+    equal(set(four_letter(server.client_port, "ftfl").split()[1::2]), {"0"}, "the flags that ftfl shows")
+    handshake(context, server, 11, b"\0")
+    until("the log to name use_xid_64", lambda: "use_xid_64" in server.log_text())
 
 
 def handshake(context: Context, server: Server, version: int, added: bytes) -> socket.socket:
