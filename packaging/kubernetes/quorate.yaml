@@ -129,7 +129,9 @@ spec:
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
           resources:
-            requests: {cpu: 100m, memory: 256Mi}
+            requests: {cpu: 100m, memory: 1Gi}
+            # The tree may take a quarter of this limit (docs/memory.md). Without one, that is a quarter of the node.
+            limits: {memory: 1Gi}
           volumeMounts:
             - {name: data, mountPath: /data}
             - {name: scratch, mountPath: /conf, subPath: conf}

@@ -61,6 +61,8 @@ tests:
       - {series: 'quorate_memory_tree_bytes{job="quorate"}', values: 1001x30}
       - {series: 'quorate_memory_budget_bytes{job="quorate"}', values: 1000x30}
       - {series: 'quorate_memory_refused_writes_total{job="quorate"}', values: 0+5x30}
+      - {series: 'process_resident_memory_bytes{job="quorate"}', values: 3300x30}
+      - {series: 'quorate_memory_limit_bytes{job="quorate"}', values: 4000x30}
       - {series: 'open_file_descriptor_count{job="quorate"}', values: 900x30}
       - {series: 'max_file_descriptor_count{job="quorate"}', values: 1024x30}
       - {series: 'quorate_certificate_valid_seconds{job="quorate", key="clients"}', values: 86400x30}
@@ -78,6 +80,7 @@ tests:
           - {labels: '{alertname="QuorateMemoryBudgetLow"}', value: 1}
           - {labels: '{alertname="QuorateWritesRefused"}', value: 1}
           - {labels: '{alertname="QuorateMemoryBudgetExceeded"}', value: 1}
+          - {labels: '{alertname="QuorateMemoryLow"}', value: 1}
           - {labels: '{alertname="QuorateFileDescriptorsLow"}', value: 1}
           - {labels: '{alertname="QuorateCertificateExpiring"}', value: 1}
           - {labels: '{alertname="QuorateBackupStale"}', value: 1}

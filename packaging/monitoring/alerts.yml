@@ -97,6 +97,13 @@ groups:
         annotations:
           summary: "The tree is larger than the memory budget of {{ $labels.instance }}"
           description: The server may run out of memory. Its budget was lowered, or the leader has a larger one or none.
+      - alert: QuorateMemoryLow
+        expr: process_resident_memory_bytes{job="quorate"} > 0.8 * quorate_memory_limit_bytes{job="quorate"}
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} uses more than 80% of its memory limit"
+          description: A snapshot may not fit. If the tree is small, restart the server; otherwise give it more memory.
       - alert: QuorateFileDescriptorsLow
         expr: open_file_descriptor_count{job="quorate"} > 0.8 * max_file_descriptor_count{job="quorate"}
         for: 5m

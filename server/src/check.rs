@@ -1,13 +1,17 @@
 //! `quorate check`, which validates a configuration without starting the server.
 
+mod stored;
+
 use std::fmt::Write as _;
 use std::net::IpAddr;
 
 use quorate_config::logins::Logins;
 use quorate_config::{Environment, ServerConfig, load};
+use quorate_core::config::RateLimit;
 use quorate_core::ids::Millis;
 use quorate_support::exit::Exit;
 use quorate_support::output::print;
+use quorate_support::text::name;
 use quorate_tls::{Certificate, Keys, PortGroup, now_ms};
 
 use crate::args::Check;
@@ -61,6 +65,10 @@ fn report(config: &ServerConfig, now: Millis) -> (String, Exit) {
         }
     }
     let _ = writeln!(out, "{}", quorate_config::settings::memory::describe(config));
+    out.extend(stored::describe(config).map(|line| format!("{}\n", name(&line))));
+    for limit in &config.peer.limits.fairness.rate_limits {
+        let _ = writeln!(out, "rate limit: {}", name(&describe_rate_limit(limit)));
+    }
     for (_, keys) in tls.keys() {
         report_certificates(keys, now, &mut out, &mut problems);
     }
@@ -78,6 +86,14 @@ fn report(config: &ServerConfig, now: Millis) -> (String, Exit) {
         out.push_str("the server would start, but its certificates would be rejected\n");
         (out, Exit::Invalid)
     }
+}
+
+/// Formats a rate limit with its path or id in quotes, which show where it ends.
+fn describe_rate_limit(limit: &RateLimit) -> String {
+    let text = limit.to_string();
+    let quoted =
+        ["for subtree ", "for identity "].into_iter().filter_map(|scope| Some(text.find(scope)? + scope.len()));
+    quoted.min().map_or_else(|| text.clone(), |at| format!("{}\"{}\"", &text[..at], &text[at..]))
 }
 
 /// Warns if the admin port serves callers who have not authenticated: other machines, or local users whom the client ports reject.

@@ -2,6 +2,7 @@
 
 mod allocator;
 mod removal;
+mod resident;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
@@ -17,6 +18,8 @@ use quorate_support::exit::Exit;
 use quorate_support::logging::{self, LogTarget};
 use quorate_support::signals;
 use quorate_support::version;
+use signal_hook::consts::SIGHUP;
+use signal_hook::iterator::Signals;
 use tracing::{Level, error, info, warn};
 
 use crate::args::Serve;
@@ -72,6 +75,7 @@ pub fn serve(options: &Serve) -> Exit {
 fn try_serve(options: &Serve) -> Result<Exit, Exit> {
     quorate_net::raise_file_limit();
     refuse_mutants()?;
+    ignore_hangups().map_err(|e| unexpected("cannot install the signal handler", &e))?;
     let environment = Environment::of_process();
     let config = match &options.arguments[..] {
         [file] => {
@@ -92,12 +96,22 @@ fn try_serve(options: &Serve) -> Result<Exit, Exit> {
     run(config)
 }
 
+fn unexpected(what: &str, e: &dyn std::fmt::Display) -> Exit {
+    error!("{what}: {e}");
+    Exit::Unexpected
+}
+
+/// Keeps SIGHUP from ending the process. Tools send it to mean "reload", and systemd would count it as a clean exit and
+/// leave the server down.
+fn ignore_hangups() -> std::io::Result<()> {
+    let mut signals = Signals::new([SIGHUP])?;
+    let log = move || signals.forever().for_each(|_| info!("SIGHUP: ignored; changes to zoo.cfg need a restart"));
+    std::thread::Builder::new().name("hangups".into()).spawn(log).map(drop)
+}
+
 /// Runs one server on this thread until it is told to stop.
 fn run(config: ServerConfig) -> Result<Exit, Exit> {
-    let unexpected = |what: &str, e: &dyn std::fmt::Display| {
-        error!("{what}: {e}");
-        Exit::Unexpected
-    };
+    resident::watch(config.peer.limits.memory.process_bytes).map_err(|e| unexpected("cannot start a thread", &e))?;
     let service_manager = ServiceManager::of_process();
     let removal = removal::Removal::default();
     let readiness = service_manager.awaiting(&config);

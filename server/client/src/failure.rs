@@ -101,7 +101,9 @@ fn refused(code: ErrorCode, path: &str) -> Failure {
             "authenticate with `addauth digest USER:PASSWORD`, and check the ACL with `getAcl`. `addauth` accepts \
              a wrong password without an error, but it grants no permissions",
         ),
-        ErrorCode::BadArguments => about("Arguments are not valid "),
+        ErrorCode::BadArguments => about("Arguments are not valid ").hint(
+            "a write also gets this error if the tree has reached the leader's memory budget; `quorate status` shows that",
+        ),
         ErrorCode::BadVersion => {
             about("version No is not valid ").hint("the znode has a different version; `stat` shows the current one")
         }

@@ -147,8 +147,14 @@ impl ConfigBuilder<'_> {
         let (client, quorum) = (s.client_tls.crl.clone(), s.quorum_tls.crl.clone());
         let metrics_are_unchecked = !s.http.metrics_tls.crl.is_enabled()
             && metrics.is_some_and(|tls| tls.keys.client_auth() != ClientAuth::None);
+        let admin_is_unchecked = s.http.need_certificate && s.http.is_secure() && !quorum.is_enabled();
         if client.is_enabled() && !has_client_tls {
             self.warn("ssl.crl", "ignored because client TLS is off");
+        }
+        if admin_is_unchecked && client.is_enabled() && has_client_tls {
+            let what = "a revoked certificate gives no identity on the admin port, but can still connect and read \
+                        statistics; set ssl.quorum.crl.location";
+            self.warn("admin.needClientAuth", what);
         }
         if metrics_are_unchecked && (client.is_enabled() || quorum.is_enabled()) {
             let what = "revoked certificates are accepted on this port; set metricsProvider.ssl.crl.location";

@@ -1,4 +1,4 @@
-//! Adapts the C library's allocator to a limit on the address space.
+//! Adapts the C library's allocator to the limits on memory.
 
 /// Makes all threads share one heap if `ulimit -v` is set. Call this before the first thread starts.
 ///
@@ -24,3 +24,18 @@ pub(super) fn fit_address_space() {
 /// Does nothing, because other allocators reserve no address space per thread.
 #[cfg(not(all(target_os = "linux", target_env = "gnu")))]
 pub(super) const fn fit_address_space() {}
+
+/// Gives the free pages in the middle of the heap back to the system. glibc otherwise keeps them.
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+#[allow(unsafe_code)]
+pub(super) fn release_free_pages() {
+    // SAFETY: This is the signature in <malloc.h>. The function takes no pointers, and any thread may call it.
+    unsafe extern "C" {
+        safe fn malloc_trim(pad: usize) -> std::ffi::c_int;
+    }
+    malloc_trim(0);
+}
+
+/// Does nothing, because other allocators have no such call.
+#[cfg(not(all(target_os = "linux", target_env = "gnu")))]
+pub(super) const fn release_free_pages() {}

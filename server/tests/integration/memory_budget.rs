@@ -1,14 +1,16 @@
-//! The keys of the memory budget, and the bounds and counters of metrics. `tests/clients/overload/memory.py` fills servers.
+//! The keys of the memory budget and of rate limits, and the bounds and counters of metrics. `tests/clients/overload/memory.py` fills servers.
 //!
 //! A build with the `mutants` feature refuses to serve.
 #![cfg(not(feature = "mutants"))]
 
 use std::fs;
 
+use quorate_core::error::ErrorCode;
 use quorate_core::wire::client::{Create, Request};
 use quorate_core::wire::records::{Acl, op, perm};
+use rustix::process::Signal;
 
-use crate::http::process::{Client, Server, exchange, get};
+use crate::http::process::{Client, Server, create_request, exchange, get};
 use crate::support::{TempDir, free_ports, output_text, run_quorate, wait_until};
 
 /// The counters that ZooKeeper has from version 3.10, and that the recordings of 3.9 therefore lack.
@@ -50,6 +52,77 @@ fn a_malformed_size_is_rejected() {
             assert!(!accepted && text.contains(key) && text.contains("such as 512m"), "{key}={value}: {text}");
         }
     }
+}
+
+#[test]
+fn a_key_chooses_the_error_at_the_budget_and_a_recording_replays_it() {
+    for (line, expected) in
+        [("", ErrorCode::BadArguments), ("quorate.memory.budgetError=QuotaExceeded", ErrorCode::QuotaExceeded)]
+    {
+        let dir = TempDir::new("budget-error");
+        let recording = dir.file("recording");
+        let lines = format!("quorate.memory.budget=64k\nquorate.record={recording}\n{line}\n");
+        let mut server = Server::start(&dir, 1, free_ports(1), &lines);
+        server.await_ready(200);
+        let mut client = Client::connect(server.client);
+        assert_eq!(client.try_call(&create_request("/large", &vec![0; 64 << 10], 0)).0, expected);
+        client.create("/small", b"", 0);
+        client.close();
+        server.child.signal(Signal::TERM);
+        server.child.wait().unwrap();
+        let replay = run_quorate(&["sim", "replay", &recording]);
+        assert!(replay.status.success(), "{replay:?}");
+    }
+    for line in ["quorate.memory.budgetError=-102", "quorate.keeper.enabled=no"] {
+        assert!(!check(line).0, "{line}");
+    }
+}
+
+#[test]
+fn check_compares_the_stored_tree_with_the_budget() {
+    let dir = TempDir::new("budget-stored");
+    let mut server = Server::start(&dir, 1, free_ports(1), "");
+    server.await_ready(200);
+    Client::connect(server.client).create("/data", &vec![0; 900 << 10], 0);
+    let report = |budget: &str| check(&format!("dataDir={}\nquorate.memory.budget={budget}", dir.file("data1")));
+    assert!(report("1m").1.contains("the server is running"));
+    server.child.kill_and_wait();
+    for (budget, expected) in [
+        ("2m", "\nthe stored tree takes 901.1 KiB, 43% of the memory budget\n"),
+        ("1m", "\nwarning: the stored tree takes 901.1 KiB, 87%"),
+        ("512k", "175% of the memory budget, so as the leader this server would refuse every new znode"),
+    ] {
+        let (accepted, text) = report(budget);
+        assert!(accepted && text.contains(expected), "{budget}: {text}");
+    }
+}
+
+#[test]
+fn check_shows_each_rate_limit_and_warns_about_one_that_would_limit_nothing() {
+    for (scope, is_suspect) in [
+        ("subtree /jobs", false),
+        ("subtree /jobs # nightly", true),
+        ("subtree /jobs per address", true),
+        ("subtree /jobs/*", true),
+        ("subtree /jobs,/tasks", true),
+        ("identity sasl:batch # nightly", true),
+        ("identity x509:CN=Batch Jobs,O=Example", false),
+        ("identity x509:CN=batch for subtree /jobs", true),
+    ] {
+        let (accepted, text) = check(&format!("quorate.rateLimit.jobs=5 writes/s for {scope}"));
+        let (kind, value) = scope.split_once(' ').unwrap();
+        assert!(accepted && text.contains(&format!("rate limit: 5 writes/s for {kind} \"{value}\"\n")), "{text}");
+        assert_eq!(text.contains("quorate.rateLimit.jobs: probably limits nothing"), is_suspect, "{text}");
+    }
+    let text = check("quorate.rateLimit.bob=5 writes/s for identity digest:bob:secret").1;
+    assert!(text.contains("no valid hash") && !text.contains("secret"), "{text}");
+}
+
+#[test]
+fn a_process_near_its_memory_limit_warns() {
+    let dir = TempDir::new("resident");
+    let server = Server::start(&dir, 1, free_ports(1), "quorate.memory.limit=1m\n");
+    wait_until("the warning", || server.log().contains("the process uses 80% of its memory limit of 1.0 MiB"));
 }
 
 #[test]

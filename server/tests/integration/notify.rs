@@ -63,6 +63,8 @@ fn server_notifies_ready_and_stopping() {
     socket.set_read_timeout(Some(TIMEOUT)).unwrap();
     let mut server = Running::start("alone", path.to_str().unwrap(), "");
     assert_eq!(next(&socket), "READY=1\nSTATUS=standalone");
+    // With its default action, this signal would kill the server, and systemd would not restart it.
+    server.child.signal(Signal::HUP);
     server.child.signal(Signal::TERM);
     assert_eq!(next(&socket), "STOPPING=1\nSTATUS=shutting down");
     assert_eq!(server.child.wait().unwrap().code(), Some(0));

@@ -11,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from kazoo.client import KazooClient
-from kazoo.exceptions import ConnectionLoss, NodeExistsError, QuotaExceededError
+from kazoo.exceptions import BadArgumentsError, ConnectionLoss, NodeExistsError
 from kazoo.security import make_acl
 
 from ..ensemble import Ensemble, Server
@@ -78,7 +78,7 @@ def fill(client: KazooClient, prefix: str, size: int, most: int) -> None:
         for result in [client.create_async(prefix, bytes(size), sequence=True) for _ in range(8)]:
             try:
                 result.get(timeout=PATIENCE_S)
-            except QuotaExceededError:
+            except BadArgumentsError:
                 return
             except ConnectionLoss:
                 continue
@@ -120,7 +120,7 @@ def memory_full(context: Context) -> None:
     def grow() -> None:
         client.retry(client.set, "/app/config", bytes(1_000_000))
 
-    raises(QuotaExceededError, grow, "a growing write after the restart")
+    raises(BadArgumentsError, grow, "a growing write after the restart")
 
     variables = {
         "PATH": f"{binary(context).resolve().parent}:{os.environ['PATH']}",
@@ -151,7 +151,7 @@ def memory_shapes(context: Context) -> None:
             for n in range(2000):
                 transaction.create(f"/{len(created)}-{n}", ephemeral=ephemeral)
             paths = transaction.commit()
-            if isinstance(paths[0], QuotaExceededError):
+            if isinstance(paths[0], BadArgumentsError):
                 return created
             created.append(paths)
 
@@ -206,15 +206,15 @@ def memory_rules(context: Context) -> None:
     equal([result.successful() for result in results], [n < room for n in range(400)], "the creates that fit")
     equal(metric(server, "refused_writes_total"), 400 - room, "the count of refusals")
     size = 1000 + free()
-    raises(QuotaExceededError, lambda: client.set("/a", bytes(size + 1)), "one byte beyond the budget")
+    raises(BadArgumentsError, lambda: client.set("/a", bytes(size + 1)), "one byte beyond the budget")
     client.set("/a", bytes(size))
     equal(free(), 0, "the room that is left")
     wait_logged(server, NEAR)
     wait_logged(server, f"{REFUSED}: refused /n{room:03} from session {client.client_id[0]:#x}")
     raises(NodeExistsError, lambda: client.create("/a"), "another error comes first")
-    raises(QuotaExceededError, lambda: client.set_acls("/a", other), "a new ACL")
+    raises(BadArgumentsError, lambda: client.set_acls("/a", other), "a new ACL")
     client.set_acls("/n000", shared)
-    equal(multi("/n001", "/m001", 1001), ["RolledBackError", "QuotaExceededError", "RuntimeInconsistency"], "growth")
+    equal(multi("/n001", "/m001", 1001), ["RolledBackError", "BadArgumentsError", "RuntimeInconsistency"], "growth")
     equal(multi("/n001", "/m001", 1000), ["bool", "str", "bool"], "a multi that does not grow")
     owner.stop()
     until("the ephemeral znode to be deleted", lambda: free() == 2 * ZNODE_BYTES + 2)
@@ -224,7 +224,7 @@ def memory_rules(context: Context) -> None:
     wait_logged(server, ABOVE)
     client = connect(context, server.address)
     equal(free(), 0, "the estimate after loading")
-    raises(QuotaExceededError, lambda: client.create("/c"), "a create above the budget")
+    raises(BadArgumentsError, lambda: client.create("/c"), "a create above the budget")
     client.set("/b", b"x" * 1000)
     client.set("/b", b"shorter")
     client.delete("/n002")

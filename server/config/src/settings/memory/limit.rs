@@ -18,7 +18,6 @@ pub(super) struct Limit {
 /// Returns the tightest of the limits of the cgroup, the process and the machine. It is read only once.
 pub(super) fn detect() -> Option<Limit> {
     static LIMIT: LazyLock<Option<Limit>> = LazyLock::new(|| {
-        let read = |path: &Path| fs::read_to_string(path).ok();
         // The program's code counts towards the address space, and the data cannot use that part.
         let mapped = field(&read(Path::new("/proc/self/status")).unwrap_or_default(), "VmSize:").unwrap_or(0) << 10;
         let address_space = getrlimit(Resource::As).current.map(|bytes| (bytes.saturating_sub(mapped) >> 20).max(1));
@@ -32,6 +31,11 @@ pub(super) fn detect() -> Option<Limit> {
         known.min_by_key(|limit| limit.bytes)
     });
     *LIMIT
+}
+
+/// Reads a file of the kernel. The name of any mount point, or of the program, may be other than UTF-8.
+fn read(path: &Path) -> Option<String> {
+    Some(String::from_utf8_lossy(&fs::read(path).ok()?).into_owned())
 }
 
 /// Returns the number after `label` at the start of a line.
@@ -118,6 +122,15 @@ mod tests {
         let high = ("system.slice/quorate.service/memory.high", "4000\n");
         assert_eq!(limit(groups, VERSION_2, &[own, slice, high]), Some(4000));
         assert_eq!(limit("0::/\n", VERSION_2, &[("memory.max", "3000\n")]), Some(3000), "in a cgroup namespace");
+    }
+
+    #[test]
+    fn a_mount_point_that_is_not_utf_8_hides_no_other() {
+        let file = std::env::temp_dir().join(format!("quorate-mountinfo-{}", std::process::id()));
+        fs::write(&file, [b"29 24 0:25 / /mnt/caf\xe9 rw - tmpfs tmpfs rw\n", VERSION_2.as_bytes()].concat()).unwrap();
+        let mounts = read(&file);
+        fs::remove_file(&file).unwrap();
+        assert_eq!(limit("0::/\n", &mounts.unwrap(), &[("memory.max", "3000\n")]), Some(3000));
     }
 
     #[test]

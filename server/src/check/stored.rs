@@ -1,0 +1,56 @@
+//! Compares the tree in a server's data directory with its memory budget.
+
+use std::fs;
+use std::os::unix::fs::MetadataExt as _;
+
+use quorate_config::ServerConfig;
+use quorate_config::data_dir::{SIDE_DIR, VERSION_DIR};
+use quorate_core::disk::inspect::snapshot_zxid;
+use quorate_inspect::point::{Point, Refusal, state_at};
+use quorate_support::text::size;
+
+/// The share of the budget from which a server warns too, in percent.
+const WARNING_PERCENT: u64 = 80;
+const REMEDY: &str = "Give the server more memory, raise quorate.memory.budget, or delete znodes";
+
+/// Returns the line of the report, or `None` if there is no budget or no data.
+pub(super) fn describe(config: &ServerConfig) -> Option<String> {
+    let budget = Some(config.peer.limits.memory.tree_bytes).filter(|bytes| *bytes > 0)?;
+    let snapshot = newest_snapshot_bytes(config)?;
+    // A tree takes more than its snapshot. One that is this large might not fit in memory, so it is not loaded.
+    let (bytes, at_least) = if snapshot > budget {
+        (snapshot, "at least ")
+    } else if is_running(config) {
+        // A second copy of the tree would count towards the memory limit of a container.
+        return Some("the server is running; `quorate status` shows how much of the budget its tree takes".to_owned());
+    } else {
+        match state_at(&config.data_dir, Some(&config.data_log_dir), Point::Latest) {
+            Ok(state) => (state.tree.memory_estimate(), ""),
+            Err(Refusal::Unreadable(why) | Refusal::Unavailable { what: why, .. }) => {
+                return Some(format!("the stored tree was not compared with the budget: {why}"));
+            }
+        }
+    };
+    let percent = bytes.saturating_mul(100) / budget;
+    let takes = format!("the stored tree takes {at_least}{}, {percent}% of the memory budget", size(bytes));
+    Some(if bytes > budget {
+        format!("warning: {takes}, so as the leader this server would refuse every new znode, even a lock. {REMEDY}")
+    } else if percent >= WARNING_PERCENT {
+        format!("warning: {takes}, beyond which a leader refuses writes that grow the tree. {REMEDY}")
+    } else {
+        takes
+    })
+}
+
+fn newest_snapshot_bytes(config: &ServerConfig) -> Option<u64> {
+    let entries = fs::read_dir(config.data_dir.join(VERSION_DIR)).ok()?.flatten();
+    let snapshots = entries.filter_map(|e| Some((snapshot_zxid(e.file_name().to_str()?)?, e.metadata().ok()?.len())));
+    snapshots.max().map(|(_, bytes)| bytes)
+}
+
+/// Returns whether a server has locked the data directory. Trying the lock could keep a server from starting.
+fn is_running(config: &ServerConfig) -> bool {
+    let Ok(lock) = fs::metadata(config.data_dir.join(SIDE_DIR).join("lock")) else { return false };
+    // The file lists MAJOR:MINOR:INODE, but on some file systems not with the device that `stat` reports.
+    fs::read_to_string("/proc/locks").is_ok_and(|locks| locks.contains(&format!(":{} ", lock.ino())))
+}
