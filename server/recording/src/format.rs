@@ -79,7 +79,8 @@ impl Header {
     }
 
     /// Like [`Header::encode`], for a server that was created with these options.
-    pub(super) fn encode_with(&self, options: &PeerOptions) -> Vec<u8> {
+    #[must_use]
+    pub fn encode_with(&self, options: &PeerOptions) -> Vec<u8> {
         // Serialising these types cannot fail.
         let mut body = postcard::to_allocvec(&(&self.version, self.build)).unwrap_or_default();
         let mut json = serde_json::to_value(self).unwrap_or_default();

@@ -224,7 +224,9 @@ fn newest_steps_are_replayable_beyond_the_size_limit() {
     // Under load a part may lack a state image. Its replay then starts from the previous part's image.
     let (bytes, mut torn) = (read(newest), read(".1"));
     let recording = Recording::open(&bytes).unwrap();
-    let image_end = recording.header.encode().len() + FRAME_HEAD + recording.image.expect("it has one").len();
+    let options = &recording.options;
+    let image_end =
+        recording.header.encode_with(options).len() + FRAME_HEAD + recording.image.expect("it has one").len();
     fs::write(format!("{file}{newest}"), &bytes[..image_end - 100]).unwrap();
     let out = replay(&format!("{file}{older}"), &["--json"]);
     assert_eq!((out.status.code(), &json(&out)["verdict"]), (Some(0), &"same".into()), "{out:?}");
@@ -233,7 +235,7 @@ fn newest_steps_are_replayable_beyond_the_size_limit() {
         "a truncated later part must be only a note: {out:?}"
     );
     let header = Header { begins: StartPoint::Middle, ..recording.header };
-    fs::write(format!("{file}{newest}"), [&header.encode()[..], &bytes[image_end..]].concat()).unwrap();
+    fs::write(format!("{file}{newest}"), [&header.encode_with(options)[..], &bytes[image_end..]].concat()).unwrap();
     let out = json(&replay(&format!("{file}{newest}"), &["--json"]));
     assert_eq!((&out["verdict"], &out["steps"]), (&"same".into(), &steps[0]), "{out}");
     assert!(out["notes"].to_string().contains("the replay started in"), "{out}");
