@@ -160,7 +160,7 @@ def bounds(context: Context) -> None:
 
 @test("keeper.sizes")
 def sizes(context: Context) -> None:
-    """a multiRead may exceed jute.maxbuffer up to the announced limit, and a longer write fails but keeps its session"""
+    """a multiRead may exceed jute.maxbuffer up to the announced limit, and a long write fails but keeps its session"""
     server = started(context, 1, **{"quorate.memory.limit": "256m"}).servers[0]
     client = connect(context, server, READS)
     limit = int(client.call(wire.GET_DATA, wire.read("/keeper/max_request_size")).data())

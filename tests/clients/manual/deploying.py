@@ -36,7 +36,9 @@ def deploy(context: Context) -> None:
     def tool(command: str, login: str = SUPER) -> subprocess.CompletedProcess[str]:
         environment = os.environ | {"QUORATE_LOGIN": login}
         arguments = [first.binary, *command.split()]
-        return subprocess.run(arguments, env=environment, cwd=context.directory, capture_output=True, text=True, check=False)
+        return subprocess.run(
+            arguments, env=environment, cwd=context.directory, capture_output=True, text=True, check=False
+        )
 
     (protect,) = blocks(PAGE, "Protect the data")
     first.shell(protect.replace("quorate cli", f"quorate cli --server {first.address}"))
