@@ -3,7 +3,11 @@
 //! Comparing zxids is not enough: servers that lost their disks can reuse or overtake the zxids of the history that
 //! they lost. But an epoch has one proposer and no gaps. A history therefore contains a transaction if it has the same
 //! first transaction in that epoch and reaches its zxid (docs/recovery.md, "Conflicting histories"). A lineage stores,
-//! for each epoch, a checksum of the first transaction and the last zxid.
+//! for each epoch, a checksum of the first transaction and the last zxid. Standalone servers are the exception to "one
+//! proposer", and the module `provenance` covers them.
+
+mod identity;
+mod provenance;
 
 use alloc::vec::Vec;
 
@@ -12,6 +16,10 @@ use serde::{Deserialize, Serialize};
 use crate::ids::{Epoch, Position, Zxid};
 use crate::jute::{Put as _, Reader};
 use crate::mutant::{Mutants, Planted};
+pub use identity::EnsembleId;
+pub(crate) use identity::{Identity, put_identity, read_identity};
+pub use provenance::Evidence;
+pub(crate) use provenance::{Contents, Provenance, Sample, Samples};
 
 /// The number of epochs that `quorate members force` skips, which is more than the lost servers can have used. A gap of
 /// this size in a history records that an operator accepted the loss of whatever other servers committed in those
@@ -24,6 +32,11 @@ const MAX_EPOCHS: usize = 256;
 /// The length in bytes of the session, cxid, zxid and time in a transaction header. Unlike the rest of a record, every
 /// implementation forwards these fields unchanged.
 const IDENTITY_BYTES: usize = 28;
+
+/// Returns the checksum by which the transaction in this record is told from others with the same zxid.
+pub(crate) fn checksum(payload: &[u8]) -> u32 {
+    crc32fast::hash(&payload[..payload.len().min(IDENTITY_BYTES)])
+}
 
 /// The epochs of one history, including its uncommitted tail.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -81,7 +94,7 @@ impl Lineage {
 
     /// Appends the record with this zxid.
     pub(crate) fn push(&mut self, zxid: Zxid, payload: &[u8]) {
-        let origin = || (zxid.counter() == 1).then(|| crc32fast::hash(&payload[..payload.len().min(IDENTITY_BYTES)]));
+        let origin = || (zxid.counter() == 1).then(|| checksum(payload));
         if let Some(end) = self.ends.last_mut().filter(|end| end.zxid.epoch() == zxid.epoch()) {
             *end = Position { zxid, origin: end.origin.or_else(origin) };
             return;
@@ -115,7 +128,7 @@ impl Lineage {
         self.ends.iter().rev().find(|end| end.zxid.epoch() == epoch).copied()
     }
 
-    fn position(&self, zxid: Zxid) -> Position {
+    pub(crate) fn position(&self, zxid: Zxid) -> Position {
         // ZooKeeper may name a snapshot after the start of an epoch that has no transaction yet. That zxid is not a
         // proposal of the epoch.
         let precedes_epoch = zxid == Zxid::new(self.complete_from, 0);
@@ -139,7 +152,7 @@ impl Lineage {
     }
 
     /// Returns whether this history is known to have the same first transaction in the epoch of `at`.
-    fn shares_epoch(&self, at: Position) -> bool {
+    pub(crate) fn shares_epoch(&self, at: Position) -> bool {
         at.origin.is_some() && self.end_of(at.zxid.epoch()).is_some_and(|end| end.origin == at.origin)
     }
 
@@ -147,6 +160,11 @@ impl Lineage {
     fn lacks(&self, at: Position) -> bool {
         let epoch = at.zxid.epoch();
         at.is_transaction() && self.end_of(epoch).map_or(epoch >= self.complete_from, |end| end.zxid < at.zxid)
+    }
+
+    /// Returns whether this history is known to have another transaction at `at`, or to have passed it.
+    pub(crate) fn rules_out(&self, at: Position) -> bool {
+        self.contradicts(at) || (at.zxid < self.last().zxid && self.lacks(at))
     }
 
     /// Returns the zxid of the transaction after `zxid`, or `None` if there is none or this lineage does not reach back
@@ -167,10 +185,7 @@ impl Lineage {
     /// Returns whether it is known that neither of two committed histories is a prefix of the other.
     #[must_use]
     pub fn diverges_from(&self, other: &Self) -> bool {
-        let rules_out = |history: &Self, end: &Position| {
-            history.contradicts(*end) || (end.zxid < history.last().zxid && history.lacks(*end))
-        };
-        self.ends.iter().any(|end| rules_out(other, end)) || other.ends.iter().any(|end| rules_out(self, end))
+        self.ends.iter().any(|end| other.rules_out(*end)) || other.ends.iter().any(|end| self.rules_out(*end))
     }
 
     /// Returns whether `epoch` lies in a gap left by `quorate members force`. `leading` is the epoch that this server
@@ -182,6 +197,8 @@ impl Lineage {
     }
 
     /// Checks a learner's claim against this history. `leading` is the epoch of this server if it is an established leader.
+    ///
+    /// This compares epochs only. A fork within an epoch passes, and [`Evidence`] finds it.
     #[must_use]
     pub fn check(&self, claim: &Claim, leading: Option<Epoch>, mutants: Mutants) -> Verdict {
         let Claim { committed, logged } = *claim;

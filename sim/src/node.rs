@@ -100,6 +100,8 @@ pub(crate) struct ActiveFaults {
     pub(crate) pending_crash: Option<PendingCrash>,
     /// Whether the server was told to stop, and is therefore not restarted when it exits.
     pub(crate) stays_down: bool,
+    /// Whether the server starts without its server lines.
+    pub(crate) standalone: bool,
 }
 
 /// What the simulator knows about a disk's history, which the server itself may not know.

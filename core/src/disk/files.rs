@@ -27,6 +27,8 @@ pub(super) mod name {
     pub(in crate::disk) const WATERMARK: &str = "watermark";
     pub(in crate::disk) const LINEAGE: &str = "lineage";
     pub(in crate::disk) const LINEAGE_TMP: &str = "lineage.tmp";
+    pub(in crate::disk) const PROVENANCE: &str = "lineage-provenance";
+    pub(in crate::disk) const PROVENANCE_TMP: &str = "lineage-provenance.tmp";
     pub(in crate::disk) const MEMBERS: &str = "members";
     pub(in crate::disk) const MEMBERS_TMP: &str = "members.tmp";
     pub(in crate::disk) const RESOLUTION: &str = "resolution";

@@ -69,10 +69,14 @@ pub fn lineage_of_restored(zxid: Zxid, digest: u64) -> (&'static str, Vec<u8>) {
 impl Disk {
     /// Returns the lineage of the snapshot that recovery loaded, if `file` describes it.
     pub(super) fn read_lineage(&mut self, file: Option<&[u8]>, loaded: SnapshotId) -> Option<Lineage> {
-        let (mut snapshots, lineage) = file.and_then(decode).filter(|(snapshots, _)| snapshots.contains(&loaded))?;
-        snapshots.retain(|(zxid, _)| *zxid <= loaded.0);
-        self.described = snapshots;
-        Some(lineage.up_to(loaded.0))
+        let found = file.and_then(decode).filter(|(snapshots, _)| snapshots.contains(&loaded));
+        let lineage = found.map(|(mut snapshots, lineage)| {
+            snapshots.retain(|(zxid, _)| *zxid <= loaded.0);
+            self.described = snapshots;
+            lineage.up_to(loaded.0)
+        });
+        self.provenance.snapshot_loaded(loaded, lineage.as_ref());
+        lineage
     }
 
     /// Records the lineage of a snapshot of committed state. `lineage` may reach beyond it.

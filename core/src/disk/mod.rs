@@ -15,6 +15,7 @@ mod local_snapshot;
 mod log;
 mod members;
 mod preserve;
+mod provenance;
 mod purge;
 mod readers;
 mod reconcile;
@@ -248,6 +249,7 @@ pub struct Disk {
     purge: purge::Purge,
     /// The snapshots that `quorate/lineage` describes, in ascending order.
     described: Vec<lineage::SnapshotId>,
+    provenance: provenance::ProvenanceFile,
     /// The set under `quorate-kept` in which the next installation or truncation preserves the old files.
     preserve: Option<Arc<str>>,
     /// The content of `quorate/members`, if that file exists.
@@ -295,6 +297,7 @@ impl Disk {
             readers: readers::Readers::default(),
             purge: purge::Purge::new(&cfg.storage),
             described: Vec::new(),
+            provenance: provenance::ProvenanceFile::default(),
             preserve: None,
             members: None,
             resolution: None,

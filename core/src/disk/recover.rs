@@ -47,7 +47,8 @@ pub(super) mod small {
     pub(in crate::disk) const LINEAGE: usize = 6;
     pub(in crate::disk) const RESOLUTION: usize = 7;
     pub(in crate::disk) const MEMBERS: usize = 8;
-    pub(in crate::disk) const COUNT: usize = 9;
+    pub(in crate::disk) const PROVENANCE: usize = 9;
+    pub(in crate::disk) const COUNT: usize = 10;
 }
 
 fn small_files() -> [FileName; small::COUNT] {
@@ -61,6 +62,7 @@ fn small_files() -> [FileName; small::COUNT] {
         side(name::LINEAGE),
         side(name::RESOLUTION),
         side(name::MEMBERS),
+        side(name::PROVENANCE),
     ]
 }
 
@@ -251,6 +253,7 @@ impl Disk {
         }
         self.handle_replaced_directory(r);
         self.described.clear();
+        self.read_provenance(r);
         self.read_unlogged_members(r, &mut ctx.io);
         if self.read_resolution(r, &mut ctx.io) {
             r.step = Step::Resuming;

@@ -108,6 +108,9 @@ impl Peer {
         if applied_any {
             self.disk.committed_hint(self.history.applied());
             self.drop_resolved_inherited(out);
+            if !matches!(self.state, State::Recovering) {
+                self.history.store_provenance(&self.tree, &mut self.disk, out);
+            }
         }
         if was_reconfiguring && matches!(&self.state, State::Leading(p) if !p.zab.changes_members()) {
             self.with_leader(now, out, |p, ctx| p.zab.finish_recount(ctx));
@@ -166,6 +169,7 @@ impl Peer {
             _ => self.tree.apply(header, txn, applied),
         }
         self.history.applied_into(self.stays_in_window());
+        self.history.identify(&self.tree);
         let digest = digest.filter(|d| d.version == TxnDigest::VERSION && header.zxid > self.fuzzy_until);
         if self.cfg.trace {
             let (zxid, hash, ours) = (header.zxid, payload_hash(payload), self.tree.digest());

@@ -39,6 +39,7 @@ impl Peer {
     pub(super) fn on_recovered(&mut self, now: Now, recovered: &Recovered, out: &mut Outbox) {
         self.history.commit_to(self.committed_at_start(recovered));
         self.apply_ready(now, out);
+        self.history.recover_provenance(self.cfg.ensemble.is_none(), &self.tree, &mut self.disk, out);
         if let Some(active) = self.disk.unlogged_members().active {
             self.learn_configuration(active, out);
         }

@@ -13,7 +13,7 @@ use crate::election::Election;
 use crate::event::{Event, Health, Outbox, Resolution};
 use crate::failover::Fallback;
 use crate::ids::{Epoch, Millis, Now, Sid};
-use crate::lineage::{Claim, Lineage};
+use crate::lineage::{Claim, EnsembleId, Evidence, Lineage};
 use crate::peer::{Peer, State};
 use crate::wire::notification::VoterState;
 use crate::zab::Conflict;
@@ -247,5 +247,19 @@ impl Peer {
             last_write_ms: self.history.last_write_ms(),
             awaits: self.awaited_server(),
         }
+    }
+
+    /// Describes the contents of this server's history, by which `quorate members resolve` finds a fork within an epoch.
+    #[must_use]
+    pub fn history_evidence(&self) -> Evidence {
+        self.history.evidence()
+    }
+
+    /// Returns the identity of the ensemble whose history this server has. There is none during recovery, and before
+    /// the first znode is created.
+    #[must_use]
+    pub fn ensemble_id(&self) -> Option<EnsembleId> {
+        let identity = self.history.provenance().identity.filter(|_| !matches!(self.state, State::Recovering));
+        identity.map(|identity| identity.id)
     }
 }

@@ -3,7 +3,7 @@
 
 use crate::ids::{Epoch, Sid, Zxid};
 use crate::jute::Reader;
-use crate::lineage::Verdict;
+use crate::lineage::{Provenance, Verdict};
 
 /// Identifies a Quorate server. It follows a `LearnerInfo` or LEADERINFO, where ZooKeeper ignores it, and precedes
 /// flags.
@@ -21,6 +21,9 @@ pub(crate) const FLAG_HEARTBEATS: i32 = 4;
 /// Learner flag: a [`Claim`](crate::lineage::Claim) follows the flags, and the learner supports CONFLICT and LINEAGE.
 pub(crate) const FLAG_CLAIM: i32 = 8;
 
+/// Learner flag: [`Samples`](crate::lineage::Samples) follow the claim.
+pub(crate) const FLAG_SAMPLES: i32 = 16;
+
 /// LEADERINFO flag: after ACKEPOCH, the leader sends heartbeat PINGs and accepts those of the learner.
 pub(crate) const FLAG_PINGS: i32 = 1;
 
@@ -36,6 +39,20 @@ pub(crate) const FLAG_INHERITS: i32 = 32;
 /// LEADERINFO flag: the leader logs a move record for every resumed session (docs/failover.md). The flags are followed
 /// by the leader's current epoch at its election.
 pub(crate) const FLAG_LOGS_MOVES: i32 = 64;
+
+/// LEADERINFO flag: the verdict covers the contents of the history. After the previous epoch, if any, follow a bool
+/// (whether the epochs alone would have given a proof) and the leader's [`Provenance`].
+pub(crate) const FLAG_PROVENANCE: i32 = 128;
+
+/// Returns what [`FLAG_PROVENANCE`] announces from the data of a LEADERINFO.
+pub(crate) fn read_provenance(data: &[u8]) -> Option<(bool, Provenance)> {
+    let mut r = Reader::new(data.get(4..)?);
+    let flags = (r.i32() == Ok(QUORATE_MARKER)).then(|| r.i32().ok())?.filter(|flags| flags & FLAG_PROVENANCE != 0)?;
+    if flags & FLAG_LOGS_MOVES != 0 {
+        r.i64().ok()?;
+    }
+    Some((r.bool().ok()?, Provenance::decode(&mut r)?))
+}
 
 /// Returns the leader's previous epoch from the data of a LEADERINFO, if the leader logs moves.
 pub(crate) fn read_previous_epoch(data: &[u8]) -> Option<Epoch> {

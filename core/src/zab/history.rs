@@ -4,6 +4,8 @@
 //! *tail* holds the transactions that are logged but not yet applied, whether committed or not. The tail survives
 //! elections.
 
+mod provenance;
+
 use alloc::collections::VecDeque;
 
 use bytes::{Bytes, BytesMut};
@@ -13,9 +15,10 @@ use crate::cache::Cache;
 use crate::config::Ensemble;
 use crate::ids::{Millis, Zxid};
 use crate::jute::Reader;
-use crate::lineage::{Claim, Lineage};
+use crate::lineage::{Claim, Lineage, Provenance};
 use crate::wire::txn::TxnHeader;
 use crate::wire::txnlog::Record;
+pub(crate) use provenance::top_level;
 
 #[doc(hidden)]
 pub use crate::compat::zab_history::*;
@@ -54,6 +57,9 @@ pub struct History {
     /// Whether this server has already stepped down as leader because of the digest mismatch.
     yielded: bool,
     lineage: Lineage,
+    provenance: Provenance,
+    /// The claim of the last learner whose history was found to have forked from this one.
+    disputed: Claim,
     /// The tree came from a snapshot of unknown origin that may hold uncommitted transactions up to here (ZOOKEEPER-4837).
     tentative_to: Zxid,
     #[serde(skip)]
@@ -90,6 +96,8 @@ impl History {
             differs: None,
             yielded: false,
             lineage: Lineage::default(),
+            provenance: Provenance::default(),
+            disputed: Claim::default(),
             tentative_to: Zxid::ZERO,
             block: Cache::default(),
         }
@@ -131,7 +139,9 @@ impl History {
     }
     /// Returns the transactions that a leader must have before it may replace this history.
     pub(crate) fn claim(&self) -> Claim {
-        self.lineage.claim(if self.is_tentative() { Zxid::ZERO } else { self.committed.min(self.last()) })
+        let (last, known) = (self.last(), if self.is_tentative() { Zxid::ZERO } else { self.committed });
+        // A standalone server commits all that it logs.
+        self.lineage.claim(if self.provenance.is_standalone(last) { last } else { known.min(last) })
     }
     /// Returns when the newest record in memory was proposed, in ms since the Unix epoch.
     pub(crate) fn last_write_ms(&self) -> Option<Millis> {
@@ -242,6 +252,7 @@ impl History {
         );
         self.tail_bytes += record.payload.len();
         self.lineage.push(record.zxid, &record.payload);
+        self.provenance.push(record.zxid, &record.payload);
         self.tail.push_back(record);
     }
 

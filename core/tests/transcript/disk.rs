@@ -15,7 +15,7 @@ struct Inode {
 }
 
 /// One server's disk and its two queues of operations.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Disk {
     inodes: Vec<Inode>,
     volatile: BTreeMap<FileName, usize>,

@@ -13,7 +13,9 @@ pub const START_WALL_MS: i64 = 1_700_000_000_000;
 
 /// Returns the payload of a record in which an unknown session creates `path` as the `n`th child of its parent.
 pub fn create(zxid: Zxid, path: &str, n: i32) -> Vec<u8> {
-    let header = TxnHeader { session: SessionId(0x77), cxid: n, zxid, time: START_WALL_MS, kind: op::CREATE };
+    // The header depends on the zxid alone, because servers compare their transactions by it.
+    let cxid = zxid.counter() as i32;
+    let header = TxnHeader { session: SessionId(0x77), cxid, zxid, time: START_WALL_MS, kind: op::CREATE };
     let txn = Txn::Create {
         path: Cow::Borrowed(path),
         data: Some(b""),

@@ -14,6 +14,8 @@
 //! | `ensemble 1 2 3 [observer 4]` | Defines the members without starting them. `alone 1` defines a standalone server. |
 //! | `seed 1 [snapshot R...] [log R...] [accepted E] [current E]` | Fills the server's data directory. A range R is written `0x100000001..3`. |
 //! | `start 1 2` `kill 1` `crash 1` | Starts servers, kills a process, or cuts the power, which loses all data that is not durable. |
+//! | `standalone 1` | Starts a member without its ensemble. Its next `start` is as a member again. |
+//! | `copy 1 2` `copy 1 side/a side/b` | Copies the disk of a stopped server to another, or one of its files. |
 //! | `time 200` | Advances the clock by this many ms and runs the timers that expire. |
 //! | `cut 1 2` `heal 1 2` | Partitions two servers (connections break and are refused), or ends the partition. |
 //! | `break 1 2 [port]` | Breaks the connections, but allows new ones. |
@@ -33,7 +35,7 @@
 //! | `client a create /x` `set` `get` `delete` `sync` `ping` `close` `broken` `drop` | Sends a request. A create may be `ephemeral`, `container` or `ttl`. `multi /x /y` is two creates, and the mode applies to the second. `broken` is a truncated create. `drop` closes the connection. |
 //! | `admin 1 snapshot` `admin 1 keep` `admin 2 follow 1 [committed=Z]` | Runs an admin command. The last two are what `quorate members resolve --keep 1` sends. |
 //! | `show C...` `hide C...` | Shows or hides categories of lines (see `printer::CATEGORIES`). `quiet COMMAND` hides the output of one command. |
-//! | `state [1...]` `disk [1...]` `tree 1` `node 1 PATH` | Prints a server's state, its durable files, its znodes, or the data of one znode. |
+//! | `state [1...]` `disk [1...]` `tree 1` `node 1 PATH` `identity [1...]` | Prints a server's state, its durable files, its znodes, the data of one znode, or its ensemble's identity. |
 //!
 //! A line `1 -> 2 ...` is printed when the message is sent, and a line `1 disk ...` when the operation completes. Later
 //! lines can therefore rely on a disk operation that is printed above them.

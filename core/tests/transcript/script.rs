@@ -117,6 +117,17 @@ impl Script {
             "ensemble" => self.ensemble(w, &args),
             "seed" => seed(w, &words[1..]),
             "start" => args.words.iter().for_each(|name| w.start(name)),
+            "standalone" => {
+                let ensemble = w.server(words[1]).cfg.ensemble.take();
+                w.start(words[1]);
+                w.server(words[1]).cfg.ensemble = ensemble;
+            }
+            "copy" if words.len() == 3 => w.server(words[2]).disk = w.server(words[1]).disk.clone(),
+            "copy" => {
+                let (disk, from) = (&mut w.server(words[1]).disk, file(words[2]));
+                let bytes = disk.files(false).find(|(name, _)| **name == from).expect("a file to copy").1.to_vec();
+                disk.put(file(words[3]), bytes);
+            }
             "kill" | "crash" => args.words.iter().for_each(|name| w.stop(name, words[0] == "crash")),
             "time" => w.advance(words[1].parse().expect("time takes ms")),
             "cut" => {
@@ -187,7 +198,7 @@ impl Script {
                 let line = format!("{} {} names {verdict}", words[1], wanted.name);
                 w.print(&line);
             }
-            "state" | "disk" | "tree" => self.report(w, words[0], &words[1..]),
+            "state" | "disk" | "tree" | "identity" => self.report(w, words[0], &words[1..]),
             other => panic!("unknown command {other}"),
         }
         w.run();
@@ -290,6 +301,7 @@ impl Script {
             let line = match what {
                 "state" => state(w, &name),
                 "tree" => tree(w, &name),
+                "identity" => identity(w, &name),
                 _ => durable(w, &name),
             };
             w.print(&line);
@@ -312,6 +324,11 @@ fn state(w: &mut World, name: &str) -> String {
         if v.serving { "serving, " } else { "" },
         v.health
     )
+}
+
+fn identity(w: &mut World, name: &str) -> String {
+    let id = w.server(name).peer.as_ref().and_then(|peer| peer.ensemble_id());
+    id.map_or_else(|| format!("{name} has no identity"), |id| format!("{name} belongs to ensemble {id}"))
 }
 
 fn tree(w: &mut World, name: &str) -> String {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use quorate_core::ids::Sid;
+use quorate_core::lineage::{EnsembleId, Evidence};
 use quorate_core::peer::HistoryStatus;
 use serde::{Deserialize, Serialize};
 
@@ -28,9 +29,21 @@ pub struct HistoryReport {
     pub admin_servers: BTreeMap<i64, String>,
     /// The state of the server's transaction history.
     pub history: HistoryStatus,
+    /// The identity of the ensemble that the history belongs to, once it has one.
+    #[serde(default)]
+    pub ensemble_id: Option<EnsembleId>,
+    /// What the server knows about the contents of its history. Earlier versions do not report it.
+    #[serde(default)]
+    pub evidence: Option<Evidence>,
 }
 
 impl HistoryReport {
+    /// Whether the two servers are known to have different transactions at the same zxid of a common epoch.
+    pub fn forks_from(&self, other: &Self) -> bool {
+        let evidence = self.evidence.as_ref().zip(other.evidence.as_ref());
+        evidence.is_some_and(|(ours, theirs)| ours.forks_from(&self.history.lineage, theirs))
+    }
+
     /// Whether the server refuses to follow a leader that lacks its transactions.
     pub fn is_in_conflict(&self) -> bool {
         self.conflicts.contains(&self.server)

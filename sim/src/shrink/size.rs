@@ -69,6 +69,7 @@ const fn cuts(kind: FaultKind) -> bool {
             | K::HalfOpen
             | K::AddressChange
             | K::Wipe
+            | K::Standalone
             | K::Reconfigure
             | K::Leftovers
             | K::Restore

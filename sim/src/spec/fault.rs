@@ -222,6 +222,8 @@ pub enum Fault {
     BlackholeClient,
     /// The connections of some clients are reset.
     DisconnectClient,
+    /// A member restarts as a standalone server.
+    Standalone,
 }
 
 /// The future effect of a server at which a power loss or kill is injected.
@@ -346,6 +348,7 @@ impl FaultSpec {
             K::ExpireSession => Fault::ExpireSession,
             K::BlackholeClient => Fault::BlackholeClient,
             K::DisconnectClient => Fault::DisconnectClient,
+            K::Standalone => Fault::Standalone,
             K::DropReply => Fault::DropReply { count: u32::try_from(least(1, 1)).unwrap_or(u32::MAX) },
             K::DelayClient => Fault::DelayClient { by_ms: least(0, 100) },
             // The parser rejects a missing `schedule`, so the default only applies to specs built in code.
@@ -434,6 +437,7 @@ impl Fault {
             Self::ExpireSession => (K::ExpireSession, None),
             Self::BlackholeClient => (K::BlackholeClient, None),
             Self::DisconnectClient => (K::DisconnectClient, None),
+            Self::Standalone => (K::Standalone, None),
             Self::DropReply { count } => (K::DropReply, Some(i64::from(count))),
             Self::DelayClient { by_ms } => (K::DelayClient, number(by_ms)),
         }

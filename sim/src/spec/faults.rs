@@ -199,6 +199,8 @@ named! {
         BlackholeClient "blackhole-client",
         /// The connections of some clients are reset.
         DisconnectClient "disconnect-client",
+        /// A member restarts as a standalone server, and later as a member again. This is outside the fault model.
+        Standalone "standalone",
     ]
 }
 

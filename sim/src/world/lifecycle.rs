@@ -58,6 +58,7 @@ impl World<'_> {
         if let Some(scaling) = &mut self.scaling {
             cfg.ensemble = scaling.start(n, &self.ensemble);
         }
+        cfg.ensemble.take_if(|_| self.nodes[n].active_faults.standalone);
         cfg.timing.failover_hold_ms = self.hold_ms(n).unwrap_or(cfg.timing.failover_hold_ms);
         self.erasure.started(n);
         self.failover.started(n);

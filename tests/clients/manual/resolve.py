@@ -142,6 +142,70 @@ def conflict_offline(context: Context) -> None:
     all_have(site, {"old"})
 
 
+def identity(host: Host) -> str | None:
+    """The identity of the host's ensemble, as its admin server reports it."""
+    with urllib.request.urlopen(f"http://127.0.0.1:{host.admin_port}/commands/history", timeout=10) as response:
+        return json.load(response)["ensemble_id"]
+
+
+def fork(context: Context, count: int) -> list[Host]:
+    """Server 1 runs standalone and writes more than a leader holds in memory, while the others write /quorum."""
+
+    def write_alone(client: KazooClient) -> None:
+        client.create("/alone")
+        for result in [client.set_async("/alone", b"x") for _ in range(600)]:
+            result.get()
+
+    site = hosts(context, count)
+    start(site, lines(count))
+    with_client(site[0], lambda client: client.create("/common"))
+    equal(site[0].stop(), None, "the stop")
+    start(site[:1], lines(1))
+    with_client(site[0], write_alone)
+    equal(site[0].stop(), None, "the stop")
+    site[0].write_config(lines(count))
+    return site
+
+
+@test("manual.resolve.fork")
+def fork_within_an_epoch(context: Context) -> None:
+    """A member that ran standalone has the longest log of its epoch. It is in conflict, and no write is lost."""
+    site = fork(context, 3)
+    with_client(site[1], lambda client: client.create("/quorum"))
+    before = identity(site[1])
+    for host in site[1:]:
+        host.kill9()
+    for host in site:
+        host.start()
+    until("the conflict", lambda: "conflicting histories" in readiness(site[0]))
+    all_have(site[1:], {"common", "quorum"})
+    check(not site[0].serves() and not any(kept(host, "*") for host in site), "the fork serves, or files were moved")
+    online(site[1])
+    all_have(site, {"common", "quorum"})
+    (files,) = kept(site[0], "resolved")
+    check(any(b"/alone" in log.read_bytes() for log in files.glob("log.*")), "the standalone writes are gone")
+    check(before is not None, "the ensemble has no identity")
+    equal([identity(host) for host in site], [before] * 3, "the identities")
+
+
+@test("manual.resolve.fork-without-quorum", ci=False)
+def fork_without_quorum(context: Context) -> None:
+    """Two members have both run standalone, so no leader can confirm the conflict. The command finds it."""
+    site = fork(context, 2)
+    equal(site[1].stop(), None, "the stop")
+    start(site[1:], "server.2=10.0.0.2:2888:3888;2181\n")
+    with_client(site[1], lambda client: client.create("/other"))
+    equal(site[1].stop(), None, "the stop")
+    site[1].write_config(lines(2))
+    for host in site:
+        host.start()
+    names_the_command(site[0])
+    done = resolve(site[0], "--dry-run")
+    check(done.returncode == 2 and "conflicting histories" in done.stderr, f"{done.returncode}, {done.stderr}")
+    online(site[1])
+    all_have(site, {"common", "other"})
+
+
 def empty(host: Host, _backup):
     host.replace_disk()
     host.write_config(lines(3))

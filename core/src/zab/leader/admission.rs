@@ -9,11 +9,12 @@ use alloc::vec::Vec;
 
 use crate::error::CloseReason;
 use crate::ids::{LinkId, Sid, Zxid};
-use crate::lineage::{Claim, Verdict};
+use crate::lineage::{Claim, Contents, Samples, Verdict};
+use crate::mutant::Planted;
 use crate::wire::packet::kind;
-use crate::zab::leader::Leader;
 use crate::zab::leader::confirm::SyncOrigin;
 use crate::zab::leader::handler::{Handler, Stage};
+use crate::zab::leader::{Leader, Phase};
 use crate::zab::{Conflict, Ctx, Effect};
 
 impl Leader {
@@ -23,12 +24,30 @@ impl Leader {
         h: &mut Handler,
         sid: Sid,
         claim: Claim,
+        samples: Option<&Samples>,
         ctx: &mut Ctx<'_>,
     ) -> Result<bool, CloseReason> {
         let leading = (self.established() && !self.relays).then_some(self.epoch);
-        let verdict = ctx.history.lineage().check(&claim, leading, ctx.cfg.mutants);
-        h.verdict = Some(verdict);
+        let by_epochs = ctx.history.lineage().check(&claim, leading, ctx.cfg.mutants);
+        let contents = samples.map_or(Contents::Unknown, |samples| ctx.history.compare(samples));
+        let has_history = claim.logged.zxid > Zxid::ZERO;
+        let verdict = match (by_epochs, contents) {
+            _ if ctx.cfg.mutants.has(Planted::HistoriesComparedByZxid) => by_epochs,
+            (_, Contents::Forked) => {
+                ctx.history.dispute(claim);
+                Verdict::Missing
+            }
+            (Verdict::Proved, Contents::Unknown) if has_history => Verdict::Unknown,
+            _ => by_epochs,
+        };
+        (h.verdict, h.shares_epoch) = (Some(verdict), samples.map(|_| by_epochs == Verdict::Proved));
         if verdict != Verdict::Missing {
+            // A server that lost its copy of the identity may have derived another. No learner has received it yet.
+            let is_related = has_history && (by_epochs == Verdict::Proved || contents == Contents::Equal);
+            if is_related && matches!(self.phase, Phase::Gathering | Phase::Fixing) {
+                ctx.history.reconcile_identity(samples.and_then(|samples| samples.identity));
+                ctx.history.store_provenance(ctx.tree, ctx.disk, ctx.out);
+            }
             return Ok(true);
         }
         if self.relays {

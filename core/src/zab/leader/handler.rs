@@ -82,6 +82,8 @@ pub struct Handler {
     pub empty: bool,
     /// Whether this leader has the learner's committed transactions; `None` if the learner sent no claim.
     pub(crate) verdict: Option<Verdict>,
+    /// Whether the epochs alone would have proved the claim; `None` if the learner sent no samples.
+    pub(crate) shares_epoch: Option<bool>,
     /// The learner's id and last zxid, if it was rejected because this leader lacks its committed transactions.
     pub(crate) rejected: Option<(Sid, Zxid)>,
     /// The protocol stage of this connection.
@@ -157,6 +159,7 @@ impl Handler {
             doubtful: false,
             empty: false,
             verdict: None,
+            shares_epoch: None,
             rejected: None,
             stage: Stage::Info,
             peer_last: Zxid::ZERO,

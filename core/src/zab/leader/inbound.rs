@@ -6,7 +6,7 @@ use crate::error::CloseReason;
 use crate::ids::SessionId;
 use crate::ids::{LinkId, Sid, Zxid};
 use crate::jute::Reader;
-use crate::lineage::Claim;
+use crate::lineage::{Claim, Samples};
 use crate::message::DecodedMessages;
 use crate::mutant::Planted;
 use crate::request::QueuedRequest;
@@ -14,7 +14,7 @@ use crate::session::Origin;
 use crate::wire::opcode::{Opcode, WriteOp};
 use crate::wire::packet::{ForwardedRequest, LearnerInfo, Packet, PacketKind, decode_ack_epoch, decode_touches, kind};
 use crate::zab::extensions::{
-    FLAG_CLAIM, FLAG_DOUBTFUL, FLAG_EMPTY, FLAG_HEARTBEATS, QUORATE_MARKER, decode_observer_id,
+    FLAG_CLAIM, FLAG_DOUBTFUL, FLAG_EMPTY, FLAG_HEARTBEATS, FLAG_SAMPLES, QUORATE_MARKER, decode_observer_id,
 };
 use crate::zab::leader::Leader;
 use crate::zab::leader::handler::{Handler, Stage};
@@ -115,7 +115,8 @@ impl Leader {
         let is_quorate = extra.i32() == Ok(QUORATE_MARKER);
         let flags = extra.i32().unwrap_or_default();
         if let Some(claim) = Claim::decode(&mut extra).filter(|_| is_quorate && flags & FLAG_CLAIM != 0)
-            && !self.admit(h, info.sid, claim, ctx)?
+            && let samples = (flags & FLAG_SAMPLES != 0).then(|| Samples::decode(&mut extra)).flatten()
+            && !self.admit(h, info.sid, claim, samples.as_ref(), ctx)?
         {
             return Ok(());
         }

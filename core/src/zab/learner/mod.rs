@@ -33,7 +33,7 @@ use crate::wire::packet::{ForwardedRequest, LearnerInfo, Packet, PacketKind, kin
 use crate::wire::txn::decode_record;
 use crate::wire::txnlog::Record;
 use crate::zab::extensions::{
-    FLAG_CLAIM, FLAG_DOUBTFUL, FLAG_EMPTY, FLAG_HEARTBEATS, QUORATE_MARKER, read_previous_epoch, read_verdict,
+    FLAG_CLAIM, FLAG_DOUBTFUL, FLAG_EMPTY, FLAG_HEARTBEATS, FLAG_SAMPLES, QUORATE_MARKER, read_previous_epoch,
 };
 use crate::zab::{Ctx, Effect, log, packet_max, send_packet};
 use observer_master::ObserverMaster;
@@ -271,8 +271,8 @@ impl Learner {
             Health::Empty => FLAG_EMPTY,
             Health::Intact | Health::Damaged => 0,
         };
-        data.put_i32(FLAG_HEARTBEATS | FLAG_CLAIM | history);
-        self.claim(ctx).encode(&mut data);
+        data.put_i32(FLAG_HEARTBEATS | FLAG_CLAIM | FLAG_SAMPLES | history);
+        self.put_claim(&mut data, ctx);
         let packet_kind = if self.is_observer() { kind::OBSERVERINFO } else { kind::FOLLOWERINFO };
         let accepted = Zxid::new(ctx.disk.accepted_epoch(), 0);
         self.stage = Stage::LeaderInfo;
@@ -372,7 +372,7 @@ impl Learner {
     fn on_leader_info(&mut self, p: &Packet<'_>, ctx: &mut Ctx<'_>) -> Result<(), CloseReason> {
         let epoch = p.zxid.epoch();
         let accepted = ctx.disk.accepted_epoch();
-        self.protection.verdict = read_verdict(p.data.unwrap_or_default());
+        self.on_verdict(p.data.unwrap_or_default());
         if epoch < accepted {
             self.check_old_epoch(p.zxid, ctx);
             return Err(CloseReason::Misbehaved("the leader's epoch is older than this server's accepted epoch"));

@@ -49,6 +49,7 @@ impl Learner {
     pub fn installed(&mut self, ctx: &mut Ctx<'_>) {
         if matches!(self.stage, Stage::Persisting(PersistStep::Install)) {
             self.base = SyncBase::Snapshot { installed: true };
+            ctx.history.store_provenance(ctx.tree, ctx.disk, ctx.out);
             if !ctx.history.is_tentative() {
                 // Nothing is applied before UPTODATE, so the tree is still that of the snapshot.
                 ctx.disk.write_lineage((ctx.history.applied(), ctx.tree.digest()), ctx.history.lineage(), ctx.out);

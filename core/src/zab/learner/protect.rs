@@ -14,10 +14,12 @@ use crate::error::CloseReason;
 use crate::event::{Event, Health};
 use crate::ids::{Millis, Zxid};
 use crate::jute::Reader;
-use crate::lineage::{Claim, Lineage, Verdict};
+use crate::lineage::{Claim, Lineage, Provenance, Verdict};
 use crate::mutant::Planted;
 use crate::tree::DataTree;
 use crate::wire::packet::Packet;
+use crate::zab::extensions::{read_provenance, read_verdict};
+use crate::zab::history::top_level;
 use crate::zab::learner::Learner;
 use crate::zab::{Conflict, Ctx, Effect};
 
@@ -30,7 +32,11 @@ pub(super) struct Protection {
     /// The claim that the learner sent to the leader.
     claim: Claim,
     /// The leader's response; `None` if the leader does not check claims.
-    pub(super) verdict: Option<Verdict>,
+    verdict: Option<Verdict>,
+    /// Whether the leader has an epoch of this server's history, although its contents may be unproved.
+    shares_epoch: bool,
+    /// The provenance of the leader's history, if it sent one.
+    provenance: Option<Provenance>,
     /// The reason to keep a copy of the files; `None` if no copy is needed.
     keep: Option<KeptBecause>,
     /// Top-level application znodes of the tree that a snapshot replaces, sorted.
@@ -41,15 +47,14 @@ pub(super) struct Protection {
 
 /// Returns czxid and ctime of each top-level application znode. Two trees that share any znode also share its top-level ancestor.
 fn roots(tree: &DataTree) -> impl Iterator<Item = (i64, Millis)> {
-    let first = tree.node("/").and_then(|root| root.first_child());
-    let stats = core::iter::successors(first, |node| node.younger()).map(|node| node.persisted());
-    stats.map(|stat| (stat.czxid.0, stat.ctime)).filter(|(czxid, _)| *czxid > 0)
+    top_level(tree).map(|stat| (stat.czxid.0, stat.ctime))
 }
 
 impl Learner {
-    /// Returns the claim for FOLLOWERINFO or OBSERVERINFO.
-    pub(super) fn claim(&mut self, ctx: &Ctx<'_>) -> Claim {
+    /// Appends the claim and its samples to the data of a FOLLOWERINFO or OBSERVERINFO.
+    pub(super) fn put_claim(&mut self, data: &mut Vec<u8>, ctx: &Ctx<'_>) {
         let mut claim = ctx.history.claim();
+        let samples = ctx.history.samples(&claim);
         if let Some((_, awaited)) = ctx.disk.awaited_history().filter(|(_, at)| at.zxid > claim.committed.zxid) {
             claim.committed = awaited;
         }
@@ -57,7 +62,27 @@ impl Learner {
             claim.committed = claim.logged;
         }
         self.protection = Protection { claim, ..Protection::default() };
-        claim
+        claim.encode(data);
+        samples.encode(data);
+    }
+
+    /// Reads the leader's response to the claim from the data of a LEADERINFO.
+    pub(super) fn on_verdict(&mut self, data: &[u8]) {
+        let protection = &mut self.protection;
+        let (verdict, (shares_epoch, provenance)) = (read_verdict(data), read_provenance(data).unzip());
+        protection.shares_epoch = shares_epoch.unwrap_or(verdict == Some(Verdict::Proved));
+        // Earlier versions compare epochs only, which proves nothing about a fork within one.
+        let is_unproved = provenance.is_none() && protection.shares_epoch && protection.claim.logged.zxid > Zxid::ZERO;
+        protection.verdict = if is_unproved { Some(Verdict::Unknown) } else { verdict };
+        protection.provenance = provenance;
+    }
+
+    /// Takes over the leader's provenance, before the first transaction of a DIFF is logged.
+    pub(super) fn adopt_provenance(&mut self, ctx: &mut Ctx<'_>) {
+        let is_proved = self.protection.verdict == Some(Verdict::Proved);
+        ctx.history.follow(self.epoch, self.protection.provenance.take(), is_proved);
+        ctx.history.identify(ctx.tree);
+        ctx.history.store_provenance(ctx.tree, ctx.disk, ctx.out);
     }
 
     /// Reports that the leader, whose history ends at `leader_last`, lacks transactions of this server.
@@ -110,16 +135,18 @@ impl Learner {
         self.protection.lineage = Lineage::decode(&mut Reader::new(p.data.unwrap_or_default()));
     }
 
-    /// Adopts the snapshot's lineage and checks whether the new tree is related to the one that it replaced.
+    /// Adopts the snapshot's lineage and provenance, and checks whether the new tree is related to the one that it replaced.
     pub(super) fn snapshot_received(&mut self, zxid: Zxid, ctx: &mut Ctx<'_>) {
-        let Protection { verdict, keep, roots: old, lineage, .. } = &mut self.protection;
+        let Protection { shares_epoch, provenance, keep, roots: old, lineage, .. } = &mut self.protection;
         if let Some(lineage) = lineage.take().filter(|lineage| lineage.last().zxid == zxid) {
             ctx.history.adopt(lineage);
         }
         let is_related = || roots(ctx.tree).any(|root| old.binary_search(&root).is_ok());
-        if *keep == Some(KeptBecause::Unverified) && *verdict != Some(Verdict::Proved) && !is_related() {
+        if *keep == Some(KeptBecause::Unverified) && !*shares_epoch && !is_related() {
             *keep = Some(KeptBecause::Unrelated);
         }
+        ctx.history.replace_provenance(self.epoch, provenance.take(), *keep != Some(KeptBecause::Unrelated));
+        ctx.history.identify(ctx.tree);
     }
 
     /// Tells the disk whether to keep the files before the truncation or installation that follows.

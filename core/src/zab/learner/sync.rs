@@ -29,6 +29,7 @@ impl Learner {
                     return Err(CloseReason::Misbehaved("received DIFF after requesting a full snapshot"));
                 }
                 self.planted_at_diff(p.zxid, ctx);
+                self.adopt_provenance(ctx);
                 // A Quorate leader's DIFF may name a zxid before the end of the local log if the rest is uncommitted.
                 self.begin_history(p.zxid, ctx);
             }
@@ -73,6 +74,7 @@ impl Learner {
             self.request_snapshot("the truncated log does not end at a transaction that the leader has", ctx);
             return;
         }
+        self.adopt_provenance(ctx);
         self.begin_history(to, ctx);
         self.resume_processing(ctx);
     }

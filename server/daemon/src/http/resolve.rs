@@ -27,6 +27,8 @@ fn report(source: &PeerStatusProvider<'_>) -> HistoryReport {
         members: ensemble.map(|e| String::from_utf8_lossy(e.text()).into_owned()).unwrap_or_default(),
         admin_servers: others.filter_map(|m| Some((m.sid.0, admin_address(source.config, m)?))).collect(),
         history: peer.history_status(),
+        ensemble_id: peer.ensemble_id(),
+        evidence: Some(peer.history_evidence()),
     }
 }
 

@@ -34,9 +34,11 @@ fn vote(report: &HistoryReport) -> (Epoch, Zxid) {
     (report.history.current_epoch, report.history.claim.logged.zxid)
 }
 
-/// Returns whether `one` lacks transactions that `other` knows to be committed.
+/// Returns whether `one` lacks transactions that `other` knows to be committed, or has others in their place.
 fn lacks(one: &HistoryReport, other: &HistoryReport) -> bool {
     one.history.lineage.check(&other.history.claim, None, Mutants::none()) == Verdict::Missing
+        || one.forks_from(other)
+        || other.forks_from(one)
 }
 
 /// Returns the server with the newest history, unless some server has committed transactions that it lacks.
@@ -103,9 +105,12 @@ pub(super) fn plan(reports: &[&HistoryReport], chosen: Option<Sid>) -> Outcome<O
     let absent: Vec<Sid> =
         ensemble.voters().map(|m| m.sid).filter(|id| reports.iter().all(|r| r.server != *id)).collect();
     if !kept.in_quorum && !is_quorum(&ensemble, reports) {
-        return Err(Failure::new(format!("the voters that respond are not a quorum; missing: {}", list(&absent))).hint(
-            "start them, with empty disks if need be, and name their admin ports with --admin; if only one server is left for \
-             good, use `quorate members force`",
+        let text =
+            format!("the voters whose admin servers respond are not a quorum; no response from {}", list(&absent));
+        return Err(Failure::new(text).hint(
+            "start them, with empty disks if need be, and name their admin ports with --admin; if they run but their admin \
+             ports cannot be reached, stop each server and run `quorate members resolve ZOO.CFG --keep ID` on it; if only \
+             one server is left for good, use `quorate members force`",
         ));
     }
     let kept_is_stuck = kept.history.health != Health::Intact || kept.history.awaits.is_some() || kept.is_in_conflict();

@@ -100,6 +100,7 @@ fn process_rows() -> Vec<Row> {
         ("pause", K::Pause, "A process freezes, and its connections stay open.", vec![process, lasts()]),
         ("resume", K::Resume, "A paused process continues.", vec![any(Hosts::Processes)]),
         ("transfer-leader", K::TransferLeader, "The leader hands over to another server.", vec![to]),
+        ("standalone", K::Standalone, "A member is killed and runs without its ensemble.", vec![node(), lasts()]),
         ("heal", K::Heal, "Ends every fault, and starts and resumes the servers.", vec![]),
         (
             "power-cut-all",

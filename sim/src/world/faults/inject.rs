@@ -269,6 +269,11 @@ impl World<'_> {
             | FaultKind::Leftovers
             | FaultKind::Restore
             | FaultKind::LoseSnapshots => self.ensure_started(n),
+            FaultKind::Standalone => {
+                node.active_faults.standalone = false;
+                self.down(n, Down::Kill);
+                self.ensure_started(n);
+            }
             FaultKind::Clone => {
                 self.end_clone(n);
                 self.ensure_started(n);

@@ -28,6 +28,12 @@ impl World<'_> {
                 let fault = if self.nodes[n].is_up() { Fault::Stop } else { Fault::Start };
                 self.apply_node_fault(f.id, n, fault)
             }
+            (Fault::Standalone, Some(n)) => {
+                self.leave_fault_model("a member ran standalone");
+                self.down(n, Down::Kill);
+                self.nodes[n].active_faults.standalone = true;
+                self.apply_node_fault(f.id, n, Fault::Start)
+            }
             (Fault::Resume, _) => {
                 let pauses = |other: &&FaultSpec| matches!(other.kind, FaultKind::Pause | FaultKind::Suspend);
                 let ids: Vec<u32> =

@@ -1,0 +1,226 @@
+//! The file `quorate/lineage-provenance`: the ensemble's identity, and the branches of the history.
+//!
+//! ZooKeeper and earlier versions change the history and leave this file alone. It is therefore rewritten at every
+//! start, and trusted only if nothing shows that other software has run since. Losing it only makes verdicts unknown,
+//! so a failure to write it stops nothing.
+
+use alloc::vec::Vec;
+
+use serde::{Deserialize, Serialize};
+
+use crate::disk::Disk;
+use crate::disk::epochs::write_small;
+use crate::disk::files::{name, side};
+use crate::disk::io::{Io, Job};
+use crate::disk::lineage::{SnapshotId, frame, unframe};
+use crate::disk::recover::{Recovery, SmallFile, small};
+use crate::event::{Dir, DiskOp, Lane, Outbox};
+use crate::ids::{Millis, Position, Zxid};
+use crate::jute::Put as _;
+use crate::lineage::{Identity, Lineage, Provenance, put_identity, put_position, read_identity, read_position};
+
+const MAGIC: i32 = 0x5152_5056;
+const VERSION: i32 = 1;
+
+/// The contents of the file.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+struct Stored {
+    /// The writer's reservation of session ids. Every start of any version of Quorate raises it in `quorate/state`.
+    ids: Millis,
+    /// The snapshot that the writer had loaded.
+    base: SnapshotId,
+    /// A committed transaction, and the identity that the writer's tree would have given. By these a history that
+    /// other software has extended is told from one that it has replaced.
+    anchor: Position,
+    of_tree: Option<Identity>,
+    provenance: Provenance,
+}
+
+impl Stored {
+    fn encode(&self) -> Vec<u8> {
+        frame(MAGIC, VERSION, |out| {
+            out.put_i64(self.ids);
+            out.put_i64(self.base.0.0);
+            out.put_i64(self.base.1 as i64);
+            put_position(out, self.anchor);
+            put_identity(out, self.of_tree);
+            self.provenance.encode(out);
+        })
+    }
+
+    fn decode(bytes: &[u8]) -> Option<Self> {
+        let mut r = unframe(MAGIC, VERSION, bytes)?;
+        let (ids, base) = (r.i64().ok()?, (Zxid(r.i64().ok()?), r.i64().ok()? as u64));
+        let (anchor, of_tree) = (read_position(&mut r)?, read_identity(&mut r)?);
+        Some(Self { ids, base, anchor, of_tree, provenance: Provenance::decode(&mut r)? })
+    }
+}
+
+/// The state of the file.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct ProvenanceFile {
+    /// What recovery has read, or what was written since.
+    stored: Option<Stored>,
+    /// Whether the file was written by the last process that changed the history, and describes that history.
+    is_current: bool,
+    /// The snapshot that recovery has loaded.
+    base: SnapshotId,
+    /// Whether that snapshot is a restored backup.
+    is_restored: bool,
+}
+
+impl ProvenanceFile {
+    /// Notes the snapshot that recovery has loaded, and its lineage if `quorate/lineage` describes it.
+    pub(super) fn snapshot_loaded(&mut self, loaded: SnapshotId, lineage: Option<&Lineage>) {
+        self.base = loaded;
+        self.is_restored = lineage == Some(&Lineage::restored(loaded.0, loaded.1));
+        let is_own = loaded.0 <= Zxid::ZERO || (lineage.is_some() && !self.is_restored);
+        self.is_current &= is_own || self.stored.as_ref().is_some_and(|stored| stored.base == loaded);
+    }
+}
+
+impl Disk {
+    /// Reads the file during recovery, before a snapshot is loaded.
+    pub(super) fn read_provenance(&mut self, r: &Recovery) {
+        let mut stored = match &r.small[small::PROVENANCE] {
+            SmallFile::Bytes(bytes) => Stored::decode(bytes),
+            SmallFile::Absent | SmallFile::Unreadable => None,
+        };
+        let is_last_writer = stored.as_ref().zip(r.record).is_some_and(|(stored, record)| stored.ids == record.ids);
+        // A standalone ZooKeeper may leave no other trace than a new log file, of which the watermark knows nothing.
+        let marked = r.mark.map_or(Zxid::ZERO, |slot| slot.mark.zxid);
+        if let Some((stored, log)) = stored.as_mut().zip(self.files.logs.last().filter(|log| log.first > marked)) {
+            stored.provenance.doubt_to(log.first);
+        }
+        let is_current = is_last_writer && !r.foreign && !r.java_since;
+        self.provenance = ProvenanceFile { stored, is_current, ..ProvenanceFile::default() };
+    }
+
+    /// Returns the provenance of the history that recovery has read. `of_tree` is the identity that the tree would
+    /// give, and `checksum_at` looks up a transaction in memory.
+    pub(crate) fn recovered_provenance(
+        &mut self,
+        lineage: &Lineage,
+        of_tree: Option<Identity>,
+        checksum_at: impl Fn(Zxid) -> Option<u32>,
+    ) -> Provenance {
+        let (file, last) = (&mut self.provenance, lineage.last().zxid);
+        let is_same_ensemble = |stored: &Stored| {
+            let has_same_znode = of_tree.is_some() && stored.of_tree == of_tree;
+            let continues =
+                lineage.shares_epoch(stored.anchor) || (has_same_znode && !lineage.rules_out(stored.anchor));
+            last > Zxid::ZERO && (file.is_current || (continues && !file.is_restored))
+        };
+        let stored = file.stored.take().filter(is_same_ensemble);
+        let is_trusted = file.is_current && stored.is_some();
+        let mut provenance = stored.map(|stored| stored.provenance).unwrap_or_default();
+        if !is_trusted {
+            provenance.doubt_to(last);
+        }
+        provenance.truncate(last);
+        provenance.verify(is_trusted, checksum_at);
+        let restored = file.is_restored.then(|| Identity::of_restored(file.base.0, file.base.1));
+        provenance.identity = provenance.identity.or(restored).or(of_tree);
+        provenance
+    }
+
+    /// Writes the file, unless it is up to date. It is written before any transaction that is appended later.
+    pub(crate) fn write_provenance(
+        &mut self,
+        provenance: &Provenance,
+        anchor: Position,
+        of_tree: impl FnOnce() -> Option<Identity>,
+        out: &mut Outbox,
+    ) {
+        let (file, is_member) = (&mut self.provenance, self.cfg.ensemble.is_some());
+        let is_anchored = |stored: &Stored| stored.anchor.origin.is_some() || anchor.origin.is_none();
+        if self.dead || file.stored.as_ref().is_some_and(|old| old.provenance == *provenance && is_anchored(old)) {
+            return;
+        }
+        // If a power loss undid the rename, the old file would deny a branch that the leader is about to send. The
+        // first write after a start needs no such care, because the old file is then no longer current.
+        let learns_branch =
+            is_member && file.stored.as_ref().is_some_and(|old| provenance.adds_branch_to(&old.provenance));
+        let stored =
+            Stored { ids: self.state.ids, base: file.base, anchor, of_tree: of_tree(), provenance: provenance.clone() };
+        let tmp = side(name::PROVENANCE_TMP);
+        let mut ops = write_small(&tmp, file.stored.insert(stored).encode());
+        ops.push(DiskOp::Rename(tmp, side(name::PROVENANCE)));
+        ops.extend(learns_branch.then_some(DiskOp::FsyncDir(Dir::Side)));
+        let mut io = Io { out, jobs: &mut self.jobs };
+        for op in ops {
+            io.op(Lane::Log, op, Job::Unawaited);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::PeerConfig;
+
+    const STORED: Identity = Identity::of_znode(Zxid::new(1, 1), 10);
+    const OLDEST_THEN: Identity = Identity::of_znode(Zxid::new(1, 2), 20);
+    const OTHER: Identity = Identity::of_znode(Zxid::new(1, 2), 30);
+
+    fn history(mut lineage: Lineage, proposer: &str, epoch: i64) -> Lineage {
+        (1..=5).for_each(|counter| lineage.push(Zxid::new(epoch, counter), proposer.as_bytes()));
+        lineage
+    }
+
+    /// Recovers `lineage` with a file that was written for an earlier history, which had a branch.
+    fn recover(is_current: bool, snapshot: Option<&Lineage>, lineage: &Lineage, of_tree: Identity) -> Provenance {
+        let mut provenance = Provenance::unrecorded(Some(STORED), Zxid::ZERO);
+        provenance.branch_after(Zxid::new(1, 3));
+        let anchor = history(Lineage::default(), "a", 1).last();
+        let stored = Stored { ids: 1, base: SnapshotId::default(), anchor, of_tree: Some(OLDEST_THEN), provenance };
+        let mut disk = Disk::new(&PeerConfig::default());
+        disk.provenance = ProvenanceFile { stored: Some(stored), is_current, ..ProvenanceFile::default() };
+        if let Some(snapshot) = snapshot {
+            disk.provenance.snapshot_loaded((snapshot.last().zxid, 7), Some(snapshot));
+        }
+        disk.recovered_provenance(lineage, Some(of_tree), |_| None)
+    }
+
+    #[test]
+    fn the_identity_survives_other_software_unless_that_replaced_the_history() {
+        let same = history(Lineage::default(), "a", 1);
+        assert!(recover(true, None, &same, OTHER).is_standalone(Zxid::new(1, 5)));
+        let unrecorded = |identity, lineage: &Lineage| Provenance::unrecorded(Some(identity), lineage.last().zxid);
+        let extended = history(same, "a", 2);
+        assert_eq!(recover(false, None, &extended, OTHER), unrecorded(STORED, &extended));
+        let by_zookeeper = Lineage::starting_at(Zxid::new(4, 9));
+        assert_eq!(recover(false, None, &by_zookeeper, OLDEST_THEN), unrecorded(STORED, &by_zookeeper));
+        assert_eq!(recover(false, None, &by_zookeeper, OTHER), unrecorded(OTHER, &by_zookeeper));
+        let replaced = history(Lineage::default(), "b", 1);
+        assert_eq!(recover(false, None, &replaced, OLDEST_THEN), unrecorded(OLDEST_THEN, &replaced));
+    }
+
+    #[test]
+    fn a_restored_backup_is_a_new_ensemble() {
+        let restored = Lineage::restored(Zxid::new(1000, 5), 7);
+        for is_current in [false, true] {
+            let identity = recover(is_current, Some(&restored), &restored, OLDEST_THEN).identity;
+            assert_eq!(identity, Some(Identity::of_restored(Zxid::new(1000, 5), 7)));
+        }
+    }
+
+    #[test]
+    fn format_1_stays_readable_and_every_flipped_bit_is_detected() {
+        let identity = Some(Identity::of_znode(Zxid::new(1, 2), 1_700_000_000_000));
+        let mut provenance = Provenance::unrecorded(identity, Zxid::new(2, 0));
+        provenance.branch_after(Zxid::new(3, 4));
+        provenance.push(Zxid::new(3, 5), b"first");
+        provenance.branch_after(Zxid::new(3, 9));
+        let anchor = Position { zxid: Zxid::new(3, 9), origin: Some(7) };
+        let stored = Stored { ids: 1 << 41, base: (Zxid::new(3, 4), 99), anchor, of_tree: identity, provenance };
+        let sample = include_bytes!("../../tests/vectors/side-files/lineage-provenance-1");
+        assert_eq!(stored.encode(), sample);
+        assert_eq!(Stored::decode(sample), Some(stored));
+        for bit in 0..sample.len() * 8 {
+            let mut corrupt = sample.to_vec();
+            corrupt[bit / 8] ^= 1 << (bit % 8);
+            assert_eq!(Stored::decode(&corrupt), None);
+        }
+    }
+}
