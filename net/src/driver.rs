@@ -514,7 +514,7 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
     /// end, because exiting with unread input resets the connection, which can destroy the last replies.
     fn drain(&mut self, events: &mut Events) {
         let start = self.io.clock.now().mono_ms;
-        // Whoever connects meanwhile is refused at once, and can try another server.
+        // A client that connects meanwhile is refused at once, and can try another server.
         (0..PortKey::COUNT).for_each(|key| self.io.listeners.close(PortKey(key)));
         self.io.lanes.submit();
         self.flush();

@@ -77,7 +77,7 @@ impl Wait {
         }
     }
 
-    /// Returns whether the wait lasts until it is ended. [`Front::obstacle`] decides the others anew each time.
+    /// Returns whether the wait lasts until it is ended. [`Front::obstacle`] decides the others again each time.
     const fn lasts(self) -> bool {
         !matches!(self, Self::Output | Self::Pending | Self::InFlight | Self::Throttler)
     }

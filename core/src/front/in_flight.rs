@@ -9,9 +9,12 @@ use crate::config::{PeerConfig, RequestThrottle};
 use crate::error::CloseReason;
 use crate::front::{Front, FrontCtx};
 use crate::ids::Millis;
+use crate::jute::Reader;
 use crate::mutant::Planted;
 use crate::wire::client::keeper;
 use crate::wire::opcode::{Opcode, WriteOp};
+use crate::wire::txn::TxnHeader;
+use crate::wire::txnlog::Record;
 
 /// The clients of all servers together may have 1/N of a learner's send queue limit in flight. The rest of the queue is
 /// headroom for a learner that is slower than the others.
@@ -19,6 +22,19 @@ const LEARNER_QUEUE_DIVISOR: usize = 4;
 /// The in-flight byte budget is split among at most this many servers, so that each gets a usable share in a large
 /// ensemble.
 const MAX_BUDGET_SHARES: usize = 16;
+/// The log is slow while its last fsync took at least this many ms.
+const SLOW_FSYNC_MS: Millis = 500;
+/// The most bytes of transactions that may wait for a slow log. With little memory, it is twice a learner's queue.
+const MAX_SLOW_LOG_BYTES: usize = 64 << 20;
+
+/// Lifts the limit on bytes in flight for writes that have crossed the network and wait for a slow disk. Otherwise
+/// each fsync would commit at most that limit, however much the disk could write.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(super) struct SlowLog {
+    is_slow: bool,
+    /// The bytes in flight that do not count towards the limit.
+    pub(super) exempt_bytes: usize,
+}
 
 /// The number and total size of the requests that wait for the ensemble.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -63,7 +79,37 @@ impl Front {
 
     /// Returns whether the limit on bytes in flight is reached.
     const fn is_full(&self) -> bool {
-        self.in_flight.bytes >= self.in_flight_max.bytes
+        self.in_flight.bytes.saturating_sub(self.slow_log.exempt_bytes) >= self.in_flight_max.bytes
+    }
+
+    /// Records how long the last fsync of the log took, in ms.
+    pub(crate) const fn note_fsync(&mut self, ms: Millis) {
+        self.slow_log = SlowLog { is_slow: ms >= SLOW_FSYNC_MS, exempt_bytes: 0 };
+    }
+
+    /// Returns whether [`Front::exempt_proposals`] may let more writes in.
+    pub(crate) const fn waits_for_slow_log(&self) -> bool {
+        self.slow_log.is_slow && self.is_full()
+    }
+
+    /// Returns the bytes of this server's own writes among the proposals that have not been applied, or 0 if those are
+    /// too many.
+    pub(crate) fn own_bytes<'a>(&self, proposals: impl Iterator<Item = &'a Record>, cfg: &PeerConfig) -> usize {
+        let (mut own, mut all) = (0, 0);
+        for record in proposals {
+            let header = TxnHeader::decode(&mut Reader::new(&record.payload));
+            if header.is_ok_and(|header| self.by_session.contains_key(&header.session.0)) {
+                own += record.payload.len();
+            }
+            all += record.payload.len();
+        }
+        if all < cfg.limits.learner_queue_bytes.saturating_mul(2).min(MAX_SLOW_LOG_BYTES) { own } else { 0 }
+    }
+
+    /// Exempts this many bytes of proposed writes from the limit on bytes in flight, and resumes the waiting writes.
+    pub(crate) fn exempt_proposals(&mut self, bytes: usize, ctx: &mut FrontCtx<'_>) {
+        self.slow_log.exempt_bytes = bytes;
+        self.resume_blocked(ctx);
     }
 
     /// Returns whether `buf` starts with a write that the limit on bytes in flight blocks. Only the header is needed,

@@ -72,7 +72,7 @@ use buffers::Buffers;
 use conn::{Conn, RequestState, Stage};
 use hold::Hold;
 use idle::IdleQueue;
-use in_flight::InFlight;
+use in_flight::{InFlight, SlowLog};
 use input::InputMemory;
 use keeper::KeeperState;
 use local::LocalSessions;
@@ -185,6 +185,7 @@ pub struct Front {
     /// The requests of all connections that wait for the ensemble. `in_flight_max` is the limit.
     in_flight: InFlight,
     in_flight_max: InFlight,
+    slow_log: SlowLog,
     admission: Admission,
     input: InputMemory,
     events: EventLog,
@@ -250,6 +251,7 @@ impl Front {
                 },
                 bytes: in_flight::max_in_flight_bytes(cfg),
             },
+            slow_log: SlowLog::default(),
             admission: Admission::default(),
             input: InputMemory::new(&cfg.limits),
             events: EventLog::new(cfg.limits.total_output()),
@@ -556,6 +558,7 @@ impl Front {
     fn leave_flight(&mut self, slot: usize, i: usize) {
         let state = &self.conns[slot].pending[i].state;
         self.in_flight.sub(state.len());
+        self.slow_log.exempt_bytes = self.slow_log.exempt_bytes.saturating_sub(state.len());
         self.turns.finish_multi(state.multi_len());
     }
 }

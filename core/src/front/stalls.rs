@@ -70,22 +70,22 @@ impl Front {
             return;
         }
         self.stall_check_at = Some(ctx.now.mono_ms + CHECK_INTERVAL_MS);
-        let mut patience = MAX_STALL_MS;
+        let mut timeout = MAX_STALL_MS;
         for (_, conn) in self.conns.iter_mut() {
             conn.reading.check(!conn.is_held() && conn.unsent() > 0);
             conn.sending.check(!conn.is_held() && conn.owes_input());
             if matches!(conn.next.wait(), Some(Wait::RequestMemory | Wait::ReplyMemory(_) | Wait::OversizedReply)) {
-                patience = patience.min(MIN_STALL_MS.max(Millis::from(conn.timeout) / TIMEOUT_DIVISOR));
+                timeout = timeout.min(MIN_STALL_MS.max(Millis::from(conn.timeout) / TIMEOUT_DIVISOR));
             }
         }
-        let has_stalled = |conn: &Conn| conn.reading.stalled_ms.max(conn.sending.stalled_ms) >= patience;
+        let has_stalled = |conn: &Conn| conn.reading.stalled_ms.max(conn.sending.stalled_ms) >= timeout;
         let stalled: Vec<usize> =
             self.conns.iter().filter(|(_, conn)| has_stalled(conn)).map(|(slot, _)| slot).collect();
         for slot in stalled {
             let conn = &self.conns[slot];
             let blocks_requests = conn.holds_input_memory() && !self.admission.is_empty(Line::RequestMemory);
             let readers = if self.buffers.is_oversized(conn.link) { Line::OversizedReply } else { Line::ReplyMemory };
-            if conn.reading.stalled_ms >= patience && (blocks_requests || !self.admission.is_empty(readers)) {
+            if conn.reading.stalled_ms >= timeout && (blocks_requests || !self.admission.is_empty(readers)) {
                 self.evict_reader(slot, ctx);
             } else if blocks_requests {
                 self.evict_sender(slot, ctx);

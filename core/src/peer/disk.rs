@@ -89,7 +89,10 @@ impl Peer {
             DiskEvent::ReaderFailed { reader } => {
                 self.with_sync_source(now, out, |zab, ctx| zab.reader_failed(reader, ctx));
             }
-            DiskEvent::FsyncTook(ms) => out.event(Event::FsyncTook(ms)),
+            DiskEvent::FsyncTook(ms) => {
+                self.front.note_fsync(ms);
+                out.event(Event::FsyncTook(ms));
+            }
             DiskEvent::Warning(text) => out.event(Event::Warning(text)),
             DiskEvent::Fatal(halt) => self.halt(halt, out),
         }

@@ -32,6 +32,16 @@ impl Peer {
         }
     }
 
+    /// Admits more writes if those in flight only wait for a slow log. Returns whether that has caused effects.
+    pub(super) fn admit_behind_slow_log(&mut self, now: Now, out: &mut Outbox) -> bool {
+        if self.front.waits_for_slow_log() {
+            let bytes = self.front.own_bytes(self.history.tail(), &self.cfg);
+            let (front, mut ctx) = self.front_ctx(now, out);
+            front.exempt_proposals(bytes, &mut ctx);
+        }
+        !self.front_effects.list.is_empty()
+    }
+
     pub(super) fn handle_zab_effects(&mut self, now: Now, out: &mut Outbox) {
         let mut effects = core::mem::take(&mut self.effects);
         let arena = core::mem::take(&mut effects.arena);

@@ -569,7 +569,10 @@ impl Peer {
                 self.handle_zab_effects(now, out);
                 continue;
             }
-            if !self.apply_ready(now, out) && !self.complete_drain(now, out) && !self.complete_leader_transfer(now, out)
+            if !self.apply_ready(now, out)
+                && !self.complete_drain(now, out)
+                && !self.complete_leader_transfer(now, out)
+                && !self.admit_behind_slow_log(now, out)
             {
                 break;
             }

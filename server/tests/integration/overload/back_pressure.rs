@@ -74,6 +74,29 @@ fn clients_that_stop_within_a_request_are_closed_only_when_others_need_the_memor
 }
 
 #[test]
+fn more_writes_are_let_in_while_the_log_is_slow() {
+    let in_flight_after_fsync_of = |ms| {
+        let mut s = Server::new(|cfg| {
+            cfg.limits.learner_queue_bytes = 4_000_000;
+            cfg.limits.fairness.turn_work = usize::MAX;
+        });
+        let (link, value) = (s.connect(), vec![0; 100_000]);
+        s.send(link, &[set("/", b"")]);
+        s.peer.flush(s.now, &mut s.out);
+        s.now.mono_ms += ms;
+        s.end_turn();
+        s.replies(link);
+        s.send(link, &vec![set("/", &value); 200]);
+        let in_flight = s.peer.front().outstanding();
+        s.sleep(100);
+        assert_all_answered(&s.replies(link), 200);
+        in_flight
+    };
+    assert_eq!(in_flight_after_fsync_of(10), 10);
+    assert!((80..=90).contains(&in_flight_after_fsync_of(1000)));
+}
+
+#[test]
 fn events_of_a_large_transaction_reach_every_watcher_before_its_later_replies() {
     let mut s = server();
     let owner = s.connect();
