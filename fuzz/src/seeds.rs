@@ -1,9 +1,13 @@
 //! Writes the initial corpus of each fuzz target from recorded traffic: client conversations for `client`, their
-//! requests for `request`, messages between servers for `decoders`, and authentication packets for `logins`. It also
+//! requests for `request`, messages between servers for `decoders`, and authentication packets for `logins`. The targets
+//! for certificates, revocation lists and key stores start from the test vectors. It also
 //! unpacks the inputs that earlier fuzzing found. With the argument `pack`, it writes the current corpora back to the
 //! files in git.
 //!
 //! Run it in this directory. Existing corpus files with other names are kept.
+
+#[path = "../../server/tests/integration/tls/seeds.rs"]
+mod tls;
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -50,6 +54,11 @@ fn unpack() {
     for (target, inputs) in [("request", requests), ("decoders", messages), ("logins", logins)] {
         for (n, bytes) in inputs.iter().enumerate() {
             write(target, &format!("recorded-{n:03}"), bytes);
+        }
+    }
+    for (target, inputs) in tls::of_targets(&here().join("../server/tests/vectors/security/pki")) {
+        for (n, bytes) in inputs.iter().enumerate() {
+            write(target, &format!("vector-{n:03}"), bytes);
         }
     }
     for target in ["client", "request"] {

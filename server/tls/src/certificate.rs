@@ -4,6 +4,7 @@ use std::net::IpAddr;
 
 use quorate_core::ids::Millis;
 use quorate_support::time_text::Utc;
+use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::FromDer;
 
@@ -38,18 +39,8 @@ pub enum Host {
 impl Certificate {
     /// Parses a DER-encoded certificate.
     pub fn read(der: &[u8]) -> Result<Self, String> {
-        let (_, x509) = x509_parser::certificate::X509Certificate::from_der(der)
-            .map_err(|e| format!("cannot parse a certificate: {e}"))?;
-        let alternatives = x509.subject_alternative_name().ok().flatten();
-        let mut hosts: Vec<Host> = alternatives
-            .iter()
-            .flat_map(|names| &names.value.general_names)
-            .filter_map(|name| match name {
-                GeneralName::DNSName(name) => Some(Host::Name((*name).to_owned())),
-                GeneralName::IPAddress(bytes) => address(bytes).map(Host::Address),
-                _ => None,
-            })
-            .collect();
+        let (_, x509) = X509Certificate::from_der(der).map_err(|e| format!("cannot parse a certificate: {e}"))?;
+        let mut hosts = alternative_hosts(&x509);
         let common_name = x509.subject().iter_common_name().last().and_then(name::string);
         if hosts.is_empty()
             && let Some(common) = common_name.clone()
@@ -91,6 +82,24 @@ impl Certificate {
         self.hosts.iter().any(|host| matches!(host, Host::Name(pattern) if matches(pattern, name)))
     }
 
+    /// Whether the server's certificate `der` is valid for `host` by the rules of Java's HTTPS check. Unlike in
+    /// ZooKeeper's check between servers, an address must be an alternative name, and a dot must follow a wildcard.
+    pub(super) fn is_for_server(der: &[u8], host: &str) -> bool {
+        let Ok((_, x509)) = X509Certificate::from_der(der) else { return false };
+        let (hosts, common) =
+            (alternative_hosts(&x509), x509.subject().iter_common_name().last().and_then(name::string));
+        if let Ok(ip) = host.parse::<IpAddr>() {
+            return hosts.iter().any(|host| matches!(host, Host::Address(a) if a.to_canonical() == ip.to_canonical()));
+        }
+        let name_of = |host| if let Host::Name(name) = host { Some(name) } else { None };
+        let mut patterns: Vec<String> = hosts.into_iter().filter_map(name_of).collect();
+        if patterns.is_empty() {
+            patterns.extend(common);
+        }
+        let is_allowed = |pattern: &str| pattern.rsplit_once('*').is_none_or(|(_, after)| after.contains('.'));
+        patterns.iter().any(|pattern| is_allowed(pattern) && matches(pattern, host))
+    }
+
     /// Returns the certificate's hosts as a comma-separated list.
     #[must_use]
     pub fn hosts_text(&self) -> String {
@@ -108,6 +117,19 @@ impl Certificate {
     }
 }
 
+/// Returns the DNS names and IP addresses among the subject alternative names.
+fn alternative_hosts(x509: &X509Certificate<'_>) -> Vec<Host> {
+    let alternatives = x509.subject_alternative_name().ok().flatten();
+    let names = alternatives.iter().flat_map(|names| &names.value.general_names);
+    names
+        .filter_map(|name| match name {
+            GeneralName::DNSName(name) => Some(Host::Name((*name).to_owned())),
+            GeneralName::IPAddress(bytes) => address(bytes).map(Host::Address),
+            _ => None,
+        })
+        .collect()
+}
+
 fn address(bytes: &[u8]) -> Option<IpAddr> {
     <[u8; 4]>::try_from(bytes).map(IpAddr::from).or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from)).ok()
 }
@@ -123,7 +145,23 @@ fn matches(pattern: &str, name: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::matches;
+    use super::{Certificate, matches};
+    use crate::StoreSettings;
+
+    #[test]
+    fn clients_accept_no_address_in_the_common_name_and_no_wildcard_in_the_last_label() {
+        for (file, host, want) in [
+            ("certificates/server-cn-ip.pem", "127.0.0.1", false),
+            ("certificates/server-ip-only.pem", "127.0.0.1", true),
+            ("certificates/server-cn-localhost.pem", "localhost", true),
+            ("pki/clients/wildcard-last.pem", "zk1.b.test", false),
+            ("pki/clients/wildcard-last.pem", "zk1.a.test", true),
+        ] {
+            let path = format!("{}/../tests/vectors/security/{file}", env!("CARGO_MANIFEST_DIR"));
+            let content = StoreSettings::default().read(path.as_ref()).unwrap();
+            assert_eq!(Certificate::is_for_server(&content.certificates[0], host), want, "{file} {host}");
+        }
+    }
 
     #[test]
     fn host_names() {

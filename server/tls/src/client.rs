@@ -1,6 +1,6 @@
 //! The client side of TLS, for `quorate cli` and other commands that connect to a server.
 
-use std::net::{IpAddr, TcpStream};
+use std::net::TcpStream;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -83,16 +83,13 @@ impl ClientTls {
         }
         let certificate =
             conn.peer_certificates().and_then(|all| all.first()).ok_or("the server presented no certificate")?;
-        let certificate = Certificate::read(certificate)?;
-        let matches_host = match bare.parse::<IpAddr>() {
-            Ok(ip) => certificate.is_for(ip, None),
-            Err(_) => certificate.is_for_name(bare),
-        };
-        if self.verify_host_name && !matches_host {
+        if self.verify_host_name && !Certificate::is_for_server(certificate, bare) {
+            let certificate = Certificate::read(certificate)?;
             let (subject, hosts) = (&certificate.subject, certificate.hosts_text());
             return Err(format!(
                 "the certificate of {subject} is not valid for {host}, only for [{hosts}]; connect to one of those \
-                 hosts, or issue a new server certificate"
+                 hosts, or issue a new server certificate. An address counts only as an alternative name, and a \
+                 wildcard only before a dot"
             ));
         }
         Ok(StreamOwned::new(conn, stream))

@@ -9,6 +9,7 @@ use x509_parser::prelude::FromDer;
 use x509_parser::revocation_list::CertificateRevocationList;
 use x509_parser::time::ASN1Time;
 
+use crate::der::{CONTEXT_0, Value};
 use crate::name::{self, Canonical};
 use crate::path::extension;
 use crate::signature::{Algorithm, PublicKey};
@@ -17,6 +18,8 @@ use crate::signature::{Algorithm, PublicKey};
 const CLOCK_SKEW_MS: Millis = 900_000;
 const DELTA_INDICATOR: &str = "2.5.29.27";
 const ISSUING_DISTRIBUTION_POINT: &str = "2.5.29.28";
+/// The flags of all reasons for a revocation.
+const ALL_REASONS: u16 = 0x1fe;
 /// The most issuer keys for which a list remembers whether they signed it.
 const SIGNERS_MAX: usize = 16;
 
@@ -27,8 +30,8 @@ pub(super) struct Crl {
     pub(super) issuer_text: String,
     /// When the list was issued, in ms since the Unix epoch.
     pub(super) from: Millis,
-    /// When the next list is due, or `None` if the list does not say.
-    pub(super) until: Option<Millis>,
+    /// When the next list is due.
+    pub(super) until: Millis,
     pub(super) scope: Scope,
     /// The serial number and the revocation time of each entry, sorted.
     revoked: Vec<(Vec<u8>, Millis)>,
@@ -61,7 +64,20 @@ fn point_names(point: Option<&DistributionPointName<'_>>) -> Vec<String> {
 }
 
 impl Scope {
-    fn of(point: &IssuingDistributionPoint<'_>) -> Result<Self, &'static str> {
+    fn of(point: &IssuingDistributionPoint<'_>, encoded: &[u8]) -> Result<Self, &'static str> {
+        // The parser stops at the first field that it cannot read, and ignores the rest.
+        let is_parsed = |field: &Value<'_>| match field.tag {
+            CONTEXT_0 => point.distribution_point.is_some(),
+            0x81 => point.only_contains_user_certs || field.content == [0],
+            0x82 => point.only_contains_ca_certs || field.content == [0],
+            0x83 => point.only_some_reasons.is_some(),
+            0x84 => point.indirect_crl || field.content == [0],
+            0x85 => point.only_contains_attribute_certs || field.content == [0],
+            _ => false,
+        };
+        if !Value::read(encoded).and_then(|value| value.children()).is_some_and(|all| all.iter().all(is_parsed)) {
+            return Err("has a malformed issuing distribution point");
+        }
         if point.indirect_crl || point.only_some_reasons.is_some() || point.only_contains_attribute_certs {
             return Err(
                 "is indirect or covers only some reasons, which is not supported; use the CA's own, complete list",
@@ -76,10 +92,15 @@ impl Scope {
 
     pub(super) fn covers(&self, certificate: &X509Certificate<'_>) -> bool {
         let is_ca = extension!(certificate, BasicConstraints).is_some_and(|constraints| constraints.ca);
-        let points = extension!(certificate, CRLDistributionPoints).into_iter().flat_map(|all| &all.points);
-        let mut names = points.flat_map(|point| point_names(point.distribution_point.as_ref()));
+        let points = extension!(certificate, CRLDistributionPoints).map_or(&[][..], |all| &all.points);
+        // The lists of a point with its own issuer are indirect, so this one is none of them.
+        let served = points.iter().filter(|point| point.crl_issuer.is_none()).filter(|point| {
+            let names = point_names(point.distribution_point.as_ref());
+            self.points.is_empty() || names.iter().any(|name| self.points.contains(name))
+        });
+        let reasons = served.fold(0, |all, point| all | point.reasons.as_ref().map_or(ALL_REASONS, |some| some.flags));
         let is_excluded = if is_ca { self.only_leaves } else { self.only_cas };
-        !is_excluded && (self.points.is_empty() || names.any(|name| self.points.contains(&name)))
+        !is_excluded && ((points.is_empty() && self.points.is_empty()) || reasons & ALL_REASONS == ALL_REASONS)
     }
 }
 
@@ -96,7 +117,9 @@ impl Crl {
         for extension in list.extensions().iter().chain(of_entries.filter(|extension| extension.critical)) {
             let oid = extension.oid.to_id_string();
             match extension.parsed_extension() {
-                ParsedExtension::IssuingDistributionPoint(point) => scope = Scope::of(point).map_err(unusable)?,
+                ParsedExtension::IssuingDistributionPoint(point) => {
+                    scope = Scope::of(point, extension.value).map_err(unusable)?;
+                }
                 _ if oid == DELTA_INDICATOR => {
                     return Err(unusable("is a delta list, which is not supported; use the CA's complete list"));
                 }
@@ -108,6 +131,9 @@ impl Crl {
         }
         let algorithm =
             Algorithm::of(&list.tbs_cert_list.signature).map_err(|what| unusable(&format!("is signed with {what}")))?;
+        let until = list.next_update().map(ms).ok_or_else(|| {
+            unusable("has no nextUpdate, so an outdated copy would go unnoticed; have the CA issue one with that date")
+        })?;
         let entries = list.iter_revoked_certificates();
         let mut revoked: Vec<_> =
             entries.map(|entry| (entry.serial().to_bytes_be(), ms(entry.revocation_date))).collect();
@@ -116,7 +142,7 @@ impl Crl {
             issuer: name::canonical(list.issuer()),
             issuer_text,
             from: ms(list.last_update()),
-            until: list.next_update().map(ms),
+            until,
             scope,
             revoked,
             algorithm,
@@ -137,7 +163,7 @@ impl Crl {
     }
 
     pub(super) fn is_current(&self, now: Millis) -> bool {
-        self.from <= now + CLOCK_SKEW_MS && self.until.is_none_or(|until| now - CLOCK_SKEW_MS <= until)
+        self.from <= now + CLOCK_SKEW_MS && now - CLOCK_SKEW_MS <= self.until
     }
 
     /// Whether the key of `issuer` signed the list.

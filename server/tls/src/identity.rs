@@ -116,7 +116,7 @@ impl ResolvesClientCert for Identities {
 }
 
 /// Pairs a key with each of its certificates; a renewed certificate may have the key of the old one.
-fn certify(KeyEntry { key, certificates }: KeyEntry) -> Result<Vec<CertifiedKey>, String> {
+pub(super) fn certify(KeyEntry { key, certificates }: KeyEntry) -> Result<Vec<CertifiedKey>, String> {
     let key = Arc::new(PrivateKey::load(&key?).map_err(|what| format!("the private key uses {what}"))?);
     if certificates.is_empty() {
         return Err("the file contains no certificate".to_owned());

@@ -31,7 +31,8 @@ pub(super) fn read(bytes: &[u8], password: &str) -> Result<Content, String> {
     entries(body, &password).ok_or_else(|| "the file is corrupt".to_owned())
 }
 
-fn entries(body: &[u8], password: &[u8]) -> Option<Content> {
+/// Parses a store without its checksum. The password is in UTF-16.
+pub(super) fn entries(body: &[u8], password: &[u8]) -> Option<Content> {
     let (mut keys, mut trusted) = (Vec::new(), Vec::new());
     let mut r = Bytes(body.strip_prefix(&MAGIC)?);
     let version = r.number()?;

@@ -8,6 +8,8 @@ mod client;
 mod content;
 mod crl;
 mod der;
+#[doc(hidden)]
+pub mod fuzzing;
 mod identity;
 mod jks;
 mod name;
@@ -23,6 +25,7 @@ mod store;
 mod trust;
 mod watch;
 
+use std::net::SocketAddr;
 use std::sync::{Arc, PoisonError, RwLock};
 
 use quorate_core::ids::Millis;
@@ -136,6 +139,15 @@ impl Keys {
     #[must_use]
     pub const fn client_auth(&self) -> ClientAuth {
         self.settings.client_auth
+    }
+
+    /// Returns the subject of a client's certificate if these ports would accept the chain from this address now. The
+    /// caller must have verified that the client has the private key.
+    pub fn client_subject(&self, chain: &[CertificateDer<'static>], remote: SocketAddr) -> Result<String, String> {
+        let leaf = chain.first().ok_or("the client presented no certificate")?;
+        self.loaded().trust.validate(chain, Role::Client)?;
+        self.admit(&TlsPeer { certificates: chain, remote, host: None })?;
+        Ok(Certificate::read(leaf)?.subject)
     }
 
     /// Checks that this server's own certificate would be accepted by a peer with the same trust store.

@@ -29,15 +29,31 @@ pub(super) fn text(name: &X509Name<'_>) -> String {
 /// A name in the form in which names are compared: for each component, the sorted types and values of its attributes.
 pub(super) type Canonical = Vec<Vec<(Vec<u8>, Vec<u8>)>>;
 
-/// Normalises a name as Java does: case, repeated spaces and the choice between UTF8String and PrintableString do not matter.
+/// Normalises a name as Java does: case, repeated spaces, control characters at either end and the choice between
+/// UTF8String and PrintableString do not matter.
 pub(super) fn canonical(name: &X509Name<'_>) -> Canonical {
+    normalised(name, |attribute| {
+        let text =
+            str::from_utf8(attribute.as_slice()).ok().filter(|_| matches!(attribute.attr_value().tag().0, 12 | 19));
+        text.map(|text| text.trim_matches(|c| c <= ' ').to_owned())
+    })
+}
+
+/// Normalises a name so that neither the type of a string nor the kind of white space matters. Names that look the same
+/// must not escape an excluded subtree.
+pub(super) fn loose(name: &X509Name<'_>) -> Canonical {
+    normalised(name, |attribute| Some(string(attribute)?.replace(|c: char| c.is_whitespace() || c.is_control(), " ")))
+}
+
+/// `text_of` returns the values that are compared as text. All others are compared as they are encoded.
+fn normalised(name: &X509Name<'_>, text_of: impl Fn(&AttributeTypeAndValue<'_>) -> Option<String>) -> Canonical {
     let normalise = |attribute: &AttributeTypeAndValue<'_>| {
-        let value = match (attribute.attr_value().tag().0, str::from_utf8(attribute.as_slice())) {
-            (12 | 19, Ok(text)) => {
+        let value = match text_of(attribute) {
+            Some(text) => {
                 let words: Vec<_> = text.split(' ').filter(|word| !word.is_empty()).collect();
                 der::value(12, &[words.join(" ").to_lowercase().as_bytes()])
             }
-            (tag, _) => der::value(u8::try_from(tag).unwrap_or(0), &[attribute.as_slice()]),
+            None => der::value(u8::try_from(attribute.attr_value().tag().0).unwrap_or(0), &[attribute.as_slice()]),
         };
         (attribute.attr_type().as_bytes().to_vec(), value)
     };

@@ -116,9 +116,10 @@ fn time(ms: Millis) -> String {
 
 /// Says why a list is not current, in words that continue a sentence about the list.
 fn why_not_current(list: &Crl, now: Millis) -> String {
-    match list.until {
-        Some(until) if until < now => format!("expired at {}", time(until)),
-        _ => format!("is not valid before {}", time(list.from)),
+    if list.until < now {
+        format!("expired at {}", time(list.until))
+    } else {
+        format!("is not valid before {}", time(list.from))
     }
 }
 
@@ -177,14 +178,14 @@ impl Lists {
     /// Returns the list that lasts longest for each issuer and scope. At a given `now`, a current one is preferred.
     fn best(&self, now: Option<Millis>) -> Vec<&Crl> {
         let mut lists: Vec<_> = self.0.iter().collect();
-        lists.sort_by_key(|list| (now.is_some_and(|now| list.is_current(now)), list.until.unwrap_or(Millis::MAX)));
+        lists.sort_by_key(|list| (now.is_some_and(|now| list.is_current(now)), list.until));
         let best: BTreeMap<_, _> = lists.into_iter().map(|list| ((&list.issuer, &list.scope), list)).collect();
         best.into_values().collect()
     }
 
     /// Returns the time at which the first issuer is left without a current list.
     pub(super) fn first_expiry(&self) -> Option<Millis> {
-        self.best(None).into_iter().filter_map(|list| list.until).min()
+        self.best(None).into_iter().map(|list| list.until).min()
     }
 
     /// Describes the lists, and checks them against the trusted certificates and this server's `own`.
@@ -196,7 +197,7 @@ impl Lists {
     ) -> RevocationReport {
         let mut report = RevocationReport::default();
         for list in &self.0 {
-            let until = list.until.map_or_else(|| "it is replaced".to_owned(), time);
+            let until = time(list.until);
             let revoked = text::count(list.revoked_count() as u64, "certificate");
             report.lists.push(format!("the revocation list of {:?} names {revoked}, until {until}", list.issuer_text));
         }
@@ -205,8 +206,8 @@ impl Lists {
             if !list.is_current(now) {
                 let why = why_not_current(list, now);
                 report.problems.push(format!("{subject} {why}, so that CA's certificates are rejected; replace it"));
-            } else if let Some(until) = list.until.filter(|until| until - now < (until - list.from) / 4) {
-                report.warnings.push(format!("{subject} expires at {}; replace it before then", time(until)));
+            } else if list.until - now < (list.until - list.from) / 4 {
+                report.warnings.push(format!("{subject} expires at {}; replace it before then", time(list.until)));
             }
         }
         let cas = trusted.iter().filter(|certificate| path::check_anchor(certificate).is_ok());
@@ -248,7 +249,9 @@ impl RevocationCheck for Lists {
         let why = match lists.iter().max_by_key(|list| (list.is_current(now), list.from)) {
             Some(list) if list.is_current(now) => return Ok(()),
             Some(list) => why_not_current(list, now),
-            None => "covers only other kinds of certificates or other distribution points".to_owned(),
+            None => {
+                "covers only other kinds of certificates or other distribution points, or not all reasons".to_owned()
+            }
         };
         Err(unknown(format!("the revocation list of {:?} {why}", name::text(issuer.subject()))))
     }

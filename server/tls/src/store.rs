@@ -45,7 +45,7 @@ impl StoreSettings {
         let bytes = read_file(location).map_err(|what| at(location, what))?;
         let password = match &self.password_path {
             Some(path) => {
-                let text = encoding::decode(&read_file(path).map_err(|what| at(path, what))?).text;
+                let text = encoding::decode(&read_bytes(path).map_err(|what| at(path, what))?).text;
                 let line = text.strip_suffix('\n').unwrap_or(&text);
                 Some(line.strip_suffix('\r').unwrap_or(line).to_owned())
             }
@@ -81,11 +81,15 @@ impl StoreSettings {
     }
 }
 
+/// Reads a file that must not be empty.
 pub(super) fn read_file(path: &Path) -> Result<Vec<u8>, String> {
+    Some(read_bytes(path)?).filter(|bytes| !bytes.is_empty()).ok_or_else(|| "is empty".to_owned())
+}
+
+fn read_bytes(path: &Path) -> Result<Vec<u8>, String> {
     match input::read(path, Limit::KEY_STORE) {
         Err(e) if e.kind() == ErrorKind::FileTooLarge => Err(format!("is {e}")),
         Err(e) => Err(format!("cannot be read: {e}")),
-        Ok(bytes) if bytes.is_empty() => Err("is empty".to_owned()),
         Ok(bytes) => Ok(bytes),
     }
 }
@@ -98,7 +102,7 @@ pub(super) fn fingerprint(path: &Path) -> Fingerprint {
 }
 
 /// Detects the format of a store and parses it.
-fn content(bytes: &[u8], password: Option<&str>) -> Result<Content, String> {
+pub(super) fn content(bytes: &[u8], password: Option<&str>) -> Result<Content, String> {
     let no_password = password.unwrap_or_default();
     if bytes.starts_with(&jks::MAGIC) {
         return jks::read(bytes, no_password);

@@ -7,11 +7,13 @@
 mod cli;
 mod client;
 mod clients;
+mod fuzz;
 mod http;
 mod many_connections;
 mod pki;
 mod recorded;
 mod recorded_clients;
 mod recorded_servers;
+mod seeds;
 mod server;
 mod servers;

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use quorate_net::Credentials as _;
-use quorate_tls::{Certificate, HostRules, Keys, PortGroup, Secret, StoreSettings, TlsSettings};
+use quorate_tls::{Certificate, CrlSettings, HostRules, Keys, PortGroup, Secret, StoreSettings, TlsSettings};
 use rustls::client::ResolvesClientCert;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
@@ -15,7 +15,7 @@ use rustls::{CertificateError, ClientConnection, Connection, Error, ServerConnec
 use crate::support::TempDir;
 use crate::tls::client::AcceptAnyServer;
 
-fn pki(file: &str) -> PathBuf {
+pub(super) fn pki(file: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/vectors/security/pki").join(file)
 }
 
@@ -137,4 +137,39 @@ fn a_truncated_store_is_an_error() {
             assert!(store(file).read(&path).is_err(), "{file} at {len}");
         }
     }
+}
+
+#[test]
+fn a_revocation_list_must_expire_and_cover_all_reasons() {
+    let verdict = |list: &str, client: &str| {
+        let crl = CrlSettings { enabled: None, location: Some(pki(&format!("lists/{list}.crl"))) };
+        let (key, trust) = (store("keys/server.pem"), store("trust/strict.pem"));
+        let settings = TlsSettings { key, trust, crl, ..TlsSettings::default() };
+        let keys = Keys::load(PortGroup::Clients, settings, HostRules::default()).map_err(|error| error.what)?;
+        let chain = CertificateDer::from_pem_file(pki(&format!("clients/{client}.pem"))).unwrap();
+        keys.client_subject(&[chain], ([127, 0, 0, 1], 1).into())
+    };
+    for (list, client, want) in [
+        ("complete", "all-reasons", "CN=all-reasons"),
+        ("point", "all-reasons", "CN=all-reasons"),
+        ("point", "revoked", "was revoked"),
+        ("complete", "some-reasons", "not all reasons"),
+        ("point", "some-reasons", "not all reasons"),
+        ("no-next-update", "all-reasons", "has no nextUpdate"),
+        ("swapped-fields", "all-reasons", "malformed"),
+    ] {
+        let found = verdict(list, client);
+        let is_expected =
+            found.as_ref().map_or_else(|why| !want.starts_with("CN=") && why.contains(want), |s| s == want);
+        assert!(is_expected, "{list}, {client}: {found:?}");
+    }
+}
+
+#[test]
+fn an_empty_password_file_is_the_empty_password() {
+    let dir = TempDir::new("empty-password");
+    fs::write(dir.join("password"), "").unwrap();
+    let settings = StoreSettings { password_path: Some(dir.join("password")), ..store("keys/openssl.p12") };
+    assert!(settings.read(&pki("keys/no-password.p12")).unwrap().key.is_some());
+    assert!(settings.read(&pki("keys/openssl.p12")).unwrap_err().contains("password"));
 }

@@ -14,10 +14,11 @@ use std::time::Duration;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::{CertificateError, OtherError};
 use x509_parser::certificate::X509Certificate;
-use x509_parser::extensions::ParsedExtension;
+use x509_parser::extensions::{ParsedExtension, X509Extension};
 use x509_parser::prelude::FromDer;
 use x509_parser::x509::X509Version;
 
+use crate::der::Value;
 use crate::name::{self, Canonical};
 use crate::signature::{Algorithm, PublicKey};
 
@@ -230,7 +231,8 @@ impl<'a> Search<'a> {
         for (_, der) in anchors.0.iter().filter(|(subject, _)| *subject == issuer) {
             let Ok(anchor) = parse(der) else { continue };
             if self.is_signed(last, &anchor) {
-                let checked = check_anchor(&anchor).and_then(|()| check_path(path, self.now));
+                let checked = check_anchor(&anchor).and_then(|()| check_key_id(last, &anchor));
+                let checked = checked.and_then(|()| check_path(path, self.now));
                 match checked.and_then(|()| self.check_revocation(path, &anchor)) {
                     Ok(()) => return true,
                     Err(error) => self.failure = Some(error),
@@ -298,6 +300,17 @@ pub(super) fn check_anchor(anchor: &X509Certificate<'_>) -> Result<(), Certifica
     if anchor.version() == X509Version::V3 { check_issuer(anchor) } else { Ok(()) }
 }
 
+/// Checks that a certificate does not name another key than that of the trust anchor. As in Java, this does not apply
+/// to intermediate CAs.
+fn check_key_id(certificate: &X509Certificate<'_>, anchor: &X509Certificate<'_>) -> Result<(), CertificateError> {
+    let named = extension!(certificate, AuthorityKeyIdentifier).and_then(|id| id.key_identifier.as_ref());
+    if named.zip(extension!(anchor, SubjectKeyIdentifier)).is_some_and(|(named, own)| named != own) {
+        let anchor = name::text(anchor.subject());
+        return Err(rejected(certificate, &format!("has an authority key identifier that is not that of {anchor:?}")));
+    }
+    Ok(())
+}
+
 fn check_issuer(issuer: &X509Certificate<'_>) -> Result<(), CertificateError> {
     if !extension!(issuer, BasicConstraints).is_some_and(|constraints| constraints.ca) {
         return Err(rejected(issuer, "signed another certificate but is not a CA: it lacks basicConstraints CA:TRUE"));
@@ -309,7 +322,7 @@ fn check_issuer(issuer: &X509Certificate<'_>) -> Result<(), CertificateError> {
 }
 
 /// Checks a path whose signatures are valid. It starts with the leaf and excludes the trust anchor.
-fn check_path(path: &[&X509Certificate<'_>], now: UnixTime) -> Result<(), CertificateError> {
+pub(super) fn check_path(path: &[&X509Certificate<'_>], now: UnixTime) -> Result<(), CertificateError> {
     for (index, certificate) in path.iter().enumerate() {
         check_extensions(certificate)?;
         let dates = check_dates(certificate, now);
@@ -364,13 +377,24 @@ fn check_extensions(certificate: &X509Certificate<'_>) -> Result<(), Certificate
         if extension.critical && !restricts && !DESCRIPTIONS.contains(&&*oid) {
             return Err(rejected(certificate, &format!("has the unsupported critical extension {oid}")));
         }
-        if (extension.critical || restricts)
-            && matches!(extension.parsed_extension(), ParsedExtension::ParseError { .. })
-        {
+        if (extension.critical || restricts) && !is_well_formed(extension) {
             return Err(rejected(certificate, &format!("has the malformed extension {oid}")));
         }
     }
     Ok(())
+}
+
+/// Whether the parser has understood all of an extension. It silently drops bytes after the value, and name constraints
+/// that it cannot read.
+fn is_well_formed(extension: &X509Extension<'_>) -> bool {
+    let Some(value) = Value::read(extension.value).filter(|value| value.encoded == extension.value) else {
+        return false;
+    };
+    match extension.parsed_extension() {
+        ParsedExtension::ParseError { .. } => false,
+        ParsedExtension::NameConstraints(constraints) => names::is_well_formed(value, constraints),
+        _ => true,
+    }
 }
 
 /// Checks that a leaf certificate may be used in this role. The error continues a sentence that names the certificate.

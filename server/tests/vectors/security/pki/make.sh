@@ -7,7 +7,7 @@ out=$(realpath "$(dirname "$0")")
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cd "$work"
-mkdir clients keys trust
+mkdir clients keys lists trust
 printf '%s\n' '[ca]' default_ca=d '[d]' database=index new_certs_dir=. rand_serial=yes unique_subject=no policy=p \
     default_md=default '[p]' >ca.cnf
 touch index
@@ -172,6 +172,58 @@ under policy-mapped "$REQUIRED"$'\n'"policyMappings=critical,$POLICY.1:$POLICY.2
 under any-policy "$REQUIRED" certificatePolicies=2.5.29.32.0
 under any-policy-inhibited "$REQUIRED"$'\ninhibitAnyPolicy=critical,0' certificatePolicies=2.5.29.32.0
 
+# Malformed constraints, and names that try to escape a constraint.
+sign strict strict "$CA,cRLSign"
+touch strict.root
+cp strict.crt trust/strict.pem
+# der TAG HEX...: a short DER value in hexadecimal.
+der() {
+    local content
+    content=$(printf %s "${@:2}")
+    printf '%s%02x%s' "$1" $((${#content} / 2)) "$content"
+}
+hex() { printf %b "$1" | od -An -v -tx1 | tr -d ' \n'; }
+dns() { der 30 "$(der 82 "$(hex "$1")")" "${2:-}"; }
+# constrained NAME CONSTRAINTS [ALTERNATIVE_NAME]
+constrained() {
+    SUBJECT='' sign "$1-ca" strict "$CA"$'\n'"nameConstraints=critical,$2"
+    client "$1" "$1-ca" "subjectAltName=${3:-DNS:b.test}"
+}
+encoded() { constrained "$1" "DER:$(der 30 "$2")${3:-}"; }
+encoded minimum-0 "$(der a0 "$(dns b.test 800100)")"
+encoded minimum-1 "$(der a0 "$(dns b.test 800101)")"
+encoded maximum "$(der a0 "$(dns b.test 810101)")"
+encoded empty-permitted "a000$(der a1 "$(dns b.test)")"
+encoded swapped-lists "$(der a1 "$(dns c.test)")$(der a0 "$(dns a.test)")"
+encoded explicit-tag "$(der a0 "$(der 30 "$(dns a.test)")")"
+encoded latin-1 "$(der a0 "$(dns 'm\xfc.test')")"
+encoded two-values "$(der a1 "$(dns c.test)")" "$(der 30 "$(der a1 "$(dns b.test)")")"
+constrained ip-without-mask "DER:$(der 30 "$(der a1 "$(der 30 87040a000001)")")" IP:10.0.0.1
+constrained uri-without-host 'excluded;URI:b.test' URI:file:///etc
+SUBJECT=$'/O=Ops\t/CN=a' constrained trailing-tab $'excluded;dirName:d\n[d]\nO=Ops'
+client other-key-id strict authorityKeyIdentifier=DER:300480020102
+client wildcard-last strict 'subjectAltName=DNS:zk1.b.*,DNS:zk*.a.test'
+
+# Revocation lists of that CA.
+POINT=$'crlDistributionPoints=p\n[p]\nfullname=URI:http://ca.test/1.crl'
+client all-reasons strict "$POINT"
+client some-reasons strict "$POINT"$'\nreasons=keyCompromise'
+client revoked strict "$POINT"
+printf '%s\n' '[point]' issuingDistributionPoint=critical,fullname:URI:http://ca.test/1.crl \
+    '[swapped]' 2.5.29.28=critical,DER:30068401ff8101ff '[empty]' >>ca.cnf
+as_strict=(openssl ca -config ca.cnf -cert strict.crt -keyfile strict.key)
+"${as_strict[@]}" -revoke revoked.crt -crl_reason keyCompromise
+for list in complete:empty point:point swapped-fields:swapped; do
+    "${as_strict[@]}" -gencrl -crlexts "${list#*:}" -crl_lastupdate 250101000000Z -crl_nextupdate 20550101000000Z |
+        openssl crl -outform DER -out "lists/${list%:*}.crl"
+done
+# OpenSSL always writes nextUpdate, so this list is assembled here. Its signature is never checked.
+algorithm=$(der 30 06082a8648ce3d040302)
+issuer=$(der 30 "$(der 31 "$(der 30 0603550403 "$(der 0c "$(hex strict)")")")")
+list=$(der 30 "$(der 30 "$algorithm" "$issuer" "$(der 17 "$(hex 250101000000Z)")")" "$algorithm" 030100)
+openssl asn1parse -noout -genstr "FORMAT:HEX,IMPLICIT:16U,OCTETSTRING:${list:4}" -out list.der
+{ printf '\x30' && tail -c +2 list.der; } >lists/no-next-update.crl
+
 # Key stores.
 sign server ca "$HOST"
 cat server.key server.crt >keys/server.pem
@@ -223,6 +275,6 @@ openssl pkcs12 -export -nokeys -in trust/same-subject.pem -passout $PASS -out tr
 openssl x509 -in ca.crt -addtrust clientAuth -out trust/openssl-trusted.pem
 openssl x509 -in ca.crt -outform DER -out trust/ca.der
 
-rm -rf "$out/clients" "$out/keys" "$out/trust"
-chmod -R a+r clients keys trust
-cp -r clients keys trust "$out"
+rm -rf "$out/clients" "$out/keys" "$out/lists" "$out/trust"
+chmod -R a+r clients keys lists trust
+cp -r clients keys lists trust "$out"

@@ -1,0 +1,6 @@
+//! Parses the input as a PEM, PKCS #12 or JKS store, and loads its keys.
+#![no_main]
+
+use libfuzzer_sys::fuzz_target;
+
+fuzz_target!(|bytes: &[u8]| _ = quorate_tls::fuzzing::key_store(bytes));
