@@ -1,8 +1,8 @@
 //! The listening ports.
 
-use std::cell::Cell;
 use std::io::{self, ErrorKind};
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _};
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use mio::net::{TcpListener, TcpStream};
 use mio::{Interest, Registry, Token};
@@ -11,7 +11,7 @@ use quorate_core::ids::Millis;
 use socket2::{Domain, Protocol, Socket, Type};
 use tracing::info;
 
-use crate::settings::Ports;
+use crate::settings::{Bind, Ports};
 use crate::timers::PortKey;
 
 /// The listen backlog if none is configured. It is large because all clients reconnect at once after an election.
@@ -23,15 +23,14 @@ const BACKLOG: u32 = 4096;
 pub(crate) struct Sockets {
     list: Vec<TcpListener>,
     /// The index of the socket to try next. Round-robin order keeps a busy address from starving the others.
-    next_index: Cell<usize>,
+    next_index: AtomicUsize,
 }
 
 impl Sockets {
     /// Accepts a pending connection on any of the addresses. Returns `WouldBlock` if there is none.
     pub(crate) fn accept(&self) -> io::Result<(TcpStream, SocketAddr)> {
         for _ in 0..self.list.len() {
-            let next_index = self.next_index.get();
-            self.next_index.set((next_index + 1) % self.list.len());
+            let next_index = self.next_index.fetch_add(1, Ordering::Relaxed) % self.list.len();
             match self.list[next_index].accept() {
                 Err(e) if e.kind() == ErrorKind::WouldBlock => {}
                 taken => return taken,
@@ -76,9 +75,7 @@ impl Listeners {
         self.list.iter().any(|l| l.socket.is_some() && l.ready && !l.suspended)
     }
 
-    /// Binds a port on all of `addresses` and returns the first bound address. An address that this host does not have
-    /// is skipped if another one works. An address that is in use is an error, because peers that connect to it would
-    /// reach the wrong process.
+    /// Binds a port as [`listen_on_all`] does, and returns the first bound address.
     pub(crate) fn open(
         &mut self,
         key: PortKey,
@@ -90,40 +87,15 @@ impl Listeners {
             Port::Client => ports.client_backlog.unwrap_or(BACKLOG),
             Port::Election | Port::Quorum => BACKLOG,
         };
-        let (mut list, mut open) = (Vec::new(), Vec::<SocketAddr>::new());
-        let mut last = io::Error::other("the host name resolves to no address");
-        for address in addresses {
-            let mut address = *address;
-            if let Some(first) = open.first() {
-                // With port 0, all addresses must use the port that the first one was assigned.
-                address.set_port(first.port());
-            }
-            if open.contains(&address) {
-                continue;
-            }
-            match listen(address, backlog) {
-                Ok(socket) => {
-                    open.push(socket.local_addr()?);
-                    list.push(socket);
-                    // The IPv6 wildcard address also serves IPv4.
-                    if address.ip().is_unspecified() {
-                        break;
-                    }
-                }
-                Err(e) if e.kind() == ErrorKind::AddrInUse && !address.ip().is_unspecified() => {
-                    return Err(io::Error::new(e.kind(), format!("{address}: {e}")));
-                }
-                Err(e) => last = e,
-            }
-        }
-        let Some(local) = open.first().copied() else { return Err(last) };
+        let mut list: Vec<_> = listen_on_all(addresses, backlog)?.into_iter().map(TcpListener::from_std).collect();
+        let local = list[0].local_addr()?;
         for socket in &mut list {
             registry.register(socket, Token(key.0), Interest::READABLE)?;
         }
-        for address in &open[1..] {
-            info!("also listening on {address}");
+        for socket in &list[1..] {
+            info!("also listening on {}", socket.local_addr()?);
         }
-        let socket = Some(Sockets { list, next_index: Cell::new(0) });
+        let socket = Some(Sockets { list, next_index: AtomicUsize::new(0) });
         *self.get(key) = Listener { wanted: true, socket, ready: true, ..Listener::default() };
         Ok(local)
     }
@@ -133,12 +105,56 @@ impl Listeners {
     }
 }
 
+impl Bind {
+    /// Opens non-blocking listening sockets at this address, by the rules of the event loop's own ports. The result is
+    /// never empty. This blocks while the host name is resolved.
+    pub fn listen(&self) -> io::Result<Vec<std::net::TcpListener>> {
+        let addresses = match &self.host {
+            Some(host) => (host.trim_matches(['[', ']']), self.port).to_socket_addrs()?.collect(),
+            None => wildcard_addresses(self.port).to_vec(),
+        };
+        listen_on_all(&addresses, BACKLOG)
+    }
+}
+
+/// Binds all of `addresses`. An address that this host does not have is skipped if another one works. An address that
+/// is in use is an error, because peers that connect to it would reach the wrong process.
+fn listen_on_all(addresses: &[SocketAddr], backlog: u32) -> io::Result<Vec<std::net::TcpListener>> {
+    let (mut list, mut open) = (Vec::new(), Vec::<SocketAddr>::new());
+    let mut last = io::Error::other("the host name resolves to no address");
+    for address in addresses {
+        let mut address = *address;
+        if let Some(first) = open.first() {
+            // With port 0, all addresses must use the port that the first one was assigned.
+            address.set_port(first.port());
+        }
+        if open.contains(&address) {
+            continue;
+        }
+        match listen(address, backlog) {
+            Ok(socket) => {
+                open.push(socket.local_addr()?);
+                list.push(socket);
+                // The IPv6 wildcard address also serves IPv4.
+                if address.ip().is_unspecified() {
+                    break;
+                }
+            }
+            Err(e) if e.kind() == ErrorKind::AddrInUse && !address.ip().is_unspecified() => {
+                return Err(io::Error::new(e.kind(), format!("{address}: {e}")));
+            }
+            Err(e) => last = e,
+        }
+    }
+    if list.is_empty() { Err(last) } else { Ok(list) }
+}
+
 /// Returns the IPv6 and IPv4 wildcard addresses, in the order in which to try them.
 pub(crate) fn wildcard_addresses(port: u16) -> [SocketAddr; 2] {
     [(Ipv6Addr::UNSPECIFIED, port).into(), (Ipv4Addr::UNSPECIFIED, port).into()]
 }
 
-fn listen(address: SocketAddr, backlog: u32) -> io::Result<TcpListener> {
+fn listen(address: SocketAddr, backlog: u32) -> io::Result<std::net::TcpListener> {
     let socket = Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
     socket.set_nonblocking(true)?;
     // Connections of a previous process may still be in TIME_WAIT. SO_REUSEADDR still does not allow two listeners.
@@ -148,8 +164,7 @@ fn listen(address: SocketAddr, backlog: u32) -> io::Result<TcpListener> {
     }
     socket.bind(&address.into())?;
     socket.listen(i32::try_from(backlog).unwrap_or(i32::MAX))?;
-    let listener: std::net::TcpListener = socket.into();
-    Ok(TcpListener::from_std(listener))
+    Ok(socket.into())
 }
 
 /// Builds the error message for a port that cannot be bound, including advice for the operator.

@@ -10,7 +10,7 @@ type Layers = &'static [&'static str];
 /// The layers of packages, by their names without `quorate-`.
 const PACKAGES: Layers = &[
     "core",
-    "net sim support",
+    "metrics net sim support",
     "tls recording",
     "config",
     "client inspect daemon",
@@ -103,7 +103,7 @@ const MODULES: &[(&str, Layers)] = &[
             "settings watch",
             "private_key revocation",
             "identity trust",
-            "client",
+            "client fuzzing",
         ],
     ),
     (
@@ -132,7 +132,8 @@ const MODULES: &[(&str, Layers)] = &[
         ],
     ),
     ("server/recording", &["codec images", "legacy", "format", "digest read", "writer", "parts"]),
-    ("server/daemon", &["audit kerberos member_files metrics", "status", "events", "host", "http notify"]),
+    ("server/metrics", &["names window", "own", "exposition"]),
+    ("server/daemon", &["audit kerberos member_files memory visibility", "status", "events", "host", "http notify"]),
     (
         "server/console",
         &[

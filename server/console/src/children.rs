@@ -8,13 +8,14 @@ use std::time::{Duration, Instant};
 use quorate_client::paths;
 use quorate_core::ids::Zxid;
 use quorate_core::tree::NodeRef;
+use quorate_daemon::memory;
 use serde_json::{Value, json};
 
-use crate::Shared;
 use crate::caller::Caller;
 use crate::request::{Request, RequestExt as _};
 use crate::response::{ApiError, ApiResponse, ApiResult};
 use crate::tree::{PAGE_MAX, TreeView, path_of, summary};
+use crate::{Shared, lock};
 
 /// The maximum number of names in one batch, which takes about a millisecond on the server's thread.
 const BATCH_SIZE: usize = 20_000;
@@ -22,6 +23,8 @@ const BATCH_SIZE: usize = 20_000;
 const BATCH_BYTES: usize = 1 << 20;
 /// The maximum total size of a znode's child names, in bytes. A larger list is not shown.
 const NAMES_MAX: usize = 128 << 20;
+/// The names of one list, and those of all cached lists, may take 1/N of the memory limit.
+const NAMES_DIVISOR: u64 = 16;
 /// The maximum number of cached lists.
 const LISTS_MAX: usize = 4;
 /// How long an unused list stays in the cache.
@@ -101,14 +104,19 @@ impl ChildListCache {
         cached.used = Instant::now();
         fresh.then(|| Arc::clone(&cached.names))
     }
-    fn insert(&mut self, cached: CachedList) {
+    fn insert(&mut self, cached: CachedList, limit: usize) {
         self.0.retain(|other| other.path != cached.path);
-        if self.0.len() >= LISTS_MAX {
-            let oldest = self.0.iter().enumerate().min_by_key(|(_, cached)| cached.used).map(|(i, _)| i);
-            oldest.map(|i| self.0.swap_remove(i));
-        }
+        self.0.sort_by_key(|other| other.used);
         self.0.push(cached);
+        let bytes = |lists: &[CachedList]| lists.iter().map(|list| list.names.text.len()).sum::<usize>();
+        while self.0.len() > LISTS_MAX || bytes(&self.0) > limit {
+            self.0.remove(0);
+        }
     }
+}
+
+fn names_max(shared: &Shared) -> usize {
+    NAMES_MAX.min(memory::share(&shared.config, NAMES_DIVISOR))
 }
 
 /// Returns one batch of names, starting after the child `after` or else at the first child, and whether more names
@@ -125,6 +133,7 @@ fn read_batch(node: &NodeRef<'_>, after: Option<NodeRef<'_>>) -> (Names, bool) {
 
 /// Reads the names of all children of a znode, in batches.
 fn read(shared: &Shared, caller: &Caller, path: &str) -> ApiResult<(ListVersion, Names)> {
+    let mut collecting = None;
     for _ in 0..ATTEMPTS_MAX {
         let (mut names, mut last): (Names, Option<String>) = Default::default();
         loop {
@@ -143,10 +152,10 @@ fn read(shared: &Shared, caller: &Caller, path: &str) -> ApiResult<(ListVersion,
             // The child at which the last batch ended was deleted, so the position is lost. Start again.
             let Some((state, (more, has_more))) = found else { break };
             (0..more.len()).for_each(|i| names.push(more.get(i)));
-            if names.text.len() > NAMES_MAX {
+            if names.text.len() > names_max(shared) {
                 let what = format!(
                     "{path} has too many children to list in the console: their names exceed {} MiB",
-                    NAMES_MAX >> 20
+                    names_max(shared) >> 20
                 );
                 return Err(ApiError::new(413, what));
             }
@@ -155,6 +164,7 @@ fn read(shared: &Shared, caller: &Caller, path: &str) -> ApiResult<(ListVersion,
                 names.sort();
                 return Ok((state, names));
             }
+            collecting.get_or_insert_with(|| lock(&shared.collecting_children));
         }
     }
     Err(ApiError::new(503, format!("the children of {path} change too fast to be listed")))
@@ -171,7 +181,7 @@ fn names(shared: &Shared, caller: &Caller, path: &str) -> ApiResult<Arc<Names>> 
     let (state, names) = read(shared, caller, path)?;
     let (names, took, now) = (Arc::new(names), began.elapsed(), Instant::now());
     let cached = CachedList { path: path.to_owned(), state, names: Arc::clone(&names), took, read: now, used: now };
-    shared.child_lists().insert(cached);
+    shared.child_lists().insert(cached, names_max(shared));
     Ok(names)
 }
 

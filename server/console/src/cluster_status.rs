@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use quorate_client::health;
 use quorate_client::health::cluster::{Cluster, Collector, MemberStatus, skew};
-use quorate_client::health::report::NoStatus;
+use quorate_client::health::report::{NoStatus, ServerStatus};
 use quorate_config::admin_address::host_of;
 use quorate_core::config::{Ensemble, Member};
 use quorate_core::ids::{Millis, Sid};
@@ -109,6 +109,9 @@ impl ClusterStatus {
         });
         let servers: Vec<Value> = servers.collect();
         let all = || self.cluster.rows.iter().filter_map(|row| row.status.as_ref());
+        let is_partial = |of: fn(&ServerStatus) -> Option<u64>| {
+            self.cluster.rows.iter().any(|row| row.role().is_some() && row.status.as_ref().and_then(of).is_none())
+        };
         let level = verdict.level.name();
         json!({
             "at": self.cluster.at,
@@ -123,6 +126,8 @@ impl ClusterStatus {
             "events": self.events(),
             "rate": all().filter_map(|c| c.rate).sum::<u64>(),
             "clients": all().filter_map(|c| c.clients).sum::<u64>(),
+            "rate_is_partial": is_partial(|status| status.rate),
+            "clients_is_partial": is_partial(|status| status.clients),
             "znodes": all().filter_map(|c| c.znodes).max(),
             "zxid": all().map(|c| c.applied).max(),
         })

@@ -7,6 +7,7 @@ use quorate_client::restore::{Goal, Plan};
 use quorate_core::ids::Zxid;
 use quorate_core::tree::{DataTree, acl};
 use quorate_core::wire::records::{Id, perm};
+use quorate_daemon::memory;
 use quorate_inspect::deleted::{Deletion, deleted_children};
 use quorate_inspect::point::{Point, Refusal, state_at};
 use serde_json::{Value, json};
@@ -24,6 +25,10 @@ const SEARCH_TIMEOUT: Duration = Duration::from_secs(30);
 /// The largest tree, in znodes and in bytes of paths and values, of which the server builds a second copy in its own
 /// memory.
 const TREE_MAX: (usize, usize) = (1_000_000, 256 << 20);
+/// That copy may take 1/N of the memory limit.
+const TREE_DIVISOR: u64 = 8;
+/// The memory that a znode takes besides its path and value, in bytes (docs/memory.md#the-estimate).
+const ZNODE_BYTES: usize = 160;
 /// The number of paths that a preview lists.
 const PREVIEW_MAX: usize = 20;
 
@@ -119,7 +124,8 @@ fn with_subtree(
     };
     let elsewhere =
         |status, what: &str| ApiError::new(status, format!("{what}. {}", advice(&root, Some(deletion.before))));
-    if znodes + deletion.znodes > TREE_MAX.0 || bytes > TREE_MAX.1 {
+    let znodes = znodes + deletion.znodes;
+    if znodes > TREE_MAX.0 || bytes > TREE_MAX.1 || bytes + znodes * ZNODE_BYTES > memory::share(config, TREE_DIVISOR) {
         return Err(elsewhere(413, "The tree is too large to rebuild in the server’s memory"));
     }
     let state = state_at(&config.data_dir, Some(&config.data_log_dir), Point::Zxid(deletion.before)).map_err(

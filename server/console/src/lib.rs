@@ -47,7 +47,7 @@ use std::time::{Duration, Instant};
 use quorate_client::health::report::{DiskUsage, ServerStatus};
 use quorate_config::ServerConfig;
 use quorate_core::ids::{Millis, Sid};
-use quorate_daemon::http::{ConsoleHandler, QueryClient, QueryError};
+use quorate_daemon::http::{ConnectionHandler, ConsoleHandler, QueryClient, QueryError, Stream};
 use quorate_daemon::status::peer::PeerStatusProvider;
 use quorate_net::Remote;
 use quorate_support::logging;
@@ -101,6 +101,11 @@ struct Shared {
     diagram: Mutex<Option<Diagram>>,
     /// Held while a snapshot or a deleted subtree is restored.
     restoring: Mutex<()>,
+    /// Held while a long list of children, the sessions, or earlier versions are collected. These can be large, so that
+    /// only one request at a time may collect each.
+    collecting_children: Mutex<()>,
+    collecting_sessions: Mutex<()>,
+    collecting_versions: Mutex<()>,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -210,6 +215,9 @@ impl Console {
             recipes: Mutex::default(),
             diagram: Mutex::default(),
             restoring: Mutex::default(),
+            collecting_children: Mutex::default(),
+            collecting_sessions: Mutex::default(),
+            collecting_versions: Mutex::default(),
         });
         let background = Arc::clone(&shared);
         let thread = thread::Builder::new().name("console".to_owned()).spawn(move || {
@@ -223,6 +231,18 @@ impl Console {
     /// Returns the handler that serves the console's HTTP requests.
     pub fn handler(&self) -> Box<dyn ConsoleHandler> {
         Box::new(route::Routes(Arc::clone(&self.0)))
+    }
+}
+
+/// For programs that pass the console to `Listeners::beside`. The admin server then authorises and routes its requests,
+/// so it takes over no connection.
+impl ConnectionHandler for Console {
+    fn takes(&self, _: &str) -> bool {
+        false
+    }
+    fn take(&self, _: Stream, _: Vec<u8>) {}
+    fn console(&self) -> Option<Box<dyn ConsoleHandler>> {
+        Some(self.handler())
     }
 }
 

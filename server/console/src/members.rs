@@ -83,7 +83,9 @@ impl Shared {
             (None, _) => return Err(NoStatus::NotQueryable),
         };
         let text = exchange(&client, b"srvr", RESPONSE_MAX, RESPONSE_TIMEOUT, None).ok_or(NoStatus::Unreachable)?;
-        parse_srvr(member.sid, &text).ok_or(NoStatus::NotQueryable)
+        let status = parse_srvr(member.sid, &text).ok_or(NoStatus::NotQueryable)?;
+        // `srvr` counts its own connection.
+        Ok(ServerStatus { clients: status.clients.map(|count| count.saturating_sub(1)), ..status })
     }
 
     /// Returns the configured or guessed address of a member's admin server.

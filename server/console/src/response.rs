@@ -80,6 +80,9 @@ impl ApiError {
             ErrorCode::NoChildrenForEphemerals => (409, "is ephemeral and cannot have children"),
             ErrorCode::InvalidAcl => (400, "cannot be given this ACL: it is empty, or an entry is malformed"),
             ErrorCode::QuotaExceeded => (409, "would exceed its quota or the memory budget"),
+            ErrorCode::BadArguments => {
+                (400, "was refused: an argument is invalid or over a limit, or the tree is at its memory budget")
+            }
             ErrorCode::NotReadOnly => (503, "cannot be changed now: this server has no quorum"),
             _ => return Self::new(502, format!("{path}: the request failed with {code:?} ({})", code.code())),
         };

@@ -70,7 +70,7 @@ impl ConsoleHandler for Routes {
             "condition" => status::condition(shared),
             "last_hour" => metrics_window::last_hour(shared, &request),
             "may_stop" => cluster_status::may_stop(shared, &request),
-            "top" => top::top(shared, &request),
+            "top" => top::top(shared, &caller, &request),
             "restore" if request.has_parameters() => {
                 let why = "restore takes no parameters: it replaces the whole tree; nothing was changed. `quorate cli restore --dry-run \
                            FILE` lists what would change";

@@ -12,11 +12,11 @@ use quorate_daemon::status::peer::PeerStatusProvider;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::Shared;
 use crate::caller::Caller;
 use crate::request::{Request, RequestExt as _};
 use crate::response::{ApiError, ApiResponse, ApiResult, JSON};
 use crate::tree::{PAGE_MAX, TreeView, is_listed, session_id};
+use crate::{Shared, lock};
 
 /// The maximum number of ephemeral paths that are listed for one session.
 const PATHS_MAX: usize = 200;
@@ -185,7 +185,11 @@ fn remote_activity(shared: &Shared) -> ApiResult<Arc<SessionActivity>> {
 fn local_activity(source: &PeerStatusProvider<'_>) -> SessionActivity {
     let (peer, now) = (source.peer, source.now);
     let few = peer.watches().count() <= WATCHES_MAX;
-    let watches = if few { peer.watches().by_link() } else { BTreeMap::new() };
+    let mut watches = BTreeMap::new();
+    if few {
+        let links = peer.watches().data_watches().flat_map(|(_, links)| links);
+        links.for_each(|link| *watches.entry(link).or_insert(0) += 1);
+    }
     let activity = peer.front().activity(now.mono_ms);
     let recent: BTreeMap<_, _> = activity.clients.iter().map(|client| (client.link, client.recent.requests)).collect();
     let mut known = SessionActivity::default();
@@ -197,7 +201,7 @@ fn local_activity(source: &PeerStatusProvider<'_>) -> SessionActivity {
             remote: c.remote.to_string(),
             user: Some(user(peer.front().identities(c.link))),
             silent: Some(silent.max(0)),
-            watches: few.then(|| watches.get(&c.link).map_or(0, Vec::len)),
+            watches: few.then(|| watches.get(&c.link).copied().unwrap_or(0)),
             began: now.wall_ms - (now.mono_ms - c.established_mono_ms),
             requests: c.received,
             rate: Some(per_second(recent.get(&c.link).copied().unwrap_or(0), activity.window_ms)),
@@ -240,6 +244,7 @@ impl Owners {
 
 /// Handles `GET /commands/clients`, which reports this server's connections to the consoles of other members.
 pub(super) fn clients(shared: &Shared) -> ApiResult {
+    let _collecting = lock(&shared.collecting_sessions);
     let known = shared.query(local_activity)?;
     let report = ConnectionReport::Clients {
         clients: known.connections.into_iter().map(|(id, one)| (id.0, one)).collect(),
@@ -249,7 +254,8 @@ pub(super) fn clients(shared: &Shared) -> ApiResult {
     Ok(ApiResponse::new(JSON, format_response("clients", &body, None).into_bytes()))
 }
 
-fn list(view: &TreeView<'_>, paths_max: usize, elsewhere: &SessionActivity) -> Vec<Session> {
+/// Lists all sessions, or only one with more of its paths.
+fn list(view: &TreeView<'_>, only: Option<SessionId>, elsewhere: &SessionActivity) -> Vec<Session> {
     let mut here = local_activity(view.source);
     let known = view.tree.sessions().iter().map(|(id, timeout)| (*id, Millis::from(*timeout)));
     let mut all: BTreeMap<SessionId, Millis> = known.collect();
@@ -257,6 +263,8 @@ fn list(view: &TreeView<'_>, paths_max: usize, elsewhere: &SessionActivity) -> V
     for c in view.source.peer.front().connections() {
         c.session.into_iter().for_each(|id| _ = all.entry(id).or_insert(c.timeout_ms.into()));
     }
+    all.retain(|id, _| only.is_none_or(|only| only == *id));
+    let paths_max = if only.is_some() { PATHS_MAX } else { 2 };
     let session = |(id, timeout): (SessionId, Millis)| {
         let mut owned = 0;
         let mut paths = Vec::new();
@@ -312,16 +320,18 @@ fn matches_filter(s: &Session, word: &str) -> bool {
 /// Handles `GET sessions`: returns one page of sessions or, with `id=`, one session with its ephemeral paths.
 pub(super) fn sessions(shared: &Shared, caller: &Caller, request: &Request) -> ApiResult {
     let elsewhere = remote_activity(shared)?;
+    // Taken only now, because the other members need their own locks to answer.
+    let _collecting = lock(&shared.collecting_sessions);
     if let Some(id) = request.parameter("id") {
         let id = session_id(id).ok_or_else(|| {
             ApiError::new(400, format!("invalid session id {id:?}: expected a hexadecimal number such as 0x1000…"))
         })?;
-        let find = move |view: &TreeView<'_>| Ok(list(view, PATHS_MAX, &elsewhere).into_iter().find(|s| s.id == id));
+        let find = move |view: &TreeView<'_>| Ok(list(view, Some(id), &elsewhere).pop());
         let found = shared.view(caller, find)?;
         let found = found.ok_or_else(|| ApiError::new(404, format!("session {id} does not exist or has ended")))?;
         return Ok(ApiResponse::json(&row(&found)));
     }
-    let read = move |view: &TreeView<'_>| Ok((view.zxid(), view.source.now.wall_ms, list(view, 2, &elsewhere)));
+    let read = move |view: &TreeView<'_>| Ok((view.zxid(), view.source.now.wall_ms, list(view, None, &elsewhere)));
     let (zxid, at, mut all) = shared.view(caller, read)?;
     let total = all.len();
     let filter = request.parameter("filter").unwrap_or_default().to_lowercase();

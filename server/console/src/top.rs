@@ -1,16 +1,19 @@
 //! The admin command `top`, which reports this server's busiest clients, paths and operations to `quorate top`.
 
 use std::cmp::Reverse;
+use std::sync::Arc;
 
-use quorate_core::front::{ClientActivity, Traffic};
+use quorate_core::front::{ClientActivity, PathActivity, Traffic};
 use quorate_core::ids::Millis;
 use quorate_core::wire::client::keeper::op as keeper;
 use quorate_core::wire::opcode::Opcode;
 use quorate_daemon::http::format_response;
 use quorate_daemon::status::peer::PeerStatusProvider;
+use quorate_daemon::visibility::Viewer;
 use quorate_support::load_report::{ClientLoad, LoadReport, OperationLoad, PathLoad, RateLimitLoad};
 
 use crate::Shared;
+use crate::caller::Caller;
 use crate::request::{Request, RequestExt as _};
 use crate::response::{ApiError, ApiResponse, ApiResult, JSON};
 use crate::sessions::{per_second, user};
@@ -42,7 +45,25 @@ fn operation_name(code: i32) -> String {
     name
 }
 
-fn report(source: &PeerStatusProvider<'_>, rank: fn(&Traffic) -> u64, limit: usize) -> LoadReport {
+/// Adds up the paths below each znode whose children the caller may not list, as `/closed/*`.
+fn visible_paths(viewer: Viewer<'_>, all: Vec<PathActivity>) -> Vec<PathActivity> {
+    let mut shown: Vec<PathActivity> = Vec::new();
+    for mut one in all {
+        if let Some(closed) = viewer.closed_ancestor(&one.path) {
+            one.path = format!("{}/*", closed.path().trim_end_matches('/'));
+        }
+        if let Some(sum) = shown.iter_mut().find(|sum| sum.path == one.path) {
+            (sum.reads, sum.writes, sum.bytes) =
+                (sum.reads + one.reads, sum.writes + one.writes, sum.bytes + one.bytes);
+        } else {
+            shown.push(one);
+        }
+    }
+    shown.sort_by_key(|one| Reverse(one.reads + one.writes));
+    shown
+}
+
+fn report(source: &PeerStatusProvider<'_>, viewer: Viewer<'_>, rank: fn(&Traffic) -> u64, limit: usize) -> LoadReport {
     let (front, config) = (source.peer.front(), source.peer.config());
     let mut activity = front.activity(source.now.mono_ms);
     let (server, window_ms): (i64, Millis) = (config.ensemble.as_ref().map_or(0, |_| config.sid.0), activity.window_ms);
@@ -64,7 +85,7 @@ fn report(source: &PeerStatusProvider<'_>, rank: fn(&Traffic) -> u64, limit: usi
         limited: rate(c.recent.limited),
         waiting: c.waiting.map(str::to_owned),
     };
-    let paths = activity.paths.into_iter().map(|p| PathLoad {
+    let paths = visible_paths(viewer, activity.paths).into_iter().map(|p| PathLoad {
         path: p.path,
         requests: rate(p.reads + p.writes),
         writes: rate(p.writes),
@@ -91,7 +112,7 @@ fn report(source: &PeerStatusProvider<'_>, rank: fn(&Traffic) -> u64, limit: usi
 
 /// Handles `GET /commands/top?sort=&limit=`. Both parameters select clients; all tracked paths are returned, because the
 /// caller adds up those of all members.
-pub(super) fn top(shared: &Shared, request: &Request) -> ApiResult {
+pub(super) fn top(shared: &Shared, caller: &Caller, request: &Request) -> ApiResult {
     let rank: fn(&Traffic) -> u64 = match request.parameter("sort").unwrap_or("requests") {
         "requests" => |traffic| traffic.requests,
         "bytes" => |traffic| traffic.bytes_received + traffic.bytes_sent,
@@ -99,6 +120,8 @@ pub(super) fn top(shared: &Shared, request: &Request) -> ApiResult {
         other => return Err(ApiError::new(400, format!("sort={other}: expected requests, bytes or work"))),
     };
     let limit = request.number("limit")?.unwrap_or(CLIENTS_MAX).min(CLIENTS_MAX);
-    let fields = serde_json::to_value(shared.query(move |source| report(source, rank, limit))?).unwrap_or_default();
+    let ids = Arc::clone(&caller.ids);
+    let report = shared.query(move |source| report(source, Viewer::new(source.peer, &ids), rank, limit))?;
+    let fields = serde_json::to_value(report).unwrap_or_default();
     Ok(ApiResponse::new(JSON, format_response("top", &fields, None).into_bytes()))
 }

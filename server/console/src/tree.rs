@@ -9,6 +9,7 @@ use quorate_core::ids::{SessionId, Zxid};
 use quorate_core::tree::{DataTree, NodeRef, acl};
 use quorate_core::wire::records::{Id, Owner, perm};
 use quorate_daemon::status::peer::PeerStatusProvider;
+use quorate_daemon::visibility::Viewer;
 use serde_json::{Value, json};
 
 use crate::Shared;
@@ -117,15 +118,9 @@ pub(super) fn summary(view: &TreeView<'_>, node: &NodeRef<'_>) -> Value {
     })
 }
 
-/// Whether a client that starts at `from` finds this path by listing children. `from` is the path itself or one of its ancestors.
-///
-/// The console reveals only such paths. The permissions of a deleted ancestor are unknown, so what was below it is hidden.
+/// Whether a client that starts at `from` finds this path by listing children. The console reveals only such paths.
 pub(super) fn is_listed(view: &TreeView<'_>, from: &str, path: &str) -> bool {
-    let depth = |path: &str| if path == "/" { 0 } else { path.matches('/').count() };
-    let steps = depth(path).saturating_sub(depth(from));
-    let parent = paths::parent(path).and_then(|parent| view.tree.node(parent));
-    let ancestors = std::iter::successors(parent, NodeRef::parent).take(steps);
-    ancestors.take_while(|node| view.permits(node, perm::READ)).count() == steps
+    Viewer::new(view.source.peer, view.ids).is_listed(from, path)
 }
 
 /// Parses a hexadecimal session id, with or without the prefix `0x`.

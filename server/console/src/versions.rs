@@ -5,12 +5,12 @@ use std::time::Duration;
 use quorate_inspect::versions::{self as log, Limits, Version};
 use serde_json::{Value, json};
 
-use crate::Shared;
 use crate::caller::Caller;
 use crate::download::bytes;
 use crate::request::Request;
 use crate::response::{ApiError, ApiResponse, ApiResult};
 use crate::tree::path_of;
+use crate::{Shared, lock};
 
 /// The limits for one search of the logs, which runs on the request's thread.
 const LIMITS: Limits = Limits { count: 20, bytes: 16 << 20, timeout: Duration::from_secs(4) };
@@ -18,6 +18,7 @@ const LIMITS: Limits = Limits { count: 20, bytes: 16 << 20, timeout: Duration::f
 fn find(shared: &Shared, caller: &Caller, path: &str) -> ApiResult<Vec<Version>> {
     let wanted = path.to_owned();
     let applied = shared.view(caller, move |view| view.readable(&wanted).map(|_| view.zxid()))?;
+    let _collecting = lock(&shared.collecting_versions);
     log::versions(&shared.config.data_log_dir, path, applied, &LIMITS).map_err(|why| ApiError::new(503, why))
 }
 

@@ -1,13 +1,13 @@
 //! Connects one `Peer` to the rest of the process: logs its events, updates its metrics, answers four-letter words and
 //! runs queries from other threads.
 
-use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::io::Read;
 use std::net::SocketAddr;
 use std::panic::resume_unwind;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::Receiver;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use quorate_config::ServerConfig;
@@ -71,7 +71,7 @@ pub struct ServerHost {
     config: Arc<ServerConfig>,
     log: EventLog,
     metrics: Metrics,
-    windows: RefCell<Windows>,
+    windows: Mutex<Windows>,
     leading_since: Millis,
     /// The monotonic time at which the server stopped serving clients, or `None` while it serves them.
     unavailable_since: Option<Millis>,
@@ -89,7 +89,7 @@ pub struct ServerHost {
     on_listening: Option<Box<dyn FnMut(Port, SocketAddr) + Send>>,
     member_files: Option<MemberFiles>,
     queries: Option<Receiver<Query>>,
-    words: RefCell<WordResponder>,
+    words: WordResponder,
     /// The queue to the Kerberos worker threads.
     gssapi_queue: Option<GssapiQueue>,
     killed: Arc<AtomicBool>,
@@ -109,7 +109,7 @@ impl ServerHost {
             config,
             log,
             metrics: Metrics::default(),
-            windows: RefCell::default(),
+            windows: Mutex::default(),
             leading_since: 0,
             unavailable_since: None,
             learners_since: BTreeMap::new(),
@@ -123,7 +123,7 @@ impl ServerHost {
             on_listening: None,
             member_files,
             queries: None,
-            words: RefCell::default(),
+            words: WordResponder::default(),
             gssapi_queue: None,
             killed: Arc::default(),
         }
@@ -139,7 +139,7 @@ impl ServerHost {
     /// Makes the host set this marker while it builds a long response to a four-letter word.
     #[must_use]
     pub fn marking(mut self, running: RunningQuery) -> Self {
-        self.words.get_mut().running = running;
+        self.words.running = running;
         self
     }
 
@@ -183,13 +183,14 @@ impl ServerHost {
             learners_since: &self.learners_since,
             past: &self.history,
             windows: &self.windows,
+            listings: &self.words.listings,
         }
     }
 
     /// Keeps the windows of the summaries current between scrapes, so that old values do not count as recent ones.
     fn sample_metrics(&self, now: Now, machine: &Recorded) {
         let http = &self.config.http;
-        let is_due = self.windows.borrow().is_sample_due(now.mono_ms);
+        let is_due = self.windows.lock().unwrap_or_else(PoisonError::into_inner).is_sample_due(now.mono_ms);
         if is_due && (http.metrics.is_some() || http.secure_metrics.is_some()) {
             self.status_provider(now, machine, None).gauges();
         }
@@ -197,7 +198,7 @@ impl ServerHost {
 
     fn reset_metrics(&mut self) {
         self.metrics.reset();
-        self.windows.take();
+        self.windows = Mutex::default();
     }
 
     /// Logs the progress of recovery at intervals, because loading a large snapshot or a long log takes a while.
@@ -308,7 +309,7 @@ impl Host<Recorded> for ServerHost {
         if word == *b"stmk" {
             self.trace_mask = None;
         }
-        let text = self.words.borrow_mut().response(word, &self.status_provider(now, machine, caller));
+        let text = self.words.response(word, &self.status_provider(now, machine, caller));
         let command = match &word {
             _ if !machine.peer.serving() => None,
             b"srst" => {
@@ -324,13 +325,23 @@ impl Host<Recorded> for ServerHost {
         FourLetterReply { text, command }
     }
 
+    fn four_letter_stream(
+        &mut self,
+        now: Now,
+        machine: &Recorded,
+        caller: Option<SocketAddr>,
+        word: [u8; 4],
+    ) -> Option<Box<dyn Read + Send + Sync>> {
+        Some(Box::new(self.words.listing(word, &self.status_provider(now, machine, caller))?))
+    }
+
     fn woken(&mut self, now: Now, machine: &Recorded) -> Vec<AdminCommand> {
         if self.killed.load(Ordering::SeqCst) {
             resume_unwind(Box::new(Killed));
         }
         self.log_recovery_progress(machine);
         self.sample_metrics(now, machine);
-        self.words.get_mut().expire();
+        self.words.expire();
         let mut commands = Vec::new();
         // Run only the queries that are already queued. A caller that sends a second query expects the action of its
         // first to have taken effect, so the second must wait for the next wake-up.

@@ -9,6 +9,9 @@ pub mod host;
 pub mod http;
 pub mod kerberos;
 pub mod member_files;
-pub mod metrics;
+pub mod memory;
 pub mod notify;
 pub mod status;
+pub mod visibility;
+
+pub use quorate_metrics as metrics;

@@ -140,6 +140,7 @@ function finding(f, i) {
 export function ensembleScreen() {
   const e = S.ensemble;
   const fact = (n, what) => h('span', null, h('b', null, n), ' ' + what);
+  const total = (n, isPartial) => (isPartial ? '≥ ' : '') + num(n);
   const events = S.allEvents ? e.events : e.events.slice(0, 8);
   const list = h('ul.events', null, events.map((event) => {
     const time = h('time', { title: when(event.at) }, took(Math.max(0, now() - event.at)));
@@ -148,7 +149,7 @@ export function ensembleScreen() {
   }));
   return h('div.page', null,
     h('div.answer', null, h('div', null, h('h1', null, e.verdict.text), h('p', null, e.verdict.more)),
-      h('div.facts', null, fact(num(e.rate), 'requests per second'), fact(num(e.clients), e.clients === 1 ? 'client' : 'clients'), fact(num(e.znodes), 'znodes'))),
+      h('div.facts', null, fact(total(e.rate, e.rate_is_partial), 'requests per second'), fact(total(e.clients, e.clients_is_partial), e.clients === 1 ? 'client' : 'clients'), fact(num(e.znodes), 'znodes'))),
     e.findings.map(finding),
     isFirst() ? firstSteps() : null,
     table(e.servers),

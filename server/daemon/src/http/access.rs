@@ -1,6 +1,7 @@
 //! Authentication and authorisation of all HTTP requests (docs/http.md#access-control).
 //!
-//! HTTP reveals no znode to a caller whom the client ports would reject.
+//! HTTP reveals no znode to a caller whom the client ports would reject, and a certificate that they would reject gives
+//! no identity.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex};
@@ -10,7 +11,8 @@ use quorate_core::config::Auth;
 use quorate_core::front::identity;
 use quorate_core::tree::{DataTree, acl};
 use quorate_core::wire::records::{Acl, Id, perm};
-use quorate_tls::ClientAuth;
+use quorate_tls::{Certificate, ClientAuth};
+use rustls::pki_types::CertificateDer;
 use tracing::warn;
 
 use super::logins::{Login, Throttle, Tokens, is_token};
@@ -90,8 +92,12 @@ pub struct Caller {
     /// The address at which the caller has reached this server.
     pub local: SocketAddr,
     tls: bool,
-    /// The subject of the caller's verified certificate.
+    /// The subject of the caller's certificate, if both this port and the client ports accept it.
     pub certificate: Option<String>,
+    /// Why the client ports reject a certificate that this port has verified.
+    rejection: Option<String>,
+    /// Whether the caller has presented a password that the server knows.
+    has_known_password: bool,
     /// The digest credentials that the caller has presented.
     pub login: Option<Login>,
     /// The identities that the same credentials give on a client port.
@@ -103,15 +109,42 @@ impl Caller {
     pub(super) fn new(
         remote: SocketAddr,
         local: SocketAddr,
-        tls: bool,
-        certificate: Option<String>,
+        chain: Option<&[CertificateDer<'static>]>,
         config: &ServerConfig,
     ) -> Self {
+        let subject = chain.filter(|chain| !chain.is_empty()).map(|chain| {
+            // This port has its own trust store and revocation lists. They decide alone only if no client port asks for
+            // a certificate.
+            match config.tls.clients.as_ref().filter(|keys| keys.client_auth() != ClientAuth::None) {
+                Some(keys) => keys.client_subject(chain, remote),
+                None => Certificate::read(&chain[0]).map(|certificate| certificate.subject),
+            }
+        });
+        let (certificate, rejection) = subject.transpose().map_or_else(|why| (None, Some(why)), |found| (found, None));
         let auth = &config.peer.features.auth;
         let certified = certificate.iter().flat_map(|subject| identity::of_transport("x509", subject, auth));
         let ids = [identity::of_address(remote.ip())].into_iter().chain(certified).collect();
-        let (remote, remote_port) = (remote.ip().to_canonical(), remote.port());
-        Self { remote, remote_port, local, tls, certificate, login: None, ids }
+        let (remote, remote_port, tls) = (remote.ip().to_canonical(), remote.port(), chain.is_some());
+        Self { remote, remote_port, local, tls, certificate, rejection, has_known_password: false, login: None, ids }
+    }
+
+    /// Whether this port has verified a certificate, even if that gives no identity.
+    const fn passed_handshake(&self) -> bool {
+        self.certificate.is_some() || self.rejection.is_some()
+    }
+
+    /// Whether the caller has an identity that not everyone can claim: a certificate, or a password that the server
+    /// knows.
+    pub(super) const fn is_known(&self) -> bool {
+        self.certificate.is_some() || self.has_known_password
+    }
+
+    /// Adds to a refusal why the caller's certificate did not count, if that is so.
+    fn explain(&self, mut denial: Denial) -> Denial {
+        if let Some(why) = self.rejection.as_ref().filter(|_| matches!(denial.status, 401 | 403)) {
+            denial.why = format!("{}. The certificate gives no identity, because ssl.* rejects it: {why}", denial.why);
+        }
+        denial
     }
 
     fn add(&mut self, login: Login, auth: &Auth) {
@@ -132,6 +165,10 @@ impl Caller {
 
     /// Refuses a caller whom no client port of this server would serve.
     pub fn check_as_client(&self, config: &ServerConfig) -> Result<(), Denial> {
+        self.check_client_requirements(config).map_err(|denial| self.explain(denial))
+    }
+
+    fn check_client_requirements(&self, config: &ServerConfig) -> Result<(), Denial> {
         self.check_encrypted(config)?;
         let wants_certificate = config.tls.clients.as_ref().is_some_and(|keys| keys.client_auth() == ClientAuth::Need);
         if config.clients_need_tls() && wants_certificate && self.certificate.is_none() {
@@ -229,9 +266,13 @@ impl Access {
 
     /// Decides whether the caller may use a route. From `Need::Paths` on, it also authenticates the caller.
     pub(super) fn authorize(&self, need: Requirement, request: &Request, caller: &mut Caller) -> Result<(), Denial> {
+        self.check(need, request, caller).map_err(|denial| caller.explain(denial))
+    }
+
+    fn check(&self, need: Requirement, request: &Request, caller: &mut Caller) -> Result<(), Denial> {
         let config = &*self.config;
         origin::check_origin(&config.http.console, request)?;
-        if need >= Requirement::Status && config.http.need_certificate && caller.certificate.is_none() {
+        if need >= Requirement::Status && config.http.need_certificate && !caller.passed_handshake() {
             let why = "a client certificate is required (admin.needClientAuth=true): use https:// and present one. Only \
                  health probes are served without it";
             return Err(Denial::new(403, why));
@@ -251,12 +292,12 @@ impl Access {
         }
         // Backup scripts may use any host name, so the host check is skipped for a known password or a certificate. A
         // page that uses DNS rebinding has neither.
-        let is_known = self.authenticate(request, caller)? || caller.certificate.is_some();
-        if !is_known || request.header("origin").is_some() {
+        caller.has_known_password = self.authenticate(request, caller)?;
+        if !(caller.has_known_password || caller.passed_handshake()) || request.header("origin").is_some() {
             origin::check_command_host(config, request)?;
         }
         if !caller.is_super() {
-            caller.check_as_client(config)?;
+            caller.check_client_requirements(config)?;
         } else if !caller.remote.is_loopback() {
             // The super user needs no enforced scheme: HTTP has no SASL, and such servers need backups too.
             caller.check_encrypted(config)?;

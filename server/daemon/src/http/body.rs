@@ -14,6 +14,9 @@ use tokio::sync::mpsc::{Receiver, Sender};
 
 use super::pool::{Phase, Slot};
 
+/// The number of bytes of a streamed response that are produced or queued at a time.
+pub(super) const CHUNK_BYTES: usize = 64 << 10;
+
 /// The body of a request, read on the handler's thread. `100 Continue` is sent at the first read.
 pub struct Upload {
     body: Incoming,

@@ -18,6 +18,7 @@ use super::snapshot::{PendingSnapshot, SnapshotRateLimit};
 use crate::metrics::{Advanced, Labelled, MetricValue, failover_fallbacks, family, histogram};
 use crate::status::four_letter::NOT_SERVING;
 use crate::status::peer::PeerStatusProvider;
+use crate::status::rows::Subject;
 use crate::status::{StatusProvider as _, gauge_values};
 
 const GET: &str = "GET, HEAD";
@@ -38,6 +39,8 @@ pub(super) struct Context<'a> {
 /// The outcome of running a command.
 pub(super) enum Reply {
     Now(CommandResponse),
+    /// The body is produced while it is sent.
+    Streamed(Response),
     /// The command failed. The HTTP status may still be 200, as in ZooKeeper.
     Failed(CommandResponse),
     /// The response follows once this snapshot has been written.
@@ -59,6 +62,8 @@ pub(super) struct Command {
     pub(super) in_console: bool,
     /// The handler of a command whose response is a stream. It runs in place of `run`.
     pub(super) stream: Option<OpenStream>,
+    /// The paths that the command lists in place of `run`.
+    pub(super) subject: Option<Subject>,
     run: Run,
 }
 
@@ -76,6 +81,7 @@ const fn command(name: &'static str, aliases: &'static [&'static str], need: Req
         has_body: false,
         in_console: false,
         stream: None,
+        subject: None,
         run,
     }
 }
@@ -86,6 +92,10 @@ const fn in_console(name: &'static str, aliases: &'static [&'static str], need: 
 
 const fn streaming(name: &'static str, need: Requirement, open: OpenStream) -> Command {
     Command { stream: Some(open), ..command(name, &[], need, a::ruok) }
+}
+
+const fn paths(name: &'static str, aliases: &'static [&'static str], subject: Subject) -> Command {
+    Command { subject: Some(subject), ..command(name, aliases, Requirement::Paths, a::ruok) }
 }
 
 impl Command {
@@ -112,7 +122,7 @@ static COMMANDS: &[Command] = &[
     command("connection_stat_reset", &["crst"], Requirement::Change, a::reset_connections),
     command("connections", &["cons"], Requirement::Status, a::connections).listing(),
     command("dirs", &[], Requirement::Status, a::dirs),
-    command("dump", &[], Requirement::Paths, a::dump).listing(),
+    paths("dump", &[], Subject::Ephemerals),
     command("environment", &["env", "envi"], Requirement::Status, a::environment),
     command("get_trace_mask", &["gtmk"], Requirement::Status, a::trace_mask),
     command("hash", &[], Requirement::Status, a::hash),
@@ -142,8 +152,8 @@ static COMMANDS: &[Command] = &[
     streaming("transactions", Requirement::Backup, feed::transactions),
     command("voting_view", &[], Requirement::Status, a::voting_view),
     command("watch_summary", &["wchs"], Requirement::Status, a::watch_summary).listing(),
-    command("watches", &["wchc"], Requirement::Paths, a::watches).listing(),
-    command("watches_by_path", &["wchp"], Requirement::Paths, a::watches_by_path).listing(),
+    paths("watches", &["wchc"], Subject::WatchesBySession),
+    paths("watches_by_path", &["wchp"], Subject::WatchesByPath),
     command("zabstate", &[], Requirement::Status, a::zab_state),
 ];
 
@@ -167,20 +177,27 @@ pub(super) fn find(path: &str, request: &Request, root: &str) -> Result<&'static
 
 /// Runs a command whose caller is authorised.
 pub(super) fn run(command: &Command, context: &mut Context<'_>) -> Reply {
-    Reply::Failed(match (command.run)(context) {
-        Ok(result) => return Reply::Now(json(200, command.name, result, Json::Null)),
-        Err(CommandError::Unanswered(QueryError::NotServing)) => {
+    match (command.run)(context) {
+        Ok(result) => Reply::Now(json(200, command.name, result, Json::Null)),
+        Err(error) => failure(command, error),
+    }
+}
+
+/// Returns the reply of a command that has no immediate, successful result.
+pub(super) fn failure(command: &Command, error: CommandError) -> Reply {
+    Reply::Failed(match error {
+        CommandError::Unanswered(QueryError::NotServing) => {
             json(200, command.name, Vec::new(), NOT_SERVING.trim_end().into())
         }
-        Err(CommandError::Unanswered(QueryError::Silent)) => {
+        CommandError::Unanswered(QueryError::Silent) => {
             let what = format!("the server's event loop did not respond within {} ms", QUERY_TIMEOUT.as_millis());
             json(503, command.name, Vec::new(), what.into())
         }
-        Err(CommandError::Unavailable(result, why)) => json(503, command.name, result, why.into()),
+        CommandError::Unavailable(result, why) => json(503, command.name, result, why.into()),
         // When a command rejects its input, ZooKeeper prints the `error` field first.
-        Err(CommandError::Invalid(why)) => body(200, fields([("error", why.into()), ("command", command.name.into())])),
-        Err(CommandError::Refused(status, why)) => error_response(status, command.name, &why),
-        Err(CommandError::Later(work)) => return Reply::Later(work),
+        CommandError::Invalid(why) => body(200, fields([("error", why.into()), ("command", command.name.into())])),
+        CommandError::Refused(status, why) => error_response(status, command.name, &why),
+        CommandError::Later(work) => return Reply::Later(work),
     })
 }
 

@@ -1,7 +1,7 @@
 //! The admin commands `transactions` and `changes`, which stream committed transactions (docs/protocol/backup.md 2).
 //!
 //! A stream asks the server's thread only for its [`Status`], and reads the log files on the handler's thread. It holds
-//! one chunk at a time, so a slow reader costs neither memory nor client latency; the log may be purged under it.
+//! one chunk or transaction at a time, so a slow reader costs no client latency; the log may be purged under it.
 
 mod changes;
 mod files;
@@ -24,25 +24,43 @@ use self::files::Files;
 pub(super) use self::files::{backup_age, backup_completed};
 use self::visibility::Visibility;
 use super::access::{self, Caller, Denial};
-use super::body::Sink;
+use super::body::{CHUNK_BYTES, Sink};
 use super::lock;
 use super::query::QueryClient;
 use super::request::{Content, Request, Response};
+use crate::memory::{self, Budget, Reservation};
 use crate::status::peer::PeerStatusProvider;
 
 /// How long a stream that has caught up waits before it looks for new transactions.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The longest time for which a stream reads without a new status. Each status also checks the permissions again.
 const STATUS_INTERVAL: Duration = Duration::from_millis(250);
-/// The maximum number of open streams of each command. They count separately, so that `changes` cannot stop backups.
+/// The maximum number of open streams of each command in each [`Group`]. The commands count separately, so that
+/// `changes` cannot stop backups.
 const STREAMS_MAX: usize = 16;
+/// The transactions that the streams of one group are sending may take 1/N of the memory limit.
+const RECORDS_DIVISOR: u64 = 64;
+/// The [`Visibility`] of all streams of one group may take 1/N of the memory limit.
+const ACLS_DIVISOR: u64 = 32;
+/// Decoding and formatting a transaction is assumed to take this many times its size.
+const FORMATTING_FACTOR: usize = 8;
 
 /// What the streams of one server share.
 pub(super) struct Feeds {
     config: Arc<ServerConfig>,
     query_client: Mutex<QueryClient>,
+    /// The groups of the super user, of known users and of all other callers.
+    groups: [Arc<Group>; 3],
+}
+
+/// The limits of one group of callers. No group can use up those of another.
+struct Group {
     /// The number of open streams of each [`Kind`].
     open: [AtomicUsize; 2],
+    records: Arc<Budget>,
+    acls: Arc<Budget>,
+    /// Held while transactions are read, because their size is known only afterwards.
+    reading: Mutex<()>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -71,16 +89,27 @@ trait Output {
 /// One open stream.
 struct Stream {
     feeds: Arc<Feeds>,
+    group: Arc<Group>,
     kind: Kind,
+    /// The root of the wanted subtree, without a trailing slash.
+    root: String,
     ids: Arc<[Id<'static>]>,
     files: Files,
+    /// The memory of the transactions that were read last.
+    memory: Reservation,
+    /// The memory that the next transactions are known to need, in bytes.
+    needed: usize,
     /// Which znodes the caller may not read, as of the stream's position. `None` if the caller may read everything.
     visibility: Option<Visibility>,
 }
 
 impl Feeds {
     pub(super) fn new(config: Arc<ServerConfig>, query_client: QueryClient) -> Self {
-        Self { config, query_client: Mutex::new(query_client), open: Default::default() }
+        let groups = std::array::from_fn(|_| {
+            let [records, acls] = [RECORDS_DIVISOR, ACLS_DIVISOR].map(|n| Budget::new(memory::share(&config, n)));
+            Arc::new(Group { open: Default::default(), records, acls, reading: Mutex::default() })
+        });
+        Self { config, query_client: Mutex::new(query_client), groups }
     }
 }
 
@@ -97,20 +126,34 @@ impl From<End> for Denial {
 
 impl Drop for Stream {
     fn drop(&mut self) {
-        self.feeds.open[self.kind as usize].fetch_sub(1, Ordering::Relaxed);
+        self.group.open[self.kind as usize].fetch_sub(1, Ordering::Relaxed);
     }
 }
 
 impl Stream {
-    fn open(feeds: &Arc<Feeds>, kind: Kind, caller: &Caller) -> Result<Self, Denial> {
+    fn open(feeds: &Arc<Feeds>, kind: Kind, root: &str, caller: &Caller) -> Result<Self, Denial> {
         if !feeds.config.http.snapshots {
             return Err(Denial::new(403, "this server does not send its data over HTTP: admin.snapshot.enabled=false"));
         }
-        let others = feeds.open[kind as usize].fetch_add(1, Ordering::Relaxed);
-        let (ids, files) = (Arc::clone(&caller.ids), Files::of(&feeds.config));
-        let stream = Self { feeds: Arc::clone(feeds), kind, ids, files, visibility: None };
+        let (group, whom) = match (caller.is_super(), caller.is_known()) {
+            (true, _) => (&feeds.groups[0], "the super user"),
+            (false, true) => (&feeds.groups[1], "known users"),
+            (false, false) => (&feeds.groups[2], "callers without known credentials"),
+        };
+        let others = group.open[kind as usize].fetch_add(1, Ordering::Relaxed);
+        let stream = Self {
+            feeds: Arc::clone(feeds),
+            group: Arc::clone(group),
+            kind,
+            root: root.trim_end_matches('/').to_owned(),
+            ids: Arc::clone(&caller.ids),
+            files: Files::of(&feeds.config),
+            memory: Reservation::of(&group.records),
+            needed: 0,
+            visibility: None,
+        };
         if others >= STREAMS_MAX {
-            return Err(Denial::new(503, format!("this server already sends {STREAMS_MAX} such streams")));
+            return Err(Denial::new(503, format!("this server already sends {STREAMS_MAX} such streams to {whom}")));
         }
         Ok(stream)
     }
@@ -145,11 +188,47 @@ impl Stream {
         End::Unavailable(format!("the transactions after {after} are no longer in this server's log{hint}"))
     }
 
+    /// Reads the next transactions. It returns none, after a pause, while other streams hold the memory for them.
     fn read(&mut self, tail: &mut LogTail, status: &Status, after: Zxid) -> Result<Vec<Record>, End> {
-        tail.read(status, &mut self.files).map_err(|error| match error {
-            TailError::Unavailable => self.unavailable(tail.after().max(after)),
-            TailError::Io(why) => End::Interrupted(why),
-        })
+        if self.memory.resize(self.needed) {
+            let (group, mut next) = (Arc::clone(&self.group), tail.clone());
+            let _reading = lock(&group.reading);
+            let records = next.read(status, &mut self.files).map_err(|error| match error {
+                TailError::Unavailable => self.unavailable(next.after().max(after)),
+                TailError::Io(why) => End::Interrupted(why),
+            })?;
+            self.needed = FORMATTING_FACTOR * records.iter().map(|record| record.payload.len()).max().unwrap_or(0);
+            if self.memory.resize(self.needed) {
+                (*tail, self.needed) = (next, 0);
+                return Ok(records);
+            }
+        }
+        self.memory.resize(0);
+        thread::sleep(POLL_INTERVAL);
+        Ok(Vec::new())
+    }
+
+    /// Reads the log up to the last committed transaction, for the ACLs that also protect earlier changes.
+    fn look_ahead(
+        &mut self,
+        ahead: &mut LogTail,
+        status: &Status,
+        keep_alive: &mut dyn FnMut() -> Result<(), End>,
+    ) -> Result<(), End> {
+        let mut last_sign = Instant::now();
+        while ahead.after() < status.committed {
+            let records = self.read(ahead, status, ahead.after())?;
+            if let Some(visibility) = &mut self.visibility {
+                records.iter().try_for_each(|record| visibility.foresee(record))?;
+            }
+            if last_sign.elapsed() >= STATUS_INTERVAL {
+                drop(records);
+                self.memory.resize(0);
+                keep_alive()?;
+                last_sign = Instant::now();
+            }
+        }
+        Ok(())
     }
 
     /// Sends the transactions after `after` until the stream ends.
@@ -162,6 +241,7 @@ impl Stream {
             let (start, visibility) = Visibility::load(self, after, &mut || output.status(&status, after))?;
             (tail, self.visibility) = (LogTail::new(start), Some(visibility));
         }
+        let mut ahead = (self.kind == Kind::Changes && !reads_everything).then(|| LogTail::new(after));
         let mut handled = tail.after();
         loop {
             let (status, reads_everything) = self.status()?;
@@ -169,6 +249,9 @@ impl Stream {
                 return Err(End::Interrupted("the ACL of / has changed".to_owned()));
             }
             output.status(&status, tail.after().max(after))?;
+            if let Some(ahead) = &mut ahead {
+                self.look_ahead(ahead, &status, &mut || output.status(&status, tail.after().max(after)))?;
+            }
             let began = Instant::now();
             while tail.after() < status.committed && began.elapsed() < STATUS_INTERVAL {
                 let mut records = self.read(&mut tail, &status, after)?;
@@ -186,16 +269,20 @@ impl Stream {
                 });
                 handled = tail.after();
                 output.records(self, &records)?;
+                self.visibility.as_mut().map_or(Ok(()), Visibility::check_memory)?;
             }
+            self.memory.resize(0);
             if tail.after() >= status.committed {
+                self.visibility.iter_mut().for_each(Visibility::caught_up);
                 thread::sleep(POLL_INTERVAL);
             }
         }
     }
 }
 
-fn send(sink: &Sink, bytes: Vec<u8>) -> Result<(), End> {
-    if bytes.is_empty() { Ok(()) } else { sink.send(bytes).map_err(|_| End::Closed) }
+/// Sends copies of small parts, so that the connection's queue does not keep a large buffer alive.
+fn send(sink: &Sink, bytes: &[u8]) -> Result<(), End> {
+    bytes.chunks(CHUNK_BYTES).try_for_each(|chunk| sink.send(chunk.to_vec())).map_err(|_| End::Closed)
 }
 
 fn streamed(content_type: &str, produce: impl FnOnce(&Sink) + Send + 'static) -> Response {
@@ -220,7 +307,7 @@ impl Frames<'_> {
     fn send(&self, frames: impl IntoIterator<Item = Frame>) -> Result<(), End> {
         let mut bytes = Vec::new();
         frames.into_iter().for_each(|frame| frame.encode(&mut bytes));
-        send(self.0, bytes)
+        send(self.0, &bytes)
     }
 }
 
@@ -242,7 +329,7 @@ impl Output for Frames<'_> {
 /// Handles the command `transactions`. Without the parameter `after`, it sends one status.
 pub(super) fn transactions(feeds: &Arc<Feeds>, request: &Request, caller: &Caller) -> Result<Response, Denial> {
     let after = start(request)?;
-    let mut stream = Stream::open(feeds, Kind::Transactions, caller)?;
+    let mut stream = Stream::open(feeds, Kind::Transactions, "/", caller)?;
     let (status, _) = stream.status()?;
     Ok(streamed("application/vnd.quorate.transactions.1", move |sink| {
         let mut frames = Frames(sink);

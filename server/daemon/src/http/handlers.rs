@@ -19,7 +19,7 @@ use crate::metrics::{Labelled, LabelledSummary, MetricValue};
 use crate::status::four_letter::{environment_values, operation, peer_state};
 use crate::status::listing::Vitals;
 use crate::status::peer::{PeerStatusProvider, dir_sizes};
-use crate::status::{Connection, Gauges, Overview, Sessions, Sizes, StatusProvider as _, gauge_values};
+use crate::status::{Connection, Gauges, Overview, Sizes, StatusProvider as _, gauge_values};
 
 /// The reason why a command has no immediate, successful result.
 pub(super) enum CommandError {
@@ -168,7 +168,7 @@ pub(super) fn connections(c: &mut Context<'_>) -> CommandResult {
 
 fn connection_lists(all: &[Connection], details: bool) -> Fields {
     let none: [Json; 0] = [];
-    let all = all.iter().map(|one| connection(one, details));
+    let all = all.iter().map(|one| Json::Object(connection(one, details)).printed());
     fields([("connections", list(all)), ("secure_connections", list(none))])
 }
 
@@ -198,32 +198,6 @@ fn connection(c: &Connection, details: bool) -> Fields {
         None => {}
     }
     all
-}
-
-pub(super) fn dump(c: &mut Context<'_>) -> CommandResult {
-    let (sessions, ephemerals) = c.query_client.query_if_serving(|s| (s.sessions(), s.ephemerals()))?;
-    // Learners do not know when a session expires.
-    let buckets = if let Sessions::Owned(buckets) = sessions { buckets } else { Vec::new() };
-    let expiry = buckets.into_iter().map(|b| (b.at_ms.to_string(), list(b.entries.into_iter().map(|s| s.0))));
-    Ok(fields([
-        ("expiry_time_to_session_ids", Json::Object(expiry.collect())),
-        ("session_id_to_ephemeral_paths", Json::Object(by_session(ephemerals))),
-    ]))
-}
-
-fn by_session(lists: Vec<(SessionId, Vec<String>)>) -> Fields {
-    lists.into_iter().map(|(session, paths)| (session.0.to_string(), list(paths))).collect()
-}
-
-pub(super) fn watches(c: &mut Context<'_>) -> CommandResult {
-    let all = c.query_client.query_if_serving(|s| s.watches_by_session())?;
-    Ok(fields([("session_id_to_watched_paths", Json::Object(by_session(all)))]))
-}
-
-pub(super) fn watches_by_path(c: &mut Context<'_>) -> CommandResult {
-    let all = c.query_client.query_if_serving(|s| s.watches_by_path())?;
-    let all = all.into_iter().map(|(path, sessions)| (path, list(sessions.into_iter().map(|s| s.0))));
-    Ok(fields([("path_to_session_ids", Json::Object(all.collect()))]))
 }
 
 pub(super) fn watch_summary(c: &mut Context<'_>) -> CommandResult {

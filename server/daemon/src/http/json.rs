@@ -12,6 +12,8 @@ pub(super) enum Json {
     Text(String),
     List(Vec<Self>),
     Object(Fields),
+    /// A value that is already printed, which takes much less memory than its tree.
+    Printed(Box<str>),
 }
 
 /// The members of a JSON object, in output order.
@@ -61,6 +63,13 @@ pub(super) fn list<T: Into<Json>>(items: impl IntoIterator<Item = T>) -> Json {
 }
 
 impl Json {
+    /// Prints a value that belongs to a member of the outermost object.
+    pub(super) fn printed(&self) -> Self {
+        let mut text = String::new();
+        self.print(&mut text, 1);
+        Self::Printed(text.into())
+    }
+
     pub(super) fn print(&self, out: &mut String, depth: usize) {
         let _ = match self {
             Self::Null => write!(out, "null"),
@@ -71,6 +80,7 @@ impl Json {
                 quoted(out, text);
                 Ok(())
             }
+            Self::Printed(text) => write!(out, "{text}"),
             Self::List(items) if items.is_empty() => write!(out, "[ ]"),
             Self::Object(members) if members.is_empty() => write!(out, "{{ }}"),
             Self::List(items) => {

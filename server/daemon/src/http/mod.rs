@@ -10,6 +10,7 @@ mod commands;
 mod feed;
 mod handlers;
 mod json;
+mod listings;
 mod logins;
 mod origin;
 mod pool;
@@ -24,8 +25,7 @@ mod stream;
 mod transport;
 
 use std::fmt;
-use std::io::{self, ErrorKind};
-use std::net::{Ipv6Addr, SocketAddr, TcpListener};
+use std::io;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
@@ -100,6 +100,11 @@ pub trait ConnectionHandler: Send {
     fn takes(&self, path: &str) -> bool;
     /// Takes over the connection, with the bytes that were already read from it. This method must not block.
     fn take(&self, stream: Stream, read: Vec<u8>);
+    /// Returns the pages that the admin server itself serves for this handler. Only the console has any.
+    #[doc(hidden)]
+    fn console(&self) -> Option<Box<dyn ConsoleHandler>> {
+        None
+    }
 }
 
 /// The HTTP ports of a server, after they are bound and before they are served.
@@ -126,9 +131,9 @@ pub fn open(config: &ServerConfig) -> io::Result<(Listeners, Receiver<Query>)> {
     let mut listeners = Vec::new();
     for (site, port, tls, key, how_to_disable) in sites {
         let Some(HttpPort { bind, named }) = port else { continue };
-        match listen(bind) {
-            Ok(listener) => {
-                let port = listener.local_addr()?.port();
+        match bind.listen() {
+            Ok(sockets) => {
+                let port = sockets[0].local_addr()?.port();
                 let address = Bind { host: bind.host.clone(), port };
                 match site {
                     Site::Admin => info!(target: LOG_TARGET,
@@ -138,7 +143,7 @@ pub fn open(config: &ServerConfig) -> io::Result<(Listeners, Receiver<Query>)> {
                     ),
                     Site::Metrics => info!(target: LOG_TARGET, "serving Prometheus metrics at {address}/metrics"),
                 }
-                listeners.push(Listener { site, tls: tls.clone(), listener });
+                listeners.extend(sockets.into_iter().map(|listener| Listener { site, tls: tls.clone(), listener }));
             }
             Err(e) => {
                 let what = format!("{key}: cannot listen on {bind}: {e}; choose a free port, or {how_to_disable}");
@@ -154,19 +159,6 @@ pub fn open(config: &ServerConfig) -> io::Result<(Listeners, Receiver<Query>)> {
         Listeners { listeners, queries, running: RunningQuery::default(), handler: None, console: None, ports: None },
         receiver,
     ))
-}
-
-fn listen(bind: &Bind) -> io::Result<TcpListener> {
-    let listener = match &bind.host {
-        Some(host) => TcpListener::bind((&**host, bind.port)),
-        // Listen on both IPv6 and IPv4, or on IPv4 alone if the machine has no IPv6.
-        None => TcpListener::bind((Ipv6Addr::UNSPECIFIED, bind.port)).or_else(|e| match e.kind() {
-            ErrorKind::AddrInUse | ErrorKind::PermissionDenied => Err(e),
-            _ => TcpListener::bind(SocketAddr::from(([0, 0, 0, 0], bind.port))),
-        }),
-    }?;
-    listener.set_nonblocking(true)?;
-    Ok(listener)
 }
 
 /// A handle to the running HTTP server. Dropping it stops the server's thread and releases the ports.
@@ -200,12 +192,12 @@ impl Listeners {
     /// Adds a handler that takes over some connections of the admin port.
     #[must_use]
     pub fn beside(self, handler: Box<dyn ConnectionHandler>) -> Self {
-        Self { handler: Some(handler), ..self }
+        Self { console: handler.console().or(self.console), handler: Some(handler), ..self }
     }
 
     /// Adds the console, if there is one, and the ports that `/commands/ready` checks.
     pub fn with(self, console: Option<Box<dyn ConsoleHandler>>, ports: Arc<BoundPorts>) -> Self {
-        Self { console, ports: Some(ports), ..self }
+        Self { console: console.or(self.console), ports: Some(ports), ..self }
     }
 
     /// Starts serving HTTP requests about the server that `remote` controls. Returns `None` if no port is bound.

@@ -13,9 +13,6 @@ use super::lock;
 
 /// The maximum number of connections to all HTTP ports of a server, including the console's.
 pub const CONNECTIONS_MAX: usize = 96;
-/// The maximum number of response bytes that clients have not read yet. Beyond it, the connection with the largest
-/// backlog is closed.
-const UNSENT_MAX: usize = 64 << 20;
 /// A connection is not evicted until it has been idle for this long, so that a request that has already arrived is
 /// read.
 const EVICTION_GRACE: Duration = Duration::from_millis(20);
@@ -113,13 +110,13 @@ impl Slot {
         self.update(|entry| entry.unsent = entry.unsent.saturating_sub(bytes));
     }
 
-    /// Records a response that is buffered in memory, and closes other connections if the buffered total exceeds the
-    /// limit.
-    pub(super) fn queued(&self, bytes: usize) {
+    /// Records a response that is buffered in memory. While clients have not read more than `limit` bytes in total, the
+    /// other connection with the largest backlog is closed.
+    pub(super) fn queued(&self, bytes: usize, limit: usize) {
         self.update(|entry| entry.unsent += bytes);
         loop {
             let mut entries = lock(&self.pool.0);
-            if entries.values().map(|entry| entry.unsent).sum::<usize>() <= UNSENT_MAX {
+            if entries.values().map(|entry| entry.unsent).sum::<usize>() <= limit {
                 return;
             }
             let others = entries.iter().filter(|(id, entry)| **id != self.id && entry.unsent > 0);

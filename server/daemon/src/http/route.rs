@@ -13,7 +13,7 @@ use super::feed::Feeds;
 use super::query::QueryClient;
 use super::request::{CommandResponse, Content, Request, Response, TEXT};
 use super::snapshot::{PendingSnapshot, Progress, SnapshotFile, SnapshotRateLimit};
-use super::{BoundPorts, CONNECTIONS_MAX, lock};
+use super::{BoundPorts, CONNECTIONS_MAX, listings, lock};
 
 /// The path below which the console's pages are.
 const CONSOLE: &str = "/console";
@@ -156,7 +156,8 @@ impl Router {
                 let exchange = Exchange { request, caller: caller.clone(), upload, access: &self.access };
                 (console.command(command.name, exchange), false)
             }
-            (None, None) => match self.run(command, &request) {
+            (None, None) => match self.run(command, &request, &caller) {
+                Reply::Streamed(response) => (response, false),
                 Reply::Now(answer) => (answer.into(), false),
                 Reply::Failed(answer) => (answer.into(), true),
                 Reply::Later(mut snapshot) => (self.await_snapshot(&mut snapshot), false),
@@ -168,7 +169,12 @@ impl Router {
         response
     }
 
-    fn run(&self, command: &Command, request: &Request) -> Reply {
+    fn run(&self, command: &Command, request: &Request, caller: &Caller) -> Reply {
+        if let Some(subject) = command.subject {
+            let listing = listings::open(command.name, subject, caller, &mut lock(&self.listings).query_client);
+            let response = listing.and_then(|listing| listings::respond(command.name, listing));
+            return response.map_or_else(|error| commands::failure(command, error), Reply::Streamed);
+        }
         let own = Mutex::new(Lane::new(&self.probes));
         let shared = if command.is_listing { &self.listings } else { &self.commands };
         let mut lane = lock(if command.need == Requirement::Probe { &own } else { shared });

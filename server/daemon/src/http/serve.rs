@@ -27,18 +27,22 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 
 use super::access::Caller;
-use super::body::{Chunks, Download, Sink, Upload};
+use super::body::{CHUNK_BYTES, Chunks, Download, Sink, Upload};
 use super::commands::error_response;
 use super::pool::{CONNECTIONS_MAX, Phase, Pool, Slot};
 use super::request::{CommandResponse, Content, Request, Response, TEXT};
 use super::route::{Router, Site};
 use super::transport::Transport;
 use super::{ConnectionHandler, lock};
+use crate::memory;
 
 /// The maximum size of a request line and its headers, in bytes. It allows for the large cookies that proxies pass on.
 const HEAD_MAX: usize = 32 << 10;
 /// The maximum number of headers in a request.
 const HEADERS_MAX: usize = 100;
+/// The responses that clients have not read yet may take this many bytes, and at most 1/N of the memory limit.
+const UNSENT_MAX: usize = 64 << 20;
+const UNSENT_DIVISOR: u64 = 32;
 /// How long input is discarded after the last response. Closing with unread input would reset the connection and lose that response.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 /// The pause after `accept` has failed, usually for lack of file descriptors.
@@ -147,7 +151,7 @@ impl Server {
                 lock(handler).take(stream, read);
                 return Ok(());
             }
-            let caller = Caller::new(remote, local, transport.is_tls(), transport.subject(), &self.router.config);
+            let caller = Caller::new(remote, local, transport.certificates(), &self.router.config);
             let service = service_fn(|request| {
                 Arc::clone(&self).respond(site, lacks_tls, request, caller.clone(), Arc::clone(&slot))
             });
@@ -171,6 +175,7 @@ impl Server {
             .timer(TokioTimer::new())
             .header_read_timeout(self.router.config.http.idle)
             .max_header_size(HEAD_MAX)
+            .max_buf_size(CHUNK_BYTES)
             .max_headers(HEADERS_MAX)
             .half_close(true)
             .title_case_headers(true)
@@ -214,7 +219,7 @@ impl Server {
         let (status, headers, length, chunks) = receiver.await.map_err(io::Error::other)?;
         slot.enter(if length.is_some() { Phase::Writing } else { Phase::Streaming });
         if let Chunks::Whole(Some(bytes)) = &chunks {
-            slot.queued(bytes.len());
+            slot.queued(bytes.len(), UNSENT_MAX.min(memory::share(&self.router.config, UNSENT_DIVISOR)));
         }
         let mut response = hyper::Response::new(Download { chunks, slot });
         *response.status_mut() = StatusCode::from_u16(status).unwrap_or(StatusCode::BAD_GATEWAY);

@@ -11,6 +11,7 @@ use quorate_core::config::Compression;
 use quorate_core::ids::Zxid;
 use tracing::{info, warn};
 
+use super::body::CHUNK_BYTES;
 use super::commands::{Context, error_response, json};
 use super::handlers::CommandError;
 use super::json::Json;
@@ -22,8 +23,6 @@ use crate::metrics::Counter;
 /// The target of this module's log lines. `RUST_LOG` filters match it, so it must not change.
 const LOG_TARGET: &str = "quorate_server::http::snapshot";
 
-/// The number of bytes of a snapshot file that are read and sent at a time.
-const CHUNK_SIZE: usize = 256 << 10;
 /// The shortest and longest interval between two checks of whether the snapshot is finished.
 const POLL_INTERVAL_RANGE: [Duration; 2] = [Duration::from_millis(10), Duration::from_millis(500)];
 
@@ -60,7 +59,7 @@ pub(super) struct SnapshotFile {
 impl SnapshotFile {
     /// Reads the next chunk into `out`. Returns `false` at the end of the file.
     pub(super) fn next(&mut self, out: &mut Vec<u8>) -> io::Result<bool> {
-        let chunk_len = usize::try_from(self.left).unwrap_or(CHUNK_SIZE).min(CHUNK_SIZE);
+        let chunk_len = usize::try_from(self.left).unwrap_or(CHUNK_BYTES).min(CHUNK_BYTES);
         out.resize(chunk_len, 0);
         self.file.read_exact(out)?;
         self.left -= chunk_len as u64;

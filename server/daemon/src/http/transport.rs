@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_config::tls::HttpTls;
 use quorate_net::Credentials as _;
-use quorate_tls::Certificate;
+use rustls::pki_types::CertificateDer;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::time::{Sleep, sleep};
@@ -64,10 +64,10 @@ impl Transport {
         matches!(self.socket, Socket::Tls(_))
     }
 
-    /// The subject of the certificate that the handshake has verified.
-    pub(super) fn subject(&self) -> Option<String> {
+    /// The chain that the handshake has verified, which may be empty; `None` without TLS.
+    pub(super) fn certificates(&self) -> Option<&[CertificateDer<'static>]> {
         let Socket::Tls(stream) = &self.socket else { return None };
-        Some(Certificate::read(stream.get_ref().1.peer_certificates()?.first()?).ok()?.subject)
+        Some(stream.get_ref().1.peer_certificates().unwrap_or_default())
     }
 
     /// Returns the first line without consuming it; `None` if `apply_write_timeout` bytes contain no line end.

@@ -15,6 +15,7 @@ use quorate_support::time_text::Utc;
 use quorate_support::version;
 
 use crate::metrics::{Labelled, LabelledSummary};
+use crate::status::rows::{Listing, Rows, Subject};
 use crate::status::{Connection, ExpiryBucket, Overview, Sessions, StatusProvider, gauge_values};
 
 /// ZooKeeper's response when the server is not serving clients, for example because it has no leader.
@@ -63,6 +64,9 @@ pub fn response(word: [u8; 4], config: &ServerConfig, source: &dyn StatusProvide
     if !overview.serving {
         return if word == *b"hash" { NOT_SERVING.trim_end().to_owned() } else { NOT_SERVING.to_owned() };
     }
+    if let Some(listing) = listing(word, source, |subject| rows(subject, source)) {
+        return listing.to_text();
+    }
     let mut out = String::new();
     match &word {
         b"srvr" => statistics(&mut out, config, &overview, None),
@@ -83,25 +87,10 @@ pub fn response(word: [u8; 4], config: &ServerConfig, source: &dyn StatusProvide
             let sizes = source.dir_sizes();
             let _ = writeln!(out, "datadir_size: {}\nlogdir_size: {}", sizes.data, sizes.log);
         }
-        b"dump" => dump(&mut out, source),
         b"wchs" => {
             let t = source.watch_totals();
             let _ =
                 writeln!(out, "{} connections watching {} paths\nTotal watches:{}", t.connections, t.paths, t.watches);
-        }
-        b"wchc" => {
-            for (session, paths) in source.watches_by_session() {
-                let _ = writeln!(out, "{session}");
-                paths.iter().for_each(|path| line(&mut out, format_args!("\t{}", escaped(path))));
-            }
-            out.push('\n');
-        }
-        b"wchp" => {
-            for (path, sessions) in source.watches_by_path() {
-                let _ = writeln!(out, "{}", escaped(&path));
-                sessions.iter().for_each(|session| line(&mut out, format_args!("\t{session}")));
-            }
-            out.push('\n');
         }
         b"mntr" => monitor(&mut out, config, &overview, source),
         b"hash" => {
@@ -112,6 +101,30 @@ pub fn response(word: [u8; 4], config: &ServerConfig, source: &dyn StatusProvide
         _ => {}
     }
     out
+}
+
+/// Returns the response to a word that lists paths, or `None` for any other word.
+pub(crate) fn listing(
+    word: [u8; 4],
+    source: &dyn StatusProvider,
+    rows: impl FnOnce(Subject) -> Rows,
+) -> Option<Listing> {
+    Some(match &word {
+        b"dump" => dump(source, rows(Subject::Ephemerals)),
+        b"wchc" => Listing::lines(String::new(), rows(Subject::WatchesBySession), "\n".to_owned()),
+        b"wchp" => Listing::lines(String::new(), rows(Subject::WatchesByPath), "\n".to_owned()),
+        _ => return None,
+    })
+}
+
+fn rows(subject: Subject, source: &dyn StatusProvider) -> Rows {
+    let lists = match subject {
+        Subject::WatchesByPath => return Rows::new(subject, source.watches_by_path()),
+        Subject::WatchesBySession => source.watches_by_session(),
+        Subject::Ephemerals => source.ephemerals(),
+    };
+    let of_session = |(session, paths): (_, Vec<_>)| paths.into_iter().map(move |path| (path, vec![session]));
+    Rows::new(subject, lists.into_iter().flat_map(of_session))
 }
 
 const fn leadership_request_response(is_possible: bool) -> &'static str {
@@ -277,7 +290,9 @@ pub fn environment_values(config: &ServerConfig) -> Vec<(&'static str, String)> 
     ]
 }
 
-fn dump(out: &mut String, source: &dyn StatusProvider) {
+fn dump(source: &dyn StatusProvider, ephemerals: Rows) -> Listing {
+    let (mut head, mut tail) = (String::new(), String::from("Connections dump:\n"));
+    let out = &mut head;
     out.push_str("SessionTracker dump:\n");
     let expiring = |out: &mut String, of: &str, buckets: &[ExpiryBucket<SessionId>]| {
         out.push_str(of);
@@ -296,16 +311,11 @@ fn dump(out: &mut String, source: &dyn StatusProvider) {
             }
         }
     }
-    let ephemerals = source.ephemerals();
-    let _ = writeln!(out, "ephemeral nodes dump:\nSessions with Ephemerals ({}):", ephemerals.len());
-    for (session, paths) in ephemerals {
-        let _ = writeln!(out, "{session}:");
-        paths.iter().for_each(|path| line(out, format_args!("\t{}", escaped(path))));
-    }
-    out.push_str("Connections dump:\n");
-    write_expiry_sets(out, "Connections", &source.connection_expiry(), |out, (remote, session)| {
+    let _ = writeln!(out, "ephemeral nodes dump:\nSessions with Ephemerals ({}):", ephemerals.groups());
+    write_expiry_sets(&mut tail, "Connections", &source.connection_expiry(), |out, (remote, session)| {
         line(out, format_args!("\tip: /{remote} sessionId: {session}"));
     });
+    Listing::lines(head, ephemerals, tail)
 }
 
 fn write_expiry_sets<T>(out: &mut String, what: &str, buckets: &[ExpiryBucket<T>], print: impl Fn(&mut String, &T)) {

@@ -1,6 +1,6 @@
 //! Keeps long listings, such as that of all watches, from delaying health checks and other servers.
 
-use std::collections::BTreeMap;
+use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -8,15 +8,15 @@ use quorate_config::ListenAddress;
 use quorate_core::event::Role;
 use quorate_core::peer::Peer;
 
+use crate::status::open_listings::{Key, ListingReader, OpenListings};
 use crate::status::peer::PeerStatusProvider;
+use crate::status::rows::{Listing, Rows};
 use crate::status::{StatusProvider as _, four_letter, keeper_words};
 
 /// A query that runs for longer than this counts as a hung thread.
 const BUSY_MAX: Duration = Duration::from_secs(30);
 /// The pause after a listing is this many times its duration, which leaves 90% of the server thread's time to clients.
 pub(crate) const PAUSE_FACTOR: u32 = 9;
-/// A four-letter response of at least this many bytes is reused during its pause.
-const REUSED_FROM: usize = 1 << 20;
 
 /// Everything that the health probes report.
 #[derive(Clone, Debug)]
@@ -76,39 +76,36 @@ impl RunningQuery {
     }
 }
 
-/// Answers four-letter words. The server's thread cannot make their callers pause, so it repeats a long listing instead.
+/// Answers four-letter words.
 #[derive(Debug, Default)]
 pub struct WordResponder {
     /// Is set while a listing is built.
     pub running: RunningQuery,
-    /// The latest long response to each word, and the time until which it is reused.
-    recent: BTreeMap<[u8; 4], (Instant, String)>,
+    pub(crate) listings: OpenListings,
 }
 
 impl WordResponder {
-    /// Returns the response to a word.
-    pub fn response(&mut self, word: [u8; 4], source: &PeerStatusProvider<'_>) -> String {
-        if let Some(text) = keeper_words::response(word, source) {
-            return text;
-        }
-        let build = || four_letter::response(word, source.config, source);
-        if !matches!(&word, b"cons" | b"dump" | b"stat" | b"wchc" | b"wchp" | b"wchs") || !source.peer.serving() {
-            return build();
-        }
-        self.expire();
-        if let Some((_, text)) = self.recent.get(&word) {
-            return text.clone();
-        }
-        let began = Instant::now();
-        let text = self.running.during(source, build);
-        if text.len() >= REUSED_FROM {
-            self.recent.insert(word, (Instant::now() + began.elapsed() * PAUSE_FACTOR, text.clone()));
-        }
-        text
+    /// Returns the whole response to a word.
+    pub fn response(&self, word: [u8; 4], source: &PeerStatusProvider<'_>) -> String {
+        let listed = self.listing(word, source).and_then(|reader| io::read_to_string(reader).ok());
+        let text = listed.or_else(|| keeper_words::response(word, source));
+        text.unwrap_or_else(|| four_letter::response(word, source.config, source))
     }
 
-    /// Frees the responses that are too old to be reused.
-    pub fn expire(&mut self) {
-        self.recent.retain(|_, (until, _)| *until > Instant::now());
+    /// Returns the response to a word whose cost depends on the number of clients, watches or znodes.
+    pub(crate) fn listing(&self, word: [u8; 4], source: &PeerStatusProvider<'_>) -> Option<ListingReader> {
+        let is_listing = matches!(&word, b"cons" | b"dump" | b"mntr" | b"stat" | b"wchc" | b"wchp" | b"wchs");
+        let build = || {
+            // Words carry no credentials. An operator who enables one shows its paths to every client.
+            let listing = four_letter::listing(word, source, |subject| Rows::of(subject, source.peer, |_| true));
+            listing.unwrap_or_else(|| Listing::text(four_letter::response(word, source.config, source)))
+        };
+        let open = || source.open_listing(Key::Word(word), || self.running.during(source, build));
+        (is_listing && source.peer.serving()).then(open)
+    }
+
+    /// Frees the listings that have been sent and are too old to be reused.
+    pub fn expire(&self) {
+        self.listings.expire();
     }
 }

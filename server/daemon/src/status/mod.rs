@@ -4,7 +4,9 @@
 pub mod four_letter;
 mod keeper_words;
 pub mod listing;
+pub(crate) mod open_listings;
 pub mod peer;
+pub(crate) mod rows;
 
 use std::net::SocketAddr;
 

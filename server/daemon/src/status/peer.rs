@@ -1,10 +1,10 @@
 //! Reads the data for the four-letter words, admin commands and metrics from a running `Peer`.
 
-use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::fs;
 use std::net::SocketAddr;
 use std::path::Path;
+use std::sync::{Mutex, PoisonError};
 
 use quorate_config::data_dir::VERSION_DIR;
 use quorate_config::{ListenAddress, ServerConfig};
@@ -18,15 +18,21 @@ use quorate_core::tree::DataTree;
 use quorate_core::tree::quota::QuotaValues;
 use quorate_support::{logging, process};
 
+use crate::memory;
 use crate::metrics::{
     Advanced, Basic, Counter, Extra, Labelled, LabelledSummary, MetricValue, Metrics, Recent, Windows,
     failover_metrics, operation_counters, overload_metrics,
 };
 use crate::status::history::History;
+use crate::status::open_listings::{Key, ListingReader, OpenListings};
+use crate::status::rows::Listing;
 use crate::status::{
     Connection, ConnectionSession, DirSizes, ExpiryBucket, Gauges, Latency, LeaderGauges, Overview, Sessions, Sizes,
     StatusProvider, TLS_HANDSHAKE_GAUGE, UNIFIED_PORT_GAUGES, WatchTotals,
 };
+
+/// The listings that are being sent may take 1/N of the memory limit, plus one listing.
+const LISTINGS_DIVISOR: u64 = 8;
 
 /// A read-only view of a running server, which four-letter words and queries from other threads use.
 pub struct PeerStatusProvider<'a> {
@@ -52,7 +58,8 @@ pub struct PeerStatusProvider<'a> {
     /// The server's recent role changes and notable events.
     pub past: &'a History,
     /// The recent values of the summaries. Reading the gauges takes a sample.
-    pub(crate) windows: &'a RefCell<Windows>,
+    pub(crate) windows: &'a Mutex<Windows>,
+    pub(crate) listings: &'a OpenListings,
 }
 
 impl PeerStatusProvider<'_> {
@@ -65,6 +72,10 @@ impl PeerStatusProvider<'_> {
     #[must_use]
     pub fn view(&self) -> View {
         self.peer.view(self.now)
+    }
+    /// Returns a reader of a recent listing with this key, or else of a new one.
+    pub(crate) fn open_listing(&self, key: Key, build: impl FnOnce() -> Listing) -> ListingReader {
+        self.listings.open(key, memory::share(self.config, LISTINGS_DIVISOR), build)
     }
     fn to_wall_ms(&self, mono_ms: Millis) -> Millis {
         self.now.wall_ms - (self.now.mono_ms - mono_ms)
@@ -125,7 +136,8 @@ impl PeerStatusProvider<'_> {
         let labelled =
             gauges.usage.iter().flat_map(|of| of.values.iter().map(|(key, spread)| (of.name, &**key, spread)));
         let of_core = basic.chain(advanced).chain(labelled);
-        let recent = self.metrics.sample(&mut self.windows.borrow_mut(), self.now.mono_ms, of_core);
+        let mut windows = self.windows.lock().unwrap_or_else(PoisonError::into_inner);
+        let recent = self.metrics.sample(&mut windows, self.now.mono_ms, of_core);
         gauges.usage.iter_mut().for_each(|of| of.recent = recent.clone());
         Gauges { recent, ..gauges }
     }
@@ -232,6 +244,7 @@ impl StatusProvider for PeerStatusProvider<'_> {
     fn gauges(&self) -> Gauges {
         let (peer, view) = (self.peer, self.view());
         let (stats, broadcast) = (peer.front().stats(), peer.broadcast());
+        let ensemble_auth = peer.front().ensemble_auth();
         let serves_observers = peer.config().observer_port.is_some();
         let mut gauges = Gauges {
             ephemerals: peer.tree().ephemeral_count() as u64,
@@ -246,6 +259,9 @@ impl StatusProvider for PeerStatusProvider<'_> {
                 (Counter::CommitCount, broadcast.commits),
                 (Counter::ConnectionRejected, stats.rejected),
                 (Counter::ConnectionRequestCount, stats.handshakes),
+                (Counter::EnsembleAuthFail, ensemble_auth.failed),
+                (Counter::EnsembleAuthSkip, ensemble_auth.skipped),
+                (Counter::EnsembleAuthSuccess, ensemble_auth.succeeded),
                 (Counter::LearnerCommitReceivedCount, broadcast.commits_received),
                 (Counter::LearnerProposalReceivedCount, broadcast.proposals_received),
                 (Counter::ProposalCount, broadcast.proposals),

@@ -1,13 +1,17 @@
 //! `quorate changes`.
 
 use std::fs;
+use std::io::Write as _;
+use std::net::TcpStream;
 
 use quorate_core::wire::client::Request;
+use quorate_core::wire::records::{Acl, perm};
 use rustix::process::Signal;
 use serde_json::Value;
 
 use super::{assert_fails, command, create_hidden, delete, foreign_acl, json_lines, set, spawn, standalone};
 use crate::http::process::{Client, Server};
+use crate::http::protocol::read_until;
 use crate::support::{TempDir, wait_until};
 
 fn changes(server: &Server, arguments: &[&str]) -> Vec<Value> {
@@ -64,6 +68,69 @@ fn changes_are_filtered_by_the_acl_then_and_now() {
 
     let closed = standalone(&dir, 2, "admin.snapshot.enabled=false\n");
     assert_fails(command([&closed], &["changes"]), 1, "admin.snapshot.enabled=false");
+}
+
+#[test]
+fn changes_reveal_only_what_listing_would() {
+    let dir = TempDir::new("changes-listing");
+    let server = standalone(&dir, 1, "");
+    let mut client = Client::connect(server.client);
+    client.call(&Request::Auth { scheme: Some("digest".into()), auth: Some(super::SUPER.as_bytes()) });
+    let set_acl = |client: &mut Client, path: &str, acl| {
+        client.call(&Request::SetAcl { path: Some(path.into()), acl: Some(acl), version: -1 });
+    };
+    create_hidden(&mut client, "/closed");
+    for path in ["/closed/a", "/closed/a/b", "/later", "/later/a", "/gone", "/gone/a", "/reopened", "/open"] {
+        client.create(path, b"", 0);
+    }
+    ["/later", "/gone", "/reopened"].into_iter().for_each(|path| set_acl(&mut client, path, foreign_acl()));
+    set(&mut client, "/reopened", b"while closed");
+    set_acl(&mut client, "/reopened", vec![Acl::world(perm::ALL)]);
+    ["/gone/a", "/gone", "/open"].into_iter().for_each(|path| delete(&mut client, path));
+    client.create("/gone", b"", 0);
+    let seen = |path: &str| summaries(&changes(&server, &["--after", "0", "--path", path, "--login", "some:one"]));
+    assert_eq!(seen("/"), ["create /reopened", "create /open", "setACL /reopened", "delete /open", "create /gone"]);
+    assert!(seen("/closed").is_empty());
+    // A client that knows this path can read it, and list its children.
+    assert_eq!(seen("/closed/a"), ["create /closed/a", "create /closed/a/b"]);
+    set_acl(&mut client, "/", foreign_acl());
+    assert!(seen("/").is_empty());
+}
+
+#[test]
+fn anonymous_streams_leave_places_for_known_users() {
+    let dir = TempDir::new("changes-places");
+    let server = standalone(&dir, 1, "");
+    let open = |headers: &str| {
+        let mut stream = TcpStream::connect(server.admin()).unwrap();
+        write!(stream, "GET /commands/changes?after=0 HTTP/1.1\r\nHost: localhost\r\n{headers}\r\n").unwrap();
+        (read_until(&mut stream, "\r\n\r\n").starts_with("HTTP/1.1 200 "), stream)
+    };
+    let mut held = Vec::new();
+    wait_until("a refusal", || {
+        held.push(open("Authorization: digest unknown:user\r\n"));
+        held.len() > 16 && held.last().is_some_and(|(is_open, _)| !is_open)
+    });
+    assert!(open(&format!("Authorization: digest {}\r\n", super::SUPER)).0);
+}
+
+#[test]
+fn streams_take_turns_with_large_transactions() {
+    let dir = TempDir::new("changes-large");
+    // The share of this limit is less than one of the transactions.
+    let server = standalone(&dir, 1, "quorate.memory.limit=32m\n");
+    let mut client = Client::connect(server.client);
+    let value = "v".repeat(500_000);
+    (0..3).for_each(|n| client.create(&format!("/{n}"), value.as_bytes(), 0));
+    std::thread::scope(|scope| {
+        for _ in 0..3 {
+            scope.spawn(|| {
+                let lines = changes(&server, &["--after", "0", "--login", "some:one"]);
+                assert_eq!(summaries(&lines), ["create /0", "create /1", "create /2"]);
+                assert!(lines.iter().all(|line| line["data"] == *value));
+            });
+        }
+    });
 }
 
 #[test]

@@ -14,7 +14,7 @@ use socket2::{Domain, Socket, Type};
 use crate::http::console::{OPS, api, await_log, request_on, request_to};
 use crate::http::process::{Client, Server};
 use crate::http::protocol::read_until;
-use crate::support::{TempDir, free_ports, quorate};
+use crate::support::{TempDir, eventually, free_ports, quorate};
 
 /// The password is `secret`.
 const SUPER_DIGEST: &str = "DigestAuthenticationProvider.superDigest=super:lK75jTNcA+U9vtVEw5vB51mj/w4=\n";
@@ -185,6 +185,21 @@ fn names_below_an_unreadable_znode_stay_hidden() {
         let shows = |headers: &str| Value::to_string(&api(&server, "GET", what, headers, "").2).contains("acme");
         assert_eq!((shows(""), shows(OPS)), (false, true), "{what}");
     }
+    for path in ["/closed/acme", "/closed/acme/missing/deeper", "/missing/deeper"] {
+        client.try_call(&Request::Exists { path: Some(path.into()), watch: true });
+    }
+    let run = |name: &str, headers: &str| request_to(server.admin(), &format!("GET /commands/{name}"), headers, "").2;
+    for name in ["dump", "watches", "watches_by_path"] {
+        let [anonymous, ops] = ["", OPS].map(|headers| run(name, headers).to_string());
+        assert_eq!((anonymous.contains("acme"), ops.contains("acme")), (false, true), "{name}");
+        assert!(name == "dump" || anonymous.contains("/missing/deeper"), "{anonymous}");
+    }
+    eventually("the path in top", || {
+        (0..20).for_each(|_| _ = client.call(&Request::GetData { path: Some("/closed/acme".into()), watch: false }));
+        let [anonymous, ops] = ["", OPS].map(|headers| run("top", headers).to_string());
+        assert!(!anonymous.contains("acme"), "{anonymous}");
+        (anonymous.contains("/closed/*") && ops.contains("/closed/acme")).then_some(())
+    });
     let refused = api(&server, "DELETE", "node?path=/closed&version=0&below=0", EVE, "");
     assert_eq!((refused.0, &refused.2["below"]), (403, &Value::Null));
 }

@@ -4,8 +4,9 @@
 
 mod access;
 mod console;
+mod listings;
 pub(crate) mod process;
-mod protocol;
+pub(crate) mod protocol;
 mod snapshot;
 
 use std::collections::{BTreeMap, BTreeSet};

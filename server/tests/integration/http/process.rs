@@ -149,6 +149,13 @@ impl Client {
         self.stream.read_exact(&mut frame).unwrap();
         frame
     }
+    /// Sends a request without waiting for its reply.
+    pub(crate) fn send(&mut self, request: &Request<'_>) {
+        self.xid += 1;
+        let mut bytes = Vec::new();
+        request.encode(self.xid, &mut bytes);
+        self.stream.write_all(&bytes).unwrap();
+    }
     /// Sends a request that must succeed, and returns the reply body.
     pub(crate) fn call(&mut self, request: &Request<'_>) -> Vec<u8> {
         let (err, body) = self.try_call(request);
@@ -157,10 +164,7 @@ impl Client {
     }
     /// Sends a request, and returns the reply's error code and body.
     pub(crate) fn try_call(&mut self, request: &Request<'_>) -> (ErrorCode, Vec<u8>) {
-        self.xid += 1;
-        let mut bytes = Vec::new();
-        request.encode(self.xid, &mut bytes);
-        self.stream.write_all(&bytes).unwrap();
+        self.send(request);
         let mut frame = self.frame();
         let header = ReplyHeader::decode(&mut Reader::new(&frame)).unwrap();
         assert_eq!(header.xid, self.xid, "{request:?}");

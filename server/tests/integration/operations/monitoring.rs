@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::time::SystemTime;
 
+use quorate_core::wire::client::Request;
 use regex::Regex;
 use serde_json::Value;
 
 use crate::http::process::{Client, Server, exchange, get};
-use crate::support::{TempDir, free_ports, run_quorate};
+use crate::support::{TempDir, free_ports, run_quorate, wait_until};
 
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 /// The words of PromQL that the queries use and that are not function names.
@@ -82,9 +83,7 @@ fn unmeasured_metrics_are_not_exported() {
     server.await_ready(200);
     Client::connect(server.client).create("/app", b"x", 0);
     let (scraped, mntr) = (scrape(&server), exchange(server.client, b"mntr"));
-    for name in
-        ["ensemble_auth_fail", "ensemble_auth_success", "non_mtls_local_conn_count", "outstanding_tls_handshake"]
-    {
+    for name in ["stale_replies", "non_mtls_local_conn_count", "outstanding_tls_handshake"] {
         assert!(!scraped.contains_key(name), "{name}");
         assert_eq!(mntr.matches(&format!("zk_{name}\t")).count(), 1, "collectors of mntr expect {name}");
     }
@@ -94,4 +93,24 @@ fn unmeasured_metrics_are_not_exported() {
     assert!(medians.iter().all(|series| scraped[*series] >= 0.0), "{scraped:?}");
     exchange(server.client, b"srst");
     assert!(scrape(&server)[medians[0]].is_nan());
+}
+
+#[test]
+fn the_ensemble_scheme_is_counted() {
+    let dir = TempDir::new("ensemble-auth");
+    let lines =
+        "authProvider.1=org.apache.zookeeper.server.auth.EnsembleAuthenticationProvider\nensembleAuthName=ours\n";
+    let server = Server::start(&dir, 1, free_ports(1), lines);
+    server.await_ready(200);
+    let auth = |name: &'static str| Request::Auth { scheme: Some("ensemble".into()), auth: Some(name.as_bytes()) };
+    let mut client = Client::connect(server.client);
+    ["ours", "", "ours", "ours", ""].into_iter().for_each(|name| _ = client.call(&auth(name)));
+    client.send(&auth("theirs"));
+    let counts = || {
+        let monitor = server.command("monitor").1;
+        ["fail", "skip", "success"].map(|outcome| monitor[format!("ensemble_auth_{outcome}")].as_u64().unwrap())
+    };
+    wait_until("the counts", || counts() == [1, 2, 3]);
+    server.command("stat_reset");
+    wait_until("the reset", || counts() == [0; 3]);
 }

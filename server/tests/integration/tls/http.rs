@@ -6,7 +6,7 @@ use std::net::{SocketAddr, TcpStream};
 use crate::support::{TIMEOUT, eventually, free_address, quorate};
 use crate::tls::client::{ClientOptions, connect};
 use crate::tls::recorded::certificate_path;
-use crate::tls::server::Server;
+use crate::tls::server::{Server, stores};
 
 fn request(path: &str) -> String {
     format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nAuthorization: ip\r\nConnection: close\r\n\r\n")
@@ -90,6 +90,7 @@ fn unified_admin_port_can_require_client_certificates() {
     let refused = fetch(admin, "/commands/ready", None).unwrap_err();
     assert!(refused.contains("CertificateRequired"), "{refused}");
     assert!(fetch(admin, "/commands/ready", Some("client-alice.pem")).unwrap().contains(" 200 "));
+    assert!(fetch(admin, "/commands/watches", Some("client-alice.pem")).unwrap().ends_with("null\n}"));
     for path in ["/commands/snapshot", "/commands/monitor", "/commands/dump", "/console/", "/console/api/node?path=/"] {
         let plain = fetch_plain(admin, path);
         assert!(plain.starts_with("HTTP/1.1 403 ") && plain.contains("admin.needClientAuth"), "{path}: {plain}");
@@ -129,6 +130,27 @@ fn znode_access_needs_the_same_tls_as_the_client_port() {
     stream.read_to_string(&mut created).unwrap();
     assert!(created.starts_with("HTTP/1.1 201 "), "{created}");
     assert!(fetch(admin, "/commands/snapshot", Some("client-alice.pem")).unwrap().contains("ZKSN"));
+}
+
+#[test]
+fn a_certificate_that_the_client_port_rejects_gives_no_identity() {
+    // Both certificates have this subject. Only the admin port trusts the second CA.
+    let (_server, admin) = start(&format!(
+        "client.portUnification=true\n{}admin.forceHttps=true\nadmin.needClientAuth=true\n\
+         ssl.quorum.trustStore.location={}\nX509AuthenticationProvider.superUser=CN=alice,OU=People,O=Quorate Test,C=XX\n\
+         enforce.auth.enabled=true\nenforce.auth.schemes=x509\n",
+        stores(),
+        certificate_path("both-cas.pem")
+    ));
+    let get = |path: &str, who: &str| fetch(admin, path, Some(who)).unwrap_or_default();
+    eventually("the server to be ready", || get("/commands/ready", "client-alice.pem").contains(" 200 ").then_some(()));
+    for path in ["/commands/changes", "/commands/snapshot", "/commands/top", "/console/api/node?path=/"] {
+        let (trusted, foreign) = (get(path, "client-alice.pem"), get(path, "client-other-ca.pem"));
+        assert!(trusted.starts_with("HTTP/1.1 200 "), "{path}: {trusted}");
+        assert!(foreign.starts_with("HTTP/1.1 403 ") && foreign.contains("unknown issuer"), "{path}: {foreign}");
+    }
+    // The other servers' consoles read the status with certificates of their own CA.
+    assert!(get("/commands/condition", "client-other-ca.pem").starts_with("HTTP/1.1 200 "));
 }
 
 #[test]

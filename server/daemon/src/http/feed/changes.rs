@@ -13,10 +13,10 @@ use quorate_support::text::{self, AclEntry, Value};
 use serde::Serialize;
 use serde_json::json;
 
-use super::visibility::operations;
+use super::visibility::{Permissions, below};
 use super::{End, Feeds, Kind, Output, Stream, send, start, streamed};
 use crate::http::access::{Caller, Denial};
-use crate::http::body::Sink;
+use crate::http::body::{CHUNK_BYTES, Sink};
 use crate::http::commands;
 use crate::http::json::{Json, fields};
 use crate::http::request::{Request, Response};
@@ -73,8 +73,6 @@ fn line(header: &TxnHeader, operation: &Txn<'_>, list: Option<&[Acl<'_>]>, more:
 
 struct Lines<'a> {
     sink: &'a Sink,
-    /// The root of the wanted subtree, without a trailing slash.
-    root: String,
     /// The zxid at which the stream ends, if it does not follow.
     until: Option<Zxid>,
     next_position_at: Instant,
@@ -82,11 +80,7 @@ struct Lines<'a> {
 
 impl Lines<'_> {
     fn send(&self, object: &serde_json::Value) -> Result<(), End> {
-        send(self.sink, (text::json(object) + "\n").into_bytes())
-    }
-
-    fn wants(&self, path: &str) -> bool {
-        path.strip_prefix(&self.root).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+        send(self.sink, (text::json(object) + "\n").as_bytes())
     }
 }
 
@@ -104,62 +98,34 @@ impl Output for Lines<'_> {
     }
 
     fn records(&mut self, stream: &mut Stream, records: &[Record]) -> Result<(), End> {
-        let mut changes = Vec::new();
+        let (mut text, auth) = (String::new(), &stream.feeds.config.peer.features.auth);
         for record in records {
             let undecodable = |_| End::Unavailable(format!("transaction {} cannot be decoded", record.zxid));
             let (header, txn, _) = decode_record(&record.payload).map_err(undecodable)?;
-            for operation in operations(txn) {
-                if self.wants(operation.path().unwrap_or_default())
-                    && stream.visibility.as_mut().is_none_or(|visibility| visibility.apply(&operation))
-                {
-                    changes.push((header, operation, true));
+            let wanted = |operation: &Txn<'_>| below(&stream.root, operation.path().unwrap_or_default()).is_some();
+            let with_permissions = |operation| {
+                let granted = stream.visibility.as_mut().map(|visibility| visibility.apply(&operation, record.zxid));
+                let Permissions { read, admin } = granted.unwrap_or(Permissions { read: true, admin: true });
+                read.then_some((operation, admin))
+            };
+            let mut changes =
+                txn.changes().map(|change| change.op).filter(wanted).filter_map(with_permissions).peekable();
+            while let Some((operation, is_admin)) = changes.next() {
+                let list = match &operation {
+                    Txn::Create { acl: list, .. } | Txn::SetAcl { acl: list, .. } => {
+                        let sees_hashes = is_admin && acl::check(list, perm::ADMIN, &stream.ids, auth);
+                        Some(if sees_hashes { list.clone() } else { acl::masked(list) })
+                    }
+                    _ => None,
+                };
+                text.push_str(&line(&header, &operation, list.as_deref(), changes.peek().is_some()));
+                if text.len() >= CHUNK_BYTES {
+                    send(self.sink, std::mem::take(&mut text).as_bytes())?;
                 }
             }
         }
-        if stream.visibility.is_some() && !changes.is_empty() {
-            // An ACL that was restricted later also protects the znode's earlier values.
-            let mut current = current_permissions(stream, changes.iter().map(|(_, change, _)| change))?.into_iter();
-            changes.retain_mut(|(_, _, is_admin)| {
-                let [may_read, may_admin] = current.next().unwrap_or_default();
-                *is_admin = may_admin;
-                may_read
-            });
-        }
-        let (mut text, auth) = (String::new(), &stream.feeds.config.peer.features.auth);
-        for (index, (header, operation, is_admin)) in changes.iter().enumerate() {
-            let list = match operation {
-                Txn::Create { acl: list, .. } | Txn::SetAcl { acl: list, .. } => {
-                    let sees_hashes = *is_admin && acl::check(list, perm::ADMIN, &stream.ids, auth);
-                    Some(if sees_hashes { list.clone() } else { acl::masked(list) })
-                }
-                _ => None,
-            };
-            let more = changes.get(index + 1).is_some_and(|(next, ..)| next.zxid == header.zxid);
-            text.push_str(&line(header, operation, list.as_deref(), more));
-        }
-        send(self.sink, text.into_bytes())
+        send(self.sink, text.as_bytes())
     }
-}
-
-/// Returns for each operation whether its znode now grants READ and ADMIN to the caller. A deleted znode does.
-fn current_permissions<'a>(
-    stream: &Stream,
-    operations: impl Iterator<Item = &'a Txn<'a>>,
-) -> Result<Vec<[bool; 2]>, End> {
-    let paths: Vec<String> = operations.map(|operation| operation.path().unwrap_or_default().to_owned()).collect();
-    let ids = Arc::clone(&stream.ids);
-    stream
-        .ask(move |source| {
-            let (tree, auth) = (source.peer.tree(), &source.peer.config().features.auth);
-            let granted = |path: &String| {
-                let node = tree.node(path);
-                [perm::READ, perm::ADMIN]
-                    .map(|bit| node.as_ref().is_none_or(|node| acl::check(node.acl(), bit, &ids, auth)))
-            };
-            // A server that has stopped serving may be replacing its tree.
-            source.peer.serving().then(|| paths.iter().map(granted).collect())
-        })?
-        .ok_or_else(|| End::Interrupted("the server has stopped serving clients".to_owned()))
 }
 
 /// Handles the command `changes`.
@@ -170,8 +136,8 @@ pub(in crate::http) fn changes(feeds: &Arc<Feeds>, request: &Request, caller: &C
     }
     let follows = request.parameter("follow").map_or(Ok(true), str::parse);
     let follows = follows.map_err(|_| Denial::new(400, "the parameter follow must be true or false"))?;
-    let (root, after) = (root.trim_end_matches('/').to_owned(), start(request)?);
-    let mut stream = Stream::open(feeds, Kind::Changes, caller)?;
+    let after = start(request)?;
+    let mut stream = Stream::open(feeds, Kind::Changes, root, caller)?;
     let (status, _) = stream.status()?;
     if !request.has_parameters() {
         // Tools that fetch every command of the list must not be left waiting.
@@ -189,9 +155,11 @@ pub(in crate::http) fn changes(feeds: &Arc<Feeds>, request: &Request, caller: &C
     }
     // A start that was purged gets a status code instead of an error line.
     stream.read(&mut LogTail::new(after), &status, after)?;
+    stream.memory.resize(0);
+    stream.needed = 0;
     let until = (!follows).then_some(status.committed);
     Ok(streamed("application/x-ndjson", move |sink| {
-        let mut lines = Lines { sink, root, until, next_position_at: Instant::now() };
+        let mut lines = Lines { sink, until, next_position_at: Instant::now() };
         match stream.run(after, &mut lines) {
             Ok(()) | Err(End::Closed) => {}
             Err(end) => {

@@ -13,11 +13,9 @@ use quorate_core::backup::LogFiles;
 use quorate_core::disk::inspect::{log_zxid, snapshot_zxid};
 use quorate_core::ids::Zxid;
 
+use crate::http::body::CHUNK_BYTES;
 use crate::http::commands::Context;
 use crate::http::handlers::{CommandError, CommandResult};
-
-/// The number of bytes that are read from a file at a time.
-pub(super) const CHUNK_BYTES: usize = 64 << 10;
 
 /// The directories of the snapshots and of the logs.
 pub(super) struct Files {

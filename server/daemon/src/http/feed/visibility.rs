@@ -1,6 +1,9 @@
 //! Follows which znodes a caller may read, as the log changes their ACLs.
+//!
+//! This is the rule of [`crate::visibility`] for the past. A change is visible if the znode and its ancestors in the
+//! wanted subtree granted READ at that time, and still do, or did until they were deleted.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::hash::{BuildHasher as _, RandomState};
 use std::io::Read as _;
 use std::path::Path;
@@ -9,42 +12,53 @@ use std::time::Instant;
 
 use quorate_config::ServerConfig;
 use quorate_core::ids::{SessionId, Zxid};
-use quorate_core::jute::Reader;
 use quorate_core::tree::acl;
-use quorate_core::wire::records::{Acl, Id, StatPersisted, op, perm};
+use quorate_core::wire::records::{Acl, Id, StatPersisted, perm};
 use quorate_core::wire::snapshot::{FileDecoder, SnapSink};
-use quorate_core::wire::txn::{Txn, decode_record};
+use quorate_core::wire::txn::{Change, Txn, decode_record};
 use quorate_core::wire::txnlog::Record;
 use quorate_net::disk::open_snapshot;
 
-use super::files::CHUNK_BYTES;
-use super::{End, Kind, STATUS_INTERVAL, Stream};
+use super::{ACLS_DIVISOR, End, Kind, STATUS_INTERVAL, Stream};
 use crate::http::access;
+use crate::http::body::CHUNK_BYTES;
+use crate::memory::{self, Reservation};
 
 /// The znodes that are hidden from one caller.
 pub(super) struct Visibility {
     config: Arc<ServerConfig>,
     ids: Arc<[Id<'static>]>,
     kind: Kind,
-    /// Keyed hashes of the hidden paths, so that memory does not depend on their lengths.
+    root: String,
+    /// Keyed hashes of the paths whose own ACLs hide them, so that memory does not depend on their lengths.
     hidden: HashSet<u64>,
+    /// The READ and the ADMIN permission of the paths that lose one after the stream's position.
+    later: HashMap<u64, [Loss; 2]>,
     key: RandomState,
     /// While a snapshot loads: the ids of its ACLs that let the caller read.
     readable_acls: BTreeSet<i64>,
+    memory: Reservation,
 }
 
-/// Returns the operations of a transaction that change znodes. Closing a session deletes its ephemeral znodes.
-pub(super) fn operations(txn: Txn<'_>) -> Vec<Txn<'_>> {
-    match txn {
-        Txn::Multi(parts) if parts.iter().any(|part| part.kind == op::ERROR) => Vec::new(),
-        Txn::Multi(parts) => {
-            let decoded = parts.iter().filter_map(|part| Txn::decode(part.kind, &mut Reader::new(part.body)).ok());
-            decoded.filter(|part| part.path().is_some() && !matches!(part, Txn::Check { .. })).collect()
-        }
-        Txn::CloseSession { paths } => paths.into_iter().flatten().map(|path| Txn::Delete { path }).collect(),
-        Txn::CreateSession { .. } | Txn::Check { .. } | Txn::Error(_) => Vec::new(),
-        single => vec![single],
-    }
+/// How a path loses a permission later in the log.
+#[derive(Clone, Copy, Default)]
+struct Loss {
+    /// Whether the newest ACL of the existing znode denies the permission.
+    is_denied: bool,
+    /// The last transaction that deleted the znode while its ACL denied the permission.
+    deleted_at: Option<Zxid>,
+}
+
+/// What the caller may see of an operation.
+pub(super) struct Permissions {
+    pub(super) read: bool,
+    /// Whether no later ACL hides the password hashes.
+    pub(super) admin: bool,
+}
+
+/// Returns the rest of a path that is `root` or lies below it. `root` has no trailing slash.
+pub(super) fn below<'a>(root: &str, path: &'a str) -> Option<&'a str> {
+    path.strip_prefix(root).filter(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
 impl Visibility {
@@ -60,12 +74,16 @@ impl Visibility {
                 config: Arc::clone(&stream.feeds.config),
                 ids: Arc::clone(&stream.ids),
                 kind: stream.kind,
+                root: stream.root.clone(),
                 hidden: HashSet::new(),
+                later: HashMap::new(),
                 key: RandomState::new(),
                 // The id -1 stands for the open ACL.
                 readable_acls: BTreeSet::from([-1]),
+                memory: Reservation::of(&stream.group.acls),
             };
             if visibility.read(file, keep_alive)? {
+                visibility.readable_acls.clear();
                 return Ok((*zxid, visibility));
             }
         }
@@ -82,6 +100,7 @@ impl Visibility {
                 Ok(length) if decoder.feed(&chunk[..length], self).is_ok() => {}
                 _ => return Ok(false),
             }
+            self.check_memory()?;
             if last_sign.elapsed() >= STATUS_INTERVAL {
                 keep_alive()?;
                 last_sign = Instant::now();
@@ -97,31 +116,98 @@ impl Visibility {
         }
     }
 
-    /// Applies an operation, and returns whether the caller may see it: by the znode's new ACL, or its last one if it
-    /// is deleted.
-    pub(super) fn apply(&mut self, operation: &Txn<'_>) -> bool {
-        let path = self.key.hash_one(operation.path().unwrap_or_default());
-        match operation {
+    /// Ends the stream if its group has no memory for the paths that it tracks.
+    pub(super) fn check_memory(&mut self) -> Result<(), End> {
+        let later = self.later.capacity() * (size_of::<(u64, [Loss; 2])>() + 1);
+        let bytes = later + self.hidden.capacity() * (size_of::<u64>() + 1) + self.readable_acls.len() * 16;
+        // The tree's budget bounds the hidden paths of a single stream, but nothing bounds the log.
+        if later <= memory::share(&self.config, ACLS_DIVISOR / 2) && self.memory.resize(bytes) {
+            return Ok(());
+        }
+        let why = "the server has no memory to follow the ACLs for this stream: close other streams, choose a narrower \
+                   path or a later start, or use the super user";
+        Err(End::Interrupted(why.to_owned()))
+    }
+
+    /// Returns the hashes of the subtree's root and of each further component of `path`, or nothing for a path outside
+    /// the subtree.
+    fn hashes(&self, path: &str) -> Vec<u64> {
+        let Some(rest) = below(&self.root, path) else { return Vec::new() };
+        let names = rest.split('/').filter(|name| !name.is_empty());
+        let descendants = names.scan(0, |hash: &mut u64, name| {
+            *hash = self.key.hash_one((*hash, name));
+            Some(*hash)
+        });
+        std::iter::once(0).chain(descendants).collect()
+    }
+
+    /// Notes the ACLs that a transaction after the stream's position restricts.
+    pub(super) fn foresee(&mut self, record: &Record) -> Result<(), End> {
+        let undecodable = |_| End::Unavailable(format!("transaction {} cannot be decoded", record.zxid));
+        let (_, txn, _) = decode_record(&record.payload).map_err(undecodable)?;
+        for Change { op: operation, .. } in txn.changes() {
+            let own = || self.hashes(operation.path().unwrap_or_default()).pop();
+            match &operation {
+                Txn::SetAcl { acl: list, .. } => {
+                    let Some(own) = own() else { continue };
+                    let auth = &self.config.peer.features.auth;
+                    let denied = [perm::READ, perm::ADMIN].map(|bit| !acl::check(list, bit, &self.ids, auth));
+                    if denied.contains(&true) || self.later.contains_key(&own) {
+                        let losses = self.later.entry(own).or_default();
+                        losses.iter_mut().zip(denied).for_each(|(loss, is_denied)| loss.is_denied = is_denied);
+                    }
+                }
+                Txn::Delete { .. } if !self.later.is_empty() => {
+                    let losses = own().and_then(|own| self.later.get_mut(&own));
+                    for loss in losses.into_iter().flatten().filter(|loss| loss.is_denied) {
+                        *loss = Loss { is_denied: false, deleted_at: Some(record.zxid) };
+                    }
+                }
+                _ => {}
+            }
+        }
+        self.check_memory()
+    }
+
+    /// Forgets what was foreseen, once the stream has passed it.
+    pub(super) fn caught_up(&mut self) {
+        self.later = HashMap::new();
+    }
+
+    /// Applies an operation of the transaction `zxid`, and returns what the caller may see of it. The znode's new ACL
+    /// counts, or its last one if it is deleted.
+    pub(super) fn apply(&mut self, operation: &Txn<'_>, zxid: Zxid) -> Permissions {
+        let hashes = self.hashes(operation.path().unwrap_or_default());
+        let Some((own, ancestors)) = hashes.split_last() else { return Permissions { read: false, admin: false } };
+        let is_readable = match operation {
             Txn::Create { acl, .. } | Txn::SetAcl { acl, .. } => {
                 let is_allowed = self.allows(acl);
-                _ = if is_allowed { self.hidden.remove(&path) } else { self.hidden.insert(path) };
+                _ = if is_allowed { self.hidden.remove(own) } else { self.hidden.insert(*own) };
                 is_allowed
             }
-            Txn::Delete { .. } => !self.hidden.remove(&path),
-            _ => !self.hidden.contains(&path),
-        }
+            Txn::Delete { .. } => !self.hidden.remove(own),
+            _ => !self.hidden.contains(own),
+        };
+        let keeps = |hash: &u64| {
+            let losses = self.later.get(hash).copied().unwrap_or_default();
+            losses.map(|loss| !loss.is_denied && loss.deleted_at.is_none_or(|at| at < zxid))
+        };
+        let is_listed = ancestors.iter().all(|hash| !self.hidden.contains(hash) && keeps(hash)[0]);
+        let [keeps_read, admin] = keeps(own);
+        Permissions { read: is_readable && keeps_read && is_listed, admin }
     }
 
     /// Applies a transaction that is not sent.
     pub(super) fn skip(&mut self, record: &Record) {
         if let Ok((_, txn, _)) = decode_record(&record.payload) {
-            operations(txn).iter().for_each(|operation| _ = self.apply(operation));
+            txn.changes().for_each(|change| _ = self.apply(&change.op, record.zxid));
         }
     }
 
     /// Applies a transaction, and returns whether the caller may see all of it.
     pub(super) fn reveals_nothing(&mut self, record: &Record) -> bool {
-        decode_record(&record.payload).is_ok_and(|(_, txn, _)| operations(txn).iter().all(|each| self.apply(each)))
+        let Ok((_, txn, _)) = decode_record(&record.payload) else { return false };
+        txn.changes().all(|change| self.apply(&change.op, record.zxid).read)
     }
 }
 
@@ -139,7 +225,7 @@ impl SnapSink for Visibility {
 
     fn node(&mut self, path: &str, _: Option<&[u8]>, acl: i64, _: &StatPersisted) -> Result<(), &'static str> {
         if !self.readable_acls.contains(&acl) {
-            self.hidden.insert(self.key.hash_one(if path.is_empty() { "/" } else { path }));
+            self.hidden.extend(self.hashes(path).pop());
         }
         Ok(())
     }

@@ -3,6 +3,7 @@
 //! `mntr` lists all of ZooKeeper's metrics. The Prometheus output declares all of them too, but has values only for
 //! those that this server measures, so that an unmeasured metric is not mistaken for a zero.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Write as _};
 
 use quorate_core::histogram::Histogram;
@@ -37,6 +38,9 @@ const COUNTED: &[Counter] = &[
     Counter::ConnectionRequestCount,
     Counter::DiffCount,
     Counter::DigestMismatchesCount,
+    Counter::EnsembleAuthFail,
+    Counter::EnsembleAuthSkip,
+    Counter::EnsembleAuthSuccess,
     Counter::LearnerCommitReceivedCount,
     Counter::LearnerProposalReceivedCount,
     Counter::LookingCount,
@@ -210,12 +214,9 @@ impl Labelled {
             let _ = writeln!(out, "{}{{key=\"{}\"}} {value}", self.name, escaped(key));
         }
     }
-    /// Returns the metric's `mntr` keys, without the prefix `zk_`, and their values. Keys contain only letters, digits
-    /// and underscores, because collectors fail on other characters.
+    /// Returns the metric's `mntr` keys, without the prefix `zk_`, and their values.
     pub fn keys(&self) -> impl Iterator<Item = (String, MetricValue)> + '_ {
-        self.values
-            .iter()
-            .map(|(key, value)| (format!("{}_{}", sanitise_key(key), self.name), MetricValue::Whole(*value)))
+        with_keys(&self.values).map(|(key, value)| (format!("{key}_{}", self.name), MetricValue::Whole(*value)))
     }
 }
 
@@ -229,9 +230,8 @@ impl LabelledSummary {
     }
     /// Returns the summaries' `mntr` keys, without the prefix `zk_`, and their values.
     pub fn keys(&self) -> impl Iterator<Item = (String, MetricValue)> + '_ {
-        self.values.iter().flat_map(|(key, spread)| {
-            Summary::from_histogram(spread).keys(&format!("{}_{}", sanitise_key(key), self.name), false)
-        })
+        with_keys(&self.values)
+            .flat_map(|(key, spread)| Summary::from_histogram(spread).keys(&format!("{key}_{}", self.name), false))
     }
 }
 
@@ -240,8 +240,25 @@ fn escaped(key: &str) -> String {
     key.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
 }
 
-fn sanitise_key(key: &str) -> String {
-    key.replace(|c: char| !c.is_ascii_alphanumeric(), "_")
+/// Replaces each label with a unique key of letters, digits and underscores, because collectors fail on other
+/// characters. Those become underscores or, where labels would then be equal, their code points as in `a_u2d_b`.
+fn with_keys<T>(values: &[(String, T)]) -> impl Iterator<Item = (String, &T)> {
+    let is_foreign = |c: char| !c.is_ascii_alphanumeric() && c != '_';
+    let mut uses: BTreeMap<String, usize> = BTreeMap::new();
+    values.iter().for_each(|(label, _)| *uses.entry(label.replace(is_foreign, "_")).or_default() += 1);
+    let mut spelled = BTreeSet::new();
+    values.iter().map(move |(label, value)| {
+        let short = label.replace(is_foreign, "_");
+        if uses[&short] == 1 || short == *label {
+            return (short, value);
+        }
+        let spell = |c: char| if is_foreign(c) { format!("_u{:x}_", u32::from(c)) } else { c.to_string() };
+        let mut key: String = label.chars().map(spell).collect();
+        while uses.contains_key(&key) || !spelled.insert(key.clone()) {
+            key.push('_');
+        }
+        (key, value)
+    })
 }
 
 /// Appends a metric's `HELP` and `TYPE` lines. As in ZooKeeper, the help text is just the name.
@@ -302,4 +319,24 @@ fn quantiles(
     }
     let labels = labels.strip_suffix(',').map(|labels| format!("{{{labels}}}")).unwrap_or_default();
     let _ = writeln!(out, "{name}_count{labels} {}\n{name}_sum{labels} {}", of.count, of.sum);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn similar_labels_get_different_keys() {
+        let cases = [
+            ("my-app", "my_app"),
+            ("a-b", "a_u2d_b_"),
+            ("a.b", "a_u2e_b"),
+            ("a_b", "a_b"),
+            ("a_u2d_b", "a_u2d_b"),
+            ("订单", "_u8ba2__u5355_"),
+            ("用户", "_u7528__u6237_"),
+        ];
+        let values = cases.map(|(label, key)| (label.to_owned(), key));
+        with_keys(&values).for_each(|(key, want)| assert_eq!(key, *want));
+    }
 }

@@ -58,13 +58,15 @@ impl Series {
 
 /// The windows of all summaries of one server.
 #[derive(Debug, Default)]
-pub(crate) struct Windows {
+pub struct Windows {
     series: BTreeMap<SeriesId, Series>,
     sampled_at: Option<Millis>,
 }
 
 impl Windows {
-    pub(crate) fn is_sample_due(&self, now: Millis) -> bool {
+    /// Whether the last sample is too old.
+    #[must_use]
+    pub fn is_sample_due(&self, now: Millis) -> bool {
         self.sampled_at.is_none_or(|at| now - at >= SAMPLE_INTERVAL_MS)
     }
 

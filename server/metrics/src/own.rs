@@ -34,7 +34,8 @@ pub(super) const OPERATIONS: [(Counter, i32); 23] = [
 ];
 
 /// Returns the counters of operations and TTL znodes, which ZooKeeper has from version 3.10.
-pub(crate) fn operation_counters(peer: &Peer) -> Vec<(Counter, u64)> {
+#[must_use]
+pub fn operation_counters(peer: &Peer) -> Vec<(Counter, u64)> {
     let (counts, ttl) = (peer.front().stats().operations, peer.tree().ttl_counts());
     let others = [
         (Counter::OpCountTotal, counts.total()),
@@ -46,7 +47,8 @@ pub(crate) fn operation_counters(peer: &Peer) -> Vec<(Counter, u64)> {
 
 /// Returns the metrics of the memory budget, the client buffers and fairness. A budget or limit that does not exist is
 /// left out, so that no ratio divides by zero.
-pub(crate) fn overload_metrics(peer: &Peer, view: &View) -> Vec<Extra> {
+#[must_use]
+pub fn overload_metrics(peer: &Peer, view: &View) -> Vec<Extra> {
     let (limits, front) = (&peer.config().limits, peer.front());
     let stats = front.stats();
     let used = [
@@ -80,7 +82,8 @@ fn whole(n: u64) -> i64 {
 }
 
 /// Returns the metrics of seamless failover, if it is on.
-pub(crate) fn failover_metrics(peer: &Peer) -> Vec<Extra> {
+#[must_use]
+pub fn failover_metrics(peer: &Peer) -> Vec<Extra> {
     let stats = peer.front().stats().failover;
     let all = [
         ("quorate_failover_kept_connections_total", "counter", whole(stats.resumed)),
@@ -92,7 +95,8 @@ pub(crate) fn failover_metrics(peer: &Peer) -> Vec<Extra> {
 }
 
 /// Returns the number of connections that seamless failover could not keep, by reason, if it is on.
-pub(crate) fn failover_fallbacks(peer: &Peer) -> Option<Labelled> {
+#[must_use]
+pub fn failover_fallbacks(peer: &Peer) -> Option<Labelled> {
     let closed = Fallback::ALL.into_iter().zip(peer.front().stats().failover.closed);
     let values = closed.map(|((_, name), n)| (name.to_owned(), whole(n))).collect();
     let is_on = peer.config().timing.failover_hold_ms > 0;

@@ -1,4 +1,6 @@
 //! The counters and summaries of one server, under ZooKeeper's names. They are updated from the state machine's events.
+//!
+//! This package must not know about ports, files or the configuration.
 
 mod exposition;
 mod names;
@@ -14,10 +16,9 @@ use quorate_core::ids::Millis;
 
 pub use self::exposition::{Extra, Labelled, LabelledSummary, MetricValue, family, histogram};
 pub use self::names::{Advanced, Basic, Counter};
-pub(crate) use self::own::{failover_fallbacks, failover_metrics, operation_counters, overload_metrics};
+pub use self::own::{failover_fallbacks, failover_metrics, operation_counters, overload_metrics};
 use self::window::Buckets;
-pub use self::window::Recent;
-pub(crate) use self::window::Windows;
+pub use self::window::{Recent, Windows};
 
 /// The precision of percentiles, in significant decimal digits.
 const SIGNIFICANT_DIGITS: u8 = 2;
@@ -101,8 +102,10 @@ pub struct Metrics {
     basic: Vec<Summary>,
     advanced: Vec<Summary>,
     fsyncs: Histogram,
-    pub(crate) recent: Recent,
-    pub(crate) extra: Vec<Extra>,
+    /// The values from which the quantiles are computed.
+    pub recent: Recent,
+    /// The metrics that only Prometheus gets.
+    pub extra: Vec<Extra>,
 }
 
 impl Default for Metrics {
@@ -162,7 +165,7 @@ impl Metrics {
     }
     /// Samples this server's summaries, and those of the state machine, into the sliding windows. Returns the recent
     /// values.
-    pub(crate) fn sample<'a>(
+    pub fn sample<'a>(
         &self,
         windows: &mut Windows,
         now: Millis,
