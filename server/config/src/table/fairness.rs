@@ -23,7 +23,8 @@ pub(super) static KEYS: &[Key] = &[
         "The limit on the buffered requests of all clients. It is at least three times jute.maxbuffer. At the \
          limit, large requests wait for memory, and only a client that stalls in the middle of one is disconnected."),
     Key::new("quorate.fairness.maxWatchBytes", File, "bytes", "1/8 of the memory limit", int(1 << 20, i64::MAX, |s, v| s.peer.limits.fairness.watch_bytes = to_usize(v)),
-        "The limit on the memory of all watches. Above it, the client whose watches take the most is disconnected."),
+        "The limit on the memory of all watches. Unless it is set, they may also use what the tree leaves of its \
+         budget. Above it, the client whose watches take the most is disconnected."),
 ];
 
 fn rate_limit(s: &mut Settings, text: &str) -> Result<Option<String>, String> {
