@@ -12,8 +12,6 @@ use quorate_core::disk::inspect::{LogCheck, SEARCH_PAYLOAD_MAX};
 use quorate_core::ids::Zxid;
 use quorate_core::wire::txnlog::{PAYLOAD_MAX, Record, ScanResult, Scanner, TailSearch};
 
-use crate::sources::DataFile;
-
 /// The number of bytes read at once.
 pub(super) const CHUNK_BYTES: usize = 1 << 20;
 /// How many times an apparently damaged record is read again, to let a running server finish writing it.
@@ -63,23 +61,16 @@ pub(super) fn scanner(file: &File, offset: u64) -> io::Result<Scanner> {
     Ok(if offset == 0 { Scanner::new(max) } else { Scanner::at(offset, max) })
 }
 
-/// Passes one log to `check`, which applies the rules of a server's recovery. Calls `each` for the records that it
-/// accepts and after every chunk, until the file ends, the check is over or `each` breaks.
+/// Passes a log to `check`, which has begun that file and applies the rules of a server's recovery. Calls `each` for the
+/// records that it accepts and after every chunk, until the file ends, the check is over or `each` breaks.
 pub(super) fn check(
-    log: &DataFile,
-    is_newest: bool,
+    mut file: File,
     check: &mut LogCheck,
     each: &mut dyn FnMut(LogItem<'_>) -> ControlFlow<()>,
-) -> crate::Result<()> {
-    let unreadable = |e: io::Error| format!("{}: {e}", log.shown());
-    let mut file = File::open(&log.path).map_err(unreadable)?;
-    check.begin_file(&log.name(), file.metadata().map_err(unreadable)?.len(), is_newest);
-    if log.is_renamed() {
-        check.mark_renamed();
-    }
+) -> io::Result<()> {
     let (mut read, mut is_over) = (0, false);
     while !is_over && !check.is_over() {
-        let bytes = read_chunk(&mut file).map_err(unreadable)?;
+        let bytes = read_chunk(&mut file)?;
         let eof = bytes.len() < CHUNK_BYTES;
         read += bytes.len() as u64;
         check.feed(bytes, eof, &mut |zxid, payload| {

@@ -282,13 +282,16 @@ impl Replay {
         let base = self.tree.last_zxid();
         let mut check = LogCheck::new(base, watermark);
         for (index, log) in logs.iter().enumerate().skip(sources::first_after(logs, base)) {
-            reader::check(log, index + 1 == logs.len(), &mut check, &mut |item| {
+            let unreadable = |e: std::io::Error| format!("{}: {e}", log.shown());
+            let file = log.begin_check(&mut check, index + 1 == logs.len()).map_err(unreadable)?;
+            reader::check(file, &mut check, &mut |item| {
                 match item {
                     LogItem::Record(record, _) => self.apply(record.zxid, &record.payload),
                     _ => out.progress(|| format!("{}: replayed up to {}", log.shown(), self.tree.last_zxid())),
                 }
                 if self.is_over() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-            })?;
+            })
+            .map_err(unreadable)?;
             if self.is_over() || check.is_over() {
                 break;
             }

@@ -299,7 +299,9 @@ fn shifted(finding: Finding, from: usize) -> Finding {
 
 fn feed(log: &DataFile, newest: bool, check: &mut LogCheck, content: &mut Content, out: &mut Out) -> Result<()> {
     let length = log.path.metadata().map_or(0, |meta| meta.len());
-    reader::check(log, newest, check, &mut |item| {
+    let unreadable = |e: std::io::Error| format!("{}: {e}", log.shown());
+    let file = log.begin_check(check, newest).map_err(unreadable)?;
+    reader::check(file, check, &mut |item| {
         match item {
             LogItem::Record(record, _) => {
                 content.transactions += 1;
@@ -313,4 +315,5 @@ fn feed(log: &DataFile, newest: bool, check: &mut LogCheck, content: &mut Conten
         }
         ControlFlow::Continue(())
     })
+    .map_err(unreadable)
 }
