@@ -47,6 +47,7 @@ mod core;
 mod net;
 mod server;
 mod sim;
+mod traits;
 
 /// Stands for an argument of any type.
 fn any<T>() -> T {
