@@ -258,6 +258,7 @@ impl Disk {
         // Session ids must never be reused, even if the wall clock has gone backwards.
         let ids_from = self.wall.max(self.state.ids + 1);
         self.state.ids = ids_from + SESSION_ID_RESERVATION_MS;
+        self.renew_provenance(io);
         let mut steps = vec![self.keep_unreadable_logs(r, &verdict, health, last)];
         steps.extend(self.recovery_steps(r, truncate_at, health, &ends));
         steps.extend(self.recover_watermark(r, health, last));

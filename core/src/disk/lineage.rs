@@ -75,7 +75,7 @@ impl Disk {
             self.described = snapshots;
             lineage.up_to(loaded.0)
         });
-        self.provenance.snapshot_loaded(loaded, lineage.as_ref());
+        self.check_provenance(loaded, lineage.as_ref());
         lineage
     }
 

@@ -26,7 +26,8 @@ const VERSION: i32 = 1;
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 struct Stored {
     /// The writer's reservation of session ids. Every start of any version of Quorate raises it in `quorate/state`.
-    ids: Millis,
+    /// During a start, these are the old and the new value.
+    ids: [Millis; 2],
     /// The snapshot that the writer had loaded.
     base: SnapshotId,
     /// A committed transaction, and the identity that the writer's tree would have given. By these a history that
@@ -39,7 +40,7 @@ struct Stored {
 impl Stored {
     fn encode(&self) -> Vec<u8> {
         frame(MAGIC, VERSION, |out| {
-            out.put_i64(self.ids);
+            self.ids.iter().for_each(|ids| out.put_i64(*ids));
             out.put_i64(self.base.0.0);
             out.put_i64(self.base.1 as i64);
             put_position(out, self.anchor);
@@ -48,9 +49,16 @@ impl Stored {
         })
     }
 
+    fn write(&self, io: &mut Io<'_>) {
+        let tmp = side(name::PROVENANCE_TMP);
+        for op in write_small(&tmp, self.encode()).into_iter().chain([DiskOp::Rename(tmp, side(name::PROVENANCE))]) {
+            io.op(Lane::Log, op, Job::Unawaited);
+        }
+    }
+
     fn decode(bytes: &[u8]) -> Option<Self> {
         let mut r = unframe(MAGIC, VERSION, bytes)?;
-        let (ids, base) = (r.i64().ok()?, (Zxid(r.i64().ok()?), r.i64().ok()? as u64));
+        let (ids, base) = ([r.i64().ok()?, r.i64().ok()?], (Zxid(r.i64().ok()?), r.i64().ok()? as u64));
         let (anchor, of_tree) = (read_position(&mut r)?, read_identity(&mut r)?);
         Some(Self { ids, base, anchor, of_tree, provenance: Provenance::decode(&mut r)? })
     }
@@ -63,20 +71,12 @@ pub(super) struct ProvenanceFile {
     stored: Option<Stored>,
     /// Whether the file was written by the last process that changed the history, and describes that history.
     is_current: bool,
+    /// The last zxid of the log according to the watermark.
+    marked: Zxid,
     /// The snapshot that recovery has loaded.
     base: SnapshotId,
     /// Whether that snapshot is a restored backup.
     is_restored: bool,
-}
-
-impl ProvenanceFile {
-    /// Notes the snapshot that recovery has loaded, and its lineage if `quorate/lineage` describes it.
-    pub(super) fn snapshot_loaded(&mut self, loaded: SnapshotId, lineage: Option<&Lineage>) {
-        self.base = loaded;
-        self.is_restored = lineage == Some(&Lineage::restored(loaded.0, loaded.1));
-        let is_own = loaded.0 <= Zxid::ZERO || (lineage.is_some() && !self.is_restored);
-        self.is_current &= is_own || self.stored.as_ref().is_some_and(|stored| stored.base == loaded);
-    }
 }
 
 impl Disk {
@@ -86,14 +86,39 @@ impl Disk {
             SmallFile::Bytes(bytes) => Stored::decode(bytes),
             SmallFile::Absent | SmallFile::Unreadable => None,
         };
-        let is_last_writer = stored.as_ref().zip(r.record).is_some_and(|(stored, record)| stored.ids == record.ids);
-        // A standalone ZooKeeper may leave no other trace than a new log file, of which the watermark knows nothing.
+        let own_ids =
+            r.record.map(|record| record.ids).filter(|ids| stored.as_ref().is_some_and(|s| s.ids.contains(ids)));
+        if let Some((stored, ids)) = stored.as_mut().zip(own_ids) {
+            stored.ids = [ids; 2];
+        }
+        let is_current = own_ids.is_some() && !r.foreign && !r.java_since;
         let marked = r.mark.map_or(Zxid::ZERO, |slot| slot.mark.zxid);
-        if let Some((stored, log)) = stored.as_mut().zip(self.files.logs.last().filter(|log| log.first > marked)) {
+        self.provenance = ProvenanceFile { stored, is_current, marked, ..ProvenanceFile::default() };
+    }
+
+    /// Notes the snapshot that recovery has loaded, and its lineage if `quorate/lineage` describes it.
+    pub(super) fn check_provenance(&mut self, loaded: SnapshotId, lineage: Option<&Lineage>) {
+        let file = &mut self.provenance;
+        file.base = loaded;
+        file.is_restored = lineage == Some(&Lineage::restored(loaded.0, loaded.1));
+        let Some(stored) = &mut file.stored else { return };
+        let is_own = loaded.0 <= Zxid::ZERO || (lineage.is_some() && !file.is_restored);
+        file.is_current &= is_own || stored.base == loaded;
+        // A standalone ZooKeeper starts with a snapshot and a new log file, and leaves the watermark behind. That
+        // snapshot may be equal to one of this server's.
+        if let Some(log) = self.files.logs.last().filter(|log| log.first > loaded.0 && loaded.0 >= file.marked) {
             stored.provenance.doubt_to(log.first);
         }
-        let is_current = is_last_writer && !r.foreign && !r.java_since;
-        self.provenance = ProvenanceFile { stored, is_current, ..ProvenanceFile::default() };
+    }
+
+    /// Keeps a current file so, although recovery is about to store a new reservation and may then be interrupted. A
+    /// standalone server must not do this, because the file lacks the branch that it will start.
+    pub(super) fn renew_provenance(&mut self, io: &mut Io<'_>) {
+        let is_wanted = self.provenance.is_current && self.cfg.ensemble.is_some();
+        if let Some(stored) = self.provenance.stored.as_mut().filter(|_| is_wanted) {
+            stored.ids[1] = self.state.ids;
+            stored.write(io);
+        }
     }
 
     /// Returns the provenance of the history that recovery has read. `of_tree` is the identity that the tree would
@@ -141,15 +166,11 @@ impl Disk {
         // first write after a start needs no such care, because the old file is then no longer current.
         let learns_branch =
             is_member && file.stored.as_ref().is_some_and(|old| provenance.adds_branch_to(&old.provenance));
-        let stored =
-            Stored { ids: self.state.ids, base: file.base, anchor, of_tree: of_tree(), provenance: provenance.clone() };
-        let tmp = side(name::PROVENANCE_TMP);
-        let mut ops = write_small(&tmp, file.stored.insert(stored).encode());
-        ops.push(DiskOp::Rename(tmp, side(name::PROVENANCE)));
-        ops.extend(learns_branch.then_some(DiskOp::FsyncDir(Dir::Side)));
+        let (ids, provenance) = ([self.state.ids; 2], provenance.clone());
         let mut io = Io { out, jobs: &mut self.jobs };
-        for op in ops {
-            io.op(Lane::Log, op, Job::Unawaited);
+        file.stored.insert(Stored { ids, base: file.base, anchor, of_tree: of_tree(), provenance }).write(&mut io);
+        if learns_branch {
+            io.op(Lane::Log, DiskOp::FsyncDir(Dir::Side), Job::Unawaited);
         }
     }
 }
@@ -173,11 +194,12 @@ mod tests {
         let mut provenance = Provenance::unrecorded(Some(STORED), Zxid::ZERO);
         provenance.branch_after(Zxid::new(1, 3));
         let anchor = history(Lineage::default(), "a", 1).last();
-        let stored = Stored { ids: 1, base: SnapshotId::default(), anchor, of_tree: Some(OLDEST_THEN), provenance };
+        let stored =
+            Stored { ids: [1; 2], base: SnapshotId::default(), anchor, of_tree: Some(OLDEST_THEN), provenance };
         let mut disk = Disk::new(&PeerConfig::default());
         disk.provenance = ProvenanceFile { stored: Some(stored), is_current, ..ProvenanceFile::default() };
         if let Some(snapshot) = snapshot {
-            disk.provenance.snapshot_loaded((snapshot.last().zxid, 7), Some(snapshot));
+            disk.check_provenance((snapshot.last().zxid, 7), Some(snapshot));
         }
         disk.recovered_provenance(lineage, Some(of_tree), |_| None)
     }
@@ -213,7 +235,8 @@ mod tests {
         provenance.push(Zxid::new(3, 5), b"first");
         provenance.branch_after(Zxid::new(3, 9));
         let anchor = Position { zxid: Zxid::new(3, 9), origin: Some(7) };
-        let stored = Stored { ids: 1 << 41, base: (Zxid::new(3, 4), 99), anchor, of_tree: identity, provenance };
+        let stored =
+            Stored { ids: [1 << 41, 1 << 42], base: (Zxid::new(3, 4), 99), anchor, of_tree: identity, provenance };
         let sample = include_bytes!("../../tests/vectors/side-files/lineage-provenance-1");
         assert_eq!(stored.encode(), sample);
         assert_eq!(Stored::decode(sample), Some(stored));
