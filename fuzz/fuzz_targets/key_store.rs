@@ -3,4 +3,6 @@
 
 use libfuzzer_sys::fuzz_target;
 
-fuzz_target!(|bytes: &[u8]| _ = quorate_tls::fuzzing::key_store(bytes));
+fuzz_target!(|bytes: &[u8]| {
+    let _ = quorate_tls::fuzzing::key_store(bytes);
+});
