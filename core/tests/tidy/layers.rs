@@ -149,7 +149,8 @@ const MODULES: &[(&str, Layers)] = &[
     (
         "server/inspect",
         &[
-            "args changes force out reader sources",
+            "args changes force out sources",
+            "reader",
             "cut deleted log snapshot_file tail verify versions",
             "replay",
             "newest restore",
