@@ -164,6 +164,14 @@ mod methods {
     }
 
     #[doc(hidden)]
+    impl crate::zab::leader::handler::Handler {
+        #[deprecated = "no learner delays commits that a quorum has acknowledged"]
+        pub const fn holds_back(&self, _now: crate::ids::Millis, _cfg: &crate::config::PeerConfig) -> bool {
+            false
+        }
+    }
+
+    #[doc(hidden)]
     impl Learner {
         #[deprecated = "renamed to `expect_transferee`"]
         pub const fn expects_successor(&mut self) {

@@ -279,7 +279,7 @@ pub struct Limits {
     pub window_count: usize,
     /// The maximum total size in bytes of the committed proposals kept in memory for a DIFF sync.
     pub window_bytes: usize,
-    /// The size limit of a learner's send queue in bytes. A learner that exceeds it is disconnected.
+    /// The size limit of a learner's send queue in bytes. A learner that falls further behind is served from the log.
     pub learner_queue_bytes: usize,
     /// The limit on unsent replies per client, in bytes. Above it, the server stops reading from the client until the
     /// replies drain. A client with 16 times this amount of unsent watch events is disconnected. If all clients
@@ -302,6 +302,13 @@ pub struct Limits {
     /// The memory that the tree may take.
     #[serde(default)]
     pub memory: MemoryBudget,
+}
+
+impl Limits {
+    /// Returns the most bytes of transactions that clients may have waiting for slow disks.
+    pub(crate) fn slow_log_bytes(&self) -> usize {
+        self.learner_queue_bytes.saturating_mul(2).min(64 << 20)
+    }
 }
 
 impl Default for Limits {

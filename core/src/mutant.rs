@@ -401,7 +401,7 @@ planted! {
     Q111 HeldReadsRunAfterCatchUp,
     /// A server holds a connection that its session has left.
     Q112 MoveRecordIsIgnored,
-    /// A resumed session is accepted before its move record is committed.
+    /// A resumed session is served before its move record is committed.
     Q113 ResumeAnsweredBeforeMoveCommits,
     /// Connections are kept although another leader was established in between.
     Q114 MissedEpochIsIgnored,
@@ -419,6 +419,8 @@ planted! {
     Q120 SessionsExpireDuringTransfer,
     /// A purge queues the removals again that an earlier purge still has in flight.
     Q121 PurgeRepeatsQueuedRemovals,
+    /// A leader confirms a learner's contact without a quorum.
+    Q122 ContactIsNotConfirmed,
 }
 
 /// The former name of [`Planted`].

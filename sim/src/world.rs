@@ -7,6 +7,7 @@ mod clients;
 mod commands;
 mod disaster;
 mod disks;
+mod expiry;
 mod external_conns;
 mod failover;
 mod fairness;
@@ -145,6 +146,7 @@ pub(crate) struct World<'a> {
     commands: commands::Commands,
     /// The sessions that a leader has declared expired.
     expired: BTreeSet<SessionId>,
+    expiries: expiry::Expiries,
     /// The server whose code is running, so that a panic can be attributed to it.
     running: Option<usize>,
     between: Option<crate::StepCallback<'a>>,
@@ -217,6 +219,7 @@ impl<'a> World<'a> {
             service: service::Service::new(spec),
             commands: commands::Commands::default(),
             expired: BTreeSet::new(),
+            expiries: expiry::Expiries::default(),
             leadership: Leadership {
                 count: 0,
                 epoch_len: setup::epoch_len(spec),
@@ -581,6 +584,8 @@ impl<'a> World<'a> {
     }
 
     fn event(&mut self, n: usize, event: &Event) {
+        self.expiries.observe(event, self.now);
+        self.monitoring.proposals[n] += u64::from(matches!(event, Event::Proposed { .. }));
         match event {
             Event::Decided(_) => self.counters.commits += 1,
             Event::SessionExpired { session, .. } => {

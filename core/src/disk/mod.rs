@@ -588,6 +588,10 @@ impl Disk {
         let since = self.log.writing_since().filter(|_| !self.cfg.mutants.has(Planted::HangingDiskKeepsRole));
         since.map_or(0, |since| now - since)
     }
+    /// Returns whether records wait for the log write in flight.
+    pub(crate) fn has_log_backlog(&self) -> bool {
+        self.log.writing_since().is_some() && self.log.has_buffered()
+    }
     /// Returns whether any pending operation could change what a restart would recover.
     #[must_use]
     pub fn is_busy(&self) -> bool {

@@ -49,6 +49,8 @@ pub(super) enum Wait {
     Replies,
     /// The request is a multi, and too many are in flight.
     Multis,
+    /// The session was resumed on this connection, and its move record is not committed (docs/failover.md).
+    MoveRecord,
 }
 
 impl Wait {
@@ -62,6 +64,7 @@ impl Wait {
             Self::Rate => "rate limit",
             Self::ReplyMemory(_) | Self::OversizedReply => "reply buffer",
             Self::Multis => "other multis",
+            Self::MoveRecord => "move record",
         }
     }
 
@@ -74,6 +77,7 @@ impl Wait {
             Self::ReplyMemory(_) => Some(Line::ReplyMemory),
             Self::OversizedReply => Some(Line::OversizedReply),
             Self::Multis => Some(Line::Multis),
+            Self::MoveRecord => Some(Line::MoveRecord),
         }
     }
 
@@ -94,6 +98,7 @@ impl Wait {
 pub(super) enum Line {
     InFlight,
     Multis,
+    MoveRecord,
     RequestMemory,
     ReplyMemory,
     OversizedReply,
@@ -168,6 +173,9 @@ impl Front {
     /// offered again after the wait.
     pub(super) fn admit(&mut self, slot: usize, frame: &[u8], ctx: &mut FrontCtx<'_>) -> Result<(), Wait> {
         let Some((code, body)) = self.conns[slot].xids.split(frame) else { return Ok(()) };
+        if self.awaits_move_record(slot) && !matches!(code, op::PING | op::AUTH | op::SASL) {
+            return Err(Wait::MoveRecord);
+        }
         let access = Access::of(code);
         let work = self.admit_work(slot, (code, access), body.len())?;
         if let Some(access) = access {
@@ -286,6 +294,7 @@ impl Front {
             self.enforce_totals(ctx);
             let ready = self
                 .take_first(Line::InFlight, |front, _| front.has_room_in_flight(ctx.cfg))
+                .or_else(|| self.take_first(Line::MoveRecord, |front, slot| !front.awaits_move_record(slot)))
                 .or_else(|| self.take_first(Line::Multis, |front, _| front.turns.has_room_for_multis()))
                 .or_else(|| self.take_first(Line::RequestMemory, Self::try_reserve_input));
             let Some(slot) = ready else { break };

@@ -14,6 +14,7 @@ use crate::config::PeerConfig;
 use crate::error::CloseReason;
 use crate::event::Event;
 use crate::failover::Fallback;
+use crate::front::admission::Line;
 use crate::front::conn::{Conn, PendingRequest, RequestState, Stage};
 use crate::front::idle::IdleQueue;
 use crate::front::keeper::Dialect;
@@ -59,7 +60,7 @@ impl Conn {
     }
 
     /// Returns why this connection cannot be held, if it cannot.
-    fn obstacle_to_hold(&self, ctx: &FrontCtx<'_>) -> Option<Fallback> {
+    fn obstacle_to_hold(&self, awaits_move_record: bool, ctx: &FrontCtx<'_>) -> Option<Fallback> {
         let ends = |p: &PendingRequest| {
             matches!(
                 p.state,
@@ -73,6 +74,7 @@ impl Conn {
         let may_be_local = ctx.cfg.features.local_sessions && !ctx.tree.sessions().contains_key(&self.session);
         match self.stage {
             Stage::Creating(_) | Stage::Revalidating(_) | Stage::ResumingLocal(_) => Some(Fallback::Handshake),
+            _ if awaits_move_record => Some(Fallback::Handshake),
             _ if self.moved => Some(Fallback::Moved),
             _ if self.local || may_be_local => Some(Fallback::LocalSession),
             _ => (self.pending.iter().position(ends) != expected_end).then_some(Fallback::Closing),
@@ -121,7 +123,7 @@ impl Front {
         let mut deadlines = IdleQueue::new(1);
         self.serving = None;
         for slot in self.slots_where(|_| true) {
-            if let Some(reason) = self.conns[slot].obstacle_to_hold(ctx) {
+            if let Some(reason) = self.conns[slot].obstacle_to_hold(self.awaits_move_record(slot), ctx) {
                 self.fall_back(slot, reason, ctx);
                 continue;
             }
@@ -219,6 +221,20 @@ impl Front {
             }
         }
         ctx.effects.list.len() - before
+    }
+
+    /// Returns whether the session was resumed on this connection with a move record that is not committed yet.
+    pub(super) fn awaits_move_record(&self, slot: usize) -> bool {
+        self.moves_committed.is_some_and(|committed| committed < self.conns[slot].since)
+    }
+
+    /// Records how far the history is committed, or `None` if the leader logs no moves, and serves the connections that
+    /// have waited for that.
+    pub(crate) fn commit_moves(&mut self, committed: Option<Zxid>, ctx: &mut FrontCtx<'_>) {
+        self.moves_committed = committed;
+        if !self.admission.is_empty(Line::MoveRecord) {
+            self.resume_blocked(ctx);
+        }
     }
 
     /// Handles a move record. If it is newer than the connection's own, the session has left this connection: its

@@ -24,8 +24,6 @@ const LEARNER_QUEUE_DIVISOR: usize = 4;
 const MAX_BUDGET_SHARES: usize = 16;
 /// The log is slow while its last fsync took at least this many ms.
 const SLOW_FSYNC_MS: Millis = 500;
-/// The most bytes of transactions that may wait for a slow log. With little memory, it is twice a learner's queue.
-const MAX_SLOW_LOG_BYTES: usize = 64 << 20;
 
 /// Lifts the limit on bytes in flight for writes that have crossed the network and wait for a slow disk. Otherwise
 /// each fsync would commit at most that limit, however much the disk could write.
@@ -103,7 +101,7 @@ impl Front {
             }
             all += record.payload.len();
         }
-        if all < cfg.limits.learner_queue_bytes.saturating_mul(2).min(MAX_SLOW_LOG_BYTES) { own } else { 0 }
+        if all < cfg.limits.slow_log_bytes() { own } else { 0 }
     }
 
     /// Exempts this many bytes of proposed writes from the limit on bytes in flight, and resumes the waiting writes.

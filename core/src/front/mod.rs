@@ -173,6 +173,8 @@ pub struct Front {
     by_address: BTreeMap<IpAddr, usize>,
     serving: Option<ServeInfo>,
     hold: Option<Hold>,
+    /// The last committed zxid, if the leader logs moves.
+    moves_committed: Option<Zxid>,
     /// A lower bound on [`hold::silence_limit`] over all connections.
     shortest_silence_limit: Option<Millis>,
     is_draining: bool,
@@ -234,6 +236,7 @@ impl Front {
             by_address: BTreeMap::new(),
             serving: None,
             hold: None,
+            moves_committed: None,
             shortest_silence_limit: None,
             is_draining: false,
             ids: SessionIdGenerator::new(cfg, now),

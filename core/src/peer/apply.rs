@@ -124,6 +124,17 @@ impl Peer {
         applied_any
     }
 
+    /// Does what UPTODATE would do before the history is applied, if a learner applies its sync in batches.
+    pub(super) fn prepare_for_batches(&mut self, now: Now, out: &mut Outbox) {
+        let State::Following(l) = &self.state else { return };
+        if l.applies_batches() {
+            if l.took_snapshot() {
+                self.fuzzy_until = Zxid(i64::MAX);
+            }
+            self.check_history_for_hold(now, out);
+        }
+    }
+
     /// Applies the records that recovery has read so far and that are known to be committed. This keeps only the end of
     /// a long log in memory.
     pub(super) fn replay(&mut self, now: Now, out: &mut Outbox) {

@@ -43,9 +43,9 @@ impl Peer {
     }
 
     pub(super) fn handle_zab_effects(&mut self, now: Now, out: &mut Outbox) {
-        let mut effects = core::mem::take(&mut self.effects);
-        let arena = core::mem::take(&mut effects.arena);
-        for effect in effects.list.drain(..) {
+        let mut list = core::mem::take(&mut self.effects.list);
+        let mut arena = core::mem::take(&mut self.effects.arena);
+        for effect in list.drain(..) {
             let ends_role = matches!(effect, Effect::StepDown(_));
             self.handle_zab_effect(now, effect, &arena, out);
             if ends_role {
@@ -54,9 +54,9 @@ impl Peer {
             }
         }
         if self.effects.list.is_empty() {
-            self.effects = effects;
+            arena.clear();
+            self.effects.list = list;
             self.effects.arena = arena;
-            self.effects.arena.clear();
         }
     }
 
@@ -125,7 +125,7 @@ impl Peer {
                     if skips_quorum_check(valid, ctx.cfg.mutants) {
                         let before = valid.then(|| p.zab.last_proposed());
                         p.zab.revalidated(link, session, before, ctx);
-                    } else if !valid || p.log_move(session, ctx) {
+                    } else if !valid || p.log_move(link, session, ctx) {
                         p.zab.sync(SyncOrigin::ResumedAt(link, session, valid), ctx);
                     }
                     valid

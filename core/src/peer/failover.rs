@@ -37,13 +37,15 @@ impl Peer {
         }
     }
 
-    /// Returns when this server last heard from its leader, or as the leader from a quorum.
+    /// Returns the last contact with the leader that a quorum has confirmed. A contact under an earlier leader stays
+    /// valid, because each new leader grants every session a full timeout.
     fn last_contact(&self, now: Now) -> Millis {
-        match &self.state {
+        let in_role = match &self.state {
             State::Leading(p) => p.zab.quorum_contact(now.mono_ms, &self.verifier),
             State::Following(l) => l.last_contact(),
             _ => now.mono_ms,
-        }
+        };
+        in_role.max(self.failover.contact)
     }
 
     fn contact_deadline(&self) -> Option<Millis> {
@@ -113,6 +115,7 @@ impl Peer {
         } else if !self.front.is_holding() {
             // These requests are still pending, and would otherwise be submitted twice.
             self.front_effects.list.retain(|effect| !matches!(effect, FrontEffect::Submit { .. }));
+            self.failover.contact = contact;
             let (front, mut ctx) = self.front_ctx(now, out);
             front.suspend(contact, &mut ctx);
         }
@@ -154,11 +157,19 @@ impl Peer {
         self.close_connections(reason, now, out);
     }
 
+    /// Tells the front end which move records are committed. Returns whether that has let requests through.
+    pub(super) fn report_committed_moves(&mut self, now: Now, out: &mut Outbox) -> bool {
+        let is_awaited = !self.cfg.mutants.has(Planted::ResumeAnsweredBeforeMoveCommits);
+        let committed = self.leaders_previous_epoch().filter(|_| is_awaited).map(|_| self.history.committed());
+        let (front, mut ctx) = self.front_ctx(now, out);
+        front.commit_moves(committed, &mut ctx);
+        !self.front_effects.list.is_empty()
+    }
+
     /// Starts serving clients under a leader, beginning with the held ones.
     pub(super) fn serve_clients(&mut self, info: ServeInfo, now: Now, out: &mut Outbox) {
         let is_same_epoch = self.failover.served_epoch == Some(self.epoch());
         self.failover.served_epoch = self.leaders_previous_epoch().map(|_| self.epoch());
-        self.failover.contact = now.mono_ms;
         // Under the same leader, sessions are still owned through the previous observer master.
         let may_be_relayed = self.cfg.observer_port.is_some() && (self.is_observer() || self.cfg.features.reconfig);
         if self.front.is_holding() && is_same_epoch && may_be_relayed {
@@ -166,6 +177,9 @@ impl Peer {
         }
         if self.front.is_holding() {
             self.syncs.clear();
+        } else {
+            // A quorum confirms the handshake of each connection from here on.
+            self.failover.contact = now.mono_ms;
         }
         let (front, mut ctx) = self.front_ctx(now, out);
         if front.is_holding() {

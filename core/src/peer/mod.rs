@@ -26,7 +26,7 @@ mod transfer;
 mod view;
 
 use alloc::boxed::Box;
-use alloc::collections::VecDeque;
+use alloc::collections::{BTreeSet, VecDeque};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -38,7 +38,7 @@ use crate::election::{Decision, Election};
 use crate::event::{AdminCommand, Event, Halt, Input, LinkEvent, Outbox, Port, Role};
 use crate::front::{Front, FrontCtx, FrontEffects};
 use crate::hash::indexed;
-use crate::ids::{Epoch, LinkId, Millis, Now, Sid, Zxid};
+use crate::ids::{Epoch, LinkId, Millis, Now, SessionId, Sid, Zxid};
 use crate::quorum::Verifier;
 use crate::quorum_auth::QuorumAuth;
 use crate::request::prepare::Preparer;
@@ -63,8 +63,8 @@ struct LeaderState {
     prepare: Preparer,
     tracker: SessionTracker,
     reaper: Reaper,
-    /// The move records of the resumed sessions that have not been answered yet, oldest first.
-    moves: VecDeque<Zxid>,
+    /// The move records of the resumed sessions that have not been answered yet, each with the link to answer on.
+    moves: BTreeSet<(LinkId, SessionId, Zxid)>,
 }
 
 /// The server's current role, with the data specific to that role.
@@ -277,6 +277,7 @@ impl Peer {
             return;
         }
         self.end_hold_at_snapshot(now, out);
+        self.prepare_for_batches(now, out);
         self.run_timers(now, out);
         self.drain_effects(now, out);
         self.continue_snapshot(now, out);
@@ -570,6 +571,7 @@ impl Peer {
                 continue;
             }
             if !self.apply_ready(now, out)
+                && !self.report_committed_moves(now, out)
                 && !self.complete_drain(now, out)
                 && !self.complete_leader_transfer(now, out)
                 && !self.admit_behind_slow_log(now, out)

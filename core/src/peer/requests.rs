@@ -109,7 +109,7 @@ impl Peer {
                     front.revalidated(session, valid.then_some(before), &mut ctx);
                 } else {
                     self.with_leader(now, out, |p, ctx| {
-                        if !valid || p.log_move(session, ctx) {
+                        if !valid || p.log_move(link, session, ctx) {
                             p.zab.sync(SyncOrigin::Resumed(link, session, valid), ctx);
                         }
                     });
@@ -134,7 +134,7 @@ impl Peer {
         };
         let is_local = matches!(origin, SyncOrigin::Resumed(..));
         let response = self.with_leader(now, out, |p, ctx| {
-            let record = if was_valid { p.moves.pop_front() } else { None };
+            let record = if was_valid { p.take_move(link, session) } else { None };
             let before = record.unwrap_or(p.zab.last_proposed());
             let is_valid = was_valid && p.tracker.goes_on(session::clock(ctx.now, ctx.cfg.mutants), session);
             if was_valid && !is_valid {
@@ -218,7 +218,7 @@ impl Peer {
         }
         let mut expired = Vec::new();
         if p.next_expiry(self.cfg.mutants).is_some_and(|at| at <= session::clock(now, self.cfg.mutants)) {
-            // A client cannot ping while it waits for its move record to commit.
+            // A client cannot ping while its handshake waits for its move record to commit.
             for session in p.zab.resuming().filter(|_| !p.moves.is_empty()) {
                 p.tracker.goes_on(session::clock(now, self.cfg.mutants), session);
             }
@@ -315,7 +315,7 @@ impl LeaderState {
 
     /// Proposes the move record of a resumed session, if this leader logs moves. Returns false if it can propose no
     /// more. The client then gets no answer, and its connection is closed when the role ends.
-    pub(super) fn log_move(&mut self, session: SessionId, ctx: &mut Ctx<'_>) -> bool {
+    pub(super) fn log_move(&mut self, link: LinkId, session: SessionId, ctx: &mut Ctx<'_>) -> bool {
         if self.zab.logs_moves_since.is_none() {
             return true;
         }
@@ -325,8 +325,15 @@ impl LeaderState {
         encode_record(&header, &Txn::Error(ErrorCode::SessionMoved), None, &mut record);
         let payload = ctx.history.copy_payload(&record);
         self.zab.propose(Record { zxid, payload }, ctx);
-        self.moves.push_back(zxid);
+        self.moves.insert((link, session, zxid));
         true
+    }
+
+    /// Returns the zxid of the oldest move record that awaits an answer for this session on this link, and forgets it.
+    fn take_move(&mut self, link: LinkId, session: SessionId) -> Option<Zxid> {
+        let oldest = *self.moves.range((link, session, Zxid::ZERO)..=(link, session, Zxid(i64::MAX))).next()?;
+        self.moves.remove(&oldest);
+        Some(oldest.2)
     }
 
     /// Turns a request into one transaction and proposes it, if this server is an established leader or standalone.

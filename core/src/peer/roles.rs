@@ -1,7 +1,7 @@
 //! Transitions between roles: recovery, LOOKING, LEADING, FOLLOWING, OBSERVING, standalone and read-only.
 
 use alloc::boxed::Box;
-use alloc::collections::VecDeque;
+use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::ToString;
 use alloc::sync::Arc;
@@ -205,7 +205,7 @@ impl Peer {
             prepare: Preparer::with_options(&self.cfg, &self.options, &self.tree),
             tracker: new_tracker(&self.cfg),
             reaper: Reaper::new(),
-            moves: VecDeque::new(),
+            moves: BTreeSet::new(),
         }
     }
 

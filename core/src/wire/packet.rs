@@ -44,6 +44,9 @@ pub mod kind {
     pub const CONFLICT: i32 = 0x5152_5403;
     /// Quorate extension, sent before SNAP: carries the lineage of the snapshot.
     pub const LINEAGE: i32 = 0x5152_5404;
+    /// Quorate extension, leader to learner: returns a clock reading of the learner, as of which a quorum has confirmed
+    /// the leader.
+    pub const CONTACT: i32 = 0x5152_5405;
 }
 
 /// A packet type from [`kind`] as an enum. Unexpected packets are ignored during broadcast, so the leader and the
@@ -74,6 +77,7 @@ pub enum PacketKind {
     TakeOver,
     /// Any other type. The number is still available in the packet.
     Unknown,
+    Contact,
 }
 
 impl PacketKind {
@@ -103,6 +107,7 @@ impl PacketKind {
             kind::INFORM_AND_ACTIVATE => Self::InformAndActivate,
             kind::TRANSFEREE => Self::Successor,
             kind::TAKE_OVER => Self::TakeOver,
+            kind::CONTACT => Self::Contact,
             _ => Self::Unknown,
         }
     }
@@ -135,6 +140,7 @@ pub fn kind_name(k: i32) -> &'static str {
     match k {
         kind::CONFLICT => "CONFLICT",
         kind::LINEAGE => "LINEAGE",
+        kind::CONTACT => "CONTACT",
         _ => usize::try_from(k.saturating_sub(1)).ok().and_then(|i| NAMES.get(i)).copied().unwrap_or("UNKNOWN"),
     }
 }

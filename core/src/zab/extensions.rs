@@ -24,6 +24,14 @@ pub(crate) const FLAG_CLAIM: i32 = 8;
 /// Learner flag: [`Samples`](crate::lineage::Samples) follow the claim.
 pub(crate) const FLAG_SAMPLES: i32 = 16;
 
+/// Learner flag: the learner wants confirmed contact. LEADERINFO flag: the leader gives it, so the zxid of each echo is
+/// the learner's clock reading, which comes back in CONTACT.
+pub(crate) const FLAG_CONTACT: i32 = 256;
+
+/// Learner flag: the learner delays the requests of a resumed session until its move record is committed, so the
+/// response to REVALIDATE need not wait for that.
+pub(crate) const FLAG_AWAITS_MOVES: i32 = 512;
+
 /// LEADERINFO flag: after ACKEPOCH, the leader sends heartbeat PINGs and accepts those of the learner.
 pub(crate) const FLAG_PINGS: i32 = 1;
 

@@ -224,6 +224,13 @@ fn log(record: &Record, cfg: &PeerConfig, disk: &mut Disk, out: &mut Outbox) {
     disk.append_slice(record.zxid, &record.payload);
 }
 
+/// Returns whether so much waits for the log that this server must take no more until the current write ends. All that
+/// clients may have in flight fits, so this happens only if commits do not need this server's disk.
+fn log_is_full(ctx: &Ctx<'_>) -> bool {
+    let limits = &ctx.cfg.limits;
+    ctx.disk.has_log_backlog() && ctx.history.tail_bytes() > limits.slow_log_bytes() + limits.learner_queue_bytes / 2
+}
+
 /// Payloads up to this many bytes are copied into the outbox, larger ones are shared.
 const COPY_MAX: usize = 4096;
 

@@ -300,6 +300,10 @@ pub fn quorum(p: &Packet<'_>) -> String {
             Ok(f) => format!("{name} session {} cxid {} {}", f.session, f.cxid, request(f.op, f.body)),
             Err(_) => broken("undecodable request"),
         },
+        kind::PING if data.len() == 8 => {
+            format!("{name} {} committed {}", p.zxid, Zxid(Reader::new(data).i64().unwrap_or_default()))
+        }
+        kind::CONTACT => format!("{name} as of {} ms", p.zxid.0),
         kind::PING => match decode_touches(p.data) {
             Ok(touches) if !touches.is_empty() => {
                 let list: Vec<String> = touches.iter().map(|(s, t)| format!("{s} {t} ms")).collect();

@@ -209,6 +209,7 @@ impl Script {
         c.timing.tick_ms = args.number("tick", c.timing.tick_ms);
         c.timing.init_limit = args.number("init", c.timing.init_limit);
         c.timing.sync_limit = args.number("sync", c.timing.sync_limit);
+        c.timing.failover_hold_ms = args.number("failover", c.timing.failover_hold_ms);
         c.limits.window_count = args.number("window", c.limits.window_count as i64) as usize;
         c.limits.snap_chunk_bytes = args.number("chunk", c.limits.snap_chunk_bytes as i64) as usize;
         c.storage.snapshot_size_factor_permille = args.number("factor", c.storage.snapshot_size_factor_permille);

@@ -16,7 +16,7 @@ pub(super) const ROWS: &[Row] = &[
     row("Q110", "After a hold, new requests are submitted ahead of those that are sent again", &["C1", "C14"]),
     row("Q111", "The queued reads of a held connection run after the whole history is applied", &["C1", "C3", "C4"]),
     row("Q112", "A server holds a connection that its session has left", &["C14", "C1", "C10"]),
-    row("Q113", "A resumed session is accepted before its move record is committed", &["C14"]),
+    row("Q113", "A resumed session is served before its move record is committed", &["C14"]),
     row("Q114", "Connections are kept although another leader was established in between", &["C15"]),
     row("Q115", "Connections are kept although a snapshot replaced the tree", &["C15", "C4", "C5", "C1"]),
     row("Q116", "A pending sync is forgotten in a leader change", &["L11", "L3", "L6"]),

@@ -21,6 +21,7 @@ pub(super) const RARE: &[(&str, &str)] = &[
     ("Q119", "disk/a-leader-replaces-an-unreadable-file.json"),
     ("Q120", "failover/a-session-times-out-during-a-transfer.json"),
     ("Q121", "disk/a-purge-outlasts-its-interval.json"),
+    ("Q122", "failover/a-deposed-leader-confirms-no-contact.json"),
     ("Q80", "disk/an-empty-majority-erases-nothing.json"),
     ("Q68", "members/a-joiner-accepted-an-epoch-that-never-began.json"),
 ];
@@ -629,5 +630,12 @@ pub(super) const LATER_ROWS: &[Row] = &[
         mutation: "A purge queues the removals again that an earlier purge still has in flight",
         applies: Applies::AsIs,
         violates: &["L6"],
+    },
+    Row {
+        id: "Q122",
+        source: "two holders of one lock, 2026-12 (s)",
+        mutation: "A leader confirms a learner's contact without a quorum",
+        applies: Applies::AsIs,
+        violates: &["C17"],
     },
 ];

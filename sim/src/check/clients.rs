@@ -26,7 +26,7 @@ use crate::fact::EarlierFact;
 use crate::fact::Kind;
 use crate::keeper::{Call, Part, PartResult, is_extension};
 use crate::model::{self, Model, Outcome, Rules, SaslStep};
-use failover::Place;
+use failover::{Moves, Place};
 
 /// A reply as decoded by its client.
 #[derive(Clone, Copy)]
@@ -108,6 +108,8 @@ pub(super) struct Conn {
     superseded: bool,
     /// The place of the next write.
     place: Place,
+    /// A zxid that the connection's own move record follows, if it has one.
+    moves_after: Option<Zxid>,
     /// The number of SASL frames that the client has sent.
     sasl_step: u32,
     /// Whether the connection speaks Keeper's dialect.
@@ -150,8 +152,7 @@ pub(super) struct Session {
     last_cxid: Option<i32>,
     pub(super) writes: BTreeMap<i32, PendingWrite>,
     closing: bool,
-    /// The number of its move records that are committed.
-    moves: u32,
+    moves: Moves,
     /// The xids of writes sent on a connection that the session had already left.
     stale_xids: BTreeSet<i32>,
     /// The server that replied last, and when that request was sent. The server cannot have touched the session earlier
@@ -180,6 +181,8 @@ pub(super) struct Clients {
     pub(super) wait_ms: Millis,
     /// Whether the run has seamless failover, and every write that is served becomes a transaction.
     pub(super) checks_gaps: bool,
+    /// Whether every resumed session has a move record.
+    pub(super) logs_every_move: bool,
 }
 
 /// Whether this opcode becomes a transaction.
@@ -244,8 +247,9 @@ impl Clients {
             );
         }
         self.reply_counts.connected(read_only, fresh.is_some(), model.was_granted(session));
-        let place =
-            Place { moves: self.sessions.entry(session.0).or_default().moves, previous: None, is_disowned: false };
+        let moves = &mut self.sessions.entry(session.0).or_default().moves;
+        let moves_after = moves.attach().filter(|_| self.logs_every_move);
+        let place = Place { moves: moves.proposed, previous: None, is_disowned: false };
         let ids = Identities::from([model::ip(opened.address)]);
         watches.open(conn, ids.clone());
         let conn_state = Conn {
@@ -258,6 +262,7 @@ impl Clients {
             left: None,
             superseded: false,
             place,
+            moves_after,
             sasl_step: 0,
             dialect: false,
             keeper_writes: false,
@@ -429,7 +434,7 @@ impl Clients {
             self.reply_counts.count("createSession (upgraded)", ErrorCode::Ok);
         }
         if let Some(session) = self.sessions.get_mut(&header.session.0).filter(|_| is_move_record(header, txn)) {
-            session.moves += 1;
+            session.moves.committed = header.zxid;
         }
         let own = matches!(txn, Txn::CreateSession { .. })
             || (matches!(txn, Txn::CloseSession { .. } | Txn::Error(_)) && header.cxid == 0)

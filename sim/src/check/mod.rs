@@ -201,6 +201,8 @@ impl Checks {
             budgets: (0..spec.servers()).map(|n| spec.limits.memory_budget_of(n)).collect(),
         };
         checks.clients.wait_ms = if spec.limits.requests > 0 { spec.limits.request_wait_ms } else { 0 };
+        checks.clients.logs_every_move =
+            spec.limits.failover_hold_ms > 0 && spec.topology.zookeeper.is_empty() && !spec.topology.local_sessions;
         checks.clients.checks_gaps =
             spec.limits.failover_hold_ms > 0 && checks.clients.wait_ms == 0 && !spec.topology.local_sessions;
         checks.proposals.epoch_len = crate::setup::epoch_len(spec);

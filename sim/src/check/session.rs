@@ -61,6 +61,9 @@ pub(super) fn proposed(g: &ProposalTree, n: usize, record: &[u8], clients: &mut 
         return broken("Z4", "the server proposes a record".into(), "the record's header cannot be decoded".into());
     };
     let s = &g.servers[n];
+    if header.kind == Opcode::Error.code() {
+        clients.note_move(record);
+    }
     if header.kind != Opcode::CloseSession.code() {
         return Ok(());
     }

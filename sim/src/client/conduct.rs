@@ -44,6 +44,10 @@ impl Client {
         self.session.seen
     }
 
+    pub(crate) const fn may_have_ended(&self) -> bool {
+        self.session.conduct.may_have_ended
+    }
+
     pub(crate) const fn may_have_moved(&self) -> bool {
         self.session.conduct.may_have_moved
     }

@@ -149,6 +149,7 @@ rules! {
     C14 Held "a connection’s writes take effect without a gap, and before its session moves",
     C15 Held "a server without a leader is silent, and keeps connections only when that is safe",
     C16 Drained "a write that is unanswered at an orderly close has no effect",
+    C17 Expiry "no connection is answered after its session has expired elsewhere",
     U1 Write "an acknowledged write is never lost",
     U2 Corruption "corrupt data is never served",
     U3 Crash "a server restarts after any crash, or reports that its data is damaged",

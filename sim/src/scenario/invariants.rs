@@ -2,10 +2,10 @@
 
 /// The ids of all invariants (docs/guarantees.md). `tests/strict.rs` verifies that they match the checks.
 pub const INVARIANTS: &[&str] = &[
-    "C1", "C2", "C3", "C4", "C5", "C6", "C7", "C8", "C9", "C10", "C12", "C13", "C14", "C15", "C16", "D1", "D2", "D3",
-    "D4", "D5", "D6", "D7", "D8", "D9", "D10", "L1", "L2", "L3", "L4", "L5", "L6", "L7", "L8", "L9", "L10", "L11",
-    "L12", "L13", "U1", "U2", "U3", "U4", "U5", "U6", "U7", "U8", "U9", "Z1", "Z2", "Z3", "Z4", "Z5", "Z6", "Z7", "Z8",
-    "Z9", "Z10", "Z11", "Z12", "Z13", "Z14", "Z15", "Z16", "Z17", "Z18", "Z19", "Z20", "Z21",
+    "C1", "C2", "C3", "C4", "C5", "C6", "C7", "C8", "C9", "C10", "C12", "C13", "C14", "C15", "C16", "C17", "D1", "D2",
+    "D3", "D4", "D5", "D6", "D7", "D8", "D9", "D10", "L1", "L2", "L3", "L4", "L5", "L6", "L7", "L8", "L9", "L10",
+    "L11", "L12", "L13", "U1", "U2", "U3", "U4", "U5", "U6", "U7", "U8", "U9", "Z1", "Z2", "Z3", "Z4", "Z5", "Z6",
+    "Z7", "Z8", "Z9", "Z10", "Z11", "Z12", "Z13", "Z14", "Z15", "Z16", "Z17", "Z18", "Z19", "Z20", "Z21",
 ];
 
 /// The ids of failures that no invariant check reports.

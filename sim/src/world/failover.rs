@@ -1,12 +1,13 @@
 //! Checks seamless failover from outside the server: the rules of a hold (C15), that a planned transfer closes no
 //! connection (C13), and which connections were closed in good order (C16).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_core::error::CloseReason;
 use quorate_core::event::{Event, Port, Role, SyncKind};
 use quorate_core::failover::Fallback;
-use quorate_core::ids::{Epoch, LinkId, Millis};
+use quorate_core::ids::{Epoch, LinkId, Millis, SessionId, Zxid};
+use quorate_core::wire::txn::{decode_record, is_move_record};
 
 use super::World;
 use crate::network::ConnId;
@@ -39,6 +40,8 @@ struct Server {
 pub(super) struct Failover {
     servers: Vec<Server>,
     established: BTreeSet<Epoch>,
+    /// The newest move record of each session.
+    moves: BTreeMap<SessionId, Zxid>,
     /// When a transfer was requested in a healthy ensemble, unless something else has happened since.
     pub(super) planned_at: Option<Micros>,
     /// The connections that a server has closed in good order, and that no fault has affected since.
@@ -48,7 +51,13 @@ pub(super) struct Failover {
 impl Failover {
     pub(super) fn new(servers: usize) -> Self {
         let servers = vec![Server::default(); servers];
-        Self { servers, established: BTreeSet::new(), planned_at: None, orderly: BTreeSet::new() }
+        Self {
+            servers,
+            established: BTreeSet::new(),
+            moves: BTreeMap::new(),
+            planned_at: None,
+            orderly: BTreeSet::new(),
+        }
     }
 
     pub(super) fn started(&mut self, n: usize) {
@@ -89,6 +98,12 @@ impl World<'_> {
         self.clients.iter().position(|client| client.conn == Some(id) && client.is_attached())
     }
 
+    /// Returns whether server `n` may still be waiting for the move record of this session to commit.
+    pub(super) fn may_await_move(&self, n: usize, session: SessionId) -> bool {
+        let applied = self.nodes[n].server().map(quorate_core::peer::Peer::applied_zxid);
+        self.failover.moves.get(&session).copied() > applied
+    }
+
     pub(super) fn observe_quorum_bytes(&mut self, n: usize) {
         self.failover.servers[n].heard_at = self.own_ms(n);
     }
@@ -117,6 +132,13 @@ impl World<'_> {
                 server.epochs = [*epoch, server.epochs[0]];
             }
             Event::RoleChanged { role, .. } => server.is_read_only = *role == Role::ReadOnly,
+            Event::Proposed { zxid, record, .. } if self.spec.limits.failover_hold_ms > 0 => {
+                let moved = decode_record(record).ok().filter(|(header, txn, _)| is_move_record(header, txn));
+                if let Some((header, ..)) = moved {
+                    let newest = failover.moves.entry(header.session).or_default();
+                    *newest = (*newest).max(*zxid);
+                }
+            }
             Event::TreeReplaced { .. } => server.is_replaced = true,
             Event::SyncChosen { learner, kind: SyncKind::Snap, .. } => {
                 failover.servers.get_mut(learner.0 as usize - 1).into_iter().for_each(|s| s.got_snapshot = true);
@@ -168,7 +190,7 @@ impl World<'_> {
         } else if needs_contact && silence > self.silence_limit(self.clients[c].timeout_ms()) {
             format!("it has heard from no other server for {silence} ms, over half of the session timeout")
         } else {
-            return;
+            return self.check_session_lives(n, c);
         };
         self.unjustified(n, "C15", &format!("the server sends a frame to client {}", c + 1), &rule);
     }

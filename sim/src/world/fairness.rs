@@ -134,7 +134,8 @@ impl World<'_> {
         }
         // The requests of an expired session get no reply.
         let is_alive = !self.expired.contains(&self.clients[c].session());
-        if is_alive && self.fairness.limits.iter().all(|limit| counts(limit, &request) == Some(false)) {
+        let may_be_served = is_alive && !self.may_await_move(n, self.clients[c].session());
+        if may_be_served && self.fairness.limits.iter().all(|limit| counts(limit, &request) == Some(false)) {
             self.fairness.turns[n].bystanders.push(c);
         }
     }

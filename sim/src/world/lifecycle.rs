@@ -62,6 +62,7 @@ impl World<'_> {
         cfg.timing.failover_hold_ms = self.hold_ms(n).unwrap_or(cfg.timing.failover_hold_ms);
         self.erasure.started(n);
         self.failover.started(n);
+        self.monitoring.proposals[n] = 0;
         self.monitor.observe(Obs::Started { node: n, digests });
         if cfg.ensemble.is_none() {
             self.monitor.observe(Obs::Standalone { node: n });

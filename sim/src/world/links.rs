@@ -507,8 +507,11 @@ impl World<'_> {
         if let Some(coverage) = &mut self.monitor.coverage {
             coverage.read(host, port, bytes);
         }
-        if port == Port::Quorum && self.spec.limits.failover_hold_ms > 0 {
-            self.observe_quorum_bytes(host);
+        match port {
+            _ if self.spec.limits.failover_hold_ms == 0 => {}
+            Port::Quorum => self.observe_quorum_bytes(host),
+            Port::Client => self.observe_client_bytes(id),
+            Port::Election => {}
         }
         self.counters.typed += messages.len() as u64;
         let event = match messages {

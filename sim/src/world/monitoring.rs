@@ -28,11 +28,14 @@ pub(super) struct Monitoring {
     snapshot: Option<(usize, Zxid, Micros)>,
     /// The servers that were told to shed connections.
     shedding: BTreeSet<usize>,
+    /// For each server, the proposals that it has made since it started or reset its statistics.
+    pub(super) proposals: Vec<u64>,
 }
 
 impl Monitoring {
     pub(super) fn new(spec: &RunSpec) -> Self {
-        Self { stream: Stream::new(spec.seed, Purpose::Spec, 103), snapshot: None, shedding: BTreeSet::new() }
+        let stream = Stream::new(spec.seed, Purpose::Spec, 103);
+        Self { stream, snapshot: None, shedding: BTreeSet::new(), proposals: vec![0; spec.servers()] }
     }
 
     pub(super) fn has_shed(&self, n: usize) -> bool {
@@ -78,6 +81,9 @@ impl World<'_> {
             _ => 0,
         };
         let before = self.nodes[n].server().map_or(0, received);
+        if command == AdminCommand::ResetStats {
+            self.monitoring.proposals[n] = 0;
+        }
         self.step(n, Input::Admin(command.clone()));
         let Some(peer) = self.nodes[n].server() else { return };
         if command == AdminCommand::Snapshot {

@@ -129,7 +129,10 @@ fn inspect(disk: &SimDisk) -> Option<Zxid> {
 impl World<'_> {
     /// Checks what server `n` reports when it is polled.
     pub(super) fn check_reports(&mut self, n: usize) {
-        let statements = self.statements(n);
+        let mut statements = self.statements(n);
+        let counted = self.nodes[n].server().map(|peer| peer.broadcast().proposals);
+        statements
+            .push(("it counts every proposal", counted.is_none_or(|count| count >= self.monitoring.proposals[n])));
         self.require(n, statements);
     }
 

@@ -214,10 +214,7 @@ impl World<'_> {
         } else {
             1
         };
-        // A leader slows down for a voter that still reads, instead of disconnecting it when its queue is full.
-        let may_wait_for_voter =
-            limits.learner_queue < default.learner_queue && self.now < self.service.disturbed_at + self.ticks(1);
-        (limits.rate_limits.is_empty() && limits.total_output == 0 && !may_wait_for_voter)
+        (limits.rate_limits.is_empty() && limits.total_output == 0)
             .then(|| self.ticks(1) + ahead * self.service.round_trip)
     }
 

@@ -27,7 +27,7 @@ impl World<'_> {
                 let (learner, sent) = (conn.ends[1 - side].host as usize, &conn.dirs[side]);
                 // After the window has shrunk, the leader cannot see that the learner reads what was buffered before.
                 let (taken_at, leader_sees_reads) = (sent.received_at, !sent.narrow || sent.drained <= sent.received);
-                // A leader does not slow down for an observer, and a reconfiguration may have made the learner one.
+                // Too many observers may need the log, and a reconfiguration may have made the learner one.
                 let votes = self.spec.is_voter(learner) && self.operator.voters().group_and_weight(learner).is_some();
                 let follows = self.nodes[learner].server().is_none_or(|peer| peer.role() != Role::Observing);
                 if votes && follows && leader_sees_reads && taken_at > 0 && self.now - taken_at < tick / 4 {

@@ -1,4 +1,4 @@
-//! The leader's failure detection: it disconnects silent or slow learners, and steps down without a quorum.
+//! The leader's failure detection: it disconnects silent learners, and steps down without a quorum.
 
 use alloc::vec::Vec;
 
@@ -21,8 +21,10 @@ pub(super) struct Contact {
     elected: Millis,
     /// The time of the last check that found a quorum of voters connected.
     joined_ms: Millis,
-    /// The latest time at which a quorum is known to have been in contact. Followers may have disconnected since.
-    quorum_ms: Millis,
+    /// The latest time that a quorum is known to have confirmed. Followers may have disconnected since.
+    pub(super) quorum_ms: Millis,
+    /// Whether an echo has arrived since clock readings were last returned.
+    pub(super) has_news: bool,
     /// Whether the leader is established but the synced voters no longer form a quorum.
     pub(super) short: bool,
     /// Whether the most recently dropped learners had timed out.
@@ -31,7 +33,7 @@ pub(super) struct Contact {
 
 impl Contact {
     pub(super) const fn new(now: Millis) -> Self {
-        Self { elected: now, joined_ms: now, quorum_ms: now, short: false, silence: false }
+        Self { elected: now, joined_ms: now, quorum_ms: now, has_news: false, short: false, silence: false }
     }
 }
 
@@ -50,29 +52,6 @@ impl Leader {
             h.sid.into_iter().for_each(|sid| _ = tally.add(verifier, sid));
         }
         tally.is_quorum(verifier)
-    }
-
-    /// Returns the latest time since which every voter of some quorum has been heard from.
-    pub(crate) fn quorum_contact(&self, now: Millis, verifier: &Verifier) -> Millis {
-        let followers = self.handlers.values().filter(|h| !h.observer).filter_map(|h| Some((h.sid?, h.received_ms)));
-        let mut heard: Vec<(Sid, Millis)> = followers.chain([(self.me, now)]).collect();
-        heard.sort_unstable_by_key(|(_, at)| core::cmp::Reverse(*at));
-        let mut tally = Tally::new();
-        let completes_quorum = |(sid, _): &(Sid, Millis)| {
-            tally.add(verifier, *sid);
-            tally.is_quorum(verifier)
-        };
-        heard
-            .into_iter()
-            .find(completes_quorum)
-            .map_or(self.contact.quorum_ms, |(_, at)| at.max(self.contact.quorum_ms))
-    }
-
-    /// Records the contact with the quorum, before a follower is forgotten.
-    pub(super) fn remember_contact(&mut self, ctx: &Ctx<'_>) {
-        if ctx.cfg.timing.failover_hold_ms > 0 && !self.relays {
-            self.contact.quorum_ms = self.quorum_contact(ctx.now.mono_ms, ctx.verifier);
-        }
     }
 
     /// Returns the time in ms since this leader was elected.
@@ -118,7 +97,7 @@ impl Leader {
         }
     }
 
-    /// Runs once per tick. Disconnects silent or slow learners, and steps down if the leader has no quorum.
+    /// Runs once per tick. Disconnects silent learners, and steps down if the leader has no quorum.
     pub(super) fn check_liveness(&mut self, ctx: &mut Ctx<'_>) {
         let now = ctx.now.mono_ms;
         let sync = ctx.cfg.timing.tick_ms * ctx.cfg.timing.sync_limit;
@@ -150,10 +129,6 @@ impl Leader {
         let connected = self.has_quorum(ctx.verifier, |_| true);
         if connected {
             self.contact.joined_ms = now;
-        }
-        if self.established() {
-            // A slow voter that was delaying commits may have disconnected or stalled.
-            self.try_commit(ctx);
         }
         if self.established() && ctx.disk.writing_ms(now) > sync {
             // The leader applies only locally durable transactions. Its own clients would hang while those of other

@@ -19,8 +19,8 @@ use crate::mutant::Planted;
 use crate::quorum::{Tally, Verifier};
 use crate::wire::packet::kind;
 use crate::zab::extensions::{
-    FLAG_INHERITS, FLAG_KEEPER_WRITES, FLAG_LOGS_MOVES, FLAG_PINGS, FLAG_PROVENANCE, FLAG_VOTES, QUORATE_MARKER,
-    verdict_flags,
+    FLAG_CONTACT, FLAG_INHERITS, FLAG_KEEPER_WRITES, FLAG_LOGS_MOVES, FLAG_PINGS, FLAG_PROVENANCE, FLAG_VOTES,
+    QUORATE_MARKER, verdict_flags,
 };
 use crate::zab::leader::handler::{Handler, Stage};
 use crate::zab::leader::{Leader, Phase};
@@ -175,8 +175,9 @@ impl Leader {
             data.put_i32(QUORATE_MARKER);
             let votes = !h.observer && h.sid.is_some_and(|sid| ctx.verifier.is_voter(sid));
             let votes = if votes && ctx.cfg.features.reconfig { FLAG_VOTES } else { 0 };
+            let contact = if h.confirms_contact { FLAG_CONTACT } else { 0 };
             let provenance = if h.shares_epoch.is_some() { FLAG_PROVENANCE } else { 0 };
-            data.put_i32(flags | votes | provenance | verdict_flags(h.verdict));
+            data.put_i32(flags | votes | contact | provenance | verdict_flags(h.verdict));
             previous.into_iter().for_each(|epoch| data.put_i64(epoch));
             if let Some(shares_epoch) = h.shares_epoch {
                 data.put_bool(shares_epoch);

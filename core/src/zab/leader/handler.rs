@@ -19,6 +19,8 @@ use crate::wire::inbuf::InBuf;
 use crate::wire::packet::{Packet, activation, kind};
 use crate::wire::txnlog::Record;
 use crate::zab::extensions::decode_observer_id;
+use crate::zab::leader::confirmed_contact::Echoes;
+use crate::zab::leader::lag::Lag;
 use crate::zab::{PacketCounts, send_packet, send_proposal_and_commit, send_record};
 
 /// The largest packet data, in bytes, that is copied for each learner. Larger data is shared.
@@ -97,12 +99,15 @@ pub struct Handler {
     pub promised_before: bool,
     /// When the learner last showed that it is alive, by sending a packet or by draining a backlog.
     pub heard_ms: Millis,
-    /// When bytes last arrived from the learner.
-    pub(super) received_ms: Millis,
+    /// Whether the learner sends its clock reading in each echo, and expects it back in CONTACT.
+    pub(super) confirms_contact: bool,
+    /// Whether the learner delays the requests of a resumed session until its move record is committed.
+    pub(super) awaits_moves: bool,
+    pub(super) echoes: Echoes,
     /// When the learner last made progress. Unlike `heard_ms`, this ignores heartbeat PINGs.
     pub advanced_ms: Millis,
-    /// When bytes last drained from a congested send queue; `None` if the queue has never been congested.
-    moved_ms: Option<Millis>,
+    /// Where the leader has stopped queueing transactions, if the link was busy.
+    pub(super) lag: Option<Lag>,
     /// The number of bytes that are queued on the link and not yet sent.
     pub undrained: usize,
     /// An upper bound on the queued bytes that belong to the initial sync. They are queued all at once and do not count
@@ -166,9 +171,11 @@ impl Handler {
             accepted: 0,
             promised_before: false,
             heard_ms: now,
-            received_ms: now,
+            confirms_contact: false,
+            awaits_moves: false,
+            echoes: Echoes::default(),
             advanced_ms: now,
-            moved_ms: None,
+            lag: None,
             undrained: 0,
             handed: 0,
             sent: Zxid::ZERO,
@@ -229,6 +236,14 @@ impl Handler {
         matches!(self.stage, Stage::Acked | Stage::Up)
     }
 
+    /// Returns the reader of the file from which the learner is being served.
+    pub(super) fn reader(&self) -> Option<ReaderId> {
+        match self.stage {
+            Stage::Feeding(SyncSource::Probe(r) | SyncSource::Snapshot(r, _) | SyncSource::Log(r)) => Some(r),
+            _ => self.lag.as_ref()?.reader,
+        }
+    }
+
     /// Queues a packet.
     pub fn send(&mut self, out: &mut Outbox, packet_kind: i32, zxid: Zxid, data: Option<&[u8]>) {
         self.packets.sent += 1;
@@ -269,7 +284,8 @@ impl Handler {
     /// Returns the number of bytes that wait to be sent to this learner, including packets that are held back.
     #[must_use]
     pub fn queued(&self) -> usize {
-        self.undrained + self.held.len() + self.syncs.iter().map(|(_, held)| held.len()).sum::<usize>()
+        let kept = self.lag.as_ref().map_or(0, |lag| lag.kept_bytes);
+        self.undrained + kept + self.held.len() + self.syncs.iter().map(|(_, held)| held.len()).sum::<usize>()
     }
 
     /// Records that `bytes` bytes were sent. If a backlog remains, the network is the bottleneck, and the drained bytes
@@ -278,31 +294,7 @@ impl Handler {
         self.undrained = self.undrained.saturating_sub(bytes);
         if self.undrained > cfg.limits.learner_queue_bytes / CONGESTION_DIVISOR {
             self.advances(now);
-            self.moved_ms = Some(now);
         }
-    }
-
-    /// Returns whether the learner has drained part of its backlog within the last tick.
-    fn is_draining(&self, now: Millis, cfg: &PeerConfig) -> bool {
-        self.moved_ms.is_some_and(|at| now - at < cfg.timing.tick_ms)
-            && !cfg.mutants.has(Planted::SlowNetworkCountsAsSlowLearner)
-    }
-
-    /// Returns whether the leader must delay commits for this voter, which has a large backlog but is draining it.
-    /// Clients have a limited number of requests in flight, so this applies backpressure to them. An observer never
-    /// delays commits.
-    #[must_use]
-    pub fn holds_back(&self, now: Millis, cfg: &PeerConfig) -> bool {
-        let limit = cfg.limits.learner_queue_bytes / 2 + self.handed;
-        self.stage == Stage::Up && !self.observer && self.queued() > limit && self.is_draining(now, cfg)
-    }
-
-    /// Returns whether the learner must be disconnected because its send queue is over the limit. A voter is
-    /// disconnected only if the queue is not draining.
-    #[must_use]
-    pub fn is_too_slow(&self, now: Millis, cfg: &PeerConfig) -> bool {
-        let limit = cfg.limits.learner_queue_bytes + self.handed;
-        self.queued() > limit && (self.observer || !self.is_draining(now, cfg))
     }
 
     /// Records a forwarded `sync` that arrived while `last_proposed` was the newest proposal.

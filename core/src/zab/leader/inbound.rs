@@ -14,10 +14,11 @@ use crate::session::Origin;
 use crate::wire::opcode::{Opcode, WriteOp};
 use crate::wire::packet::{ForwardedRequest, LearnerInfo, Packet, PacketKind, decode_ack_epoch, decode_touches, kind};
 use crate::zab::extensions::{
-    FLAG_CLAIM, FLAG_DOUBTFUL, FLAG_EMPTY, FLAG_HEARTBEATS, FLAG_SAMPLES, QUORATE_MARKER, decode_observer_id,
+    FLAG_AWAITS_MOVES, FLAG_CLAIM, FLAG_CONTACT, FLAG_DOUBTFUL, FLAG_EMPTY, FLAG_HEARTBEATS, FLAG_SAMPLES,
+    QUORATE_MARKER, decode_observer_id,
 };
-use crate::zab::leader::Leader;
 use crate::zab::leader::handler::{Handler, Stage};
+use crate::zab::leader::{Leader, Response};
 use crate::zab::{Ctx, Effect, packet_max};
 
 impl Leader {
@@ -28,7 +29,7 @@ impl Leader {
         known: DecodedMessages<'_>,
         ctx: &mut Ctx<'_>,
     ) -> Result<(), CloseReason> {
-        (h.heard_ms, h.received_ms) = (ctx.now.mono_ms, ctx.now.mono_ms);
+        h.heard_ms = ctx.now.mono_ms;
         let max = packet_max(ctx.cfg);
         let mut inbuf = core::mem::take(&mut h.inbuf);
         let mut known = inbuf.known_in(known);
@@ -137,6 +138,8 @@ impl Leader {
         h.observer = p.kind == kind::OBSERVERINFO && !is_voter;
         h.ours = is_quorate;
         h.beats = is_quorate && flags & FLAG_HEARTBEATS != 0;
+        h.confirms_contact = is_quorate && flags & FLAG_CONTACT != 0 && ctx.cfg.timing.failover_hold_ms > 0;
+        h.awaits_moves = is_quorate && flags & FLAG_AWAITS_MOVES != 0;
         h.doubtful = is_quorate && flags & FLAG_DOUBTFUL != 0;
         h.empty = is_quorate && flags & FLAG_EMPTY != 0;
         h.accepted = p.zxid.epoch();
@@ -162,6 +165,7 @@ impl Leader {
                     ctx.effects.push(Effect::Touch(session, timeout));
                 }
                 self.on_ping_echo(h, ctx);
+                self.note_echo(h, p.zxid.0, ctx);
             }
             PacketKind::Revalidate => {
                 let mut r = Reader::new(p.data.unwrap_or_default());
@@ -212,6 +216,7 @@ impl Leader {
             | PacketKind::AckEpoch
             | PacketKind::InformAndActivate
             | PacketKind::Successor
+            | PacketKind::Contact
             | PacketKind::Unknown => {}
         }
         Ok(())
@@ -228,7 +233,7 @@ impl Leader {
         if let Some(h) = self.handlers.get_mut(&link) {
             let mut data = Vec::with_capacity(16);
             ForwardedRequest { session, cxid: 0, op: Opcode::Ping.code(), body: &[] }.encode(&mut data);
-            h.send(ctx.out, kind::REQUEST, Zxid::NONE, Some(&data));
+            h.respond(ctx.out, ctx.history.committed(), Response::Packet(kind::REQUEST, Zxid::NONE, data));
         }
     }
 
@@ -239,7 +244,8 @@ impl Leader {
             let mut data = Vec::with_capacity(9);
             crate::jute::Put::put_i64(&mut data, session.0);
             crate::jute::Put::put_bool(&mut data, before.is_some());
-            h.send(ctx.out, kind::REVALIDATE, before.unwrap_or(Zxid::NONE), Some(&data));
+            let response = Response::Packet(kind::REVALIDATE, before.unwrap_or(Zxid::NONE), data);
+            h.respond(ctx.out, ctx.history.committed(), response);
         }
     }
 }

@@ -112,11 +112,7 @@ impl Leader {
 
     /// Returns the link of the learner that is being synced through `reader`.
     fn reader_link(&self, reader: ReaderId) -> Option<LinkId> {
-        let uses_reader = |h: &Handler| match h.stage {
-            Stage::Feeding(SyncSource::Probe(r) | SyncSource::Snapshot(r, _) | SyncSource::Log(r)) => r == reader,
-            _ => false,
-        };
-        self.handlers.values().find(|h| uses_reader(h)).map(|h| h.link)
+        self.handlers.values().find(|h| h.reader() == Some(reader)).map(|h| h.link)
     }
 
     /// Sends the next chunk of a snapshot file to the learner that is being synced through `reader`.
@@ -151,7 +147,9 @@ impl Leader {
                 return Ok(());
             }
             // The in-memory tree is intact, and a new snapshot of it makes the unreadable file unnecessary.
-            ctx.disk.log_ends_at(h.sent);
+            if h.lag.is_none() {
+                ctx.disk.log_ends_at(h.sent);
+            }
             ctx.effects.push(Effect::SnapshotWanted);
             Err(CloseReason::Refused("cannot read a file that is needed to sync the learner"))
         });
@@ -163,9 +161,18 @@ impl Leader {
             self.start_forwarding(h, ctx);
             return;
         }
+        self.announce_commits(h, ctx);
         let reader = ctx.disk.open_log(h.sent, ctx.out);
         h.stage = Stage::Feeding(SyncSource::Log(reader));
         ctx.disk.read_next(reader, ctx.out);
+    }
+
+    /// Tells a Quorate learner how much of a long sync it may apply before UPTODATE. A COMMIT does not, because a leader
+    /// that is not established sends one for every transaction that it has inherited.
+    fn announce_commits(&self, h: &mut Handler, ctx: &mut Ctx<'_>) {
+        if h.ours && !ctx.history.is_tentative() {
+            h.send(ctx.out, kind::PING, self.last_proposed, Some(&ctx.history.committed().0.to_be_bytes()));
+        }
     }
 
     /// Sends a chunk of the log on disk to the learner that is being synced through `reader`.
@@ -173,6 +180,9 @@ impl Leader {
         let LogChunk { records, ends } = chunk;
         let Some(link) = self.reader_link(reader) else { return };
         self.with_handler(link, ctx, |leader, h, ctx| {
+            if h.lag.is_some() {
+                return leader.on_missed_records(h, chunk, ctx);
+            }
             if let Stage::Feeding(SyncSource::Probe(_)) = h.stage {
                 // The log may end early because a received snapshot superseded it (ZOOKEEPER-2846).
                 let ends_early =
@@ -185,6 +195,7 @@ impl Leader {
                 leader.report_sync(h, SyncKind::Diff, h.peer_last, ctx);
                 h.send(ctx.out, kind::DIFF, leader.history_end(ctx), None);
                 h.sent = h.peer_last;
+                leader.announce_commits(h, ctx);
                 h.stage = Stage::Feeding(SyncSource::Log(reader));
             }
             if *ends == LogEnd::Gap {
@@ -254,7 +265,7 @@ impl Leader {
         ctx.out.event(Event::Established { epoch: self.epoch, last_logged: self.initial });
         ctx.effects.push(Effect::Established);
         for h in self.handlers.values_mut().filter(|h| h.stage == Stage::Acked) {
-            h.up_to_date(ctx.out);
+            Self::admit_to_broadcast(h, self.last_proposed, ctx);
         }
     }
 }

@@ -3,10 +3,12 @@
 
 mod admission;
 pub mod confirm;
+mod confirmed_contact;
 mod contact;
 mod discovery;
 pub mod handler;
 mod inbound;
+mod lag;
 mod learner_sync;
 pub(crate) mod reconfig;
 mod rules;
@@ -25,12 +27,14 @@ use crate::message::DecodedMessages;
 use crate::mutant::Planted;
 use crate::quorum::Tally;
 use crate::wire::txnlog::Record;
-use crate::zab::{Ctx, Effect, log, payload_hash};
+use crate::zab::{Ctx, Effect, log, log_is_full, payload_hash};
 use confirm::{ConfirmationQueue, SyncOrigin};
+use confirmed_contact::ping_interval;
 use contact::Contact;
 use discovery::Discovery;
 pub(crate) use discovery::UNTRUSTED;
 use handler::{Handler, Stage, SyncSource};
+pub(crate) use lag::Response;
 use reconfig::PendingReconfig;
 use transfer::Transferee;
 
@@ -186,7 +190,7 @@ impl Leader {
             last_proposed: Zxid::ZERO,
             sizes: ProposalSizes::NONE,
             confirm: ConfirmationQueue::default(),
-            next_ping: ctx.now.mono_ms + ctx.cfg.timing.tick_ms / 2,
+            next_ping: ctx.now.mono_ms + ping_interval(ctx.cfg),
             next_check: ctx.now.mono_ms + ctx.cfg.timing.tick_ms,
             contact: Contact::new(ctx.now.mono_ms),
             change: None,
@@ -290,7 +294,7 @@ impl Leader {
     fn try_commit(&mut self, ctx: &mut Ctx<'_>) {
         while self.outstanding.front().is_some_and(|o| o.acks.is_quorum(self.quorums_of(o.zxid, ctx)))
             && !self.is_deposed(ctx)
-            && !self.handlers.values().any(|h| h.holds_back(ctx.now.mono_ms, ctx.cfg))
+            && !log_is_full(ctx)
         {
             let o = self.outstanding.pop_front().expect("the queue is not empty");
             ctx.effects.broadcast.quorum_ack.add(ctx.now.mono_ms - o.since);
@@ -321,13 +325,11 @@ impl Leader {
         if self.relays {
             self.last_proposed = zxid;
         }
-        if let Some(record) = ctx.history.after(before.max(ctx.history.floor())).find(|r| r.zxid == zxid).cloned() {
+        let record = ctx.history.after(before.max(ctx.history.floor())).find(|r| r.zxid == zxid).cloned();
+        if let Some(record) = record {
             let cfg = ctx.cfg;
             for h in self.handlers.values_mut().filter(|h| Self::receives_commits(h, cfg)) {
-                match new_leader {
-                    None => h.decide(ctx.out, &record),
-                    Some(leader) => h.activate(ctx.out, &record, leader),
-                }
+                h.offer_commit(before, &record, new_leader, ctx);
             }
         }
     }
@@ -352,15 +354,16 @@ impl Leader {
 
     /// Returns whether the response need not wait for outstanding proposals. "Session is valid" need not, or a stalled
     /// disk could delay the client until it expires. It must not overtake an earlier "not valid", though: a local
-    /// session becomes valid when it is upgraded. And if there is a move record, the response waits for that.
+    /// session becomes valid when it is upgraded. If there is a move record, either the client's server or the response
+    /// waits for that.
     fn can_skip_commit_wait(&self, origin: SyncOrigin, ctx: &Ctx<'_>) -> bool {
         match origin {
-            _ if self.logs_moves_since.is_some() && !ctx.cfg.mutants.has(Planted::ResumeAnsweredBeforeMoveCommits) => {
-                false
-            }
             SyncOrigin::Resumed(_, _, valid) => valid,
             SyncOrigin::ResumedAt(link, session, true) => {
-                !(ctx.cfg.features.local_sessions && self.confirm.awaits(SyncOrigin::ResumedAt(link, session, false)))
+                let awaits_moves = self.handlers.get(&link).is_some_and(|h| h.awaits_moves);
+                let follows_refusal =
+                    ctx.cfg.features.local_sessions && self.confirm.awaits(SyncOrigin::ResumedAt(link, session, false));
+                (self.logs_moves_since.is_none() || awaits_moves) && !follows_refusal
             }
             _ => false,
         }
@@ -417,7 +420,7 @@ impl Leader {
                 SyncOrigin::Rejected(link) => self.conflict_confirmed(link, ctx),
                 SyncOrigin::Learner(link) => {
                     if let Some(h) = self.handlers.get_mut(&link) {
-                        h.sync_done(ctx.out);
+                        h.respond(ctx.out, ctx.history.committed(), Response::Sync);
                     }
                 }
             }
@@ -448,8 +451,8 @@ impl Leader {
     }
 
     fn drop_handler(h: &mut Handler, why: CloseReason, ctx: &mut Ctx<'_>) {
-        if let Stage::Feeding(SyncSource::Probe(r) | SyncSource::Snapshot(r, _) | SyncSource::Log(r)) = h.stage {
-            ctx.disk.close_reader(r);
+        if let Some(reader) = h.reader() {
+            ctx.disk.close_reader(reader);
         }
         h.closed = true;
         ctx.out.close(h.link, why);
@@ -468,9 +471,9 @@ impl Leader {
             }
             LinkEvent::Closed => {
                 self.remember_contact(ctx);
-                match self.handlers.remove(&link).map(|h| h.stage) {
-                    Some(Stage::Feeding(SyncSource::Snapshot(r, _))) => ctx.disk.finish_snapshot(r, ctx.out),
-                    Some(Stage::Feeding(SyncSource::Probe(r) | SyncSource::Log(r))) => ctx.disk.close_reader(r),
+                match self.handlers.remove(&link).map(|h| (h.stage, h.reader())) {
+                    Some((Stage::Feeding(SyncSource::Snapshot(r, _)), _)) => ctx.disk.finish_snapshot(r, ctx.out),
+                    Some((_, Some(reader))) => ctx.disk.close_reader(reader),
                     _ => {}
                 }
                 self.contact.short = self.established() && !self.has_quorum(ctx.verifier, Handler::synced);
@@ -487,6 +490,9 @@ impl Leader {
                 if let Some(h) = self.handlers.get_mut(&link) {
                     let before = h.undrained;
                     h.drained(n, ctx.now.mono_ms, ctx.cfg);
+                    if h.lag.is_some() {
+                        return self.continue_lagging(link, ctx);
+                    }
                     let Stage::Feeding(source) = h.stage else { return };
                     h.advances(ctx.now.mono_ms);
                     let low_water = ctx.cfg.limits.snap_chunk_bytes * 2;
@@ -511,8 +517,17 @@ impl Leader {
         if self.phase == Phase::Broadcast {
             self.try_commit(ctx);
             if let Some(h) = self.handlers.get_mut(&link).filter(|h| h.stage == Stage::Acked) {
-                h.up_to_date(ctx.out);
+                Self::admit_to_broadcast(h, self.last_proposed, ctx);
             }
+            self.confirm_contacts(ctx);
+        }
+    }
+
+    /// Sends UPTODATE. A server that has held connections needs confirmed contact soon, so a PING follows.
+    fn admit_to_broadcast(h: &mut Handler, last_proposed: Zxid, ctx: &mut Ctx<'_>) {
+        h.up_to_date(ctx.out);
+        if ctx.cfg.timing.failover_hold_ms > 0 {
+            h.ping_for_contact(last_proposed, ctx);
         }
     }
 
@@ -540,12 +555,12 @@ impl Leader {
         }
         self.review_transfer(ctx);
         if now >= self.next_ping {
-            self.next_ping = now + timing.tick_ms / 2;
+            self.next_ping = now + ping_interval(ctx.cfg);
             let last = self.last_proposed;
             let in_round = self.confirm.in_round();
             self.ping_waiting(ctx);
             for h in self.handlers.values_mut().filter(|h| h.forwarding()) {
-                h.ping(ctx.out, last);
+                h.ping_for_contact(last, ctx);
                 if in_round && h.stage == Stage::Up && !h.observer && h.confirm_at.is_none() {
                     // The follower has finished syncing since the confirmation round started.
                     h.confirm_at = Some(h.pings.0);

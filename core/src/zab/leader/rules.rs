@@ -67,9 +67,9 @@ impl Leader {
     pub(super) fn forward(&mut self, record: &Record, ctx: &mut Ctx<'_>) {
         let learners = self.handlers.values_mut().filter(|h| h.forwarding());
         if ctx.cfg.mutants.has(Planted::OrderFromRandomHasher) && unseeded_coin_flip() {
-            learners.rev().for_each(|h| h.propose(ctx.out, record));
+            learners.rev().for_each(|h| h.offer_proposal(record, ctx));
         } else {
-            learners.for_each(|h| h.propose(ctx.out, record));
+            learners.for_each(|h| h.offer_proposal(record, ctx));
         }
     }
 
@@ -99,6 +99,16 @@ impl Leader {
     pub(super) fn must_be_confirmed(origin: SyncOrigin, ctx: &Ctx<'_>) -> bool {
         let sync = matches!(origin, SyncOrigin::Client(_) | SyncOrigin::Learner(_));
         !(sync && ctx.cfg.mutants.has(Planted::DeposedLeaderAnswersSync))
+    }
+}
+
+impl Handler {
+    /// Returns whether the learner must be disconnected for the length of its queue. None must, because one that lags
+    /// is served from the log.
+    #[must_use]
+    pub fn is_too_slow(&self, _now: Millis, cfg: &PeerConfig) -> bool {
+        cfg.mutants.has(Planted::SlowNetworkCountsAsSlowLearner)
+            && self.queued() > cfg.limits.learner_queue_bytes + self.handed
     }
 }
 

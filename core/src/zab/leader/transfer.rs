@@ -53,9 +53,10 @@ impl Transfer {
     }
 }
 
-/// Returns whether this follower has responded to the PING that was sent for the transfer.
+/// Returns whether this follower has responded to the PING that was sent for the transfer, and was sent everything.
 fn has_responded(h: &Handler, quorums: &Verifier) -> bool {
-    h.transfer_ping.is_some_and(|ping| h.pings.1 >= ping) || quorums.mutants().has(Planted::TransferToSilentFollower)
+    (h.transfer_ping.is_some_and(|ping| h.pings.1 >= ping) && h.lag.is_none())
+        || quorums.mutants().has(Planted::TransferToSilentFollower)
 }
 
 impl Leader {

@@ -2,6 +2,7 @@
 //! [`crate::zab`] explains the protocol, and `Stage` lists the steps that a learner goes through.
 
 mod ack;
+mod batches;
 mod clients;
 mod members;
 pub(crate) mod observer_master;
@@ -33,9 +34,11 @@ use crate::wire::packet::{ForwardedRequest, LearnerInfo, Packet, PacketKind, kin
 use crate::wire::txn::decode_record;
 use crate::wire::txnlog::Record;
 use crate::zab::extensions::{
-    FLAG_CLAIM, FLAG_DOUBTFUL, FLAG_EMPTY, FLAG_HEARTBEATS, FLAG_SAMPLES, QUORATE_MARKER, read_previous_epoch,
+    FLAG_AWAITS_MOVES, FLAG_CLAIM, FLAG_CONTACT, FLAG_DOUBTFUL, FLAG_EMPTY, FLAG_HEARTBEATS, FLAG_SAMPLES,
+    QUORATE_MARKER, read_previous_epoch,
 };
-use crate::zab::{Ctx, Effect, log, packet_max, send_packet};
+use crate::zab::{Ctx, Effect, log, log_is_full, packet_max, send_packet};
+use batches::Batches;
 use observer_master::ObserverMaster;
 use protect::Protection;
 use state::{Connection, Implementation, LearnerKind, PersistStep, Stage, SyncBase};
@@ -45,6 +48,8 @@ const CONNECT_TRIES: u32 = 5;
 
 /// The error for a skipped proposal. Within an epoch, zxids must be consecutive.
 const GAP: CloseReason = CloseReason::Misbehaved("received a PROPOSAL that leaves a gap in the zxids");
+
+const LOG_HAS_STALLED: &str = "a write to the transaction log has taken longer than syncLimit";
 
 /// Decodes the next leader's id from a packet, and the bytes after it (the transaction, in an INFORMANDACTIVATE).
 fn decode_activation<'a>(p: &Packet<'a>) -> Result<(Sid, &'a [u8]), CloseReason> {
@@ -68,6 +73,8 @@ pub struct Learner {
     tries: u32,
     deadline: Millis,
     heard_ms: Millis,
+    /// The latest time as of which a quorum has confirmed the leader; `None` if the leader does not report that.
+    confirmed_ms: Option<Millis>,
     pub(crate) epoch: Epoch,
     /// Whether the leader runs Quorate, and which extensions it supports.
     implementation: Implementation,
@@ -82,6 +89,7 @@ pub struct Learner {
     /// The last zxid that the leader declared committed during the sync.
     sync_committed: Zxid,
     base: SyncBase,
+    batches: Batches,
     /// The configuration that came with NEWLEADER. It becomes active on UPTODATE.
     configuration: Bytes,
     /// When to request a full snapshot after a tree digest mismatch. No clients are served while this is set.
@@ -141,6 +149,7 @@ impl Learner {
             tries: 0,
             deadline: Self::connect_deadline(ctx),
             heard_ms: ctx.now.mono_ms,
+            confirmed_ms: None,
             epoch: 0,
             implementation: Implementation::Other,
             leader_logs_moves_since: None,
@@ -149,6 +158,7 @@ impl Learner {
             leader_empty,
             sync_committed: Zxid::ZERO,
             base: SyncBase::OwnLog,
+            batches: Batches::default(),
             configuration: Bytes::new(),
             replace_at: None,
             replaced: 0,
@@ -179,9 +189,9 @@ impl Learner {
     pub fn is_up(&self) -> bool {
         self.is_synced() && self.replace_at.is_none()
     }
-    /// Returns when bytes last arrived from the leader.
-    pub(crate) const fn last_contact(&self) -> Millis {
-        self.heard_ms
+    /// Returns the last contact that a quorum has confirmed. With a leader that does not report that, any bytes count.
+    pub(crate) fn last_contact(&self) -> Millis {
+        self.confirmed_ms.unwrap_or(self.heard_ms)
     }
     /// Returns whether UPTODATE has been received.
     const fn is_synced(&self) -> bool {
@@ -271,7 +281,13 @@ impl Learner {
             Health::Empty => FLAG_EMPTY,
             Health::Intact | Health::Damaged => 0,
         };
-        data.put_i32(FLAG_HEARTBEATS | FLAG_CLAIM | FLAG_SAMPLES | history);
+        let failover = match (ctx.cfg.timing.failover_hold_ms, ctx.cfg.observer_port) {
+            (0, _) => 0,
+            // An observer master relays responses in order, also to observers that do not wait for move records.
+            (_, Some(_)) => FLAG_CONTACT,
+            (_, None) => FLAG_CONTACT | FLAG_AWAITS_MOVES,
+        };
+        data.put_i32(FLAG_HEARTBEATS | FLAG_CLAIM | FLAG_SAMPLES | history | failover);
         self.put_claim(&mut data, ctx);
         let packet_kind = if self.is_observer() { kind::OBSERVERINFO } else { kind::FOLLOWERINFO };
         let accepted = Zxid::new(ctx.disk.accepted_epoch(), 0);
@@ -336,7 +352,9 @@ impl Learner {
         let Some(c) = &mut self.conn else { return };
         let chunk = ctx.cfg.limits.snap_chunk_bytes;
         let limit = if c.paused { chunk } else { chunk * 2 };
-        let full = (blocked && c.inbuf.len() > limit) || (installing && ctx.disk.incoming_backlog() > limit * 2);
+        let full = (blocked && c.inbuf.len() > limit)
+            || (installing && ctx.disk.incoming_backlog() > limit * 2)
+            || log_is_full(ctx);
         if full == c.paused {
             return;
         }
@@ -379,6 +397,7 @@ impl Learner {
         }
         self.implementation = Implementation::read(p.data.unwrap_or_default());
         self.leader_logs_moves_since = read_previous_epoch(p.data.unwrap_or_default());
+        self.confirmed_ms = self.leader_confirms_contact().then_some(Millis::MIN);
         if self.implementation.may_count(self.duty) {
             self.duty = LearnerKind::Follower;
         }
@@ -455,7 +474,7 @@ impl Learner {
     /// (docs/protocol/quorum.md 1, proposal-ack check).
     fn check_log_progress(ctx: &Ctx<'_>) -> Result<(), CloseReason> {
         if ctx.disk.writing_ms(ctx.now.mono_ms) > ctx.cfg.timing.tick_ms * ctx.cfg.timing.sync_limit {
-            return Err(CloseReason::Timeout("a write to the transaction log has taken longer than syncLimit"));
+            return Err(CloseReason::Timeout(LOG_HAS_STALLED));
         }
         Ok(())
     }
@@ -485,7 +504,13 @@ impl Learner {
                 if ctx.cfg.mutants.has(Planted::ObserverOmitsSessionActivity) && self.kind() == MemberKind::Observer {
                     touches.clear();
                 }
-                self.send(ctx, kind::PING, p.zxid, Some(&touches));
+                let zxid = if self.leader_confirms_contact() { Zxid(ctx.now.mono_ms.max(0)) } else { p.zxid };
+                self.send(ctx, kind::PING, zxid, Some(&touches));
+                self.relay_contact(ctx);
+            }
+            PacketKind::Contact => {
+                self.confirmed_ms = self.confirmed_ms.map(|known| known.max(p.zxid.0.min(ctx.now.mono_ms)));
+                self.relay_contact(ctx);
             }
             PacketKind::Revalidate => {
                 let mut r = Reader::new(p.data.unwrap_or_default());
@@ -611,7 +636,7 @@ impl Learner {
         }
         Self::planted_at_end(ctx);
         // Memory is behind the log if the disk refused a truncation, and ahead of it on an observer that does not log.
-        ctx.history.last() < logged || ctx.history.applied() > logged
+        ctx.history.last() < logged || ctx.history.applied() > logged || self.batches.may_lack_acknowledged()
     }
 
     /// Returns whether this is an observer that logs nothing after its sync (`syncEnabled=false`).
@@ -641,6 +666,9 @@ impl Learner {
 
     fn leader_pings(&self) -> bool {
         matches!(self.implementation, Implementation::Quorate { pings: true, .. })
+    }
+    const fn leader_confirms_contact(&self) -> bool {
+        matches!(self.implementation, Implementation::Quorate { confirms_contact: true, .. })
     }
     /// Returns whether the leader has announced that it prepares the writes of Keeper's dialect.
     pub(crate) const fn leader_prepares_keeper_writes(&self) -> bool {

@@ -18,7 +18,7 @@ use crate::session::Origin;
 use crate::wire::opcode::WriteOp;
 use crate::wire::packet::ForwardedRequest;
 use crate::zab::extensions::encode_observer_id;
-use crate::zab::leader::Leader;
+use crate::zab::leader::{Leader, Response};
 use crate::zab::learner::Learner;
 use crate::zab::{Ctx, Effect};
 
@@ -98,6 +98,14 @@ impl Learner {
         }
     }
 
+    /// Passes this server's contact with the leader on to the observers.
+    pub(super) fn relay_contact(&mut self, ctx: &mut Ctx<'_>) {
+        let contact = self.last_contact();
+        if let Some(zab) = self.observers_mut() {
+            zab.relay_contact(contact, ctx);
+        }
+    }
+
     pub(super) fn disconnect_observers(&mut self, ctx: &mut Ctx<'_>) {
         if let Some(mut relay) = self.relay.take() {
             relay.zab.stop(ctx);
@@ -169,7 +177,7 @@ impl Learner {
 
     fn answer_sync(&mut self, link: LinkId, ctx: &mut Ctx<'_>) {
         if let Some(h) = self.observers_mut().and_then(|zab| zab.handlers.get_mut(&link)) {
-            h.sync_done(ctx.out);
+            h.respond(ctx.out, ctx.history.committed(), Response::Sync);
         }
     }
 

@@ -1,4 +1,5 @@
-//! The learner's steps between NEWLEADER and its ACK (docs/protocol/quorum.md 5.4, step 3).
+//! The learner's steps between NEWLEADER and its ACK (docs/protocol/quorum.md 5.4, step 3). The batches of a long sync
+//! take the same steps, up to the log.
 //!
 //! The order is essential: persist the history, then persist the current epoch, then acknowledge. A server that crashed
 //! with the new epoch but without its history could win the next election and discard committed transactions
@@ -12,7 +13,7 @@ use crate::zab::{Ctx, Effect, log};
 
 impl Learner {
     pub(super) fn persist(&mut self, ctx: &mut Ctx<'_>) {
-        if !self.history_goes_first(ctx) {
+        if !self.history_goes_first(ctx) && self.batches.is_last() {
             return self.planted_at_newleader(ctx);
         }
         let last = ctx.history.last();
@@ -37,6 +38,7 @@ impl Learner {
         if self.has_snapshot_to_install() {
             self.stage = Stage::Persisting(PersistStep::Install);
             self.keep_files(ctx);
+            self.batches.on_install(ctx.history.applied() < ctx.disk.last_logged());
             // A ZooKeeper snapshot is fuzzy and may hold later transactions, so its tree digest corresponds to no zxid.
             ctx.disk.incoming_finish(self.leader_is_quorate().then(|| ctx.tree.digest()), ctx.out);
             self.planted_at_install(ctx);
@@ -51,7 +53,7 @@ impl Learner {
             self.base = SyncBase::Snapshot { installed: true };
             ctx.history.store_provenance(ctx.tree, ctx.disk, ctx.out);
             if !ctx.history.is_tentative() {
-                // Nothing is applied before UPTODATE, so the tree is still that of the snapshot.
+                // Nothing of a sync is applied before it is logged, so the tree is still that of the snapshot.
                 ctx.disk.write_lineage((ctx.history.applied(), ctx.tree.digest()), ctx.history.lineage(), ctx.out);
             }
             self.log_history(ctx);
@@ -59,6 +61,10 @@ impl Learner {
     }
 
     fn log_history(&mut self, ctx: &mut Ctx<'_>) {
+        if !self.batches.is_last() {
+            return self.log_batch(ctx);
+        }
+        self.batches.on_complete();
         self.store_unlogged_members(ctx);
         if self.history_must_be_logged(ctx) {
             for record in ctx.history.after(ctx.disk.last_logged().max(ctx.history.floor())) {
@@ -110,9 +116,12 @@ impl Learner {
     /// Continues the sync or acknowledges proposals, now that more of the log is durable.
     pub fn durable(&mut self, ctx: &mut Ctx<'_>) {
         match self.stage {
-            Stage::Persisting(PersistStep::Log(last)) if ctx.disk.durable() >= last => self.write_epoch(ctx),
+            Stage::Persisting(PersistStep::Log(last)) if ctx.disk.durable() < last => {}
+            Stage::Persisting(PersistStep::Log(_)) if self.batches.is_last() => self.write_epoch(ctx),
+            Stage::Persisting(PersistStep::Log(_)) => self.batch_durable(ctx),
             Stage::Acked | Stage::Up => self.ack_durable(ctx),
             _ => {}
         }
+        self.update_flow_control(ctx);
     }
 }

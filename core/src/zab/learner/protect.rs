@@ -95,13 +95,18 @@ impl Learner {
         CloseReason::Refused("the leader lacks transactions that this server knows to be committed")
     }
 
+    /// Returns whether the leader has checked the claim, or a history that ends at `end` reaches this server's last commit.
+    pub(super) fn accepts_end(&self, end: Zxid) -> bool {
+        self.protection.verdict.is_some() || end >= self.protection.claim.committed.zxid
+    }
+
     /// Refuses a leader that does not check claims if its history ends before this server's last commit. Called before
     /// anything is deleted.
     pub(super) fn check_end(&self, end: Zxid, ctx: &mut Ctx<'_>) -> Result<(), CloseReason> {
-        let committed = self.protection.claim.committed.zxid;
-        if self.protection.verdict.is_some() || end >= committed {
+        if self.accepts_end(end) {
             return Ok(());
         }
+        let committed = self.protection.claim.committed.zxid;
         // An observer master may lag, and ZooKeeper may truncate what it has committed in its own epoch but not yet applied.
         let may_be_transient = self.master != self.leader || committed.epoch() == self.epoch;
         Err(self.refuse(end, !may_be_transient, ctx))

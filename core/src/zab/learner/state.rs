@@ -6,7 +6,7 @@ use crate::ids::{LinkId, Millis, Zxid};
 use crate::jute::Reader;
 use crate::wire::inbuf::InBuf;
 use crate::wire::snapshot::StreamDecoder;
-use crate::zab::extensions::{FLAG_INHERITS, FLAG_KEEPER_WRITES, FLAG_PINGS, FLAG_VOTES, QUORATE_MARKER};
+use crate::zab::extensions::{FLAG_CONTACT, FLAG_INHERITS, FLAG_KEEPER_WRITES, FLAG_PINGS, FLAG_VOTES, QUORATE_MARKER};
 
 /// The protocol stage of a learner.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -25,7 +25,7 @@ pub(super) enum Stage {
     Snapshot(StreamDecoder, Zxid),
     /// The learner is receiving transactions until NEWLEADER.
     History,
-    /// The learner has received NEWLEADER and is persisting first the history and then the epoch.
+    /// The learner is persisting the history that it has received and, after NEWLEADER, the epoch.
     Persisting(PersistStep),
     /// The learner has acknowledged NEWLEADER and is waiting for UPTODATE.
     Acked,
@@ -77,6 +77,7 @@ pub(super) enum Implementation {
         /// Whether the configuration in NEWLEADER may be one that the leader has inherited and not yet activated.
         #[serde(default)]
         inherits: bool,
+        confirms_contact: bool,
     },
 }
 
@@ -113,6 +114,7 @@ impl Implementation {
             votes: flags & FLAG_VOTES != 0,
             keeper_writes: flags & FLAG_KEEPER_WRITES != 0,
             inherits: flags & FLAG_INHERITS != 0,
+            confirms_contact: flags & FLAG_CONTACT != 0,
         }
     }
 

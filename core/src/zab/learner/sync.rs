@@ -104,6 +104,7 @@ impl Learner {
     fn begin_history(&mut self, committed: Zxid, ctx: &mut Ctx<'_>) {
         self.sync_committed = ctx.history.last().min(committed).max(ctx.history.applied());
         self.acked = self.sync_committed;
+        self.batches.begin();
         self.stage = Stage::History;
     }
 
@@ -111,10 +112,13 @@ impl Learner {
     pub(super) fn on_history(&mut self, p: &Packet<'_>, ctx: &mut Ctx<'_>) -> Result<(), CloseReason> {
         match p.kind {
             kind::PROPOSAL | kind::INFORM => match self.append_proposal(p, ctx) {
-                Ok(_) => {
+                Ok(is_new) => {
                     // An observer that used to be a follower may already have the transaction in its log.
                     if p.kind == kind::INFORM && p.zxid <= ctx.history.last() {
                         self.sync_committed = self.sync_committed.max(p.zxid);
+                    }
+                    if is_new {
+                        self.add_to_batch(p, ctx);
                     }
                     Ok(())
                 }
@@ -136,6 +140,7 @@ impl Learner {
                 }
                 self.check_end(ctx.history.last(), ctx)?;
                 self.configuration = Bytes::copy_from_slice(p.data.unwrap_or_default());
+                self.batches.finish();
                 self.persist(ctx);
                 Ok(())
             }
@@ -145,7 +150,10 @@ impl Learner {
                 let (_, record) = decode_activation(p)?;
                 self.on_history(&Packet::new(kind::INFORM, p.zxid, Some(record)), ctx)
             }
-            kind::PING => Ok(()),
+            kind::PING => {
+                self.batches.on_ping(p);
+                Ok(())
+            }
             _ => Err(CloseReason::Misbehaved("unexpected packet during synchronisation")),
         }
     }

@@ -6,7 +6,7 @@ use crate::ids::{Millis, Zxid};
 use crate::mutant::Planted;
 use crate::wire::packet::kind;
 use crate::zab::Ctx;
-use crate::zab::learner::{Learner, Stage};
+use crate::zab::learner::{LOG_HAS_STALLED, Learner, Stage};
 
 impl Learner {
     /// Runs the timers that are due.
@@ -27,6 +27,7 @@ impl Learner {
         if now >= self.stage_deadline(ctx.cfg) {
             let why = match self.stage {
                 Stage::Connecting { .. } => "could not connect to the leader in time",
+                Stage::Acked | Stage::Up if self.is_paused() => LOG_HAS_STALLED,
                 Stage::Acked | Stage::Up => "received nothing from the leader within syncLimit",
                 _ => "synchronisation with the leader timed out",
             };
@@ -38,6 +39,10 @@ impl Learner {
     #[must_use]
     pub fn next_deadline(&self, cfg: &PeerConfig) -> Millis {
         self.stage_deadline(cfg).min(self.beat_at)
+    }
+
+    fn is_paused(&self) -> bool {
+        self.conn.as_ref().is_some_and(|c| c.paused)
     }
 
     /// Returns when the current stage times out, or when an earlier retry is due.
@@ -56,7 +61,7 @@ impl Learner {
             }
             // The learner is waiting for its own disk. If the leader times out, it closes the link.
             Stage::Accepting | Stage::Cutting(_) | Stage::Persisting(_) => i64::MAX,
-            Stage::Snapshot(..) if self.conn.as_ref().is_some_and(|c| c.paused) => i64::MAX,
+            Stage::Snapshot(..) if self.is_paused() => i64::MAX,
             // A leader either gathers its quorum within this time or steps down.
             Stage::LeaderInfo => self.heard_ms + timing.tick_ms * timing.sync_limit.min(timing.init_limit),
             Stage::Start | Stage::History if self.leader_pings() => self.heard_ms + timing.tick_ms * timing.sync_limit,

@@ -61,6 +61,9 @@ impl Clients {
         if check.pending.expected != ExpectedReply::Served {
             return Ok(None);
         }
+        if check.pending.op != Opcode::Sasl.code() {
+            check.session.moves.check_served(reply.conn, check.conn.moves_after)?;
+        }
         if check.pending.writes {
             let done = check.check_write(seen)?;
             self.writes += u64::from(done.is_some());

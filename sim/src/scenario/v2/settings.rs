@@ -185,7 +185,7 @@ pub(super) fn limits() -> Shape {
             "The log read for a DIFF, in thousandths of a snapshot.",
         ),
         number("window_bytes", 0, "The bytes of committed transactions that are kept in memory."),
-        number("learner_queue", 0, "The bytes queued for a learner before it is disconnected."),
+        number("learner_queue", 0, "The bytes queued for a learner before it is served from the log."),
         number("client_output", 0, "The bytes queued for a client before the server stops reading from it."),
         number("outstanding", 1, "The requests in flight at which a server stops reading."),
         number("max_connections", 0, "The number of client connections; 0 is unlimited."),

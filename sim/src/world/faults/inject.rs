@@ -101,6 +101,7 @@ impl World<'_> {
             if suspend {
                 node.active_faults.rate_before = Some(node.clock.rate());
                 node.clock.set_rate(now, SUSPENDED_RATE);
+                self.expiries.note_bad_clock();
             }
         }
         applies
@@ -165,6 +166,7 @@ impl World<'_> {
             Fault::ClockJump { ms } => node.clock.jump(ms),
             Fault::ClockDrift { ppm } => {
                 node.clock.set_rate(now, (TRUE_RATE as i64 + ppm).max(1) as u64);
+                self.expiries.note_bad_clock();
                 self.reschedule_wake(n);
             }
             Fault::Garbage { choice } => self.send_garbage(n, choice),

@@ -1,0 +1,95 @@
+//! Checks that no connection is answered after its session has expired elsewhere (C17). Otherwise two clients that are
+//! both connected could hold the same lock.
+//!
+//! The promise is to a client that pings. One that was silent for most of its timeout has already given up on the
+//! connection, and may lose its session just as it speaks again.
+
+use std::collections::BTreeMap;
+
+use quorate_core::event::Event;
+use quorate_core::ids::{SessionId, Zxid};
+use quorate_core::jute::Reader;
+use quorate_core::wire::opcode::Opcode;
+use quorate_core::wire::txn::TxnHeader;
+
+use super::World;
+use crate::network::ConnId;
+use crate::time::Micros;
+
+/// How a server has heard from a client on its current connection.
+#[derive(Clone, Copy, Debug)]
+struct Pinging {
+    conn: ConnId,
+    /// When the server last read from the client.
+    last: Micros,
+    /// Whether the server has never waited for the client longer than a ping may take.
+    is_regular: bool,
+    /// When the last longer wait ended.
+    since: Micros,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Expiries {
+    clients: BTreeMap<usize, Pinging>,
+    /// When a leader first declared each session expired.
+    declared: BTreeMap<SessionId, Micros>,
+    /// The proposals that close such a session.
+    closing: BTreeMap<Zxid, SessionId>,
+    /// The zxid at which each of those was committed.
+    closed: BTreeMap<SessionId, Zxid>,
+    /// Whether a server's clock has stood still or run at another rate.
+    has_bad_clock: bool,
+}
+
+impl Expiries {
+    pub(super) fn observe(&mut self, event: &Event, now: Micros) {
+        match event {
+            Event::SessionExpired { session, .. } => _ = self.declared.entry(*session).or_insert(now),
+            Event::Proposed { zxid, record, .. } if !self.declared.is_empty() => {
+                let header = TxnHeader::decode(&mut Reader::new(record)).ok();
+                let close = header.filter(|header| header.kind == Opcode::CloseSession.code());
+                self.closing.extend(close.map(|header| (*zxid, header.session)));
+            }
+            Event::Decided(zxid) => self.closed.extend(self.closing.remove(zxid).map(|session| (session, *zxid))),
+            _ => {}
+        }
+    }
+
+    pub(super) const fn note_bad_clock(&mut self) {
+        self.has_bad_clock = true;
+    }
+}
+
+impl World<'_> {
+    /// Records that a server reads from the client connection `id`.
+    pub(super) fn observe_client_bytes(&mut self, id: ConnId) {
+        let Some(c) = self.clients.iter().position(|client| client.conn == Some(id)) else { return };
+        let (now, longest_gap) = (self.now, self.clients[c].ping_interval() * 5 / 4);
+        let first = Pinging { conn: id, last: now, is_regular: true, since: now };
+        let pinging = self.expiries.clients.entry(c).or_insert(first);
+        if pinging.conn != id || !self.clients[c].is_attached() {
+            *pinging = first;
+        } else if now - pinging.last > longest_gap {
+            (pinging.is_regular, pinging.since) = (false, now);
+        }
+        pinging.last = now;
+    }
+
+    /// Checks a frame that server `n` sends to client `c`.
+    pub(super) fn check_session_lives(&mut self, n: usize, c: usize) {
+        let (client, expiries) = (&self.clients[c], &self.expiries);
+        let Some(declared) = expiries.declared.get(&client.session()).copied() else { return };
+        let timeout = client.ping_interval() * 3;
+        let pings = expiries.clients.get(&c).is_some_and(|pinging| {
+            (pinging.is_regular || pinging.since + timeout <= declared) && self.now - pinging.last <= timeout / 2
+        });
+        // A ZooKeeper leader confirms no contact, and half of a timeout below two ticks is shorter than a PING takes.
+        let is_promised = self.mixed.zookeepers.is_empty() && timeout + 3 >= self.ticks(2) && !expiries.has_bad_clock;
+        let Some(closed) = expiries.closed.get(&client.session()) else { return };
+        if pings && is_promised && !client.may_have_ended() {
+            let happened = format!("the server sends a frame to client {}", c + 1);
+            let rule = format!("the client has kept pinging, and its session expired at {closed}");
+            self.unjustified(n, "C17", &happened, &rule);
+        }
+    }
+}
