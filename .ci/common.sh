@@ -5,7 +5,6 @@
 export CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=false
 
 target=${CARGO_TARGET_DIR:-target}
-quorate=$target/quick/quorate
 # Scenario files and diagrams of failing seeds.
 findings=$target/findings
 
@@ -43,31 +42,24 @@ kerberos_headers() {
     fi
 }
 
-# Checks the libraries with the Rust version that Cargo.toml states as the minimum. The binary and the shell state a newer one.
-minimum_rust() {
-    local version prefix
-    local check=(check --locked --workspace --exclude quorate --exclude quorate-shell --target-dir "$target/minimum-rust")
-    version=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
-    prefix=$(realpath -m "$target/rust-$version")
-    if [[ -x $prefix/bin/cargo ]] || command -v micromamba >/dev/null; then
-        [[ -x $prefix/bin/cargo ]] || conda_rust "$prefix" "$version"
-        PATH=$prefix/bin:$PATH cargo "${check[@]}"
-    else
-        rustup toolchain install --profile minimal "$version"
-        cargo "+$version" "${check[@]}"
-    fi
+# Fails unless the program $1, and the program $2 with the remaining arguments, do the same in old and in new kinds of run.
+same_digests() {
+    local first=$1 second=$2 seeds dir
+    shift 2
+    dir=$(mktemp -d)
+    for seeds in 0..100 7000000..7000100; do
+        "$first" sim fuzz --seeds "$seeds" --jobs 2 --digests "$dir/first"
+        "$second" sim fuzz --seeds "$seeds" --jobs 2 --digests "$dir/second" "$@"
+        diff "$dir/first" "$dir/second"
+    done
+    rm -r "$dir"
 }
 
-# Builds $quorate.
-build() {
-    cargo build --locked --profile quick -p quorate "$@"
-}
-
-# Prints the minimised scenario of each failing seed, so that the log alone reproduces it.
+# Runs seeds with $quorate. Prints the minimised scenario of each failing seed, so that the log alone reproduces it.
 fuzz() {
     local code=0 small
     rm -rf "$findings"
-    "$quorate" sim fuzz --jobs 2 --minimise --html --out "$findings" "$@" || code=$?
+    "${quorate:?}" sim fuzz --jobs 2 --minimise --html --out "$findings" "$@" || code=$?
     for small in "$findings"/*-min.json; do
         [[ ! -e $small ]] || { printf '\n-- %s, drawn in %s\n' "$small" "${small%.json}.html"; cat "$small"; }
     done
