@@ -151,8 +151,8 @@ const MODULES: &[(&str, Layers)] = &[
         &[
             "args changes force out sources",
             "reader",
-            "cut deleted log snapshot_file tail verify versions",
-            "replay",
+            "cut deleted log snapshot_file tail versions",
+            "replay verify",
             "newest restore",
             "compare import node tree",
             "history point snapshot",

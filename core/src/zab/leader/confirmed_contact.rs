@@ -114,7 +114,7 @@ impl Leader {
         }
         let (me, now, confirmations) = (self.me, ctx.now.mono_ms, self.confirmations());
         for h in self.handlers.values_mut().filter(|h| !h.echoes.readings.is_empty()) {
-            // A follower vouches for itself: it uses the reading only if it still follows this leader.
+            // A follower counts for itself: it uses the reading only if it still follows this leader.
             let present = [Some(me), h.sid.filter(|_| !h.observer)].into_iter().flatten().map(|sid| (sid, now));
             let confirmed = confirmed_by_quorum(present.chain(confirmations.iter().copied()), ctx.verifier);
             h.return_reading(if ctx.cfg.mutants.has(Planted::ContactIsNotConfirmed) { now } else { confirmed }, ctx);
