@@ -1,8 +1,9 @@
 //! Keeps the session and the connection of a client alive while its next request waits (docs/overload.md).
 //!
 //! The client's pings are behind that request, and it would take a long silence for a dead server. So the server renews
-//! the session itself, and looks ahead in the input for pings. It answers only those that it finds, because some
-//! client libraries close the connection at a reply that they did not ask for.
+//! the session itself, and looks ahead in the input for pings. Some client libraries close the connection
+//! at a reply that they did not ask for, but those ping regularly. Others send no ping while they wait, and get a reply
+//! all the same just before they would give up.
 
 use crate::front::conn::{Conn, Stage};
 use crate::front::spool::Sink;
@@ -22,6 +23,11 @@ impl Conn {
         offset < self.searched && self.is_ping(frame)
     }
 
+    /// Returns when a client that does not ping needs a frame. The C and Java clients give up after 2/3 of their timeout.
+    fn needs_frame_at(&self) -> Millis {
+        self.replied_at + Millis::from(self.timeout) * 11 / 20
+    }
+
     fn is_ping(&self, frame: &[u8]) -> bool {
         self.xids.split(frame).is_some_and(|(code, _)| code == op::PING)
     }
@@ -35,8 +41,9 @@ impl Front {
             return;
         }
         // The least patient clients ping after 3/20 of their timeout, and give up after 8/20.
-        let divisor = if conn.next.delayed_since.is_some() && !conn.next.is_overtaken { 12 } else { 3 };
-        let at = ctx.now.mono_ms + (Millis::from(conn.timeout) / divisor).max(1);
+        let divisor = if conn.next.delayed_since.is_some() { 12 } else { 3 };
+        let after = |divisor: Millis| ctx.now.mono_ms + (Millis::from(conn.timeout) / divisor).max(1);
+        let at = if conn.next.is_overtaken { conn.needs_frame_at().clamp(after(24), after(3)) } else { after(divisor) };
         if conn.keep_alive_at.is_none_or(|scheduled| at < scheduled) {
             conn.keep_alive_at = Some(at);
             self.keep_alives.schedule(conn.link, at);
@@ -78,20 +85,32 @@ impl Front {
         }
         loop {
             let conn = &mut self.conns[slot];
-            let Ok(Some(frame)) = next_frame(&conn.inbox.bytes()[conn.searched..], usize::MAX) else { return };
             if conn.unsent() > ctx.cfg.limits.client_output_bytes {
                 return;
             }
+            let Ok(Some(frame)) = next_frame(&conn.inbox.bytes()[conn.searched..], usize::MAX) else { break };
             let is_ping = conn.is_ping(frame);
             conn.searched += 4 + frame.len();
             if is_ping {
-                let mut sink = Sink { link: conn.link, outbox: ctx.out, spool: &mut conn.spool };
-                let bytes = conn.xids.send_early_ping(&mut sink, conn.seen);
-                conn.replied_at = ctx.now.mono_ms;
                 self.stats.operations.add(op::PING);
                 self.count_received(slot);
-                self.count_sent(slot, bytes, 1);
+                self.send_early_ping(slot, ctx);
             }
         }
+        let conn = &self.conns[slot];
+        // The client may have been idle before, and its ping may be on its way.
+        let has_waited =
+            conn.next.delayed_since.is_some_and(|at| ctx.now.mono_ms - at > Millis::from(conn.timeout) / 5);
+        if has_waited && conn.needs_frame_at() <= ctx.now.mono_ms {
+            self.send_early_ping(slot, ctx);
+        }
+    }
+
+    fn send_early_ping(&mut self, slot: usize, ctx: &mut FrontCtx<'_>) {
+        let conn = &mut self.conns[slot];
+        let mut sink = Sink { link: conn.link, outbox: ctx.out, spool: &mut conn.spool };
+        let bytes = conn.xids.send_early_ping(&mut sink, conn.seen);
+        conn.replied_at = ctx.now.mono_ms;
+        self.count_sent(slot, bytes, 1);
     }
 }
