@@ -2,7 +2,7 @@
 //!
 //! Each bucket stores the time at which its operations so far will have been paid for, which may be at most a second
 //! away. A request that does not fit joins the bucket's queue, whose members pay for one operation each in turn.
-//! Nothing is paid in advance, so nobody waits for the whole of a large multi, or for a client that has left.
+//! Nothing is paid in advance, so no request waits for the whole of a large multi, or for a client that has left.
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::format;

@@ -61,7 +61,7 @@ fn clients_that_stop_within_a_request_are_closed_only_when_others_need_the_memor
     }
     let (writer, mut unsent) = (s.connect(), &frame[..]);
     s.sleep(3000);
-    assert!(s.closed.is_empty(), "nobody is waiting");
+    assert!(s.closed.is_empty(), "no client is waiting");
     s.read_from(writer, &mut unsent);
     s.sleep(1900);
     assert!(s.closed.is_empty() && s.paused.contains(&writer));

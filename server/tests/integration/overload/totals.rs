@@ -46,7 +46,7 @@ fn clients_that_do_not_read_are_closed_when_others_need_the_memory() {
     let (small, large) = (s.connect(), s.connect());
     stalled.iter().for_each(|link| s.send(*link, &[get("/large")]));
     s.sleep(3000);
-    assert!(s.closed.is_empty(), "nobody is waiting");
+    assert!(s.closed.is_empty(), "no client is waiting");
     s.ok(small, get("/"));
     s.send(large, &[get("/large")]);
     s.sleep(1900);
