@@ -86,7 +86,7 @@ pub(crate) fn inspect(store: &dyn Store, location: &str) -> Result<(Manifest, Op
         return Ok((Manifest::decode(&bytes).map_err(|why| format!("{location}: {why}"))?, Some(tag)));
     }
     let is_harmless = |name: &str| name.starts_with('.') || [LOCK, "part.manifest", "lost+found"].contains(&name);
-    match names.iter().find(|name| !is_harmless(name)) {
+    match names.iter().map(|(name, _)| name).find(|name| !is_harmless(name)) {
         Some(name) => Err(Error::usage(format!(
             "{location} has files such as {name:?} but no backup manifest; choose an empty or new destination"
         ))),
@@ -149,7 +149,7 @@ impl Destination {
     /// Removes what earlier writers left behind, and returns a file that the newest point needs but that is missing.
     pub(crate) fn tidy(&self) -> Result<Option<String>, Error> {
         let listed = self.files.store.list().map_err(|e| format!("{}: {e}", self.files.location))?;
-        let (needed, listed) = (self.names(), BTreeSet::from_iter(listed));
+        let (needed, listed) = (self.names(), listed.into_iter().map(|(name, _)| name).collect::<BTreeSet<_>>());
         let is_stale = |name: &str| {
             name.starts_with(PART)
                 || generation_of(name).is_some_and(|generation| generation < self.manifest.generation)

@@ -67,7 +67,7 @@ impl Source {
             let stored = store.manifest().map_err(|e| format!("{location}: cannot read the manifest: {e}"))?;
             let Some((bytes, _)) = stored else {
                 return Err(
-                    if store.list().is_ok_and(|names| names.iter().any(|name| generation_of(name).is_some())) {
+                    if store.list().is_ok_and(|names| names.iter().any(|(name, _)| generation_of(name).is_some())) {
                         format!("{location}: the file manifest is missing; `quorate snapshot` can read the other files")
                             .into()
                     } else {

@@ -29,8 +29,8 @@ pub(crate) type Versioned = (Vec<u8>, String);
 pub(crate) trait Store: Send + Sync {
     /// Opens a file at `offset`, or returns `None` if it does not exist.
     fn get(&self, name: &str, offset: u64) -> io::Result<Option<Box<dyn Read>>>;
-    /// Lists the names of all files.
-    fn list(&self) -> io::Result<Vec<String>>;
+    /// Lists the name and the length of each file.
+    fn list(&self) -> io::Result<Vec<(String, u64)>>;
     /// Makes `bytes` the content of a file. Its first `stored` bytes are there already, and survive a crash.
     fn put(&self, name: &str, bytes: &[u8], stored: usize) -> io::Result<()>;
     /// Copies a whole local file.

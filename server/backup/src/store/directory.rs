@@ -46,9 +46,16 @@ impl Store for Directory {
         Ok(Some(Box::new(file)))
     }
 
-    fn list(&self) -> io::Result<Vec<String>> {
-        let entries = if_exists(fs::read_dir(&self.0))?.into_iter().flatten();
-        entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned())).collect()
+    fn list(&self) -> io::Result<Vec<(String, u64)>> {
+        let mut files = Vec::new();
+        for entry in if_exists(fs::read_dir(&self.0))?.into_iter().flatten() {
+            let entry = entry?;
+            // A writer may have renamed or removed the file since it was listed.
+            if let Some(found) = if_exists(fs::metadata(entry.path()))? {
+                files.push((entry.file_name().to_string_lossy().into_owned(), found.len()));
+            }
+        }
+        Ok(files)
     }
 
     fn put(&self, name: &str, bytes: &[u8], stored: usize) -> io::Result<()> {

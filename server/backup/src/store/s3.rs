@@ -153,7 +153,7 @@ impl Store for S3 {
         Ok(self.fetch(name, offset)?.map(|response| Box::new(response.into_body().into_reader()) as Box<dyn Read>))
     }
 
-    fn list(&self) -> io::Result<Vec<String>> {
+    fn list(&self) -> io::Result<Vec<(String, u64)>> {
         let (mut names, mut token) = (Vec::new(), None::<String>);
         loop {
             let response = self.send(|credentials| {
@@ -167,8 +167,9 @@ impl Store for S3 {
             })?;
             let text = successful(response)?.body_mut().read_to_string().map_err(io::Error::other)?;
             let page = ListObjectsV2::parse_response(&text).map_err(io::Error::other)?;
-            let found = page.contents.iter().filter_map(|object| object.key.strip_prefix(&self.prefix));
-            names.extend(found.filter(|name| !name.is_empty()).map(str::to_owned));
+            let found =
+                page.contents.iter().filter_map(|o| Some((o.key.strip_prefix(&self.prefix)?.to_owned(), o.size)));
+            names.extend(found.filter(|(name, _)| !name.is_empty()));
             token = page.next_continuation_token.filter(|token| !token.is_empty());
             if token.is_none() {
                 return Ok(names);
