@@ -1,4 +1,4 @@
-//! `quorate restore`: restores a ZooKeeper-compatible ensemble to a point in time (docs/backup.md).
+//! `quorate restore`: restores a ZooKeeper-compatible ensemble to a point in time (docs/restore.md).
 //!
 //! The command rebuilds the tree of that point in memory, so a bad source is refused before anything changes. It then
 //! prints from the tree, or hands it to the client's online restore or to the offline restore of `quorate-inspect`.

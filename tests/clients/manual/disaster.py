@@ -1,4 +1,4 @@
-"""docs/backup.md under faults: a following backup outlives its ensemble, and ZooKeeper's own files are restored."""
+"""docs/restore.md under faults: a following backup outlives its ensemble, and ZooKeeper's own files are restored."""
 
 from __future__ import annotations
 

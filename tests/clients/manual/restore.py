@@ -1,4 +1,4 @@
-"""docs/backup.md: its shell commands run as written, while a client keeps writing."""
+"""docs/backup.md and docs/restore.md: their shell commands run as written, while a client keeps writing."""
 
 from __future__ import annotations
 
@@ -19,14 +19,14 @@ from ..ensemble import Ensemble, Server, free_port
 from ..findings import binary
 from ..harness import PATIENCE_S, Context, check, equal, test, until
 
-PAGE = Path("docs/backup.md")
+PAGES = [Path("docs/backup.md"), Path("docs/restore.md")]
 # The password is "secret".
 SUPER_DIGEST = "super:lK75jTNcA+U9vtVEw5vB51mj/w4="
 
 
 def commands(heading: str) -> list[str]:
-    """The shell blocks of one section of the page."""
-    section = PAGE.read_text().split(f"\n## {heading}\n")[1].split("\n## ")[0]
+    """The shell blocks of one section of the pages."""
+    section = "\n## ".join(page.read_text() for page in PAGES).split(f"\n## {heading}\n")[1].split("\n## ")[0]
     return [textwrap.dedent(block) for block in re.findall(r"```sh\n(.*?)```", section, re.DOTALL)]
 
 
