@@ -9,9 +9,11 @@ mod feed;
 mod recorder;
 mod restorer;
 mod tail;
+mod time;
 
 pub use catalog::{Catalog, Chain, File, Point, Retention, Segment, Snapshot};
 pub use feed::{Frame, Status};
 pub use recorder::{Cursor, Recorder, Rejection, Relation, Unsaved};
 pub use restorer::{At, Refusal, Restorer, Storage};
 pub use tail::{LogFiles, LogTail, TailError};
+pub use time::{Candidates, ClockStep};
