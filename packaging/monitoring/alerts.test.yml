@@ -85,3 +85,21 @@ tests:
           - {labels: '{alertname="QuorateCertificateExpiring"}', value: 1}
           - {labels: '{alertname="QuorateBackupStale"}', value: 1}
           - {labels: '{alertname="QuorateLogLinesDropped"}', value: 1}
+
+  - name: only a backup that keeps failing raises its alert
+    interval: 1m
+    input_series:
+      - {series: 'quorate_backup_age_seconds{job="quorate", ensemble="failing", instance="a"}', values: 0+60x120}
+      - {series: 'quorate_backup_failing{job="quorate", ensemble="failing", instance="a"}', values: 1x120}
+      - {series: 'quorate_backup_age_seconds{job="quorate", ensemble="failing", instance="not-told"}', values: 0+60x120}
+      - {series: 'quorate_backup_failing{job="quorate", ensemble="failing", instance="not-told"}', values: 0x120}
+      - {series: 'quorate_backup_age_seconds{job="quorate", ensemble="once", instance="a"}', values: 3600+60x59 0+60x60}
+      - {series: 'quorate_backup_failing{job="quorate", ensemble="once", instance="a"}', values: 1x59 0x60}
+      - {series: 'quorate_backup_age_seconds{job="quorate", ensemble="once", instance="not-told"}', values: 3600+60x120}
+      - {series: 'quorate_backup_failing{job="quorate", ensemble="once", instance="not-told"}', values: 1x120}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 50m, exp_samples: []}
+      - expr: count by (alertname, ensemble) (ALERTS{alertstate="firing"})
+        eval_time: 110m
+        exp_samples:
+          - {labels: '{alertname="QuorateBackupFailing", ensemble="failing"}', value: 1}

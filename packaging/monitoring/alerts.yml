@@ -125,6 +125,20 @@ groups:
         annotations:
           summary: "The last backup is {{ $value | humanizeDuration }} old"
           description: Read the log of `quorate backup`. It must name the admin port of at least one running server.
+      # Only servers that heard of the newest backup count. The duration covers two hourly runs.
+      - alert: QuorateBackupFailing
+        expr: |
+          max by (job, ensemble) (
+            quorate_backup_failing{job="quorate"} and (
+              quorate_backup_age_seconds{job="quorate"}
+                < on (job, ensemble) group_left min by (job, ensemble) (quorate_backup_age_seconds{job="quorate"}) + 300
+            )
+          ) == 1
+        for: 90m
+        labels: {severity: warning}
+        annotations:
+          summary: "`quorate backup` keeps failing"
+          description: Read the log of `quorate backup`, which names the cause.
       - alert: QuorateLogLinesDropped
         expr: increase(quorate_log_lines_dropped_total{job="quorate"}[15m]) > 0
         labels: {severity: warning}

@@ -4,6 +4,7 @@
 mod changes;
 mod follow;
 mod rules;
+mod server_side;
 mod stored;
 
 use std::fs::{self, File};

@@ -7,6 +7,7 @@ use quorate_support::process;
 
 use super::BoundPorts;
 use super::access::{Caller, Denial, Requirement};
+use super::backup_reports;
 use super::feed::{self, Feeds};
 use super::handlers::{self as a, CommandError, CommandResult};
 use super::json::{Fields, Json, fields};
@@ -114,7 +115,8 @@ impl Command {
 
 /// All admin commands, sorted by name.
 static COMMANDS: &[Command] = &[
-    command("backup_completed", &[], Requirement::Backup, feed::backup_completed).post(),
+    command("backup_completed", &[], Requirement::Backup, backup_reports::completed).post(),
+    command("backup_failed", &[], Requirement::Backup, backup_reports::failed).post(),
     streaming("changes", Requirement::Paths, feed::changes),
     in_console("clients", &[], Requirement::Status),
     in_console("condition", &[], Requirement::Status),
@@ -265,9 +267,7 @@ pub(super) fn metrics(config: &ServerConfig, query_client: &mut QueryClient, req
     }
     let conflicts = MetricValue::Whole(i64::try_from(conflicts).unwrap_or(i64::MAX));
     family(&mut text, "quorate_history_conflicts", "gauge", conflicts);
-    if let Some(age) = feed::backup_age(config) {
-        family(&mut text, "quorate_backup_age_seconds", "gauge", MetricValue::Fraction(age.as_secs_f64()));
-    }
+    backup_reports::print_metrics(config, &mut text);
     for left in [certificate_validity(config), crl_validity(config), fallbacks].into_iter().flatten() {
         left.print(&mut text);
     }

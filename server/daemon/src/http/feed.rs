@@ -21,7 +21,6 @@ use quorate_core::wire::txnlog::Record;
 
 pub(super) use self::changes::changes;
 use self::files::Files;
-pub(super) use self::files::{backup_age, backup_completed};
 use self::visibility::Visibility;
 use super::access::{self, Caller, Denial};
 use super::body::{CHUNK_BYTES, Sink};

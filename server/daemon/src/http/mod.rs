@@ -5,6 +5,7 @@
 //! one layer authorises them (`access`).
 
 mod access;
+mod backup_reports;
 mod body;
 mod commands;
 mod feed;

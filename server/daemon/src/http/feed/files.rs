@@ -1,21 +1,18 @@
-//! The server's files, as streams and backups use them while the server runs.
+//! The server's files, as streams use them while the server runs.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_config::ServerConfig;
-use quorate_config::data_dir::{SIDE_DIR, VERSION_DIR};
+use quorate_config::data_dir::VERSION_DIR;
 use quorate_core::backup::LogFiles;
 use quorate_core::disk::inspect::{log_zxid, snapshot_zxid};
 use quorate_core::ids::Zxid;
 
 use crate::http::body::CHUNK_BYTES;
-use crate::http::commands::Context;
-use crate::http::handlers::{CommandError, CommandResult};
 
 /// The directories of the snapshots and of the logs.
 pub(super) struct Files {
@@ -56,20 +53,4 @@ impl LogFiles for Files {
             Err(e) => Err(format!("the server cannot read {name}: {e}")),
         }
     }
-}
-
-/// Returns the empty file whose modification time is that of the last backup. It keeps that time across restarts.
-fn marker(config: &ServerConfig) -> PathBuf {
-    config.data_dir.join(SIDE_DIR).join("last-backup")
-}
-
-/// Handles the command with which a backup reports that it is up to date.
-pub(in crate::http) fn backup_completed(c: &mut Context<'_>) -> CommandResult {
-    let touched = File::create(marker(c.config)).and_then(|file| file.set_modified(std::time::SystemTime::now()));
-    touched.map(|()| Vec::new()).map_err(|e| CommandError::Refused(500, format!("cannot record the backup: {e}")))
-}
-
-/// Returns the time since a backup last reported to this server, if one ever has.
-pub(in crate::http) fn backup_age(config: &ServerConfig) -> Option<Duration> {
-    Some(fs::metadata(marker(config)).ok()?.modified().ok()?.elapsed().unwrap_or_default())
 }
