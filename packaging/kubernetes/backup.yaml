@@ -38,7 +38,8 @@ spec:
           image: quorate
           command: [quorate, backup, $(BACKUP), --follow, --keep-for, 7d, --admin, $(ADMIN)]
           env:
-            # For S3, set this to s3://BUCKET/PREFIX, and put the AWS_* variables into the Secret quorate-backup-s3.
+            # For object storage, set this to an s3://, gs:// or az:// address, and put the variables of
+            # docs/object-storage.md into the Secret quorate-backup-s3. A workload identity also needs a serviceAccountName.
             - {name: BACKUP, value: /backup/quorate}
             - name: ADMIN
               value: quorate-0.quorate-members:8080,quorate-1.quorate-members:8080,quorate-2.quorate-members:8080
@@ -55,7 +56,7 @@ spec:
             requests: {cpu: 50m, memory: 64Mi}
           volumeMounts:
             - {name: backup, mountPath: /backup}
-            # A snapshot for S3 is checked here before it is uploaded.
+            # A snapshot for object storage is checked here before it is uploaded.
             - {name: scratch, mountPath: /tmp}
       volumes:
         - name: backup

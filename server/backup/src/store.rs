@@ -1,10 +1,8 @@
 //! Where the files of a backup are kept.
 
-#[cfg(feature = "s3")]
-mod aws;
 mod directory;
 #[cfg(feature = "s3")]
-mod s3;
+mod object;
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -26,6 +24,9 @@ pub(crate) const PART: &str = "part.";
 pub(crate) type Versioned = (Vec<u8>, String);
 
 /// A flat set of private files. Every write is durable when it returns.
+///
+/// An error of the kind `HostUnreachable` is temporary and says nothing about the files. A write that fails with it may
+/// still take effect.
 pub(crate) trait Store: Send + Sync {
     /// Opens a file at `offset`, or returns `None` if it does not exist.
     fn get(&self, name: &str, offset: u64) -> io::Result<Option<Box<dyn Read>>>;
@@ -49,18 +50,22 @@ pub(crate) trait Store: Send + Sync {
     fn segment_bytes(&self) -> usize;
 }
 
-/// Returns the store at a directory or an `s3://` address, without accessing it.
+/// Returns the store at a directory or an `s3://`, `gs://` or `az://` address, without accessing it.
 pub(crate) fn open(location: &str) -> Result<Arc<dyn Store>, Error> {
     match location.split_once("://") {
         None if location.is_empty() => Err(Error::usage("the backup's location is empty")),
         None => Ok(Arc::new(directory::Directory(location.into()))),
         #[cfg(feature = "s3")]
-        Some(("s3", address)) => Ok(Arc::new(s3::S3::new(address).map_err(Error::usage)?)),
-        #[cfg(not(feature = "s3"))]
-        Some(("s3", _)) => {
-            Err(Error::usage("this build has no S3 support: use a released package, or build with --features s3"))
+        Some((scheme @ ("s3" | "gs" | "az"), address)) => {
+            Ok(Arc::new(object::Objects::new(scheme, address).map_err(Error::usage)?))
         }
-        Some(_) => Err(Error::usage(format!("{location}: expected a directory or s3://BUCKET/PREFIX"))),
+        #[cfg(not(feature = "s3"))]
+        Some(("s3" | "gs" | "az", _)) => Err(Error::usage(
+            "this build has no support for object storage: use a released package, or build with --features s3",
+        )),
+        Some(_) => Err(Error::usage(format!(
+            "{location}: expected a directory or s3://BUCKET/PREFIX, gs://BUCKET/PREFIX or az://CONTAINER/PREFIX"
+        ))),
     }
 }
 

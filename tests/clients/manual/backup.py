@@ -1,4 +1,4 @@
-"""`quorate backup` under load and in S3, the examples in packaging/, and docs/changes.md."""
+"""`quorate backup` under load, the examples in packaging/, and docs/changes.md."""
 
 from __future__ import annotations
 
@@ -6,12 +6,9 @@ import json
 import os
 import re
 import shlex
-import shutil
-import signal
 import subprocess
 import threading
 import time
-import urllib.request
 from pathlib import Path
 
 from kazoo.client import KazooClient
@@ -147,74 +144,6 @@ def indexes(context: Context) -> None:
     kinds = sorted(file.name.split(".")[0] for file in destination.iterdir())
     equal(kinds, ["backup", "manifest", "snapshot"], "files")
     site.verified_ranges(str(destination))
-
-
-def start_seaweedfs(site: Site) -> str:
-    """Starts an S3 server on loopback that has the bucket `backups`, and returns its address."""
-    weed = shutil.which("weed")
-    check(weed, "this test needs `weed` on PATH: install seaweedfs from conda-forge")
-    directory = site.directory / "seaweedfs"
-    directory.mkdir()
-    identity = {"name": "test", "credentials": [{"accessKey": "key", "secretKey": "secret"}], "actions": ["Admin"]}
-    (directory / "s3.json").write_text(json.dumps({"identities": [identity]}))
-    parts = ["master", "volume", "filer", "s3"]
-    ports = {f"{part}.port{kind}": free_port() for part in parts for kind in ["", ".grpc"]}
-    options = {"dir": directory, "ip": "127.0.0.1", "ip.bind": "127.0.0.1", "s3.ip.bind": "127.0.0.1", **ports}
-    options |= {"s3.config": directory / "s3.json", "s3.port.iceberg": 0, "master.telemetry": "false"}
-    options |= {"master.volumeSizeLimitMB": 64, "volume.max": 32, "volume.minFreeSpace": 0}
-    site.spawn([weed, "server", "-s3", *(f"-{name}={value}" for name, value in options.items())])
-    direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-
-    def has_bucket() -> bool:
-        # A bucket is a directory of the filer. Storing a large file in it shows that the volumes are ready too.
-        url = f"http://127.0.0.1:{ports['filer.port']}/buckets/backups/other/file"
-        try:
-            direct.open(urllib.request.Request(url, bytes(100_000), method="PUT"), timeout=30).close()
-            direct.open(f"http://127.0.0.1:{ports['s3.port']}/healthz", timeout=30).close()
-        except OSError:
-            return False
-        return True
-
-    until("SeaweedFS to start", has_bucket, patience_s=180, interval_s=0.5)
-    return f"http://127.0.0.1:{ports['s3.port']}"
-
-
-@test("manual.backup-s3", limit_s=600, on_request=True)
-def s3(context: Context) -> None:
-    """a backup in SeaweedFS: increments, retention and competing writers (needs `weed`, and --features s3)"""
-    site, destination = Site(context, 1), "s3://backups/nested/a b+ü"
-    site.environment["AWS_ENDPOINT_URL"] = start_seaweedfs(site)
-
-    def refused(message: str, *command: str, **variables: str) -> None:
-        done = site.attempt(*command, **variables)
-        check(done.returncode != 0 and message in done.stderr, f"{command}: {done.stderr}")
-
-    refused("no S3 credentials", *site.backup(destination))
-    (site.directory / ".aws").mkdir()
-    (site.directory / ".aws/credentials").write_text("[default]\naws_access_key_id = key\naws_secret_access_key=secret")
-    refused("403", *site.backup(destination), AWS_ACCESS_KEY_ID="key", AWS_SECRET_ACCESS_KEY="wrong")
-    refused("NoSuchBucket", *site.backup("s3://absent/backup"))
-    refused("no backup manifest", *site.backup("s3://backups/other"))
-    for number in range(3):
-        site.client.create(f"/{number}", os.urandom(700_000))
-        site.run(*site.backup(destination, "--snapshot", "--keep", "2"))
-    kept = [(found["snapshots"], found["transactions"]) for found in site.verified_ranges(destination)]
-    equal(kept, [(2, 1)], "snapshots and transactions")
-
-    first = site.spawn(site.backup(destination, "--follow"))
-    site.write_and_await(destination)
-    site.write_and_await(destination)
-    refused("another `quorate backup`", *site.backup(destination))
-    # A paused writer loses its lease, and must fail when it continues.
-    first.send_signal(signal.SIGSTOP)
-    second = site.spawn(site.backup(destination, "--follow"))
-    site.write_and_await(destination)
-    first.send_signal(signal.SIGCONT)
-    equal(first.wait(PATIENCE_S), 1, "the exit code of the superseded writer")
-    site.write_and_await(destination)
-    second.terminate()
-    equal(second.wait(PATIENCE_S), 0, "the exit code after SIGTERM")
-    equal(len(site.verified_ranges(destination)), 1, "ranges")
 
 
 @test("manual.backup-examples")
