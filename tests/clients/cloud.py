@@ -106,6 +106,12 @@ def error(status: int, code: str, extra: str = "") -> Response:
     return Response(status, f"<Error><Code>{code}</Code><Message>mocked</Message>{extra}</Error>".encode())
 
 
+def batch(result: Response) -> Response:
+    """Returns Azure's response to a batch of one request."""
+    body = b"--b\r\nContent-ID: 0\r\n\r\nHTTP/1.1 %d Reason\r\n\r\n%s\r\n--b--\r\n" % (result.status, result.body)
+    return Response(202, body, {"content-type": "multipart/mixed; boundary=b"})
+
+
 Service = Callable[[Request], Response]
 
 
@@ -296,9 +302,7 @@ class Storage:
             return self.write(key, b"".join(self.blocks.pop(block) for block in blocks), request)
         if query.get("comp") == "batch":
             key = unquote(re.findall(rf"DELETE /{BUCKET}/([^ ?]*)", request.body.decode())[0])
-            status = "202 Accepted" if self.objects.pop(key, None) else "404 Not Found"
-            body = f"--b\r\nContent-ID: 0\r\n\r\nHTTP/1.1 {status}\r\n\r\n--b--\r\n"
-            return Response(202, body.encode(), {"content-type": "multipart/mixed; boundary=b"})
+            return batch(Response(202) if self.objects.pop(key, None) else self.missing())
         if request.method == "DELETE":
             return Response(204) if self.objects.pop(key, None) else self.missing()
         return self.write(key, request.body, request)

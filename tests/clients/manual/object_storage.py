@@ -19,7 +19,7 @@ from urllib.parse import parse_qsl
 
 from kazoo.client import KazooClient
 
-from ..cloud import Issuer, Request, Response, Server, Storage, certificate, error, forward_to, isolated_test
+from ..cloud import Issuer, Request, Response, Server, Storage, batch, certificate, error, forward_to, isolated_test
 from ..ensemble import free_port
 from ..harness import PATIENCE_S, Context, check, equal, until
 from .backup import Site
@@ -122,7 +122,7 @@ def credentials(context: Context) -> None:
         "plain": "output = json",
     }
     site.file(".aws/config", "".join(f"[profile {name}]\n{text}\n" for name, text in profiles.items()))
-    site.file(".aws/credentials", "[both] # comment\r\n  AWS_ACCESS_KEY_ID=credentials\r\n[other]\r\nnot a setting")
+    site.file(".aws/credentials", "[both] # comment\r\n  AWS_ACCESS_KEY_ID=credentials\r[other]\r\nnot a setting")
     web = {"AWS_WEB_IDENTITY_TOKEN_FILE": token, "AWS_ROLE_ARN": "pod"}
     container = {"AWS_CONTAINER_CREDENTIALS_FULL_URI": f"{site.tokens.url}/container"}
     for variables, key_id in [
@@ -164,6 +164,8 @@ def credentials(context: Context) -> None:
     site.refused("cannot assume the role a", AWS_PROFILE="role")
     site.refused("AccessDenied", **web | {"AWS_WEB_IDENTITY_TOKEN_FILE": site.file("token", "hidden")})
     site.tokens.fault = lambda _: Response(404)
+    site.refused("no S3 credentials")
+    site.tokens.fault = lambda _: Response(200, b"<html>\n</html>")
     site.refused("no S3 credentials")
     site.refused("no S3 credentials", AWS_EC2_METADATA_SERVICE_ENDPOINT=f"http://127.0.0.1:{free_port()}")
 
@@ -208,6 +210,8 @@ def refusals(context: Context) -> None:
     ]:
         site.file(".aws/config", f"[default]\n{text}")
         site.refused(message)
+    site.file(".aws/config", profile_keys("key"))
+    site.refused("line 1: expected the name of a profile")
     site.file(".aws/config", "")
     for variables, message in [
         ({"AWS_EC2_METADATA_DISABLED": "true"}, "no S3 credentials"),
@@ -224,7 +228,7 @@ def refusals(context: Context) -> None:
         (KEYS | {"http_proxy": f"ftp://user:hidden@{site.store.address}"}, "invalid HTTP_PROXY"),
     ]:
         site.refused(message, **variables)
-    for location in ["s3://", "s3://a/../b", "gs://a:1/b", "az://a/b\nc"]:
+    for location in ["s3://", "s3://a/../b", "gs://a:1/b", "az://a/b\nc", "s3://a/" + "b" * 70_000]:
         site.refused("/PREFIX; another endpoint goes in", "quorate", "backup", "list", location)
     equal(site.store.take() + site.tokens.take(), [], "requests")
 
@@ -296,6 +300,7 @@ def network(context: Context) -> None:
     ]:
         site.listed(**variables)
         equal(bool(proxy.take()), is_used, f"whether the proxy is used with {variables}")
+    site.refused("SOCKS", https_proxy=f"socks5://a:b@hidden@{proxy.address}")
     request = site.listed(https_proxy=f"http://a:b@{proxy.address}")
     logins = [found.headers.get("proxy-authorization") for found in [proxy.take()[0], request]]
     equal(logins, ["Basic YTpi", None], "the login at the proxy and at the store")
@@ -435,6 +440,7 @@ def google(context: Context) -> None:
     site.refused("expected the key of a service account", GOOGLE_APPLICATION_CREDENTIALS=file)
     site.tokens.fault = lambda _: Response(404)
     site.refused("no Google credentials")
+    site.refused("invalid GCE_METADATA_HOST", GCE_METADATA_HOST=f"{site.tokens.address} ")
 
 
 @isolated_test("manual.backup-s3-azure")
@@ -445,6 +451,11 @@ def azure(context: Context) -> None:
         equal(request.headers["authorization"], "Bearer azure-machine", "the token")
         check(request.method != "PUT" or "content-md5" in request.headers, f"no checksum for {request.target}")
     check_superseded_writer_stops(site)
+    busy, before = iter([batch(error(503, "ServerBusy"))]), set(site.storage.objects)
+    site.store.fault = lambda request: next(busy, None) if request.query.get("comp") == "batch" else None
+    site.client.set("/", b"newer")
+    site.run(*site.backup(site.destination, "--snapshot", "--keep", "1"))
+    equal(before & set(site.storage.objects), {"zk/manifest"}, "the objects that retention left")
     application = {"AZURE_TENANT_ID": "tenant", "AZURE_CLIENT_ID": "client"}
     for variables, start in [
         ({"AZURE_STORAGE_KEY": "YWJj"}, "SharedKey account:"),

@@ -35,6 +35,8 @@ use super::{MANIFEST, Store, Versioned, read_manifest};
 const PART_BYTES: u64 = 8 << 20;
 /// S3 and Google accept no more parts, so the parts of a huge file are larger.
 const PARTS_MAX: u64 = 10_000;
+/// No service accepts longer keys.
+const ADDRESS_BYTES_MAX: usize = 1024;
 
 /// A bucket, or a container in Azure's terms.
 trait Bucket: ObjectStore + MultipartStore + PaginatedListStore {}
@@ -93,7 +95,7 @@ impl Objects {
             "az" => ("CONTAINER", azure::ENDPOINT, |name| Ok(Arc::new(azure::open(name)?))),
             _ => ("BUCKET", aws::ENDPOINT, |name| Ok(Arc::new(aws::open(name)?))),
         };
-        if !is_name || Path::parse(&prefix).is_err() {
+        if !is_name || address.len() > ADDRESS_BYTES_MAX || Path::parse(&prefix).is_err() {
             return Err(format!(
                 "{scheme}://{address}: expected {scheme}://{noun}/PREFIX; another endpoint goes in {variable}"
             ));

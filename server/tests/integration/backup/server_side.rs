@@ -27,7 +27,9 @@ fn a_failing_backup_starts_the_age_and_never_resets_it() {
     let date = |marker: &str, time| File::open(dir.join("data1/quorate").join(marker)).unwrap().set_modified(time);
     assert_eq!((report(&server, "backup_failed", ""), age()), (401, None));
 
-    for (marker, command, failing) in [("backup-failed", "backup_failed", 1.0), ("last-backup", "backup_completed", 0.0)] {
+    for (marker, command, failing) in
+        [("backup-failed", "backup_failed", 1.0), ("last-backup", "backup_completed", 0.0)]
+    {
         assert_eq!((report(&server, command, &login), hours_and_failing()), (200, Some((0.0, failing))));
         date(marker, SystemTime::now() - 4 * HOUR).unwrap();
         assert_eq!((report(&server, "backup_failed", &login), hours_and_failing()), (200, Some((4.0, 1.0))));

@@ -57,6 +57,8 @@ pub(super) fn open(container: &str) -> Result<MicrosoftAzure, String> {
             builder = builder.with_config(key, value);
         }
     }
+    // The library reads this itself.
+    header_text("IDENTITY_HEADER", std::env::var("IDENTITY_HEADER").unwrap_or_default())?;
     let has = |key| builder.get_config_value(&key).is_some();
     if !has(Key::AccountName) {
         return Err("set AZURE_STORAGE_ACCOUNT to the storage account; connection strings are not read".to_owned());

@@ -109,6 +109,11 @@ fn is_secure(uri: &Uri) -> bool {
     uri.scheme_str() == Some("https")
 }
 
+/// Names a proxy in messages. Its URL would include the end of a password that contains `@`.
+fn name_of(proxy: &Intercept) -> &str {
+    proxy.uri().authority().and_then(|authority| authority.as_str().rsplit('@').next()).unwrap_or_default()
+}
+
 /// Asks a proxy to connect the link to `target`.
 async fn tunnel(link: &mut Link, proxy: &Intercept, target: &Uri) -> Result<(), BoxError> {
     let address = format!("{}:{}", target.host().unwrap_or_default(), target.port_u16().unwrap_or(443));
@@ -121,12 +126,12 @@ async fn tunnel(link: &mut Link, proxy: &Intercept, target: &Uri) -> Result<(), 
         head.push(link.read_u8().await?);
     }
     let status = String::from_utf8_lossy(&head).split_whitespace().nth(1).and_then(|word| word.parse::<u16>().ok());
-    let refusal = |status| format!("the proxy {} responded with {status} for {address}", proxy.uri());
+    let refusal = |status| format!("the proxy {} responded with {status} for {address}", name_of(proxy));
     Err(match status {
         Some(200..300) => return Ok(()),
         Some(status @ (408 | 429 | 500..)) => Failure::temporary(refusal(status)),
         Some(status) => Failure::permanent(refusal(status) + "; check HTTPS_PROXY and NO_PROXY"),
-        None => Failure::permanent(format!("{} is not an HTTP proxy; check HTTPS_PROXY", proxy.uri())),
+        None => Failure::permanent(format!("{} is not an HTTP proxy; check HTTPS_PROXY", name_of(proxy))),
     }
     .into())
 }
@@ -181,10 +186,10 @@ impl Connector {
     async fn connect(self, target: Uri) -> Result<Link, BoxError> {
         let Some(proxy) = self.proxy(&target) else { return self.dial(&target).await };
         if !matches!(proxy.uri().scheme_str(), Some("http" | "https")) {
-            let text = format!("{} is a SOCKS proxy: use an HTTP proxy, or add the host to NO_PROXY", proxy.uri());
+            let text = format!("{} is a SOCKS proxy: use an HTTP proxy, or add the host to NO_PROXY", name_of(&proxy));
             return Err(Failure::permanent(text).into());
         }
-        let unreachable = |e: BoxError| Failure::of_connection(&format!("the proxy {}", proxy.uri()), &*e);
+        let unreachable = |e: BoxError| Failure::of_connection(&format!("the proxy {}", name_of(&proxy)), &*e);
         let mut link = self.dial(proxy.uri()).await.map_err(unreachable)?;
         if !is_secure(&target) {
             return Ok(Link { is_forwarded: true, ..link });

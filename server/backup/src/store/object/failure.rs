@@ -18,6 +18,7 @@ const TEMPORARY: &[&str] = &[
     "RequestLimitExceeded",
     "RequestTimeTooSkewed",
     "RequestTimeout",
+    "ServiceUnavailable",
     "SlowDown",
     "Throttling",
     "ThrottlingException",
@@ -140,7 +141,8 @@ impl Failure {
 
     /// Whether the condition of a write did not hold.
     pub(super) fn is_conflict(&self) -> bool {
-        matches!(self.status, Some(304 | 412)) || self.code == "BlobAlreadyExists"
+        matches!(self.status, Some(304 | 412))
+            || ["BlobAlreadyExists", "PreconditionFailed"].contains(&self.code.as_str())
     }
 
     /// Whether a multipart upload is over, which it also is once it has been completed.
@@ -174,10 +176,6 @@ impl From<object_store::Error> for Failure {
     fn from(error: object_store::Error) -> Self {
         match (find::<Self>(&error), &error) {
             (Some(known), _) => known.clone(),
-            // Azure reports the result of a deletion in the body of a successful response.
-            (None, object_store::Error::NotFound { .. }) => {
-                Self { code: "BlobNotFound".to_owned(), ..Self::permanent(&error) }
-            }
             (None, object_store::Error::Generic { source, .. }) => Self::permanent(source),
             (None, _) => Self::permanent(&error),
         }

@@ -1,8 +1,11 @@
 //! Settings for Google Cloud Storage.
 
+use std::env;
+
+use hyper::http::uri::Authority;
 use object_store::gcp::{GoogleCloudStorage, GoogleCloudStorageBuilder};
 
-use super::environment::{base, endpoint, header_text, variable};
+use super::environment::{base, endpoint, variable};
 use super::failure::Failure;
 use super::http::{Dialect, Http};
 use super::retry;
@@ -35,9 +38,9 @@ pub(super) fn open(bucket: &str) -> Result<GoogleCloudStorage, String> {
         builder = builder.with_service_account_key(key);
     }
     for name in ["GCE_METADATA_HOST", "GCE_METADATA_ROOT", "GCE_METADATA_IP"] {
-        // The library reads these itself.
-        if let Some(host) = variable(name) {
-            endpoint(name, &format!("http://{}", header_text(name, host)?))?;
+        // The library reads these itself, and panics if they make no URL.
+        if env::var(name).is_ok_and(|host| host.parse::<Authority>().is_err()) {
+            return Err(format!("invalid {name}: expected HOST or HOST:PORT"));
         }
     }
     builder.build().map_err(|e| {

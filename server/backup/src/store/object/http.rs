@@ -115,52 +115,59 @@ impl Http {
         Err(if may_be_renewed { Failure::temporary(failure) } else { failure })
     }
 
+    async fn read_metadata(&self, request: HttpRequest) -> Result<HttpResponse, Failure> {
+        let (host, path) = (host_of(&request), request.uri().path());
+        let is_word = path.ends_with("/api/token") || path.ends_with("/security-credentials/");
+        let (head, body) = self.send(request, true).await?.into_parts();
+        let body = small_body(&host, body).await?.trim_ascii().to_vec();
+        // The library puts AWS's token and role into its next requests, and panics if something else answered with a page.
+        let is_valid = |byte: &u8| byte.is_ascii_alphanumeric() || b"+=,.@_-/".contains(byte);
+        if is_word && !((1..4096).contains(&body.len()) && body.iter().all(is_valid)) {
+            return Err(Failure::temporary(format!("{host} sent no token or role")));
+        }
+        self.has_metadata_service.fetch_or(!is_word, Ordering::Relaxed);
+        Ok(HttpResponse::from_parts(head, body.into()))
+    }
+
     /// The metadata service is the last source of credentials. If it has never supplied any, the likely cause is that the
     /// user forgot to set them, and waiting would not help.
-    async fn ask_metadata_service(&self, request: HttpRequest) -> Result<hyper::Response<Incoming>, Failure> {
-        let is_for_credentials = request.method() == Method::GET;
-        match self.send(request, true).await {
-            Ok(response) => {
-                self.has_metadata_service.fetch_or(is_for_credentials, Ordering::Relaxed);
-                Ok(response)
-            }
-            Err(failure) if failure.is_absent() && !self.has_metadata_service.load(Ordering::Relaxed) => {
-                Err(Failure::permanent(format!("{} (metadata service: {failure})", self.dialect.no_credentials)))
-            }
-            Err(failure) => Err(failure.within("cannot get credentials from the metadata service")),
+    fn metadata_failure(&self, failure: Failure) -> Failure {
+        if failure.is_absent() && !self.has_metadata_service.load(Ordering::Relaxed) {
+            return Failure::permanent(format!("{} (metadata service: {failure})", self.dialect.no_credentials));
         }
+        failure.within("cannot get credentials from the metadata service")
     }
 }
 
 #[async_trait]
 impl HttpService for Http {
     async fn call(&self, mut request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        if METADATA_HEADERS.iter().any(|name| request.headers().contains_key(*name)) {
+            return Ok(self.read_metadata(request).await.map_err(|failure| self.metadata_failure(failure))?);
+        }
         let host = host_of(&request);
-        let is_completion =
-            request.method() == Method::POST && request.uri().query().is_some_and(|q| q.starts_with("uploadId="));
+        let posted = request.uri().query().filter(|_| request.method() == Method::POST).unwrap_or_default();
+        let (is_completion, is_batch) = (posted.starts_with("uploadId="), posted.contains("&comp=batch"));
         if is_completion && self.dialect.has_conditional_completion {
             request.headers_mut().insert(IF_NONE_MATCH, HeaderValue::from_static("*"));
         }
         if request.method() == Method::PUT && self.dialect.needs_md5 {
             add_md5(&mut request).await;
         }
-        let response = if METADATA_HEADERS.iter().any(|name| request.headers().contains_key(*name)) {
-            self.ask_metadata_service(request).await?
-        } else {
-            self.send(request, false).await?
-        };
-        let (head, body) = response.into_parts();
-        if is_completion {
-            // S3 sends the status before it knows the result.
-            let body = small_body(&host, body).await?;
-            let text = String::from_utf8_lossy(&body);
-            if text.contains("<Error>") {
-                return Err(Failure::of_response(&host, &head, &text).into());
-            }
-            return Ok(HttpResponse::from_parts(head, body.into()));
+        let (mut head, body) = self.send(request, false).await?.into_parts();
+        if !is_completion && !is_batch {
+            let body = body.map_err(move |e| Failure::of_connection(&host, &e).into());
+            return Ok(HttpResponse::from_parts(head, HttpResponseBody::new(body)));
         }
-        let body = body.map_err(move |e| Failure::of_connection(&host, &e).into());
-        Ok(HttpResponse::from_parts(head, HttpResponseBody::new(body)))
+        // The result of S3's completion, and of Azure's batch with one deletion, is in the body of a successful response.
+        let body = small_body(&host, body).await?;
+        let text = String::from_utf8_lossy(&body);
+        let inner = text.split_once("\nHTTP/1.1 ").and_then(|(_, rest)| rest.get(..3)?.parse().ok());
+        head.status = inner.unwrap_or(head.status);
+        if !head.status.is_success() || text.contains("<Error>") {
+            return Err(Failure::of_response(&host, &head, &text).into());
+        }
+        Ok(HttpResponse::from_parts(head, body.into()))
     }
 }
 

@@ -11,7 +11,7 @@ use tokio::runtime::{Builder, Runtime};
 use super::failure::Failure;
 
 /// How long after its first failure an operation is still repeated.
-const PATIENCE: Duration = Duration::from_secs(12);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(12);
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
 const LONGEST_PAUSE: Duration = Duration::from_secs(3);
 
@@ -34,7 +34,7 @@ pub(super) struct Backoff {
 impl Backoff {
     /// Waits until the next attempt is due, or returns the failure if there should be none.
     pub(super) fn pause(&mut self, failure: Failure) -> Result<(), Failure> {
-        let left = PATIENCE.saturating_sub(self.first_failure.get_or_insert_with(Instant::now).elapsed());
+        let left = RETRY_TIMEOUT.saturating_sub(self.first_failure.get_or_insert_with(Instant::now).elapsed());
         if !failure.is_temporary() || left.is_zero() {
             return Err(failure);
         }

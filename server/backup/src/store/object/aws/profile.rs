@@ -21,6 +21,8 @@ struct Section {
 struct Files {
     /// By the name of a profile, or by `services NAME`.
     sections: BTreeMap<String, Section>,
+    /// Where the first line outside any section is. It may be meant for a profile that seems to be missing.
+    stray_line: Option<String>,
     /// The places that were searched, for messages.
     paths: Vec<String>,
 }
@@ -45,10 +47,11 @@ impl Files {
     }
 
     fn parse(&mut self, path: &str, text: &str) {
+        let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n").replace('\r', "\n");
         let mut section = None;
         // The key without a value that the following, deeper lines belong to, and its indentation.
         let mut parent: Option<(String, usize)> = None;
-        for (index, indented) in text.trim_start_matches('\u{feff}').lines().enumerate() {
+        for (index, indented) in text.lines().enumerate() {
             let (line, indentation) = (indented.trim(), indented.len() - indented.trim_start().len());
             if line.is_empty() || line.starts_with(['#', ';']) {
                 continue;
@@ -59,10 +62,14 @@ impl Files {
                 (section, parent) = (Some(self.sections.entry(name.to_owned()).or_default()), None);
                 continue;
             }
-            let Some(section) = &mut section else { continue };
+            let place = || format!("{path}, line {}", index + 1);
+            let Some(section) = &mut section else {
+                self.stray_line.get_or_insert_with(place);
+                continue;
+            };
             // Python's parser, which the AWS CLI uses, also accepts a colon.
             let Some((key, value)) = line.split_once(['=', ':']) else {
-                section.invalid_line.get_or_insert_with(|| format!("{path}, line {}", index + 1));
+                section.invalid_line.get_or_insert_with(place);
                 continue;
             };
             let (key, value) = (key.trim().to_lowercase(), value.trim());
@@ -107,7 +114,11 @@ impl Profile {
     }
 
     fn within(files: Arc<Files>, name: &str, setting: &str) -> Result<Self, String> {
-        if files.section(name)?.is_none() && name != "default" {
+        let is_missing = files.section(name)?.is_none();
+        if let Some(place) = files.stray_line.as_ref().filter(|_| is_missing) {
+            return Err(format!("{place}: expected the name of a profile, such as [default]"));
+        }
+        if is_missing && name != "default" {
             let paths = files.paths.join(" or ");
             return Err(format!("there is no profile {name:?} in {paths}; add it, or correct {setting}"));
         }
