@@ -117,6 +117,9 @@ pub enum AdminCommand {
     Resolve(Resolution),
     /// Drains and closes this percentage of the client connections (`shed_connections`).
     Shed(u8),
+    /// Performs a `sync` on the server's own behalf. [`Peer::own_syncs`](crate::peer::Peer::own_syncs) shows when it
+    /// has completed.
+    Sync,
 }
 
 /// An operator's decision about the history of one server.

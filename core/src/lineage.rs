@@ -128,7 +128,9 @@ impl Lineage {
         self.ends.iter().rev().find(|end| end.zxid.epoch() == epoch).copied()
     }
 
-    pub(crate) fn position(&self, zxid: Zxid) -> Position {
+    /// Returns the position of the transaction that has this zxid in this history.
+    #[must_use]
+    pub fn position(&self, zxid: Zxid) -> Position {
         // ZooKeeper may name a snapshot after the start of an epoch that has no transaction yet. That zxid is not a
         // proposal of the epoch.
         let precedes_epoch = zxid == Zxid::new(self.complete_from, 0);
@@ -163,7 +165,8 @@ impl Lineage {
     }
 
     /// Returns whether this history is known to have another transaction at `at`, or to have passed it.
-    pub(crate) fn rules_out(&self, at: Position) -> bool {
+    #[must_use]
+    pub fn rules_out(&self, at: Position) -> bool {
         self.contradicts(at) || (at.zxid < self.last().zxid && self.lacks(at))
     }
 

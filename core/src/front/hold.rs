@@ -18,7 +18,7 @@ use crate::front::admission::Line;
 use crate::front::conn::{Conn, PendingRequest, RequestState, Stage};
 use crate::front::idle::IdleQueue;
 use crate::front::keeper::Dialect;
-use crate::front::{Front, FrontCtx, ServeInfo};
+use crate::front::{Front, FrontCtx, ServeInfo, SyncCaller};
 use crate::ids::{LinkId, Millis, SessionId, Zxid};
 use crate::mutant::Planted;
 use crate::wire::opcode::{Opcode, WriteOp};
@@ -212,7 +212,7 @@ impl Front {
                     conn.submit_as(ids, (p.xid, *code), body, ctx.effects);
                 }
                 RequestState::Sync { len } if !ctx.cfg.mutants.has(Planted::SyncIsNotResent) => {
-                    self.syncs.extend(is_learner.then_some(conn.link));
+                    self.syncs.extend(is_learner.then_some(SyncCaller::Client(conn.link)));
                     // A sync is the last pending request, so no body follows.
                     conn.submit_as(conn.ids.clone(), (p.xid, WriteOp::Sync.code()), &bodies[..*len], ctx.effects);
                 }

@@ -80,6 +80,7 @@ use namespaces::Namespaces;
 pub use namespaces::Usage;
 pub use operations::OperationCounts;
 use orphans::Orphans;
+pub(crate) use queue::SyncCaller;
 pub use rates::RateLimitUsage;
 use rates::Rates;
 use spool::EventLog;
@@ -195,8 +196,8 @@ pub struct Front {
     stall_check_at: Option<Millis>,
     /// The writes still in flight whose connections have closed.
     orphans: Orphans,
-    /// On a learner, the connections whose syncs the leader has not answered yet, in request order.
-    syncs: VecDeque<LinkId>,
+    /// On a learner, the callers whose syncs the leader has not answered yet, in request order.
+    syncs: VecDeque<SyncCaller>,
     turns: Turns,
     buffers: Buffers,
     rates: Rates,

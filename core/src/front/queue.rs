@@ -1,5 +1,7 @@
 //! The per-connection queue of pending requests, which keeps replies in request order (docs/protocol/client.md 12).
 
+use serde::{Deserialize, Serialize};
+
 use crate::error::{CloseReason, ErrorCode};
 use crate::front::conn::{HeaderZxid, PendingRequest, RequestState, Stage};
 use crate::front::spool::Sink;
@@ -7,6 +9,14 @@ use crate::front::{Front, FrontCtx};
 use crate::ids::{LinkId, Millis, SessionId, Zxid};
 use crate::jute::{Put, Reader, frame};
 use crate::wire::client::ReplyHeader;
+
+/// Who waits for a `sync`.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) enum SyncCaller {
+    Client(LinkId),
+    /// The server itself, with the number of its sync.
+    Server(u64),
+}
 
 impl Front {
     /// Replies to the requests at the head of the queue that are ready. Returns whether the connection is still open.
@@ -126,9 +136,21 @@ impl Front {
 
     /// Completes this learner's oldest pending sync, which the leader has now answered.
     pub fn synced_oldest(&mut self, ctx: &mut FrontCtx<'_>) {
-        if let Some(link) = self.syncs.pop_front() {
+        if let Some(SyncCaller::Client(link)) = self.syncs.pop_front() {
             self.synced(link, ctx);
         }
+    }
+
+    /// Queues the server's own sync behind those of its clients. Returns false unless it serves them as a learner.
+    pub(crate) fn expect_own_sync(&mut self, number: u64) -> bool {
+        self.syncs.extend(self.is_learner().then_some(SyncCaller::Server(number)));
+        self.is_learner()
+    }
+
+    /// Removes this learner's oldest pending sync if that is the server's own.
+    pub(crate) fn take_own_sync(&mut self) -> Option<SyncCaller> {
+        self.syncs.front().filter(|caller| matches!(caller, SyncCaller::Server(_)))?;
+        self.syncs.pop_front()
     }
 
     /// Fails a request that the leader rejected without a transaction. The error is sent in request order.

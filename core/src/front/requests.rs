@@ -8,7 +8,7 @@ use crate::error::{CloseReason, DecodeError, ErrorCode};
 use crate::front::conn::{Conn, HeaderZxid, PendingRequest, ReadKind, RequestState, Stage};
 use crate::front::handshake::FirstFrame;
 use crate::front::hold::Submission;
-use crate::front::{Front, FrontCtx, FrontEffect, FrontEffects};
+use crate::front::{Front, FrontCtx, FrontEffect, FrontEffects, SyncCaller};
 use crate::ids::{SessionId, Zxid};
 use crate::jute::Reader;
 use crate::mutant::Planted;
@@ -217,7 +217,7 @@ impl Front {
         let state = if op == WriteOp::Sync {
             self.conns[slot].bodies.push(body);
             if self.is_learner() {
-                self.syncs.push_back(self.conns[slot].link);
+                self.syncs.push_back(SyncCaller::Client(self.conns[slot].link));
             }
             RequestState::Sync { len: body.len() }
         } else {

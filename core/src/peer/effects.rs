@@ -1,7 +1,7 @@
 //! Dispatches the effects that the client front end and ZAB emit during a step.
 
 use crate::event::{Action, Event, Outbox};
-use crate::front::FrontEffect;
+use crate::front::{FrontEffect, SyncCaller};
 use crate::ids::{Now, Zxid};
 use crate::peer::requests::skips_quorum_check;
 use crate::peer::{Peer, State};
@@ -151,7 +151,8 @@ impl Peer {
             Effect::LearnerSync(link) => {
                 self.with_leader(now, out, |p, ctx| p.zab.sync(SyncOrigin::Learner(link), ctx));
             }
-            Effect::SyncDone(link) => self.sync_confirmed(now, Some(link), out),
+            Effect::SyncDone(link) => self.sync_confirmed(now, Some(SyncCaller::Client(link)), out),
+            Effect::OwnSyncDone(number) => self.sync_confirmed(now, Some(SyncCaller::Server(number)), out),
             Effect::SyncReply => self.sync_confirmed(now, None, out),
             Effect::Resumed(origin) => self.on_revalidation_confirmed(now, origin, out),
             Effect::Revalidated(session, before) => {

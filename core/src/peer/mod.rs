@@ -17,6 +17,7 @@ mod failover;
 mod inherited;
 mod log_status;
 mod memory;
+mod own_syncs;
 mod reaper;
 mod requests;
 mod roles;
@@ -36,7 +37,7 @@ use crate::config::{Configuration, PeerConfig, PeerOptions};
 use crate::disk::{Disk, DiskEvent};
 use crate::election::{Decision, Election};
 use crate::event::{AdminCommand, Event, Halt, Input, LinkEvent, Outbox, Port, Role};
-use crate::front::{Front, FrontCtx, FrontEffects};
+use crate::front::{Front, FrontCtx, FrontEffects, SyncCaller};
 use crate::hash::indexed;
 use crate::ids::{Epoch, LinkId, Millis, Now, SessionId, Sid, Zxid};
 use crate::quorum::Verifier;
@@ -50,6 +51,7 @@ use crate::zab::leader::{Leader, ProposalSizes};
 use crate::zab::learner::Learner;
 use crate::zab::{BroadcastStats, Ctx, Effects};
 pub use log_status::LogStatus;
+pub use own_syncs::OwnSyncs;
 use reaper::Reaper;
 pub use standoff::HistoryStatus;
 use standoff::Standoff;
@@ -148,8 +150,11 @@ pub struct Peer {
     front_effects: FrontEffects,
     #[serde(skip)]
     buffers: Buffers,
-    /// Confirmed `sync` requests from local clients, oldest first. Each is answered once its zxid has been applied.
-    syncs: VecDeque<(Zxid, Option<LinkId>)>,
+    /// Confirmed `sync` requests of this server and its clients, oldest first. Each is answered once its zxid has been
+    /// applied.
+    syncs: VecDeque<(Zxid, Option<SyncCaller>)>,
+    #[serde(default)]
+    own_syncs: OwnSyncs,
     walk: Option<SnapshotJob>,
     walk_wanted: bool,
     next_purge: Millis,
@@ -205,6 +210,7 @@ impl Peer {
             front_effects: FrontEffects::default(),
             buffers: Buffers::default(),
             syncs: VecDeque::new(),
+            own_syncs: OwnSyncs::default(),
             walk: None,
             walk_wanted: false,
             next_purge: now.mono_ms + cfg.storage.purge_interval_ms.max(1),
@@ -479,6 +485,7 @@ impl Peer {
                 let (front, mut ctx) = self.front_ctx(now, out);
                 front.shed(percent, &mut ctx);
             }
+            AdminCommand::Sync => self.start_own_sync(now, out),
             AdminCommand::Snapshot => self.walk_wanted = true,
             AdminCommand::ResetStats => {
                 self.front.reset_stats();

@@ -1,12 +1,14 @@
 //! Routes requests from clients and learners, and turns them into proposals on the leader. The leader's timers also
 //! issue requests, which close expired sessions and delete expired znodes.
 
+use alloc::format;
 use alloc::vec::Vec;
 use core::ops::Deref;
 
 use crate::config::Ensemble;
 use crate::error::ErrorCode;
 use crate::event::{Event, Outbox};
+use crate::front::SyncCaller;
 use crate::ids::{LinkId, Millis, Now, SessionId, Zxid};
 use crate::mutant::{Mutants, Planted};
 use crate::peer::{LeaderState, Peer, State};
@@ -24,6 +26,12 @@ use crate::zab::{Ctx, Effect};
 /// `DeposedLeaderEndsSession` and `DeposedLeaderResumesSession` do that.
 pub(super) fn skips_quorum_check(valid: bool, mutants: Mutants) -> bool {
     mutants.has(if valid { Planted::DeposedLeaderResumesSession } else { Planted::DeposedLeaderEndsSession })
+}
+
+/// Returns whether the owner of a znode is the encoding of a TTL, which reads as a session id while extended types are
+/// disabled. ZooKeeper then deletes the znode.
+const fn is_ttl(owner: SessionId) -> bool {
+    owner.0 as u64 >> 40 == 0xff_0000
 }
 
 /// The result of trying to propose a request.
@@ -128,7 +136,7 @@ impl Peer {
             SyncOrigin::Resumed(link, session, was_valid) | SyncOrigin::ResumedAt(link, session, was_valid) => {
                 (link, session, was_valid)
             }
-            SyncOrigin::Client(_) | SyncOrigin::Learner(_) | SyncOrigin::Rejected(_) => {
+            SyncOrigin::Client(_) | SyncOrigin::Learner(_) | SyncOrigin::Rejected(_) | SyncOrigin::Own(_) => {
                 unreachable!("the origin must be a session revalidation, not a sync")
             }
         };
@@ -183,22 +191,23 @@ impl Peer {
     }
 
     /// Queues the reply to a confirmed `sync` until every committed transaction is applied, which may have to wait for
-    /// the local disk. A `link` of `None` stands for the oldest `sync` that was forwarded to the leader.
-    pub(super) fn sync_confirmed(&mut self, now: Now, link: Option<LinkId>, out: &mut Outbox) {
+    /// the local disk. A `caller` of `None` stands for the oldest `sync` that was forwarded to the leader.
+    pub(super) fn sync_confirmed(&mut self, now: Now, caller: Option<SyncCaller>, out: &mut Outbox) {
         self.apply_ready(now, out);
-        self.syncs.push_back((self.history.committed(), link));
+        self.syncs.push_back((self.history.committed(), caller));
         self.answer_syncs(now, out);
     }
 
     /// Replies to every queued `sync` whose transactions have been applied.
     pub(super) fn answer_syncs(&mut self, now: Now, out: &mut Outbox) {
-        while let Some((after, link)) = self.syncs.front().copied()
+        while let Some((after, caller)) = self.syncs.front().copied()
             && after <= self.history.applied()
         {
             self.syncs.pop_front();
             let (front, mut ctx) = self.front_ctx(now, out);
-            match link {
-                Some(link) => front.synced(link, &mut ctx),
+            match caller.or_else(|| front.take_own_sync()) {
+                Some(SyncCaller::Client(link)) => front.synced(link, &mut ctx),
+                Some(SyncCaller::Server(number)) => self.own_syncs.completed = self.own_syncs.completed.max(number),
                 None => front.synced_oldest(&mut ctx),
             }
         }
@@ -247,6 +256,13 @@ impl Peer {
     pub(super) fn close_orphans(&mut self, now: Now, out: &mut Outbox) {
         let sessions = self.tree.sessions();
         let orphans: Vec<SessionId> = self.tree.ephemeral_sessions().filter(|s| !sessions.contains_key(s)).collect();
+        let (with_ttl, orphans): (Vec<_>, Vec<_>) = orphans.into_iter().partition(|owner| is_ttl(*owner));
+        if let Some(path) = with_ttl.first().and_then(|owner| self.tree.ephemerals_of(*owner).next()) {
+            out.event(Event::Warning(format!(
+                "the tree has TTL znodes, such as {path:?}, which neither expire nor accept children until you set \
+                 extendedTypesEnabled=true on every server"
+            )));
+        }
         for session in orphans {
             if let State::Leading(p) | State::Standalone(p) = &mut self.state {
                 p.tracker.add(session::clock(now, self.cfg.mutants), session, 0, None);

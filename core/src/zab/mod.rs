@@ -129,6 +129,8 @@ pub enum Effect {
     SyncReply,
     /// A leader lacks transactions that a learner has committed. This server is either that leader or that learner.
     Conflict(Conflict),
+    /// On a leader: a quorum has confirmed the server's own `sync` with this number.
+    OwnSyncDone(u64),
 }
 
 /// A history conflict: a leader lacks transactions that a learner knows to be committed.

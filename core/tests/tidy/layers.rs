@@ -87,7 +87,7 @@ const MODULES: &[(&str, Layers)] = &[
     (
         "server/support",
         &[
-            "encoding exit history_report load_report process server_history signals time_text version",
+            "encoding exit history_report load_report position process server_history signals time_text version",
             "logging text",
             "input output",
         ],
@@ -149,7 +149,7 @@ const MODULES: &[(&str, Layers)] = &[
     (
         "server/inspect",
         &[
-            "args changes force out sources",
+            "args changes force out sources target",
             "reader",
             "cut deleted log snapshot_file tail versions",
             "replay verify",

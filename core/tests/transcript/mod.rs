@@ -33,9 +33,9 @@
 //! | `client a connect 1 [timeout=N]` `client a reconnect 2` | Opens a new session, or resumes it on another server. |
 //! | `client b resume 2 a [wrong]` | Opens a second connection with the session of `a`. `wrong` uses an incorrect password. |
 //! | `client a create /x` `set` `get` `delete` `sync` `ping` `close` `broken` `drop` | Sends a request. A create may be `ephemeral`, `container` or `ttl`. `multi /x /y` is two creates, and the mode applies to the second. `broken` is a truncated create. `drop` closes the connection. |
-//! | `admin 1 snapshot` `admin 1 keep` `admin 2 follow 1 [committed=Z]` | Runs an admin command. The last two are what `quorate members resolve --keep 1` sends. |
+//! | `admin 1 snapshot` `admin 1 sync` `admin 1 keep` `admin 2 follow 1 [committed=Z]` | Runs an admin command. The last two are what `quorate members resolve --keep 1` sends. |
 //! | `show C...` `hide C...` | Shows or hides categories of lines (see `printer::CATEGORIES`). `quiet COMMAND` hides the output of one command. |
-//! | `state [1...]` `disk [1...]` `tree 1` `node 1 PATH` `identity [1...]` | Prints a server's state, its durable files, its znodes, the data of one znode, or its ensemble's identity. |
+//! | `state [1...]` `disk [1...]` `tree 1` `node 1 PATH` `identity [1...]` `syncs [1...]` | Prints a server's state, its durable files, its znodes, the data of one znode, its ensemble's identity, or the progress of `admin N sync`. |
 //!
 //! A line `1 -> 2 ...` is printed when the message is sent, and a line `1 disk ...` when the operation completes. Later
 //! lines can therefore rely on a disk operation that is printed above them.

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use quorate_core::config::{Configuration, Ensemble, Member, MemberKind, PeerConfig};
 use quorate_core::event::{AdminCommand, Dir, FileName, Input, Port, Resolution};
 use quorate_core::ids::{Position, Sid, Zxid};
+use quorate_core::peer::OwnSyncs;
 
 use crate::transcript::disk::Disk;
 use crate::transcript::files;
@@ -161,6 +162,7 @@ impl Script {
                 let command = match words[2] {
                     "snapshot" => AdminCommand::Snapshot,
                     "shutdown" => AdminCommand::Shutdown,
+                    "sync" => AdminCommand::Sync,
                     "keep" => AdminCommand::Resolve(Resolution::Keep),
                     "follow" => {
                         let committed = Position { zxid: Zxid(args.number("committed", 0)), origin: None };
@@ -198,7 +200,7 @@ impl Script {
                 let line = format!("{} {} names {verdict}", words[1], wanted.name);
                 w.print(&line);
             }
-            "state" | "disk" | "tree" | "identity" => self.report(w, words[0], &words[1..]),
+            "state" | "disk" | "tree" | "identity" | "syncs" => self.report(w, words[0], &words[1..]),
             other => panic!("unknown command {other}"),
         }
         w.run();
@@ -303,12 +305,19 @@ impl Script {
                 "state" => state(w, &name),
                 "tree" => tree(w, &name),
                 "identity" => identity(w, &name),
+                "syncs" => own_syncs(w, &name),
                 _ => durable(w, &name),
             };
             w.print(&line);
             w.reports.push(line);
         }
     }
+}
+
+fn own_syncs(w: &mut World, name: &str) -> String {
+    let Some(peer) = &w.server(name).peer else { return format!("{name} is down") };
+    let OwnSyncs { started, completed, .. } = peer.own_syncs();
+    format!("{name} has started sync {started} and completed sync {completed}; applied {}", peer.applied_zxid())
 }
 
 fn state(w: &mut World, name: &str) -> String {

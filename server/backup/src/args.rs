@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use quorate_config::args::Tls;
-use quorate_core::ids::Zxid;
+use quorate_core::ids::{Position, Zxid};
 use quorate_inspect::args::log::zxid;
 
 /// The examples of `quorate backup --help`.
@@ -120,9 +120,9 @@ pub struct Changes {
     /// Start with this transaction [default: the next one]
     #[arg(long, value_name = "ZXID", value_parser = zxid)]
     pub from: Option<Zxid>,
-    /// Start after this transaction, such as the last one that was printed
-    #[arg(long, value_name = "ZXID", value_parser = zxid, conflicts_with = "from")]
-    pub after: Option<Zxid>,
+    /// Start after this position, such as that of the last line that was printed, or after this zxid
+    #[arg(long, value_name = "POSITION", value_parser = position, conflicts_with = "from")]
+    pub after: Option<Position>,
     /// Save the position in this file, and start from it if it exists
     #[arg(long, value_name = "FILE")]
     pub resume: Option<PathBuf>,
@@ -138,6 +138,11 @@ pub struct Changes {
     #[allow(missing_docs)]
     #[command(flatten)]
     pub connection: Connection,
+}
+
+pub(crate) fn position(text: &str) -> Result<Position, &'static str> {
+    quorate_support::position::parse(text, |text| zxid(text).ok())
+        .ok_or("expected a position such as 0x100000003:5e1f09c2, or a zxid such as 0x100000003")
 }
 
 fn znode(text: &str) -> Result<String, &'static str> {

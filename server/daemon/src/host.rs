@@ -64,6 +64,8 @@ pub enum AdminAction {
     Resolve(Resolution),
     /// Drains and closes this percentage of the client connections.
     Shed(u8),
+    /// Performs a `sync` on the server's own behalf.
+    Sync,
 }
 
 /// The [`Host`] of a real server. It owns the server's event log, metrics and recent history.
@@ -358,6 +360,7 @@ impl Host<Recorded> for ServerHost {
                 AdminAction::HandOver(to) => commands.push(AdminCommand::HandOver(Some(to))),
                 AdminAction::Resolve(resolution) => commands.push(AdminCommand::Resolve(resolution)),
                 AdminAction::Shed(percent) => commands.push(AdminCommand::Shed(percent)),
+                AdminAction::Sync => commands.push(AdminCommand::Sync),
                 AdminAction::Count(counter) => self.metrics.add(counter, 1),
                 AdminAction::TraceMask(mask) => self.trace_mask = Some(mask),
             }

@@ -236,6 +236,7 @@ pub fn put_call(out: &mut Vec<u8>, now: Now, call: &Call<'_>, last: &mut Previou
                 AdminCommand::HandOver(Some(_)) => 5,
                 AdminCommand::Resolve(_) => 6,
                 AdminCommand::Shed(_) => 7,
+                AdminCommand::Sync => 8,
             });
             if let AdminCommand::Shed(percent) = command {
                 out.push(*percent);
@@ -305,6 +306,7 @@ pub fn get_call<'a>(r: &mut Reader<'a>, last: &mut PreviousTime) -> Option<(Now,
             5 => AdminCommand::HandOver(Some(Sid(i64::from_le_bytes(r.take(8)?.try_into().ok()?)))),
             6 => AdminCommand::Resolve(postcard::from_bytes(r.bytes()?).ok()?),
             7 => AdminCommand::Shed(r.byte()?),
+            8 => AdminCommand::Sync,
             _ => return None,
         }),
         14 => {
@@ -400,6 +402,7 @@ mod tests {
             Call::Input(Input::Admin(AdminCommand::ResetConnectionStats)),
             Call::Input(Input::Admin(AdminCommand::HandOver(None))),
             Call::Input(Input::Admin(AdminCommand::Shed(25))),
+            Call::Input(Input::Admin(AdminCommand::Sync)),
             Call::Input(Input::Admin(AdminCommand::Resolve(quorate_core::event::Resolution::Keep))),
             Call::Input(Input::Admin(AdminCommand::HandOver(Some(Sid(-3))))),
             login(Answer::Continue(Token::from("nonce".to_owned()))),

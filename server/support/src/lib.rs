@@ -9,6 +9,7 @@ pub mod input;
 pub mod load_report;
 pub mod logging;
 pub mod output;
+pub mod position;
 pub mod process;
 pub mod server_history;
 pub mod signals;

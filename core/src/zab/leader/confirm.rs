@@ -29,6 +29,8 @@ pub enum SyncOrigin {
     /// A learner has committed transactions that this leader lacks. If a quorum confirms the leader, the histories
     /// conflict.
     Rejected(LinkId),
+    /// The `sync` with this number, which the server performs on its own behalf.
+    Own(u64),
 }
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]

@@ -411,6 +411,7 @@ impl Leader {
         while let Some(origin) = self.confirm.pop(decided) {
             match origin {
                 SyncOrigin::Client(link) => ctx.effects.push(Effect::SyncDone(link)),
+                SyncOrigin::Own(number) => ctx.effects.push(Effect::OwnSyncDone(number)),
                 // A ZooKeeper learner acts on the first response, but the local session may have been upgraded since.
                 SyncOrigin::ResumedAt(link, session, false)
                     if ctx.cfg.features.local_sessions

@@ -4,6 +4,7 @@
 //! one chunk or transaction at a time, so a slow reader costs no client latency; the log may be purged under it.
 
 mod changes;
+mod confirm;
 mod files;
 mod visibility;
 
@@ -14,12 +15,15 @@ use std::time::{Duration, Instant};
 
 use quorate_config::ServerConfig;
 use quorate_core::backup::{Frame, LogTail, Status, TailError};
-use quorate_core::ids::Zxid;
+use quorate_core::ids::{Position, Zxid};
+use quorate_core::peer::OwnSyncs;
 use quorate_core::tree::acl;
 use quorate_core::wire::records::Id;
 use quorate_core::wire::txnlog::Record;
+use quorate_support::position;
 
 pub(super) use self::changes::changes;
+use self::confirm::Confirmation;
 use self::files::Files;
 use self::visibility::Visibility;
 use super::access::{self, Caller, Denial};
@@ -27,6 +31,7 @@ use super::body::{CHUNK_BYTES, Sink};
 use super::lock;
 use super::query::QueryClient;
 use super::request::{Content, Request, Response};
+use crate::host::AdminAction;
 use crate::memory::{self, Budget, Reservation};
 use crate::status::peer::PeerStatusProvider;
 
@@ -100,6 +105,7 @@ struct Stream {
     needed: usize,
     /// Which znodes the caller may not read, as of the stream's position. `None` if the caller may read everything.
     visibility: Option<Visibility>,
+    confirmation: Confirmation,
 }
 
 impl Feeds {
@@ -150,6 +156,7 @@ impl Stream {
             memory: Reservation::of(&group.records),
             needed: 0,
             visibility: None,
+            confirmation: Confirmation::default(),
         };
         if others >= STREAMS_MAX {
             return Err(Denial::new(503, format!("this server already sends {STREAMS_MAX} such streams to {whom}")));
@@ -159,16 +166,40 @@ impl Stream {
 
     fn ask<T: Send + 'static>(
         &self,
+        action: AdminAction,
         query: impl FnOnce(&PeerStatusProvider<'_>) -> T + Send + 'static,
     ) -> Result<T, End> {
-        let answer = lock(&self.feeds.query_client).ask(query);
+        let answer = lock(&self.feeds.query_client).ask_and_do(action, query);
         answer.map_err(|_| End::Interrupted("the server's event loop is not responding".to_owned()))
     }
 
     /// Returns the server's status, and whether the caller may read everything regardless of the ACLs of znodes.
-    fn status(&self) -> Result<(Status, bool), End> {
+    fn local_status(&self) -> Result<(Status, bool), End> {
+        self.query_status(AdminAction::Nothing).map(|(status, reads_everything, _)| (status, reads_everything))
+    }
+
+    /// Like [`Stream::local_status`], but `committed` covers every write that was acknowledged before `time`.
+    fn confirmed_status(&mut self) -> Result<(Status, bool), End> {
+        let mut pause = Duration::from_millis(1);
+        loop {
+            let asked_at = Instant::now();
+            let (status, reads_everything, syncs) = self.query_status(self.confirmation.action())?;
+            if let Some(time) = self.confirmation.update(asked_at, status.time, syncs)? {
+                return Ok((Status { time, ..status }, reads_everything));
+            }
+            thread::sleep(pause);
+            pause = POLL_INTERVAL.min(2 * pause);
+        }
+    }
+
+    /// Returns the status for the stream's [`Output`]. The lines of `changes` do not show its time.
+    fn status(&mut self) -> Result<(Status, bool), End> {
+        if self.kind == Kind::Transactions { self.confirmed_status() } else { self.local_status() }
+    }
+
+    fn query_status(&self, action: AdminAction) -> Result<(Status, bool, OwnSyncs), End> {
         let (ids, kind) = (Arc::clone(&self.ids), self.kind);
-        self.ask(move |source| {
+        self.ask(action, move |source| {
             let status = source.peer.backup_status(source.now).map_err(|why| End::Interrupted(why.to_owned()))?;
             let (tree, auth) = (source.peer.tree(), &source.peer.config().features.auth);
             if kind == Kind::Transactions && !access::controls_root(tree, &ids, auth) {
@@ -176,7 +207,7 @@ impl Stream {
             }
             // A restricted root ACL is an explicit permission to take backups.
             let is_appointed = kind == Kind::Transactions && !access::controls_root(tree, &[], auth);
-            Ok((status, is_appointed || auth.skip_acl || acl::is_super(&ids)))
+            Ok((status, is_appointed || auth.skip_acl || acl::is_super(&ids), source.peer.own_syncs()))
         })?
     }
 
@@ -289,14 +320,18 @@ fn streamed(content_type: &str, produce: impl FnOnce(&Sink) + Send + 'static) ->
     Response { status: 200, headers: format!("Content-Type: {content_type}\r\n"), content }
 }
 
-/// Returns the parameter `after`, which is a zxid in hexadecimal or decimal.
-fn start(request: &Request) -> Result<Option<Zxid>, Denial> {
-    let parse = |text: &str| {
+/// Returns the parameter `after`, which is a zxid in hexadecimal or decimal, or a position of the change stream.
+///
+/// The checksum of a position may also come as the parameter `origin`, which servers without positions ignore.
+fn start(request: &Request) -> Result<Option<Position>, Denial> {
+    let zxid = |text: &str| {
         let number = text.strip_prefix("0x").map_or_else(|| text.parse(), |digits| i64::from_str_radix(digits, 16));
-        let zxid = number.ok().filter(|number| *number >= 0).map(Zxid);
-        zxid.ok_or_else(|| Denial::new(400, "the parameter after must be a zxid such as 0x100000003"))
+        number.ok().filter(|number| *number >= 0).map(Zxid)
     };
-    request.parameter("after").map(parse).transpose()
+    let Some(after) = request.parameter("after") else { return Ok(None) };
+    let text = request.parameter("origin").map_or_else(|| after.to_owned(), |origin| format!("{after}:{origin}"));
+    let why = "the parameter after must be a zxid such as 0x100000003, or a position such as 0x100000003:5e1f09c2";
+    position::parse(&text, zxid).map(Some).ok_or_else(|| Denial::new(400, why))
 }
 
 /// The binary stream that backups read.
@@ -327,17 +362,20 @@ impl Output for Frames<'_> {
 
 /// Handles the command `transactions`. Without the parameter `after`, it sends one status.
 pub(super) fn transactions(feeds: &Arc<Feeds>, request: &Request, caller: &Caller) -> Result<Response, Denial> {
-    let after = start(request)?;
+    let after = start(request)?.map(|after| after.zxid);
     let mut stream = Stream::open(feeds, Kind::Transactions, "/", caller)?;
-    let (status, _) = stream.status()?;
+    stream.local_status()?;
     Ok(streamed("application/vnd.quorate.transactions.1", move |sink| {
         let mut frames = Frames(sink);
-        let last = match after.map(|after| stream.run(after, &mut frames)) {
-            None => Frame::Status(status),
-            Some(Ok(()) | Err(End::Closed)) => return,
-            Some(Err(End::Unavailable(why))) => Frame::Unavailable(why),
-            Some(Err(End::Interrupted(why))) => Frame::Interrupted(why),
-            Some(Err(End::Denied(why))) => Frame::Denied(why),
+        let result = match after {
+            Some(after) => stream.run(after, &mut frames),
+            None => stream.status().and_then(|(status, _)| frames.status(&status, status.committed)),
+        };
+        let last = match result {
+            Ok(()) | Err(End::Closed) => return,
+            Err(End::Unavailable(why)) => Frame::Unavailable(why),
+            Err(End::Interrupted(why)) => Frame::Interrupted(why),
+            Err(End::Denied(why)) => Frame::Denied(why),
         };
         let _ = frames.send([last]);
     }))

@@ -10,6 +10,7 @@ use rustix::process::Signal;
 use serde_json::Value;
 
 use super::{assert_fails, command, create_hidden, delete, foreign_acl, json_lines, set, spawn, standalone};
+use crate::files::fixtures::{ALICE, Log, snapshot};
 use crate::http::process::{Client, Server};
 use crate::http::protocol::read_until;
 use crate::support::{TempDir, wait_until};
@@ -68,6 +69,8 @@ fn changes_are_filtered_by_the_acl_then_and_now() {
 
     let closed = standalone(&dir, 2, "admin.snapshot.enabled=false\n");
     assert_fails(command([&closed], &["changes"]), 1, "admin.snapshot.enabled=false");
+    let served = command([&closed, &server], &["changes", "--no-follow", "--after", &start]).output().unwrap();
+    assert_eq!(json_lines(&served).len(), 6);
 }
 
 #[test]
@@ -148,4 +151,58 @@ fn a_stream_resumes_where_it_stopped() {
     client.create("/missed", b"", 0);
     assert_eq!(summaries(&changes(&server, &["--resume", &position])), ["create /missed"]);
     assert_eq!(changes(&server, &["--resume", &position]), Vec::<Value>::new());
+}
+
+#[test]
+fn a_position_belongs_to_one_history() {
+    let dir = TempDir::new("changes-history");
+    let (old, rebuilt) = (standalone(&dir, 1, ""), standalone(&dir, 2, ""));
+    Client::connect(old.client).create("/old", b"", 0);
+    let (file, printed) = (dir.file("position"), dir.file("printed"));
+    let line = changes(&old, &["--from", "0", "--resume", &file]).remove(0);
+    let position = line["position"].as_str().unwrap();
+    assert_eq!(fs::read_to_string(&file).unwrap(), format!("quorate-position 2 {position}\n"));
+    assert_eq!(changes(&old, &["--after", position]), Vec::<Value>::new());
+
+    let assert_refused = || {
+        assert_eq!(rebuilt.command(&format!("changes?after={position}")).0, 410);
+        for start in [["--after", position], ["--resume", &file]] {
+            assert_fails(
+                command([&rebuilt], &[&["changes"][..], &start].concat()),
+                1,
+                "not in this ensemble's history",
+            );
+        }
+    };
+    assert_refused();
+    let mut client = Client::connect(rebuilt.client);
+    (0..3).for_each(|n| client.create(&format!("/new{n}"), b"", 0));
+    assert_refused();
+
+    let mut stream = spawn(command([&old, &rebuilt], &["changes", "--from", "0"]), &printed);
+    wait_until("the change", || fs::read_to_string(&printed).unwrap().contains("/old"));
+    drop(old);
+    assert_eq!(stream.wait().unwrap().code(), Some(1));
+    assert!(!fs::read_to_string(&printed).unwrap().contains("/new"));
+}
+
+#[test]
+fn every_format_of_the_position_file_is_read() {
+    let dir = TempDir::new("changes-formats");
+    // The samples name the first transaction of this log.
+    fs::create_dir_all(dir.join("data1/version-2")).unwrap();
+    let log = Log::from(1).create(ALICE, "/seen", b"", false).create(ALICE, "/next", b"", false);
+    fs::write(dir.join("data1/version-2/snapshot.0"), snapshot(0, &[])).unwrap();
+    fs::write(dir.join("data1/version-2/log.1"), log.bytes).unwrap();
+    let (server, file) = (standalone(&dir, 1, ""), dir.file("position"));
+    for sample in [include_str!("../../vectors/positions/format-1"), include_str!("../../vectors/positions/format-2")] {
+        fs::write(&file, sample).unwrap();
+        assert_eq!(summaries(&changes(&server, &["--resume", &file])), ["create /next"]);
+    }
+    for (text, why) in
+        [("quorate-position 3 x y", "newer version"), ("quorate-position 2 0x1:5e", "expected a position")]
+    {
+        fs::write(&file, text).unwrap();
+        assert_fails(command([&server], &["changes", "--resume", &file]), 2, why);
+    }
 }

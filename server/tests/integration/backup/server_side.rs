@@ -1,11 +1,69 @@
 //! The admin commands that backups use.
 
 use std::fs::File;
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::net::TcpStream;
 use std::time::{Duration, SystemTime};
 
-use super::{SUPER, standalone};
-use crate::http::process::{Server, exchange, get, status};
-use crate::support::{TempDir, wait_until};
+use bytes::Bytes;
+use quorate_core::backup::Frame;
+use quorate_support::time_text::now_ms;
+use rustix::process::Signal;
+
+use super::{SETTINGS, SUPER, standalone};
+use crate::http::process::{Client, Server, exchange, get, status};
+use crate::support::{TempDir, free_ports, wait_until};
+
+/// Requests the feed, and returns its frames as they arrive.
+fn feed(server: &Server, query: &str) -> impl Iterator<Item = Frame> + use<> {
+    let mut stream = TcpStream::connect(server.admin()).unwrap();
+    let headers = format!("Host: localhost\r\nAuthorization: digest {SUPER}\r\n");
+    write!(stream, "GET /commands/transactions{query} HTTP/1.0\r\n{headers}\r\n").unwrap();
+    let mut body = BufReader::new(stream);
+    let head: Vec<String> = (&mut body).lines().map(Result::unwrap).take_while(|line| !line.is_empty()).collect();
+    assert!(head[0].contains(" 200 "), "{head:?}");
+    std::iter::from_fn(move || {
+        let mut length = [0; 4];
+        body.read_exact(&mut length).ok()?;
+        let mut bytes = vec![0; u32::from_be_bytes(length) as usize];
+        body.read_exact(&mut bytes).unwrap();
+        Frame::decode(&Bytes::from(bytes))
+    })
+}
+
+#[test]
+fn a_status_is_sent_only_when_a_quorum_confirms_it() {
+    let (dir, first) = (TempDir::new("confirmed"), free_ports(12));
+    let member = |i: u16| {
+        let kind = if i == 4 { ":observer" } else { "" };
+        format!("server.{i}=127.0.0.1:{}:{}{kind}\n", first + 3 + i, first + 7 + i)
+    };
+    // No server notices within the test that another has stopped responding.
+    let lines =
+        format!("{SETTINGS}{}initLimit=400\nsyncLimit=400\nleaderServes=no\n", (1..=4).map(member).collect::<String>());
+    let mut servers: Vec<Server> = (1..=4).map(|i| Server::start(&dir, i, first + i - 1, &lines)).collect();
+    wait_until("all servers", || servers.iter().all(|server| server.command("changes").0 == 200));
+    servers[..3].sort_by_cached_key(|server| server.command("leader").1["is_leader"] != true);
+    let [leader, follower, other, observer] = &servers[..] else { unreachable!() };
+    Client::connect(follower.client).create("/a", b"", 0);
+    let (written, now) = (follower.command("changes").1["zxid"].clone(), now_ms());
+    for server in &servers {
+        let [Frame::Status(status)] = &feed(server, "").collect::<Vec<_>>()[..] else { panic!("{}", server.log()) };
+        assert!(status.time >= now && written == status.committed.to_string());
+    }
+
+    for (paused, asked) in [([follower, other], leader), ([leader, other], follower), ([follower, other], observer)] {
+        let mut running = feed(asked, "?after=0");
+        let opened_at = now_ms();
+        assert!(running.any(|frame| matches!(frame, Frame::Status(status) if status.time > opened_at)));
+        paused.iter().for_each(|server| server.child.signal(Signal::STOP));
+        // A signal takes effect a little later.
+        wait_until("an interruption", || matches!(feed(asked, "").next(), Some(Frame::Interrupted(_))));
+        assert!(matches!(running.last(), Some(Frame::Interrupted(_))));
+        assert_eq!(asked.command("changes?follow=false").0, 503);
+        paused.iter().for_each(|server| server.child.signal(Signal::CONT));
+    }
+}
 
 fn report(server: &Server, command: &str, headers: &str) -> u16 {
     let head = format!("POST /commands/{command} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n{headers}\r\n");

@@ -4,11 +4,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use quorate_core::backup::{LogTail, Status};
-use quorate_core::ids::{Millis, Zxid};
+use quorate_core::ids::{Millis, Position, Zxid};
+use quorate_core::lineage::Lineage;
 use quorate_core::tree::acl;
 use quorate_core::wire::records::{Acl, perm};
 use quorate_core::wire::txn::{CreateMode, Txn, TxnHeader, decode_record};
 use quorate_core::wire::txnlog::Record;
+use quorate_support::position;
 use quorate_support::text::{self, AclEntry, Value};
 use serde::Serialize;
 use serde_json::json;
@@ -43,16 +45,17 @@ struct Line<'a> {
     mode: Option<&'static str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     ttl_ms: Option<Millis>,
+    position: String,
     /// Whether the next line belongs to the same transaction.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     more: bool,
 }
 
 /// Formats an operation. `list` is its ACL as the caller may see it.
-fn line(header: &TxnHeader, operation: &Txn<'_>, list: Option<&[Acl<'_>]>, more: bool) -> String {
+fn line(header: &TxnHeader, at: Position, operation: &Txn<'_>, list: Option<&[Acl<'_>]>, more: bool) -> String {
     let (zxid, time, session) = (header.zxid.to_string(), text::time(header.time), header.session.to_string());
     let (path, acl) = (operation.path().unwrap_or_default(), list.map(text::acl_entries));
-    let common = Line { zxid, time, session, path, acl, more, ..Line::default() };
+    let common = Line { zxid, time, session, path, acl, position: position::format(at), more, ..Line::default() };
     text::json(&match operation {
         Txn::Create { data, mode, .. } => {
             let (mode, ttl_ms) = match *mode {
@@ -76,25 +79,43 @@ struct Lines<'a> {
     /// The zxid at which the stream ends, if it does not follow.
     until: Option<Zxid>,
     next_position_at: Instant,
+    /// The history as of the last status.
+    lineage: Lineage,
 }
 
 impl Lines<'_> {
     fn send(&self, object: &serde_json::Value) -> Result<(), End> {
         send(self.sink, (text::json(object) + "\n").as_bytes())
     }
+
+    fn send_position(&self, kind: &str, zxid: Zxid) -> Result<(), End> {
+        let position = position::format(self.lineage.position(zxid));
+        self.send(&json!({"type": kind, "zxid": zxid.to_string(), "position": position}))
+    }
+}
+
+fn other_history(at: Position) -> End {
+    let at = position::format(at);
+    End::Unavailable(format!("{at} is not in this ensemble's history; it may be from before a restore or a rebuild"))
 }
 
 impl Output for Lines<'_> {
-    fn status(&mut self, _: &Status, position: Zxid) -> Result<(), End> {
+    fn status(&mut self, status: &Status, position: Zxid) -> Result<(), End> {
+        // `quorate members resolve` replaces the history of a running server.
+        let at = self.lineage.position(position);
+        if status.lineage.rules_out(at) {
+            return Err(other_history(at));
+        }
+        self.lineage.clone_from(&status.lineage);
         if self.until.is_some_and(|until| position >= until) {
-            self.send(&json!({"type": "end", "zxid": position.to_string()}))?;
+            self.send_position("end", position)?;
             return Err(End::Closed);
         }
         if Instant::now() < self.next_position_at {
             return Ok(());
         }
         self.next_position_at = Instant::now() + POSITION_INTERVAL;
-        self.send(&json!({"type": "position", "zxid": position.to_string()}))
+        self.send_position("position", position)
     }
 
     fn records(&mut self, stream: &mut Stream, records: &[Record]) -> Result<(), End> {
@@ -102,6 +123,7 @@ impl Output for Lines<'_> {
         for record in records {
             let undecodable = |_| End::Unavailable(format!("transaction {} cannot be decoded", record.zxid));
             let (header, txn, _) = decode_record(&record.payload).map_err(undecodable)?;
+            let at = self.lineage.position(record.zxid);
             let wanted = |operation: &Txn<'_>| below(&stream.root, operation.path().unwrap_or_default()).is_some();
             let with_permissions = |operation| {
                 let granted = stream.visibility.as_mut().map(|visibility| visibility.apply(&operation, record.zxid));
@@ -118,7 +140,7 @@ impl Output for Lines<'_> {
                     }
                     _ => None,
                 };
-                text.push_str(&line(&header, &operation, list.as_deref(), changes.peek().is_some()));
+                text.push_str(&line(&header, at, &operation, list.as_deref(), changes.peek().is_some()));
                 if text.len() >= CHUNK_BYTES {
                     send(self.sink, std::mem::take(&mut text).as_bytes())?;
                 }
@@ -138,20 +160,24 @@ pub(in crate::http) fn changes(feeds: &Arc<Feeds>, request: &Request, caller: &C
     let follows = follows.map_err(|_| Denial::new(400, "the parameter follow must be true or false"))?;
     let after = start(request)?;
     let mut stream = Stream::open(feeds, Kind::Changes, root, caller)?;
-    let (status, _) = stream.status()?;
+    let (mut status, _) = stream.local_status()?;
     if !request.has_parameters() {
         // Tools that fetch every command of the list must not be left waiting.
         let result = fields([("zxid", status.committed.to_string().into())]);
         return Ok(commands::json(200, "changes", result, Json::Null).into());
     }
-    let after = after.unwrap_or(status.committed);
+    // Only a server that is known to be up to date can name the end of the history, or say that a position is not in it.
+    let is_ahead = |at: Position, status: &Status| at.origin.is_some() && at.zxid > status.committed;
+    if !follows || after.is_some_and(|at| is_ahead(at, &status)) {
+        (status, _) = stream.confirmed_status()?;
+    }
+    if let Some(at) = after.filter(|at| is_ahead(*at, &status) || status.lineage.rules_out(*at)) {
+        return Err(other_history(at).into());
+    }
+    let after = after.map_or(status.committed, |at| at.zxid);
     if after > status.committed {
         let why = format!("this server has not reached zxid {after}; its last transaction is {}", status.committed);
         return Err(Denial::new(503, why));
-    }
-    if status.lineage.excludes(after) {
-        let why = format!("zxid {after} is not in this ensemble's history; it may be from before a restore");
-        return Err(Denial::new(410, why));
     }
     // A start that was purged gets a status code instead of an error line.
     stream.read(&mut LogTail::new(after), &status, after)?;
@@ -159,7 +185,7 @@ pub(in crate::http) fn changes(feeds: &Arc<Feeds>, request: &Request, caller: &C
     stream.needed = 0;
     let until = (!follows).then_some(status.committed);
     Ok(streamed("application/x-ndjson", move |sink| {
-        let mut lines = Lines { sink, until, next_position_at: Instant::now() };
+        let mut lines = Lines { sink, until, next_position_at: Instant::now(), lineage: status.lineage };
         match stream.run(after, &mut lines) {
             Ok(()) | Err(End::Closed) => {}
             Err(end) => {
