@@ -72,7 +72,8 @@ fn report(config: &ServerConfig, now: Millis) -> (String, Exit) {
     for (_, keys) in tls.keys() {
         report_certificates(keys, now, &mut out, &mut problems);
     }
-    if let Err(why) = report_authentication(&config.logins, &mut out) {
+    let refusal = report_authentication(&config.logins, &mut out).err();
+    if let Some(why) = refusal.or_else(|| quorate_config::data_dir::unfinished_restore(&config.data_dir)) {
         let _ = writeln!(out, "problem: {why}\nthe server would not start");
         return (out, Exit::Invalid);
     }

@@ -23,6 +23,24 @@ const LOG_TARGET: &str = "quorate_server::data_dir";
 pub const SIDE_DIR: &str = "quorate";
 /// The marker file that tells recovery that the files in [`VERSION_DIR`] have been replaced.
 const REPLACED: &str = "replaced";
+/// The file in [`VERSION_DIR`] that an offline restore creates first, and renames to its snapshot last.
+pub const RESTORE_PART: &str = "restore.part";
+
+/// Explains why no server may start in `data_dir`, if a restore into it has not finished.
+#[must_use]
+pub fn unfinished_restore(data_dir: &Path) -> Option<String> {
+    let data = data_dir.join(VERSION_DIR);
+    let part = data.join(RESTORE_PART);
+    // Earlier versions started regardless, so a server with data of its own may still have the file.
+    (part.exists() && has_file_with_prefix(&data, "snapshot.") != Ok(true)).then(|| {
+        format!(
+            "a restore into {} has not finished; wait for it, or run it again if it was interrupted. To start without \
+             its data, delete {}",
+            data_dir.display(),
+            part.display()
+        )
+    })
+}
 
 /// Creates the data directories if that is allowed, checks that they are usable, and locks them against other servers.
 pub fn prepare(config: &ServerConfig) -> Result<DirLock, ConfigError> {
@@ -39,6 +57,9 @@ pub fn prepare(config: &ServerConfig) -> Result<DirLock, ConfigError> {
             let what = "Snapshot directory has log files. Check if dataLogDir and dataDir configuration is correct.";
             return Err(data_dir_error("dataDir", format!("{}: {what}", data.display())));
         }
+    }
+    if let Some(what) = unfinished_restore(&config.data_dir) {
+        return Err(data_dir_error("dataDir", what));
     }
     let claim = lock(&config.data_dir).map_err(|what| data_dir_error("dataDir", what))?;
     let side = config.data_dir.join(SIDE_DIR);

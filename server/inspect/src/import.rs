@@ -16,7 +16,7 @@ use serde::Serialize;
 
 use crate::args::snapshot::Import;
 use crate::out::Out;
-use crate::restore::{InitialState, check_empty, new_epoch};
+use crate::restore::{InitialState, Target, new_epoch, ttl_warning};
 use input::{Error, Input, Result};
 use snapshot::Snapshot;
 
@@ -55,7 +55,7 @@ struct Checked {
 }
 
 pub(super) fn run(options: &Import) -> crate::Result<bool> {
-    check_empty(&options.data_dir)?;
+    let target = Target::claim(&options.data_dir)?;
     let mut out = Out::new();
     let Checked { source, snapshot, changelog_checked, warnings } = match read(options, &mut out) {
         Ok(checked) => checked,
@@ -67,7 +67,7 @@ pub(super) fn run(options: &Import) -> crate::Result<bool> {
     };
     let zxid = snapshot.tree.last_zxid();
     let mut state = InitialState::new(snapshot.tree, new_epoch(zxid.epoch(), options.epoch, &options.data_dir)?);
-    let (file, bytes) = state.write_to(&options.data_dir)?;
+    let (file, bytes) = state.write_to(target)?;
     let report = Report {
         file: text::path(&file.to_string_lossy()),
         source: text::path(&source.to_string_lossy()),
@@ -133,11 +133,7 @@ fn read(options: &Import, out: &mut Out) -> Result<Checked> {
 
 /// Returns what the operator must know or configure before the servers start.
 fn warnings_about(snapshot: &Snapshot) -> Vec<String> {
-    let mut warnings = Vec::new();
-    if snapshot.ttl_znodes > 0 {
-        let count = text::count(snapshot.ttl_znodes, "TTL znode");
-        warnings.push(format!("the tree has {count}; set extendedTypesEnabled=true on every server"));
-    }
+    let mut warnings = Vec::from_iter(ttl_warning(snapshot.ttl_znodes));
     if snapshot.largest_data > DEFAULT_DATA_MAX {
         let bytes = snapshot.largest_data;
         warnings

@@ -24,6 +24,7 @@ mod snapshot;
 mod snapshot_file;
 mod sources;
 pub mod tail;
+mod target;
 mod tree;
 mod verify;
 pub mod versions;

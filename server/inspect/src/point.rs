@@ -3,6 +3,7 @@
 use std::ops::ControlFlow;
 use std::path::Path;
 
+use quorate_core::backup::{self, Candidates};
 use quorate_core::ids::{Epoch, Millis, Zxid};
 use quorate_core::jute::Reader;
 use quorate_core::tree::DataTree;
@@ -22,8 +23,8 @@ pub enum Point {
     Latest,
     /// Right after this transaction.
     Zxid(Zxid),
-    /// Right before the first transaction with a later timestamp, in ms since the Unix epoch. Even if a leader's clock
-    /// went back, the tree then holds nothing that was stamped later.
+    /// Right after the last transaction up to this time, in ms since the Unix epoch. If a clock went back, the time may be
+    /// ambiguous, and is then refused.
     Time(Millis),
 }
 
@@ -54,12 +55,14 @@ pub struct State {
 pub enum Refusal {
     /// The source cannot be read, or is not a source at all.
     Unreadable(String),
-    /// The source is damaged or does not cover the point.
+    /// The source is damaged or does not cover the point, or the point is ambiguous.
     Unavailable {
         /// The error message.
         what: String,
         /// The nearest point that can be restored, if there is one.
         nearest: Option<Position>,
+        /// The transactions that the time can stand for, if it is ambiguous.
+        candidates: Vec<backup::Point>,
     },
 }
 
@@ -74,6 +77,7 @@ impl From<String> for Refusal {
 pub fn state_at(path: &Path, log_dir: Option<&Path>, point: Point) -> Result<State, Refusal> {
     let files = Backup { path, log_dir, to: None };
     sources::snapshots(path)?;
+    files.refuse_nested_copy()?;
     if let Some(missing) = files.missing_logs()? {
         return Err(missing.into());
     }
@@ -103,43 +107,68 @@ struct Search<'a> {
 }
 
 impl Search<'_> {
-    /// Reads the logs from the one at `first` on. Returns the first transaction that `is_past` accepts, preceded by
-    /// the one before it.
-    fn find(&mut self, first: usize, is_past: impl Fn(&TxnHeader) -> bool) -> Result<[Option<Position>; 2], String> {
-        let (mut last, mut next) = (None, None);
+    /// Reads the logs from the one at `first` on, and passes each transaction to `visit` until that breaks.
+    fn scan(&mut self, first: usize, mut visit: impl FnMut(backup::Point) -> ControlFlow<()>) -> Result<(), String> {
+        let (mut last, mut flow) = (None, ControlFlow::Continue(()));
         for log in self.logs.iter().skip(first) {
             let read = reader::read(&log.path, &mut |item| {
                 match item {
-                    LogItem::Record(record, _) => {
-                        if let Ok(header) = TxnHeader::decode(&mut Reader::new(&record.payload)) {
-                            let slot = if is_past(&header) { &mut next } else { &mut last };
-                            *slot = Some(Position { zxid: header.zxid, time: Some(header.time) });
+                    // Logs may overlap.
+                    LogItem::Record(record, _) if Some(record.zxid) > last => {
+                        if let Ok(TxnHeader { zxid, time, .. }) = TxnHeader::decode(&mut Reader::new(&record.payload)) {
+                            (last, flow) = (Some(zxid), visit(backup::Point { zxid, time }));
                         }
                     }
                     // The replay reports the damage if it matters.
-                    LogItem::Damage(_) => {}
+                    LogItem::Record(..) | LogItem::Damage(_) => {}
                     LogItem::Progress(_) => self.out.progress(|| format!("{}: searching", log.shown())),
                 }
-                if next.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+                flow
             });
             read.map_err(|e| format!("{}: {e}", log.shown()))?;
-            if next.is_some() {
+            if flow.is_break() {
                 break;
             }
         }
-        Ok([last, next])
+        Ok(())
     }
 
     /// Looks up the time of a transaction.
     fn position(&mut self, zxid: Zxid) -> Result<Position, String> {
-        let first = self.logs.partition_point(|log| log.zxid <= Some(zxid)).saturating_sub(1);
-        let [_, found] = self.find(first, |header| header.zxid >= zxid)?;
-        Ok(found.filter(|found| found.zxid == zxid).unwrap_or(Position { zxid, time: None }))
+        let (first, mut time) = (self.logs.partition_point(|log| log.zxid <= Some(zxid)).saturating_sub(1), None);
+        self.scan(first, |found| {
+            time = Some(found.time).filter(|_| found.zxid == zxid);
+            if found.zxid >= zxid { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        })?;
+        Ok(Position { zxid, time })
+    }
+
+    /// Returns the transaction that `time` stands for, and the one after it. All logs are read, because a clock may
+    /// have gone back at any later point.
+    fn around(&mut self, time: Millis) -> Result<[Option<backup::Point>; 2], Refusal> {
+        let (mut candidates, mut first, mut next, mut last) = (Candidates::new(time), None, None, None);
+        self.scan(0, |point| {
+            candidates.push(point);
+            (first, last) = (first.or(Some(point)), Some(point));
+            next = next.or(last.filter(|_| !candidates.found().is_empty()));
+            ControlFlow::Continue(())
+        })?;
+        // The last transaction is a candidate for every later time, even though the logs cannot prove it.
+        candidates.end(last.map_or(time, |last| last.time.max(time)));
+        match candidates.found() {
+            [] => Ok([None, first]),
+            [found] => Ok([Some(*found), next]),
+            several => Err(Refusal::Unavailable {
+                what: Candidates::explain(several, &|point| point.zxid.to_string()),
+                nearest: None,
+                candidates: several.to_vec(),
+            }),
+        }
     }
 
     /// Returns the last transaction at or before `time`. Fails unless the logs show that no other one came in between.
     fn zxid_at(&mut self, time: Millis) -> Result<Zxid, Refusal> {
-        let (what, near) = match self.find(0, |header| header.time > time)? {
+        let (what, near) = match self.around(time)? {
             [Some(last), Some(next)] if next.zxid == last.zxid.next() => return Ok(last.zxid),
             [Some(last), Some(next)] => {
                 // Each epoch counts from 1, so only a replay across the boundary shows whether the logs have a gap.
@@ -149,7 +178,7 @@ impl Search<'_> {
                     Err(incomplete) => Err(self.refusal(incomplete, Some(last.zxid))?),
                 };
             }
-            [Some(last), None] if last.time == Some(time) => return Ok(last.zxid),
+            [Some(last), None] if last.time == time => return Ok(last.zxid),
             [Some(_), None] => {
                 let end = match self.files.replay(&mut self.out)? {
                     Ok(replayed) => replayed.tree.last_zxid(),
@@ -162,7 +191,7 @@ impl Search<'_> {
             }
             [None, None] => ("a snapshot without logs holds only one point in time", self.oldest_snapshot(None)?),
         };
-        Err(Refusal::Unavailable { what: what.to_owned(), nearest: near.map(|zxid| self.position(zxid)).transpose()? })
+        Err(self.unavailable(what.to_owned(), near)?)
     }
 
     /// Returns the first point that an intact snapshot yields, not counting those up to `after`.
@@ -182,6 +211,11 @@ impl Search<'_> {
     /// Adds the nearest restorable point to the reason why the replay up to `to` failed.
     fn refusal(&mut self, Incomplete { what, good }: Incomplete, to: Option<Zxid>) -> Result<Refusal, String> {
         let near = if good.is_none() && to.is_some() { self.oldest_snapshot(to)? } else { good };
-        Ok(Refusal::Unavailable { what, nearest: near.map(|zxid| self.position(zxid)).transpose()? })
+        self.unavailable(what, near)
+    }
+
+    fn unavailable(&mut self, what: String, nearest: Option<Zxid>) -> Result<Refusal, String> {
+        let nearest = nearest.map(|zxid| self.position(zxid)).transpose()?;
+        Ok(Refusal::Unavailable { what, nearest, candidates: Vec::new() })
     }
 }

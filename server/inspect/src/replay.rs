@@ -110,8 +110,14 @@ impl<'a> Backup<'a> {
         )))
     }
 
+    /// Fails if the directory of the logs hides a newer copy.
+    pub(super) fn refuse_nested_copy(&self) -> Result<()> {
+        sources::refuse_nested_copy(self.log_dir.unwrap_or(self.path))
+    }
+
     /// Like [`Backup::replay`], but refuses a data directory whose logs are elsewhere, and warns about what a lone file lacks.
     pub(super) fn replay_for_restore(&self, out: &mut Out) -> Checked<Replayed> {
+        self.refuse_nested_copy()?;
         if let Some(missing) = self.missing_logs()? {
             return Err(missing);
         }

@@ -5,22 +5,18 @@
 //! refuses a client that has seen a newer zxid than its own. So the restored snapshot has no sessions and a much higher epoch. Both depend
 //! only on the backup, so every member writes the same file.
 
-use std::fs::{self, OpenOptions, Permissions};
-use std::io::{self, ErrorKind, Write as _};
-use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
+use std::fs;
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
-use quorate_config::dynamic;
 use quorate_core::disk::inspect::{log_zxid, snapshot_zxid};
-use quorate_core::disk::lineage_of_restored;
-use quorate_core::event::Dir;
 use quorate_core::ids::{Epoch, SessionId, Zxid};
-use quorate_core::tree::{Applied, DataTree};
+use quorate_core::tree::{Applied, DataTree, NodeRef};
 use quorate_core::wire::opcode::{Opcode, WriteOp};
+use quorate_core::wire::records::Owner;
 use quorate_core::wire::snapshot::FileEncoder;
 use quorate_core::wire::txn::{Txn, TxnHeader};
-use quorate_net::disk::{DataDirs, DirLock, make_dir, sync_dir};
 use quorate_support::input::{self, Limit};
 use quorate_support::text;
 use serde::Serialize;
@@ -29,6 +25,8 @@ use crate::Result;
 use crate::args::snapshot::{EPOCH_MAX, Restore};
 use crate::out::Out;
 use crate::replay::{self, Backup, Replayed};
+use crate::target;
+pub use crate::target::{Target, check_empty, is_unfinished};
 
 /// How many elections the old ensemble may have held since the backup. Zxids stay below 2^53, which JSON readers keep exact, for 31
 /// restores in a row.
@@ -83,32 +81,31 @@ impl InitialState {
         &self.tree
     }
 
-    /// Writes the state into an empty `dataDir`. Returns the snapshot's path, and its length in bytes.
-    pub fn write_to(&mut self, data_dir: &Path) -> Result<(PathBuf, u64)> {
-        let dirs = DataDirs::under(data_dir);
-        let _lock = create_and_lock(&dirs).map_err(|e| format!("{}: {e}", data_dir.display()))?;
-        // A server may have started there while the backup was read.
-        refuse_history(&dirs)?;
-        let to = dirs.path(Dir::Data).join(format!("snapshot.{:x}", self.start.0));
-        let bytes = write(&mut self.tree, self.start, &to).map_err(|e| format!("{}: {e}", to.display()))?;
-        // Members that still have the old history then refuse to follow, instead of replacing it.
-        let (name, lineage) = lineage_of_restored(self.start, self.tree.digest());
-        let file = dirs.path(Dir::Side).join(name);
-        dynamic::replace(&file, &lineage).map_err(|e| format!("{}: {e}", file.display()))?;
-        Ok((to, bytes))
+    /// Returns what the operator must configure before the servers start.
+    #[must_use]
+    pub fn warning(&self) -> Option<String> {
+        ttl_warning(znodes(&self.tree).filter(|node| matches!(node.owner(), Owner::Ttl(_))).count() as u64)
     }
-}
 
-/// Fails unless `data_dir` is a `dataDir` without a server's data, or does not exist yet.
-pub fn check_empty(data_dir: &Path) -> Result<()> {
-    let dirs = DataDirs::under(data_dir);
-    if data_dir.file_name() == dirs.path(Dir::Data).file_name() {
-        return Err(format!(
-            "{}: cannot restore into version-2 itself; name its parent, the dataDir",
-            data_dir.display()
-        ));
+    /// Returns whether an earlier run has already restored this state into `data_dir`.
+    #[must_use]
+    pub fn is_in(&self, data_dir: &Path) -> bool {
+        target::holds(data_dir, self.start, self.tree.digest())
     }
-    refuse_history(&dirs)
+
+    /// Writes the state into a data directory. Returns the snapshot's path, and its length in bytes.
+    pub fn write_to(&mut self, target: Target) -> Result<(PathBuf, u64)> {
+        let digest = self.tree.digest();
+        target.finish(self.start, digest, |file| {
+            let (mut encoder, header) = FileEncoder::new();
+            file.write_all(&header)?;
+            replay::serialise(&mut self.tree, |chunk| {
+                encoder.body(chunk);
+                file.write_all(chunk)
+            })?;
+            file.write_all(&encoder.finish(self.start, Some(digest)))
+        })
+    }
 }
 
 /// The reason why a snapshot without a zxid cannot be restored into a data directory.
@@ -116,7 +113,7 @@ pub const ZXID_UNKNOWN: &str =
     "cannot determine the snapshot's zxid: the file does not record it; rename the file to snapshot.ZXID";
 
 pub(super) fn run(options: &Restore) -> Result<bool> {
-    check_empty(&options.data_dir)?;
+    let target = Target::claim(&options.data_dir)?;
     let mut out = Out::new();
     let backup = Backup { path: &options.file, log_dir: options.log_dir.as_deref(), to: options.to };
     let replayed = match backup.replay_for_restore(&mut out)? {
@@ -132,7 +129,10 @@ pub(super) fn run(options: &Restore) -> Result<bool> {
     let Replayed { tree, source, transactions, .. } = replayed;
     let zxid = tree.last_zxid();
     let mut state = InitialState::new(tree, new_epoch(zxid.epoch(), options.epoch, &options.data_dir)?);
-    let (file, bytes) = state.write_to(&options.data_dir)?;
+    let (file, bytes) = state.write_to(target)?;
+    if let Some(warning) = state.warning() {
+        out.note(&format!("warning: {warning}"));
+    }
     let start = state.start;
     let report = Report {
         file: text::path(&file.to_string_lossy()),
@@ -204,17 +204,19 @@ pub(super) fn highest_epoch_below(dir: &Path, depth: usize) -> Option<(Epoch, Pa
     fs::read_dir(dir).ok()?.flatten().filter_map(|entry| epoch_of(entry.path())).max()
 }
 
-/// Closes every session, which deletes its ephemeral znodes, as if that had happened at `zxid`.
-fn close_sessions(tree: &mut DataTree, zxid: Zxid) {
-    let mut ephemerals = Vec::new();
+fn znodes(tree: &DataTree) -> impl Iterator<Item = NodeRef<'_>> {
     let mut open: Vec<_> = tree.node("/").into_iter().collect();
-    while let Some(node) = open.pop() {
+    std::iter::from_fn(move || {
+        let node = open.pop()?;
         open.extend(node.younger());
         open.extend(node.first_child());
-        if tree.is_ephemeral(&node) {
-            ephemerals.push(node.path());
-        }
-    }
+        Some(node)
+    })
+}
+
+/// Closes every session, which deletes its ephemeral znodes, as if that had happened at `zxid`.
+fn close_sessions(tree: &mut DataTree, zxid: Zxid) {
+    let ephemerals: Vec<_> = znodes(tree).filter(|node| tree.is_ephemeral(node)).map(|node| node.path()).collect();
     let header = |session, kind| TxnHeader { session, cxid: 0, zxid, time: 0, kind };
     let mut applied = Applied::default();
     for path in ephemerals {
@@ -225,62 +227,8 @@ fn close_sessions(tree: &mut DataTree, zxid: Zxid) {
     }
 }
 
-/// Fails if the directory already holds a server's data. A restore never overwrites or mixes with such files.
-fn refuse_history(dirs: &DataDirs) -> Result<()> {
-    let is_history = |name: &str| log_zxid(name).or(snapshot_zxid(name)).is_some() || name.contains("Epoch");
-    let is_ours = |name: &str| name != "lock";
-    for (dir, is_there) in [(Dir::Data, &is_history as &dyn Fn(&str) -> bool), (Dir::Side, &is_ours)] {
-        let unreadable = |e: io::Error| format!("cannot read {}: {e}", dirs.path(dir).display());
-        let entries = match fs::read_dir(dirs.path(dir)) {
-            Err(e) if e.kind() == ErrorKind::NotFound => continue,
-            entries => entries.map_err(unreadable)?,
-        };
-        for entry in entries {
-            let entry = entry.map_err(unreadable)?;
-            if is_there(&entry.file_name().to_string_lossy()) {
-                return Err(format!(
-                    "{} already exists, but a restore needs an empty data directory; move {} and {} away first",
-                    text::path(&entry.path().to_string_lossy()),
-                    dirs.path(Dir::Data).display(),
-                    dirs.path(Dir::Side).display()
-                ));
-            }
-        }
-    }
-    Ok(())
-}
-
-/// Creates the data directories and locks them, so that no server starts there during the restore. New directories
-/// are private, because the snapshot holds every znode, whatever its ACL.
-fn create_and_lock(dirs: &DataDirs) -> io::Result<DirLock> {
-    for dir in [Dir::Base, Dir::Data, Dir::Side].map(|dir| dirs.path(dir)) {
-        if !dir.is_dir() {
-            make_dir(dir)?;
-            fs::set_permissions(dir, Permissions::from_mode(0o700))?;
-        }
-    }
-    dirs.claim()
-}
-
-/// Writes the snapshot atomically and durably, and returns its length in bytes.
-fn write(tree: &mut DataTree, zxid: Zxid, to: &Path) -> io::Result<u64> {
-    let dir = to.parent().unwrap_or(Path::new("."));
-    let part = dir.join("restore.part");
-    let mut fill = || -> io::Result<u64> {
-        let mut file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&part)?;
-        let (mut encoder, header) = FileEncoder::new();
-        file.write_all(&header)?;
-        replay::serialise(tree, |chunk| {
-            encoder.body(chunk);
-            file.write_all(chunk)
-        })?;
-        file.write_all(&encoder.finish(zxid, Some(tree.digest())))?;
-        file.sync_all()?;
-        let bytes = file.metadata()?.len();
-        fs::rename(&part, to)?;
-        Ok(bytes)
-    };
-    let bytes = fill().inspect_err(|_| _ = fs::remove_file(&part))?;
-    sync_dir(dir)?;
-    Ok(bytes)
+/// Returns the warning for a restored tree with this many TTL znodes, if it has any.
+pub(super) fn ttl_warning(ttl_znodes: u64) -> Option<String> {
+    let count = text::count(ttl_znodes, "TTL znode");
+    (ttl_znodes > 0).then(|| format!("the tree has {count}; set extendedTypesEnabled=true on every server"))
 }

@@ -24,10 +24,11 @@ pub(super) fn run(options: &Snapshot) -> Result<bool> {
     let Some(file) = &options.file else { return Err("expected a snapshot file or a directory".to_owned()) };
     let json = options.json;
     let mut out = Out::new();
+    let backup = Backup { path: file, log_dir: options.log_dir.as_deref(), to: options.to };
+    backup.refuse_nested_copy()?;
     if options.verify {
         return verify(file, json, &mut out);
     }
-    let backup = Backup { path: file, log_dir: options.log_dir.as_deref(), to: options.to };
     if let Some(other) = &options.compare {
         let other = Backup { log_dir: options.compare_log_dir.as_deref(), ..Backup::at(other) };
         return compare::run(&backup, &other, json, &mut out);

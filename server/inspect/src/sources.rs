@@ -110,6 +110,26 @@ pub(super) fn are_in_data_dir(snapshots: &[DataFile]) -> bool {
     oldest.zxid == Some(Zxid::ZERO) || dir.ends_with("version-2") || dir.join("currentEpoch").exists()
 }
 
+/// Fails if a subdirectory of `dir` is a data directory with newer logs. `cp -a DATADIR DIR` puts every copy but the
+/// first there, so `dir` itself has stale data.
+pub(super) fn refuse_nested_copy(dir: &Path) -> Result<()> {
+    let newest = |dir: &Path| {
+        let log = logs_in(dir).ok()?.pop()?;
+        Some((log.zxid, fs::metadata(&log.path).and_then(|meta| meta.modified()).ok()?))
+    };
+    let Some(own) = newest(dir) else { return Ok(()) };
+    let mut children = fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
+    let is_newer = |child: &PathBuf| DataDirs::under(child).data.is_dir() && newest(child) > Some(own);
+    children.find(is_newer).map_or(Ok(()), |copy| {
+        Err(format!(
+            "{0} has a newer copy of a data directory inside it, as `cp` leaves when its target exists; name {1} \
+             instead, or move that out of {0}",
+            dir.display(),
+            copy.display()
+        ))
+    })
+}
+
 /// Returns the index of the first log that may hold a transaction after `zxid`.
 pub(super) fn first_after(logs: &[DataFile], zxid: Zxid) -> usize {
     logs.partition_point(|log| log.zxid <= Some(Zxid(zxid.0.saturating_add(1)))).saturating_sub(1)

@@ -4,7 +4,8 @@ use std::collections::HashSet;
 
 use quorate_client::failure::{Failure, Outcome};
 use quorate_core::ids::Epoch;
-use quorate_inspect::restore::{InitialState, ZXID_UNKNOWN, check_empty, new_epoch};
+use quorate_inspect::restore::{InitialState, Target, ZXID_UNKNOWN, check_empty, is_unfinished, new_epoch};
+use quorate_support::logging::print_error;
 use quorate_support::output::print_line;
 use quorate_support::text;
 use serde::Serialize;
@@ -29,35 +30,43 @@ struct Report {
 }
 
 pub(crate) fn restore(options: &Restore, source: &Source<'_>) -> Outcome {
-    let mut seen = HashSet::new();
+    let (mut seen, mut empty, mut occupied) = (HashSet::new(), Vec::new(), Vec::new());
+    // A run that was killed may have finished some of the directories.
+    let is_resumed = options.data_dir.iter().any(|dir| is_unfinished(dir) && check_empty(dir).is_ok());
     for dir in &options.data_dir {
-        check_empty(dir).map_err(invalid)?;
+        match check_empty(dir) {
+            Ok(()) => empty.push(dir),
+            Err(why) if is_resumed => occupied.push((dir, why)),
+            Err(why) => return Err(invalid(why)),
+        }
         if !seen.insert(dir.canonicalize().unwrap_or_else(|_| dir.clone())) {
             return Err(invalid(format!("--data-dir {} is given twice", dir.display())));
         }
     }
+    let claims = empty.iter().filter(|_| !options.dry_run).map(|dir| Target::claim(dir));
+    let mut targets: Vec<Target> = claims.collect::<Result<_, _>>().map_err(invalid)?;
     let state = source.read()?;
     if !state.has_zxid {
         return Err(invalid(format!("{}: {ZXID_UNKNOWN}", options.from)));
     }
     // Every directory gets the same epoch, but each may hold old files that show it to be too low.
     let mut epoch = 0;
-    for dir in &options.data_dir {
+    for dir in &empty {
         epoch = new_epoch(state.newest_epoch, options.epoch, dir).map_err(invalid)?;
     }
     let mut initial = InitialState::new(state.tree, epoch);
-    if !options.dry_run {
-        for (done, dir) in options.data_dir.iter().enumerate() {
-            initial.write_to(dir).map_err(|what| match done {
-                0 => invalid(what),
-                _ => Failure::new(what).hint(format!(
-                    "the directories before {} are restored; for the others, run the command again with --at {} \
-                     --epoch {epoch}",
-                    dir.display(),
-                    state.position.zxid
-                )),
-            })?;
-        }
+    if let Some((_, why)) = occupied.into_iter().find(|(dir, _)| !initial.is_in(dir)) {
+        return Err(invalid(why));
+    }
+    targets.iter_mut().for_each(Target::keep);
+    for (done, target) in targets.into_iter().enumerate() {
+        initial.write_to(target).map_err(|what| {
+            let failure = if done == 0 { invalid(what) } else { Failure::new(what) };
+            failure.hint(format!("run the command again with --at {} --epoch {epoch}", state.position.zxid))
+        })?;
+    }
+    if let Some(warning) = initial.warning() {
+        print_error(&format!("warning: {warning}"));
     }
     let report = Report {
         position: state.position.into(),

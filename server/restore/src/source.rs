@@ -4,6 +4,7 @@ use std::path::Path;
 
 use quorate_backup::{At, Source as BackupSource};
 use quorate_client::failure::{Failure, Outcome};
+use quorate_core::backup::Candidates;
 use quorate_inspect::point::{self, Point, Position, Refusal, State};
 use quorate_support::logging::print_error;
 use quorate_support::text;
@@ -98,7 +99,16 @@ impl<'a> Source<'a> {
     fn failure(&self, refusal: Refusal, flag: &str) -> Failure {
         let (what, nearest) = match refusal {
             Refusal::Unreadable(what) => return invalid(what),
-            Refusal::Unavailable { what, nearest } => (what, nearest),
+            Refusal::Unavailable { what, nearest, candidates } if candidates.is_empty() => (what, nearest),
+            Refusal::Unavailable { candidates, .. } => {
+                let what = Candidates::explain(&candidates, &|point| {
+                    self.describe(Position { zxid: point.zxid, time: Some(point.time) })
+                });
+                return Failure::new(format!("cannot restore from {}: {what}; nothing was changed", self.options.from))
+                    .hint(format!(
+                        "pass one of these zxids to {flag}; --compare lists what changed between two of them"
+                    ));
+            }
         };
         let from = &self.options.from;
         let what = what.strip_prefix(&format!("{from}: ")).unwrap_or(&what);
@@ -122,7 +132,7 @@ fn refusal(error: quorate_backup::Error) -> Refusal {
     if error.is_usage {
         return Refusal::Unreadable(error.message);
     }
-    Refusal::Unavailable { what: error.message, nearest: error.nearest.map(position) }
+    Refusal::Unavailable { what: error.message, nearest: error.nearest.map(position), candidates: Vec::new() }
 }
 
 fn read_backup(backup: &BackupSource, point: Point) -> Result<State, quorate_backup::Error> {

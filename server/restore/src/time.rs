@@ -1,8 +1,11 @@
 //! Parses a point in time as people write it, and formats times in the local time zone.
 
+mod printed;
+mod zones;
+
 use jiff::civil::{Date, DateTime, Time};
 use jiff::tz::{AmbiguousOffset, Offset, TimeZone};
-use jiff::{Span, SpanRelativeTo, Timestamp};
+use jiff::{SignedDuration, Span, SpanRelativeTo, Timestamp};
 use quorate_core::ids::Millis;
 use quorate_inspect::args::log::zxid;
 use quorate_inspect::point::Point;
@@ -10,6 +13,8 @@ use quorate_support::text;
 
 const EXPECTED: &str = "expected a time such as 14:01, 14:01:30, 'yesterday 14:01', '2026-11-21 14:01', \
                         2026-11-21T14:01+02:00 or '5m ago', or a zxid such as 0x100000034";
+
+const YEAR: SignedDuration = SignedDuration::from_hours(365 * 24);
 
 /// The current time and the local time zone.
 #[derive(Debug)]
@@ -42,7 +47,15 @@ impl Clock {
             return Ok((Point::Latest, None));
         }
         if let Ok(zxid) = zxid(text) {
-            return Ok((Point::Zxid(zxid), None));
+            return match self.as_time(text) {
+                None => Ok((Point::Zxid(zxid), None)),
+                Some(time) => {
+                    Err(format!("this could be a time or a zxid; write {time} for the time, or {zxid} for the zxid"))
+                }
+            };
+        }
+        if let Some(time) = self.as_time(text) {
+            return Err(format!("write this time as {time}"));
         }
         let (time, assumed) = match self.relative(text).or_else(|| unix_time(text)) {
             Some(time) => (time, false),
@@ -60,6 +73,34 @@ impl Clock {
         Ok((Point::Time(time.as_millisecond()), Some(meaning)))
     }
 
+    /// Returns how to write the time that a number looks like, such as 14.01, 1401, 20261121 or a Unix time.
+    fn as_time(&self, text: &str) -> Option<String> {
+        let (whole, fraction) = text.split_once('.').map_or((text, None), |(whole, rest)| (whole, Some(rest)));
+        if !whole.bytes().chain(fraction.unwrap_or_default().bytes()).all(|b| b.is_ascii_digit()) {
+            return None;
+        }
+        let clock = |text: String| time_of_day(&text).map(|_| text);
+        let is_recent = |time: Timestamp| time.as_second() >= 1_000_000_000 && self.now.duration_until(time) <= YEAR;
+        let date = || {
+            let local = DateTime::strptime("%Y%m%d%H%M%S", format!("{whole:0<14}")).ok()?;
+            is_recent(Offset::UTC.to_timestamp(local).ok()?).then(|| local.to_string())
+        };
+        let unix = || {
+            let (seconds, rest) = whole.split_at(10);
+            let digits = format!("{rest}{}", fraction.unwrap_or_default());
+            let written = format!("@{seconds}.{digits}").trim_end_matches('.').to_owned();
+            unix_time(&written).filter(|time| is_recent(*time)).map(|_| written)
+        };
+        match (whole.len(), fraction) {
+            (1 | 2, Some(minutes)) if minutes.len() == 2 => clock(format!("{whole}:{minutes}")),
+            (length @ (3 | 4), None) => clock(format!("{}:{}", &whole[..length - 2], &whole[length - 2..])),
+            (6, None) => clock(format!("{}:{}:{}", &whole[..2], &whole[2..4], &whole[4..])),
+            (8 | 12 | 14, None) => date(),
+            (10, _) | (13 | 16 | 19, None) => unix(),
+            _ => None,
+        }
+    }
+
     fn zone_name(&self) -> String {
         let info = self.zone.to_offset_info(self.now);
         self.zone.iana_name().unwrap_or(info.abbreviation()).to_owned()
@@ -74,15 +115,10 @@ impl Clock {
 
     /// Parses a date, a time of day, or both. Also returns whether the local time zone was assumed.
     fn calendar(&self, text: &str) -> Result<(Timestamp, bool), String> {
-        // zkCli's `stat` prints this form.
-        let (local, zone) = match DateTime::strptime("%a %b %d %H:%M:%S UTC %Y", text) {
-            Ok(local) => (local, Some(TimeZone::UTC)),
-            Err(_) => {
-                let (rest, zone) = self.split_zone(text)?;
-                let today = zone.as_ref().unwrap_or(&self.zone).to_datetime(self.now).date();
-                (date_time(&rest.to_lowercase(), today).ok_or(EXPECTED)?, zone)
-            }
-        };
+        let rewritten = printed::rewrite(text, self.zone.to_datetime(self.now).date())?;
+        let (rest, zone) = self.split_zone(rewritten.as_deref().unwrap_or(text))?;
+        let today = zone.as_ref().unwrap_or(&self.zone).to_datetime(self.now).date();
+        let local = date_time(&rest.to_lowercase(), today).ok_or(EXPECTED)?;
         let offset = match zone.as_ref().unwrap_or(&self.zone).to_ambiguous_timestamp(local).offset() {
             AmbiguousOffset::Unambiguous { offset } => offset,
             AmbiguousOffset::Gap { before, after } | AmbiguousOffset::Fold { before, after } => {
@@ -95,18 +131,20 @@ impl Clock {
         Ok((offset.to_timestamp(local).map_err(|_| EXPECTED)?, zone.is_none()))
     }
 
+    /// Returns the offset that the local time zone calls by this abbreviation, now or in another season.
+    fn own_offset(&self, name: &str) -> Option<Offset> {
+        let seasons = (0..4).filter_map(|quarter| self.now.checked_sub(YEAR / 4 * quarter).ok());
+        let mut infos = seasons.map(|time| self.zone.to_offset_info(time));
+        infos.find(|info| info.abbreviation().eq_ignore_ascii_case(name)).map(|info| info.offset())
+    }
+
     /// Splits off a trailing time zone or offset.
     fn split_zone<'t>(&self, text: &'t str) -> Result<(&'t str, Option<TimeZone>), String> {
         if let Some((rest, name)) = text.rsplit_once(' ') {
-            let local = self.zone.to_offset_info(self.now);
-            if name.eq_ignore_ascii_case("UTC") || name.eq_ignore_ascii_case("GMT") {
-                return Ok((rest, Some(TimeZone::UTC)));
-            } else if name.eq_ignore_ascii_case(local.abbreviation()) {
-                return Ok((rest, Some(TimeZone::fixed(local.offset()))));
+            if let Some(offset) = self.own_offset(name).map(Ok).or_else(|| zones::offset(name)).transpose()? {
+                return Ok((rest, Some(TimeZone::fixed(offset))));
             } else if name.contains('/') {
-                let unknown =
-                    |_| format!("this machine does not know the time zone {name}; use an offset such as +02:00");
-                return Ok((rest, Some(TimeZone::get(name).map_err(unknown)?)));
+                return Ok((rest, Some(TimeZone::get(name).map_err(|_| unknown_zone(name))?)));
             }
         }
         if let Some(rest) = text.strip_suffix(['Z', 'z']) {
@@ -123,9 +161,13 @@ impl Clock {
     }
 }
 
-/// Parses `@SECONDS`, as `date` does.
+fn unknown_zone(name: &str) -> String {
+    format!("this machine does not know the time zone {name}; use an offset such as +02:00")
+}
+
+/// Parses `@SECONDS[.FRACTION]`, as `date` does.
 fn unix_time(text: &str) -> Option<Timestamp> {
-    Timestamp::from_second(text.strip_prefix('@')?.parse().ok()?).ok()
+    Timestamp::from_duration(format!("{}s", text.strip_prefix('@')?).parse().ok()?).ok()
 }
 
 /// Parses `+2`, `+02`, `+0200` or `+02:00`.
@@ -174,8 +216,6 @@ fn time_of_day(text: &str) -> Option<Time> {
 
 #[cfg(test)]
 mod tests {
-    use quorate_core::ids::Zxid;
-
     use super::*;
 
     /// A clock in central Europe, at 15:00 on a winter day.
@@ -208,13 +248,59 @@ mod tests {
             ("1h30m", "11-21T12:30:00.000", false),
             ("2 days ago", "11-19T14:00:00.000", false),
             ("@1795228720", "11-21T02:38:40.000", false),
+            ("@1795228720.123456", "11-21T02:38:40.123", false),
+            // zkCli, and `date` in several locales.
+            ("Sat Nov 21 14:01:00 CET 2026", "11-21T13:01:00.000", false),
+            ("Wed Jul  1 14:01:00 CEST 2026", "07-01T12:01:00.000", false),
+            ("Sun Oct 25 02:30:00 CEST 2026", "10-25T00:30:00.000", false),
+            ("Sat Nov 21 14:01:00 GMT+03:00 2026", "11-21T11:01:00.000", false),
+            ("Sat Nov 21 14:01:00 +0545 2026", "11-21T08:16:00.000", false),
+            ("Sat Nov 21 02:01:00 PM JST 2026", "11-21T05:01:00.000", false),
+            ("Sat 21 Nov 2026 08:01:00 AM EST", "11-21T13:01:00.000", false),
+            ("Sat, 21 Nov 2026 08:01:00 -0500", "11-21T13:01:00.000", false),
+            // journalctl.
+            ("Nov 21 14:01:00", "11-21T13:01:00.000", true),
+            ("Nov 01 14:01:00.250000", "11-01T13:01:00.250", true),
+            ("Sat 2026-11-21 14:01:00 EET", "11-21T12:01:00.000", false),
         ] {
             let Ok((Point::Time(time), Some(meaning))) = clock().parse(written) else { panic!("{written}") };
             assert_eq!(text::time(time), format!("2026-{utc}Z"), "{written}");
             assert_eq!(meaning.contains("assuming this machine's time zone, CET"), assumed, "{meaning}");
             assert_eq!(clock().parse(&clock().format(time)).unwrap().0, Point::Time(time));
         }
-        assert_eq!(clock().parse("1.52"), Ok((Point::Zxid(Zxid::new(1, 52)), None)));
+        assert_eq!(clock().parse("Dec 31 23:00:00").unwrap().0, clock().parse("2025-12-31 23:00").unwrap().0);
+    }
+
+    #[test]
+    fn the_local_zone_settles_an_ambiguous_abbreviation() {
+        for (zone, utc) in [("CST6CDT,M3.2.0,M11.1.0", "12:00 UTC"), ("CST-8", "yesterday 22:00 UTC")] {
+            let clock = Clock { zone: TimeZone::posix(zone).unwrap(), ..clock() };
+            assert_eq!(clock.parse("Sat Nov 21 06:00:00 CST 2026").unwrap().0, clock.parse(utc).unwrap().0);
+        }
+    }
+
+    #[test]
+    fn a_number_is_a_zxid_only_if_it_does_not_look_like_a_time() {
+        for written in ["0x1401", "0", "52", "1.5", "1.60", "24.01", "1.520", "1460", "12345", "4294967348"] {
+            assert_eq!(clock().parse(written), Ok((Point::Zxid(zxid(written).unwrap()), None)));
+        }
+        for (written, time) in [
+            ("14.01", "14:01"),
+            ("1.52", "1:52"),
+            ("01.02", "01:02"),
+            ("930", "9:30"),
+            ("1401", "14:01"),
+            ("140130", "14:01:30"),
+            ("20261121", "2026-11-21T00:00:00"),
+            ("202611211401", "2026-11-21T14:01:00"),
+            ("1795228720", "@1795228720"),
+            ("1795228720123", "@1795228720.123"),
+            ("1795228720.123456", "@1795228720.123456"),
+        ] {
+            let (error, zxid) = (clock().parse(written).unwrap_err(), zxid(written).unwrap());
+            assert!(error.contains(&format!("write {time} for the time, or {zxid} for")), "{written}: {error}");
+            assert!(matches!(clock().parse(time), Ok((Point::Time(_), _))), "{time}");
+        }
     }
 
     #[test]
@@ -224,7 +310,12 @@ mod tests {
             ("2026-10-25 02:30", "+02 or +01"),
             ("2026-03-29 02:30", "+01 or +02"),
             ("14:01 Moon/Base", "does not know the time zone"),
-            ("14:01 PST", "expected"),
+            ("14:01 PST", "-08:00 or +08:00"),
+            ("Sat Nov 21 14:01:00 XYZT 2026", "does not know the time zone"),
+            ("Fri Nov 21 14:01:00 CET 2026", "is not a Fri"),
+            ("Nov 31 14:01:00", "expected"),
+            ("Nov", "expected"),
+            ("@", "expected"),
             ("14:01[UTC]", "expected"),
             ("14:01+é1", "expected"),
             ("25:00", "expected"),

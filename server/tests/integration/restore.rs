@@ -10,6 +10,8 @@ use crate::support;
 
 #[cfg(not(feature = "mutants"))]
 mod online;
+#[cfg(not(feature = "mutants"))]
+mod startup;
 
 /// Runs `quorate restore` an hour east of UTC. Returns the exit code, standard output and standard error.
 fn restore(source: &str, arguments: &[&str]) -> (i32, String, String) {
@@ -95,6 +97,44 @@ fn points_outside_the_source_are_refused_with_the_nearest_one() {
 
     let (code, _, err) = restore(dir.path("snapshot.b").to_str().unwrap(), &["--at", "5m ago", "--export", "-"]);
     assert!(code == 1 && err.contains("only one point in time") && err.contains("--at 0xb"), "{err}");
+}
+
+#[test]
+fn a_time_that_the_clock_passed_twice_is_refused_with_its_candidates() {
+    let dir = history();
+    // The clock of the next leader is seven seconds behind.
+    let log = Log::from(0x1_0000_0001).set(ALICE, "/a", b"new", 4).up_to(0x1_0000_0004);
+    dir.write("log.100000001", &log.bytes);
+    let read = |at: &str| restore(dir.dir(), &["--at", at, "--path", "/a", "--data"]);
+    for (counter, candidates) in [(3, ["0x3", "0x100000003"]), (6, ["0x6", "0x100000004"])] {
+        let (code, _, err) = read(&after(counter));
+        assert!(code == 1 && err.contains("ambiguous"), "{err}");
+        for zxid in candidates {
+            assert!(err.contains(&format!("zxid {zxid} (")) && read(zxid).0 == 0, "{err}");
+        }
+    }
+}
+
+#[test]
+fn a_second_copy_inside_the_first_is_refused() {
+    let (first, second) = (history(), history());
+    second.write("log.9", &Log::from(9).set(ALICE, "/a", b"9", 4).bytes);
+    let nested = format!("{}/data", first.dir());
+    fs::create_dir(&nested).unwrap();
+    fs::rename(second.path(""), format!("{nested}/version-2")).unwrap();
+    let (read, target) = (["--path", "/a", "--data"], format!("{}/target", second.dir()));
+    for (code, _, err) in [
+        restore(first.dir(), &read),
+        quorate(&["snapshot", first.dir()]),
+        quorate(&["snapshot", "restore", first.dir(), &target]),
+    ] {
+        assert!(code == 2 && err.contains(&format!("name {nested} instead")), "{err}");
+    }
+    assert_eq!(restore(&nested, &read).1, "9");
+    // Older data that was moved aside is no such copy.
+    fs::remove_file(format!("{nested}/version-2/log.9")).unwrap();
+    fs::remove_file(format!("{nested}/version-2/log.5")).unwrap();
+    assert_eq!(restore(first.dir(), &read).1, "5");
 }
 
 #[test]
