@@ -84,7 +84,8 @@ impl Answer {
 }
 
 /// Returns the error of a reply. A multi reports its error in the body, after `Ok` for the operations before it.
-pub(crate) fn error_of(header: ErrorCode, response: Option<&Response<'_>>) -> ErrorCode {
+#[must_use]
+pub fn error_of(header: ErrorCode, response: Option<&Response<'_>>) -> ErrorCode {
     let Some(Response::Multi(results)) = response else { return header };
     let failed = |result: &MultiResult<'_>| match result {
         MultiResult::Error(err) if *err != ErrorCode::Ok => Some(*err),

@@ -19,6 +19,7 @@ use quorate_core::ids::{SessionId, Zxid};
 use quorate_core::wire::client::{Request, xid};
 
 use crate::answer::Answer;
+use crate::assertion::{Assertion, Experience};
 use crate::fact::Origin;
 use crate::monitor::Monitor;
 use crate::network::{ConnId, address_of};
@@ -64,6 +65,8 @@ struct PendingRequest {
     frame: Vec<u8>,
     xid: i64,
     at: Micros,
+    /// When the client wanted to send it, which is earlier than `at` if it had to wait for a connection or for its turn.
+    due: Micros,
     /// The unanswered pings that were sent before it. Under a throttler, each of them waits for a turn.
     pings_ahead: u32,
     seq: u64,
@@ -180,6 +183,7 @@ struct Agenda {
 struct ClientBehaviour {
     /// The mean time between two operations, in µs.
     gap: Micros,
+    tick: Micros,
     /// The maximum number of requests in flight.
     pipeline: usize,
     /// The probability, per thousand, of leaving a server before it responds to the handshake.
@@ -240,6 +244,8 @@ pub(crate) struct Client {
     pub(crate) answers: Vec<(usize, Answer)>,
     /// The index of each listed operation that was recorded, with its index in the record.
     pub(crate) recorded: Vec<(usize, usize)>,
+    /// Present if the scenario has assertions.
+    experience: Option<Experience>,
 }
 
 impl Client {
@@ -272,6 +278,7 @@ impl Client {
         };
         let behaviour = ClientBehaviour {
             gap,
+            tick: spec.timing.tick_ms.unsigned_abs() * 1000,
             pipeline: least_pipeline.max(g.pipeline as usize),
             hasty: u64::from(g.hasty),
             haste: Stream::new(spec.seed, Purpose::Haste, number as u64),
@@ -310,6 +317,7 @@ impl Client {
             abandoned: None,
             answers: Vec::new(),
             recorded: Vec::new(),
+            experience: spec.workload.explicit.iter().find_map(Assertion::of).map(|_| Experience::default()),
         }
     }
 
@@ -319,14 +327,8 @@ impl Client {
             || (self.connection.pending.is_empty() && self.agenda.given.is_empty() && self.agenda.listed.is_empty())
     }
     /// Returns whether a scenario write that was due by `then` has not been sent yet.
-    pub(crate) fn has_overdue_write(&self, then: Micros, tick: Micros) -> bool {
-        let given = self.agenda.given.iter().map(|(at, op)| match at {
-            At::Tick { tick: n } => (n.unsigned_abs() * tick, op),
-            At::Us { us } => (*us, op),
-            At::Effect { .. } | At::After { .. } => (NEVER, op),
-        });
-        let listed = self.agenda.listed.iter().map(|(due, op)| (*due, op));
-        !self.is_gone() && given.chain(listed).any(|(due, op)| due <= then && op.kind.is_write())
+    pub(crate) fn has_overdue_write(&self, then: Micros) -> bool {
+        self.unsent().any(|(due, op)| due <= then && op.kind.is_write())
     }
     /// Returns since when the oldest outstanding request has been next in line, if the client is connected and awake.
     pub(crate) fn waits_since(&self) -> Option<Micros> {
@@ -458,8 +460,7 @@ impl Client {
                 // Consume a random number here too, so that later choices are the same whether operations are generated
                 // or listed.
                 self.stream.any();
-                self.record(&op, at, ctx);
-                self.send_op(&op, ctx);
+                self.start(&op, at, ctx);
                 continue;
             }
             if ctx.now < self.agenda.next_op || *ctx.ops_left == 0 {
@@ -479,9 +480,32 @@ impl Client {
             if self.chooser.is_in_burst() {
                 self.agenda.next_op = ctx.now;
             }
-            self.record(&op, due, ctx);
-            self.send_op(&op, ctx);
+            self.start(&op, due, ctx);
         }
+    }
+
+    /// Records and sends an operation that was due at the given time.
+    fn start(&mut self, op: &Op, due: At, ctx: &mut ClientCtx<'_, '_>) {
+        let (time, position) = (self.time_of(&due), self.connection.pending.len());
+        self.record(op, due, ctx);
+        self.send_op(op, ctx);
+        if let Some(sent) = self.connection.pending.get_mut(position) {
+            sent.due = time.min(ctx.now);
+        }
+    }
+
+    const fn time_of(&self, at: &At) -> Micros {
+        match at {
+            At::Tick { tick } => tick.unsigned_abs() * self.behaviour.tick,
+            At::Us { us } => *us,
+            At::Effect { .. } | At::After { .. } => NEVER,
+        }
+    }
+
+    /// Returns each scenario operation that has not been sent, with the time at which it is due.
+    fn unsent(&self) -> impl Iterator<Item = (Micros, &Op)> {
+        let given = self.agenda.given.iter().map(|(at, op)| (self.time_of(at), op));
+        given.chain(self.agenda.listed.iter().map(|(due, op)| (*due, op))).filter(|_| !self.is_gone())
     }
 
     /// Takes the next scenario operation that is due, together with its due time.
@@ -566,7 +590,15 @@ impl Client {
             (None, Err(_)) => ctx.monitor.observe(Obs::AskedNonsense { conn, client, xid, op, body }),
         };
         let (at, pings_ahead) = (ctx.now, self.connection.pings);
-        self.connection.pending.push_back(PendingRequest { frame, xid: whole_xid, at, pings_ahead, seq, listed: None });
+        self.connection.pending.push_back(PendingRequest {
+            frame,
+            xid: whole_xid,
+            at,
+            due: at,
+            pings_ahead,
+            seq,
+            listed: None,
+        });
         self.connection.last_sent = ctx.now;
     }
 
@@ -602,6 +634,9 @@ impl Client {
         {
             // The session is known only to a read-only server, so start a new one on the next server.
             (self.session.id, self.session.password) = (SessionId::NONE, [0; 16]);
+        }
+        if let Some(experience) = &mut self.experience {
+            self.connection.pending.iter().for_each(|request| experience.waited(ctx.now - request.due));
         }
         let unanswered = self.connection.pending.drain(..).filter_map(|request| request.listed);
         self.answers.extend(unanswered.map(|i| (i, Answer::connection_loss())));

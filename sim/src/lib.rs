@@ -15,6 +15,7 @@
 #![forbid(unsafe_code)]
 
 pub mod answer;
+mod assertion;
 mod ballot;
 pub mod catalogue;
 pub mod check;

@@ -226,8 +226,11 @@ impl Network {
         let mut extra: Micros = 0;
         if !self.slow.is_empty() && !self.healed(from, to) {
             for slow in self.slow.iter().filter(|s| s.from[f] && s.to[t]) {
-                extra += slow.how.at(now);
-                self.faults_hit.insert(slow.id);
+                let more = slow.how.at(now, &mut self.stream);
+                extra += more;
+                if more > 0 || !matches!(slow.how, Delay::Retransmit(_)) {
+                    self.faults_hit.insert(slow.id);
+                }
             }
         }
         self.stream.draw(&link_delays.unwrap_or(self.delay)) + extra

@@ -183,6 +183,8 @@ pub(crate) struct Node {
     pub(crate) elected_at: Micros,
     /// The feature settings that the server starts with.
     pub(crate) features: Features,
+    /// The `jute.maxbuffer` for the next start, if a scenario has set it.
+    pub(crate) frame_max: Option<usize>,
     pub(crate) effects: [u64; Effect::COUNT],
     /// The last large buffer that was sent, and its hash.
     large: (Bytes, u64),
@@ -235,6 +237,7 @@ impl Node {
             keeps_proposed: false,
             elected_at: 0,
             features: Features { tree_digest: true, leader_serves: true, ..Features::default() },
+            frame_max: None,
             effects: [0; Effect::COUNT],
             large: (Bytes::new(), 0),
             packets: 0,

@@ -389,6 +389,13 @@ pub enum Obs<'a> {
     },
     /// The run has ended: the workload is idle and nothing is in flight.
     End,
+    /// A client tries to connect to a server.
+    Connecting {
+        /// The index of the client.
+        client: usize,
+        /// Whether the client has a session.
+        resuming: bool,
+    },
 }
 
 /// A violation of an invariant.

@@ -33,6 +33,7 @@ pub use v2::json_schema;
 pub use crate::answer::{Answer, Znode, result_name};
 pub use crate::spec::Host;
 
+use crate::assertion::Assertion;
 use crate::observe::{Outcome, Verdict};
 use crate::spec::{
     At, Checks, DiskSpec, ExplicitOp, FaultKind, FaultSpec, Faults, Generate, Limits, Network, RunSpec, Timing,
@@ -272,7 +273,10 @@ impl Scenario {
             || !(faults.restart_after_healing && faults.client_quirks)
             || workload.generate.ops == Generate::UNTIL_HEALED
             || faults.explicit.iter().any(|fault| fault.kind.is_step() || fault.needs_resolving())
-            || workload.explicit.iter().any(|op| op.op == ExplicitOp::CONNECT || !op.parts.is_empty())
+            || workload
+                .explicit
+                .iter()
+                .any(|op| op.op == ExplicitOp::CONNECT || !op.parts.is_empty() || Assertion::of(op).is_some())
     }
 
     /// Returns the same scenario under another seed. A file that holds only a seed becomes the run of that seed.

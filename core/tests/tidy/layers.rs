@@ -59,7 +59,7 @@ const MODULES: &[(&str, Layers)] = &[
         &[
             "answer ballot catalogue digest effect json_position keeper names past process rng time",
             "clock coverage disk fact model spec",
-            "latency quorum zookeeper",
+            "assertion latency quorum zookeeper",
             "durability erasure initial observe workload",
             "generate",
             "setup",
@@ -75,6 +75,7 @@ const MODULES: &[(&str, Layers)] = &[
         &[
             "args recording",
             "bench seed_run",
+            "conclusion",
             "campaign exhaust reach report source",
             "authoring ci findings freeze picture",
             "minimise mutants shown",

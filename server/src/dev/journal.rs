@@ -6,7 +6,8 @@ use std::time::Instant;
 use quorate_core::ids::Sid;
 use quorate_sim::report::story::{Story, StoryBuilder, StoryEvent};
 
-/// A client that connects within this many ms after a quorum returns is taken to have been waiting for it.
+/// A client that connects within this many ms after a quorum returns, or after its last attempt, is taken to have been
+/// waiting.
 const RECONNECT_MS: u64 = 3000;
 
 /// Events are discarded until [`Journal::begin`], so a cluster that runs for weeks does not accumulate them.

@@ -141,6 +141,7 @@ struct Outcome {
     seed: Option<u64>,
     deterministic: bool,
     story: Story,
+    lost_writes_known: bool,
     #[serde(flatten)]
     progress: Progress,
 }
@@ -213,7 +214,8 @@ impl Run<'_> {
             _ => 0,
         };
         let (seed, story) = (self.options.chaos, self.servers.journal().story());
-        Ok(Outcome { exit_code, command_exit_code, seed, deterministic: false, story, progress })
+        let lost_writes_known = story.knows_lost_writes();
+        Ok(Outcome { exit_code, command_exit_code, seed, deterministic: false, story, lost_writes_known, progress })
     }
 
     /// The run ends with the command. After a successful one, a scenario with expectations is still played to its end.

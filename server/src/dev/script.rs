@@ -97,6 +97,8 @@ impl Playable {
         }
         if !problems.is_empty() {
             problems.sort_by_key(|problem| (problem.line, problem.column));
+            // The repeats of a step have the same problem.
+            problems.dedup();
             let lines: String = problems.iter().map(|problem| format!("{problem}\n")).collect();
             return Err(
                 lines + "`quorate dev` cannot play this file; change these parts, or run it with `quorate sim replay`"
@@ -223,6 +225,9 @@ fn playable_step(step: &Step, kind: FaultKind) -> Result<PlayableStep, Refusal> 
         }
         Do::SimulatorOnly if matches!(kind, FaultKind::Kill | FaultKind::PowerCut) => {
             return Err(("effect", only_simulated("waiting for an effect of a server")));
+        }
+        Do::SimulatorOnly if kind == FaultKind::MaxBuffer => {
+            return Err(("do", only_simulated("this step") + "; use --config jute.maxbuffer=BYTES"));
         }
         Do::OneWay { .. } | Do::SimulatorOnly => {
             return Err(("do", only_simulated(&format!("the step {:?}", step.name))));

@@ -198,6 +198,74 @@ fn only_the_matching_replies_are_dropped() {
 }
 
 #[test]
+fn a_step_is_repeated_for_each_client_and_keeps_its_position() {
+    let keys = r#""faults": [
+{"at": "1s", "do": "disconnect-client", "repeat": {"times": 3, "every": "1s"}},
+{"at": "5s", "do": "start"}],
+"operations": [
+{"at": "500ms", "do": "create", "path": "/q"},
+{"at": "1.5s", "client": "all", "do": "create", "path": "/q/", "sequential": true, "repeat": {"times": 4, "every": "1s"}},
+{"at": "6s", "client": [2, 3], "do": "get", "path": "/none", "expect": "ok"}],
+"expect": {"min_faults": 3, "acknowledged_writes": 13}"#;
+    let (code, text) = replay(&file(keys), &[]);
+    assert_eq!((code, text.matches("not as expected: ").count()), (7, 2), "{text}");
+    assert_eq!(text.matches("s.json:8:72: operations[2].expect: expected ok").count(), 2, "{text}");
+    assert!(text.contains("s.json:4:1: faults[1]: ") && text.contains("at 3.0 s: disconnect-client"), "{text}");
+    let script = Script::parse("s.json", &file(keys)).unwrap();
+    let last = &script.operations[12];
+    assert_eq!((last.field.as_str(), last.client, last.at.unwrap().as_millis()), ("operations[1]", 3, 4500));
+    assert_eq!(script.problem(&script.steps[3].field, "no").to_string(), "s.json:4:1: faults[1]: no");
+}
+
+#[test]
+fn a_request_over_jute_maxbuffer_loses_its_connection_until_the_limit_is_raised() {
+    let keys = r#""faults": [
+        {"at": "0s", "do": "set-maxbuffer", "bytes": 4096},
+        {"at": "3s", "do": "set-maxbuffer", "bytes": 2000000},
+        {"at": "5s", "do": "restart", "node": "all"}],
+        "operations": [
+            {"at": "1s", "do": "create", "path": "/a", "size": 4000, "expect": "ok"},
+            {"at": "2s", "do": "set", "path": "/a", "size": 4096, "expect": "connection-loss"},
+            {"at": "4s", "do": "set", "path": "/a", "size": 4096, "expect": "connection-loss"},
+            {"at": "8s", "do": "set", "path": "/a", "size": 1100000, "expect": {"version": 1}}]"#;
+    let (code, text) = replay(&file(keys), &[]);
+    assert_eq!(code, 0, "{text}");
+    let scenario = parse(&file(keys));
+    assert!(scenario.to_text().len() < 2000 && parse(&scenario.to_text()) == scenario);
+}
+
+#[test]
+fn watch_events_and_latency_are_checked_since_the_previous_check() {
+    let keys = r#""faults": [{"at": "4s", "do": "delay-client", "client": 2, "by": "150ms", "for": "2s"},
+            {"at": "8s", "do": "kill", "node": "all", "for": "2s"}],
+        "operations": [
+            {"at": "1s", "client": 2, "do": "add-watch", "path": "/a"},
+            {"at": "2s", "do": "create", "path": "/a"},
+            {"at": "2s", "do": "set", "path": "/a"},
+            {"at": "3s", "client": 2, "do": "expect-events", "events": ["created /a", "changed /a"]},
+            {"at": "4.5s", "client": 2, "do": "delete", "path": "/a"},
+            {"at": "6s", "client": "all", "do": "expect-events", "events": 0},
+            {"at": "6s", "client": "all", "do": "expect-latency", "max": "100ms"},
+            {"at": "7s", "client": 2, "do": "expect-latency", "max": "100ms"},
+            {"at": "8.5s", "do": "sync", "path": "/"},
+            {"at": "9s", "do": "expect-latency", "max": "100ms"}]"#;
+    let (code, text) = replay(&file(keys), &[]);
+    assert_eq!((code, text.matches("not as expected: ").count()), (7, 3), "{text}");
+    for line in [
+        r#"operations[5].expect: expected 0 watch events, got 1: ["deleted /a"]"#,
+        "operations[6].expect: expected a latency of at most 100ms, got 3",
+        "operations[9].expect: expected a latency of at most 100ms, got 500ms",
+    ] {
+        assert!(text.contains(line), "no {line:?} in {text}");
+    }
+    let scenario = parse(&file(keys));
+    assert_eq!(parse(&scenario.to_text()), scenario);
+    let frozen = quorate_sim_cli::freeze::Frozen::new(&scenario).unwrap();
+    assert!(frozen.is_same());
+    assert_eq!(replay(&frozen.scenario.to_text(), &[]).1.matches("not as expected: ").count(), 3);
+}
+
+#[test]
 fn every_unmet_expectation_is_reported_with_its_position() {
     let keys = r#""faults": [{"at": "3s", "do": "kill", "node": "leader"}],
 "operations": [
@@ -281,6 +349,13 @@ fn what_cannot_be_honoured_is_refused() {
         (operation(r#""get", "path": "/a", "expect": {"result": "no-node", "data": "x"}"#), "has details"),
         (operation(r#""get", "path": "/a", "expect": "NoNode""#), r#"did you mean "no-node"?"#),
         (operation(r#""get", "path": "/a", "expect": []"#), "at least one"),
+        (operation(r#""set", "path": "/a", "data": "x", "size": 1"#), "either"),
+        (operation(r#""set", "path": "/a", "size": 1000000, "repeat": {"times": 999, "every": "1s"}"#), "256 MiB"),
+        (operation(r#""sync", "path": "/", "client": "all", "repeat": {"times": 999999, "every": "0s"}"#), "at most"),
+        (operation(r#""expect-events", "events": ["modified /a"]"#), "not a watch event"),
+        (fault(r#""set-maxbuffer", "bytes": 4096"#) + r#", "topology": {"keeper_clients": 1}"#, "Keeper's dialect"),
+        (fault(r#""heal", "repeat": {"times": 10001, "every": "1ms"}"#), "at most 10000 faults"),
+        (fault(r#""heal", "repeat": {"times": 9, "every": "1s"}"#) + r#", "duration": "5s""#, "9s is after the end"),
         (r#""faults": [{"id": 1, "at": {"after": 1, "delay": "1s"}, "do": "heal"}]"#.into(), "wait for each other"),
         (r#""faults": [{"at": {"after": 5, "delay": "1s"}, "do": "heal"}]"#.into(), "no fault has the id 5"),
         (r#""faults": {"swarm": false}"#.into(), "quorate sim convert"),

@@ -1,6 +1,7 @@
 //! Tests of the summaries and reports of `quorate sim`.
 
 mod ci;
+mod results;
 mod story;
 
 use std::path::Path;

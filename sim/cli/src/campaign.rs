@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::args::Connections;
 pub use crate::args::{Shard, Span};
+use crate::conclusion::Conclusion;
 use crate::seed_run::{PARTLY_CHECKED, RunResult, UNEXPECTED};
 pub use service::{OUTAGE_BOUNDS_MS, Service};
 
@@ -299,6 +300,26 @@ impl Summary {
         self.violations + self.liveness_failures + self.panics + self.nondeterministic + self.unexpected
     }
 
+    /// Returns the number of runs in which no check failed, but some could not be made.
+    pub(crate) fn partly_checked(&self) -> u64 {
+        // A report of an earlier build lacks the count.
+        self.service.partly_checked_runs.max(self.outside_fault_model + self.excused).min(self.pass + self.excused)
+    }
+
+    pub(crate) fn fully_passed(&self) -> u64 {
+        self.pass + self.excused - self.partly_checked()
+    }
+
+    /// Some generated runs leave the fault model on purpose, so those alone do not make a campaign partly checked.
+    pub(crate) fn conclusion(&self) -> Conclusion {
+        let is_partial = self.settings.scenario.is_some() || self.fully_passed() == 0;
+        match self.partly_checked() {
+            _ if self.failed() > 0 || !self.shortfalls.is_empty() || !self.missing.is_empty() => Conclusion::Failed,
+            1.. if is_partial => Conclusion::PartlyChecked,
+            _ => Conclusion::Passed,
+        }
+    }
+
     /// Returns the ranges of seeds that have run, as `--seeds` takes them.
     pub(crate) fn seeds_text(&self) -> String {
         self.seeds.iter().map(|span| format!("{}..{}", span.from, span.to)).collect::<Vec<_>>().join(", ")
@@ -307,7 +328,7 @@ impl Summary {
     /// Says how many of the passing runs left the fault model, if any did.
     pub(crate) fn caveat(&self) -> Option<String> {
         let runs = self.outside_fault_model;
-        (runs > 0).then(|| format!("{runs} of the passing runs left the fault model, and {PARTLY_CHECKED}"))
+        (runs > 0).then(|| format!("{runs} of the runs left the fault model, and {PARTLY_CHECKED}"))
     }
 
     /// Adds a run of `spec` to the totals. `file` is its scenario file, if one was written.
@@ -351,7 +372,7 @@ impl Summary {
         }
         self.count_faults(ran, spec);
         self.count_invariants(ran);
-        self.service.join(&Service::of(ran.seed, &ran.story));
+        self.service.join(&Service::of(ran));
     }
 
     fn count_invariants(&mut self, ran: &RunResult) {
@@ -458,14 +479,21 @@ impl Summary {
     #[must_use]
     pub fn table(&self, colour: bool) -> String {
         let (red, green, plain) = if colour { ("\x1b[31m", "\x1b[32m", "\x1b[0m") } else { ("", "", "") };
-        let tint = if self.failed() > 0 { red } else { green };
+        let (conclusion, is_stopped) = (self.conclusion(), self.exit == SimExit::Stopped as u8);
+        let tint = match conclusion {
+            Conclusion::Failed => red,
+            Conclusion::Passed if !is_stopped => green,
+            _ => "",
+        };
         let mut out = format!(
-            "{tint}{} runs, {} failed{plain}: {} passed ({} needed extra recovery after disk faults), {} \
-             inconclusive (faults beyond the fault model), {} violations, {} liveness failures, {} panics",
+            "{tint}{}: {} runs, {} failed{plain}; {} passed ({} needed extra recovery after disk faults), {} partly \
+             checked ({} inconclusive), {} violations, {} liveness failures, {} panics",
+            if is_stopped { "interrupted" } else { conclusion.words() },
             self.runs,
             self.failed(),
-            self.pass,
+            self.fully_passed(),
             self.widened,
+            self.partly_checked(),
             self.excused,
             self.violations,
             self.liveness_failures,

@@ -4,10 +4,16 @@ use std::path::{Path, PathBuf};
 
 use quorate_sim::report::story::Story;
 use quorate_sim::scenario::{Difference, Figures, Scenario};
+use quorate_sim::spec::Generate;
 use quorate_sim::{Outcome, RunSpec, Violation};
 
 use crate::report;
 use crate::seed_run::{self, RunResult, UNEXPECTED};
+
+/// A workload that reaches less of its rate is reported.
+const MIN_RATE_PERCENT: u64 = 80;
+/// With fewer operations, chance alone could miss the rate by that much.
+const MIN_RATE_SAMPLE: u64 = 400;
 
 /// Returns the path of the scenario file for a failing seed.
 #[must_use]
@@ -67,8 +73,53 @@ pub fn figures(story: &Story) -> Figures {
 }
 
 /// The expectations that describe the run of a file's own seed, so that other seeds need not meet them.
-const OF_ONE_SEED: [&str; 5] =
-    ["expect.trace_hash", "expect.before_tick", "expect.min_commits", "expect.min_leader_changes", "expect.min_faults"];
+const OF_ONE_SEED: [&str; 7] = [
+    "expect.verdict",
+    "expect.invariant",
+    "expect.trace_hash",
+    "expect.before_tick",
+    "expect.min_commits",
+    "expect.min_leader_changes",
+    "expect.min_faults",
+];
+
+/// Returns the expectations about figures, znodes and answers that a run misses, unless it has failed anyway.
+pub(crate) fn missed(scenario: &Scenario, ran: &RunResult) -> Vec<Difference> {
+    let outcome = ran.outcome.as_ref().filter(|_| !ran.failed());
+    let mut unmet = outcome.map(|outcome| unmet_expectations(scenario, outcome, &ran.story)).unwrap_or_default();
+    unmet.retain(|difference| !OF_ONE_SEED.contains(&difference.field.as_str()));
+    unmet
+}
+
+/// Returns a note if the clients got far fewer answers than the workload's rate asks for, outages aside.
+pub(crate) fn unreached_rate(ran: &RunResult) -> Option<Difference> {
+    let (RunSpec { workload, faults, timing, .. }, Story { timeline, outages, .. }) = (&ran.spec, &ran.story);
+    let (load, step) = (&workload.generate, timeline.interval_ms);
+    // Clients with quirks stay silent on purpose, and nobody has asked for the default rate.
+    if load.ops == 0 || faults.client_quirks || load.rate == Generate::default().rate {
+        return None;
+    }
+    let answers: Vec<u64> = timeline.intervals.iter().map(|interval| interval.reads + interval.writes).collect();
+    // The clients work only during a part of the first interval with answers, and of the last one.
+    let inner = answers.iter().position(|count| *count > 0)? + 1..answers.iter().rposition(|count| *count > 0)?;
+    let is_served = |i: &usize| {
+        let (from, to) = (*i as u64 * step, (*i as u64 + 1) * step);
+        to <= (timing.fault_ticks * timing.tick_ms).unsigned_abs()
+            && outages.iter().all(|outage| to <= outage.from_ms || outage.until_ms() <= from)
+    };
+    let (count, ms) = inner.filter(is_served).fold((0, 0), |(count, ms), i| (count + answers[i], ms + step));
+    let wanted = u64::from(load.rate) * ms / 1000;
+    (wanted >= MIN_RATE_SAMPLE && count * 100 < wanted * MIN_RATE_PERCENT).then(|| {
+        let what = format!(
+            "the clients reached only {} of {} operations per second, because each waits when it has {} requests in \
+             flight or no connection; raise workload.pipeline or topology.clients",
+            count * 1000 / ms,
+            load.rate,
+            load.pipeline
+        );
+        Difference { field: "workload.rate".into(), what }
+    })
+}
 
 /// Gives a passing run of a campaign the verdict [`UNEXPECTED`] if it does not meet the expectations of `scenario`.
 pub(crate) fn check_expectations(scenario: &Scenario, ran: &mut RunResult) {
@@ -76,9 +127,7 @@ pub(crate) fn check_expectations(scenario: &Scenario, ran: &mut RunResult) {
     else {
         return;
     };
-    let unmet = unmet_expectations(scenario, outcome, &ran.story).into_iter();
-    let unmet: Vec<String> =
-        unmet.filter(|d| !OF_ONE_SEED.contains(&d.field.as_str())).map(|d| d.to_string()).collect();
+    let unmet: Vec<String> = missed(scenario, ran).iter().map(ToString::to_string).collect();
     if !unmet.is_empty() {
         let (at_ms, text) = (outcome.end_ms, unmet.join("; "));
         ran.violation = Some(Violation { invariant: "expect", at_ms, node: None, text, earlier: None });

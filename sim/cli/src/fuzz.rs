@@ -214,7 +214,7 @@ pub fn fuzz(options: &Fuzz) -> SimExit {
     let mut digests = options.digests.as_ref().map(|_| BTreeMap::new());
     let count = whole.map(|_| seeds.to - seeds.from);
     let mut progress = Progress { began, last_report: began, count, until };
-    let mut first = false;
+    let (mut first, mut noted_rate) = (false, false);
     let reach = options.reach.is_some();
     let plan = Plan { seeds, mutant, jobs: options.jobs, connections, reach, twice: options.twice, until, scenario };
     let mut reached = Reach::default();
@@ -222,6 +222,9 @@ pub fn fuzz(options: &Fuzz) -> SimExit {
         if let Some(ran) = ran {
             first |= options.first && ran.failed();
             record_run(&ran, scenario, options, &mut totals);
+            if let Some(note) = findings::unreached_rate(&ran).filter(|_| !std::mem::replace(&mut noted_rate, true)) {
+                eprintln!("note: seed {}: {note}", ran.seed);
+            }
             if reach {
                 reached.add(&ran);
             }
@@ -265,15 +268,11 @@ pub fn fuzz(options: &Fuzz) -> SimExit {
     if written { exit } else { exit.worse(SimExit::Usage) }
 }
 
-/// Minimises the lowest failing seed of each violated invariant and each panic location.
+/// Minimises the lowest failing seed of each violated invariant, missed expectation and panic location.
 fn minimise_findings(totals: &Summary, options: &Fuzz, stop: &Stop) {
     for failure in first_of_each(&totals.failures) {
         if stop.is_set() {
             break;
-        }
-        if failure.verdict == UNEXPECTED {
-            eprintln!("seed {} is not minimised, because it violates no invariant", failure.seed);
-            continue;
         }
         let Some(file) = failure.file.as_ref().map(PathBuf::from) else { continue };
         let bounds = Bounds { budget: MINIMISE_TIME_LIMIT, jobs: options.jobs, tell: true };
@@ -286,7 +285,7 @@ fn minimise_findings(totals: &Summary, options: &Fuzz, stop: &Stop) {
                     eprint!("{}", small.words(&small_file));
                 }
                 if options.html {
-                    write_diagram(&small.failing(), &small_file);
+                    write_diagram(&small.failing(), &small_file, failure.verdict == UNEXPECTED);
                 }
             }
             Err(e) => eprintln!("cannot minimise {}: {e}", file.display()),
@@ -295,18 +294,22 @@ fn minimise_findings(totals: &Summary, options: &Fuzz, stop: &Stop) {
 }
 
 /// Writes a diagram next to a scenario file, and prints an error if that fails.
-fn write_diagram(spec: &RunSpec, file: &Path) {
-    if !shown::write_diagram(spec, file) {
+fn write_diagram(spec: &RunSpec, file: &Path, missed: bool) {
+    if !shown::write_diagram_of(spec, file, missed) {
         eprintln!("cannot write the diagram for {}", file.display());
     }
 }
 
-/// Returns the failure with the lowest seed for each violated invariant and each panic location.
+/// Returns the failure with the lowest seed for each violated invariant, missed expectation and panic location.
 fn first_of_each(failures: &[Failure]) -> Vec<&Failure> {
     let mut seen = BTreeSet::new();
     let mut list: Vec<&Failure> = failures.iter().filter(|f| f.verdict != DETERMINISM).collect();
     list.sort_by_key(|f| f.seed);
-    list.retain(|f| seen.insert((&f.invariant, minimise::panic_location(&f.invariant, &f.text))));
+    list.retain(|f| {
+        // The text of a missed expectation begins with its field.
+        let expectation = f.text.split(": ").next().filter(|_| f.verdict == UNEXPECTED);
+        seen.insert((&f.invariant, expectation.or(minimise::panic_location(&f.invariant, &f.text))))
+    });
     list
 }
 
@@ -315,7 +318,7 @@ fn record_run(ran: &RunResult, scenario: Option<&Scenario>, options: &Fuzz, tota
     let mutant = ran.spec.mutant.as_deref();
     let file = findings::save_failure_of(scenario, ran, &options.common.out);
     if options.html && ran.failed() {
-        write_diagram(&ran.spec, &findings::file_of(&options.common.out, ran.seed, mutant));
+        write_diagram(&ran.spec, &findings::file_of(&options.common.out, ran.seed, mutant), ran.verdict == UNEXPECTED);
     }
     totals.add(ran, &ran.spec, file.as_ref().map(|f| f.display().to_string()));
     if options.common.json {

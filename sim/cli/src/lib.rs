@@ -8,6 +8,7 @@ pub mod authoring;
 pub mod bench;
 pub mod campaign;
 mod ci;
+mod conclusion;
 pub mod exhaust;
 pub mod findings;
 pub mod freeze;

@@ -1,5 +1,7 @@
 //! `quorate sim minimise`: reduces a failing seed or scenario to a small scenario that fails in the same way.
 
+mod expectation;
+
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -10,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use quorate_sim::catalogue;
 use quorate_sim::scenario::{DETERMINISM, Expect, Scenario, VERSION};
-use quorate_sim::shrink::{Size, Trial, shrink};
+use quorate_sim::shrink::{Size, Trial, remove_steps, shrink};
 use quorate_sim::{Outcome, RunSpec};
 use quorate_support::exit::SimExit;
 use quorate_support::output::print;
@@ -23,6 +25,7 @@ use crate::freeze::Frozen;
 pub(super) use crate::freeze::name_of;
 use crate::seed_run::{self, RunResult};
 use crate::{findings, report, source};
+use expectation::Missed;
 
 /// The interval between progress lines.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
@@ -53,9 +56,6 @@ impl Goal {
     /// Runs `spec` and returns its outcome if it reproduces this failure and passes without the planted bug, if there
     /// is one.
     fn is_met(&self, spec: &RunSpec) -> Option<Outcome> {
-        if is_refused(spec) {
-            return None;
-        }
         let ran = seed_run::run(spec, None, true);
         let violation = ran.violation.as_ref()?;
         let same = ran.verdict == self.verdict
@@ -85,7 +85,8 @@ fn passes_without(spec: &RunSpec) -> bool {
 
 /// The limits and progress of a search for a smaller failing run.
 struct Search<'a> {
-    goal: &'a Goal,
+    /// Runs a candidate, and returns its outcome if it fails in the same way.
+    reproduce: &'a (dyn Fn(&RunSpec) -> Option<Outcome> + Sync),
     jobs: u16,
     until: Instant,
     stop: &'a Stop,
@@ -97,7 +98,19 @@ struct Search<'a> {
     size: Size,
 }
 
-impl Search<'_> {
+impl<'a> Search<'a> {
+    fn new(
+        reproduce: &'a (dyn Fn(&RunSpec) -> Option<Outcome> + Sync),
+        name: &'a str,
+        size: Size,
+        began: Instant,
+        bounds: &Bounds,
+        stop: &'a Stop,
+    ) -> Self {
+        let (jobs, until, name) = (bounds.jobs, began + bounds.budget, bounds.tell.then_some(name));
+        Self { reproduce, jobs, until, stop, runs: AtomicU64::new(0), began, last_report: began, name, size }
+    }
+
     fn report_progress(&mut self) {
         let Some(name) = self.name.filter(|_| self.last_report.elapsed() >= PROGRESS_INTERVAL) else { return };
         self.last_report = Instant::now();
@@ -119,7 +132,7 @@ impl Search<'_> {
                     break;
                 }
                 self.runs.fetch_add(1, Ordering::Relaxed);
-                if let Some(outcome) = self.goal.is_met(&candidates[at]) {
+                if let Some(outcome) = Some(&candidates[at]).filter(|spec| !is_refused(spec)).and_then(self.reproduce) {
                     first.fetch_min(at, Ordering::AcqRel);
                     if let Ok(mut best) = best.lock()
                         && best.as_ref().is_none_or(|(other, _)| at < *other)
@@ -170,7 +183,7 @@ impl Trial for Search<'_> {
 pub struct Minimised {
     /// The minimised scenario.
     pub scenario: Scenario,
-    /// The id of the violated invariant.
+    /// The id of the violated invariant, or the field of the missed expectation.
     pub invariant: String,
     /// The planted bug that causes the violation, if the run passes without it.
     pub bug: Option<String>,
@@ -204,27 +217,26 @@ pub struct Bounds {
 pub fn minimise(from: &Scenario, name: &str, bounds: &Bounds, stop: &Stop) -> Result<Minimised, String> {
     let began = Instant::now();
     let frozen = Frozen::new(from).ok_or("the run panics without producing an outcome, so it cannot be minimised")?;
+    if let Some(missed) = Missed::of(from, &frozen.first) {
+        return minimise_missed(&missed, name, began, bounds, stop);
+    }
     let (ran, spec) = (&frozen.again, &frozen.scenario.spec);
     if ran.verdict == DETERMINISM {
         return Err("the run is not deterministic, so a smaller run cannot be verified".into());
     }
     let goal = Goal::of(ran, spec).ok_or_else(|| {
         let planted = spec.mutant.as_ref().map_or_else(String::new, |id| format!(" with {id} planted"));
-        format!("the run does not fail{planted} ({}), so there is nothing to minimise", ran.verdict)
+        match findings::differences(from, &frozen.first).first().filter(|_| !from.expect.verdict.is_empty()) {
+            Some(difference) => {
+                format!("the run does not fail{planted}, and a smaller one cannot explain {difference}")
+            }
+            None => format!("the run does not fail{planted} ({}), so there is nothing to minimise", ran.verdict),
+        }
     })?;
     let outcome = ran.outcome.as_ref().ok_or("the run produced no outcome, so it cannot be minimised")?;
     let before = Size::of(spec, outcome);
-    let mut search = Search {
-        goal: &goal,
-        jobs: bounds.jobs,
-        until: began + bounds.budget,
-        stop,
-        runs: AtomicU64::new(0),
-        began,
-        last_report: began,
-        name: bounds.tell.then_some(name),
-        size: before,
-    };
+    let reproduce = |spec: &RunSpec| goal.is_met(spec);
+    let mut search = Search::new(&reproduce, name, before, began, bounds, stop);
     let (small, outcome) = shrink(spec, outcome, &mut search);
     let runs = search.runs.into_inner();
     let after = Size::of(&small, &outcome);
@@ -232,6 +244,41 @@ pub fn minimise(from: &Scenario, name: &str, bounds: &Bounds, stop: &Stop) -> Re
     let replays = replays(&scenario, &goal);
     let Goal { invariant, bug, .. } = goal;
     Ok(Minimised { scenario, invariant, bug, before, after, runs, took: began.elapsed(), replays })
+}
+
+/// Removes the steps without which the run still misses an expectation.
+fn minimise_missed(
+    missed: &Missed,
+    name: &str,
+    began: Instant,
+    bounds: &Bounds,
+    stop: &Stop,
+) -> Result<Minimised, String> {
+    let (from, unstable) =
+        (&missed.scenario, || format!("with its faults listed, the run meets {}", missed.difference.field));
+    let (outcome, _) = missed.reproduce(&from.spec).ok_or_else(unstable)?;
+    let before = Size::of(&from.spec, &outcome);
+    let reproduce = |spec: &RunSpec| Some(missed.reproduce(spec)?.0);
+    let mut search = Search::new(&reproduce, name, before, began, bounds, stop);
+    let (small, outcome) = remove_steps(&from.spec, &outcome, missed.needs_faults, &mut search);
+    let (scenario, (_, difference)) = missed.with(&small).zip(missed.reproduce(&small)).ok_or_else(unstable)?;
+    let cause = if missed.needs_faults { "" } else { "; it is missed without any fault too" };
+    let scenario =
+        Scenario { name: name.into(), note: format!("{} minimised: {difference}{cause}", from.name), ..scenario };
+    let replays = Scenario::parse(name, &scenario.to_text()).is_ok_and(|read| {
+        findings::differences(&read, &seed_run::run(&read.spec, None, false)) == [difference.clone()]
+    });
+    let (after, runs) = (Size::of(&small, &outcome), search.runs.into_inner());
+    Ok(Minimised {
+        scenario,
+        invariant: difference.field,
+        bug: None,
+        before,
+        after,
+        runs,
+        took: began.elapsed(),
+        replays,
+    })
 }
 
 /// Builds the minimised scenario. If a planted bug causes the failure, the scenario expects to pass and lists the bug

@@ -11,6 +11,7 @@ use quorate_support::version;
 use serde::Serialize;
 use serde_json::Value;
 
+use crate::conclusion::{Conclusion, unchecked};
 use crate::recording::lane::LANES;
 use crate::recording::replay::Replayed;
 use crate::seed_run::RunResult;
@@ -42,6 +43,9 @@ pub struct DiagramInfo {
     title: String,
     version: &'static str,
     verdict: String,
+    /// The badge of a simulated run, and what could not be checked in it.
+    pub(crate) result: Option<Conclusion>,
+    unchecked: Option<String>,
     digest: String,
     summary: String,
     /// The command that reproduces the run.
@@ -91,6 +95,8 @@ impl DiagramInfo {
             title: name.into(),
             version: version::QUORATE,
             verdict: ran.verdict.into(),
+            result: Some(Conclusion::of(ran, false)),
+            unchecked: unchecked(ran),
             digest: outcome.map(|o| format!("{:#018x}", o.digest)).unwrap_or_default(),
             summary: summary.unwrap_or_default(),
             command,
@@ -120,6 +126,8 @@ impl DiagramInfo {
             title: format!("recording of server {}", replayed.sid),
             version: version::QUORATE,
             verdict: replayed.verdict.into(),
+            result: None,
+            unchecked: None,
             digest: replayed.digest.clone(),
             summary: format!("{} steps, {} ms{writer}", replayed.steps, replayed.took_ms),
             command: format!("quorate sim replay {}", file.display()),

@@ -7,16 +7,21 @@ use quorate_sim::coverage::Reached;
 use quorate_sim::report::plain_text;
 use quorate_sim::report::story::Story;
 use quorate_sim::scenario::Scenario;
-use quorate_support::text::count;
 use serde::Serialize;
 
-use crate::seed_run::{CHECKED_OUTSIDE_FAULT_MODEL, PARTLY_CHECKED, RunResult};
+use crate::conclusion::{Conclusion, unchecked};
+use crate::seed_run::{CHECKED_OUTSIDE_FAULT_MODEL, RunResult, UNEXPECTED};
 
 /// The JSON object that reports one run.
 #[derive(Debug, Serialize)]
 pub struct RunJson<'a> {
     seed: u64,
     verdict: &'a str,
+    /// Unlike the verdict, this also covers the file's expectations and what could not be checked.
+    result: Conclusion,
+    /// What could not be checked, and why.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    unchecked: Option<String>,
     /// The run digest, which is the same for a given seed on every machine and build.
     digest: Option<String>,
     commits: u64,
@@ -56,6 +61,8 @@ pub struct RunJson<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     note: Option<String>,
     story: &'a Story,
+    /// Whether the story's count of lost writes is complete.
+    lost_writes_known: bool,
 }
 
 /// What a verdict means for a run whose faults exceeded the fault model.
@@ -73,14 +80,6 @@ impl<'a> OutsideFaultModel<'a> {
         let reason = story.outside_fault_model.as_deref()?;
         Some(Self { reason, lost_writes: story.writes.lost, checked: CHECKED_OUTSIDE_FAULT_MODEL })
     }
-}
-
-/// Returns the end of the verdict line of a run whose faults exceeded the fault model, and nothing for other runs.
-pub(crate) fn caveat(story: &Story) -> String {
-    story.outside_fault_model.as_ref().map_or_else(String::new, |reason| {
-        let lost = count(story.writes.lost, "acknowledged write");
-        format!("; outside the fault model ({reason}): {lost} lost, and {PARTLY_CHECKED}")
-    })
 }
 
 /// The findings that a replay reports in addition to the result of its run.
@@ -103,6 +102,8 @@ pub fn json(ran: &RunResult, mutant: Option<&str>, file: Option<&Path>, replayed
     let line = RunJson {
         seed: ran.seed,
         verdict: ran.verdict,
+        result: Conclusion::of(ran, differences.as_ref().is_some_and(|missed| !missed.is_empty())),
+        unchecked: unchecked(ran),
         digest: o.map(|o| format!("{:#018x}", o.digest)),
         commits: o.map_or(0, |o| o.commits),
         leader_changes: o.map_or(0, |o| o.leader_changes),
@@ -124,6 +125,7 @@ pub fn json(ran: &RunResult, mutant: Option<&str>, file: Option<&Path>, replayed
         idle_faults,
         note,
         story: &ran.story,
+        lost_writes_known: ran.story.knows_lost_writes(),
     };
     quorate_support::text::json(&line) + "\n"
 }
@@ -131,7 +133,18 @@ pub fn json(ran: &RunResult, mutant: Option<&str>, file: Option<&Path>, replayed
 /// Returns the result of a run as human-readable text: the verdict, the story and any violation.
 #[must_use]
 pub fn text(ran: &RunResult, file: Option<&Path>) -> String {
-    let mut out = format!("seed {}: {}", ran.seed, ran.verdict);
+    text_of(None, ran, false, file)
+}
+
+/// Like [`text`], for the run of a scenario with this name. `missed` says whether it missed an expectation.
+pub(crate) fn text_of(name: Option<&str>, ran: &RunResult, missed: bool, file: Option<&Path>) -> String {
+    let name = name.map(|name| format!("{}, ", plain_text(name))).unwrap_or_default();
+    let mut out = format!("{}: {name}seed {}", Conclusion::of(ran, missed).words(), ran.seed);
+    if ran.failed() && ran.verdict != UNEXPECTED {
+        let _ = write!(out, ", {}", ran.verdict);
+    } else if missed || ran.failed() {
+        out += ", not as expected";
+    }
     if let Some(o) = &ran.outcome {
         let _ = write!(
             out,
@@ -148,7 +161,7 @@ pub fn text(ran: &RunResult, file: Option<&Path>) -> String {
             let _ = write!(out, ", {} states covered", reached.count());
         }
     }
-    out += &caveat(&ran.story);
+    out.extend(unchecked(ran).map(|why| format!("; {why}")));
     out.push('\n');
     if ran.outcome.is_some() {
         let _ = write!(out, "{}", ran.story);

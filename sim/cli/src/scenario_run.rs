@@ -5,13 +5,15 @@ use std::path::{Path, PathBuf};
 
 use quorate_sim::report::plain_text;
 use quorate_sim::report::story::duration_text;
-use quorate_sim::scenario::{Difference, Locator};
+use quorate_sim::scenario::{Difference, Locator, Scenario};
+use quorate_sim::spec::FaultKind;
 use quorate_support::exit::SimExit;
 
 use crate::args::Replay;
 use crate::ci::{Case, Status, describe_failure};
+use crate::conclusion::{Conclusion, unchecked};
 use crate::seed_run::{self, RunResult, UNEXPECTED};
-use crate::shown::run_with_output;
+use crate::shown::run_and_compare;
 use crate::{findings, report, source};
 
 /// The result of replaying a scenario file. Differences and notes start with their position in the file.
@@ -26,6 +28,19 @@ pub(crate) struct ScenarioRun {
     diagram_written: bool,
 }
 
+/// Returns what the author of a file may not have intended, although it is no failure.
+fn notes(scenario: &Scenario, ran: &RunResult) -> impl Iterator<Item = Difference> + use<> {
+    let note = |field: String, what: &str| Difference { field, what: what.into() };
+    let loses = scenario.spec.faults.explicit.iter().position(|fault| fault.kind == FaultKind::Lose);
+    let loses = loses.filter(|_| !scenario.spec.faults.hostile).map(|i| {
+        let what = r#""lose" removes bytes from a connection; for lost packets that TCP repairs, use "packet-loss""#;
+        note(format!("faults.explicit[{i}]"), what)
+    });
+    let lost = (ran.story.writes.lost > 0 && scenario.expect.lost_writes.is_none() && !ran.failed())
+        .then(|| note("expect".into(), r#"acknowledged writes were lost; "lost_writes": 0 makes that a failure"#));
+    [scenario.other_version(), findings::unreached_rate(ran), loses, lost].into_iter().flatten()
+}
+
 impl ScenarioRun {
     /// Runs the scenario in `bytes`, which were read from `file`. Fails if they are not a valid scenario.
     pub(crate) fn new(file: &Path, bytes: &[u8], options: &Replay) -> Result<Self, String> {
@@ -33,15 +48,22 @@ impl ScenarioRun {
         let locator = Locator::new(&file.display().to_string(), text);
         let place = |d: Difference| locator.problem(d.field, d.what).to_string();
         let spec = &scenario.spec;
-        let (ran, diagram_written) = run_with_output(spec, &scenario.name, Some(file), &options.shown, |shown| {
-            seed_run::run_with_options(spec, shown)
-        });
-        let is_tolerated = |difference: &Difference| {
-            !options.strict
-                && ran.outcome.as_ref().is_some_and(|o| scenario.tolerates(difference, o, seed_run::binary()))
+        let compare = |ran: &RunResult| -> (Vec<_>, Vec<_>) {
+            let is_tolerated = |difference: &Difference| {
+                !options.strict
+                    && ran.outcome.as_ref().is_some_and(|o| scenario.tolerates(difference, o, seed_run::binary()))
+            };
+            findings::differences(&scenario, ran).into_iter().partition(is_tolerated)
         };
-        let (tolerated, differences): (Vec<_>, Vec<_>) =
-            findings::differences(&scenario, &ran).into_iter().partition(is_tolerated);
+        let (ran, diagram_written) = run_and_compare(
+            spec,
+            &scenario.name,
+            Some(file),
+            &options.shown,
+            |shown| seed_run::run_with_options(spec, shown),
+            |ran| !compare(ran).1.is_empty(),
+        );
+        let (tolerated, differences) = compare(&ran);
         let tolerated = tolerated
             .into_iter()
             .map(|d| format!("{} (this depends on the build; --strict makes it a failure)", place(d)));
@@ -50,7 +72,7 @@ impl ScenarioRun {
             name: scenario.name.clone(),
             differences: differences.into_iter().map(place).collect(),
             idle_faults: ran.outcome.iter().flat_map(|outcome| scenario.idle(outcome)).map(place).collect(),
-            notes: scenario.other_version().map(place).into_iter().chain(tolerated).collect(),
+            notes: notes(&scenario, &ran).map(place).chain(tolerated).collect(),
             ran,
             diagram_written,
         })
@@ -71,29 +93,35 @@ impl ScenarioRun {
 
     /// Returns the result with the story of the run.
     pub(crate) fn text(&self) -> String {
-        format!("{}: {}{}", plain_text(&self.name), report::text(&self.ran, None), self.comparison())
+        self.text_as(&self.name)
     }
 
-    /// Returns one line if the file passed, and the whole result otherwise.
+    fn text_as(&self, name: &str) -> String {
+        report::text_of(Some(name), &self.ran, !self.differences.is_empty(), None) + &self.comparison()
+    }
+
+    fn conclusion(&self) -> Conclusion {
+        Conclusion::of(&self.ran, !self.differences.is_empty())
+    }
+
+    /// Returns the whole result if the file failed, and one line otherwise.
     pub(crate) fn brief_text(&self) -> String {
         let file = plain_text(&self.file.display().to_string()).into_owned();
         if self.exit() != SimExit::Clean {
-            return format!("{file}: {}{}", report::text(&self.ran, None), self.comparison());
+            return self.text_as(&self.file.display().to_string());
         }
         let story = &self.ran.story;
         let outage = match story.outages.len() {
             0 => "no outage".into(),
             _ => format!("longest outage {}", duration_text(story.longest_outage_ms)),
         };
-        let (verdict, writes, caveat) = (self.ran.verdict, story.writes, report::caveat(story));
-        format!(
-            "{file}: {verdict}, {outage}, {} writes acknowledged, {} lost{caveat}\n",
-            writes.acknowledged, writes.lost
-        )
+        let writes = || format!("{} writes acknowledged, {}", story.writes.acknowledged, story.lost_text());
+        format!("{}: {file}, {outage}, {}\n", self.conclusion().words(), unchecked(&self.ran).unwrap_or_else(writes))
     }
 
     fn comparison(&self) -> String {
-        let mut out = if self.differences.is_empty() { "  as expected\n".into() } else { String::new() };
+        let is_expected = self.differences.is_empty() && self.conclusion() != Conclusion::PartlyChecked;
+        let mut out = if is_expected { "  as expected\n".into() } else { String::new() };
         for difference in &self.differences {
             let _ = writeln!(out, "  not as expected: {}", plain_text(difference));
         }
@@ -107,7 +135,10 @@ impl ScenarioRun {
         let ran = &self.ran;
         let (status, (result, message)) = match ran.violation.as_ref().filter(|_| ran.failed()) {
             Some(v) => (Status::Failed, describe_failure(ran.verdict, v.invariant, v.at_ms, &v.text)),
-            None if self.differences.is_empty() => (Status::Passed, (ran.verdict.into(), String::new())),
+            None if self.differences.is_empty() => {
+                let status = if unchecked(ran).is_some() { Status::PartlyChecked } else { Status::Passed };
+                (status, (self.conclusion().words().into(), unchecked(ran).unwrap_or_default()))
+            }
             None => (Status::Failed, (UNEXPECTED.into(), self.differences.join("\n"))),
         };
         let comparison = if result == UNEXPECTED { String::new() } else { self.comparison() };

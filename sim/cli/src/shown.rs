@@ -7,6 +7,7 @@ use quorate_sim::{Options, RunSpec};
 use quorate_support::output::print_line;
 
 use crate::args::TraceOptions;
+use crate::conclusion::Conclusion;
 use crate::picture;
 use crate::seed_run::{self, RunResult};
 
@@ -21,6 +22,18 @@ pub fn run_with_output(
     shown: &TraceOptions,
     run: impl FnOnce(Options<'_>) -> RunResult,
 ) -> (RunResult, bool) {
+    run_and_compare(spec, name, file, shown, run, |_| false)
+}
+
+/// Like [`run_with_output`]. `misses` tells the diagram whether the run misses an expectation.
+pub(crate) fn run_and_compare(
+    spec: &RunSpec,
+    name: &str,
+    file: Option<&Path>,
+    shown: &TraceOptions,
+    run: impl FnOnce(Options<'_>) -> RunResult,
+    misses: impl FnOnce(&RunResult) -> bool,
+) -> (RunResult, bool) {
     let mut line = print_line;
     if shown.trace {
         line(HEADER);
@@ -29,7 +42,9 @@ pub fn run_with_output(
     let trace = shown.trace.then_some(&mut line as &mut dyn FnMut(&str));
     let ran = run(Options { trace, messages: shown.messages, picture: picture.as_mut(), ..Options::default() });
     let written = picture.zip(shown.html.as_ref()).is_none_or(|(mut picture, html)| {
-        picture::write(html, &picture::DiagramInfo::of_run(name, spec, file, &ran), &mut picture)
+        let mut about = picture::DiagramInfo::of_run(name, spec, file, &ran);
+        about.result = Some(Conclusion::of(&ran, misses(&ran)));
+        picture::write(html, &about, &mut picture)
     });
     (ran, written)
 }
@@ -37,7 +52,12 @@ pub fn run_with_output(
 /// Runs `spec` again and writes its diagram next to the scenario `file`. Returns `false` if the write failed.
 #[must_use]
 pub fn write_diagram(spec: &RunSpec, file: &Path) -> bool {
+    write_diagram_of(spec, file, false)
+}
+
+/// Like [`write_diagram`]. `missed` says whether the run misses an expectation of the file.
+pub(crate) fn write_diagram_of(spec: &RunSpec, file: &Path, missed: bool) -> bool {
     let name = file.file_stem().map(|n| n.to_string_lossy().into_owned()).unwrap_or_default();
     let only = TraceOptions { trace: false, messages: false, html: Some(file.with_extension("html")) };
-    run_with_output(spec, &name, Some(file), &only, |options| seed_run::run_with_options(spec, options)).1
+    run_and_compare(spec, &name, Some(file), &only, |options| seed_run::run_with_options(spec, options), |_| missed).1
 }

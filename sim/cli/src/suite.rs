@@ -149,7 +149,7 @@ impl<'a> Suite<'a> {
                 }
                 let exit = exhaust::replay_file(file, self.options, &text);
                 let (status, result) =
-                    if exit == SimExit::Clean { (Status::Passed, "pass") } else { (Status::Failed, "failed") };
+                    if exit == SimExit::Clean { (Status::Passed, "passed") } else { (Status::Failed, "failed") };
                 let message = if exit == SimExit::Clean { String::new() } else { format!("exit code {}", exit as u8) };
                 (exit, Case { message, file: Some(file.into()), ..Case::new(name, status, result) })
             }
@@ -179,10 +179,16 @@ impl<'a> Suite<'a> {
         self.cases.iter().filter(|case| case.status == status).count()
     }
 
+    fn without_failure(&self) -> usize {
+        self.count(Status::Passed) + self.count(Status::PartlyChecked)
+    }
+
     fn headline(&self) -> String {
         let (files, passed) = (count(self.cases.len() as u64, "file"), self.count(Status::Passed));
         let mut line = format!("{files}: {passed} passed, {} failed", self.count(Status::Failed));
-        for (status, what) in [(Status::Error, "invalid"), (Status::Skipped, "skipped")] {
+        for (status, what) in
+            [(Status::PartlyChecked, "partly checked"), (Status::Error, "invalid"), (Status::Skipped, "skipped")]
+        {
             if self.count(status) > 0 {
                 line += &format!(", {} {what}", self.count(status));
             }
@@ -193,7 +199,7 @@ impl<'a> Suite<'a> {
     fn print_summary(&self) {
         if !self.options.json {
             print_line(&self.headline());
-            for case in self.cases.iter().filter(|case| case.is_bad()) {
+            for case in self.cases.iter().filter(|case| case.is_bad() || case.status == Status::PartlyChecked) {
                 print_line(&format!("  {}: {}", plain_text(&case.name), case.result));
             }
             return;
@@ -201,7 +207,8 @@ impl<'a> Suite<'a> {
         let summary = json!({
             "kind": "replay",
             "files": self.cases.len(),
-            "passed": self.count(Status::Passed),
+            "passed": self.without_failure(),
+            "partly_checked": self.count(Status::PartlyChecked),
             "failed": self.count(Status::Failed),
             "invalid": self.count(Status::Error),
             "skipped": self.count(Status::Skipped),
@@ -258,7 +265,7 @@ pub(crate) fn replay(options: &Replay) -> SimExit {
         let message = "a signal interrupted the replay".into();
         suite.cases.push(Case { message, ..Case::new(file.display().to_string(), Status::Skipped, "not run") });
     }
-    if suite.exit == SimExit::Clean && suite.count(Status::Passed) == 0 {
+    if suite.exit == SimExit::Clean && suite.without_failure() == 0 {
         suite.exit = usage("none of the files is a scenario");
     }
     suite.print_summary();

@@ -649,7 +649,7 @@ impl Checks {
             }
             // A backup relies on the other invariants, so it cannot be judged if a run ignores some of them.
             Obs::End if self.skip.is_empty() => self.backup.finish(&self.model),
-            Obs::End => Ok(()),
+            Obs::End | Obs::Connecting { .. } => Ok(()),
         }
     }
 }

@@ -51,6 +51,7 @@ impl Client {
         self.connection.last_received = ctx.now;
         self.state = State::Connecting;
         ctx.actions.connect = Some(node);
+        ctx.monitor.observe(Obs::Connecting { client: self.number, resuming: self.session.id != SessionId::NONE });
     }
 
     /// Starts the handshake on a newly established connection.

@@ -106,6 +106,7 @@ impl Client {
             xid: self.next_xid,
             at: ctx.now,
             pings_ahead: 0,
+            due: ctx.now,
             seq,
             listed: None,
         });

@@ -68,6 +68,7 @@ impl Client {
         }
         let (conn, client, zxid, kind) = (self.connection.name, self.number, header.zxid, event.kind);
         ctx.monitor.observe(Obs::Watch { conn, client, zxid, kind, path: &event.path });
+        self.experience.iter_mut().for_each(|experience| experience.event(kind, &event.path));
         self.session.seen = self.session.seen.max(zxid);
         let spent: &[usize] = match kind {
             EventKind::Created | EventKind::DataChanged => &[0, 1],
@@ -92,6 +93,7 @@ impl Client {
         let (xid, zxid, err, asked_ms, asked_seq) =
             (header.xid, header.zxid, header.err, (pending.at / 1000) as i64, pending.seq);
         self.replies += 1;
+        self.experience.iter_mut().for_each(|experience| experience.waited(ctx.now - pending.due));
         self.connection.last_reply = ctx.now;
         if let Some(call) = self.connection.dialect.decode(op, request_body) {
             return self.keeper_reply(&pending, &call, header, body, ctx);

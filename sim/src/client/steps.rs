@@ -4,7 +4,9 @@ use quorate_core::ids::SessionId;
 use quorate_core::wire::client::Request;
 
 use super::{Client, ClientCtx, State};
+use crate::assertion::Assertion;
 use crate::keeper::{Call, Part};
+use crate::time::Micros;
 use crate::workload::{Kind, Op};
 
 /// A rule that closes a client's connection instead of delivering the reply to a committed write.
@@ -62,6 +64,13 @@ impl Client {
     /// Makes the client leave its server for `node`, unless it is there already.
     pub(crate) const fn move_to(&mut self, node: usize) {
         self.agenda.next_server = Some(node);
+    }
+
+    /// Answers the listed operation `i`, which is an assertion.
+    pub(crate) fn check(&mut self, i: usize, assertion: &Assertion, now: Micros) {
+        let sent = self.connection.pending.iter().map(|request| request.due);
+        let waiting = sent.chain(self.unsent().map(|(due, _)| due)).min().map_or(0, |due| now.saturating_sub(due));
+        self.answers.extend(self.experience.as_mut().map(|experience| (i, experience.check(assertion, waiting))));
     }
 
     /// Sends the request that ends the session, if a fault has asked for that.

@@ -13,6 +13,11 @@ use crate::time::Micros;
 const HEALED_MIN_DELAY_US: u64 = 5000;
 const HEALED_MEAN_DELAY_US: u64 = 25_000;
 
+/// The first retransmission timeout in µs, which is Linux's minimum. It doubles with each further loss.
+const RETRANSMIT_US: Micros = 200_000;
+/// The last retransmission always arrives, so that no delay outlasts its fault by more than 3 s.
+const MAX_RETRANSMISSIONS: u32 = 4;
+
 /// A limit on the number of packets in flight from one set of hosts to another.
 #[derive(Clone, Debug)]
 pub(crate) struct PacketLimit {
@@ -187,13 +192,18 @@ pub(crate) enum Delay {
     /// Reverses the order within windows of this many µs: the later a chunk is sent in a window, the earlier it arrives
     /// after it.
     Mirror(Micros),
+    /// The wait for retransmissions, if each transmission is lost with this probability per thousand.
+    Retransmit(u64),
 }
 
 impl Delay {
-    pub(super) fn at(self, now: Micros) -> Micros {
+    pub(super) fn at(self, now: Micros, rng: &mut Stream) -> Micros {
         match self {
             Self::More(us) => us,
             Self::Mirror(us) => 2 * (us - now % us),
+            Self::Retransmit(permille) => {
+                (0..MAX_RETRANSMISSIONS).take_while(|_| rng.permille(permille)).map(|n| RETRANSMIT_US << n).sum()
+            }
         }
     }
 }

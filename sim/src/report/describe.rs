@@ -201,7 +201,7 @@ pub(super) fn observation(at: Micros, what: &Obs<'_>) -> Option<Fact> {
             let text = format!("s{} grants session {session} to a client with a wrong password", node + 1);
             (client(*c), Kind::Note, [0; 4], text)
         }
-        Obs::Drained { .. } => return None,
+        Obs::Drained { .. } | Obs::Connecting { .. } => return None,
         Obs::Left { client: c, .. } => {
             (client(*c), Kind::Note, [0; 4], "moves its session to another server and keeps the old connection".into())
         }

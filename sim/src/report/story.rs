@@ -6,6 +6,7 @@
 mod availability;
 mod builder;
 mod observer;
+mod reconnects;
 mod text;
 mod writes;
 
@@ -39,6 +40,15 @@ pub struct Story {
     /// The clients' requests over time, for charts.
     #[serde(skip)]
     pub timeline: Timeline,
+}
+
+impl Story {
+    /// Returns whether [`Writes::lost`] is the whole number. A loss shows only in the history of a later leader, so
+    /// without a leader at the end there may be more.
+    #[must_use]
+    pub fn knows_lost_writes(&self) -> bool {
+        self.writes.lost >= self.writes.acknowledged || self.leaders.last().is_some_and(|last| last.until_ms.is_none())
+    }
 }
 
 /// One server's term as leader.
@@ -98,6 +108,10 @@ pub enum OutageReason {
     NoQuorum,
     /// There was a quorum, but writes were waiting and none was answered.
     WritesStalled,
+    /// Clients were trying to connect, and none had a connection to a server that accepts writes.
+    NoConnection,
+    /// A server refused a write because of a limit, such as the memory budget, and no write succeeded.
+    WritesRefused,
 }
 
 /// The results of the clients' writes.
@@ -105,7 +119,7 @@ pub enum OutageReason {
 pub struct Writes {
     /// The number of writes whose success was reported to a client.
     pub acknowledged: u64,
-    /// The number of acknowledged writes that a later leader did not have.
+    /// The number of acknowledged writes that a later leader did not have. See [`Story::knows_lost_writes`].
     pub lost: u64,
     /// The number of writes that were answered with an error, such as `NodeExists`.
     pub rejected: u64,

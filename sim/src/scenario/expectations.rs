@@ -135,6 +135,14 @@ impl Range {
     }
 }
 
+fn znode_field(path: &str) -> String {
+    format!("expect.znodes.{path}")
+}
+
+fn answer_field(operation: usize) -> String {
+    format!("operations[{operation}].expect")
+}
+
 impl Expect {
     /// Returns the expectations about the story that these figures do not meet.
     #[must_use]
@@ -158,15 +166,34 @@ impl Expect {
         self.unmet_figures(figures).into_iter().chain(self.unmet_znodes(znodes)).collect()
     }
 
+    /// Returns only the expectation about a figure, a znode or an answer that a [`Difference::field`] names.
+    #[must_use]
+    pub fn only(&self, field: &str) -> Self {
+        let figure = |key: &str, range: Option<Range>| range.filter(|_| field.strip_prefix("expect.") == Some(key));
+        let (mut znodes, mut answers) = (self.znodes.clone(), self.answers.clone());
+        znodes.retain(|path, _| field == znode_field(path));
+        answers.retain(|i, _| field == answer_field(*i));
+        Self {
+            longest_outage_ms: figure("longest_outage", self.longest_outage_ms),
+            lost_writes: figure("lost_writes", self.lost_writes),
+            acknowledged_writes: figure("acknowledged_writes", self.acknowledged_writes),
+            sessions_expired: figure("sessions_expired", self.sessions_expired),
+            leader_changes: figure("leader_changes", self.leader_changes),
+            znodes,
+            answers,
+            ..Self::default()
+        }
+    }
+
     pub(super) fn unmet_znodes(&self, znodes: &BTreeMap<String, Znode>) -> Vec<Difference> {
         let unmet =
             self.znodes.iter().filter_map(|(path, expected)| Some((path, expected.mismatch(znodes.get(path))?)));
-        unmet.map(|(path, what)| Difference { field: format!("expect.znodes.{path}"), what }).collect()
+        unmet.map(|(path, what)| Difference { field: znode_field(path), what }).collect()
     }
 
     pub(super) fn unmet_answers(&self, answers: &BTreeMap<usize, Answer>) -> Vec<Difference> {
         let unmet = self.answers.iter().filter_map(|(i, expected)| Some((i, expected.mismatch(answers.get(i))?)));
-        unmet.map(|(i, what)| Difference { field: format!("operations[{i}].expect"), what }).collect()
+        unmet.map(|(i, what)| Difference { field: answer_field(*i), what }).collect()
     }
 
     /// Returns whether there are expectations that schema 1 cannot express.

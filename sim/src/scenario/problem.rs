@@ -1,6 +1,7 @@
 //! Errors in a scenario file, with their location.
 
 use std::fmt;
+use std::sync::OnceLock;
 
 use serde_json::Value;
 
@@ -71,6 +72,8 @@ pub struct Locator {
     index: Index,
     /// The offset at which each line after the first begins.
     lines: Vec<usize>,
+    /// The entry of the file that each fault and each operation comes from.
+    origins: OnceLock<[Vec<usize>; 2]>,
 }
 
 impl Locator {
@@ -79,13 +82,41 @@ impl Locator {
     pub fn new(file: &str, text: &str) -> Self {
         let plain = v2::blank(text).unwrap_or_default();
         let (index, lines) = (Index::new(&plain), plain.match_indices('\n').map(|(at, _)| at + 1).collect());
-        Self { file: file.into(), plain, is_schema_2: text.contains(SCHEMA_2) && is_schema_2(text), index, lines }
+        Self {
+            file: file.into(),
+            plain,
+            is_schema_2: text.contains(SCHEMA_2) && is_schema_2(text),
+            index,
+            lines,
+            origins: OnceLock::new(),
+        }
     }
 
     /// Like [`Problem::at`].
     #[must_use]
     pub fn problem(&self, field: impl Into<String>, what: impl Into<String>) -> Problem {
-        let field = field.into();
+        self.of_entry(self.entry_of(field.into()), what)
+    }
+
+    /// Converts a field of the run to the field of the file, where one entry of a list may stand for several steps.
+    pub(super) fn entry_of(&self, field: String) -> String {
+        if !self.is_schema_2 {
+            return field;
+        }
+        let field = v2::rename(&field);
+        let entry = || {
+            let (list, rest) = field.split_once('[')?;
+            let (step, rest) = rest.split_once(']')?;
+            let which = ["faults", "operations"].iter().position(|name| *name == list)?;
+            let origins =
+                self.origins.get_or_init(|| v2::origins(&serde_json::from_str(&self.plain).unwrap_or_default()));
+            Some(format!("{list}[{}]{rest}", origins[which].get(step.parse::<usize>().ok()?)?))
+        };
+        entry().unwrap_or(field)
+    }
+
+    /// Like [`Locator::problem`], for a field whose indexes are those of the file.
+    pub(super) fn of_entry(&self, field: String, what: impl Into<String>) -> Problem {
         let field = if self.is_schema_2 { v2::rename(&field) } else { field };
         let byte = self.index.offset_of(&self.plain, &steps(&field), false).min(self.plain.len());
         let before = self.lines.partition_point(|start| *start <= byte);

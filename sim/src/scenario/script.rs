@@ -237,15 +237,16 @@ impl Script {
         let at = |at: &At| times.earliest(at).filter(|(_, exact)| *exact).map(|(us, _)| Duration::from_micros(us));
         let (faults, operations) =
             if is_first_schema { ("faults.explicit", "workload.explicit") } else { ("faults", "operations") };
+        let locator = Locator::new(file, text);
         let step = |(i, fault): (usize, &FaultSpec)| Step {
-            field: format!("{faults}[{i}]"),
+            field: locator.entry_of(format!("{faults}[{i}]")),
             name: v2::fault_name(fault.kind),
             at: at(&fault.at),
             lasts: fault.hold_ms.map(|ms| Duration::from_millis(ms.unsigned_abs())),
             action: Action::of(fault),
         };
         let operation = |(i, op): (usize, &ExplicitOp)| Operation {
-            field: format!("{operations}[{i}]"),
+            field: locator.entry_of(format!("{operations}[{i}]")),
             name: v2::operation_name(op).into(),
             at: at(&op.at),
             client: op.client,
@@ -258,7 +259,7 @@ impl Script {
             settings,
             steps: spec.faults.explicit.iter().enumerate().map(step).collect(),
             operations: spec.workload.explicit.iter().enumerate().map(operation).collect(),
-            locator: Locator::new(file, text),
+            locator,
             scenario,
         })
     }
@@ -266,6 +267,6 @@ impl Script {
     /// Creates an error at the position of a field, such as `faults[2].torn` or `timing.tick`.
     #[must_use]
     pub fn problem(&self, field: &str, what: impl Into<String>) -> Problem {
-        self.locator.problem(field, what)
+        self.locator.of_entry(field.into(), what)
     }
 }

@@ -11,6 +11,7 @@ mod json_schema;
 mod keeper;
 mod operations;
 mod read;
+mod repeat;
 mod settings;
 mod shape;
 mod steps;
@@ -38,7 +39,7 @@ use read::{Context, Reader};
 use shape::{COMMENT, Key, Shape, Unit, key};
 use write::Writer;
 
-/// The maximum number of entries in `faults`.
+/// The maximum number of faults, with their repeats.
 const MAX_FAULTS: usize = 10_000;
 /// The maximum number of errors that are listed for one file.
 const MAX_ERRORS: usize = 100;
@@ -324,6 +325,16 @@ pub(super) fn parse(name: &str, plain: &str, value: &Value) -> Result<Scenario, 
     check_settings(&scenario, &value["workload"]["mix"], &mut reader);
     let problems = problems(name, plain, &reader);
     if problems.is_empty() { Ok(scenario) } else { Err(Problems(problems)) }
+}
+
+/// For `faults` and for `operations` in a valid file, returns the index of the entry that each step comes from.
+pub(super) fn origins(value: &Value) -> [Vec<usize>; 2] {
+    let context = context(value);
+    let file = Reader::new(context, elsewhere).file(&FILE, value);
+    ["faults", "operations"].map(|list| {
+        let entries = file[list].as_array().into_iter().flatten().enumerate();
+        entries.flat_map(|(i, entry)| std::iter::repeat_n(i, repeat::count(entry, context))).take(MAX_ITEMS).collect()
+    })
 }
 
 /// Returns the reader's errors and the duplicate keys, in the order of the file.

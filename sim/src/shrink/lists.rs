@@ -67,7 +67,11 @@ impl Shrinker<'_> {
     }
 
     /// Applies delta debugging to a list: tries to remove chunks of it, starting with large ones.
-    fn delta_debug(&mut self, length: fn(&RunSpec) -> usize, drain: fn(&mut RunSpec, std::ops::Range<usize>)) {
+    pub(super) fn delta_debug(
+        &mut self,
+        length: fn(&RunSpec) -> usize,
+        drain: fn(&mut RunSpec, std::ops::Range<usize>),
+    ) {
         let mut part = length(&self.best).div_ceil(2);
         while part > 0 {
             let mut from = 0;

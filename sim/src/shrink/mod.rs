@@ -10,11 +10,13 @@ mod random_search;
 mod servers;
 mod settings;
 mod size;
+mod steps;
 mod times;
 
 use std::collections::BTreeSet;
 
 pub use size::Size;
+pub use steps::remove_steps;
 
 use crate::observe::{Outcome, Verdict};
 use crate::spec::RunSpec;
@@ -39,15 +41,7 @@ pub trait Trial {
 
 /// Shrinks `spec`, an explicit run that fails with `outcome`. Returns the smallest failing run found and its outcome.
 pub fn shrink(spec: &RunSpec, outcome: &Outcome, trial: &mut dyn Trial) -> (RunSpec, Outcome) {
-    let mut shrinker = Shrinker {
-        best: spec.clone(),
-        outcome: outcome.clone(),
-        safety: outcome.verdict == Verdict::Violation,
-        seeds: 0,
-        draws: 0,
-        tried: BTreeSet::new(),
-        trial,
-    };
+    let mut shrinker = Shrinker::new(spec, outcome, trial);
     shrinker.best.checks.twice = false;
     shrinker.tidy();
     shrinker.coarse_pass();
@@ -69,6 +63,8 @@ struct Shrinker<'a> {
     outcome: Outcome,
     /// Whether the failure is a safety violation, which is detected at the moment it happens.
     safety: bool,
+    /// Whether steps that a run never reached are removed without another run, which needs a frozen spec.
+    tidies: bool,
     /// The number of additional seeds tried for each candidate.
     seeds: u64,
     /// The number of random candidates generated so far.
@@ -78,7 +74,12 @@ struct Shrinker<'a> {
     trial: &'a mut dyn Trial,
 }
 
-impl Shrinker<'_> {
+impl<'a> Shrinker<'a> {
+    fn new(spec: &RunSpec, outcome: &Outcome, trial: &'a mut dyn Trial) -> Self {
+        let (best, safety, tried) = (spec.clone(), outcome.verdict == Verdict::Violation, BTreeSet::new());
+        Self { best, outcome: outcome.clone(), safety, tidies: true, seeds: 0, draws: 0, tried, trial }
+    }
+
     /// Tries the largest simplifications first. Once delays are constant and there are few servers and faults, later
     /// removals change little of the rest.
     fn coarse_pass(&mut self) {
@@ -147,7 +148,9 @@ impl Shrinker<'_> {
         let (at, outcome) = found?;
         self.best = list.swap_remove(at);
         self.outcome = outcome;
-        self.tidy();
+        if self.tidies {
+            self.tidy();
+        }
         self.trial.found(&Size::of(&self.best, &self.outcome));
         Some(indexes[at])
     }

@@ -224,6 +224,16 @@ pub enum Fault {
     DisconnectClient,
     /// A member restarts as a standalone server.
     Standalone,
+    /// Packets are lost, and TCP sends them again.
+    PacketLoss {
+        /// The probability, per thousand, that a transmission is lost.
+        permille: u64,
+    },
+    /// A server gets another `jute.maxbuffer`.
+    MaxBuffer {
+        /// The length of the longest request.
+        bytes: u64,
+    },
 }
 
 /// The future effect of a server at which a power loss or kill is injected.
@@ -349,6 +359,8 @@ impl FaultSpec {
             K::BlackholeClient => Fault::BlackholeClient,
             K::DisconnectClient => Fault::DisconnectClient,
             K::Standalone => Fault::Standalone,
+            K::PacketLoss => Fault::PacketLoss { permille: size(100) },
+            K::MaxBuffer => Fault::MaxBuffer { bytes: least(1, 0xf_ffff) },
             K::DropReply => Fault::DropReply { count: u32::try_from(least(1, 1)).unwrap_or(u32::MAX) },
             K::DelayClient => Fault::DelayClient { by_ms: least(0, 100) },
             // The parser rejects a missing `schedule`, so the default only applies to specs built in code.
@@ -438,6 +450,8 @@ impl Fault {
             Self::BlackholeClient => (K::BlackholeClient, None),
             Self::DisconnectClient => (K::DisconnectClient, None),
             Self::Standalone => (K::Standalone, None),
+            Self::PacketLoss { permille } => (K::PacketLoss, number(permille)),
+            Self::MaxBuffer { bytes } => (K::MaxBuffer, number(bytes)),
             Self::DropReply { count } => (K::DropReply, Some(i64::from(count))),
             Self::DelayClient { by_ms } => (K::DelayClient, number(by_ms)),
         }

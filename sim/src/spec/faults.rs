@@ -201,6 +201,10 @@ named! {
         DisconnectClient "disconnect-client",
         /// A member restarts as a standalone server, and later as a member again. This is outside the fault model.
         Standalone "standalone",
+        /// Packets between two sets of hosts are lost, and TCP sends them again.
+        PacketLoss "packet-loss",
+        /// A server gets another `jute.maxbuffer`, which applies from its next start.
+        MaxBuffer "set-maxbuffer",
     ]
 }
 
@@ -376,7 +380,8 @@ pub struct FaultSpec {
     /// - slow-node: µs per input.
     /// - slow-receiver: bytes per second.
     /// - bounded: the packet limit; if negative, exceeding it resets the connection.
-    /// - lose, duplicate: the probability per thousand.
+    /// - lose, duplicate, packet-loss: the probability per thousand.
+    /// - set-maxbuffer: the limit in bytes.
     /// - port-block, corrupt: the port (0 election, 1 quorum, 2 client).
     /// - lose-snapshots: the number of snapshots (0 for all); if negative, they become unreadable instead of being
     ///   deleted.

@@ -2,6 +2,7 @@
 
 use super::World;
 use crate::answer::{Results, Znode};
+use crate::assertion::Assertion;
 use crate::client::{Client, ClientActions, ClientCtx};
 use crate::network::ConnId;
 use crate::node::Node;
@@ -53,7 +54,8 @@ impl World<'_> {
 
     /// Gives a client, in advance, the listed operation `i`, which is due at `at`.
     pub(super) fn list_operation(&mut self, at: Micros, i: usize) {
-        if self.spec.workload.explicit[i].op == ExplicitOp::CONNECT {
+        let explicit = &self.spec.workload.explicit[i];
+        if explicit.op == ExplicitOp::CONNECT || Assertion::of(explicit).is_some() {
             self.queue.push(at, SimEvent::Operation(i as u32));
         } else if let Some((client, op)) = self.named_operation(i) {
             client.list(at, op);
@@ -70,7 +72,15 @@ impl World<'_> {
             At::Tick { tick } => At::Tick { tick },
             _ => At::Us { us: self.now },
         };
-        if let Some((client, op)) = self.named_operation(i) {
+        if let Some(assertion) = Assertion::of(explicit)
+            && let Some(client) = self.clients.get_mut((explicit.client as usize).wrapping_sub(1))
+        {
+            client.check(i, &assertion, self.now);
+            if let Some(ops) = &mut self.work.recorded {
+                client.recorded.push((i, ops.len()));
+                ops.push(ExplicitOp { at, ..explicit.clone() });
+            }
+        } else if let Some((client, op)) = self.named_operation(i) {
             client.give(at, op);
             self.schedule_client(explicit.client as usize - 1);
         }

@@ -295,7 +295,7 @@ impl World<'_> {
         let generating = self.work.left > 0 || self.spec.workload.unfinished;
         let overdue = self.now.saturating_sub(self.ticks(self.deadlines()[2]));
         (generating && self.work.writes_permille >= FREQUENT_WRITES_PERMILLE)
-            || self.clients.iter().any(|c| c.has_overdue_write(overdue, self.ticks(1)))
+            || self.clients.iter().any(|c| c.has_overdue_write(overdue))
     }
 
     /// Checks the liveness conditions and winds the run down. It is called once per tick.

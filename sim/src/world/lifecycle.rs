@@ -59,6 +59,7 @@ impl World<'_> {
             cfg.ensemble = scaling.start(n, &self.ensemble);
         }
         cfg.ensemble.take_if(|_| self.nodes[n].active_faults.standalone);
+        cfg.limits.frame_max = self.nodes[n].frame_max.unwrap_or(cfg.limits.frame_max);
         cfg.timing.failover_hold_ms = self.hold_ms(n).unwrap_or(cfg.timing.failover_hold_ms);
         self.erasure.started(n);
         self.failover.started(n);

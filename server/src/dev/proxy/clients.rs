@@ -209,6 +209,7 @@ impl Clients {
         state.connections_seen += 1;
         let connection = state.connections_seen;
         state.connections.insert(connection, (session, close));
+        self.journal.record(StoryEvent::Connecting { resuming: session != SessionId::NONE });
         connection
     }
 

@@ -11,10 +11,9 @@ use std::task::Poll;
 use quorate_core::error::ErrorCode;
 use quorate_core::ids::{SessionId, Sid};
 use quorate_core::jute::Reader;
-use quorate_core::wire::client::{
-    ConnectRequest, ConnectResponse, MultiHeader, ReplyHeader, RequestHeader, next_frame,
-};
+use quorate_core::wire::client::{ConnectRequest, ConnectResponse, ReplyHeader, RequestHeader, Response, next_frame};
 use quorate_core::wire::records::op;
+use quorate_sim::answer::error_of;
 use quorate_sim::report::story::StoryEvent;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::tcp::{ReadHalf, WriteHalf};
@@ -184,6 +183,10 @@ impl Connection {
         if is_impaired && !self.progress().established {
             self.close.notify_one();
         }
+        // The fault holds back the close, but the client has lost its connection now.
+        if let Some(connection) = self.progress().id.filter(|_| is_impaired) {
+            self.clients.journal.record(StoryEvent::Disconnected { connection });
+        }
     }
 
     /// Returns `false` if the frame is malformed.
@@ -269,14 +272,17 @@ impl Connection {
         let mut reader = Reader::new(frame);
         let Ok(reply) = ReplyHeader::decode(&mut reader) else { return true };
         let Some(request) = progress.pending.pop_front_if(|request| request.header.xid == reply.xid) else {
+            self.clients.journal.record(StoryEvent::Heard);
             return true;
         };
-        // A multi that fails has no error in its reply header. Its results are errors instead.
-        let is_failed_multi = request.header.op == op::MULTI
-            && MultiHeader::decode(&mut reader).is_ok_and(|result| result.op == op::ERROR && !result.done);
-        let succeeded = reply.err == ErrorCode::Ok && !is_failed_multi;
+        let result = error_of(reply.err, Response::decode(request.header.op, reader.rest()).ok().as_ref());
+        let succeeded = result == ErrorCode::Ok;
         if succeeded && self.clients.take_reply(&request.faults) {
             return false;
+        }
+        // By default, a write over the memory budget gets BadArguments.
+        if matches!(result, ErrorCode::BadArguments | ErrorCode::QuotaExceeded | ErrorCode::ThrottledOp) {
+            self.clients.journal.record(StoryEvent::WriteRefused);
         }
         self.clients.journal.record(StoryEvent::WriteAnswered { connection, zxid: reply.zxid.0, succeeded });
         true

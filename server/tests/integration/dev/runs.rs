@@ -148,6 +148,32 @@ fn the_story_names_the_failover() {
 }
 
 #[test]
+fn an_operation_is_repeated_by_every_client() {
+    let dir = TempDir::new("dev-repeats");
+    write_scenario(
+        &dir,
+        r#""duration": "2s", "timing": {"tick": "2s", "session_timeout": "30s"}, "topology": {"servers": 1, "clients": 2},
+        "operations": [{"at": "0s", "client": "all", "do": "create", "path": "/n", "sequential": true, "size": 3,
+          "repeat": {"times": 2, "every": "100ms"}}],
+        "expect": {"acknowledged_writes": 4, "znodes": {"/n0000000003": "xxx"}}"#,
+    );
+    let output = run(&dir, &["--json", "--scenario", "s.json"]);
+    assert_eq!(output.status.code(), Some(0), "{}", outcome(&output));
+}
+
+#[test]
+fn idle_clients_that_are_cut_off_have_an_outage() {
+    let dir = TempDir::new("dev-cut-off");
+    write_scenario(
+        &dir,
+        r#""duration": "6s", "timing": {"tick": "500ms", "session_timeout": "2s"}, "topology": {"servers": 1},
+        "faults": [{"at": "0s", "do": "blackhole-client"}]"#,
+    );
+    let result = outcome(&run(&dir, &["--json", "--scenario", "s.json"]));
+    assert_eq!(result["story"]["outages"][0]["reason"], "no-connection", "{result}");
+}
+
+#[test]
 fn what_real_servers_cannot_do_is_refused_before_the_start() {
     let dir = TempDir::new("dev-refusals");
     write_scenario(
@@ -155,7 +181,10 @@ fn what_real_servers_cannot_do_is_refused_before_the_start() {
         r#""faults": [
           {"at": "1s", "do": "crash", "node": "follower", "torn": true},
           {"at": "2s", "do": "one-way", "from": "leader"},
-          {"at": "3s", "do": "partition", "from": "c1"}],
+          {"at": "3s", "do": "partition", "from": "c1", "repeat": {"times": 2, "every": "1s"}},
+          {"at": "4s", "do": "packet-loss", "from": "leader"},
+          {"at": "5s", "do": "set-maxbuffer", "bytes": 4096}],
+        "operations": [{"at": "6s", "client": "all", "do": "expect-latency", "max": "1s"}],
         "topology": {"servers": 5}, "expect": {"verdict": "pass"}"#,
     );
     let output = run(&dir, &["--servers", "3", "--scenario", "s.json", "--", "touch", "started"]);
@@ -165,6 +194,9 @@ fn what_real_servers_cannot_do_is_refused_before_the_start() {
         ["s.json:3:", "faults[0].torn", "\"one-way\"", "faults[2].from", "topology.servers", "expect.verdict"]
     {
         assert!(text.contains(expected), "{expected}: {text}");
+    }
+    for once in ["faults[2].from", "faults[3].do", "--config jute.maxbuffer", "\"expect-latency\""] {
+        assert_eq!(text.matches(once).count(), 1, "{once}: {text}");
     }
     assert!(!dir.join("started").exists());
 }

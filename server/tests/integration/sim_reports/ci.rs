@@ -48,8 +48,8 @@ fn a_directory_is_replayed_as_a_test_suite() {
     assert_eq!(out.status.code(), Some(2), "{out:?}");
     let lines = json_lines(&out);
     assert!(lines[0]["error"].is_string() && lines[1]["verdict"] == "pass", "later files still run: {lines:?}");
-    let summary =
-        json!({"kind": "replay", "files": 4, "passed": 1, "failed": 1, "invalid": 1, "skipped": 1, "exit": 2});
+    let summary = json!({"kind": "replay", "files": 4, "passed": 1, "partly_checked": 0, "failed": 1, "invalid": 1,
+        "skipped": 1, "exit": 2});
     assert_eq!(lines.last(), Some(&summary));
 }
 
@@ -110,6 +110,7 @@ fn a_violation_reaches_every_report() {
     }
     let again = run_sim(&["replay", &dir.file("out/quorate-seed-0.json")]);
     assert!(again.status.code() == Some(1) && output_text(&again).contains("  as expected"), "{again:?}");
+    assert!(output_text(&again).contains(" acknowledged, unknown how many lost"), "{again:?}");
 }
 
 #[test]

@@ -109,11 +109,11 @@ fn a_pass_outside_the_fault_model_says_what_was_lost_and_checked() {
     assert!(lost > 1, "{result}");
 
     let text = output_text(&run_sim(&["replay", &file]));
-    let caveat = format!("{lost} acknowledged writes lost, and only U2, U6 and U7 were checked");
+    let caveat = format!("acknowledged, {lost} lost, and only U2, U6 and U7 were checked");
     assert!(text.lines().next().is_some_and(|line| line.contains(&caveat)), "{text}");
 
     let summary = output_text(&run_sim(&["fuzz", &file, "--seeds", "0..2", "--out", &dir.display().to_string()]));
-    assert!(summary.contains("2 of the passing runs left the fault model"), "{summary}");
+    assert!(summary.contains("2 of the runs left the fault model"), "{summary}");
 }
 
 #[test]
@@ -155,6 +155,19 @@ fn an_outage_lasts_from_the_fault_until_a_client_is_back() {
 }
 
 #[test]
+fn only_a_client_that_keeps_trying_makes_an_outage_of_having_no_connection() {
+    let mut builder = serving();
+    builder.record(1000, E::Disconnected { connection: 1 });
+    builder.record(9000, E::Connecting { resuming: false });
+    builder.record(9010, E::Connected { connection: 2, server: 1 });
+    builder.record(10_000, E::Disconnected { connection: 2 });
+    assert_eq!(builder.story(15_000).outages, [], "one client has left, and another has come and gone");
+    builder.record(16_000, E::Connecting { resuming: true });
+    assert_eq!(builder.story(17_000).outages[0].to_string(), "7.0 s from 10.0 s to the end: no client connected");
+    assert_eq!(builder.story(30_000).longest_outage_ms, 6000, "the client has given up");
+}
+
+#[test]
 fn writes_that_wait_are_an_outage_despite_a_quorum() {
     let mut builder = serving();
     for (sent, answered) in [(1000, 1900), (2000, 4500)] {
@@ -163,6 +176,18 @@ fn writes_that_wait_are_an_outage_despite_a_quorum() {
     }
     let outages: Vec<_> = builder.story(9000).outages.iter().map(|o| (o.from_ms, o.length_ms, o.reason)).collect();
     assert_eq!(outages, [(2000, 2500, OutageReason::WritesStalled)]);
+}
+
+#[test]
+fn reconnecting_does_not_end_a_stall() {
+    let mut builder = serving();
+    for (connection, sent) in [(1, 1000), (2, 4000), (3, 7000)] {
+        builder.record(sent, E::WriteSent { connection });
+        builder.record(sent + 2700, E::Disconnected { connection });
+        builder.record(sent + 2800, E::Connected { connection: connection + 1, server: 1 });
+    }
+    let outages: Vec<_> = builder.story(20_000).outages.iter().map(|o| (o.from_ms, o.length_ms, o.reason)).collect();
+    assert_eq!(outages, [(1000, 8700, OutageReason::WritesStalled)]);
 }
 
 #[test]

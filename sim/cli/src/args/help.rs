@@ -38,6 +38,9 @@ planted bug, the scenario must also pass without the bug, and `expect.mutants` r
 violates. The result does not depend on --jobs unless the time limit is reached. Ctrl-C stops the search and writes
 the smallest scenario so far.
 
+A run that only misses an expectation of its file keeps its servers, settings and times, and loses the faults and
+operations that the first missed expectation does not need.
+
 Exit codes: 0 scenario written; 2 usage error, or the run does not fail; 6 the scenario does not reproduce the result;
 130 interrupted.";
 
@@ -99,8 +102,9 @@ listed was never reached.
                  (for a schedule: times it started), and runs in which it had an effect
   invariants     {ID: {runs, violations}}: runs in which an event occurred that could violate it, and runs that did
   service        {outages, longest_outage_ms, longest_outage_seed, acknowledged_writes, lost_writes,
-                 lost_outside_fault_model, sessions_expired}; `outages` counts those shorter than 0.1, 0.25, 0.5, 1,
-                 2.5, 5 and 10 s, each in the first class that fits, and then the longer ones
+                 lost_outside_fault_model, sessions_expired, lost_unknown_runs, partly_checked_runs}; `outages` counts
+                 those shorter than 0.1, 0.25, 0.5, 1, 2.5, 5 and 10 s, each in the first class that fits, and then the
+                 longer ones
   failures       [{seed, verdict, invariant, at_ms, text, file, story}]
   shortfalls     [text]: the activity thresholds that were missed
   missing        [text]: the shards or seeds missing from a merged campaign";
@@ -109,7 +113,8 @@ pub(super) const TRACE_HELP: &str = "Examples:
   quorate sim run --seed 7 --html seven.html       write a diagram to open in a browser; it works offline
   quorate sim run --seed 7 --trace | grep ' s3 '   show the events of one server
 
-The result tells the story of the run: leaders, faults, outages, writes and expired sessions (--json: `story`).
+The result begins with passed, partly checked or failed (--json: `result`).
+It tells the story of the run: leaders, faults, outages, writes and expired sessions (--json: `story`).
 
 Each line of --trace is one state transition in plain text, with control characters escaped:
      602.680 s4   leading         1/1     1.39     1.39      1.38    1.38  log is durable up to 1.39
@@ -127,7 +132,8 @@ pub(super) const REPLAY_HELP: &str = "Examples:
 
 Directories: each file that passes gets one line, and the exit code is the most severe of all files. JSON Schemas and
 campaign reports are skipped; any other file that is not a valid scenario is an error. --json prints one object per
-file, and then {kind: replay, files, passed, failed, invalid, skipped, exit}.
+file, and then {kind: replay, files, passed, partly_checked, failed, invalid, skipped, exit}, where `passed` includes
+the partly checked files.
 
 Scenario files: the exit code is that of the run: 1 for a safety violation, 3 for a liveness failure and 4 for a panic,
 even if the file expects that failure (the output then says `as expected`). A run without a failure exits with 0 if it

@@ -1,7 +1,11 @@
 //! What the clients of a campaign experienced, summed over the stories of its runs.
 
-use quorate_sim::report::story::{Story, duration_text};
+use quorate_sim::report::story::duration_text;
+use quorate_support::text::count;
 use serde::{Deserialize, Serialize};
+
+use crate::conclusion::Conclusion;
+use crate::seed_run::RunResult;
 
 /// The upper bounds, exclusive, of the classes of outage lengths in ms. The last class has no bound.
 pub const OUTAGE_BOUNDS_MS: [u64; 7] = [100, 250, 500, 1000, 2500, 5000, 10_000];
@@ -24,10 +28,17 @@ pub struct Service {
     pub lost_outside_fault_model: u64,
     /// The number of sessions that expired.
     pub sessions_expired: u64,
+    /// The number of runs that may have lost further writes, because they ended without a leader.
+    #[serde(default)]
+    pub lost_unknown_runs: u64,
+    /// The number of runs in which no check failed, but some could not be made. Inconclusive runs are among them.
+    #[serde(default)]
+    pub partly_checked_runs: u64,
 }
 
 impl Service {
-    pub(super) fn of(seed: u64, story: &Story) -> Self {
+    pub(super) fn of(ran: &RunResult) -> Self {
+        let (seed, story) = (ran.seed, &ran.story);
         let mut outages = [0; OUTAGE_BOUNDS_MS.len() + 1];
         for outage in &story.outages {
             outages[OUTAGE_BOUNDS_MS.partition_point(|bound| *bound <= outage.length_ms)] += 1;
@@ -40,6 +51,8 @@ impl Service {
             lost_writes: story.writes.lost,
             lost_outside_fault_model: if story.outside_fault_model.is_some() { story.writes.lost } else { 0 },
             sessions_expired: story.expired_sessions.len() as u64,
+            lost_unknown_runs: u64::from(!story.knows_lost_writes()),
+            partly_checked_runs: u64::from(Conclusion::of(ran, false) == Conclusion::PartlyChecked),
         }
     }
 
@@ -54,6 +67,8 @@ impl Service {
             (&mut self.lost_writes, other.lost_writes),
             (&mut self.lost_outside_fault_model, other.lost_outside_fault_model),
             (&mut self.sessions_expired, other.sessions_expired),
+            (&mut self.lost_unknown_runs, other.lost_unknown_runs),
+            (&mut self.partly_checked_runs, other.partly_checked_runs),
         ];
         for (mine, theirs) in self.outages.iter_mut().zip(other.outages).chain(counts) {
             *mine = mine.saturating_add(theirs);
@@ -72,6 +87,9 @@ impl Service {
         let mut writes = format!("{} acknowledged, {} lost", self.acknowledged_writes, self.lost_writes);
         if self.lost_outside_fault_model > 0 {
             writes += &format!(" ({} after faults beyond the fault model)", self.lost_outside_fault_model);
+        }
+        if self.lost_unknown_runs > 0 {
+            writes += &format!("; unknown for {} without a leader at the end", count(self.lost_unknown_runs, "run"));
         }
         [("outages", outages), ("writes", writes), ("sessions", format!("{} expired", self.sessions_expired))]
     }

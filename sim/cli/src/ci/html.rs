@@ -5,7 +5,7 @@ use std::path::{Component, Path};
 
 use quorate_sim::report::story::duration_text;
 
-use super::{Case, MAX_DESCRIBED, Results, coverage, escape};
+use super::{Case, MAX_DESCRIBED, Results, Status, coverage, escape};
 use crate::campaign::{OUTAGE_BOUNDS_MS, Summary};
 
 const STYLE: &str = include_str!("report.css");
@@ -160,7 +160,11 @@ fn files(cases: &[Case]) -> String {
             out,
             "<details><summary>{} <span class=\"{}\">{}{}</span></summary><pre>{}</pre></details>",
             escape(&case.name),
-            if case.is_bad() { "bad" } else { "dim" },
+            match case.status {
+                Status::Failed | Status::Error => "bad",
+                Status::PartlyChecked => "partly",
+                Status::Passed | Status::Skipped => "dim",
+            },
             escape(&case.result),
             outage.unwrap_or_default(),
             escape(&case.full_text())

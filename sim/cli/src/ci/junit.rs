@@ -15,7 +15,8 @@ pub(super) fn document(results: &Results<'_>) -> String {
         results.totals.seconds
     );
     let mut out = format!("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites {totals}>\n");
-    let _ = writeln!(out, "  <testsuite {totals} skipped=\"{}\">", count(Status::Skipped));
+    let _ =
+        writeln!(out, "  <testsuite {totals} skipped=\"{}\">", count(Status::Skipped) + count(Status::PartlyChecked));
     let class = if results.of_files { "quorate.sim.replay" } else { "quorate.sim.fuzz" };
     for case in &results.cases {
         let (name, seconds) = (attribute(&case.name), case.seconds);
@@ -23,6 +24,10 @@ pub(super) fn document(results: &Results<'_>) -> String {
         let (message, kind, text) = (attribute(&case.message), attribute(&case.result), escape(&case.full_text()));
         let _ = match case.status {
             Status::Passed => writeln!(out, "      <system-out>{text}</system-out>"),
+            // JUnit has no such status. Readers show a skipped case as neither passed nor failed.
+            Status::PartlyChecked => {
+                writeln!(out, "      <skipped message=\"{kind}: {message}\"/>\n      <system-out>{text}</system-out>")
+            }
             Status::Failed => writeln!(out, r#"      <failure type="{kind}" message="{message}">{text}</failure>"#),
             Status::Error => writeln!(out, r#"      <error type="{kind}" message="{message}">{text}</error>"#),
             Status::Skipped => writeln!(out, r#"      <skipped message="{message}"/>"#),

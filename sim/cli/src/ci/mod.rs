@@ -16,6 +16,7 @@ use quorate_support::text::count;
 
 use crate::args::Reports;
 use crate::campaign::{Ended, Failure, Summary};
+use crate::conclusion::Conclusion;
 use crate::report;
 
 /// The most failures that the Markdown and HTML reports describe. GitHub rejects a step summary above 1 MiB.
@@ -25,6 +26,8 @@ const MAX_DESCRIBED: usize = 50;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Status {
     Passed,
+    /// No check failed, but some could not be made.
+    PartlyChecked,
     Failed,
     /// The case could not be run, for example because its file is invalid.
     Error,
@@ -36,7 +39,7 @@ pub(crate) enum Status {
 pub(crate) struct Case {
     pub(crate) name: String,
     pub(crate) status: Status,
-    /// The result in a word or two, such as `pass` or `violation Z5`.
+    /// The result in a word or two, such as `passed` or `violation Z5`.
     pub(crate) result: String,
     /// Why the case did not pass.
     pub(crate) message: String,
@@ -120,10 +123,20 @@ impl<'a> Results<'a> {
                 format!("{} could not recover from faults beyond the fault model", count(totals.excused, "run"));
             add("inconclusive seeds", Status::Skipped, "inconclusive", message);
         }
-        if totals.pass > 0 {
+        let partly = totals.partly_checked() - totals.excused;
+        if partly > 0 {
+            let message = totals.caveat().unwrap_or_else(|| format!("{} partly checked", count(partly, "run")));
+            add("partly checked seeds", Status::PartlyChecked, Conclusion::PartlyChecked.words(), message);
+        }
+        if totals.fully_passed() > 0 {
             // The name is the same in every campaign, so that a CI server can show its history.
-            let details = format!("{} passed, of the seeds {}", count(totals.pass, "run"), totals.seeds_text());
-            cases.push(Case { details, seconds: totals.seconds, ..Case::new("passing seeds", Status::Passed, "pass") });
+            let details =
+                format!("{} passed, of the seeds {}", count(totals.fully_passed(), "run"), totals.seeds_text());
+            cases.push(Case {
+                details,
+                seconds: totals.seconds,
+                ..Case::new("passing seeds", Status::Passed, "passed")
+            });
         }
         let scenario = totals.settings.scenario.as_ref().map(|scenario| format!(" {}", scenario.file));
         Self {
@@ -138,9 +151,13 @@ impl<'a> Results<'a> {
 
     fn verdict(&self) -> &'static str {
         match self.exit {
-            SimExit::Clean => "passed",
+            SimExit::Clean if !self.of_files => self.totals.conclusion().words(),
+            SimExit::Clean if self.cases.iter().any(|case| case.status == Status::PartlyChecked) => {
+                Conclusion::PartlyChecked.words()
+            }
+            SimExit::Clean => Conclusion::Passed.words(),
             SimExit::Stopped => "interrupted",
-            _ => "failed",
+            _ => Conclusion::Failed.words(),
         }
     }
 
@@ -150,10 +167,10 @@ impl<'a> Results<'a> {
         let mut rows = Vec::new();
         if !self.of_files {
             rows.push(("seeds", totals.seeds_text()));
-            rows.push((
-                "runs",
-                format!("{} passed, {} failed, {} inconclusive", totals.pass, totals.failed(), totals.excused),
-            ));
+            let (passed, partly, failed) = (totals.fully_passed(), totals.partly_checked(), totals.failed());
+            let runs =
+                format!("{passed} passed, {partly} partly checked ({} inconclusive), {failed} failed", totals.excused);
+            rows.push(("runs", runs));
         }
         rows.extend(totals.caveat().map(|caveat| ("partly checked", caveat)));
         let simulated = totals.virtual_ms.sum as f64 / 1000.0;

@@ -410,10 +410,16 @@
   $('keys').append(...KEYS.filter(([k]) => ['→ ←', '↓ ↑', 'm M', 'f F', 'v', 'c', '+ −', '0', '/', '?'].includes(k)).flatMap(([k, what]) => [...k.split(' ').map((x) => Q.element('kbd', {}, x)), ' ' + (k === '?' ? 'all shortcuts' : what.replace(/:.*/, '').replace(', previous', '')) + '   ']));
 
   $('title').textContent = about.title;
-  $('verdict').textContent = m.violation && about.verdict !== 'pass' ? about.verdict + ' ' + m.violation.invariant : about.verdict === 'excused' ? 'inconclusive' : about.verdict;
-  $('verdict').classList.toggle('bad', !['pass', 'same', 'read', 'excused'].includes(about.verdict));
+  // A recording has a verdict, but no result.
+  const isSafe = ['pass', 'same', 'read', 'excused'].includes(about.verdict);
+  const cause = isSafe ? 'not as expected' : about.verdict + (m.violation ? ' ' + m.violation.invariant : '');
+  const badge = about.result === 'failed' ? 'failed: ' + cause : about.result?.replace('-', ' ') ?? (isSafe ? about.verdict : cause);
+  $('verdict').textContent = badge;
+  $('verdict').title = about.unchecked ?? '';
+  $('verdict').classList.toggle('bad', about.result === 'failed' || !isSafe);
+  $('verdict').classList.toggle('partly', about.result === 'partly-checked');
   $('summary').textContent = about.summary;
-  document.title = about.title + ': ' + about.verdict;
+  document.title = about.title + ': ' + badge;
   app.panel = Q.panel(app);
   app.story = about.story && Q.storyCharts(app);
   window.quorate = { app, draw: () => { const a = performance.now(); Q.draw(v); return performance.now() - a; } };

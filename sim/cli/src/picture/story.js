@@ -5,7 +5,7 @@
   // The zoom, in pixels per ms, at which single messages can be read.
   const MESSAGE_ZOOM = 40;
   const duration = (ms) => (ms < 1000 ? Math.round(ms) + ' ms' : (ms / 1000).toFixed(1) + ' s');
-  const reasonOf = (outage) => (outage.reason === 'no-quorum' ? 'no quorum' : 'writes stalled');
+  const reasonOf = (outage) => (outage.reason === 'no-connection' ? 'no client connected' : outage.reason.replace('-', ' '));
 
   // Returns the smallest of 1, 2, 5, 10, 20 and so on that is at least `value`.
   function roundUp(value) {

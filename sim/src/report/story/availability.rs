@@ -144,32 +144,37 @@ impl Availability {
         }
     }
 
-    /// Returns all outages up to `end_ms`, merged with the periods in which writes stalled.
-    pub(super) fn outages(&self, end_ms: u64, stalls: Vec<Outage>, faults: &[InjectedFault]) -> Vec<Outage> {
-        let mut all = stalls;
+    /// Returns all outages up to `end_ms`, merged with those that the clients' requests and connections show.
+    pub(super) fn outages(&self, end_ms: u64, of_clients: Vec<Outage>, faults: &[InjectedFault]) -> Vec<Outage> {
+        let mut all = of_clients;
         all.extend(self.ended.iter().cloned());
         let down_since = if self.started { self.down_since } else { Some(0) };
         all.extend(down_since.filter(|from_ms| *from_ms < end_ms).map(|from_ms| no_quorum(from_ms, end_ms, false)));
         all.sort_by_key(|outage| outage.from_ms);
-        let mut merged: Vec<Outage> = Vec::new();
-        for outage in all {
-            match merged.last_mut().filter(|last| outage.from_ms <= last.until_ms()) {
-                Some(last) => {
-                    let until_ms = last.until_ms().max(outage.until_ms());
-                    // A write that was merely in flight when the quorum was lost does not make the outage begin earlier.
-                    if last.reason != outage.reason
-                        && outage.reason == OutageReason::NoQuorum
-                        && outage.from_ms < last.from_ms + STALL_MS
-                    {
-                        last.from_ms = outage.from_ms;
-                    }
-                    last.length_ms = until_ms - last.from_ms;
-                    last.recovered &= outage.recovered;
-                    if outage.reason == OutageReason::NoQuorum {
-                        last.reason = outage.reason;
-                    }
-                }
-                None => merged.push(outage),
+        // The longest part gives the reason. A cause counts for more than its effects, which may outlast it.
+        let weight = |part: &Outage| match part.reason {
+            OutageReason::NoQuorum => part.length_ms + self.reconnect_ms,
+            OutageReason::NoConnection => part.length_ms + STALL_MS,
+            OutageReason::WritesStalled | OutageReason::WritesRefused => part.length_ms,
+        };
+        let (mut merged, mut heaviest, mut lost_quorum) = (Vec::<Outage>::new(), 0, false);
+        for part in all {
+            let is_no_quorum = part.reason == OutageReason::NoQuorum;
+            let Some(last) = merged.last_mut().filter(|last| part.from_ms <= last.until_ms()) else {
+                (heaviest, lost_quorum) = (weight(&part), is_no_quorum);
+                merged.push(part);
+                continue;
+            };
+            let until_ms = last.until_ms().max(part.until_ms());
+            // A write that was merely in flight when the quorum was lost does not make the outage begin earlier.
+            if is_no_quorum && !lost_quorum && part.from_ms < last.from_ms + STALL_MS {
+                last.from_ms = part.from_ms;
+            }
+            lost_quorum |= is_no_quorum;
+            last.length_ms = until_ms - last.from_ms;
+            last.recovered &= part.recovered;
+            if weight(&part) > heaviest {
+                (heaviest, last.reason) = (weight(&part), part.reason);
             }
         }
         for outage in &mut merged {

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_core::ids::Zxid;
 
 use super::availability::Availability;
+use super::reconnects::Reconnects;
 use super::writes::WriteLog;
 use super::{ExpiredSession, InjectedFault, Leader, Story};
 use crate::quorum::Quorum;
@@ -58,6 +59,12 @@ pub enum StoryEvent<'a> {
     WritesLost(u64),
     /// A session expired. Repeating this event for a session has no effect.
     SessionExpired { session: i64, client: Option<&'a str> },
+    /// A client tries to connect, with a session that it already has or for a new one.
+    Connecting { resuming: bool },
+    /// A client received something else than the reply to a write or a read, such as the response to a ping.
+    Heard,
+    /// The write of the following [`Self::WriteAnswered`] failed because of a limit, and not because of what it asked.
+    WriteRefused,
 }
 
 /// Builds a [`Story`] from the events of a run.
@@ -69,12 +76,13 @@ pub struct StoryBuilder {
     active: BTreeMap<u64, usize>,
     expired: BTreeSet<i64>,
     availability: Availability,
+    reconnects: Reconnects,
     writes: WriteLog,
 }
 
 impl StoryBuilder {
     /// Creates a builder for an ensemble whose voters have the ids 1 to `voters`. A client that connects within
-    /// `reconnect_ms` after a quorum returns is taken to have been waiting for it.
+    /// `reconnect_ms` after a quorum returns, or after its last attempt, is taken to have been waiting.
     #[must_use]
     pub fn new(voters: usize, reconnect_ms: u64) -> Self {
         Self::with_quorum(Quorum::plain(voters), reconnect_ms)
@@ -87,6 +95,7 @@ impl StoryBuilder {
             active: BTreeMap::new(),
             expired: BTreeSet::new(),
             availability: Availability::new(quorum, reconnect_ms),
+            reconnects: Reconnects::new(reconnect_ms),
             writes: WriteLog::default(),
         }
     }
@@ -105,6 +114,7 @@ impl StoryBuilder {
                 self.story.leaders.push(Leader { server: format!("s{server}"), epoch, from_ms: now, until_ms: None });
                 self.writes.new_leader(epoch, history.map(Zxid));
                 self.availability.leading(now, server, epoch);
+                self.reconnects.leader_established(now);
             }
             StoryEvent::Following { server, epoch } => self.set_role(server, Some(epoch)),
             StoryEvent::NotServing { server } => self.set_role(server, None),
@@ -124,16 +134,27 @@ impl StoryBuilder {
                 }
             }
             StoryEvent::OutsideFaultModel(why) => _ = self.story.outside_fault_model.get_or_insert_with(|| why.into()),
-            StoryEvent::Connected { connection, server } => self.availability.connected(now, connection, server),
+            StoryEvent::Connecting { resuming } => self.reconnects.connecting(now, resuming),
+            StoryEvent::Connected { connection, server } => {
+                self.availability.connected(now, connection, server);
+                self.reconnects.connected(now, connection);
+            }
             StoryEvent::Disconnected { connection } => {
                 self.writes.disconnected(now, connection);
                 self.availability.disconnected(connection);
+                self.reconnects.disconnected(now, connection, self.story.faults.last().map(|fault| fault.at_ms));
             }
             StoryEvent::WriteSent { connection } => self.writes.sent(now, connection),
             StoryEvent::WriteAnswered { connection, zxid, succeeded } => {
                 self.writes.answered(now, connection, succeeded.then_some(Zxid(zxid)));
+                self.reconnects.heard(now);
             }
-            StoryEvent::ReadAnswered => self.writes.read(now),
+            StoryEvent::WriteRefused => self.writes.refused(now),
+            StoryEvent::ReadAnswered => {
+                self.writes.read(now);
+                self.reconnects.heard(now);
+            }
+            StoryEvent::Heard => self.reconnects.heard(now),
             StoryEvent::WritesLost(count) => self.writes.totals.lost += count,
             StoryEvent::SessionExpired { session, client } => {
                 if self.expired.insert(session) {
@@ -170,7 +191,8 @@ impl StoryBuilder {
         let end_ms = end_ms.max(self.now_ms);
         let mut story = self.story.clone();
         story.duration_ms = end_ms;
-        story.outages = self.availability.outages(end_ms, self.writes.stalls(end_ms), &story.faults);
+        let of_clients = self.writes.outages(end_ms).chain(self.reconnects.outages(end_ms)).collect();
+        story.outages = self.availability.outages(end_ms, of_clients, &story.faults);
         story.longest_outage_ms = story.outages.iter().map(|outage| outage.length_ms).max().unwrap_or(0);
         story.total_outage_ms = story.outages.iter().map(|outage| outage.length_ms).sum();
         story.writes = self.writes.summary();

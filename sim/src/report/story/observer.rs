@@ -5,11 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_core::error::ErrorCode;
 use quorate_core::event::{Event, Port, Role};
 use quorate_core::ids::{Epoch, SessionId, Zxid};
-use quorate_core::wire::client::{MultiResult, Request, Response};
+use quorate_core::wire::client::Request;
 use quorate_core::wire::opcode::{Opcode, WriteOp};
 use quorate_core::wire::txn::{Txn, decode_record};
 
 use super::{Disruption, Story, StoryBuilder, StoryEvent};
+use crate::answer::error_of;
 use crate::names;
 use crate::observe::{Check, Obs, Observation, Violation};
 use crate::quorum::Quorum;
@@ -138,6 +139,13 @@ impl StoryCheck {
         self.builder.record(at_ms, StoryEvent::SessionExpired { session: session.0, client: client.as_deref() });
     }
 
+    fn write_answered(&mut self, connection: u64, zxid: Zxid, result: ErrorCode) {
+        if matches!(result, ErrorCode::QuotaExceeded | ErrorCode::ThrottledOp) {
+            self.record(StoryEvent::WriteRefused);
+        }
+        self.record(StoryEvent::WriteAnswered { connection, zxid: zxid.0, succeeded: result == ErrorCode::Ok });
+    }
+
     fn client_returned(&mut self, client: usize) {
         for (at_ms, session) in self.unnoticed_expiries.remove(&client).unwrap_or_default() {
             self.expired(at_ms, session);
@@ -164,7 +172,7 @@ impl StoryCheck {
             K::Cut | K::HalfOpen | K::Garbage | K::ClockJump | K::ExpireSession | K::DisconnectClient => {
                 Disruption::Instant
             }
-            K::BitRot | K::LatentError | K::Misdirected | K::StaleRead => Disruption::Instant,
+            K::BitRot | K::LatentError | K::Misdirected | K::StaleRead | K::MaxBuffer => Disruption::Instant,
             _ => Disruption::Other,
         }
     }
@@ -271,22 +279,20 @@ impl Check for StoryCheck {
                 self.record(StoryEvent::WriteSent { connection: conn });
             }
             Obs::Replied { conn, request, zxid, err, body, .. } if is_write(request) => {
-                let is_error = |result: &MultiResult<'_>| matches!(result, MultiResult::Error(_));
-                let aborted = matches!(body, Some(Response::Multi(results)) if results.iter().any(is_error));
-                let succeeded = err == ErrorCode::Ok && !aborted;
-                self.record(StoryEvent::WriteAnswered { connection: conn, zxid: zxid.0, succeeded });
+                self.write_answered(conn, zxid, error_of(err, body));
             }
             Obs::AskedKeeper { conn, call, .. } if call.is_write() => {
                 self.record(StoryEvent::WriteSent { connection: conn });
             }
             Obs::RepliedKeeper { conn, call, zxid, err, results, .. } if call.is_write() => {
-                let succeeded = crate::keeper::first_error(err, results) == ErrorCode::Ok;
-                self.record(StoryEvent::WriteAnswered { connection: conn, zxid: zxid.0, succeeded });
+                self.write_answered(conn, zxid, crate::keeper::first_error(err, results));
             }
             Obs::RepliedKeeper { .. } => self.record(StoryEvent::ReadAnswered),
             Obs::Replied { request, .. } if matches!(Opcode::of(request.op()), Some(Opcode::Read(_))) => {
                 self.record(StoryEvent::ReadAnswered);
             }
+            Obs::Replied { .. } | Obs::Ponged { .. } | Obs::Watch { .. } => self.record(StoryEvent::Heard),
+            Obs::Connecting { resuming, .. } => self.record(StoryEvent::Connecting { resuming }),
             _ => {}
         }
         Ok(())
@@ -303,7 +309,7 @@ fn describe(fault: &FaultSpec) -> String {
     let side = |hosts: &str| if hosts == "*" { "all".to_owned() } else { hosts.to_owned() };
     match (&fault.node, &fault.from, &fault.to) {
         (Some(node), ..) => format!("{kind} {node}"),
-        (None, Some(from), Some(to)) if fault.kind == FaultKind::Partition => {
+        (None, Some(from), Some(to)) if matches!(fault.kind, FaultKind::Partition | FaultKind::PacketLoss) => {
             format!("{kind} {} | {}", side(from), side(to))
         }
         (None, Some(from), Some(to)) => format!("{kind} {} to {}", side(from), side(to)),

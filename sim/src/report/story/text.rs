@@ -37,6 +37,8 @@ impl fmt::Display for Outage {
         let reason = match self.reason {
             OutageReason::NoQuorum => "no quorum",
             OutageReason::WritesStalled => "writes stalled",
+            OutageReason::NoConnection => "no client connected",
+            OutageReason::WritesRefused => "writes refused",
         };
         let until = if self.recovered { seconds(self.until_ms()) } else { "the end".into() };
         write!(f, "{} from {} to {until}: {reason}", duration_text(self.length_ms), seconds(self.from_ms))?;
@@ -117,9 +119,19 @@ impl Story {
         [heading].into_iter().chain(longest.iter().take(MAX_OUTAGES).map(ToString::to_string)).collect()
     }
 
+    /// Says how many acknowledged writes were lost, as in `3 lost`, or that this is unknown.
+    #[must_use]
+    pub fn lost_text(&self) -> String {
+        match self.writes.lost {
+            lost if self.knows_lost_writes() => format!("{lost} lost"),
+            0 => "unknown how many lost (no leader at the end)".into(),
+            lost => format!("at least {lost} lost (no leader at the end)"),
+        }
+    }
+
     fn writes_line(&self) -> String {
         let writes = &self.writes;
-        let mut line = format!("{} acknowledged, {} lost", writes.acknowledged, writes.lost);
+        let mut line = format!("{} acknowledged, {}", writes.acknowledged, self.lost_text());
         for (count, what) in [(writes.rejected, "rejected"), (writes.unanswered, "unanswered")] {
             if count > 0 {
                 line += &format!(", {count} {what}");

@@ -6,7 +6,7 @@ use quorate_core::ids::{Epoch, Zxid};
 
 use super::{Interval, Outage, OutageReason, Timeline, Writes};
 
-/// How long writes must wait without any of them being answered before that counts as an outage.
+/// How long clients must go without service, although there is a quorum, before that counts as an outage.
 pub(super) const STALL_MS: u64 = 1000;
 
 /// The length of a timeline's intervals at the start of a run. It doubles whenever there are too many.
@@ -22,7 +22,11 @@ pub(super) struct WriteLog {
     waiting: BTreeMap<u64, VecDeque<u64>>,
     /// The time since which writes have been waiting and none was answered.
     silent_since: Option<u64>,
-    stalls: Vec<Outage>,
+    /// The stall that ended last, while no write has been answered since: its clients only lost their connections.
+    abandoned: Option<Outage>,
+    /// When a write was first refused and when one last failed, while none has succeeded since.
+    refusals: Option<(u64, u64)>,
+    ended: Vec<Outage>,
     /// The number of answered writes by latency in ms.
     latencies: BTreeMap<u64, u64>,
     /// The zxids of the acknowledged writes that are not known to be lost, by epoch.
@@ -46,6 +50,7 @@ impl WriteLog {
             self.waiting.remove(&connection);
         }
         self.end_silence(now);
+        self.ended.extend(self.abandoned.take());
         *self.latencies.entry(latency).or_default() += 1;
         let interval = self.interval(now);
         interval.writes += 1;
@@ -53,11 +58,20 @@ impl WriteLog {
         interval.max_latency_ms = interval.max_latency_ms.max(latency);
         match zxid {
             Some(zxid) => {
+                self.ended.extend(self.refusal(now, true));
+                self.refusals = None;
                 self.totals.acknowledged += 1;
                 self.acknowledged.entry(zxid.epoch()).or_default().push(zxid);
             }
-            None => self.totals.rejected += 1,
+            None => {
+                self.totals.rejected += 1;
+                self.refusals = self.refusals.map(|(first, _)| (first, now));
+            }
         }
+    }
+
+    pub(super) fn refused(&mut self, now: u64) {
+        self.refusals.get_or_insert((now, now));
     }
 
     pub(super) fn read(&mut self, now: u64) {
@@ -74,18 +88,29 @@ impl WriteLog {
     }
 
     fn end_silence(&mut self, now: u64) {
-        self.stalls.extend(self.stall(now, true));
+        if let Some(stall) = self.stall(now, true) {
+            self.ended.extend(self.abandoned.replace(stall));
+        }
         self.silent_since = (!self.waiting.is_empty()).then_some(now);
     }
 
     fn stall(&self, now: u64, recovered: bool) -> Option<Outage> {
-        let from_ms = self.silent_since.filter(|since| now - since >= STALL_MS)?;
+        let since = self.silent_since.filter(|since| now - since >= STALL_MS)?;
+        // Clients that reconnect only to wait again have not been served in between.
+        let continued = self.abandoned.as_ref().filter(|stall| since < stall.until_ms() + STALL_MS);
+        let from_ms = continued.map_or(since, Outage::until_ms);
         Some(Outage { from_ms, length_ms: now - from_ms, recovered, reason: OutageReason::WritesStalled, after: None })
     }
 
-    /// Returns the periods up to `end_ms` in which writes waited and none was answered.
-    pub(super) fn stalls(&self, end_ms: u64) -> Vec<Outage> {
-        self.stalls.iter().cloned().chain(self.stall(end_ms, false)).collect()
+    fn refusal(&self, now: u64, recovered: bool) -> Option<Outage> {
+        let (from_ms, _) = self.refusals.filter(|(first, last)| last - first >= STALL_MS)?;
+        Some(Outage { from_ms, length_ms: now - from_ms, recovered, reason: OutageReason::WritesRefused, after: None })
+    }
+
+    /// Returns the periods up to `end_ms` in which writes waited and none was answered, or in which all failed.
+    pub(super) fn outages(&self, end_ms: u64) -> impl Iterator<Item = Outage> {
+        let current = self.stall(end_ms, false).into_iter().chain(self.refusal(end_ms, false));
+        self.ended.iter().chain(&self.abandoned).cloned().chain(current)
     }
 
     fn interval(&mut self, now: u64) -> &mut Interval {

@@ -2,12 +2,16 @@
 
 use serde_json::{Value, json};
 
+use super::repeat;
 use super::settings::{effect, limit, schedule};
 use super::shape::{Hosts, Key, Shape, TAG, Unit, Variant, key};
 use crate::spec::{Fault, FaultKind, FaultSpec, Host};
 
 /// An error in one key of a step, or in the whole step if the key is empty.
 pub(super) type KeyError = (&'static str, String);
+
+/// The smallest `jute.maxbuffer`. It leaves room for a handshake and for authentication.
+const MIN_BUFFER: i64 = 1024;
 
 /// When a step runs.
 pub(super) fn time() -> Shape {
@@ -84,6 +88,7 @@ fn process_rows() -> Vec<Row> {
         (duration("by", Unit::Us, 1, "The time per input."), duration("every", Unit::Ms, 1, "The interval."));
     let (jump, ppm) =
         (duration("by", Unit::Ms, -limit("value"), "The jump."), number("ppm", -limit("value"), "The drift."));
+    let bytes = key("bytes", Shape::Int(MIN_BUFFER, i32::MAX.into()), "The longest request.").to("value").required();
     let sequence =
         vec![key("schedule", schedule(), "The schedule.").required(), Key { required: false, ..node() }, lasts()];
     vec![
@@ -120,6 +125,12 @@ fn process_rows() -> Vec<Row> {
             "A server is killed and gets other settings.",
             [&[node()][..], &toggles, &[lasts()]].concat(),
         ),
+        (
+            "set-maxbuffer",
+            K::MaxBuffer,
+            "Sets jute.maxbuffer from a server's next start on.",
+            vec![any(Hosts::Servers), bytes],
+        ),
         ("clone", K::Clone, "A machine restarts with the id of another server.", vec![node(), twin, empty, lasts()]),
         ("schedule", K::Schedule, "Starts a named sequence of faults.", sequence),
     ]
@@ -146,7 +157,18 @@ fn network_rows() -> Vec<Row> {
         ("newest-first", K::NewestFirst, "Traffic is reordered across connections.", between([within, lasts()])),
         ("bounded", K::Bounded, "Only a few packets can be in flight.", between([packets, reset, lasts()])),
         ("corrupt", K::Corrupt, "Bits flip in the traffic of one kind of port.", between([port(), lasts()])),
-        ("lose", K::Lose, "Bytes in flight are lost.", between([permille(), lasts()])),
+        (
+            "packet-loss",
+            K::PacketLoss,
+            "Packets are lost in both directions, and TCP sends them again.",
+            between([permille(), lasts()]),
+        ),
+        (
+            "lose",
+            K::Lose,
+            "Bytes vanish from a connection, which TCP never allows. See packet-loss.",
+            between([permille(), lasts()]),
+        ),
         ("duplicate", K::Duplicate, "Bytes in flight arrive twice.", between([permille(), lasts()])),
         ("replay", K::Replay, "The bytes of one connection are sent again on a new one.", between([lasts()])),
         ("slow-receiver", K::SlowReceiver, "A server reads slowly.", vec![node(), rate, lasts()]),
@@ -213,7 +235,7 @@ pub(super) fn shape() -> Shape {
         let id =
             key("id", Shape::Int(0, limit("id")), "A number by which the time of another step refers to this one.");
         let at = key("at", time(), "When the fault begins.").required();
-        Variant { name, doc, keys: [id, at].into_iter().chain(keys.iter().cloned()).collect() }
+        Variant { name, doc, keys: [id, at].into_iter().chain(keys.iter().cloned()).chain([repeat::key()]).collect() }
     };
     Shape::Tagged("fault", ROWS.iter().map(variant).collect())
 }
@@ -261,7 +283,7 @@ pub(super) fn lower(step: &Value, id: u32) -> Result<FaultSpec, KeyError> {
         }
         K::PowerCut if is_on("torn") => f.kind = K::TornWrite,
         K::Restart if is_on("if_running") => f.kind = K::Stop,
-        K::Start | K::Resume if f.node.is_none() => f.node = role(Host::All),
+        K::Start | K::Resume | K::MaxBuffer if f.node.is_none() => f.node = role(Host::All),
         K::TransferLeader if f.to.is_none() => f.node = role(Host::Leader),
         K::Bounded if is_on("reset") => f.value = Some(-f.value.unwrap_or(100)),
         K::LoseSnapshots if is_on("unreadable") && f.value == Some(0) => {

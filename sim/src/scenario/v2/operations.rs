@@ -3,9 +3,11 @@
 use serde_json::{Value, json};
 
 use super::faults::{KeyError, time};
-use super::keeper;
+use super::read::shown;
 use super::shape::{Hosts, Key, Shape, TAG, Unit, Variant, key};
+use super::{keeper, repeat};
 use crate::answer::RESULTS;
+use crate::assertion::{self, Assertion};
 use crate::names::{host_name, server};
 use crate::spec::{At, ExplicitOp};
 use crate::workload::{AclKind, Create, Extension, Kind, LEAVING, Lifetime, Op, Part, ReadPart, WatchMode, Watched};
@@ -85,6 +87,13 @@ const MEMBERS: &[(&str, &str)] = &[
 
 /// The watch type that matches every watch.
 const ANY_WATCH: i32 = 3;
+
+/// The character of which the data of a given `size` consists.
+const FILLER: &str = "x";
+/// The largest `size`.
+const MAX_SIZE: i64 = 16 << 20;
+/// Filler data of this length or more is written as its size.
+const MIN_WRITTEN_SIZE: usize = 64;
 
 fn names<T>(what: &'static str, table: &[(&'static str, T)]) -> Shape {
     Shape::words(what, table.iter().map(|(name, _)| *name))
@@ -189,10 +198,12 @@ fn rows() -> Vec<Row> {
     };
     let text = |name, lowered, doc| key(name, Shape::Text, doc).to(lowered);
     let data = || key("data", Shape::Text.or(Shape::Null), "The data; empty by default.");
+    let size = || key("size", Shape::Int(0, MAX_SIZE), "Instead of data: this many bytes.");
     let watch = || flag("watch", "Sets a watch.");
     let acl = || key("acl", names("ACL", ACLS), "The znode's ACL; open by default.");
     let create = [
         data(),
+        size(),
         flag("ephemeral", "The znode ends with the session."),
         flag("sequential", "A number is appended to the name."),
         flag("container", "The znode is deleted after its last child."),
@@ -238,9 +249,15 @@ fn rows() -> Vec<Row> {
         let details: &[&str] = if keeper::is_list(*extension) { &["children"] } else { &[] };
         (*name, Kind::Keeper(*extension), *doc, [vec![path], keys, vec![malformed(), expect(details)]].concat())
     });
+    let events = Shape::Int(0, i32::MAX.into()).or(Shape::Text.list());
+    let events = key("events", events, r#"Their number, or all of them in order, such as ["changed /a"]."#).required();
+    let max = key("max", Shape::Duration(Unit::Ms, 0, i32::MAX.into()), "The longest wait.").to("version").required();
     let mut rows = vec![
+        // These two send no request. An operation of their kind is named by the last row that has it.
+        (assertion::EVENTS, Kind::Move, "Checks the client's watch events since its previous check.", vec![events]),
+        (assertion::LATENCY, Kind::Move, "Checks the client's slowest request since its previous check.", vec![max]),
         ("create", Kind::Create(Create::PLAIN), "Creates a znode.", on_path(&create, &["path"])),
-        ("set", Kind::Set, "Replaces a znode's data.", on_path(&[data(), version()], &["version"])),
+        ("set", Kind::Set, "Replaces a znode's data.", on_path(&[data(), size(), version()], &["version"])),
         ("delete", Kind::Delete, "Deletes a znode.", on_path(&[version()], &[])),
         ("get", Kind::Get, "Reads a znode's data.", on_path(&[watch()], &["data", "version"])),
         ("exists", Kind::Exists, "Answers ok or no-node.", on_path(&[watch()], &["version"])),
@@ -280,8 +297,12 @@ static ROWS: std::sync::LazyLock<Vec<Row>> = std::sync::LazyLock::new(rows);
 pub(super) fn shape() -> Shape {
     let variant = |(name, _, doc, keys): &Row| {
         let at = key("at", time(), "When the client sends the request, or later if it is not connected.").required();
-        let client = key("client", Shape::Hosts(Hosts::Client), "The client; 1 by default.");
-        Variant { name, doc, keys: [at, client].into_iter().chain(keys.iter().cloned()).collect() }
+        let client = key("client", Shape::Hosts(Hosts::Client), "The client, a list of clients, or all; 1 by default.");
+        Variant {
+            name,
+            doc,
+            keys: [at, client].into_iter().chain(keys.iter().cloned()).chain([repeat::key()]).collect(),
+        }
     };
     Shape::Tagged("operation", ROWS.iter().map(variant).collect())
 }
@@ -292,7 +313,9 @@ pub(super) fn is_operation(name: &str) -> bool {
 
 /// Returns the value of `do` for an operation.
 pub(in crate::scenario) fn name_of(explicit: &ExplicitOp) -> &'static str {
-    let Some(op) = Op::from_explicit(explicit) else { return ExplicitOp::CONNECT };
+    let Some(op) = Op::from_explicit(explicit) else {
+        return ROWS.iter().find(|row| row.0 == explicit.op).map_or(ExplicitOp::CONNECT, |row| row.0);
+    };
     ROWS.iter().rfind(|row| row.1.is_like(&op.kind)).map_or(ExplicitOp::CONNECT, |row| row.0)
 }
 
@@ -400,6 +423,12 @@ pub(super) fn lower(step: &Value) -> Result<ExplicitOp, KeyError> {
         null_path: step.get("path").is_some_and(Value::is_null),
         ..Op::new(row.1.clone(), text(step, "path"))
     };
+    if let Some(size) = step["size"].as_u64() {
+        if step.get("data").is_some() {
+            return Err(("size", r#"use either "data" or "size""#.into()));
+        }
+        op.data = FILLER.repeat(size as usize);
+    }
     let parts = step["parts"].as_array().map_or(&[][..], Vec::as_slice);
     if step["parts"].is_array() {
         let paths: Vec<String> = parts.iter().map(|part| text(part, "path")).collect();
@@ -445,8 +474,28 @@ pub(super) fn lower(step: &Value) -> Result<ExplicitOp, KeyError> {
         _ => {}
     }
     let explicit = op.explicit(client, at);
-    let connects = row.0 == ExplicitOp::CONNECT;
-    Ok(if connects { ExplicitOp { op: row.0.into(), path: op.path, ..explicit } } else { explicit })
+    Ok(match row.0 {
+        ExplicitOp::CONNECT => ExplicitOp { op: row.0.into(), path: op.path, ..explicit },
+        assertion::EVENTS => lower_events(&step["events"])?.stored_in(explicit),
+        assertion::LATENCY => Assertion::Latency { max_ms: op.version }.stored_in(explicit),
+        _ => explicit,
+    })
+}
+
+fn lower_events(events: &Value) -> Result<Assertion, KeyError> {
+    let Some(list) = events.as_array() else { return Ok(Assertion::EventCount(events.as_i64().unwrap_or(0) as i32)) };
+    let is_valid = |event: &str| {
+        let known =
+            |(kind, path)| assertion::EVENT_NAMES.iter().any(|(_, name)| *name == kind) && path_error(path).is_none();
+        event.split_once(' ').is_some_and(known)
+    };
+    let event = |event: &Value| {
+        let kinds = assertion::EVENT_NAMES.map(|(_, name)| name).join(", ");
+        let what =
+            || format!(r#"{} is not a watch event; write one of {kinds} and a path, as in "changed /a""#, shown(event));
+        event.as_str().filter(|event| is_valid(event)).map(String::from).ok_or_else(|| ("events", what()))
+    };
+    list.iter().map(event).collect::<Result<_, _>>().map(Assertion::Events)
 }
 
 /// Builds an object from the entries that have a value.
@@ -487,6 +536,19 @@ pub(super) fn raise(explicit: &ExplicitOp) -> Value {
         ("version", (op.version != -1).then(|| op.version.into())),
         ("watch", when(op.watch)),
     ]);
+    match Assertion::of(explicit) {
+        Some(Assertion::Events(events)) => step["events"] = events.into(),
+        Some(Assertion::EventCount(count)) => step["events"] = count.into(),
+        Some(Assertion::Latency { max_ms }) => step["version"] = max_ms.into(),
+        None => {}
+    }
+    let is_filler = op.data.len() >= MIN_WRITTEN_SIZE && op.data.trim_start_matches(FILLER).is_empty();
+    let has_size =
+        matches!(op.kind, Kind::Create(_) | Kind::Set) && !op.null_data && op.data.len() <= MAX_SIZE as usize;
+    if let Some(keys) = step.as_object_mut().filter(|_| is_filler && has_size) {
+        keys.remove("data");
+        keys.insert("size".into(), op.data.len().into());
+    }
     let acl = |kind: &AclKind| json!(name_in(ACLS, kind).filter(|_| *kind != AclKind::All));
     let tagged = |name: Option<&str>| json!({TAG: name});
     let mut parts = None;

@@ -79,7 +79,7 @@ pub(super) enum Hosts {
     /// One side of a network fault.
     Side,
     Clients,
-    /// One client, by name.
+    /// The clients that send an operation. One alone is written as its number.
     Client,
 }
 
@@ -94,15 +94,15 @@ impl Hosts {
                 matches!(self, Self::Server | Self::Servers | Self::Processes | Self::Side)
             }
             Host::Followers | Host::Observers => matches!(self, Self::Servers | Self::Processes | Self::Side),
-            Host::All => matches!(self, Self::Servers | Self::Processes | Self::Side | Self::Clients),
-            Host::Clients => matches!(self, Self::Processes | Self::Side | Self::Clients),
+            Host::All => matches!(self, Self::Servers | Self::Processes | Self::Side | Self::Clients | Self::Client),
+            Host::Clients => matches!(self, Self::Processes | Self::Side | Self::Clients | Self::Client),
             Host::Rest => matches!(self, Self::Side),
             Host::Everything => matches!(self, Self::Names | Self::Side),
         }
     }
 
     pub(super) const fn is_single(self) -> bool {
-        matches!(self, Self::ServerName | Self::Member | Self::Server | Self::Client)
+        matches!(self, Self::ServerName | Self::Member | Self::Server)
     }
 
     /// Returns whether a plain number names a client.

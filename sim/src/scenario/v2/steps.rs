@@ -6,10 +6,11 @@ use serde_json::Value;
 
 use super::duration::format;
 use super::faults::KeyError;
-use super::read::Reader;
-use super::{faults, operations};
+use super::read::{Context, Reader};
+use super::{MAX_FAULTS, MAX_ITEMS, faults, operations, repeat};
+use crate::assertion::Assertion;
 use crate::scenario::{Expect, ExpectedAnswer};
-use crate::spec::{At, FaultSpec, RunSpec};
+use crate::spec::{At, FaultKind, FaultSpec, RunSpec};
 
 /// The shortest default duration in µs.
 const MIN_DURATION_US: u64 = 10_000_000;
@@ -17,6 +18,12 @@ const MIN_DURATION_US: u64 = 10_000_000;
 const SETTLE_US: u64 = 5_000_000;
 /// The default limit in ticks for the recovery after the fault period.
 const RECOVERY_TICKS: i64 = 3000;
+
+/// The most bytes that repeats and sizes may add to the operations.
+const MAX_EXPANDED_BYTES: usize = 256 << 20;
+/// The largest `size` that stays below the default `jute.maxbuffer`, with room for the rest of the request.
+const MAX_KEEPER_SIZE: usize = 1_000_000;
+const NO_KEEPER_LIMIT: &str = "the model does not predict how Keeper's dialect refuses a request over jute.maxbuffer";
 
 /// The earliest time in µs of each fault, by id, and whether it is exact. A fault in a cycle has no time.
 pub(in crate::scenario) struct Times {
@@ -67,7 +74,7 @@ fn valid(list: &Value) -> impl Iterator<Item = (usize, &Value)> {
     list.as_array().into_iter().flatten().enumerate().filter(|(_, step)| !step.is_null())
 }
 
-/// A valid step: its field, its time, and its duration in µs.
+/// A valid entry: its field, the time of its last step, and that step's duration in µs.
 type Timed = (String, At, u64);
 
 /// Adds the steps of a lowered file to `spec`, and their expected answers to `expect`.
@@ -79,44 +86,108 @@ pub(super) fn lower(file: &Value, spec: &mut RunSpec, expect: &mut Expect, reade
         }
     }
     let last_id = ids.last().copied().unwrap_or(0).max(file["faults"].as_array().map_or(0, Vec::len) as u32);
+    let mut lists = Lists { spec, expect, context: reader.context, ids: &ids, last_id, bytes: 0 };
     let mut timed: Vec<Timed> = Vec::new();
-    let mut reject = |field: &str, (key, what): KeyError| reader.reject(&format!("{field}.{key}"), what);
-    let has_clients = spec.topology.clients > 0;
-    let no_clients = || ("", "there are no clients; raise topology.clients".to_owned());
-    for (count, (i, step)) in (1..).zip(valid(&file["faults"])) {
-        let (field, position, spare) = (format!("faults[{i}]"), i as u32 + 1, last_id + count);
-        let id = step["id"].as_u64().map_or(if ids.contains(&position) { spare } else { position }, |id| id as u32);
-        match faults::lower(step, id) {
-            Ok(fault) if fault.kind.is_on_clients() && !has_clients => reject(&field, no_clients()),
-            Ok(fault) => {
-                timed.push((field, fault.at.clone(), fault.hold_ms.unwrap_or(0).unsigned_abs() * 1000));
-                spec.faults.explicit.push(fault);
+    for list in ["faults", "operations"] {
+        for (i, entry) in valid(&file[list]) {
+            let field = format!("{list}[{i}]");
+            match if list == "faults" { lists.add_faults(i, entry) } else { lists.add_operations(entry) } {
+                Ok(last) => timed.extend(last.map(|(at, lasts)| (field, at, lasts))),
+                Err((key, what)) => reader.reject(&format!("{field}.{key}"), what),
             }
-            Err(error) => reject(&field, error),
-        }
-    }
-    for (i, step) in valid(&file["operations"]) {
-        let field = format!("operations[{i}]");
-        match operations::lower(step) {
-            Ok(_) if !has_clients => reject(&field, no_clients()),
-            Ok(op) => {
-                if let Ok(answer) = serde_json::from_value::<ExpectedAnswer>(step["expect"].clone()) {
-                    let has_details = answer != ExpectedAnswer { result: answer.result.clone(), ..Default::default() };
-                    if has_details && !answer.result.is_empty() && !answer.result.iter().any(|result| result == "ok") {
-                        reject(&field, ("expect", r#"only an answer with the result "ok" has details"#.into()));
-                    }
-                    if step["expect"]["result"].as_array().is_some_and(Vec::is_empty) {
-                        reject(&field, ("expect", "the list is empty; name at least one result".into()));
-                    }
-                    expect.answers.insert(i, answer);
-                }
-                timed.push((field, op.at.clone(), 0));
-                spec.workload.explicit.push(op);
-            }
-            Err(error) => reject(&field, error),
         }
     }
     check_times(file, spec, &timed, &ids, reader);
+}
+
+/// The lists of a run while they are being built. Adding an entry returns the time and duration of its last step.
+struct Lists<'a> {
+    spec: &'a mut RunSpec,
+    expect: &'a mut Expect,
+    context: Context,
+    /// The ids that the file gives.
+    ids: &'a BTreeSet<u32>,
+    /// The ids above this one are free.
+    last_id: u32,
+    /// The bytes that repeats and sizes have added to the operations.
+    bytes: usize,
+}
+
+impl Lists<'_> {
+    fn require_clients(&self) -> Result<(), KeyError> {
+        if self.spec.topology.clients > 0 {
+            Ok(())
+        } else {
+            Err(("", "there are no clients; raise topology.clients".into()))
+        }
+    }
+
+    fn add_faults(&mut self, index: usize, entry: &Value) -> Result<Option<(At, u64)>, KeyError> {
+        if self.spec.faults.explicit.len() + repeat::count(entry, self.context) > MAX_FAULTS {
+            return Err(("repeat", format!("with their repeats, there may be at most {MAX_FAULTS} faults")));
+        }
+        let position = Some(index as u32 + 1).filter(|position| !self.ids.contains(position));
+        // Only the first of the repeats has the entry's id, so a step that follows the entry runs once.
+        let mut id = entry["id"].as_u64().map(|id| id as u32).or(position);
+        for step in repeat::expand(entry, self.context)? {
+            let spare = self.last_id.saturating_add(self.spec.faults.explicit.len() as u32 + 1);
+            let fault = faults::lower(&step, id.take().unwrap_or(spare))?;
+            if fault.kind.is_on_clients() {
+                self.require_clients()?;
+            }
+            if fault.kind == FaultKind::MaxBuffer && self.spec.topology.keeper_clients > 0 {
+                return Err((
+                    "do",
+                    format!("cannot be combined with topology.keeper_clients, because {NO_KEEPER_LIMIT}"),
+                ));
+            }
+            self.spec.faults.explicit.push(fault);
+        }
+        let last = self.spec.faults.explicit.last();
+        Ok(last.map(|fault| (fault.at.clone(), fault.hold_ms.unwrap_or(0).unsigned_abs() * 1000)))
+    }
+
+    fn add_operations(&mut self, entry: &Value) -> Result<Option<(At, u64)>, KeyError> {
+        let (count, size) = (repeat::count(entry, self.context), entry["size"].as_u64().unwrap_or(0) as usize);
+        if self.spec.workload.explicit.len().saturating_add(count) > MAX_ITEMS {
+            return Err(("", format!("with their repeats and clients, there may be at most {MAX_ITEMS} operations")));
+        }
+        let bytes = self.bytes + size * count + if count > 1 { entry.to_string().len() * count } else { 0 };
+        if bytes > MAX_EXPANDED_BYTES {
+            let limit = MAX_EXPANDED_BYTES >> 20;
+            return Err(("", format!("with their repeats, clients and sizes, the operations exceed {limit} MiB")));
+        }
+        self.bytes = bytes;
+        for step in repeat::expand(entry, self.context)? {
+            let op = operations::lower(&step)?;
+            self.require_clients()?;
+            if size > MAX_KEEPER_SIZE && op.client <= self.spec.topology.keeper_clients {
+                return Err((
+                    "size",
+                    format!("the maximum for a Keeper client is {MAX_KEEPER_SIZE}, because {NO_KEEPER_LIMIT}"),
+                ));
+            }
+            let answer = match Assertion::of(&op) {
+                Some(assertion) => Some(ExpectedAnswer { result: vec![assertion.to_string()], ..Default::default() }),
+                None => expected_answer(&step["expect"])?,
+            };
+            self.expect.answers.extend(answer.map(|answer| (self.spec.workload.explicit.len(), answer)));
+            self.spec.workload.explicit.push(op);
+        }
+        Ok(self.spec.workload.explicit.last().map(|op| (op.at.clone(), 0)))
+    }
+}
+
+fn expected_answer(expect: &Value) -> Result<Option<ExpectedAnswer>, KeyError> {
+    let Ok(answer) = serde_json::from_value::<ExpectedAnswer>(expect.clone()) else { return Ok(None) };
+    let has_details = answer != ExpectedAnswer { result: answer.result.clone(), ..Default::default() };
+    if has_details && !answer.result.is_empty() && !answer.result.iter().any(|result| result == "ok") {
+        return Err(("expect", r#"only an answer with the result "ok" has details"#.into()));
+    }
+    if expect["result"].as_array().is_some_and(Vec::is_empty) {
+        return Err(("expect", "the list is empty; name at least one result".into()));
+    }
+    Ok(Some(answer))
 }
 
 /// Sets the length of the run, and rejects steps that would never run.

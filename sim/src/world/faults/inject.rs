@@ -31,6 +31,7 @@ const fn on_links(kind: FaultKind) -> bool {
             | K::Lose
             | K::Duplicate
             | K::Replay
+            | K::PacketLoss
     )
 }
 

@@ -34,6 +34,11 @@ impl World<'_> {
                 self.nodes[n].active_faults.standalone = true;
                 self.apply_node_fault(f.id, n, Fault::Start)
             }
+            (fault @ Fault::PacketLoss { .. }, _) => self.apply_link_fault(f, fault),
+            (Fault::MaxBuffer { bytes }, Some(n)) => {
+                self.nodes[n].frame_max = Some(bytes as usize);
+                true
+            }
             (Fault::Resume, _) => {
                 let pauses = |other: &&FaultSpec| matches!(other.kind, FaultKind::Pause | FaultKind::Suspend);
                 let ids: Vec<u32> =

@@ -31,6 +31,10 @@ impl World<'_> {
             Fault::NewestFirst { within_ms } => {
                 self.net.slow.push(Slow { id, from, to, how: Delay::Mirror(within_ms * 1000) });
             }
+            Fault::PacketLoss { permille } => {
+                let slow = |from, to| Slow { id, from, to, how: Delay::Retransmit(permille) };
+                self.net.slow.extend([slow(from.clone(), to.clone()), slow(to, from)]);
+            }
             Fault::Bounded { packets, cuts } => self.net.paths.push(PacketLimit { id, from, to, packets, cuts }),
             Fault::Replay => {
                 if self.net.tap.is_some() {
