@@ -158,7 +158,7 @@ impl Front {
         since: Millis,
         ctx: &mut FrontCtx<'_>,
     ) {
-        let (staged, dialect) = (self.take_staged(slot), self.dialect(slot, ctx));
+        let (staged, dialect, cfg) = (self.take_staged(slot), self.dialect(slot, ctx), ctx.cfg);
         let (mut reading, xids, mut sink) = self.reading(slot, ids, ctx);
         let (mut err, mut frames) = (ErrorCode::Ok, 1);
         let bytes = if let Some(staged) = staged {
@@ -173,6 +173,11 @@ impl Front {
             head + len
         } else {
             let bytes = xids.send(&mut sink, |out| match (op, dialect) {
+                (ReadKind::ZooKeeper(ReadOp::GetData) | ReadKind::Keeper(op::GET_DATA), _)
+                    if ReadContext::may_be_virtual(body) =>
+                {
+                    err = reading.answer_virtual(xid, body, cfg, out);
+                }
                 (ReadKind::ZooKeeper(op), _) => {
                     (err, frames) = reading.reply(xid, Request::decode_as(Opcode::Read(op), body), out);
                 }

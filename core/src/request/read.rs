@@ -6,6 +6,7 @@ mod keeper;
 mod parts;
 pub(crate) mod set_watches;
 mod staged;
+mod virtual_znodes;
 
 use alloc::vec::Vec;
 use core::cell::Cell;

@@ -11,6 +11,7 @@ use crate::request::prepare::projection::{Content, Lookup, Node, NodeView};
 use crate::request::prepare::{PrepareContext, paths};
 use crate::tree::{acl, content_crc, is_counted};
 use crate::wire::client::SharedAcl;
+use crate::wire::client::virtual_znodes::parse_mzxid_path;
 use crate::wire::opcode::{Opcode, WriteOp};
 use crate::wire::records::{Acl, Owner, perm};
 use crate::wire::txn::Txn;
@@ -146,8 +147,14 @@ impl PrepareContext<'_> {
 
     pub(super) fn check(&mut self, path: Option<&str>, version: i32, out: &mut Vec<u8>) -> Checked {
         let path = non_null_path(path)?;
+        // A virtual znode stands for another znode at one mzxid (docs/protocol/client.md 5.6).
+        let pinned = parse_mzxid_path(path).filter(|_| self.get(path).1.is_none());
+        let path = pinned.map_or(path, |(path, _)| path);
         let (_, node) = self.existing(path)?;
         self.require(&node, perm::READ)?;
+        if pinned.is_some_and(|(_, mzxid)| mzxid != node.stat().mzxid) {
+            return Err(ErrorCode::BadVersion);
+        }
         let current = node.stat().version;
         expect_version(current, version)?;
         // Log the same version as ZooKeeper does, although it is never read.

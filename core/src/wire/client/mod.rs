@@ -4,6 +4,7 @@ mod change;
 pub mod keeper;
 mod reply;
 mod request;
+pub mod virtual_znodes;
 pub mod words;
 
 use alloc::vec::Vec;
