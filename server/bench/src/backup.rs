@@ -18,6 +18,8 @@ pub(crate) const SIZES: [u64; 2] = [100_000, 1_000_000];
 const P99_FACTOR_MAX: f64 = 1.5;
 /// The factor by which the time per znode may grow from the smallest tree to the largest.
 const GROWTH_MAX: f64 = 2.0;
+/// The factor by which an online restore of a million znodes may take longer than an offline one.
+const ONLINE_FACTOR_MAX: f64 = 5.0;
 /// How often the bench checks whether a following backup has caught up.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The operations that are timed at each tree size.
@@ -48,6 +50,11 @@ pub(crate) fn measure(setting: &BenchSettings) -> io::Result<Vec<Row>> {
         for (name, samples) in OPERATIONS.iter().zip(&seconds) {
             rows.push(Row::new(format!("{znodes} znodes: {name}"), "s", vec![samples.clone()], Threshold::None));
         }
+        let [_, offline, online] = &seconds;
+        // In a small tree, the fixed costs of the two commands decide the ratio.
+        let goal = if znodes >= SIZES[1] { Threshold::AtMost(ONLINE_FACTOR_MAX) } else { Threshold::None };
+        let name = format!("{znodes} znodes: online against offline restore");
+        rows.push(Row::new(name, "x", vec![ratios(online, offline)], goal));
         per_znode.push(seconds.map(|samples| samples.iter().map(|took| took / znodes as f64).collect::<Vec<_>>()));
     }
     if let ([small, .., large], [fewest, .., most]) = (&per_znode[..], &sizes[..]) {
