@@ -11,6 +11,8 @@ use crate::{frame_limit, paths};
 
 /// The maximum total amount by which one command raises sequence counters.
 pub const TOTAL_MAX: u64 = 5_000_000;
+/// The name of the temporary child. Hyphens are appended while a znode has it.
+pub(crate) const CHILD: &str = "quorate-restore";
 /// The maximum amount by which one transaction raises a counter.
 const BATCH: u64 = 250;
 /// The number of digits at the end of a sequential znode's name.
@@ -39,7 +41,7 @@ pub fn number(path: &str) -> Option<u64> {
 
 /// Raises one counter by `lag.missing`. The inner error means that the server rejected a write.
 pub fn raise(client: &Client, lag: &Lag, progress: &mut Progress) -> Outcome<Result<(), Error>> {
-    let mut child = paths::child(&lag.parent, "quorate-restore");
+    let mut child = paths::child(&lag.parent, CHILD);
     while matches!(client.exists(&child, false), Ok(Some(_))) {
         child.push('-');
     }

@@ -43,7 +43,7 @@ impl Failure {
     }
 
     /// Describes the failure of a request on the znode `path`.
-    fn of(error: Error, path: &str) -> Self {
+    pub(crate) fn of(error: Error, path: &str) -> Self {
         match error {
             Error::Refused(code) => refused(code, path),
             Error::Lost(why) => Self::new(format!("{}\n{why}", keeper_error("ConnectionLoss", path)).trim_end()).hint(

@@ -19,6 +19,12 @@ pub const OPERATION_OVERHEAD: usize = 1;
 
 /// Fails if the server would refuse one of these writes for its length. Call it before the first write.
 pub fn check<'a>(client: &Client, writes: impl IntoIterator<Item = (&'a str, Write<'a>)>) -> Outcome {
+    check_lengths(client, writes)
+        .map_err(|failure| Failure { text: format!("{}; nothing was written", failure.text), ..failure })
+}
+
+/// Like [`check`], for a command that may have written already.
+pub(crate) fn check_lengths<'a>(client: &Client, writes: impl IntoIterator<Item = (&'a str, Write<'a>)>) -> Outcome {
     let lengths = writes.into_iter().map(|(path, write)| (client.request_len(path, write), path));
     let Some((length, path)) = lengths.max().filter(|(length, _)| *length > SMALL) else { return Ok(()) };
     // A connection can also break for another reason, so one refusal proves nothing.
@@ -27,8 +33,7 @@ pub fn check<'a>(client: &Client, writes: impl IntoIterator<Item = (&'a str, Wri
     }
     let what =
         format!("the request for {} has {length} bytes, more than the server's jute.maxbuffer allows", name(path));
-    Err(Failure::new(format!("{what}; nothing was written"))
-        .hint("raise jute.maxbuffer on every server, or store less in one znode"))
+    Err(Failure::new(what).hint("raise jute.maxbuffer on every server, or store less in one znode"))
 }
 
 /// Returns a request length in bytes that the server accepts: `wanted`, halved as often as necessary.

@@ -14,11 +14,15 @@ const FRAME_BYTES_MAX: usize = 256 << 20;
 pub(super) struct Frames {
     pub(super) stream: Wire,
     buffer: Vec<u8>,
+    /// The number of bytes at the start of `buffer` whose frames have been returned.
+    taken: usize,
+    /// The socket's read timeout, once this has set it.
+    timeout: Option<Duration>,
 }
 
 impl Frames {
     pub(super) const fn new(stream: Wire) -> Self {
-        Self { stream, buffer: Vec::new() }
+        Self { stream, buffer: Vec::new(), taken: 0, timeout: None }
     }
 
     /// Writes bytes that are already framed to the server.
@@ -28,17 +32,20 @@ impl Frames {
 
     /// Returns the next frame without its length prefix, or `None` if no byte arrives within the timeout.
     pub(super) fn next(&mut self, timeout: Duration) -> io::Result<Option<Vec<u8>>> {
-        self.stream.set_read_timeout(timeout.max(Duration::from_millis(1)))?;
-        let mut chunk = [0; 16 << 10];
+        if self.timeout != Some(timeout) {
+            self.stream.set_read_timeout(timeout.max(Duration::from_millis(1)))?;
+            self.timeout = Some(timeout);
+        }
         loop {
-            let frame = next_frame(&self.buffer, FRAME_BYTES_MAX).map_err(|_| {
+            let frame = next_frame(&self.buffer[self.taken..], FRAME_BYTES_MAX).map_err(|_| {
                 io::Error::new(ErrorKind::InvalidData, "not a ZooKeeper server, or the port requires TLS (pass --tls)")
             })?;
             if let Some(frame) = frame {
-                let frame = frame.to_vec();
-                self.buffer.drain(..4 + frame.len());
-                return Ok(Some(frame));
+                self.taken += 4 + frame.len();
+                return Ok(Some(frame.to_vec()));
             }
+            self.buffer.drain(..std::mem::take(&mut self.taken));
+            let mut chunk = [0; 16 << 10];
             match self.stream.read(&mut chunk) {
                 Ok(0) => return Err(ErrorKind::UnexpectedEof.into()),
                 Ok(n) => self.buffer.extend_from_slice(&chunk[..n]),

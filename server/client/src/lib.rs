@@ -26,14 +26,15 @@ mod watches;
 mod wire;
 
 use std::collections::VecDeque;
-use std::sync::mpsc::{self, Receiver, Sender};
+use std::sync::mpsc::{self, Receiver, Sender, SyncSender};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use quorate_core::error::ErrorCode;
 use quorate_core::ids::{SessionId, Zxid};
-use quorate_core::wire::client::{ReplyHeader, Request, xid};
+use quorate_core::jute::frame;
+use quorate_core::wire::client::{ReplyHeader, Request, RequestHeader, xid};
 use quorate_core::wire::password::password;
 use quorate_tls::ClientTls;
 
@@ -52,6 +53,8 @@ const ELECTION_TIMEOUT: Duration = Duration::from_secs(3);
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The maximum number of pipelined requests in flight.
 const WINDOW: usize = 128;
+/// Queued requests are written as soon as they have this many bytes.
+const UNSENT_MAX: usize = 64 << 10;
 
 /// The settings of a client connection.
 #[derive(Clone, Debug)]
@@ -126,7 +129,7 @@ type ReplyResult = Result<Reply, Error>;
 /// A request that is waiting for its response.
 struct Pending {
     xid: i32,
-    answer: Sender<ReplyResult>,
+    answer: SyncSender<ReplyResult>,
     /// The kind and path of the watch that the request sets, if any.
     watch: Option<(WatchKind, String)>,
 }
@@ -145,6 +148,8 @@ struct State {
     /// The reason why SASL authentication failed, if it did.
     refused: Option<String>,
     stream: Option<Wire>,
+    /// The requests that are queued, so that one system call writes many.
+    unsent: Vec<u8>,
     last_sent: Instant,
     xid: i32,
     pending: VecDeque<Pending>,
@@ -159,18 +164,41 @@ struct State {
 }
 
 impl State {
-    /// Writes to the server. On failure it shuts the socket down, so that the session thread notices and reconnects.
+    /// Writes to the server, after the queued requests.
     fn write(&mut self, bytes: &[u8]) {
+        self.unsent.extend_from_slice(bytes);
+        self.flush();
+    }
+
+    /// Writes the queued requests. On failure it shuts the socket down, so that the session thread notices and
+    /// reconnects.
+    fn flush(&mut self) {
+        if self.unsent.is_empty() {
+            return;
+        }
         self.last_sent = Instant::now();
         if let Some(stream) = &self.stream
-            && stream.write_all(bytes).is_err()
+            && stream.write_all(&self.unsent).is_err()
         {
             stream.shutdown();
         }
+        self.unsent.clear();
+        self.unsent.shrink_to(4 * UNSENT_MAX);
     }
 
     /// Writes the request that `encode` produces for an xid, and returns the channel on which its response arrives.
     fn submit(
+        &mut self,
+        encode: impl FnOnce(i32, &mut Vec<u8>),
+        watch: Option<(WatchKind, String)>,
+    ) -> Receiver<ReplyResult> {
+        let receiver = self.queue(encode, watch);
+        self.flush();
+        receiver
+    }
+
+    /// Like [`State::submit`], but the request may wait for the next [`State::flush`].
+    fn queue(
         &mut self,
         encode: impl FnOnce(i32, &mut Vec<u8>),
         watch: Option<(WatchKind, String)>,
@@ -180,14 +208,15 @@ impl State {
             Phase::Connecting => return failed(Error::Lost(self.why.clone())),
             Phase::Closed => return failed(self.closed_error()),
         }
-        let (answer, receiver) = mpsc::channel();
+        let (answer, receiver) = mpsc::sync_channel(1);
         // Negative xids are reserved for pings, events and other special messages.
         self.xid = self.xid.checked_add(1).unwrap_or(1);
-        let mut bytes = Vec::new();
-        encode(self.xid, &mut bytes);
+        encode(self.xid, &mut self.unsent);
         self.pending.push_back(Pending { xid: self.xid, answer, watch });
         self.extensions.on_request();
-        self.write(&bytes);
+        if self.unsent.len() >= UNSENT_MAX {
+            self.flush();
+        }
         receiver
     }
 
@@ -274,6 +303,7 @@ impl Client {
             may_serve_soon: false,
             refused: None,
             stream: None,
+            unsent: Vec::new(),
             last_sent: Instant::now(),
             xid: 0,
             pending: VecDeque::new(),
@@ -329,35 +359,65 @@ impl Client {
 
     /// Sends a request and returns the channel on which its response arrives.
     fn send(&self, request: &Request<'_>, watch: Option<(WatchKind, String)>) -> Receiver<ReplyResult> {
+        let receiver = self.queue(request, watch);
+        self.flush();
+        receiver
+    }
+
+    /// Like [`Client::send`], but the request may wait for the next [`Client::flush`].
+    fn queue(&self, request: &Request<'_>, watch: Option<(WatchKind, String)>) -> Receiver<ReplyResult> {
         match self.settled_for(request) {
-            Ok(mut state) => state.submit(|xid, bytes| request.encode(xid, bytes), watch),
+            Ok(mut state) => state.queue(|xid, bytes| request.encode(xid, bytes), watch),
             Err(error) => failed(error),
         }
+    }
+
+    /// Like [`Client::queue`], for a write whose body is already encoded.
+    fn queue_write(&self, op: i32, body: &[u8]) -> Receiver<ReplyResult> {
+        let encode = |xid, bytes: &mut Vec<u8>| {
+            frame(bytes, |bytes| {
+                RequestHeader { xid, op }.encode(bytes);
+                bytes.extend_from_slice(body);
+            });
+        };
+        // Every dialect suits every write.
+        match self.settled_for(&Request::Multi(Vec::new())) {
+            Ok(mut state) => state.queue(encode, None),
+            Err(error) => failed(error),
+        }
+    }
+
+    fn flush(&self) {
+        self.shared.lock().flush();
     }
 
     fn call(&self, request: &Request<'_>, watch: Option<(WatchKind, String)>) -> ReplyResult {
         receive(&self.send(request, watch))
     }
 
-    /// Sends one pipelined request per item. `take` receives the responses in order, and stops the loop by returning an
-    /// error.
+    /// Sends the request that `queue` queues for each item. `take` receives the responses in order, and stops the loop
+    /// by returning an error. Half a window costs one write and one wake-up.
     fn pipeline<T>(
         &self,
         items: impl IntoIterator<Item = T>,
-        mut send: impl FnMut(&Self, &T) -> Receiver<ReplyResult>,
+        mut queue: impl FnMut(&Self, &T) -> Receiver<ReplyResult>,
         mut take: impl FnMut(T, ReplyResult) -> Result<(), Error>,
     ) -> Result<(), Error> {
-        let mut in_flight = VecDeque::with_capacity(WINDOW);
-        for item in items {
-            if in_flight.len() == WINDOW
-                && let Some((item, receiver)) = in_flight.pop_front()
-            {
-                take(item, receive(&receiver))?;
+        let mut requests = items.into_iter().fuse().map(|item| (queue(self, &item), item));
+        let mut older = Vec::new();
+        loop {
+            let newer: Vec<_> = requests.by_ref().take(WINDOW / 2).collect();
+            self.flush();
+            if let Some((receiver, item)) = older.pop() {
+                let last = receive(&receiver);
+                older.into_iter().try_for_each(|(receiver, item)| take(item, receive(&receiver)))?;
+                take(item, last)?;
             }
-            let receiver = send(self, &item);
-            in_flight.push_back((item, receiver));
+            if newer.is_empty() {
+                return Ok(());
+            }
+            older = newer;
         }
-        in_flight.into_iter().try_for_each(|(item, receiver)| take(item, receive(&receiver)))
     }
 
     /// Authenticates with `addauth`, on this connection and on every later one.

@@ -91,6 +91,7 @@ impl<T: Into<String>> From<T> for ConnectError {
 fn on_disconnect(shared: &Shared, why: String) -> bool {
     let mut state = shared.lock();
     state.stream = None;
+    state.unsent.clear();
     state.logins.clear();
     for pending in state.pending.drain(..) {
         // The caller may have stopped waiting.
@@ -163,13 +164,15 @@ fn connect(shared: &Shared, server: &Server) -> Result<Option<Connection>, Conne
             }
         }
     }
+    let timeout = Duration::from_millis(u64::try_from(response.timeout).unwrap_or(0));
+    // A writer holds the state's lock, so a server that has stopped reading would otherwise block this thread too.
+    frames.stream.set_write_timeout(timeout).map_err(|e| e.to_string())?;
     let read_only = response.read_only == Some(true);
     let state = if read_only { KeeperState::ConnectedReadOnly } else { KeeperState::SyncConnected };
     // Notify the listener first, so that this event precedes every response.
     if !shared.lock().extensions.is_switching {
         (shared.listener)(WatchedEvent::session(state));
     }
-    let timeout = Duration::from_millis(u64::try_from(response.timeout).unwrap_or(0));
     on_connect(shared, &frames.stream, &response, read_only);
     Ok(Some(Connection { frames, timeout, read_only }))
 }

@@ -24,7 +24,7 @@ pub struct CreateMode {
 
 impl CreateMode {
     /// Returns the opcode and the flags that together encode this kind of znode (docs/protocol/client.md 3).
-    const fn encoded(self) -> (i32, i32) {
+    pub(crate) const fn encoded(self) -> (i32, i32) {
         match self {
             Self { ttl: Some(_), sequential, .. } => (op::CREATE_TTL, if sequential { 6 } else { 5 }),
             Self { container: true, .. } => (op::CREATE_CONTAINER, 4),
@@ -307,11 +307,11 @@ impl Client {
         writes: impl IntoIterator<Item = (&'a str, Write<'a>)>,
         mut take: impl FnMut(&'a str, Result<()>) -> Result<()>,
     ) -> Result<()> {
-        let send = |client: &Self, (path, write): &(&'a str, Write<'a>)| {
+        let queue = |client: &Self, (path, write): &(&'a str, Write<'a>)| {
             let path = Some(client.under_chroot(path).into());
-            client.send(&write.request(path), None)
+            client.queue(&write.request(path), None)
         };
-        self.pipeline(writes, send, |(path, _), answer| take(path, answer.map(|_| ())))
+        self.pipeline(writes, queue, |(path, _), answer| take(path, answer.map(|_| ())))
     }
 
     /// Creates and deletes the znode `path` `times` times in one transaction, which raises its parent's sequence
@@ -338,12 +338,12 @@ impl Client {
         watch: bool,
         mut take: impl FnMut(&'a str, Result<(Vec<String>, Stat)>) -> Result<()>,
     ) -> Result<()> {
-        let send = |client: &Self, path: &&str| {
+        let queue = |client: &Self, path: &&str| {
             let path = client.under_chroot(path);
             let request = Request::GetChildren2 { path: Some(path.as_str().into()), watch };
-            client.send(&request, watch.then(|| (WatchKind::Children, path.clone())))
+            client.queue(&request, watch.then(|| (WatchKind::Children, path.clone())))
         };
-        self.pipeline(paths, send, |path, answer| {
+        self.pipeline(paths, queue, |path, answer| {
             take(path, answer.and_then(|reply| decode_reply(op::GET_CHILDREN2, &reply, children)))
         })
     }
@@ -354,11 +354,11 @@ impl Client {
         paths: impl IntoIterator<Item = &'a str>,
         mut take: impl FnMut(&'a str, Result<DataAndStat>) -> Result<()>,
     ) -> Result<()> {
-        let send = |client: &Self, path: &&str| {
+        let queue = |client: &Self, path: &&str| {
             let path = client.under_chroot(path);
-            client.send(&Request::GetData { path: Some(path.into()), watch: false }, None)
+            client.queue(&Request::GetData { path: Some(path.into()), watch: false }, None)
         };
-        self.pipeline(paths, send, |path, answer| {
+        self.pipeline(paths, queue, |path, answer| {
             take(path, answer.and_then(|reply| decode_reply(op::GET_DATA, &reply, values)))
         })
     }
@@ -370,11 +370,11 @@ impl Client {
         paths: impl IntoIterator<Item = &'a str>,
         mut take: impl FnMut(&'a str, Result<Option<Stat>>) -> Result<()>,
     ) -> Result<()> {
-        let send = |client: &Self, path: &&str| {
+        let queue = |client: &Self, path: &&str| {
             let path = client.under_chroot(path);
-            client.send(&Request::Exists { path: Some(path.into()), watch: false }, None)
+            client.queue(&Request::Exists { path: Some(path.into()), watch: false }, None)
         };
-        self.pipeline(paths, send, |path, answer| {
+        self.pipeline(paths, queue, |path, answer| {
             let found = match answer.and_then(|reply| decode_reply(op::EXISTS, &reply, stat)) {
                 Err(Error::Refused(ErrorCode::NoNode)) => Ok(None),
                 other => other.map(Some),
@@ -389,11 +389,11 @@ impl Client {
         paths: impl IntoIterator<Item = &'a str>,
         mut take: impl FnMut(&'a str, Result<(Vec<Acl<'static>>, Stat)>) -> Result<()>,
     ) -> Result<()> {
-        let send = |client: &Self, path: &&str| {
+        let queue = |client: &Self, path: &&str| {
             let path = client.under_chroot(path);
-            client.send(&Request::GetAcl { path: Some(path.into()) }, None)
+            client.queue(&Request::GetAcl { path: Some(path.into()) }, None)
         };
-        self.pipeline(paths, send, |path, answer| {
+        self.pipeline(paths, queue, |path, answer| {
             take(path, answer.and_then(|reply| decode_reply(op::GET_ACL, &reply, acl)))
         })
     }

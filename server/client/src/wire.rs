@@ -59,6 +59,10 @@ impl Wire {
         self.socket.set_read_timeout(Some(timeout))
     }
 
+    pub(super) fn set_write_timeout(&self, timeout: Duration) -> io::Result<()> {
+        self.socket.set_write_timeout(Some(timeout))
+    }
+
     /// Shuts the socket down, which also wakes the reading thread.
     pub(super) fn shutdown(&self) {
         let _ = self.socket.shutdown(Shutdown::Both);

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use quorate_client::failure::Failure;
 use quorate_client::paths;
-use quorate_client::restore::{Goal, Plan};
+use quorate_client::restore::{Goal, Plan, Restored, apply};
 use quorate_core::ids::Zxid;
 use quorate_core::tree::{DataTree, acl};
 use quorate_core::wire::records::{Id, perm};
@@ -69,17 +70,23 @@ pub(super) fn restore(shared: &Shared, caller: &Caller, request: &Request) -> Ap
             return Err(changed());
         }
         let client = write::open_as(shared, caller, false, Box::new(|_| {}))?;
-        let restored = Plan::new(&client, goal).and_then(|plan| {
+        let restored = Plan::new(&client, goal).and_then(|mut plan| {
             // Never overwrite a znode that a client has just created there.
-            if plan.sum().created != znodes.len() {
-                return Ok(false);
+            if plan.sum() != (Restored { created: znodes.len(), ..Restored::default() }) {
+                return Ok(None);
             }
-            plan.check(&client, goal).and_then(|()| plan.apply_once(&client, goal)).map(|()| true)
+            plan.check(&client)?;
+            let approval = plan.approval();
+            let (journal, applied) = apply(&client, goal, plan, &|_| {}, &mut |plan| {
+                let is_previewed = plan.steps_beyond(&approval).is_empty();
+                is_previewed.then_some(plan).ok_or_else(|| Failure::new(format!("another client writes in {path}")))
+            });
+            applied.map(|()| Some(journal.sum().created))
         });
         client.close();
         match restored {
-            Ok(true) => Ok(ApiResponse::json(&json!({ "path": path, "created": znodes.len() }))),
-            Ok(false) => Err(changed()),
+            Ok(Some(created)) => Ok(ApiResponse::json(&json!({ "path": path, "created": created }))),
+            Ok(None) => Err(changed()),
             Err(failure) => Err(ApiError::new(500, format!("{}. {}", failure.text, advice(&path, Some(zxid))))),
         }
     });

@@ -3,7 +3,10 @@
 
 mod upload;
 
-use quorate_client::restore::Restored;
+use quorate_client::Client;
+use quorate_client::failure::Outcome;
+use quorate_client::restore::{Goal, Journal, Plan, Restored, apply};
+use quorate_core::tree::DataTree;
 use quorate_daemon::host::AdminAction;
 use quorate_daemon::http;
 use quorate_daemon::metrics::Counter;
@@ -36,12 +39,15 @@ pub(super) fn handle(
         shared.audit_znode(&caller, "restore", "/", done)
     });
     match done {
-        Ok((Restored { created, changed, deleted, kept }, zxid)) => {
+        Ok((journal, warnings, zxid)) => {
+            let Restored { created, changed, deleted, kept } = journal.sum();
             info!(target: LOG_TARGET,
                 "restored over HTTP: {created} znodes created, {changed} changed, {deleted} deleted, up to zxid {zxid:#x}"
             );
-            let fields =
-                json!({ "last_zxid": zxid, "created": created, "changed": changed, "deleted": deleted, "kept": kept });
+            let fields = json!({
+                "last_zxid": zxid, "created": created, "changed": changed, "deleted": deleted, "kept": kept,
+                "previous_zxid": journal.previous.0, "warnings": warnings,
+            });
             command_response(&fields, None)
         }
         Err(fault) => {
@@ -60,7 +66,7 @@ fn run(
     caller: &Caller,
     input: &mut RequestBody<'_>,
     length: u64,
-) -> ApiResult<(Restored, i64)> {
+) -> ApiResult<(Journal, Vec<String>, i64)> {
     let config = &shared.config;
     if !config.http.restore {
         return Err(ApiError::new(503, "Restore command is disabled"));
@@ -71,8 +77,24 @@ fn run(
     let tree = upload::receive_tree(config, request, input, length)
         .map_err(|fault| ApiError::new(fault.status, format!("{}; nothing was changed", fault.error)))?;
     let client = write::open_as(shared, caller, false, Box::new(|_| {}))?;
-    let restored = quorate_client::restore::restore_all(&client, &tree);
+    let restored = restore_tree(&client, &tree);
     let zxid = client.seen();
     client.close();
-    Ok((restored.map_err(|why| ApiError::new(500, why))?, zxid.0))
+    let (journal, warnings) = restored.map_err(|failure| match failure.hint {
+        Some(hint) => ApiError::new(500, format!("{}: {hint}", failure.text)),
+        None => ApiError::new(500, failure.text),
+    })?;
+    Ok((journal, warnings, zxid.0))
+}
+
+/// Restores the whole tree. Returns what was done, and the warnings of the plan.
+fn restore_tree(client: &Client, tree: &DataTree) -> Outcome<(Journal, Vec<String>)> {
+    let goal = Goal::whole(tree, true);
+    let mut plan = Plan::new(client, &goal)?;
+    plan.check(client)?;
+    let warnings = std::mem::take(&mut plan.warnings);
+    warnings.iter().for_each(|warning| warn!(target: LOG_TARGET, "restore over HTTP: {warning}"));
+    let notify = |line: &str| info!(target: LOG_TARGET, "restore over HTTP: {line}");
+    let (journal, applied) = apply(client, &goal, plan, &notify, &mut Ok);
+    applied.map(|()| (journal, warnings))
 }

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use quorate_client::failure::{Failure, Outcome};
-use quorate_client::restore::{Goal, Plan, Restored, Step, restore_tree};
+use quorate_client::restore::{Goal, Plan, Restored, Step, apply};
 use quorate_inspect::Backup;
 use quorate_inspect::args::log::zxid;
 use quorate_support::logging::print_error;
@@ -32,21 +32,30 @@ pub(super) fn restore(shell: &mut Shell, words: &ParsedArgs) -> Outcome {
     let tree = quorate_inspect::backup_tree(&backup).map_err(|why| format!("{why}; nothing was changed"))?;
     let (json, with_counters) = (shell.is_json(words), !words.has("skip-counters"));
     let goal = Goal::whole(&tree, with_counters);
-    if words.has("dry-run") {
-        let plan = Plan::new(&shell.client, &goal)?;
-        if json {
-            print_json(&DryRun { sum: plan.sum(), paths: plan.steps().collect() });
-        } else {
-            plan.steps().for_each(|step| print_step(&step, false));
-            print_error(&plan.sum().summary(plan.counters.len(), true));
+    let mut plan = Plan::new(&shell.client, &goal)?;
+    let is_dry_run = words.has("dry-run");
+    if is_dry_run && json {
+        print_json(&DryRun { sum: plan.sum(), paths: plan.steps().collect() });
+    } else if is_dry_run {
+        plan.steps().for_each(|step| print_step(&step, false));
+        print_error(&plan.summary());
+    }
+    let checked = plan.check(&shell.client);
+    plan.warnings.iter().for_each(|warning| print_error(&format!("warning: {warning}")));
+    if is_dry_run || checked.is_err() {
+        return checked;
+    }
+    // With --json, the shell prints only results, warnings and failures. A failure names the zxid to go back to.
+    let notify = |line: &str| {
+        if !json {
+            print_error(&line);
         }
-        return plan.check(&shell.client, &goal);
-    }
-    let (restored, raised) = restore_tree(&shell.client, &goal)?;
+    };
+    let (journal, applied) = apply(&shell.client, &goal, plan, &notify, &mut Ok);
     if json {
-        print_json(&restored);
-    } else {
-        print_error(&restored.summary(raised, false));
+        print_json(&journal.sum());
+    } else if applied.is_ok() {
+        print_error(&journal.summary());
     }
-    Ok(())
+    applied
 }

@@ -9,11 +9,13 @@ import subprocess
 import textwrap
 import threading
 import time
+from collections.abc import Callable
 from pathlib import Path
 
 from kazoo.client import KazooClient, KazooState
 from kazoo.exceptions import KazooException
 from kazoo.handlers.threading import KazooTimeoutError
+from kazoo.security import make_acl, make_digest_acl
 
 from ..ensemble import Ensemble, Server, free_port
 from ..findings import binary
@@ -233,6 +235,84 @@ def online(context: Context) -> None:
     check(app.client.create("/queue/item-", sequence=True) > max(restored), "a new name sorts before a restored one")
 
 
+def confirm_a_changing_tree(context: Context, servers: Ensemble) -> None:
+    """Restores at a terminal, while a client writes at each question. Both use the first server."""
+    address = servers.servers[0].address
+    client = KazooClient(address, timeout=60, auth_data=[("digest", "ops:secret")])
+    client.start(PATIENCE_S)
+    context.cleanup(client.stop)
+    closed = [make_acl("world", "anyone", read=True), make_digest_acl("ops", "secret", all=True)]
+    client.create("/app/config", b"good", makepath=True)
+    client.create("/app/closed", acl=closed)
+    for kind in (["-c", "/app/box"], ["-t", "3600000", "/app/brief"]):
+        subprocess.run([binary(context), "cli", "-server", address, "create", *kind], capture_output=True, check=True)
+    client.create("/app/closed/gone")
+    client.delete("/app/closed/gone")
+    point = client.create("/app/closed/key", b"k", include_data=True)[1].czxid
+    for name in ("closed", "box", "brief"):
+        client.delete(f"/app/{name}", recursive=True)
+    client.set("/app/config", b"bad")
+    client.set_acls("/app/config", closed)
+    client.create("/app/job", b"old")
+    source = [str(binary(context)), "restore", "--from", str(servers.servers[0].data)]
+    command = [*source, "--at", hex(point), "--path", "/app", "--server", address, "--json", "--login"]
+    mistyped = subprocess.run([*command, "ops:typo", "--dry-run"], capture_output=True, text=True, check=False)
+    check(mistyped.returncode == 1 and "denies that" in mistyped.stderr, f"a wrong password passes: {mistyped}")
+
+    def restore(*questions: tuple[Callable[[], object], str]) -> tuple[int, dict, list[str]]:
+        """Returns the exit code, the report, and the text before each question."""
+        keyboard, terminal = os.openpty()
+        log = context.directory / "questions.txt"
+        with log.open("wb") as errors:
+            process = subprocess.Popen([*command, "ops:secret"], stdin=terminal, stdout=subprocess.PIPE, stderr=errors)
+        context.cleanup(lambda: (process.kill(), process.wait(), os.close(keyboard), os.close(terminal)))
+        for asked, (meanwhile, answer) in enumerate(questions):
+            until("a question", lambda n=asked: log.read_text().count("Type yes") > n or process.poll() is not None)
+            check(process.poll() is None, f"the restore ended before question {asked + 1}: {log.read_text()}")
+            meanwhile()
+            os.write(keyboard, f"{answer}\n".encode())
+        report = json.loads(process.communicate(timeout=PATIENCE_S)[0])
+        return process.returncode, report, log.read_text().split("Type yes")
+
+    code, report, shown = restore((lambda: client.create("/app/order"), "yes"), (lambda: None, "no"))
+    equal((code, report["paths"]), (1, []), "the exit code and the changes after declining")
+    check("delete /app/order" in shown[1] and "/app/job" not in shown[1], f"the second question shows {shown[1]}")
+    equal(sorted(client.get_children("/app")), ["config", "job", "order"], "/app after declining")
+
+    # The new job has the version of the old one. A plan that only shrinks needs no question.
+    code, report, shown = restore(
+        (lambda: (client.delete("/app/job"), client.create("/app/job", b"new")), "yes"),
+        (lambda: client.delete("/app/order"), "yes"),
+    )
+    check('delete /app/job "new"' in shown[1], f"the second question shows {shown[1]}")
+    equal([code, report["created"], report["changed"], report["deleted"]], [0, 4, 1, 1], f"the result ({shown})")
+    client.sync("/")
+    equal(sorted(client.get_children("/app")), ["box", "brief", "closed", "config"], "/app")
+    equal([client.get(path)[0] for path in ("/app/config", "/app/closed/key")], [b"good", b"k"], "the values")
+    equal(client.create("/app/closed/n", sequence=True), "/app/closed/n0000000002", "the next sequential name")
+    way_back = [*source, "--at", report["previous_zxid"], "--path", "/app/job", "--data"]
+    equal(subprocess.run(way_back, capture_output=True, check=False).stdout, b"new", "the job on the way back")
+
+
+@test("manual.restore-asks-again")
+def asks_again(context: Context) -> None:
+    """what clients write while the question waits is shown in another question, and the way back includes it"""
+    servers = context.ensemble(1, extendedTypesEnabled="true")
+    servers.start()
+    confirm_a_changing_tree(context, servers)
+
+
+@test("manual.restore-asks-again-on-zookeeper", ci=False)
+def asks_again_on_zookeeper(context: Context) -> None:
+    """the same on ZooKeeper, which has no virtual znodes, and on Quorate under a ZooKeeper leader"""
+    for kinds in (("java",), ("quorate", "java")):
+        servers = Ensemble(context, context.directory / kinds[0], len(kinds), kinds=kinds, extendedTypesEnabled="true")
+        context.ensembles.append(servers)
+        servers.start()
+        equal(servers.servers[-1].mode(), "leader" if len(kinds) > 1 else "standalone", "ZooKeeper's role")
+        confirm_a_changing_tree(context, servers)
+
+
 @test("manual.restore-offline")
 def offline(context: Context) -> None:
     """a copied directory is restored twice under a running client, which loses its session and gets a new one"""
@@ -240,11 +320,15 @@ def offline(context: Context) -> None:
     servers = operator.servers
     app = Application(context, servers)
     before = app.await_writes()
-    queue(operator.first)
-    equal(operator.first.stop(), None, "the shutdown for the backup")
-    operator.run(*commands("Other sources"))
-    operator.first.start()
-    servers.wait_serving()
+    # The recipe is repeated, and the restore must use the second copy.
+    for day in ["/first-day", "/second-day"]:
+        app.await_writes()
+        app.client.retry(app.client.ensure_path, day)
+        queue(operator.first)
+        equal(operator.first.stop(), None, "the shutdown for the backup")
+        operator.run(*commands("Other sources"))
+        operator.first.start()
+        servers.wait_serving()
     # The client sees epochs that the backup does not know.
     for _ in range(2):
         operator.stop()
@@ -268,6 +352,7 @@ def offline(context: Context) -> None:
         until("the session to expire", lambda count=count: app.states.count(KazooState.LOST) >= count)
         app.await_writes()
         equal(app.client.exists("/lock"), None, "the lock of the old session")
+        check(app.client.exists("/second-day") is not None, "the restore has used the first copy")
         for server in servers.servers:
             check(set(before) <= queue(server), f"{server} lacks an item that was acknowledged before the backup")
         app.client.create("/lock", ephemeral=True)
