@@ -421,6 +421,8 @@ planted! {
     Q121 PurgeRepeatsQueuedRemovals,
     /// A leader confirms a learner's contact without a quorum.
     Q122 ContactIsNotConfirmed,
+    /// A backup's retention believes a clock that has just stepped forward.
+    Q123 RetentionTrustsTheClock,
 }
 
 /// The former name of [`Planted`].

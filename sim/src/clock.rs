@@ -6,7 +6,7 @@ use quorate_core::ids::{Millis, Now};
 use crate::time::Micros;
 
 /// The wall clock time at the start of a run, in ms since the Unix epoch (2026-01-01T00:00:00Z).
-const WALL_START_MS: i64 = 1_767_225_600_000;
+pub(crate) const WALL_START_MS: i64 = 1_767_225_600_000;
 
 /// The rate of an accurate clock, in parts per million.
 pub(crate) const TRUE_RATE: u64 = 1_000_000;

@@ -97,6 +97,22 @@ impl Snapshot {
     }
 }
 
+impl Segment {
+    pub(super) fn empty(after: Zxid) -> Self {
+        Self { after, last: after, last_time: 0, max_time: Millis::MIN, transactions: 0, file: File::default() }
+    }
+
+    pub(super) fn extend(&mut self, transaction: Point) {
+        (self.last, self.last_time) = (transaction.zxid, transaction.time);
+        self.max_time = self.max_time.max(transaction.time);
+        self.transactions += 1;
+    }
+
+    pub(super) const fn end(&self) -> Point {
+        Point { zxid: self.last, time: self.last_time }
+    }
+}
+
 impl Chain {
     /// Returns the oldest state that can be restored.
     #[must_use]
@@ -155,26 +171,38 @@ impl Catalog {
         Ok(())
     }
 
-    /// Removes the oldest snapshots that `retention` does not need, and the segments before the oldest one that stays.
-    /// The newest snapshot always stays. Returns the number of removed snapshots.
-    pub fn expire(&mut self, retention: Retention) -> usize {
+    /// Returns the files that the newest point needs: the newest snapshot, and the segments after it.
+    pub(super) fn newest_files(&self) -> impl Iterator<Item = &File> {
+        self.snapshots().next_back().into_iter().flat_map(|newest| {
+            let segments = self.segments_between(newest.zxid, Zxid(i64::MAX));
+            [&newest.file].into_iter().chain(segments.iter().map(|segment| &segment.file))
+        })
+    }
+
+    /// Returns the number of oldest snapshots that `retention` does not need. The newest one is always needed.
+    pub(super) fn expirable(&self, retention: Retention) -> usize {
         if retention == Retention::default() {
             return 0;
         }
         let spare = self.snapshots().count().saturating_sub(retention.count.unwrap_or(1).max(1));
-        let mut removed = 0;
-        while removed < spare {
-            let oldest = &mut self.chains[0];
-            let needed_until = oldest.snapshots.get(1).map_or(oldest.complete_at, |next| next.time);
-            if retention.since.is_some_and(|since| needed_until >= since) {
-                break;
-            }
-            if oldest.snapshots.len() > 1 {
-                oldest.snapshots.remove(0);
+        let needed_until: Vec<Millis> = (self.chains.iter())
+            .flat_map(|chain| chain.snapshots.iter().skip(1).map(|next| next.time).chain([chain.complete_at]))
+            .take(spare)
+            .collect();
+        // The search is from the end, so that one time in the future does not keep everything after it.
+        needed_until.iter().rposition(|until| retention.since.is_none_or(|since| *until < since)).map_or(0, |at| at + 1)
+    }
+
+    /// Removes the oldest snapshots that `retention` does not need, and the segments before the oldest one that stays.
+    /// The newest snapshot always stays. Returns the number of removed snapshots.
+    pub fn expire(&mut self, retention: Retention) -> usize {
+        let removed = self.expirable(retention);
+        for _ in 0..removed {
+            if self.chains[0].snapshots.len() > 1 {
+                self.chains[0].snapshots.remove(0);
             } else {
                 self.chains.remove(0);
             }
-            removed += 1;
         }
         if removed > 0 {
             self.chains[0].gap_before = None;

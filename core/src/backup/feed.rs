@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use crate::ids::{Millis, Zxid};
 use crate::jute::{Put as _, Reader, frame};
-use crate::lineage::Lineage;
+use crate::lineage::{Evidence, Lineage, Provenance};
 use crate::wire::txn::TxnHeader;
 use crate::wire::txnlog::Record;
 
@@ -37,6 +37,9 @@ pub enum Frame {
     Interrupted(String),
     /// The caller may not read the next transaction. The feed ends.
     Denied(String),
+    /// The identity of the ensemble and the branches of its history, for the statuses that follow. A server sends this
+    /// only on request, and it carries no samples.
+    Evidence(Evidence),
 }
 
 impl Frame {
@@ -50,6 +53,7 @@ impl Frame {
                 Self::Unavailable(why) => (b'U', why.as_bytes()),
                 Self::Interrupted(why) => (b'I', why.as_bytes()),
                 Self::Denied(why) => (b'D', why.as_bytes()),
+                Self::Evidence(_) => (b'E', &[]),
             };
             out.push(kind);
             out.extend_from_slice(body);
@@ -58,6 +62,8 @@ impl Frame {
                 out.put_i64(status.digest as i64);
                 out.put_i64(status.time);
                 status.lineage.encode(out);
+            } else if let Self::Evidence(evidence) = self {
+                evidence.provenance.encode(out);
             }
             let crc = crc32fast::hash(&out[start..]);
             out.put_i32(crc as i32);
@@ -84,6 +90,7 @@ impl Frame {
             b'U' => Self::Unavailable(text()),
             b'I' => Self::Interrupted(text()),
             b'D' => Self::Denied(text()),
+            b'E' => Self::Evidence(Evidence { provenance: Provenance::decode(&mut r)?, samples: Vec::new() }),
             _ => return None,
         })
     }

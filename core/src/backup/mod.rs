@@ -1,19 +1,42 @@
-//! The rules of backups: what is committed, what is continuous, and what can be restored (docs/protocol/backup.md).
+//! Backups: what is committed, what is continuous, and what can be restored (docs/protocol/backup.md).
 //!
 //! A server describes its committed history with a [`Status`], and a [`LogTail`] reads that history from its log files.
-//! A [`Recorder`] turns both into the segments of a [`Catalog`], and a [`Restorer`] rebuilds a tree from them. Files
-//! and sockets are the caller's, so the simulator runs the same code as `quorate backup`.
+//! A [`Job`] is the whole of `quorate backup`: it copies a feed into a [`Store`], checks the files and applies
+//! retention. [`Contents`] opens the result, and a [`Restorer`] rebuilds a tree from it. Files, sockets and clocks are
+//! the caller's, so the simulator runs the same code as the command.
 
 mod catalog;
+mod clock;
+mod contents;
+mod copier;
+mod destination;
 mod feed;
+mod inspection;
+mod job;
+mod maintenance;
+mod manifest;
+mod name;
+mod rebuild;
 mod recorder;
 mod restorer;
+mod settings;
+mod store;
 mod tail;
 mod time;
 
 pub use catalog::{Catalog, Chain, File, Point, Retention, Segment, Snapshot};
+pub use contents::Contents;
+pub use copier::{Copier, Mismatch};
+pub use destination::{check_usable, locked_error};
 pub use feed::{Frame, Status};
+pub use inspection::{Findings, Inspection};
+pub use job::{Download, Event, Failure, Job, Request, SnapshotRequest, Summary};
+pub use maintenance::{Pruned, Repaired, prune, repair};
+pub use manifest::{FORMAT, MANIFEST};
+pub use name::{LOCK, PART};
 pub use recorder::{Cursor, Recorder, Rejection, Relation, Unsaved};
 pub use restorer::{At, Refusal, Restorer, Storage};
+pub use settings::{Settings, Tuning};
+pub use store::{Checksum, Error, ErrorKind, Files, Store, read_verified};
 pub use tail::{LogFiles, LogTail, TailError};
 pub use time::{Candidates, ClockStep};

@@ -6,10 +6,12 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Catalog, Chain, File, Retention, Segment, Snapshot, Status};
+use super::restorer::tree_digest;
+use super::time::CLOCK_TOLERANCE_MS;
+use super::{Catalog, Chain, ClockStep, File, Point, Retention, Segment, Snapshot, Status};
 use crate::ids::{Millis, Zxid};
-use crate::lineage::Lineage;
-use crate::wire::txn::{TxnDigest, decode_record};
+use crate::lineage::{Contents, EnsembleId, Evidence, Lineage, Sample};
+use crate::wire::txn::decode_record;
 use crate::wire::txnlog::{self, Record};
 
 /// The end of a backup, with what is needed to recognise the history that it belongs to.
@@ -20,6 +22,46 @@ pub struct Cursor {
     /// The tree digest after it, unless the servers write no digests.
     digest: Option<u64>,
     lineage: Lineage,
+    /// The time of the last transaction, unless the backup ends with a snapshot.
+    #[serde(default)]
+    time: Option<Millis>,
+    /// The identity of the ensemble, if its servers have reported one.
+    #[serde(default)]
+    ensemble: Option<EnsembleId>,
+    /// The branch of a recent transaction, which tells copies of a standalone server apart.
+    #[serde(default)]
+    sample: Option<Sample>,
+}
+
+impl Cursor {
+    /// Returns the cursor at a snapshot of the history that has this lineage.
+    pub(super) fn at(snapshot: &Snapshot, lineage: &Lineage) -> Self {
+        let (zxid, digest) = (snapshot.zxid, Some(snapshot.digest));
+        Self { zxid, digest, lineage: lineage.up_to(zxid), time: None, ensemble: None, sample: None }
+    }
+
+    /// Returns the cursor at an earlier snapshot of the same history.
+    pub(super) fn rewound_to(&self, snapshot: &Snapshot) -> Self {
+        Self { ensemble: self.ensemble, sample: self.sample, ..Self::at(snapshot, &self.lineage) }
+    }
+
+    /// Moves on to the next transaction, and returns the one before it, if its time is known.
+    pub(super) fn advance(&mut self, record: &Record, time: Millis, digest: Option<u64>) -> Option<Point> {
+        let before = self.time.map(|time| Point { zxid: self.zxid, time });
+        (self.zxid, self.digest, self.time) = (record.zxid, digest, Some(time));
+        self.lineage.push(record.zxid, &record.payload);
+        before
+    }
+
+    /// Returns the identity of the ensemble whose history the backup ends in, if it is known.
+    #[must_use]
+    pub const fn ensemble(&self) -> Option<EnsembleId> {
+        self.ensemble
+    }
+}
+
+fn ensemble_of(evidence: Option<&Evidence>) -> Option<EnsembleId> {
+    Some(evidence?.provenance.identity?.id)
 }
 
 /// How a server's history relates to a backup.
@@ -65,6 +107,7 @@ struct OpenSegment {
 pub struct Recorder {
     catalog: Catalog,
     cursor: Option<Cursor>,
+    steps: Vec<ClockStep>,
     open: Option<OpenSegment>,
     /// The statuses that the recorder is working towards: the oldest one, which a busy server cannot keep moving away,
     /// and the newest one.
@@ -75,7 +118,15 @@ impl Recorder {
     /// Continues a stored backup in a new segment. `cursor` is `None` if the backup is empty.
     #[must_use]
     pub fn new(catalog: Catalog, cursor: Option<Cursor>) -> Self {
-        Self { catalog, cursor, ..Self::default() }
+        Self::resume(catalog, cursor, Vec::new())
+    }
+
+    pub(super) fn resume(catalog: Catalog, cursor: Option<Cursor>, steps: Vec<ClockStep>) -> Self {
+        Self { catalog, cursor, steps, ..Self::default() }
+    }
+
+    pub(super) fn clock_steps(&self) -> &[ClockStep] {
+        &self.steps
     }
 
     /// Returns what the backup holds.
@@ -104,6 +155,45 @@ impl Recorder {
         }
     }
 
+    /// Returns whether the lineages show that a server has the epoch in which the backup ends.
+    fn shares_history(cursor: &Cursor, status: &Status) -> bool {
+        cursor.zxid == Zxid::ZERO || status.lineage.shares_epoch(cursor.lineage.last())
+    }
+
+    /// Returns whether a server whose history [continues](Relation::Continues) the backup's as far as can be known is
+    /// also proved to (docs/protocol/backup.md 3).
+    pub(super) fn is_proved_by(&self, status: &Status, evidence: Option<&Evidence>) -> bool {
+        let Some(cursor) = &self.cursor else { return true };
+        let has_same_tree = status.committed == cursor.zxid && cursor.digest == Some(status.digest);
+        let is_same_ensemble = cursor.ensemble.is_some() && cursor.ensemble == ensemble_of(evidence);
+        let has_forked = evidence.is_some_and(|evidence| {
+            evidence.provenance.compare(&status.lineage, cursor.sample.as_slice(), |_| None) == Contents::Forked
+        });
+        has_same_tree || (!has_forked && (is_same_ensemble || Self::shares_history(cursor, status)))
+    }
+
+    /// Returns whether a server has another identity, and no known history in common with the backup's end.
+    pub(super) fn is_foreign(&self, status: &Status, evidence: Option<&Evidence>) -> bool {
+        self.cursor.as_ref().is_some_and(|cursor| {
+            let differs = cursor.ensemble.zip(ensemble_of(evidence)).is_some_and(|(ours, theirs)| ours != theirs);
+            differs && !Self::shares_history(cursor, status)
+        })
+    }
+
+    /// Returns whether a record is the backup's last transaction, by its zxid and its tree digest.
+    pub(super) fn ends_with(&self, record: &Record) -> bool {
+        let digest = decode_record(&record.payload).ok().and_then(|(_, _, digest)| tree_digest(digest));
+        self.cursor.as_ref().is_some_and(|end| end.zxid == record.zxid && digest.is_some() && digest == end.digest)
+    }
+
+    /// Notes the identity and the branch of a server that has the backup's history.
+    pub(super) fn identify(&mut self, evidence: &Evidence) {
+        if let Some(cursor) = &mut self.cursor {
+            cursor.ensemble = ensemble_of(Some(evidence)).or(cursor.ensemble);
+            cursor.sample = evidence.provenance.sample(&cursor.lineage, cursor.zxid, None);
+        }
+    }
+
     /// Like [`Recorder::relation`], and notes that the backup is complete up to the status's time once it has the
     /// status's last transaction.
     pub fn observe(&mut self, status: &Status) -> Relation {
@@ -126,7 +216,9 @@ impl Recorder {
         chain.last = cursor.zxid;
         for target in &mut self.targets {
             if let Some((_, time)) = target.take_if(|(zxid, _)| *zxid <= cursor.zxid) {
-                chain.complete_at = chain.complete_at.max(time);
+                // A time that was too late must not stay, and the small differences between servers do not count.
+                let has_stepped_back = chain.complete_at.saturating_sub(time) > CLOCK_TOLERANCE_MS;
+                chain.complete_at = if has_stepped_back { time } else { chain.complete_at.max(time) };
             }
         }
     }
@@ -135,7 +227,7 @@ impl Recorder {
     pub fn push(&mut self, record: &Record, status: &Status) -> Result<(), Rejection> {
         let cursor = self.cursor.as_mut().ok_or(Rejection::OutOfPlace)?;
         let (header, _, digest) = decode_record(&record.payload).map_err(|_| Rejection::OutOfPlace)?;
-        let digest = digest.filter(|digest| digest.version == TxnDigest::VERSION).map(|digest| digest.digest);
+        let digest = tree_digest(digest);
         if record.zxid == cursor.zxid {
             let differs = digest.zip(cursor.digest).is_some_and(|(theirs, ours)| theirs != ours);
             return if differs { Err(Rejection::Diverged) } else { Ok(()) };
@@ -143,21 +235,20 @@ impl Recorder {
         if record.zxid > status.committed || status.lineage.successor(cursor.zxid) != Some(record.zxid) {
             return Err(Rejection::OutOfPlace);
         }
-        let (after, last, time) = (cursor.zxid, record.zxid, header.time);
+        let point = Point { zxid: record.zxid, time: header.time };
         let open = self.open.get_or_insert_with(|| OpenSegment {
-            first: last,
+            first: point.zxid,
             bytes: txnlog::file_header().to_vec(),
-            entry: Segment { after, last, last_time: time, max_time: time, transactions: 0, file: File::default() },
+            entry: Segment::empty(cursor.zxid),
         });
         txnlog::encode(&record.payload, &mut open.bytes);
-        let entry = &mut open.entry;
-        (entry.last, entry.last_time, entry.max_time) = (last, time, entry.max_time.max(time));
-        entry.transactions += 1;
-        (cursor.zxid, cursor.digest) = (last, digest);
-        cursor.lineage.push(last, &record.payload);
+        open.entry.extend(point);
+        if let Some(before) = cursor.advance(record, point.time, digest) {
+            ClockStep::record(&mut self.steps, before, point);
+        }
         if let Some(chain) = self.catalog.chains.last_mut() {
             // A leader's clock may be ahead of this server's, so only a status moves the time beyond a transaction.
-            chain.complete_at = chain.complete_at.max(time.min(status.time));
+            chain.complete_at = chain.complete_at.max(point.time.min(status.time));
         }
         self.advance();
         Ok(())
@@ -182,14 +273,33 @@ impl Recorder {
         }
     }
 
+    /// Lets the next transaction begin a new segment. Nothing may be unsaved.
+    pub(super) fn close_segment(&mut self) {
+        self.open = None;
+    }
+
+    /// Replaces the newest `count` segments, which are closed, by one whose file has all their transactions. Returns
+    /// the replaced ones.
+    pub(super) fn merge_segments(&mut self, count: usize, file: File) -> Vec<Segment> {
+        let parts = self.catalog.segments.split_off(self.catalog.segments.len() - count);
+        let join = |whole: Segment, part: Segment| Segment {
+            after: whole.after,
+            max_time: whole.max_time.max(part.max_time),
+            transactions: whole.transactions + part.transactions,
+            ..part
+        };
+        self.catalog.segments.extend(parts.iter().cloned().reduce(join).map(|whole| Segment { file, ..whole }));
+        parts
+    }
+
     /// Starts a new chain from a snapshot. `status` is from the same server, after it took the snapshot.
     pub fn begin_chain(&mut self, snapshot: Snapshot, status: &Status, gap: Option<String>) -> Result<(), Rejection> {
         let is_newer = self.cursor.as_ref().is_none_or(|cursor| cursor.zxid < snapshot.zxid);
         if !is_newer || !is_committed(&snapshot, status) || self.unsaved().is_some() {
             return Err(Rejection::OutOfPlace);
         }
-        let Snapshot { zxid, time, digest, .. } = snapshot;
-        self.cursor = Some(Cursor { zxid, digest: Some(digest), lineage: status.lineage.up_to(zxid) });
+        let Snapshot { zxid, time, .. } = snapshot;
+        self.cursor = Some(Cursor::at(&snapshot, &status.lineage));
         self.catalog.chains.push(Chain { gap_before: gap, snapshots: vec![snapshot], last: zxid, complete_at: time });
         (self.open, self.targets) = (None, [None; 2]);
         Ok(())
@@ -217,6 +327,8 @@ impl Recorder {
     /// Applies [`Catalog::expire`]. Nothing may be unsaved.
     pub fn expire(&mut self, retention: Retention) -> usize {
         let removed = self.catalog.expire(retention);
+        let start = self.catalog.chains.first().map(|chain| chain.first().zxid);
+        self.steps.retain(|step| Some(step.zxid) > start);
         if self.catalog.segments.is_empty() && self.unsaved().is_none() {
             // The file of the open segment is about to be deleted.
             self.open = None;

@@ -6,7 +6,8 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::{Catalog, Chain, File, Point, Segment, Snapshot};
+use super::store::split_damage;
+use super::{Candidates, Catalog, Chain, ClockStep, Error, ErrorKind, File, Point, Segment, Snapshot};
 use crate::config::TtlForms;
 use crate::ids::{Millis, Zxid};
 use crate::jute::Reader;
@@ -19,6 +20,11 @@ use crate::wire::txnlog::{PAYLOAD_MAX, Record, ScanResult, Scanner};
 pub trait Storage {
     /// Passes a file to `each` in chunks. Fails afterwards if the file's length or checksum is wrong.
     fn read(&mut self, file: &File, each: &mut dyn FnMut(&[u8])) -> Result<(), String>;
+
+    /// Like [`Storage::read`], but tells damage from the failure to read. By default every failure is damage.
+    fn try_read(&mut self, file: &File, each: &mut dyn FnMut(&[u8])) -> Result<(), Error> {
+        self.read(file, each).map_err(|why| Error::new(ErrorKind::Damaged, why))
+    }
 }
 
 /// The point to restore.
@@ -28,7 +34,7 @@ pub enum At {
     Latest,
     /// The state just after this transaction.
     Zxid(Zxid),
-    /// The state just before the first transaction that is later than this time, in ms since 1970.
+    /// The state at this time, in ms since 1970: after a transaction that is not later, and before one that is.
     Time(Millis),
 }
 
@@ -47,6 +53,10 @@ pub enum Refusal {
         /// The closest point that does not need the file.
         nearest: Option<Point>,
     },
+    /// A clock went back, so the time can stand for each of these states.
+    Ambiguous(Vec<Point>),
+    /// A file could not be read, which says nothing about its content.
+    Unreadable(Error),
 }
 
 /// Reads a backup whose catalog is valid. It holds one segment in memory at a time.
@@ -64,96 +74,181 @@ fn point_of(record: &Record) -> Point {
     Point { zxid: record.zxid, time }
 }
 
+/// Returns the tree digest of a transaction, unless it has none or one of another version.
+pub(super) fn tree_digest(logged: Option<TxnDigest>) -> Option<u64> {
+    logged.filter(|logged| logged.version == TxnDigest::VERSION).map(|logged| logged.digest)
+}
+
+/// Returns whether `zxid` can be the transaction after `last`.
+pub(super) fn follows(zxid: Zxid, last: Zxid) -> bool {
+    (zxid.epoch() > last.epoch() && zxid.counter() == 1) || zxid.0.checked_sub(1) == Some(last.0)
+}
+
+/// Applies a transaction, and compares the tree with the transaction's digest, which it also returns.
+pub(super) fn apply(
+    tree: &mut DataTree,
+    record: &Record,
+    applied: &mut Applied,
+) -> Result<(Point, Option<u64>), &'static str> {
+    let (header, txn, digest) = decode_record(&record.payload).map_err(|_| "cannot be decoded")?;
+    tree.apply(&header, &txn, applied);
+    match tree_digest(digest) {
+        Some(digest) if digest != tree.digest() => Err("gives a tree digest that differs from the ensemble's"),
+        digest => Ok((Point { zxid: record.zxid, time: header.time }, digest)),
+    }
+}
+
+/// The transactions of a segment, up to the first damage.
+struct Intact {
+    records: Vec<Record>,
+    /// Why the rest is missing.
+    damage: Option<Refusal>,
+}
+
+impl Intact {
+    fn whole(self) -> Result<Vec<Record>, Refusal> {
+        self.damage.map_or(Ok(self.records), Err)
+    }
+}
+
 impl<'a> Restorer<'a> {
-    /// Returns the chain in which `key` of a point reaches `wanted`.
-    fn chain(&self, wanted: i64, key: fn(Point) -> i64) -> Result<&'a Chain, Refusal> {
-        let chains = &self.catalog.chains;
-        chains.iter().rev().find(|chain| (key(chain.first())..=key(chain.end())).contains(&wanted)).ok_or_else(|| {
-            let ends = chains.iter().flat_map(|chain| [chain.first(), chain.end()]);
-            Refusal::NotCovered { nearest: ends.min_by_key(|point| key(*point).abs_diff(wanted)) }
-        })
+    /// Returns the refusal for a point outside all chains, with the end of a chain whose `key` is closest to `wanted`.
+    fn not_covered(&self, wanted: i64, key: fn(Point) -> i64) -> Refusal {
+        let ends = self.catalog.chains.iter().flat_map(|chain| [chain.first(), chain.end()]);
+        Refusal::NotCovered { nearest: ends.min_by_key(|point| key(*point).abs_diff(wanted)) }
+    }
+
+    fn chain(&self, zxid: Zxid) -> Result<&'a Chain, Refusal> {
+        let found = self.catalog.chains.iter().rfind(|chain| (chain.first().zxid..=chain.last).contains(&zxid));
+        found.ok_or_else(|| self.not_covered(zxid.0, |point| point.zxid.0))
     }
 
     /// Returns the last state of its chain that does not need this segment.
     fn point_before(&self, segment: &Segment) -> Option<Point> {
-        let chain = self.chain(segment.last.0, |point| point.zxid.0).ok()?;
-        let earlier = self.catalog.segments_between(chain.first().zxid, segment.after).last();
-        Some(earlier.map_or(chain.first(), |earlier| Point { zxid: earlier.last, time: earlier.last_time }))
+        let chain = self.chain(segment.last).ok()?;
+        Some(
+            self.catalog.segments_between(chain.first().zxid, segment.after).last().map_or(chain.first(), Segment::end),
+        )
     }
 
-    fn records(&mut self, segment: &Segment) -> Result<Vec<Record>, Refusal> {
+    /// Reads a file. The inner error is its damage.
+    fn read(&mut self, file: &File, each: &mut dyn FnMut(&[u8])) -> Result<Result<(), String>, Refusal> {
+        split_damage(self.storage.try_read(file, each)).map_err(|error| Refusal::Unreadable(error.about(&file.name)))
+    }
+
+    fn records(&mut self, segment: &Segment) -> Result<Intact, Refusal> {
         let mut scanner = Scanner::new(PAYLOAD_MAX);
-        let read = self.storage.read(&segment.file, &mut |chunk| scanner.feed(Bytes::copy_from_slice(chunk)));
-        let checked = read.and_then(|()| {
-            let (mut records, mut last) = (Vec::new(), segment.after);
-            while let ScanResult::Record { record, .. } = scanner.next(true) {
-                let starts_epoch = record.zxid.epoch() > last.epoch() && record.zxid.counter() == 1;
-                if !starts_epoch && record.zxid.0.checked_sub(1) != Some(last.0) {
-                    return Err(format!("transaction {} follows {last}", record.zxid));
-                }
-                last = record.zxid;
-                records.push(record);
+        let mut damage = self.read(&segment.file, &mut |chunk| scanner.feed(Bytes::copy_from_slice(chunk)))?.err();
+        let (mut records, mut last) = (Vec::new(), segment.after);
+        while let ScanResult::Record { record, .. } = scanner.next(true) {
+            if records.is_empty() && record.zxid <= last {
+                continue;
             }
-            if last == segment.last { Ok(records) } else { Err(format!("it ends at {last}, not at {}", segment.last)) }
+            if !follows(record.zxid, last) {
+                damage.get_or_insert_with(|| format!("transaction {} follows {last}", record.zxid));
+                break;
+            }
+            // Without the file's checksum, only the tree digest can show that a transaction belongs to this backup.
+            let has_digest = || decode_record(&record.payload).is_ok_and(|(_, _, digest)| digest.is_some());
+            if damage.is_some() && !has_digest() {
+                break;
+            }
+            last = record.zxid;
+            records.push(record);
+        }
+        if last != segment.last {
+            damage.get_or_insert_with(|| format!("it ends at {last}, not at {}", segment.last));
+        } else if damage.is_some() {
+            // The damage is not where the records show it, so the file may be another backup's.
+            records.clear();
+        }
+        let before = self.point_before(segment);
+        let salvaged = records.last().map(point_of).filter(|last| before.is_some_and(|before| before.zxid < last.zxid));
+        let damage = damage.map(|why| Refusal::Damaged {
+            what: format!("{}: {why}", segment.file.name),
+            nearest: salvaged.or(before),
         });
-        checked.map_err(|what| Refusal::Damaged {
-            what: format!("{}: {what}", segment.file.name),
-            nearest: self.point_before(segment),
-        })
+        Ok(Intact { records, damage })
     }
 
     /// Returns the transaction that `at` stands for.
     pub fn resolve(&mut self, at: At) -> Result<Point, Refusal> {
+        self.resolve_with(at, &[])
+    }
+
+    /// Like [`Restorer::resolve`]. With the backup's clock steps, it also finds the ambiguity of a time that the clock
+    /// went back to, and passed again, within one later segment.
+    pub fn resolve_with(&mut self, at: At, steps: &[ClockStep]) -> Result<Point, Refusal> {
         match at {
             At::Latest => self.catalog.chains.last().map(Chain::end).ok_or(Refusal::NotCovered { nearest: None }),
-            At::Zxid(zxid) => {
-                let chain = self.chain(zxid.0, |point| point.zxid.0)?;
-                let found = self.last_before(chain, |point| point.zxid > zxid, |s| s.last > zxid)?;
-                if found.zxid == zxid { Ok(found) } else { Err(Refusal::NotCovered { nearest: Some(found) }) }
-            }
-            At::Time(time) => {
-                let chain = self.chain(time, |point| point.time)?;
-                self.last_before(chain, |point| point.time > time, |s| s.max_time > time)
-            }
+            At::Zxid(zxid) => self.find_zxid(zxid),
+            At::Time(time) => match self.find_time(time, steps)?.found() {
+                [] => Err(self.not_covered(time, |point| point.time)),
+                [point] => Ok(*point),
+                several => Err(Refusal::Ambiguous(several.to_vec())),
+            },
         }
     }
 
-    /// Returns the last point before the first transaction that `is_late`. The search starts at the newest snapshot
-    /// that is not late, and reads only the segments that `has_late` selects.
-    fn last_before(
-        &mut self,
-        chain: &Chain,
-        is_late: impl Fn(Point) -> bool,
-        has_late: impl Fn(&Segment) -> bool,
-    ) -> Result<Point, Refusal> {
-        let mut found = chain.snapshots.iter().map(Snapshot::point).rfind(|at| !is_late(*at)).unwrap_or(chain.first());
-        for segment in self.catalog.segments_between(found.zxid, chain.last) {
-            if is_late(Point { zxid: Zxid(found.zxid.0.saturating_add(1)), time: Millis::MIN }) {
-                // The zxid is found, so the next segment is not needed and may be damaged.
-                break;
+    fn find_zxid(&mut self, zxid: Zxid) -> Result<Point, Refusal> {
+        let chain = self.chain(zxid)?;
+        let mut found =
+            chain.snapshots.iter().map(Snapshot::point).rfind(|at| at.zxid <= zxid).unwrap_or(chain.first());
+        for segment in self.catalog.segments_between(found.zxid, zxid) {
+            if segment.last <= zxid {
+                found = segment.end();
+                continue;
             }
-            if has_late(segment) {
-                let start = found.zxid;
-                for point in self.records(segment)?.iter().map(point_of).filter(|point| point.zxid > start) {
-                    if is_late(point) {
-                        return Ok(found);
-                    }
-                    found = point;
-                }
-            }
-            found = Point { zxid: segment.last, time: segment.last_time };
+            let Intact { records, damage } = self.records(segment)?;
+            let reached = records.iter().rfind(|record| found.zxid < record.zxid && record.zxid <= zxid);
+            found = reached.map_or(found, point_of);
+            damage.filter(|_| found.zxid < zxid).map_or(Ok(()), Err)?;
         }
-        Ok(found)
+        if found.zxid == zxid { Ok(found) } else { Err(Refusal::NotCovered { nearest: Some(found) }) }
+    }
+
+    /// Reads only the segments that have times on both sides of `time`. The times of later snapshots are not used,
+    /// because they come from another clock than those of the transactions.
+    fn find_time(&mut self, time: Millis, steps: &[ClockStep]) -> Result<Candidates, Refusal> {
+        let mut candidates = Candidates::new(time);
+        for chain in &self.catalog.chains {
+            let mut reached = chain.first();
+            candidates.push(reached);
+            for segment in self.catalog.segments_between(reached.zxid, chain.last) {
+                let steps = steps.iter().filter(|step| reached.zxid < step.zxid && step.zxid <= segment.last);
+                let earliest = steps.clone().map(|step| step.to).fold(reached.time.min(segment.last_time), Millis::min);
+                // The first transactions can be stamped earlier than the snapshot without any step.
+                if time < segment.max_time && (earliest <= time || reached.zxid == chain.first().zxid) {
+                    let Intact { records, damage } = self.records(segment)?;
+                    let points = records.iter().map(point_of).filter(|point| point.zxid > reached.zxid);
+                    let is_passed =
+                        points.inspect(|point| candidates.push(*point)).last().is_some_and(|at| at.time > time);
+                    damage.filter(|_| earliest <= time && !is_passed).map_or(Ok(()), Err)?;
+                } else {
+                    for step in steps {
+                        if step.after > reached.zxid {
+                            candidates.push(Point { zxid: step.after, time: step.from });
+                        }
+                        candidates.push(Point { zxid: step.zxid, time: step.to });
+                    }
+                }
+                reached = segment.end();
+                candidates.push(reached);
+            }
+            candidates.end(chain.complete_at);
+        }
+        Ok(candidates)
     }
 
     /// Passes the transactions after `after` up to `to` to `each`. Both must be in one chain.
     pub fn transactions(&mut self, after: Zxid, to: Zxid, each: &mut dyn FnMut(&Record)) -> Result<(), Refusal> {
-        let chain = self.chain(to.0, |point| point.zxid.0)?;
+        let chain = self.chain(to)?;
         if after < chain.first().zxid {
             return Err(Refusal::NotCovered { nearest: Some(chain.first()) });
         }
         for segment in self.catalog.segments_between(after, to) {
             self.records(segment)?
+                .whole()?
                 .iter()
                 .filter(|record| after < record.zxid && record.zxid <= to)
                 .for_each(&mut *each);
@@ -161,20 +256,21 @@ impl<'a> Restorer<'a> {
         Ok(())
     }
 
-    fn load(&mut self, snapshot: &Snapshot) -> Result<DataTree, String> {
+    pub(super) fn load(&mut self, snapshot: &Snapshot) -> Result<DataTree, Refusal> {
         let mut tree = DataTree::new(0, self.ttl_forms);
         tree.begin_bulk_load();
         let (mut decoder, mut decoded) = (FileDecoder::new(), Ok(()));
-        let read = self.storage.read(&snapshot.file, &mut |chunk| {
+        let read = self.read(&snapshot.file, &mut |chunk| {
             if decoded.is_ok() {
                 decoded = decoder.feed(chunk, &mut tree);
             }
-        });
+        })?;
+        let damaged = |why: &str| Refusal::Damaged { what: format!("{}: {why}", snapshot.file.name), nearest: None };
         let checked = read.and_then(|()| decoded.and_then(|()| decoder.finish()).map_err(|e| e.to_string()));
-        checked.map_err(|what| format!("{}: {what}", snapshot.file.name))?;
+        checked.map_err(|why| damaged(&why))?;
         tree.finish_load(snapshot.zxid, true);
         if tree.digest() != snapshot.digest {
-            return Err(format!("{}: its tree does not have the digest that the server reported", snapshot.file.name));
+            return Err(damaged("its tree does not have the digest that the server reported"));
         }
         Ok(tree)
     }
@@ -183,23 +279,15 @@ impl<'a> Restorer<'a> {
     fn replay(&mut self, tree: &mut DataTree, start: Point, to: Zxid) -> Result<(), Refusal> {
         let (mut good, mut applied) = (start, Applied::default());
         for segment in self.catalog.segments_between(start.zxid, to) {
-            let records = self.records(segment).map_err(|refusal| match refusal {
-                Refusal::Damaged { what, .. } => Refusal::Damaged { what, nearest: Some(good) },
-                other @ Refusal::NotCovered { .. } => other,
-            })?;
-            for Record { zxid, payload } in
-                records.iter().filter(|record| start.zxid < record.zxid && record.zxid <= to)
-            {
-                let damaged = |what: &str| Refusal::Damaged {
-                    what: format!("{}: transaction {zxid} {what}", segment.file.name),
+            let Intact { records, damage } = self.records(segment)?;
+            for record in records.iter().filter(|record| start.zxid < record.zxid && record.zxid <= to) {
+                (good, _) = apply(tree, record, &mut applied).map_err(|why| Refusal::Damaged {
+                    what: format!("{}: transaction {} {why}", segment.file.name, record.zxid),
                     nearest: Some(good),
-                };
-                let (header, txn, digest) = decode_record(payload).map_err(|_| damaged("cannot be decoded"))?;
-                tree.apply(&header, &txn, &mut applied);
-                if digest.is_some_and(|logged| logged.version == TxnDigest::VERSION && logged.digest != tree.digest()) {
-                    return Err(damaged("gives a tree digest that differs from the ensemble's"));
-                }
-                good = Point { zxid: *zxid, time: header.time };
+                })?;
+            }
+            if let Some(Refusal::Damaged { what, .. }) = damage.filter(|_| good.zxid < to) {
+                return Err(Refusal::Damaged { what, nearest: Some(good) });
             }
         }
         if good.zxid == to { Ok(()) } else { Err(Refusal::NotCovered { nearest: Some(good) }) }
@@ -207,12 +295,13 @@ impl<'a> Restorer<'a> {
 
     /// Rebuilds the tree just after `zxid`. If the closest snapshot is damaged, an older one of the chain is used.
     pub fn tree(&mut self, zxid: Zxid) -> Result<DataTree, Refusal> {
-        let chain = self.chain(zxid.0, |point| point.zxid.0)?;
+        let chain = self.chain(zxid)?;
         let mut damage = None;
         for snapshot in chain.snapshots.iter().rev().filter(|snapshot| snapshot.zxid <= zxid) {
             match self.load(snapshot) {
                 Ok(mut tree) => return self.replay(&mut tree, snapshot.point(), zxid).map(|()| tree),
-                Err(what) => _ = damage.get_or_insert(what),
+                Err(Refusal::Damaged { what, .. }) => _ = damage.get_or_insert(what),
+                Err(other) => return Err(other),
             }
         }
         let earlier = self.catalog.chains.iter().map(Chain::end).rfind(|end| end.zxid < chain.first().zxid);
@@ -221,38 +310,49 @@ impl<'a> Restorer<'a> {
         Err(Refusal::Damaged { what: damage.unwrap_or_default(), nearest })
     }
 
-    /// Loads every snapshot, replays the log from each to the next, and compares all digests. Returns the problems.
+    /// Like [`Restorer::try_verify`], with the failure to read a file as the only problem.
     pub fn verify(&mut self) -> Vec<String> {
+        self.try_verify().unwrap_or_else(|error| alloc::vec![error.message])
+    }
+
+    /// Loads every snapshot, replays the log from each to the next, and compares all digests. Returns the problems.
+    pub fn try_verify(&mut self) -> Result<Vec<String>, Error> {
+        let damage_of =
+            |result: Result<(), Refusal>| split_damage(result.map_err(Refusal::into_error)).map(Result::err);
         let mut problems = Vec::new();
         for chain in &self.catalog.chains {
             for (index, snapshot) in chain.snapshots.iter().enumerate() {
                 let next = chain.snapshots.get(index + 1);
                 let to = next.map_or(chain.last, |next| next.zxid);
                 let replayed = self.load(snapshot).and_then(|mut tree| {
-                    self.replay(&mut tree, snapshot.point(), to).map_err(|refusal| refusal.into_problem(to))?;
-                    match next.filter(|next| next.digest != tree.digest()) {
-                        Some(next) => Err(format!("{}: the log leads to a different tree", next.file.name)),
-                        None => Ok(()),
-                    }
+                    self.replay(&mut tree, snapshot.point(), to)?;
+                    next.filter(|next| next.digest != tree.digest()).map_or(Ok(()), |next| {
+                        let what = format!("{}: the log leads to a different tree", next.file.name);
+                        Err(Refusal::Damaged { what, nearest: None })
+                    })
                 });
-                let Err(problem) = replayed else { continue };
+                let Some(problem) = damage_of(replayed)? else { continue };
                 problems.push(problem);
                 // The remaining segments can still be checked on their own.
                 for segment in self.catalog.segments_between(snapshot.zxid, to) {
-                    problems.extend(self.records(segment).err().map(|refusal| refusal.into_problem(to)));
+                    problems.extend(damage_of(self.records(segment).and_then(Intact::whole).map(drop))?);
                 }
             }
         }
         problems.dedup();
-        problems
+        Ok(problems)
     }
 }
 
 impl Refusal {
-    fn into_problem(self, wanted: Zxid) -> String {
+    /// Converts the refusal of a point that the catalog lists.
+    pub(super) fn into_error(self) -> Error {
         match self {
-            Self::Damaged { what, .. } => what,
-            Self::NotCovered { .. } => format!("the log does not have transaction {wanted}"),
+            Self::Unreadable(error) => error,
+            Self::Damaged { what, .. } => Error::new(ErrorKind::Damaged, what),
+            Self::NotCovered { .. } | Self::Ambiguous(_) => {
+                Error::new(ErrorKind::Damaged, "the log lacks a transaction that the manifest lists")
+            }
         }
     }
 }

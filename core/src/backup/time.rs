@@ -38,7 +38,6 @@ impl ClockStep {
     }
 
     /// Appends the step between two consecutive transactions to `steps`, if there is one.
-    #[allow(dead_code)]
     pub(super) fn record(steps: &mut Vec<Self>, before: Point, next: Point) {
         if next.time < before.time {
             steps.push(Self { after: before.zxid, from: before.time, zxid: next.zxid, to: next.time });

@@ -49,6 +49,6 @@ mod tests {
         table.touch(SessionId(7), 8000);
         let bytes = table.drain();
         assert_eq!(decode_touches(Some(&bytes)), Ok(alloc::vec![(SessionId(5), 6000), (SessionId(7), 8000)]));
-        assert_eq!(table.drain(), []);
+        assert!(table.drain().is_empty());
     }
 }

@@ -77,7 +77,7 @@ fn all_modes_of_one_connection_at_one_path_coexist() {
     assert_eq!(left, [false, false, true, true, true]);
     assert!(watches.remove("/p", LinkId(1), WatcherType::Persistent));
     assert!(!watches.remove("/p", LinkId(1), WatcherType::Persistent));
-    assert_eq!(fire(&mut watches, ChildrenChanged, "/p"), []);
+    assert!(fire(&mut watches, ChildrenChanged, "/p").is_empty());
     assert_eq!(fire(&mut watches, DataChanged, "/p"), [1]);
     assert!(watches.remove("/p", LinkId(1), WatcherType::Any));
     assert_eq!(watches.count(), 0);

@@ -161,15 +161,7 @@ const MODULES: &[(&str, Layers)] = &[
     ),
     (
         "server/backup",
-        &[
-            "args error progress",
-            "admin store",
-            "changes checksum",
-            "manifest",
-            "destination source",
-            "download report",
-            "take",
-        ],
+        &["args error progress", "admin store", "changes files tail", "download source", "report take", "maintain"],
     ),
     ("server/restore", &["args time", "source", "look offline online"]),
     (

@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_config::client_tls::security;
-use quorate_core::backup::{Frame, Status};
+use quorate_core::backup::{self, Frame, Status};
+use quorate_core::ids::Zxid;
+use quorate_core::lineage::Evidence;
 use quorate_support::input::{self, Limit};
 use quorate_tls::ClientTls;
 
@@ -22,12 +24,12 @@ pub(crate) const STREAM_TIMEOUT: Duration = Duration::from_secs(4);
 /// The most bytes that are read of a response's headers, and of an error's body.
 const HEAD_MAX: u64 = 64 << 10;
 /// The content type of the command `transactions`.
-pub(crate) const TRANSACTIONS: &str = "application/vnd.quorate.transactions.1";
+const TRANSACTIONS: &str = "application/vnd.quorate.transactions.1";
 
 /// Why a request failed.
 #[derive(Clone, Debug)]
 pub(crate) enum Failure {
-    /// Neither another server nor another attempt will help.
+    /// Another attempt will not help.
     Fatal(Error),
     /// The server's log does not have the transactions.
     Unavailable(String),
@@ -38,6 +40,16 @@ pub(crate) enum Failure {
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
         Self::Fatal(error)
+    }
+}
+
+impl From<Failure> for backup::Failure {
+    fn from(failure: Failure) -> Self {
+        match failure {
+            Failure::Fatal(error) => Self::Refused(error.message),
+            Failure::Unavailable(why) => Self::Unavailable(why),
+            Failure::Temporary(why) => Self::Temporary(why),
+        }
     }
 }
 
@@ -220,8 +232,8 @@ impl Server {
         })
     }
 
-    /// Reads the next status or transaction of the command `transactions`.
-    pub(crate) fn frame(&self, body: &mut impl Read) -> Result<Frame, Failure> {
+    /// Reads the next frame of the command `transactions`.
+    fn frame(&self, body: &mut impl Read) -> Result<Frame, Failure> {
         let (mut length, mut bytes) = ([0; 4], Vec::new());
         body.read_exact(&mut length).map_err(|e| self.broken(&e))?;
         let length = u64::from(u32::from_be_bytes(length));
@@ -237,11 +249,32 @@ impl Server {
         }
     }
 
+    /// Returns the frames of the command `transactions` with these parameters. The last item is a failure.
+    fn frames(&self, parameters: &str) -> impl Iterator<Item = Result<Frame, Failure>> + use<'_> {
+        let command = format!("transactions?evidence=true{parameters}");
+        let mut response = Some(self.request("GET", &command, TRANSACTIONS, STREAM_TIMEOUT));
+        std::iter::from_fn(move || {
+            Some(
+                response.take()?.and_then(|mut open| self.frame(&mut open.body).inspect(|_| response = Some(Ok(open)))),
+            )
+        })
+    }
+
+    /// Returns the server's feed of the transactions after `after`, which ends with a failure.
+    pub(crate) fn feed(&self, after: Zxid) -> impl Iterator<Item = Result<Frame, Failure>> {
+        self.frames(&format!("&after={after}"))
+    }
+
     /// Returns the server's committed history. This also checks the permission to take backups.
-    pub(crate) fn status(&self) -> Result<Status, Failure> {
-        match self.frame(&mut self.request("GET", "transactions", TRANSACTIONS, STREAM_TIMEOUT)?.body)? {
-            Frame::Status(status) => Ok(status),
-            _ => Err(self.temporary("the stream does not begin with a status")),
+    pub(crate) fn status(&self) -> Result<(Status, Option<Evidence>), Failure> {
+        let mut evidence = None;
+        for frame in self.frames("").take(2) {
+            match frame? {
+                Frame::Evidence(sent) => evidence = Some(sent),
+                Frame::Status(status) => return Ok((status, evidence)),
+                _ => break,
+            }
         }
+        Err(self.temporary("the stream does not begin with a status"))
     }
 }

@@ -17,11 +17,12 @@ Examples:
   quorate backup list /backup/zk
   quorate backup verify /backup/zk
 
-The file of --login-file holds one line, such as super:PASSWORD.
+The file of --login-file holds one line, such as super:PASSWORD. Without --keep or --keep-for, nothing is removed.
 
-S3 settings come from the AWS_* environment variables and from ~/.aws. `quorate restore` reads the backup.
+Settings for object storage come from the provider's environment variables, and from ~/.aws. `quorate restore` reads the
+backup.
 
-Exit codes: 0 success; 1 the backup failed or is damaged; 2 usage error.";
+Exit codes: 0 success: the newest point can be restored; 1 the backup failed or is damaged; 2 usage error.";
 
 /// The examples of `quorate changes --help`.
 pub const CHANGES_EXAMPLES: &str = "\
@@ -53,32 +54,41 @@ pub struct Connection {
     pub tls: Tls,
 }
 
-/// The options of `quorate backup`.
+/// The rules of retention.
 #[derive(Debug, Args)]
-#[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
-pub struct Backup {
-    /// A directory or s3://BUCKET/PREFIX: new, empty, or holding this ensemble's backup
-    #[arg(value_name = "DEST", required = true)]
-    pub destination: Option<String>,
-    /// Keep copying committed transactions until stopped
-    #[arg(long)]
-    pub follow: bool,
-    /// Keep every point of this period restorable, such as 7d, and remove older ones [default: keep everything]
+pub struct Keep {
+    /// Keep every point of this period restorable, such as 7d, and remove older ones
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     pub keep_for: Option<Duration>,
     /// Keep this many snapshots and the log after them; with --keep-for, whatever either wants
     #[arg(long, value_name = "COUNT")]
     pub keep: Option<NonZeroUsize>,
+}
+
+/// The options of `quorate backup`.
+#[derive(Debug, Args)]
+#[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
+pub struct Backup {
+    /// A directory, or a prefix at s3://, gs:// or az://: new, empty, or holding this ensemble's backup
+    #[arg(value_name = "DEST", required = true)]
+    pub destination: Option<String>,
+    /// Keep copying committed transactions until stopped
+    #[arg(long)]
+    pub follow: bool,
+    #[allow(missing_docs)]
+    #[command(flatten)]
+    pub keep: Keep,
     /// Take a new snapshot now, in addition to the log
     #[arg(long)]
     pub snapshot: bool,
     /// Take a new snapshot when the newest one is this old
     #[arg(long, value_name = "DURATION", value_parser = duration, default_value = "24h")]
     pub snapshot_every: Duration,
-    /// How often to store the transactions that have arrived
-    #[arg(long, value_name = "DURATION", value_parser = interval, default_value = "500ms")]
-    pub interval: Duration,
-    /// Continue after a gap although the ensemble's history has changed, as it has after a restore into data directories
+    /// How often to store the transactions that have arrived [default: 500ms for a directory, 1s for object storage]
+    #[arg(long, value_name = "DURATION", value_parser = interval)]
+    pub interval: Option<Duration>,
+    /// Continue after a gap although the servers cannot prove that they have the backup's history, as after a restore
+    /// into data directories
     #[arg(long)]
     pub new_history: bool,
     /// Print the result as one JSON object
@@ -101,12 +111,60 @@ pub enum BackupCommand {
     /// Replay the whole backup, and compare its checksums and tree digests
     #[command(after_help = "Examples:\n  quorate backup verify /backup/zk\n\nExits with 1 if the backup is damaged.")]
     Verify(Stored),
+    /// Remove old snapshots and logs without taking a backup
+    #[command(after_help = PRUNE_EXAMPLES)]
+    Prune(Prune),
+    /// Rebuild the manifest from the snapshots and logs that are intact
+    #[command(after_help = REPAIR_EXAMPLES)]
+    Repair(Repair),
 }
 
-/// The options of the commands that read a backup.
+const PRUNE_EXAMPLES: &str = "\
+Examples:
+  quorate backup prune /backup/zk --keep 1 --dry-run
+  quorate backup prune s3://bucket/zk --keep-for 2d
+
+--keep-for counts from the end of the backup. Exits with 1, and removes nothing, if the newest point is damaged or another
+command is writing the backup.";
+
+const REPAIR_EXAMPLES: &str = "\
+Examples:
+  quorate backup repair /backup/zk --dry-run
+  quorate backup repair s3://bucket/zk
+
+It replays the whole backup, and deletes nothing. Exits with 1 if no snapshot is intact or another command is writing the
+backup.";
+
+/// The options of `quorate backup prune`.
+#[derive(Debug, Args)]
+#[command(group = clap::ArgGroup::new("rule").args(["keep", "keep_for"]).required(true).multiple(true))]
+pub struct Prune {
+    #[allow(missing_docs)]
+    #[command(flatten)]
+    pub stored: Stored,
+    #[allow(missing_docs)]
+    #[command(flatten)]
+    pub keep: Keep,
+    /// Show what would be removed, without removing it
+    #[arg(long)]
+    pub dry_run: bool,
+}
+
+/// The options of `quorate backup repair`.
+#[derive(Debug, Args)]
+pub struct Repair {
+    #[allow(missing_docs)]
+    #[command(flatten)]
+    pub stored: Stored,
+    /// Show what the new manifest would list, without writing it
+    #[arg(long)]
+    pub dry_run: bool,
+}
+
+/// The options of the commands that need no server.
 #[derive(Debug, Args)]
 pub struct Stored {
-    /// A directory or s3://BUCKET/PREFIX
+    /// A directory, or a prefix at s3://, gs:// or az://
     #[arg(value_name = "DEST")]
     pub destination: String,
     /// Print the result as one JSON object

@@ -8,17 +8,14 @@ use std::path::Path;
 use std::thread;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use quorate_core::backup::{Snapshot, Status};
+use quorate_core::backup::{self, Checksum, Download, Error, PART, Snapshot, SnapshotRequest, read_verified};
 use quorate_core::ids::Zxid;
 use quorate_core::wire::snapshot::{FileDecoder, NullSink};
 use quorate_core::wire::txn::TxnDigest;
 use quorate_net::disk::open_snapshot;
 
 use crate::admin::{Failure, Response, Server};
-use crate::checksum::{Checksum, each_chunk};
-use crate::destination::Files;
-use crate::error::Error;
-use crate::store::PART;
+use crate::files::{Files, classify, each_chunk};
 
 /// How long a server may take to write a snapshot.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(600);
@@ -31,23 +28,27 @@ struct Spool {
 
 impl Spool {
     /// Copies everything from `reader`. The outer error is the spool's, and the inner one the reader's.
-    fn fill(dir: &Path, reader: impl Read) -> Result<io::Result<Self>, Error> {
-        let unwritable = |e: io::Error| format!("cannot write a temporary file in {}: {e}", dir.display());
+    fn fill(dir: &Path, reader: impl Read) -> Result<io::Result<Self>, backup::Failure> {
+        let unwritable = |e| not_stored(classify(e), &format!("cannot write a temporary file in {}", dir.display()));
         let unique = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos();
         let path = dir.join(format!("{PART}{}.{unique}", std::process::id()));
         let mut file =
             OpenOptions::new().read(true).write(true).create_new(true).mode(0o600).open(&path).map_err(unwritable)?;
         fs::remove_file(&path).map_err(unwritable)?;
-        let (mut sum, mut is_unwritable) = (Checksum::of(&[]), false);
+        let (mut sum, mut is_unwritable) = (Checksum::default(), false);
         let copied = each_chunk(reader, &mut |chunk| {
             sum.add(chunk);
             file.write_all(chunk).inspect_err(|_| is_unwritable = true)
         });
         match copied.and_then(|()| file.rewind()) {
-            Err(e) if is_unwritable => Err(unwritable(e).into()),
+            Err(e) if is_unwritable => Err(unwritable(e)),
             copied => Ok(copied.map(|()| Self { file, sum })),
         }
     }
+}
+
+fn not_stored(error: Error, subject: &str) -> backup::Failure {
+    backup::Failure::Destination(error.about(subject))
 }
 
 fn request(server: &Server) -> Result<Response, Failure> {
@@ -62,24 +63,21 @@ fn request(server: &Server) -> Result<Response, Failure> {
     }
 }
 
-/// Downloads, checks and stores a snapshot, and returns it with the server's status afterwards. Returns `None` without
-/// storing anything unless `is_wanted` accepts its zxid.
+/// Downloads, checks and stores a snapshot. Returns `None` without storing anything if its zxid is not wanted.
 pub(crate) fn snapshot(
     server: &Server,
     files: &Files,
-    is_wanted: impl FnOnce(Zxid) -> bool,
-) -> Result<Option<(Snapshot, Status)>, Failure> {
-    let before = server.status()?;
+    wanted: &SnapshotRequest,
+) -> Result<Option<Box<Download>>, backup::Failure> {
+    let (before, _) = server.status()?;
     let response = request(server)?;
     let zxid = response.header("last_zxid").and_then(|text| i64::from_str_radix(text.strip_prefix("0x")?, 16).ok());
     let zxid = Zxid(zxid.ok_or_else(|| server.temporary("the snapshot has no header last_zxid"))?);
-    if !is_wanted(zxid) {
-        return Ok(None);
-    }
+    let Some(name) = wanted.name(zxid) else { return Ok(None) };
     // The snapshot is complete on the server before its first byte is sent.
-    let status = server.status()?;
+    let (status, evidence) = server.status()?;
     if status.lineage.diverges_from(&before.lineage) {
-        return Err(server.temporary("the server's history was replaced while it took the snapshot"));
+        return Err(server.temporary("the server's history was replaced while it took the snapshot").into());
     }
     let scratch = files.store.scratch();
     let received = Spool::fill(&scratch, response.body)?.map_err(|e| server.broken(&e))?;
@@ -94,12 +92,13 @@ pub(crate) fn snapshot(
     let digest = match decoder.finish().map_err(|e| damaged(&e))?.digest {
         Some((at, digest)) if at == zxid => digest,
         None if zxid == Zxid::ZERO => TxnDigest::INITIAL,
-        _ => return Err(damaged(&"it is not the exact tree at that zxid")),
+        _ => return Err(damaged(&"it is not the exact tree at that zxid").into()),
     };
-    let stored = sum.file(files.name("snapshot", zxid));
-    files.store.put_file(&stored.name, &file).map_err(|e| files.cannot_write(&stored.name, &e))?;
-    files.read_back(&stored, Checksum::of(&[]))?;
+    files.store.put_file(&name, &file).map_err(|e| not_stored(classify(e), &format!("cannot write {name}")))?;
+    let stored = sum.file(name);
+    let read = read_verified(files, &stored, Checksum::default(), &mut |_| {});
+    read.map_err(|error| not_stored(error, "cannot read back what was written"))?;
     // If nothing was written while the snapshot was taken, the tree had this state from the start.
     let time = if before.committed == zxid { before.time } else { status.time };
-    Ok(Some((Snapshot { zxid, time, digest, file: stored }, status)))
+    Ok(Some(Box::new(Download::new(Snapshot { zxid, time, digest, file: stored }, status, evidence))))
 }

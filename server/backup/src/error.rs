@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use quorate_core::backup::{self, ErrorKind};
 use quorate_core::ids::{Millis, Zxid};
 use quorate_support::text;
 use serde::ser::SerializeStruct as _;
@@ -16,8 +17,8 @@ pub struct Point {
     pub time: Millis,
 }
 
-impl From<quorate_core::backup::Point> for Point {
-    fn from(point: quorate_core::backup::Point) -> Self {
+impl From<backup::Point> for Point {
+    fn from(point: backup::Point) -> Self {
         Self { zxid: point.zxid, time: point.time }
     }
 }
@@ -46,9 +47,27 @@ pub struct Error {
     pub nearest: Option<Point>,
     /// Whether the command line is at fault, as opposed to the backup or the servers.
     pub is_usage: bool,
+    /// Why a point cannot be restored, if that calls for other advice than the nearest point.
+    pub cause: Option<Cause>,
+}
+
+/// A reason for which a point cannot be restored although nothing is known to be damaged.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Cause {
+    /// The point is later than the end of the backup.
+    AfterEnd,
+    /// The time can stand for each of these states.
+    Ambiguous(Vec<backup::Point>),
+    /// The files could not be read.
+    Unreadable,
 }
 
 impl Error {
+    pub(crate) fn of(backup::Error { kind, message, .. }: backup::Error) -> Self {
+        let cause = (kind != ErrorKind::Damaged).then_some(Cause::Unreadable);
+        Self { is_usage: kind == ErrorKind::NotABackup, cause, ..message.into() }
+    }
+
     pub(crate) fn usage(message: impl Into<String>) -> Self {
         Self { is_usage: true, ..message.into().into() }
     }
@@ -56,7 +75,7 @@ impl Error {
 
 impl From<String> for Error {
     fn from(message: String) -> Self {
-        Self { message, nearest: None, is_usage: false }
+        Self { message, nearest: None, is_usage: false, cause: None }
     }
 }
 

@@ -1,20 +1,20 @@
 //! Continuous backup of a ZooKeeper-compatible ensemble, and its change stream.
 //!
-//! `quorate_core::backup` decides what is committed, continuous and restorable. This package adds the connections to
-//! the admin servers, the destinations, and the commands.
+//! `quorate_core::backup` makes every decision. This package adds the connections to the admin servers, the directories
+//! and buckets, and the commands.
 
 mod admin;
 pub mod args;
 mod changes;
-mod checksum;
-mod destination;
 mod download;
 mod error;
-mod manifest;
+mod files;
+mod maintain;
 mod progress;
 mod report;
 mod source;
 mod store;
+mod tail;
 mod take;
 
 pub use quorate_core::backup::At;
@@ -23,7 +23,7 @@ use quorate_support::logging::print_error;
 use quorate_support::output;
 
 use crate::args::BackupCommand;
-pub use crate::error::{Error, Point};
+pub use crate::error::{Cause, Error, Point};
 pub use crate::source::{Range, Source};
 
 type Result<T> = std::result::Result<T, Error>;
@@ -38,6 +38,8 @@ pub fn backup(options: &args::Backup) -> Exit {
         )),
         Some(BackupCommand::List(stored)) => report::list(stored),
         Some(BackupCommand::Verify(stored)) => report::verify(stored),
+        Some(BackupCommand::Prune(options)) => maintain::prune(options),
+        Some(BackupCommand::Repair(options)) => maintain::repair(options),
     })
 }
 

@@ -1,20 +1,19 @@
-//! Reads a backup. No lock is needed: a writer only adds files and bytes, apart from what retention removes.
+//! Reads a backup.
 
 use std::path::Path;
-use std::sync::Arc;
 
-use quorate_core::backup::{At, Catalog, File, Refusal, Restorer, Storage};
+use quorate_core::backup::{self, At, Candidates, Contents, File, LOCK, MANIFEST, Refusal, Restorer, Storage};
 use quorate_core::config::TtlForms;
 use quorate_core::ids::Zxid;
 use quorate_core::tree::DataTree;
 use quorate_core::wire::txnlog::Record;
 use quorate_support::text;
 
-use crate::checksum::{Checksum, read_verified};
-use crate::error::{Error, Point};
-use crate::manifest::{Manifest, generation_of};
-use crate::progress::Progress;
-use crate::store::{self, LOCK, MANIFEST, Store};
+use crate::admin;
+use crate::args::Connection;
+use crate::error::{Cause, Error, Point};
+use crate::files::Files;
+use crate::tail::Tail;
 
 /// A part of the history in which every transaction can be restored.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -27,29 +26,25 @@ pub struct Range {
     pub gap_before: Option<String>,
 }
 
-/// A backup that is open for reading, as it was when it was opened.
+/// A backup that is open for reading, as it was when it was opened. It prints warnings and progress on standard error.
 pub struct Source {
     location: String,
-    store: Arc<dyn Store>,
-    pub(crate) catalog: Catalog,
+    files: Files,
+    pub(crate) contents: Contents,
+    tail: Tail,
 }
 
-struct Files<'a> {
-    store: &'a dyn Store,
-    progress: Progress,
-    report: &'a mut dyn FnMut(&str),
-}
-
-impl Storage for Files<'_> {
+impl Storage for &Source {
     fn read(&mut self, file: &File, each: &mut dyn FnMut(&[u8])) -> Result<(), String> {
-        let mut read = 0;
-        read_verified(self.store, file, Checksum::of(&[]), &mut |chunk| {
-            each(chunk);
-            read += chunk.len() as u64;
-            if self.progress.is_due() {
-                (self.report)(&format!("reading {}: {} of {}", file.name, text::size(read), text::size(file.bytes)));
-            }
-        })
+        self.try_read(file, each).map_err(|error| error.message)
+    }
+
+    fn try_read(&mut self, file: &File, each: &mut dyn FnMut(&[u8])) -> Result<(), backup::Error> {
+        match self.tail.0.get(&file.name) {
+            Some(bytes) => each(bytes),
+            None => backup::Files(&self.files).try_read(file, each)?,
+        }
+        Ok(())
     }
 }
 
@@ -57,36 +52,42 @@ impl Source {
     /// Returns whether a location names a backup, as opposed to a data directory or a snapshot file.
     #[must_use]
     pub fn is_backup(location: &str) -> bool {
-        location.contains("://") || [MANIFEST, LOCK].iter().any(|name| Path::new(location).join(name).exists())
+        location.contains("://")
+            || [MANIFEST, LOCK].iter().any(|name| Path::new(location).join(name).exists())
+            || Files::open(location).is_ok_and(|files| Contents::check_exists(&files).is_ok())
     }
 
-    /// Opens the backup in a directory or at `s3://BUCKET/PREFIX`, and checks its manifest.
+    /// Opens the backup in a directory or in object storage. If its manifest is lost, the other files are used.
     pub fn open(location: &str) -> Result<Self, Error> {
-        let store = store::open(location)?;
-        let load = || {
-            let stored = store.manifest().map_err(|e| format!("{location}: cannot read the manifest: {e}"))?;
-            let Some((bytes, _)) = stored else {
-                return Err(
-                    if store.list().is_ok_and(|names| names.iter().any(|(name, _)| generation_of(name).is_some())) {
-                        format!("{location}: the file manifest is missing; `quorate snapshot` can read the other files")
-                            .into()
-                    } else {
-                        Error::usage(format!("{location}: there is no backup here; `quorate backup` creates one"))
-                    },
-                );
-            };
-            let catalog = Manifest::decode(&bytes).and_then(|manifest| manifest.catalog(&*store));
-            catalog.map_err(|why| Error::from(format!("{location}: {why}")))
-        };
-        // Retention may have removed an index between the two reads.
-        let catalog = load().or_else(|_| load())?;
-        Ok(Self { location: location.to_owned(), store, catalog })
+        let files = Files::open(location)?.with_progress();
+        let contents = Contents::open(&files).map_err(|error| files.error(error))?;
+        Ok(Self { location: location.to_owned(), files, contents, tail: Tail::default() })
+    }
+
+    /// Warns if the manifest does not describe the files, and returns those that lie beyond its end.
+    pub fn check_manifest(&self) -> Vec<String> {
+        if let Some(damage) = &self.contents.damage {
+            self.files.note(&format!(
+                "warning: {damage}; using the snapshots and logs that are intact. `quorate backup repair` stores the result"
+            ));
+            return Vec::new();
+        }
+        // Credentials for a restore need not allow listing.
+        let later = self.contents.files_after_end(&self.files).unwrap_or_default();
+        if let Some(first) = later.first() {
+            self.files.note(&format!(
+                "warning: the manifest ends before {}, such as {first}, so it may be an older copy; `quorate backup \
+                 repair` adds what belongs to the backup",
+                text::count(later.len() as u64, "file")
+            ));
+        }
+        later
     }
 
     /// Returns the ranges that can be restored, oldest first.
     #[must_use]
     pub fn ranges(&self) -> Vec<Range> {
-        let chains = self.catalog.chains.iter();
+        let chains = self.contents.catalog().chains.iter();
         chains
             .map(|chain| Range {
                 first: chain.first().into(),
@@ -96,48 +97,77 @@ impl Source {
             .collect()
     }
 
-    fn with_restorer<T>(&self, report: &mut dyn FnMut(&str), work: impl FnOnce(&mut Restorer<'_>) -> T) -> T {
-        let mut files = Files { store: &*self.store, progress: Progress::new(), report };
-        work(&mut Restorer { catalog: &self.catalog, storage: &mut files, ttl_forms: TtlForms::Extended })
+    /// Reads the transactions after the end of the backup from the servers, as far as `at` needs them. The backup itself
+    /// does not change.
+    pub fn extend(&mut self, connection: &Connection, at: At) -> Result<(), Error> {
+        Ok(self.tail.read(&mut self.contents.recorder, &admin::servers(connection)?, at)?)
+    }
+
+    pub(crate) fn with_restorer<T>(mut self: &Self, work: impl FnOnce(&mut Restorer<'_>) -> T) -> T {
+        work(&mut Restorer { catalog: self.contents.catalog(), storage: &mut self, ttl_forms: TtlForms::Extended })
+    }
+
+    /// Returns the backup as it is now, if a writer has deleted files that this one lists.
+    pub(crate) fn reopen(&self) -> Option<Self> {
+        let current = Self::open(&self.location).ok().filter(|_| self.tail.0.is_empty())?;
+        let names: std::collections::HashSet<_> = current.contents.catalog().files().map(|file| &file.name).collect();
+        self.contents.catalog().files().any(|file| !names.contains(&file.name)).then_some(current)
+    }
+
+    fn read<T>(&self, at: At, work: impl Fn(&mut Restorer<'_>) -> Result<T, Refusal>) -> Result<T, Error> {
+        let result = match self.with_restorer(&work) {
+            Err(damaged @ Refusal::Damaged { .. }) if self.contents.damage.is_none() => {
+                self.reopen().map_or(Err(damaged), |current| current.with_restorer(&work))
+            }
+            result => result,
+        };
+        result.map_err(|refusal| self.explain(at, refusal))
     }
 
     fn explain(&self, at: At, refusal: Refusal) -> Error {
-        let (what, nearest) = match (refusal, at) {
-            (Refusal::Damaged { what, nearest }, _) => (what, nearest),
+        let end = self.contents.catalog().chains.last().map(backup::Chain::end);
+        let after_end = |is_after: bool| is_after.then_some(Cause::AfterEnd);
+        let (what, nearest, cause) = match (refusal, at) {
+            (Refusal::Unreadable(error), _) => return self.files.error(error),
+            (Refusal::Damaged { what, nearest }, _) => (what, nearest, None),
+            (Refusal::Ambiguous(points), _) => {
+                let what = Candidates::explain(&points, &|point| Point::from(point).to_string());
+                (what, None, Some(Cause::Ambiguous(points)))
+            }
             (Refusal::NotCovered { nearest: None }, _) | (Refusal::NotCovered { .. }, At::Latest) => {
-                ("the backup is empty, because its first snapshot has not been completed".to_owned(), None)
+                ("the backup has no complete and intact snapshot".to_owned(), None, None)
             }
             (Refusal::NotCovered { nearest }, At::Zxid(zxid)) => {
-                (format!("the backup has no transaction {zxid}"), nearest)
+                let cause = after_end(end.is_some_and(|end| end.zxid < zxid));
+                (format!("the backup has no transaction {zxid}"), nearest, cause)
             }
             (Refusal::NotCovered { nearest }, At::Time(time)) => {
-                (format!("{} is outside the ranges that the backup covers", text::time(time)), nearest)
+                let cause = after_end(end.is_some_and(|end| end.time < time));
+                (format!("{} is outside the ranges that the backup covers", text::time(time)), nearest, cause)
             }
         };
-        Error { message: format!("{}: {what}", self.location), nearest: nearest.map(Point::from), is_usage: false }
+        Error { nearest: nearest.map(Point::from), cause, ..format!("{}: {what}", self.location).into() }
     }
 
     /// Returns the last transaction of the state that `at` stands for.
     pub fn resolve(&self, at: At) -> Result<Point, Error> {
-        let point = self.with_restorer(&mut |_| {}, |restorer| restorer.resolve(at));
-        point.map(Point::from).map_err(|refusal| self.explain(at, refusal))
+        self.read(at, |restorer| restorer.resolve_with(at, self.contents.clock_steps())).map(Point::from)
     }
 
-    /// Rebuilds the tree just after `zxid`, and verifies checksums, continuity and digests on the way. `progress`
-    /// receives a message every two seconds.
-    pub fn tree(&self, zxid: Zxid, progress: &mut dyn FnMut(&str)) -> Result<DataTree, Error> {
-        let tree = self.with_restorer(progress, |restorer| restorer.tree(zxid));
-        tree.map_err(|refusal| self.explain(At::Zxid(zxid), refusal))
+    /// Rebuilds the tree just after `zxid`, and verifies checksums, continuity and digests on the way.
+    pub fn tree(&self, zxid: Zxid) -> Result<DataTree, Error> {
+        self.read(At::Zxid(zxid), |restorer| restorer.tree(zxid))
     }
 
     /// Passes the verified transactions after `after` up to `to`, which must be in one range, to `each`.
     pub fn transactions(&self, after: Zxid, to: Zxid, each: &mut dyn FnMut(&Record)) -> Result<(), Error> {
-        let read = self.with_restorer(&mut |_| {}, |restorer| restorer.transactions(after, to, each));
+        let read = self.with_restorer(|restorer| restorer.transactions(after, to, each));
         read.map_err(|refusal| self.explain(At::Zxid(to), refusal))
     }
 
-    /// Replays the whole backup. Returns its problems, each of which begins with the name of a file.
-    pub(crate) fn verify(&self, progress: &mut dyn FnMut(&str)) -> Vec<String> {
-        self.with_restorer(progress, |restorer| restorer.verify())
+    /// Replays the whole backup. Returns its problems, each of which names a file.
+    pub(crate) fn verify(&self) -> Result<Vec<String>, Error> {
+        let problems = self.with_restorer(|restorer| restorer.try_verify()).map_err(|error| self.files.error(error))?;
+        Ok(self.contents.damage.iter().cloned().chain(problems).collect())
     }
 }

@@ -9,16 +9,11 @@ use std::io::{self, Read};
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use quorate_core::backup::{LOCK, MANIFEST, PART};
 use quorate_support::input::{self, Limit};
 
+pub(crate) use self::directory::is_damage;
 use crate::error::Error;
-
-/// The name of the file that lists all others.
-pub(crate) const MANIFEST: &str = "manifest";
-/// The name of the file that a writer locks in a directory.
-pub(crate) const LOCK: &str = "backup.lock";
-/// The prefix of files that are still being written.
-pub(crate) const PART: &str = "part.";
 
 /// The stored manifest, and the tag that identifies this version of it.
 pub(crate) type Versioned = (Vec<u8>, String);

@@ -3,6 +3,7 @@
 
 use std::path::PathBuf;
 
+use quorate_backup::args::Connection;
 use quorate_config::args::{Sasl, Tls};
 use quorate_core::ids::Epoch;
 use quorate_inspect::args::log::znode;
@@ -37,7 +38,7 @@ const ONLINE: [&str; 4] = ["server", "login", "target", "skip_counters"];
 #[derive(Debug, clap::Args)]
 #[command(group = clap::ArgGroup::new("look").conflicts_with_all(ONLINE).conflicts_with_all(["data_dir", "dry_run", "yes"]))]
 pub struct Restore {
-    /// A backup (a directory or s3://BUCKET/PREFIX), a data directory, or a snapshot file
+    /// A backup (a directory, or a prefix at s3://, gs:// or az://), a data directory, or a snapshot file
     #[arg(long, value_name = "SOURCE")]
     pub from: String,
     /// The point to restore [default: the end of the source]
@@ -49,6 +50,10 @@ pub struct Restore {
     /// The dataLogDir of a data directory whose transaction logs are not next to its snapshots
     #[arg(long, value_name = "DIR")]
     pub log_dir: Option<PathBuf>,
+    /// Admin servers from which to read the transactions after the end of a backup, if the point is later [default: for a
+    /// restore into a running ensemble, port 8080 on the hosts of --server]
+    #[arg(long, value_name = "HOST:PORT[/PATH]", value_delimiter = ',')]
+    pub admin: Vec<String>,
     /// Show what the restore would do, without doing it
     #[arg(long)]
     pub dry_run: bool,
@@ -104,6 +109,14 @@ impl Restore {
     /// Returns the root of the subtree that the command is about.
     pub(crate) fn root(&self) -> &str {
         self.path.as_deref().unwrap_or("/")
+    }
+
+    /// Returns how to reach the servers that have the transactions after the end of a backup, if the command has any.
+    pub(crate) fn connection(&self) -> Option<Connection> {
+        let is_look = self.show || self.data || self.export.is_some() || self.compare.is_some();
+        let server = (!is_look && self.data_dir.is_empty()).then(|| self.server.clone());
+        let (admin, login, tls) = (self.admin.clone(), self.login.clone(), self.tls.clone());
+        (server.is_some() || !admin.is_empty()).then_some(Connection { admin, server, login, login_file: None, tls })
     }
 }
 

@@ -1,8 +1,9 @@
 //! Reads the tree at a point in time from any kind of source.
 
+use std::cell::RefCell;
 use std::path::Path;
 
-use quorate_backup::{At, Source as BackupSource};
+use quorate_backup::{At, Cause, Source as BackupSource};
 use quorate_client::failure::{Failure, Outcome};
 use quorate_core::backup::Candidates;
 use quorate_inspect::point::{self, Point, Position, Refusal, State};
@@ -35,7 +36,7 @@ impl From<Position> for PositionJson {
 pub(crate) struct Source<'a> {
     options: &'a Restore,
     /// `None` for a data directory or a snapshot.
-    backup: Option<BackupSource>,
+    backup: Option<RefCell<BackupSource>>,
     clock: Clock,
     /// The point that `--at` names.
     at: Point,
@@ -52,7 +53,11 @@ impl<'a> Source<'a> {
             if options.log_dir.is_some() {
                 return Err(invalid(format!("{} is a backup, which has its own logs; omit --log-dir", options.from)));
             }
-            source.backup = Some(BackupSource::open(&options.from).map_err(|e| source.failure(refusal(e), "--at"))?);
+            let backup = BackupSource::open(&options.from).map_err(|e| source.backup_failure(e, "--at"))?;
+            backup.check_manifest();
+            source.backup = Some(RefCell::new(backup));
+        } else if !options.admin.is_empty() {
+            return Err(invalid(format!("--admin continues a backup, and {} is not one; omit it", options.from)));
         }
         Ok(source)
     }
@@ -74,12 +79,54 @@ impl<'a> Source<'a> {
     /// Rebuilds the tree at the point that `flag` has named, and tells the user which transaction that is.
     pub(crate) fn read_at(&self, point: Point, flag: &str) -> Outcome<State> {
         let state = match &self.backup {
-            Some(backup) => read_backup(backup, point).map_err(refusal),
-            None => point::state_at(Path::new(&self.options.from), self.options.log_dir.as_deref(), point),
-        };
-        let state = state.map_err(|refusal| self.failure(refusal, flag))?;
+            Some(backup) => self.read_backup(&mut backup.borrow_mut(), point).map_err(|e| self.backup_failure(e, flag)),
+            None => point::state_at(Path::new(&self.options.from), self.options.log_dir.as_deref(), point)
+                .map_err(|refusal| self.failure(refusal, flag)),
+        }?;
         print_error(&format!("read {} up to {}", text::name(&self.options.from), self.describe(state.position)));
         Ok(state)
+    }
+
+    fn read_backup(&self, backup: &mut BackupSource, point: Point) -> Result<State, quorate_backup::Error> {
+        let at = match point {
+            Point::Latest => At::Latest,
+            Point::Zxid(zxid) => At::Zxid(zxid),
+            Point::Time(time) => At::Time(time),
+        };
+        let found = match (backup.resolve(at), self.options.connection()) {
+            (Err(mut error), Some(connection)) if error.cause == Some(Cause::AfterEnd) => {
+                print_error(&"the backup ends before that point; reading the rest from the servers");
+                if let Err(failure) = backup.extend(&connection, at) {
+                    error.message += &format!(", and the servers' log cannot be read: {failure}");
+                    return Err(error);
+                }
+                backup.resolve(at).map_err(|error| quorate_backup::Error {
+                    cause: error.cause.filter(|cause| *cause != Cause::AfterEnd),
+                    ..error
+                })
+            }
+            (resolved, _) => resolved,
+        }?;
+        let tree = backup.tree(found.zxid)?;
+        let newest_epoch = backup.ranges().last().map_or(found.zxid, |range| range.last.zxid).epoch();
+        Ok(State { tree, position: position(found), has_zxid: true, newest_epoch })
+    }
+
+    fn backup_failure(&self, error: quorate_backup::Error, flag: &str) -> Failure {
+        let (cause, nearest) = (error.cause.clone().filter(|_| !error.is_usage), error.nearest.map(position));
+        let failure = self.failure(refusal(error), flag);
+        match (cause, nearest) {
+            (Some(Cause::Unreadable), _) => {
+                failure.hint("this says nothing about the files; try again once the backup can be read")
+            }
+            (Some(Cause::AfterEnd), Some(end)) => failure.hint(format!(
+                "if the servers still have the later transactions, name their admin ports with --admin; otherwise the \
+                 nearest point that can be restored is {}: pass {flag} {}",
+                self.describe(end),
+                end.zxid
+            )),
+            _ => failure,
+        }
     }
 
     /// Describes a transaction by its zxid and its local time.
@@ -132,16 +179,6 @@ fn refusal(error: quorate_backup::Error) -> Refusal {
     if error.is_usage {
         return Refusal::Unreadable(error.message);
     }
-    Refusal::Unavailable { what: error.message, nearest: error.nearest.map(position), candidates: Vec::new() }
-}
-
-fn read_backup(backup: &BackupSource, point: Point) -> Result<State, quorate_backup::Error> {
-    let found = backup.resolve(match point {
-        Point::Latest => At::Latest,
-        Point::Zxid(zxid) => At::Zxid(zxid),
-        Point::Time(time) => At::Time(time),
-    })?;
-    let tree = backup.tree(found.zxid, &mut |line| print_error(&line))?;
-    let newest_epoch = backup.ranges().last().map_or(found.zxid, |range| range.last.zxid).epoch();
-    Ok(State { tree, position: position(found), has_zxid: true, newest_epoch })
+    let candidates = if let Some(Cause::Ambiguous(points)) = error.cause { points } else { Vec::new() };
+    Refusal::Unavailable { what: error.message, nearest: error.nearest.map(position), candidates }
 }

@@ -49,6 +49,10 @@ impl Clock {
         if let Ok(zxid) = zxid(text) {
             return match self.as_time(text) {
                 None => Ok((Point::Zxid(zxid), None)),
+                // This is the documented way to write a zxid.
+                Some(time) if text == format!("{}.{}", zxid.epoch(), zxid.counter()) => {
+                    Ok((Point::Zxid(zxid), Some(format!("zxid {zxid}; for the time, write {time}"))))
+                }
                 Some(time) => {
                     Err(format!("this could be a time or a zxid; write {time} for the time, or {zxid} for the zxid"))
                 }
@@ -280,13 +284,14 @@ mod tests {
     }
 
     #[test]
-    fn a_number_is_a_zxid_only_if_it_does_not_look_like_a_time() {
+    fn a_number_that_looks_like_a_time_is_refused_or_explained() {
         for written in ["0x1401", "0", "52", "1.5", "1.60", "24.01", "1.520", "1460", "12345", "4294967348"] {
             assert_eq!(clock().parse(written), Ok((Point::Zxid(zxid(written).unwrap()), None)));
         }
+        let meaning = "zxid 0x100000034; for the time, write 1:52".to_owned();
+        assert_eq!(clock().parse("1.52"), Ok((Point::Zxid(zxid("0x100000034").unwrap()), Some(meaning))));
         for (written, time) in [
             ("14.01", "14:01"),
-            ("1.52", "1:52"),
             ("01.02", "01:02"),
             ("930", "9:30"),
             ("1401", "14:01"),

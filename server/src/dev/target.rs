@@ -152,7 +152,11 @@ pub fn choose_ensemble(command: &mut Command, matches: &ArgMatches) -> Result<()
         }
         Command::Word(options) if lacks_server() => set(&mut options.server, search.find(Port::Client)?.first_server()),
         Command::Restore(options) if lacks_server() && options.data_dir.is_empty() && !is_look(matches) => {
-            set(&mut options.server, search.find(Port::Client)?.connect.as_deref());
+            let target = search.find(Port::Client)?;
+            set(&mut options.server, target.connect.as_deref());
+            if options.admin.is_empty() && quorate_backup::Source::is_backup(&options.from) {
+                options.admin = target.admins;
+            }
         }
         Command::Members(options) if lacks_server() && !is_offline(options.deed.as_ref()) => {
             let target = search.find(Port::Client)?;

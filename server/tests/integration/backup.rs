@@ -3,6 +3,7 @@
 
 mod changes;
 mod follow;
+mod protection;
 mod rules;
 mod server_side;
 mod stored;
@@ -57,12 +58,17 @@ fn back_up(server: &Server, destination: &str, more: &[&str]) -> Value {
     json_lines(&command([server], &["backup", destination, "--json"]).args(more).output().unwrap()).remove(0)
 }
 
+/// Runs a subcommand of `quorate backup`, which must succeed, and returns its result.
+#[track_caller]
+fn offline(arguments: &[&str]) -> Value {
+    json_lines(&quorate().arg("backup").args(arguments).arg("--json").output().unwrap()).remove(0)
+}
+
 /// Returns the ranges of a backup, which must pass `backup verify`.
 #[track_caller]
 fn verified_ranges(destination: &str) -> Vec<Value> {
-    let run = |name| json_lines(&quorate().args(["backup", name, destination, "--json"]).output().unwrap()).remove(0);
-    assert_eq!(run("verify")["intact"], true);
-    run("list")["ranges"].as_array().unwrap().clone()
+    assert_eq!(offline(&["verify", destination])["intact"], true);
+    offline(&["list", destination])["ranges"].as_array().unwrap().clone()
 }
 
 #[track_caller]
@@ -74,7 +80,7 @@ fn assert_fails(mut command: Command, code: i32, message: &str) {
 
 fn tree_at(destination: &str, at: At) -> Result<DataTree, quorate_backup::Error> {
     let source = Source::open(destination)?;
-    source.tree(source.resolve(at)?.zxid, &mut |_| {})
+    source.tree(source.resolve(at)?.zxid)
 }
 
 fn has(destination: &str, path: &str) -> bool {
@@ -175,6 +181,8 @@ fn a_purged_log_leaves_a_recorded_gap() {
     let dir = TempDir::new("gap");
     let (server, destination) = (standalone(&dir, 1, ""), dir.file("backup"));
     let mut client = Client::connect(server.client);
+    // The ensemble's identity comes from this znode, and is all that the server can show after the purge.
+    client.create("/first", b"", 0);
     let first = back_up(&server, &destination, &[]);
     client.create("/lost", b"", 0);
     client.create("/in-snapshot", b"", 0);

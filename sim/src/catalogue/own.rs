@@ -638,4 +638,11 @@ pub(super) const LATER_ROWS: &[Row] = &[
         applies: Applies::AsIs,
         violates: &["C17"],
     },
+    Row {
+        id: "Q123",
+        source: "docs/protocol/backup.md 1.4",
+        mutation: "A backup's retention believes a clock that has just stepped forward",
+        applies: Applies::AsIs,
+        violates: &["U9"],
+    },
 ];

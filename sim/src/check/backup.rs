@@ -1,260 +1,220 @@
-//! Runs a continuous backup beside the ensemble, and checks U9: it holds only committed transactions, without gaps, and
-//! restores the model's tree.
+//! Runs `quorate backup` beside the ensemble, and checks U9: the backup holds only committed transactions, and every
+//! point that it has reported restores the model's tree for as long as retention should keep it.
 //!
-//! The backup is the core's own code on the simulated disks. It only reads the servers, and has its own random stream,
-//! so it does not change the run. It moves between servers, is killed, takes snapshots and expires them at random.
+//! The backup is the core's own [`Job`](quorate_core::backup::Job). It only reads the servers, and has its own random
+//! stream, so it does not change the run. Its processes are killed, paused and run twice, its destination fails and
+//! loses files, and its clock steps.
 
+mod process;
 mod restore;
+mod store;
 
-use std::collections::BTreeMap;
-
-use bytes::Bytes;
-use quorate_core::backup::{
-    Catalog, Cursor, File, Frame, LogFiles, LogTail, Recorder, Rejection, Relation, Retention, Snapshot, Status,
-    Storage, TailError,
-};
+use quorate_core::backup::{Contents, Error, ErrorKind, Point, Settings, prune};
 use quorate_core::config::TtlForms;
-use quorate_core::disk::inspect::log_zxid;
-use quorate_core::event::{Dir, FileName};
-use quorate_core::ids::{Now, Zxid};
+use quorate_core::ids::{Millis, Now};
 use quorate_core::peer::Peer;
-use quorate_core::wire::snapshot::FileEncoder;
-use quorate_core::wire::txnlog::Record;
-use quorate_core::zab::payload_hash;
 
-use super::proposals::{ProposalTree, ROOT};
+use self::process::{Outcome, Process, Server};
+use self::store::SimStore;
+use super::proposals::ProposalTree;
 use super::{BrokenInvariant, Checked, broken};
+use crate::clock::WALL_START_MS;
 use crate::disk::SimDisk;
 use crate::rng::{Purpose, Stream};
 
-/// The size of a read from a log, in bytes. It is small, so that records often span chunks.
-const CHUNK_BYTES: usize = 2048;
-/// The size in bytes from which a segment is full.
-const SEGMENT_BYTES: usize = 8192;
-/// The most snapshots that the backup takes without needing one. Each costs time in proportion to the tree.
-const OPTIONAL_SNAPSHOTS: u32 = 3;
-/// The backup leaves a server after this many of its turns have gone to other servers.
-const MISSED_TURNS_MAX: u32 = 8;
+/// The most snapshots that the servers give out. Each costs time in proportion to the tree.
+const SNAPSHOTS_MAX: u32 = 7;
+/// The largest difference between two clocks that agree, in ms.
+const CLOCK_TOLERANCE_MS: Millis = 50;
+/// The longest step of the clock, in ms. A backup believes one that lasts twice as long.
+const STEP_MAX_MS: u64 = 1000;
+const HOUR_MS: u64 = 3_600_000;
 
-/// The simulated backup process and its destination.
+/// The one time that a clock is wrong.
+#[derive(Clone, Copy, Debug)]
+struct ClockFault {
+    until: Millis,
+    offset: Millis,
+    /// Whether the servers report the same wrong time, as when they share a machine with the backup.
+    affects_servers: bool,
+    /// Two processes in a row that see only the wrong time must believe it, so at most one starts.
+    has_started_process: bool,
+}
+
+/// The simulated backup processes and their destination.
 #[derive(Clone, Debug)]
 pub(super) struct Backup {
     random: Stream,
-    recorder: Recorder,
-    /// The manifest, which survives when the process is killed.
-    manifest: (Catalog, Option<Cursor>),
-    files: Files,
-    /// The server that the backup follows, and its feed.
-    feed: Option<(usize, LogTail)>,
-    missed_turns: u32,
-    optional_snapshots: u32,
+    store: SimStore,
+    /// The settings that all processes share.
+    settings: Settings,
+    processes: Vec<Process>,
+    /// The true time since the start of the run.
+    pub(super) time_ms: Millis,
+    clock_fault: Option<ClockFault>,
+    /// Whether files may be lost in this run.
+    loses_files: bool,
+    snapshots: u32,
+    /// Each point that a process has reported as restorable, with the true time of the report.
+    reported: Vec<(Point, Millis)>,
     ttl_forms: TtlForms,
     /// The first violation. It is reported at the end, because any other violation would be closer to the cause.
     violation: Option<BrokenInvariant>,
     pub(super) restores: u64,
 }
 
-#[derive(Clone, Debug, Default)]
-struct Files(BTreeMap<String, Vec<u8>>);
-
-impl Storage for Files {
-    fn read(&mut self, file: &File, each: &mut dyn FnMut(&[u8])) -> Result<(), String> {
-        let bytes = self.0.get(&file.name).and_then(|bytes| bytes.get(..file.bytes as usize));
-        bytes.map(each).ok_or_else(|| "the file is missing or too short".to_owned())
-    }
+fn fails<T>(what: &str, why: impl Into<String>) -> Result<T, BrokenInvariant> {
+    broken("U9", format!("the backup {what}"), why.into())
 }
 
-impl Files {
-    /// Replaces what follows the first `kept` bytes of a file.
-    fn write(&mut self, name: String, kept: usize, rest: &[u8]) -> File {
-        let bytes = self.0.entry(name.clone()).or_default();
-        bytes.truncate(kept);
-        bytes.extend_from_slice(rest);
-        File { name, bytes: bytes.len() as u64, sha256: String::new() }
-    }
-}
-
-struct Logs<'a>(&'a SimDisk);
-
-impl LogFiles for Logs<'_> {
-    fn list(&mut self) -> Result<Vec<Zxid>, String> {
-        Ok(self.0.names(Dir::Log).filter_map(log_zxid).collect())
-    }
-
-    fn read(&mut self, file: Zxid, offset: u64) -> Result<Bytes, String> {
-        let bytes = self.0.bytes(&FileName::new(Dir::Log, &format!("log.{:x}", file.0)));
-        let rest = bytes.and_then(|bytes| bytes.get(offset as usize..)).unwrap_or_default();
-        Ok(Bytes::copy_from_slice(&rest[..rest.len().min(CHUNK_BYTES)]))
-    }
-}
-
-fn rejected(snapshot: Zxid, why: Rejection) -> Checked {
-    broken("U9", format!("the backup rejects the snapshot at {snapshot}: {why:?}"), "it is committed".into())
-}
-
-/// Checks that a message of the feed arrives as it was sent.
-fn transmit(frame: &Frame) -> Checked {
-    let mut bytes = Vec::new();
-    frame.encode(&mut bytes);
-    let received = Frame::decode(&Bytes::from(bytes).slice(size_of::<i32>()..));
-    if received.as_ref() == Some(frame) {
-        return Ok(());
-    }
-    broken("U9", format!("the backup receives {received:?}"), format!("the server sent {frame:?}"))
+/// Chooses settings under which a run of some seconds reaches every rule.
+fn settings(random: &mut Stream) -> Settings {
+    let mut settings = Settings::default();
+    settings.interval_ms = random.between(50, 400) as Millis;
+    settings.snapshot_every_ms = Some(random.log_between(500, 8000) as Millis);
+    settings.keep = random.permille(400).then(|| random.between(1, 3) as usize);
+    settings.keep_for_ms = random.permille(600).then(|| random.log_between(500, 30_000) as Millis);
+    let tuning = &mut settings.tuning;
+    (tuning.retry_timeout_ms, tuning.retry_pause_ms, tuning.gap_interval_ms) = (2000, [20, 100], 500);
+    (tuning.idle_interval_ms, tuning.chore_interval_ms, tuning.read_interval_ms) = (400, 600, 5000);
+    (tuning.lease_ms, tuning.reader_grace_ms) = ([300, 900], 500);
+    (tuning.clock_tolerance_ms, tuning.clock_window_ms) = (CLOCK_TOLERANCE_MS, 2 * STEP_MAX_MS as Millis);
+    (tuning.segment_bytes, tuning.object_bytes, tuning.parts_max, tuning.index_segments) = (8192, 8192, 3, 4);
+    settings
 }
 
 impl Backup {
-    pub(super) fn new(seed: u64) -> Self {
+    pub(super) fn new(seed: u64, servers: usize) -> Self {
+        let mut random = Stream::new(seed, Purpose::Backup, 0);
+        let mut settings = settings(&mut random);
+        settings.servers = (1..=servers).map(|n| format!("s{n}")).collect();
         Self {
-            random: Stream::new(seed, Purpose::Backup, 0),
-            recorder: Recorder::default(),
-            manifest: Default::default(),
-            files: Files::default(),
-            feed: None,
-            missed_turns: 0,
-            optional_snapshots: 0,
+            store: SimStore::new(Stream::new(seed, Purpose::Backup, 1)),
+            loses_files: random.permille(200),
+            random,
+            settings,
+            processes: Vec::new(),
+            time_ms: 0,
+            clock_fault: None,
+            snapshots: 0,
+            reported: Vec::new(),
             ttl_forms: TtlForms::Extended,
             violation: None,
             restores: 0,
         }
     }
 
-    /// Gives the backup a chance to read from server `n`.
-    pub(super) fn visit(&mut self, g: &ProposalTree, n: usize, peer: &Peer, disk: &SimDisk) {
-        if self.violation.is_some() || !self.random.permille(125) {
-            return;
-        }
-        if self.feed.as_ref().is_some_and(|(server, _)| *server != n) {
-            self.missed_turns += 1;
-            if self.missed_turns < MISSED_TURNS_MAX {
-                return;
-            }
-            self.disconnect();
-        }
-        self.missed_turns = 0;
-        self.violation = self.poll(g, n, peer, disk).err();
+    fn active_clock_fault(&mut self) -> Option<&mut ClockFault> {
+        self.clock_fault.as_mut().filter(|fault| self.time_ms < fault.until)
     }
 
-    fn disconnect(&mut self) {
-        self.feed = None;
-        self.recorder.disconnect();
+    /// Returns the time of the backup's clock, and the wall time of the servers.
+    fn clocks(&mut self) -> (Now, Millis) {
+        let wall = WALL_START_MS + self.time_ms;
+        let fault = self.active_clock_fault().map(|fault| (fault.offset, fault.affects_servers));
+        let (offset, affects_servers) = fault.unwrap_or_default();
+        (Now { mono_ms: self.time_ms, wall_ms: wall + offset }, if affects_servers { wall + offset } else { wall })
     }
 
-    fn poll(&mut self, g: &ProposalTree, n: usize, peer: &Peer, disk: &SimDisk) -> Checked {
-        let Ok(status) = peer.backup_status(Now::default()) else {
-            self.disconnect();
-            return Ok(());
-        };
-        let Some(end) = self.recorder.cursor().map(|cursor| cursor.zxid) else {
-            return self.begin_chain(peer, &status, None);
-        };
-        match self.recorder.observe(&status) {
-            Relation::Continues => {}
-            Relation::Lagging => {
-                self.disconnect();
-                return Ok(());
-            }
-            Relation::Diverged => {
-                let happened = format!("the backup, which ends at {end}, finds another history on s{}", n + 1);
-                return broken("U9", happened, "committed histories cannot diverge within the fault model".into());
-            }
+    /// Gives the backup's processes a turn, in which they can read from server `n`.
+    pub(super) fn visit(&mut self, proposals: &ProposalTree, n: usize, peer: &Peer, disk: &SimDisk) {
+        if self.violation.is_none() && self.random.permille(250) {
+            (self.ttl_forms, self.settings.mutants) = (peer.tree().ttl_forms(), peer.config().mutants);
+            self.inject_fault();
+            let (now, wall_ms) = self.clocks();
+            self.violation = self.take_turn(now, &Server { proposals, n, peer, disk, wall_ms }).err();
         }
-        let mut tail = self.feed.take().map_or_else(|| LogTail::new(end), |(_, tail)| tail);
-        while tail.after() < status.committed {
-            match tail.read(&status, &mut Logs(disk)) {
-                Ok(records) => {
-                    records.first().map_or(Ok(()), |record| transmit(&Frame::Transaction(record.clone())))?;
-                    records.iter().try_for_each(|record| self.push(g, record, &status))?;
-                }
-                // Another server may still have the transactions, so a gap is not always recorded at once.
-                Err(TailError::Unavailable) if self.random.permille(500) => {
-                    self.save();
-                    return self.begin_chain(peer, &status, Some("the log was purged".to_owned()));
-                }
-                Err(_) => return Ok(()),
-            }
-        }
-        self.feed = Some((n, tail));
-        self.store(peer, &status)
     }
 
-    fn push(&mut self, g: &ProposalTree, record: &Record, status: &Status) -> Checked {
-        let (zxid, end) = (record.zxid, self.recorder.cursor().map_or(Zxid::ZERO, |cursor| cursor.zxid));
-        let happened = || format!("the backup receives {zxid} after {end}");
-        let Some(entry) = g.find(zxid, ROOT).map(|at| g.entry(at)).filter(|entry| entry.committed) else {
-            return broken("U9", happened(), "that transaction was not committed then".into());
-        };
-        if entry.hash != payload_hash(&record.payload) {
-            return broken("U9", happened(), "the committed transaction has other bytes".into());
-        }
-        // A snapshot from ZooKeeper may be named after the start of an epoch.
-        if zxid != end && end.counter() > 0 && g.zxid(entry.parent) != end {
-            return broken("U9", happened(), format!("it follows {} in the committed history", g.zxid(entry.parent)));
-        }
-        let pushed = self.recorder.push(record, status);
-        pushed.or_else(|why| broken("U9", happened(), format!("it rejects this committed transaction: {why:?}")))
-    }
-
-    /// Does what the backup process does between reads, or kills it.
-    fn store(&mut self, peer: &Peer, status: &Status) -> Checked {
-        match self.random.below(100) {
-            0 => {
-                // The segment reaches the destination, but the manifest does not.
-                self.save();
-                self.recorder = Recorder::new(self.manifest.0.clone(), self.manifest.1.clone());
-                self.feed = None;
+    fn inject_fault(&mut self) {
+        let (time, victim) = (self.time_ms, self.random.index(self.processes.len().max(1)));
+        match self.random.below(400) {
+            0 if victim < self.processes.len() => _ = self.processes.swap_remove(victim),
+            1 | 2 if victim < self.processes.len() => {
+                self.processes[victim].paused_until = time + self.random.log_between(100, 3000) as Millis;
             }
-            1..3 if self.optional_snapshots < OPTIONAL_SNAPSHOTS => {
-                self.optional_snapshots += 1;
-                self.save();
-                let snapshot = self.snapshot(peer);
-                let zxid = snapshot.zxid;
-                self.recorder.add_snapshot(snapshot, status).or_else(|why| rejected(zxid, why))?;
-                self.recorder.expire(Retention { count: Some(3), since: None });
-                self.commit();
-                let catalog = &self.manifest.0;
-                self.files.0.retain(|name, _| catalog.files().any(|file| file.name == *name));
+            // A directory's lock refuses a second process.
+            3 | 4 if self.processes.len() == 1 && !self.store.has_lock() => self.start_process(),
+            5 => self.store.begin_outage(time + self.random.log_between(50, 2000) as Millis),
+            // A single run cannot notice what is lost between its last check and its exit.
+            6..9 if self.loses_files && self.processes.iter().all(|process| process.follows) => self.store.lose_file(),
+            9..13 if self.clock_fault.is_none() && !self.reported.is_empty() => {
+                let size = self.random.log_between(HOUR_MS, 10_000 * HOUR_MS) as Millis;
+                self.clock_fault = Some(ClockFault {
+                    until: time + self.random.between(100, STEP_MAX_MS) as Millis,
+                    offset: if self.random.permille(700) { size } else { -size },
+                    affects_servers: self.random.permille(700),
+                    has_started_process: false,
+                });
             }
-            3..10 => self.commit(),
+            _ if self.processes.is_empty() && self.random.permille(300) => self.start_process(),
             _ => {}
         }
-        Ok(())
     }
 
-    fn save(&mut self) {
-        if let Some(unsaved) = self.recorder.unsaved() {
-            let name = format!("log.{:x}", unsaved.first.0);
-            let file = self.files.write(name, unsaved.stored, &unsaved.bytes[unsaved.stored..]);
-            let is_full = unsaved.bytes.len() >= SEGMENT_BYTES;
-            self.recorder.saved(file, is_full);
+    fn start_process(&mut self) {
+        if self.active_clock_fault().is_some_and(|fault| std::mem::replace(&mut fault.has_started_process, true)) {
+            return;
+        }
+        let (mut settings, (now, _)) = (self.settings.clone(), self.clocks());
+        settings.writer_id = self.random.any();
+        if self.random.permille(80) && (self.processes.is_empty() || !self.store.has_lock()) {
+            // The checks of the store and of the reported points judge its result.
+            let _ = prune(&self.store, &settings, now, false, &mut Vec::new());
+            return;
+        }
+        (settings.follow, settings.snapshot) = (self.random.permille(500), self.random.permille(100));
+        self.processes.push(Process::new(settings, now));
+    }
+
+    fn take_turn(&mut self, now: Now, server: &Server<'_>) -> Checked {
+        server.check_status()?;
+        self.store.advance(self.time_ms);
+        for mut process in std::mem::take(&mut self.processes) {
+            let mut is_alive = true;
+            while let Some(outcome) = process.run(now, server, &self.store, &mut self.random, &mut self.snapshots)? {
+                match outcome {
+                    Outcome::Reported(point) => self.check_report(point)?,
+                    Outcome::Exited(result) => {
+                        result.map_or_else(|error| self.check_failure(&error), |_| Ok(()))?;
+                        is_alive = false;
+                        break;
+                    }
+                }
+            }
+            self.processes.extend(is_alive.then_some(process));
+        }
+        self.store.check()
+    }
+
+    /// Checks that a point which has just been reported is listed, and that the files of the newest one are intact.
+    fn check_report(&mut self, point: Point) -> Checked {
+        self.reported.push((point, self.time_ms));
+        let (store, what) = (self.store.without_faults(), format!("reports {}", point.zxid));
+        let contents = Contents::open(&store).or_else(|error| fails(&what, error.message))?;
+        let (catalog, lost) = (contents.catalog(), self.store.lost());
+        let Some(newest) = catalog.snapshots().next_back() else { return fails(&what, "it has no snapshot") };
+        let segments = catalog.segments_between(newest.zxid, point.zxid).iter().map(|segment| &segment.file);
+        match segments.chain([&newest.file]).find(|file| lost.contains(&file.name)) {
+            Some(file) => fails(&what, format!("that needs {}, which is damaged", file.name)),
+            None if catalog.chains.iter().all(|chain| chain.last < point.zxid) => fails(&what, "it ends earlier"),
+            None => Ok(()),
         }
     }
 
-    fn commit(&mut self) {
-        self.save();
-        self.manifest = (self.recorder.catalog().clone(), self.recorder.cursor().cloned());
-    }
-
-    /// Serialises a copy of the server's tree, as the server would for the admin command `snapshot`.
-    fn snapshot(&mut self, peer: &Peer) -> Snapshot {
-        let mut tree = peer.tree().clone();
-        let (zxid, digest) = (tree.last_zxid(), tree.digest());
-        self.ttl_forms = tree.ttl_forms();
-        tree.cancel_walk();
-        tree.begin_walk();
-        let ((mut encoder, header), mut body) = (FileEncoder::new(), Vec::new());
-        while !tree.walk(body.len() + (1 << 20), &mut body) {}
-        encoder.body(&body);
-        let bytes = [&header[..], &body[..], &encoder.finish(zxid, Some(digest))[..]].concat();
-        Snapshot { zxid, time: 0, digest, file: self.files.write(format!("snapshot.{:x}", zxid.0), 0, &bytes) }
-    }
-
-    fn begin_chain(&mut self, peer: &Peer, status: &Status, gap: Option<String>) -> Checked {
-        transmit(&Frame::Status(status.clone()))?;
-        let snapshot = self.snapshot(peer);
-        let zxid = snapshot.zxid;
-        self.recorder.begin_chain(snapshot, status, gap).or_else(|why| rejected(zxid, why))?;
-        self.commit();
-        Ok(())
+    fn check_failure(&mut self, error: &Error) -> Checked {
+        match error.kind {
+            ErrorKind::Diverged => {
+                fails("refuses a server", "committed histories cannot diverge within the fault model")
+            }
+            ErrorKind::NotABackup => fails("refuses its own destination", &*error.message),
+            ErrorKind::Damaged if !self.loses_files => fails("reports damage where there is none", &*error.message),
+            // A server whose history began with a snapshot of unknown origin may lack the proof. The operator has it.
+            ErrorKind::Unproved => {
+                self.settings.new_history = true;
+                Ok(())
+            }
+            _ => Ok(()),
+        }
     }
 }

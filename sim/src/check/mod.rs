@@ -184,7 +184,7 @@ impl Checks {
             model: Rc::new(model),
             clients: Clients::default(),
             watches: Watches::default(),
-            backup: backup::Backup::new(spec.seed),
+            backup: backup::Backup::new(spec.seed, spec.servers()),
             commits: 0,
             leaders_established: 0,
             reconfigs: 0,
@@ -661,6 +661,7 @@ fn server_byte(session: SessionId) -> i64 {
 
 impl Check for Checks {
     fn observe(&mut self, what: &Observation<'_>) -> Result<(), Violation> {
+        self.backup.time_ms = what.time_ms;
         let checked = match &mut self.outside {
             Some(outside) if !matches!(what.what, Obs::Unkept { invariant: "U7", .. }) => outside.observe(&what.what),
             _ => self.check_observation(what),

@@ -1,5 +1,6 @@
 //! A backup in a directory.
 
+use std::fmt;
 use std::fs::{self, DirBuilder, File, OpenOptions, Permissions, TryLockError};
 use std::io::{self, ErrorKind, Read, Seek as _, SeekFrom, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, FileExt as _, OpenOptionsExt as _, PermissionsExt as _};
@@ -10,6 +11,28 @@ use quorate_net::disk::{make_dir, sync_dir};
 use super::{LOCK, MANIFEST, PART, Store, Versioned, read_manifest};
 
 pub(super) struct Directory(pub(super) PathBuf);
+
+/// The error for a file that is not as it was written.
+#[derive(Debug)]
+struct Damage(String);
+
+impl fmt::Display for Damage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl std::error::Error for Damage {}
+
+fn damage(why: &str) -> io::Error {
+    io::Error::other(Damage(why.to_owned()))
+}
+
+/// Returns whether an error shows that a file's content is lost, as in a bad sector.
+pub(crate) fn is_damage(error: &io::Error) -> bool {
+    const EIO: i32 = 5;
+    error.raw_os_error() == Some(EIO) || error.get_ref().is_some_and(|inner| inner.is::<Damage>())
+}
 
 fn if_exists<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     match result {
@@ -39,7 +62,7 @@ impl Store for Directory {
         let path = self.0.join(name);
         // Opening a named pipe would block.
         if if_exists(fs::metadata(&path))?.is_some_and(|found| !found.is_file()) {
-            return Err(io::Error::other(format!("{name} is not a regular file")));
+            return Err(damage(&format!("{name} is not a regular file")));
         }
         let Some(mut file) = if_exists(File::open(path))? else { return Ok(None) };
         file.seek(SeekFrom::Start(offset))?;
@@ -63,8 +86,13 @@ impl Store for Directory {
             return self.replace(name, |file| file.write_all(bytes));
         }
         // The file is not created again: if someone has deleted it, its start is lost.
-        let file = OpenOptions::new().write(true).open(self.0.join(name))?;
-        file.write_all_at(&bytes[stored..], stored as u64)?;
+        let file = if_exists(OpenOptions::new().write(true).open(self.0.join(name)))?;
+        let file = file.ok_or_else(|| damage("the file has been deleted"))?;
+        if file.metadata()?.len() < stored as u64 {
+            return Err(damage("the file has been truncated"));
+        }
+        // What a full disk has accepted would take the space that the manifest needs.
+        file.write_all_at(&bytes[stored..], stored as u64).inspect_err(|_| _ = file.set_len(stored as u64))?;
         file.sync_data()
     }
 

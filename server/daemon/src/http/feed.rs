@@ -16,6 +16,7 @@ use std::time::{Duration, Instant};
 use quorate_config::ServerConfig;
 use quorate_core::backup::{Frame, LogTail, Status, TailError};
 use quorate_core::ids::{Position, Zxid};
+use quorate_core::lineage::Evidence;
 use quorate_core::peer::OwnSyncs;
 use quorate_core::tree::acl;
 use quorate_core::wire::records::Id;
@@ -86,6 +87,10 @@ enum End {
 trait Output {
     /// Reports the server's status. `position` is the last transaction that was handled.
     fn status(&mut self, status: &Status, position: Zxid) -> Result<(), End>;
+    /// Reports what identifies the history of the next status, if the format has a place for that.
+    fn evidence(&mut self, _: Evidence) -> Result<(), End> {
+        Ok(())
+    }
     /// Handles consecutive transactions, and applies them to the stream's [`Visibility`].
     fn records(&mut self, stream: &mut Stream, records: &[Record]) -> Result<(), End>;
 }
@@ -175,17 +180,17 @@ impl Stream {
 
     /// Returns the server's status, and whether the caller may read everything regardless of the ACLs of znodes.
     fn local_status(&self) -> Result<(Status, bool), End> {
-        self.query_status(AdminAction::Nothing).map(|(status, reads_everything, _)| (status, reads_everything))
+        self.query_status(AdminAction::Nothing).map(|(status, reads_everything, ..)| (status, reads_everything))
     }
 
     /// Like [`Stream::local_status`], but `committed` covers every write that was acknowledged before `time`.
-    fn confirmed_status(&mut self) -> Result<(Status, bool), End> {
+    fn confirmed_status(&mut self) -> Result<(Status, bool, Evidence), End> {
         let mut pause = Duration::from_millis(1);
         loop {
             let asked_at = Instant::now();
-            let (status, reads_everything, syncs) = self.query_status(self.confirmation.action())?;
+            let (status, reads_everything, syncs, evidence) = self.query_status(self.confirmation.action())?;
             if let Some(time) = self.confirmation.update(asked_at, status.time, syncs)? {
-                return Ok((Status { time, ..status }, reads_everything));
+                return Ok((Status { time, ..status }, reads_everything, evidence));
             }
             thread::sleep(pause);
             pause = POLL_INTERVAL.min(2 * pause);
@@ -193,11 +198,15 @@ impl Stream {
     }
 
     /// Returns the status for the stream's [`Output`]. The lines of `changes` do not show its time.
-    fn status(&mut self) -> Result<(Status, bool), End> {
-        if self.kind == Kind::Transactions { self.confirmed_status() } else { self.local_status() }
+    fn status(&mut self, output: &mut dyn Output) -> Result<(Status, bool), End> {
+        if self.kind == Kind::Changes {
+            return self.local_status();
+        }
+        let (status, reads_everything, evidence) = self.confirmed_status()?;
+        output.evidence(evidence).map(|()| (status, reads_everything))
     }
 
-    fn query_status(&self, action: AdminAction) -> Result<(Status, bool, OwnSyncs), End> {
+    fn query_status(&self, action: AdminAction) -> Result<(Status, bool, OwnSyncs, Evidence), End> {
         let (ids, kind) = (Arc::clone(&self.ids), self.kind);
         self.ask(action, move |source| {
             let status = source.peer.backup_status(source.now).map_err(|why| End::Interrupted(why.to_owned()))?;
@@ -207,7 +216,8 @@ impl Stream {
             }
             // A restricted root ACL is an explicit permission to take backups.
             let is_appointed = kind == Kind::Transactions && !access::controls_root(tree, &[], auth);
-            Ok((status, is_appointed || auth.skip_acl || acl::is_super(&ids), source.peer.own_syncs()))
+            let reads_everything = is_appointed || auth.skip_acl || acl::is_super(&ids);
+            Ok((status, reads_everything, source.peer.own_syncs(), source.peer.history_evidence()))
         })?
     }
 
@@ -263,7 +273,7 @@ impl Stream {
 
     /// Sends the transactions after `after` until the stream ends.
     fn run(&mut self, after: Zxid, output: &mut dyn Output) -> Result<(), End> {
-        let (status, reads_everything) = self.status()?;
+        let (status, reads_everything) = self.status(output)?;
         output.status(&status, after)?;
         let mut tail = LogTail::new(after);
         if !reads_everything {
@@ -274,7 +284,7 @@ impl Stream {
         let mut ahead = (self.kind == Kind::Changes && !reads_everything).then(|| LogTail::new(after));
         let mut handled = tail.after();
         loop {
-            let (status, reads_everything) = self.status()?;
+            let (status, reads_everything) = self.status(output)?;
             if !reads_everything && self.visibility.is_none() {
                 return Err(End::Interrupted("the ACL of / has changed".to_owned()));
             }
@@ -335,19 +345,31 @@ fn start(request: &Request) -> Result<Option<Position>, Denial> {
 }
 
 /// The binary stream that backups read.
-struct Frames<'a>(&'a Sink);
+struct Frames<'a> {
+    sink: &'a Sink,
+    /// The frame of evidence that was sent last, or `None` if the caller wants none.
+    evidence: Option<Vec<u8>>,
+}
 
 impl Frames<'_> {
     fn send(&self, frames: impl IntoIterator<Item = Frame>) -> Result<(), End> {
         let mut bytes = Vec::new();
         frames.into_iter().for_each(|frame| frame.encode(&mut bytes));
-        send(self.0, &bytes)
+        send(self.sink, &bytes)
     }
 }
 
 impl Output for Frames<'_> {
     fn status(&mut self, status: &Status, _: Zxid) -> Result<(), End> {
         self.send([Frame::Status(status.clone())])
+    }
+
+    fn evidence(&mut self, evidence: Evidence) -> Result<(), End> {
+        let mut bytes = Vec::new();
+        Frame::Evidence(evidence).encode(&mut bytes);
+        let Some(sent) = self.evidence.as_mut().filter(|sent| **sent != bytes) else { return Ok(()) };
+        *sent = bytes;
+        send(self.sink, sent)
     }
 
     fn records(&mut self, stream: &mut Stream, records: &[Record]) -> Result<(), End> {
@@ -363,13 +385,16 @@ impl Output for Frames<'_> {
 /// Handles the command `transactions`. Without the parameter `after`, it sends one status.
 pub(super) fn transactions(feeds: &Arc<Feeds>, request: &Request, caller: &Caller) -> Result<Response, Denial> {
     let after = start(request)?.map(|after| after.zxid);
+    let wants_evidence = request.parameter("evidence").map_or(Ok(false), str::parse);
+    let wants_evidence =
+        wants_evidence.map_err(|_| Denial::new(400, "the parameter evidence must be true or false"))?;
     let mut stream = Stream::open(feeds, Kind::Transactions, "/", caller)?;
     stream.local_status()?;
     Ok(streamed("application/vnd.quorate.transactions.1", move |sink| {
-        let mut frames = Frames(sink);
+        let mut frames = Frames { sink, evidence: wants_evidence.then(Vec::new) };
         let result = match after {
             Some(after) => stream.run(after, &mut frames),
-            None => stream.status().and_then(|(status, _)| frames.status(&status, status.committed)),
+            None => stream.status(&mut frames).and_then(|(status, _)| frames.status(&status, status.committed)),
         };
         let last = match result {
             Ok(()) | Err(End::Closed) => return,

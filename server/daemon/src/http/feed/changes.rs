@@ -169,7 +169,7 @@ pub(in crate::http) fn changes(feeds: &Arc<Feeds>, request: &Request, caller: &C
     // Only a server that is known to be up to date can name the end of the history, or say that a position is not in it.
     let is_ahead = |at: Position, status: &Status| at.origin.is_some() && at.zxid > status.committed;
     if !follows || after.is_some_and(|at| is_ahead(at, &status)) {
-        (status, _) = stream.confirmed_status()?;
+        (status, ..) = stream.confirmed_status()?;
     }
     if let Some(at) = after.filter(|at| is_ahead(*at, &status) || status.lineage.rules_out(*at)) {
         return Err(other_history(at).into());

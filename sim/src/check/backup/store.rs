@@ -1,0 +1,244 @@
+//! The destination of the simulated backup: a directory or a bucket that fails, and that watches what is deleted.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use quorate_core::backup::{Contents, Error, ErrorKind, LOCK, MANIFEST, Store};
+use quorate_core::ids::Millis;
+
+use super::fails;
+use crate::check::Checked;
+use crate::rng::Stream;
+
+#[derive(Clone, Debug)]
+enum Write {
+    /// Replaces what follows the first bytes of a file.
+    Put {
+        name: String,
+        stored: usize,
+        rest: Bytes,
+    },
+    Remove(String),
+    /// Replaces the manifest if it still has this version.
+    Manifest {
+        bytes: Bytes,
+        expected: Option<u64>,
+    },
+}
+
+#[derive(Clone, Debug)]
+struct State {
+    random: Stream,
+    is_directory: bool,
+    /// The share of requests that fail, per thousand.
+    failure_permille: u64,
+    files: BTreeMap<String, Bytes>,
+    /// The version of the manifest, which is its tag.
+    version: u64,
+    time: Millis,
+    outage_until: Millis,
+    /// The writes that timed out, each with the time at which it takes effect after all.
+    late: Vec<(Millis, Write)>,
+    /// Whether the calling process has been killed in the middle of a step.
+    is_killed: bool,
+    /// The files that a fault has deleted or truncated.
+    lost: BTreeSet<String>,
+    /// The files that have been deleted since the last check.
+    removed: Vec<String>,
+    overwritten: Option<String>,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct SimStore(RefCell<State>);
+
+fn unreachable() -> Error {
+    Error::new(ErrorKind::Unreachable, "the destination does not respond")
+}
+
+impl State {
+    /// Returns whether the write has taken effect.
+    fn apply(&mut self, write: Write) -> Result<bool, Error> {
+        match write {
+            Write::Put { name, stored, rest } => {
+                let old = self.files.get(&name);
+                if old.is_some_and(|old| *old != rest) && !self.is_directory {
+                    self.overwritten = Some(name.clone());
+                }
+                let start = old.map_or(&[][..], |old| old).get(..stored).ok_or_else(Error::missing)?;
+                let bytes = [start, &rest].concat().into();
+                if stored == 0 {
+                    self.lost.remove(&name);
+                }
+                self.files.insert(name, bytes);
+            }
+            Write::Remove(name) => self.removed.extend(self.files.remove(&name).map(|_| name)),
+            Write::Manifest { expected, .. } if expected != self.files.get(MANIFEST).map(|_| self.version) => {
+                return Ok(false);
+            }
+            Write::Manifest { bytes, .. } => {
+                self.files.insert(MANIFEST.into(), bytes);
+                self.version += 1;
+            }
+        }
+        Ok(true)
+    }
+
+    fn has_failure(&mut self) -> bool {
+        self.failure_permille > 0 && self.random.permille(self.failure_permille)
+    }
+
+    fn admit(&mut self) -> Result<(), Error> {
+        if self.is_killed || self.time < self.outage_until || self.has_failure() { Err(unreachable()) } else { Ok(()) }
+    }
+
+    fn write(&mut self, write: Write) -> Result<bool, Error> {
+        self.admit()?;
+        if !self.has_failure() {
+            return self.apply(write);
+        }
+        match self.random.below(6) {
+            0 if matches!(write, Write::Put { .. }) => return Err(Error::new(ErrorKind::Full, "no space is left")),
+            1 | 2 if !self.is_directory => {
+                self.late.push((self.time + self.random.log_between(1, 3000) as Millis, write))
+            }
+            3 => self.is_killed = true,
+            kind => {
+                self.is_killed = kind == 4;
+                self.apply(write)?;
+            }
+        }
+        Err(unreachable())
+    }
+}
+
+impl SimStore {
+    pub(super) fn new(mut random: Stream) -> Self {
+        let (is_directory, failure_permille) = (random.permille(400), [0, 3, 15][random.index(3)]);
+        let files = is_directory.then(|| (LOCK.to_owned(), Bytes::new())).into_iter().collect();
+        let (version, time, outage_until, late, is_killed, lost, removed, overwritten) = Default::default();
+        Self(RefCell::new(State {
+            random,
+            is_directory,
+            failure_permille,
+            files,
+            version,
+            time,
+            outage_until,
+            late,
+            is_killed,
+            lost,
+            removed,
+            overwritten,
+        }))
+    }
+
+    /// Returns a copy of the files in a store that never fails.
+    pub(super) fn without_faults(&self) -> Self {
+        let state = self.0.borrow().clone();
+        Self(RefCell::new(State { failure_permille: 0, outage_until: 0, is_killed: false, ..state }))
+    }
+
+    pub(super) fn has_lock(&self) -> bool {
+        self.is_directory()
+    }
+
+    pub(super) fn files(&self) -> BTreeMap<String, Bytes> {
+        self.0.borrow().files.clone()
+    }
+
+    pub(super) fn lost(&self) -> BTreeSet<String> {
+        self.0.borrow().lost.clone()
+    }
+
+    pub(super) fn take_kill(&self) -> bool {
+        std::mem::take(&mut self.0.borrow_mut().is_killed)
+    }
+
+    pub(super) fn begin_outage(&mut self, until: Millis) {
+        self.0.get_mut().outage_until = until;
+    }
+
+    /// Lets the late writes take effect whose time has come.
+    pub(super) fn advance(&mut self, time: Millis) {
+        let state = self.0.get_mut();
+        (state.time, state.is_killed) = (time, false);
+        for (_, write) in Vec::from_iter(state.late.extract_if(.., |(at, _)| *at <= time)) {
+            let _ = state.apply(write);
+        }
+    }
+
+    /// Deletes or truncates a snapshot, a segment or an index.
+    pub(super) fn lose_file(&mut self) {
+        let state = self.0.get_mut();
+        let names: Vec<&String> = state.files.keys().filter(|name| ![LOCK, MANIFEST].contains(&&***name)).collect();
+        let Some(name) = state.random.pick(&names).cloned() else { return };
+        if let Some(bytes) = state.files.remove(&name).filter(|bytes| !bytes.is_empty() && state.random.permille(500)) {
+            // The start of every file is listed, but its end may not be.
+            state.files.insert(name.clone(), bytes.slice(..state.random.index(bytes.len().min(40))));
+        }
+        state.lost.insert(name);
+    }
+
+    /// Checks that no object has been written twice, and that no file has been deleted which the manifest lists.
+    pub(super) fn check(&mut self) -> Checked {
+        let state = self.0.get_mut();
+        if let Some(name) = state.overwritten.take() {
+            return fails(&format!("overwrites {name}"), "an object is written once");
+        }
+        let removed = std::mem::take(&mut state.removed);
+        if removed.is_empty() {
+            return Ok(());
+        }
+        let contents =
+            Contents::open(&self.without_faults()).or_else(|error| fails("cannot be opened", error.message))?;
+        let state = self.0.get_mut();
+        let is_gone = |name: &String| removed.contains(name) && !state.files.contains_key(name);
+        match (contents.catalog().files().find(|file| is_gone(&file.name)), &contents.damage) {
+            (Some(file), _) => fails(&format!("deletes {}", file.name), "the manifest lists that file"),
+            (_, Some(damage)) if state.lost.is_empty() => fails("deletes an index", &**damage),
+            _ => Ok(()),
+        }
+    }
+}
+
+impl Store for SimStore {
+    fn is_directory(&self) -> bool {
+        self.0.borrow().is_directory
+    }
+
+    fn read(&self, name: &str, offset: u64, length: u64, each: &mut dyn FnMut(&[u8])) -> Result<(), Error> {
+        self.0.borrow_mut().admit()?;
+        let bytes = self.0.borrow().files.get(name).cloned().ok_or_else(Error::missing)?;
+        let rest = bytes.get(offset as usize..).unwrap_or_default();
+        each(&rest[..rest.len().min(length.try_into().unwrap_or(usize::MAX))]);
+        Ok(())
+    }
+
+    fn list(&self) -> Result<Vec<(String, u64)>, Error> {
+        let mut state = self.0.borrow_mut();
+        state.admit()?;
+        Ok(state.files.iter().map(|(name, bytes)| (name.clone(), bytes.len() as u64)).collect())
+    }
+
+    fn put(&self, name: &str, bytes: &[u8], stored: usize) -> Result<(), Error> {
+        let rest = Bytes::copy_from_slice(&bytes[stored..]);
+        self.0.borrow_mut().write(Write::Put { name: name.into(), stored, rest }).map(drop)
+    }
+
+    fn remove(&self, name: &str) -> Result<(), Error> {
+        self.0.borrow_mut().write(Write::Remove(name.into())).map(drop)
+    }
+
+    fn manifest(&self) -> Result<Option<(Vec<u8>, String)>, Error> {
+        let mut state = self.0.borrow_mut();
+        state.admit()?;
+        Ok(state.files.get(MANIFEST).map(|bytes| (bytes.to_vec(), state.version.to_string())))
+    }
+
+    fn replace_manifest(&self, bytes: &[u8], expected: Option<&str>) -> Result<Option<String>, Error> {
+        let (bytes, expected) = (Bytes::copy_from_slice(bytes), expected.and_then(|tag| tag.parse().ok()));
+        let mut state = self.0.borrow_mut();
+        Ok(state.write(Write::Manifest { bytes, expected })?.then(|| state.version.to_string()))
+    }
+}
