@@ -78,7 +78,7 @@ impl Files {
 
 impl backup::Store for Files {
     fn is_directory(&self) -> bool {
-        self.store.segment_bytes() > 0
+        self.store.is_directory()
     }
 
     fn read(&self, name: &str, offset: u64, length: u64, each: &mut dyn FnMut(&[u8])) -> Result<(), Error> {

@@ -41,8 +41,8 @@ pub(crate) trait Store: Send + Sync {
     fn lock(&self) -> io::Result<Option<File>>;
     /// Returns a local directory for temporary files.
     fn scratch(&self) -> PathBuf;
-    /// Returns the size in bytes from which a segment is full.
-    fn segment_bytes(&self) -> usize;
+    /// Whether this is a directory, whose files can grow. An object is written once.
+    fn is_directory(&self) -> bool;
 }
 
 /// Returns the store at a directory or an `s3://`, `gs://` or `az://` address, without accessing it.

@@ -7,6 +7,7 @@ import itertools
 import json
 import os
 import random
+import re
 import shutil
 import signal
 import socket
@@ -15,7 +16,7 @@ import time
 import urllib.request
 from collections import Counter
 from pathlib import Path
-from urllib.parse import parse_qsl
+from urllib.parse import parse_qsl, quote
 
 from kazoo.client import KazooClient
 
@@ -314,8 +315,10 @@ def transfer(site: Cloud) -> list[Request]:
     def fault(request: Request) -> Response | None:
         if refusal := next(refusals):
             return refusal
-        # Each attempt at an Azure block has a new id.
-        identity = (request.method, request.target.partition("blockid=")[0], request.body[:10_000])
+        # Each attempt at an Azure block has a new id, and each batch a new boundary and date.
+        deleted = re.search(rb"DELETE \S+", request.body[:1000])
+        content = deleted[0] if deleted else request.body[:10_000]
+        identity = (request.method, request.target.partition("blockid=")[0], content)
         response = site.storage(request)
         if request.method == "GET":
             response.cut = 3_000_000 if len(response.body) > 3_000_000 else None
@@ -401,8 +404,57 @@ def transfers(context: Context) -> None:
     site.store.fault = lambda request: (
         Response(**vars(site.storage(request)) | {"cut": 0}) if "/snapshot." in request.path else None
     )
-    printed = site.refused("cannot reach", "quorate", "backup", "verify", DESTINATION)
-    check("damaged" not in printed, f"an unreachable file is reported as damage: {printed}")
+    for command in [["backup", "verify", DESTINATION], ["restore", "--from", DESTINATION, "--data-dir", "restored"]]:
+        printed = site.refused("cannot reach", "quorate", *command)
+        check("damage" not in printed and "--at" not in printed, f"an unreachable file counts as damage: {printed}")
+
+
+@isolated_test("manual.backup-s3-unconfirmed")
+def unconfirmed(context: Context) -> None:
+    """--follow continues after writes that took effect, but were not confirmed before their retries ended"""
+    site = Cloud(context)
+    site.environment |= KEYS
+    follower = site.spawn(site.backup(DESTINATION, "--follow"))
+    site.write_and_await(DESTINATION)
+
+    def lose_responses(name: str, began: threading.Event) -> None:
+        def fault(request: Request) -> Response | None:
+            if request.method == "PUT" and name in request.path and not began.is_set():
+                site.storage(request)
+                began.set()
+            return Response(cut=-1) if began.is_set() else None
+
+        site.store.fault = fault
+
+    for name in ["/log.", "/manifest"]:
+        lose_responses(name, began := threading.Event())
+        site.client.set("/", b"first")
+        until(f"a write of {name}", began.is_set)
+        site.client.set("/", b"second")
+        # This is longer than the retries of one request.
+        time.sleep(15)
+        site.store.fault = lambda _: None
+        site.write_and_await(DESTINATION)
+        equal(follower.poll(), None, "the exit code of --follow")
+    equal(len(site.verified_ranges(DESTINATION)), 1, "ranges")
+
+
+@isolated_test("manual.backup-s3-lease")
+def lease(context: Context) -> None:
+    """a writer with a long interval that was killed delays its successor by a minute, and SIGTERM ends that wait"""
+    site = Cloud(context)
+    site.environment |= KEYS
+    killed = site.spawn(site.backup(DESTINATION, "--follow", "--interval", "1h"))
+    until("a backup", lambda: '"last"' in site.attempt("quorate", "backup", "list", DESTINATION, "--json").stdout)
+    killed.kill()
+    killed.wait()
+    waiting = site.spawn(site.backup(DESTINATION, "--follow"))
+    until("the wait", lambda: "waiting up to 60 s" in (site.directory / "backup.log").read_text())
+    manifest = site.storage.objects["zk/manifest"]
+    waiting.terminate()
+    equal(waiting.wait(PATIENCE_S / 2), 1, "the exit code of a backup that never began")
+    equal(site.storage.objects["zk/manifest"], manifest, "the manifest")
+    site.run(*site.backup(DESTINATION))
 
 
 @isolated_test("manual.backup-s3-timeouts")
@@ -509,7 +561,7 @@ def start_seaweedfs(site: Site) -> int:
 
 @isolated_test("manual.backup-s3")
 def s3(context: Context) -> None:
-    """a backup in SeaweedFS: increments, retention and competing writers (needs `weed`)"""
+    """a backup in SeaweedFS: increments, retention, competing writers and repair (needs `weed`)"""
     site, destination = Cloud(context), "s3://backups/nested/a b+ü%41#"
     site.environment["AWS_ENDPOINT_URL"] = f"http://127.0.0.1:{start_seaweedfs(site)}"
     site.file(".aws/credentials", f"[default]\n{profile_keys('key')}")
@@ -536,6 +588,18 @@ def s3(context: Context) -> None:
     second.terminate()
     equal(second.wait(PATIENCE_S), 0, "the exit code after SIGTERM")
     equal(len(site.verified_ranges(destination)), 1, "ranges")
+
+    site.run("quorate", "backup", "prune", destination, "--keep", "1")
+    (pruned,) = site.verified_ranges(destination)
+    equal(pruned["snapshots"], 1, "snapshots after pruning")
+    signature = ["--aws-sigv4", "aws:amz:us-east-1:s3", "--user", ":".join(KEYS.values())]
+    url = f"{site.environment['AWS_ENDPOINT_URL']}/{quote(destination.removeprefix('s3://'))}/manifest"
+    site.run("curl", "--fail", *signature, "--request", "DELETE", url)
+    site.refused("repair", "quorate", "backup", "list", destination)
+    site.run("quorate", "backup", "repair", destination)
+    equal(site.verified_ranges(destination)[-1]["last"]["zxid"], pruned["last"]["zxid"], "the end after the repair")
+    site.client.set("/", b"after the repair")
+    site.run(*site.backup(destination))
 
 
 @isolated_test("manual.backup-s3-outage", limit_s=900)

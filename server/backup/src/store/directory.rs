@@ -136,7 +136,7 @@ impl Store for Directory {
         self.0.clone()
     }
 
-    fn segment_bytes(&self) -> usize {
-        16 << 20
+    fn is_directory(&self) -> bool {
+        true
     }
 }

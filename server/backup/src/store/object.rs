@@ -250,8 +250,7 @@ impl Store for Objects {
         std::env::temp_dir()
     }
 
-    /// An object is written once, so every segment is full.
-    fn segment_bytes(&self) -> usize {
-        0
+    fn is_directory(&self) -> bool {
+        false
     }
 }
