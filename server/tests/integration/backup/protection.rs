@@ -49,7 +49,9 @@ fn an_ensemble_that_cannot_prove_its_history_changes_nothing() {
     Client::connect(owner.client).create("/later", b"", 0);
     assert_eq!(back_up(&owner, &destination, &[])["gaps"], 0);
     let before = contents(&destination);
-    assert_fails(command([&standalone(&dir, 2, "")], &["backup", &destination, "--new-history"]), 1, "not above");
+    let rebuilt = standalone(&dir, 2, "");
+    Client::connect(rebuilt.client).create("/new", b"", 0);
+    assert_fails(command([&rebuilt], &["backup", &destination, "--new-history"]), 1, "not above");
     assert!(contents(&destination) == before);
 }
 
