@@ -5,7 +5,7 @@
 
 mod retention;
 
-use alloc::collections::{BTreeSet, VecDeque};
+use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -56,7 +56,7 @@ pub(super) struct Destination {
     /// The temporary files that killed writers have left.
     unfinished: Vec<String>,
     /// The parts of merged segments, each with the monotonic time until which readers may need it.
-    replaced: VecDeque<(Millis, String)>,
+    replaced: Vec<(Millis, String)>,
     /// The files that were found intact since retention last ran.
     verified: BTreeSet<String>,
     damaged: BTreeSet<String>,

@@ -216,7 +216,7 @@ pub struct Job {
     task: Option<Task>,
     summary: Summary,
     committed_at: Millis,
-    /// The failures of the destination: their number, and the last one, until a commit succeeds.
+    /// The failures of the destination: their number, and the last one, until a write succeeds.
     failures: u32,
     failure: Option<Error>,
     /// When the open segment or a new file was last found damaged.
@@ -343,11 +343,11 @@ impl Job {
         if self.servers.is_proved() && turn.destination.is_commit_due(cx, self.committed_at) {
             self.committed_at = turn.now();
             turn.destination.commit(cx)?;
+        }
+        if turn.destination.is_claimed() {
             if self.failure.take().is_some() {
                 turn.notes.push("the destination works again".into());
             }
-        }
-        if turn.destination.is_claimed() {
             turn.destination.renew_lease(cx)?;
             turn.destination.delete_obsolete(cx, DELETIONS_PER_STEP, turn.notes)?;
         }

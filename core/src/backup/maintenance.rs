@@ -23,6 +23,8 @@ pub struct Pruned {
     pub files: Vec<(String, u64)>,
     /// What the backup still holds.
     pub catalog: Catalog,
+    /// A file that the store refused to delete.
+    undeleted: Option<String>,
 }
 
 /// What [`repair`] has found.
@@ -55,7 +57,10 @@ pub fn prune(
     if !is_dry_run {
         destination.release(cx)?;
     }
-    Ok(pruned)
+    match &pruned.undeleted {
+        Some(name) => Err(Error::new(ErrorKind::Other, format!("{name} has expired, but is still there; delete it"))),
+        None => Ok(pruned),
+    }
 }
 
 pub(super) fn prune_open(
@@ -78,16 +83,18 @@ pub(super) fn prune_open(
     }
     let mut files = list(cx.store)?;
     let snapshots = if is_dry_run { destination.drop_expired(cx) } else { destination.expire(cx, notes)? };
+    let obsolete: BTreeSet<String> = destination.obsolete().iter().cloned().collect();
+    let mut undeleted = None;
     if is_dry_run {
-        let obsolete: BTreeSet<_> = destination.obsolete().iter().collect();
         files.retain(|(name, _)| obsolete.contains(name));
     } else {
         destination.delete_obsolete(cx, usize::MAX, notes)?;
-        let left: BTreeSet<_> = list(cx.store)?.into_iter().map(|(name, _)| name).collect();
+        let left: BTreeSet<String> = list(cx.store)?.into_iter().map(|(name, _)| name).collect();
         files.retain(|(name, _)| !left.contains(name));
+        undeleted = left.intersection(&obsolete).next().cloned();
     }
     files.sort();
-    Ok(Pruned { snapshots, files, catalog: destination.recorder.catalog().clone() })
+    Ok(Pruned { snapshots, files, catalog: destination.recorder.catalog().clone(), undeleted })
 }
 
 /// Replaces the manifest by one that lists everything which the other files can restore. It deletes nothing.

@@ -175,6 +175,10 @@ impl Destination {
             self.manifest.indexes.retain(|index| index.last > start);
             self.manifest.added_at.retain(|zxid, _| *zxid >= start.0);
             self.manifest.obsolete.extend(before.difference(&self.names()).cloned());
+            // After a kill, nothing would show any more that these parts have been replaced.
+            let is_expired =
+                |(_, name): &mut (Millis, String)| Name::parse(name).is_some_and(|name| name.zxid <= start);
+            self.manifest.obsolete.extend(self.replaced.extract_if(.., is_expired).map(|(_, name)| name));
         }
         expirable
     }
@@ -191,10 +195,8 @@ impl Destination {
             self.manifest.added_at.insert(zxid.0, added_at.min(cx.time.latest));
         }
         let expired = self.drop_expired(cx);
-        while let Some((_, name)) = self.replaced.front().filter(|(until, _)| *until <= cx.time.now.mono_ms).cloned() {
-            self.replaced.pop_front();
-            self.manifest.obsolete.push(name);
-        }
+        let unneeded = self.replaced.extract_if(.., |(until, _)| *until <= cx.time.now.mono_ms);
+        self.manifest.obsolete.extend(unneeded.map(|(_, name)| name));
         // An index only repeats what the segments hold.
         let indexes =
             self.unlisted.iter().filter(|name| Name::parse(name).is_some_and(|name| name.kind == Kind::Index));

@@ -132,7 +132,9 @@ impl Servers {
         let before = recorder.cursor().map(|cursor| cursor.zxid);
         if let Err(mismatch) = feed.copier.receive(recorder, frame, now.wall_ms) {
             let why = match mismatch {
-                Mismatch::Lagging(zxid) => format!("{name}: it is at {zxid}, behind the backup; a rebuilt ensemble needs a new destination"),
+                Mismatch::Lagging(zxid) => {
+                    format!("{name}: it is at {zxid}, behind the backup; a rebuilt ensemble needs a new destination")
+                }
                 Mismatch::OutOfOrder => format!("{name}: its transactions are out of order"),
                 Mismatch::Diverged | Mismatch::Unproved => {
                     self.round.is_foreign_behind = status.is_some_and(|(committed, _)| Some(committed) <= before);

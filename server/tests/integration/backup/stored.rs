@@ -48,6 +48,13 @@ fn format_1_opens_whole() {
 }
 
 #[test]
+fn format_1_opens_with_its_optional_fields() {
+    let backup = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/releases/backup-1-optional");
+    assert_eq!((verified_ranges(backup).len(), value_at(backup, 4).unwrap()), (1, "third".to_owned()));
+    assert_eq!(offline(&["list", backup])["ensemble_id"], "102b89762086015a");
+}
+
+#[test]
 fn every_kind_of_damage_to_every_file_is_found() {
     let names = fs::read_dir(SAMPLE).unwrap().map(|file| file.unwrap().file_name().into_string().unwrap());
     for name in names {
