@@ -11,7 +11,7 @@ mod store;
 
 use quorate_core::backup::{Contents, Error, ErrorKind, Point, Settings, prune};
 use quorate_core::config::TtlForms;
-use quorate_core::ids::{Millis, Now};
+use quorate_core::ids::{Millis, Now, Zxid};
 use quorate_core::peer::Peer;
 
 use self::process::{Outcome, Process, Server};
@@ -67,11 +67,15 @@ fn fails<T>(what: &str, why: impl Into<String>) -> Result<T, BrokenInvariant> {
     broken("U9", format!("the backup {what}"), why.into())
 }
 
+fn covers(contents: &Contents, zxid: Zxid) -> bool {
+    contents.catalog().chains.iter().any(|chain| (chain.first().zxid..=chain.last).contains(&zxid))
+}
+
 /// Chooses settings under which a run of some seconds reaches every rule.
 fn settings(random: &mut Stream) -> Settings {
     let mut settings = Settings::default();
     settings.interval_ms = random.between(50, 400) as Millis;
-    settings.snapshot_every_ms = Some(random.log_between(500, 8000) as Millis);
+    settings.snapshot_every_ms = Some(random.log_between(300, 5000) as Millis);
     settings.keep = random.permille(400).then(|| random.between(1, 3) as usize);
     settings.keep_for_ms = random.permille(600).then(|| random.log_between(500, 30_000) as Millis);
     let tuning = &mut settings.tuning;
@@ -138,7 +142,8 @@ impl Backup {
             5 => self.store.begin_outage(time + self.random.log_between(50, 2000) as Millis),
             // A single run cannot notice what is lost between its last check and its exit.
             6..9 if self.loses_files && self.processes.iter().all(|process| process.follows) => self.store.lose_file(),
-            9..13 if self.clock_fault.is_none() && !self.reported.is_empty() => {
+            // A step can do the most harm once there is a history to remove.
+            9..17 if self.clock_fault.is_none() && !self.reported.is_empty() && self.snapshots > 1 => {
                 let size = self.random.log_between(HOUR_MS, 10_000 * HOUR_MS) as Millis;
                 self.clock_fault = Some(ClockFault {
                     until: time + self.random.between(100, STEP_MAX_MS) as Millis,
@@ -184,7 +189,7 @@ impl Backup {
             }
             self.processes.extend(is_alive.then_some(process));
         }
-        self.store.check()
+        self.store.check()?.map_or(Ok(()), |contents| self.check_retention(&contents))
     }
 
     /// Checks that a point which has just been reported is listed, and that the files of the newest one are intact.
@@ -199,6 +204,26 @@ impl Backup {
             Some(file) => fails(&what, format!("that needs {}, which is damaged", file.name)),
             None if catalog.chains.iter().all(|chain| chain.last < point.zxid) => fails(&what, "it ends earlier"),
             None => Ok(()),
+        }
+    }
+
+    /// Returns the reported points that retention must keep. A count of snapshots promises no particular point.
+    fn promised(&self) -> Vec<Zxid> {
+        let since = match (self.settings.keep_for_ms, self.settings.keep) {
+            (Some(age), _) => self.time_ms - age + CLOCK_TOLERANCE_MS,
+            (None, Some(_)) => Millis::MAX,
+            (None, None) => 0,
+        };
+        self.reported.iter().filter(|(_, at)| *at >= since).map(|(point, _)| point.zxid).collect()
+    }
+
+    /// Checks that the backup lists every point that it must keep. After the loss of files, it may list fewer.
+    fn check_retention(&self, contents: &Contents) -> Checked {
+        match self.promised().into_iter().find(|zxid| !covers(contents, *zxid)) {
+            Some(zxid) if self.store.lost().is_empty() => {
+                fails(&format!("no longer has {zxid}"), "it reported that point, and retention should keep it")
+            }
+            _ => Ok(()),
         }
     }
 

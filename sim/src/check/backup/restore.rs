@@ -11,7 +11,7 @@ use quorate_core::wire::txn::{TxnHeader, decode_record};
 use quorate_core::wire::txnlog::Record;
 
 use super::store::SimStore;
-use super::{Backup, CLOCK_TOLERANCE_MS, fails};
+use super::{Backup, covers, fails};
 use crate::check::{BrokenInvariant, Checked};
 use crate::model::Model;
 
@@ -33,10 +33,6 @@ impl Source {
         let contents = Contents::open(&store).or_else(|error| fails("cannot be opened", error.message))?;
         Ok(Self { store, contents })
     }
-
-    fn has(&self, zxid: Zxid) -> bool {
-        self.contents.catalog().chains.iter().any(|chain| (chain.first().zxid..=chain.last).contains(&zxid))
-    }
 }
 
 impl Backup {
@@ -57,13 +53,11 @@ impl Backup {
         let Some(end) = source.contents.catalog().chains.last().map(|chain| chain.last) else { return Ok(()) };
         let mut kept = self.promised();
         if !self.store.lost().is_empty() {
-            let zxid = self.random.pick(&kept).filter(|zxid| source.has(*zxid)).unwrap_or(end);
+            let zxid = self.random.pick(&kept).filter(|zxid| covers(&source.contents, *zxid)).unwrap_or(end);
             return self.restore_damaged(&source, zxid, model);
         }
         source.contents.damage.as_ref().map_or(Ok(()), |why| fails("has an invalid manifest", &**why))?;
-        if let Some(zxid) = kept.iter().find(|zxid| !source.has(**zxid)) {
-            return fails(&format!("no longer has {zxid}"), "it reported that point, and retention should keep it");
-        }
+        self.check_retention(&source.contents)?;
         kept.push(end);
         let zxid = kept[self.random.index(kept.len())];
         for (at, zxid) in [(At::Zxid(zxid), zxid), (At::Latest, end)] {
@@ -77,16 +71,6 @@ impl Backup {
         foreign.then(|| self.check_foreign_ensemble(&source, end)).transpose()?;
         repairs.then(|| self.check_repair(&source)).transpose()?;
         damage.then(|| self.check_damage(source, zxid, model)).transpose().map(drop)
-    }
-
-    /// Returns the reported points that retention must keep. A count of snapshots promises no particular point.
-    fn promised(&self) -> Vec<Zxid> {
-        let since = match (self.settings.keep_for_ms, self.settings.keep) {
-            (Some(age), _) => self.time_ms - age + CLOCK_TOLERANCE_MS,
-            (None, Some(_)) => Millis::MAX,
-            (None, None) => 0,
-        };
-        self.reported.iter().filter(|(_, at)| *at >= since).map(|(point, _)| point.zxid).collect()
     }
 
     /// Checks that restoring `at` gives the model's tree at `zxid`. Returns the refusal if it gives no tree.
@@ -189,7 +173,7 @@ impl Backup {
             let listed = self.read(source, |restorer| restorer.transactions(chain.first().zxid, chain.last, &mut note));
             listed.or_else(|why| fails("cannot be read", format!("{why:?}")))?;
         }
-        if let Some(zxid) = points.into_iter().find(|zxid| !repaired.has(*zxid)) {
+        if let Some(zxid) = points.into_iter().find(|zxid| !covers(&repaired.contents, *zxid)) {
             return fails(&format!("no longer has {zxid} after a repair"), "only the manifest was lost");
         }
         let problem = repaired.contents.damage.clone().or_else(|| self.read(&repaired, |r| r.verify()).pop());

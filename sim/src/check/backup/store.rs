@@ -8,7 +8,7 @@ use quorate_core::backup::{Contents, Error, ErrorKind, LOCK, MANIFEST, Store};
 use quorate_core::ids::Millis;
 
 use super::fails;
-use crate::check::Checked;
+use crate::check::BrokenInvariant;
 use crate::rng::Stream;
 
 #[derive(Clone, Debug)]
@@ -181,23 +181,26 @@ impl SimStore {
     }
 
     /// Checks that no object has been written twice, and that no file has been deleted which the manifest lists.
-    pub(super) fn check(&mut self) -> Checked {
+    /// Returns what the backup holds if files have been deleted.
+    pub(super) fn check(&mut self) -> Result<Option<Contents>, BrokenInvariant> {
         let state = self.0.get_mut();
         if let Some(name) = state.overwritten.take() {
             return fails(&format!("overwrites {name}"), "an object is written once");
         }
         let removed = std::mem::take(&mut state.removed);
         if removed.is_empty() {
-            return Ok(());
+            return Ok(None);
         }
         let contents =
             Contents::open(&self.without_faults()).or_else(|error| fails("cannot be opened", error.message))?;
         let state = self.0.get_mut();
         let is_gone = |name: &String| removed.contains(name) && !state.files.contains_key(name);
-        match (contents.catalog().files().find(|file| is_gone(&file.name)), &contents.damage) {
-            (Some(file), _) => fails(&format!("deletes {}", file.name), "the manifest lists that file"),
-            (_, Some(damage)) if state.lost.is_empty() => fails("deletes an index", &**damage),
-            _ => Ok(()),
+        if let Some(file) = contents.catalog().files().find(|file| is_gone(&file.name)) {
+            return fails(&format!("deletes {}", file.name), "the manifest lists that file");
+        }
+        match &contents.damage {
+            Some(damage) if state.lost.is_empty() => fails("deletes an index", &**damage),
+            _ => Ok(Some(contents)),
         }
     }
 }
