@@ -144,6 +144,13 @@ def operations(lab: Lab, size: int) -> bool:
     return result.accepted(2, "1000000", "1,000,000", "too large for a scenario file")
 
 
+@case("operations in a scenario, with their repeats and sizes", "256 MiB", ci=False)
+def expanded_operations(lab: Lab, size: int) -> bool:
+    """Writes of 1 MiB each."""
+    write = {"at": "1s", "client": 1, "do": "set", "path": "/", "size": 1 << 20}
+    return validate(lab, operations=[write] * (size >> 20)).accepted(2, "exceed 256 MiB")
+
+
 @case("ticks of a scenario", "10,000,000", exact=False)
 def ticks(lab: Lab, size: int) -> bool:
     """A long quiet run."""
