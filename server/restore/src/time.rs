@@ -49,8 +49,8 @@ impl Clock {
         if let Ok(zxid) = zxid(text) {
             return match self.as_time(text) {
                 None => Ok((Point::Zxid(zxid), None)),
-                // This is the documented way to write a zxid.
-                Some(time) if text == format!("{}.{}", zxid.epoch(), zxid.counter()) => {
+                // This is the documented way to write a zxid, and no epoch is as high as a Unix time.
+                Some(time) if !time.starts_with('@') && text == format!("{}.{}", zxid.epoch(), zxid.counter()) => {
                     Ok((Point::Zxid(zxid), Some(format!("zxid {zxid}; for the time, write {time}"))))
                 }
                 Some(time) => {
