@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::panic::RefUnwindSafe;
 
 use bytes::Bytes;
 use quorate_core::backup::{Contents, Error, ErrorKind, LOCK, MANIFEST, Store};
@@ -51,6 +52,9 @@ struct State {
 
 #[derive(Clone, Debug)]
 pub(super) struct SimStore(RefCell<State>);
+
+/// `Checks` has this trait, and changes its store only through `&mut`.
+impl RefUnwindSafe for SimStore {}
 
 fn unreachable() -> Error {
     Error::new(ErrorKind::Unreachable, "the destination does not respond")
