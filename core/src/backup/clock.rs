@@ -13,6 +13,7 @@ const UNKNOWN_OFFSET: Millis = 1 << 50;
 #[derive(Clone, Copy, Debug)]
 struct Offsets {
     lowest_seen: Millis,
+    highest_seen: Millis,
     /// The extremes that also allow for a step since the previous writer.
     lowest: Millis,
     highest: Millis,
@@ -24,6 +25,8 @@ pub(super) struct Time {
     pub(super) now: Now,
     /// The wall time without the recent steps forward that this process has seen.
     pub(super) steady: Millis,
+    /// The wall time without the recent steps back that it has seen.
+    pub(super) peak: Millis,
     /// The true time is not before this.
     pub(super) earliest: Millis,
     /// The true time is not after this.
@@ -41,12 +44,13 @@ pub(super) struct Clock {
 impl Offsets {
     const fn of(now: Now) -> Self {
         let offset = now.wall_ms.saturating_sub(now.mono_ms);
-        Self { lowest_seen: offset, lowest: offset, highest: offset }
+        Self { lowest_seen: offset, highest_seen: offset, lowest: offset, highest: offset }
     }
 
     fn join(self, other: Self) -> Self {
         Self {
             lowest_seen: self.lowest_seen.min(other.lowest_seen),
+            highest_seen: self.highest_seen.max(other.highest_seen),
             lowest: self.lowest.min(other.lowest),
             highest: self.highest.max(other.highest),
         }
@@ -68,13 +72,13 @@ impl Clock {
         Some(offsets.lowest.saturating_sub(before.lowest)).filter(|step| step.abs() > tuning.clock_tolerance_ms)
     }
 
-    /// Allows for a step since the previous writer's last reading. Time without a writer looks like a step forward, so
+    /// Allows for a step since the previous writer's last `steady` and `peak` times. Time without a writer looks like a step forward, so
     /// only the next writer believes it.
-    pub(super) fn continue_after(&mut self, previous: Millis, tuning: &Tuning) {
+    pub(super) fn continue_after(&mut self, [steady, peak]: [Millis; 2], tuning: &Tuning) {
         let window = &mut self.windows[0];
-        let offset = previous.saturating_sub(self.now.mono_ms);
+        let offset = steady.saturating_sub(self.now.mono_ms);
         window.lowest = window.lowest.min(offset.saturating_add(tuning.clock_tolerance_ms));
-        if previous.saturating_sub(self.now.wall_ms) > tuning.clock_tolerance_ms {
+        if peak.saturating_sub(self.now.wall_ms) > tuning.clock_tolerance_ms {
             window.highest = UNKNOWN_OFFSET;
         }
     }
@@ -84,6 +88,7 @@ impl Clock {
         Time {
             now: self.now,
             steady: at(offsets.lowest_seen),
+            peak: at(offsets.highest_seen),
             earliest: at(offsets.lowest),
             latest: at(offsets.highest),
         }
@@ -115,11 +120,19 @@ mod tests {
     fn a_new_process_allows_for_a_step_since_the_previous_one() {
         let continued = |wall| {
             let mut clock = Clock::new(at(0, wall));
-            clock.continue_after(10 * HOUR, &Tuning::default());
+            clock.continue_after([10 * HOUR; 2], &Tuning::default());
             clock.time()
         };
         let (ahead, behind) = (continued(99 * HOUR), continued(HOUR));
         assert_eq!((ahead.earliest, ahead.steady, ahead.latest), (10 * HOUR + 5000, 99 * HOUR, 99 * HOUR));
         assert_eq!((behind.earliest, behind.latest), (HOUR, UNKNOWN_OFFSET));
+    }
+
+    #[test]
+    fn a_step_back_that_one_process_has_seen_does_not_deceive_the_next() {
+        let (tuning, mut first, mut next) = (Tuning::default(), Clock::new(at(0, 10 * HOUR)), Clock::new(at(2, 0)));
+        first.read(at(1, 0), &tuning);
+        next.continue_after([first.time().steady, first.time().peak], &tuning);
+        assert!(next.time().latest > 10 * HOUR);
     }
 }

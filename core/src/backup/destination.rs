@@ -146,9 +146,10 @@ impl Destination {
         self.recorder.catalog().chains.last().map(super::Chain::end)
     }
 
-    /// Returns the time of the previous writer's clock, as far as it is known.
-    pub(super) fn previous_time(&self) -> Option<Millis> {
-        self.manifest.written_at.or(self.end().map(|end| end.time))
+    /// Returns the earliest and the latest time of the previous writer's clock, as far as they are known.
+    pub(super) fn previous_time(&self) -> Option<[Millis; 2]> {
+        let earliest = self.manifest.written_at.or(self.end().map(|end| end.time))?;
+        Some([earliest, self.manifest.written_at_latest.unwrap_or(earliest)])
     }
 
     /// Returns whether this process has stored the manifest.
@@ -298,7 +299,7 @@ impl Destination {
         manifest.writer = is_claimed.then_some(Writer { name, lease_ms, id: Some(settings.writer_id) });
         manifest.generation = manifest.generation.saturating_add(1);
         manifest.sequence = manifest.sequence.wrapping_add(1);
-        manifest.written_at = Some(cx.time.steady);
+        (manifest.written_at, manifest.written_at_latest) = (Some(cx.time.steady), Some(cx.time.peak));
         let replaced = cx.store.replace_manifest(&manifest.encode(), self.tag.as_deref());
         self.tag = Some(replaced.map_err(|e| e.about("cannot write the manifest"))?.ok_or_else(|| busy(None))?);
         self.written_at = Some(cx.time.now.mono_ms);

@@ -35,9 +35,11 @@ pub(super) struct Manifest {
     pub(super) indexes: Vec<Index>,
     /// The segments after those of the indexes.
     pub(super) segments: Vec<Segment>,
-    /// The writer's own time when it stored this version.
+    /// The writer's own time when it stored this version: the earliest and the latest that its recent readings give.
     #[serde(default)]
     pub(super) written_at: Option<Millis>,
+    #[serde(default)]
+    pub(super) written_at_latest: Option<Millis>,
     /// The writer's own time when it added each snapshot, by the snapshot's zxid.
     #[serde(default)]
     pub(super) added_at: BTreeMap<i64, Millis>,
