@@ -65,7 +65,7 @@ fn check_files(store: &dyn Store) -> Result<(), Error> {
         Ok(())
     } else if files.iter().any(|(name, _)| Name::parse(name).is_some()) {
         let why = "there is no manifest, and these may be a server's files; if they are a backup's, create an empty \
-                   file backup.lock beside them";
+                   file backup.lock in the same directory";
         Err(Error::new(ErrorKind::NotABackup, why))
     } else {
         Err(no_backup())

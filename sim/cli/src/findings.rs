@@ -95,7 +95,7 @@ pub(crate) fn missed(scenario: &Scenario, ran: &RunResult) -> Vec<Difference> {
 pub(crate) fn unreached_rate(ran: &RunResult) -> Option<Difference> {
     let (RunSpec { workload, faults, timing, .. }, Story { timeline, outages, .. }) = (&ran.spec, &ran.story);
     let (load, step) = (&workload.generate, timeline.interval_ms);
-    // Clients with quirks stay silent on purpose, and nobody has asked for the default rate.
+    // Clients with quirks stay silent on purpose, and the default rate is not a request by the user.
     if load.ops == 0 || faults.client_quirks || load.rate == Generate::default().rate {
         return None;
     }

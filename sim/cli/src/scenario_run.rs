@@ -28,7 +28,7 @@ pub(crate) struct ScenarioRun {
     diagram_written: bool,
 }
 
-/// Returns what the author of a file may not have intended, although it is no failure.
+/// Returns what the author of a file may not have intended, although the run does not fail.
 fn notes(scenario: &Scenario, ran: &RunResult) -> impl Iterator<Item = Difference> + use<> {
     let note = |field: String, what: &str| Difference { field, what: what.into() };
     let loses = scenario.spec.faults.explicit.iter().position(|fault| fault.kind == FaultKind::Lose);

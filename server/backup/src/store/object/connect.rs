@@ -71,7 +71,7 @@ impl AsyncWrite for Link {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        // A flush with nothing to send is no progress.
+        // An empty flush does not count as progress.
         let poll = Pin::new(&mut self.transport).poll_flush(cx);
         if poll.is_ready() { poll } else { self.watch(cx, poll) }
     }
