@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use crate::error::{CloseReason, DiskError, ErrorCode};
 use crate::failover::Fallback;
 use crate::ids::{DiskOpId, Epoch, LinkId, Millis, Position, SessionId, Sid, Zxid};
+use crate::knob::Knob;
 use crate::message::Framed;
 use crate::sasl;
 pub use outbox::{Messages, Outbox};
@@ -635,6 +636,8 @@ pub enum Event {
         /// The condition that failed.
         reason: Fallback,
     },
+    /// The server made a poor choice because this knob is on.
+    KnobUsed(Knob),
 }
 
 impl Event {

@@ -52,7 +52,9 @@ pub mod front;
 mod hash;
 pub mod histogram;
 pub mod ids;
+mod invariant;
 pub mod jute;
+pub mod knob;
 pub mod lineage;
 pub mod machine;
 pub mod memory;
@@ -77,6 +79,7 @@ pub use event::{
     Role,
 };
 pub use ids::{DiskOpId, Epoch, LinkId, Millis, Now, SessionId, Sid, Zxid};
+pub use invariant::BrokenInvariant;
 pub use machine::Machine;
 pub use memory::MemoryDisk;
 pub use peer::Peer;

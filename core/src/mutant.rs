@@ -1,14 +1,38 @@
 //! Planted bugs (docs/simulator-catalogue.md 4): deliberate mistakes that prove that the simulator's checks detect what
 //! they should.
 //!
-//! A safety-critical condition is written as `right_condition || mutants.has(Planted::AckBeforeFsync)`. Without the
-//! `mutants` feature, [`Mutants::has`] is the constant `false` and the branch is compiled out. `sim/src/catalogue`
-//! lists which catalogue entries are implemented here, and why the others are not.
+//! A bug is planted with a `plant!` statement, which does nothing without the `mutants` feature. Deleting every such
+//! statement leaves the code as one would write it anyway. A longer body, and state that only a bug needs, go into the
+//! module's `planted.rs`. `sim/src/catalogue` lists which catalogue entries are planted, and why the others are not.
 
 use serde::{Deserialize, Serialize};
 
 #[doc(hidden)]
 pub use crate::compat::mutant::*;
+
+/// Runs a statement, or shadows a variable, if the named bug is enabled.
+///
+/// ```text
+/// plant!(cfg.mutants, AckBeforeFsync => self.send_ack(ctx));
+/// plant!(cfg.mutants, HoldWithoutDeadline => let deadline = Millis::MAX);
+/// ```
+macro_rules! plant {
+    ($mutants:expr, $bug:ident => let $name:ident = $value:expr) => {
+        #[cfg(feature = "mutants")]
+        let $name = if $mutants.has($crate::mutant::Planted::$bug) { $value } else { $name };
+        #[cfg(not(feature = "mutants"))]
+        let _ = &$mutants;
+    };
+    ($mutants:expr, $bug:ident => $body:expr) => {
+        #[cfg(feature = "mutants")]
+        if $mutants.has($crate::mutant::Planted::$bug) {
+            $body;
+        }
+        #[cfg(not(feature = "mutants"))]
+        let _ = &$mutants;
+    };
+}
+pub(crate) use plant;
 
 macro_rules! planted {
     ($($(#[$doc:meta])* $id:ident $name:ident,)*) => {

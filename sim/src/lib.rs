@@ -55,6 +55,7 @@ mod setup;
 pub mod shrink;
 pub mod spec;
 mod time;
+pub mod trigger;
 pub mod workload;
 mod world;
 mod zookeeper;
@@ -71,7 +72,8 @@ use quorate_core::peer::Peer;
 pub use check::Checks;
 pub use observe::{Check, Obs, Observation, Outcome, Verdict, Violation};
 pub use spec::RunSpec;
-pub use world::run;
+pub use world::protocol::{ProtocolRule, protocol_rules};
+pub use world::{run, run_counted};
 
 #[doc(hidden)]
 pub use crate::compat::root::*;

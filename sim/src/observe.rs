@@ -15,6 +15,7 @@ use crate::effect::Effect;
 use crate::fact::EarlierFact;
 use crate::keeper::{Call, PartResult};
 use crate::spec::FaultSpec;
+use crate::trigger::Triggers;
 
 /// The prefix of every reason for leaving the fault model that is caused by an unreliable connection.
 pub(crate) const NETWORK_REASON_PREFIX: &str = "the network ";
@@ -457,6 +458,11 @@ pub trait Check {
         let _ = core;
         None
     }
+
+    /// Adds the exceptions that this check has made to `triggers`. It is called once, at the end of the run.
+    fn count_exceptions(&self, triggers: &mut Triggers) {
+        let _ = triggers;
+    }
 }
 
 /// Runs two checks in order. Use `(Checks::new(&spec), rule)` to add your own invariant to the standard ones.
@@ -478,6 +484,10 @@ impl<A: Check, B: Check> Check for (A, B) {
     /// Either check can make the run inconclusive.
     fn excuse(&self, core: &[usize]) -> Option<String> {
         self.0.excuse(core).or_else(|| self.1.excuse(core))
+    }
+    fn count_exceptions(&self, triggers: &mut Triggers) {
+        self.0.count_exceptions(triggers);
+        self.1.count_exceptions(triggers);
     }
 }
 

@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use quorate_core::config::{
     Auth, Configuration, ConnectThrottle, Ensemble, Fairness, Features, Limits, Member, MemberKind, MemoryBudget,
-    PeerConfig, QuorumSaslConfig, RequestThrottle, Storage, Timing,
+    PeerConfig, PeerOptions, QuorumSaslConfig, RequestThrottle, Storage, Timing,
 };
 use quorate_core::event::Port;
 use quorate_core::ids::Sid;
+use quorate_core::knob::Knob;
 use quorate_core::mutant::Mutants;
 use quorate_core::sasl::{Account, CredentialStore, Realm, Service};
 
@@ -149,6 +150,13 @@ pub(crate) fn peer_config(
         slow_request_ms: 0,
         mutants: mutants(spec),
     }
+}
+
+/// Returns the settings of every server that are not part of its configuration.
+pub(crate) fn peer_options(spec: &RunSpec) -> PeerOptions {
+    let mut options = PeerOptions::default();
+    options.knobs = Knob::ALL.iter().copied().filter(|knob| spec.setting(knob.name()) == Some(1)).collect();
+    options
 }
 
 /// Returns the server settings that affect request handling, for use by the model.

@@ -8,6 +8,7 @@ mod fault;
 mod faults;
 mod host;
 mod limits;
+mod settings;
 
 use crate::rng::Stream;
 use std::collections::BTreeMap;

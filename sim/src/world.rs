@@ -21,6 +21,7 @@ mod member_files;
 mod mixed;
 mod monitoring;
 mod operator;
+pub(crate) mod protocol;
 mod reports;
 mod scaling;
 mod service;
@@ -56,8 +57,10 @@ use crate::report::{Reporter, Wire};
 use crate::spec::{At, ExplicitOp, RunSpec, When};
 use crate::time::Micros;
 use crate::time::NEVER;
+use crate::trigger::{TriggerKind, Triggers};
 use crate::world::faults::FaultState;
 use crate::world::healing::Progress;
+use crate::world::protocol::{Protocol, Step};
 pub(crate) use external_conns::ExternalConn;
 
 /// Shared buffers above this size in bytes are hashed only once, because a configuration of a thousand servers is sent
@@ -144,6 +147,10 @@ pub(crate) struct World<'a> {
     fairness: fairness::Fairness,
     service: service::Service,
     commands: commands::Commands,
+    /// The protocol monitor. It is taken out while it looks at the world.
+    protocol: Option<Box<Protocol>>,
+    /// The knobs that servers have used, and the exceptions that the world's checks have made.
+    triggers: Triggers,
     /// The sessions that a leader has declared expired.
     expired: BTreeSet<SessionId>,
     expiries: expiry::Expiries,
@@ -166,6 +173,11 @@ pub(crate) struct World<'a> {
 
 /// Runs the simulation described by `spec`, and passes every observation to `check`.
 pub fn run<'a>(spec: &'a RunSpec, check: &'a mut dyn Check, options: Options<'a>) -> Outcome {
+    run_counted(spec, check, options).0
+}
+
+/// Like [`run`], but also returns how often the run triggered each rule, knob and exception.
+pub fn run_counted<'a>(spec: &'a RunSpec, check: &'a mut dyn Check, options: Options<'a>) -> (Outcome, Triggers) {
     let mut world = World::new(spec, check, options);
     world.prepare();
     let ran = catch_unwind(AssertUnwindSafe(|| world.run()));
@@ -178,7 +190,10 @@ pub fn run<'a>(spec: &'a RunSpec, check: &'a mut dyn Check, options: Options<'a>
         let (at_ms, node) = (world.monitor.ms(), world.running);
         world.monitor.violated(Violation { invariant: "panic", at_ms, node, text, earlier: None });
     }
-    world.outcome()
+    let mut triggers = std::mem::take(&mut world.triggers);
+    world.protocol.iter().for_each(|protocol| protocol.count(&mut triggers));
+    world.monitor.check().count_exceptions(&mut triggers);
+    (world.outcome(), triggers)
 }
 
 impl<'a> World<'a> {
@@ -218,6 +233,8 @@ impl<'a> World<'a> {
             fairness: fairness::Fairness::new(spec),
             service: service::Service::new(spec),
             commands: commands::Commands::default(),
+            protocol: Protocol::new(spec),
+            triggers: Triggers::default(),
             expired: BTreeSet::new(),
             expiries: expiry::Expiries::default(),
             leadership: Leadership {
@@ -395,6 +412,7 @@ impl<'a> World<'a> {
     /// Passes one input of a batch to a server, as the real event loop does with all ready inputs. The resulting
     /// actions are executed, except for log writes, which the server buffers until the batch ends.
     pub(crate) fn push_input(&mut self, n: usize, input: Input<'_>) {
+        self.check_protocol(n, &Step::Input(&input));
         let node = &mut self.nodes[n];
         let Some(process) = &mut node.process else { return };
         let now = node.clock.now(self.now);
@@ -431,6 +449,8 @@ impl<'a> World<'a> {
         self.running = None;
         self.execute_actions(n);
         self.check_end_of_turn(n);
+        self.check_protocol(n, &Step::TurnEnded);
+        self.self_check(n);
     }
 
     fn execute_actions(&mut self, n: usize) {
@@ -458,6 +478,7 @@ impl<'a> World<'a> {
                 }
                 _ => Sent::bytes(&[]),
             };
+            self.check_protocol(n, &Step::Action(action, sent.bytes));
             self.act(n, action, &sent);
             if self.nodes[n].incarnation != incarnation || effect.is_some_and(|e| self.effect(n, e, When::After)) {
                 break;
@@ -587,6 +608,7 @@ impl<'a> World<'a> {
         self.expiries.observe(event, self.now);
         self.monitoring.proposals[n] += u64::from(matches!(event, Event::Proposed { .. }));
         match event {
+            Event::KnobUsed(knob) => self.triggers.add(TriggerKind::Knob, knob.name(), 1),
             Event::Decided(_) => self.counters.commits += 1,
             Event::SessionExpired { session, .. } => {
                 self.expired.insert(*session);

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::error::ErrorCode;
+use crate::knob::Knobs;
 
 /// Further settings of a `Peer`. Callers can write a [`PeerConfig`](super::PeerConfig) as a literal, so it gains no
 /// fields, and new settings go here.
@@ -18,11 +19,13 @@ pub struct PeerOptions {
     pub budget_error: BudgetError,
     /// Whether clients may speak ClickHouse Keeper's dialect (`quorate.keeper.enabled`).
     pub keeper_dialect: bool,
+    /// The poor choices that this server makes on purpose. They are for tests.
+    pub knobs: Knobs,
 }
 
 impl Default for PeerOptions {
     fn default() -> Self {
-        Self { budget_error: BudgetError::default(), keeper_dialect: true }
+        Self { budget_error: BudgetError::default(), keeper_dialect: true, knobs: Knobs::default() }
     }
 }
 

@@ -41,6 +41,7 @@ use crate::config::PeerConfig;
 use crate::error::DiskError;
 use crate::event::{DiskOp, DiskReply, Halt, Health, Outbox};
 use crate::ids::{DiskOpId, Epoch, Millis, Now, Zxid, earlier};
+use crate::knob::Knobs;
 use crate::lineage::Lineage;
 use crate::mutant::Planted;
 use crate::wire::snapshot::SnapSink;
@@ -259,6 +260,7 @@ pub struct Disk {
     resolution: Option<resolution::Stored>,
     /// Events that arose while no event list was available. They are delivered with the next completion.
     late: Vec<DiskEvent>,
+    knobs: Knobs,
 }
 
 /// Extracts the data from the result of a read.
@@ -270,6 +272,11 @@ fn into_bytes(result: Result<DiskReply, DiskError>) -> Result<Bytes, DiskError> 
 }
 
 impl Disk {
+    pub(crate) const fn with_knobs(mut self, knobs: Knobs) -> Self {
+        self.knobs = knobs;
+        self
+    }
+
     /// Creates the storage layer. It does nothing until [`Disk::start`] is called.
     #[must_use]
     pub fn new(cfg: &PeerConfig) -> Self {
@@ -277,6 +284,7 @@ impl Disk {
             cfg: cfg.clone(),
             jobs: io::Jobs::default(),
             phase: Phase::New,
+            knobs: Knobs::default(),
             dead: false,
             now: 0,
             wall: 0,

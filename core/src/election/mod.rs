@@ -25,6 +25,7 @@ use serde::{Deserialize, Serialize};
 use crate::config::PeerConfig;
 use crate::event::{Action, Event, LinkEvent, Outbox, Port};
 use crate::ids::{Epoch, LinkId, Millis, Now, Sid, Zxid, earlier};
+use crate::knob::Knobs;
 use crate::mutant::Planted;
 use crate::quorum::Verifier;
 use crate::wire::notification::{ElectionHandshake, Notification, Vote, VoterState};
@@ -64,6 +65,7 @@ pub struct Election {
     /// The time until which an empty server waits for voters that are still loading their data.
     waits_for_loading_until: Option<Millis>,
     tick_ms: Millis,
+    knobs: Knobs,
 }
 
 /// The number of ticks, from the start of its first election, for which an empty server waits for a voter that accepts
@@ -76,6 +78,11 @@ const STALLED_MS: Millis = 3000;
 const REPEAT_FACTOR: Millis = 20;
 
 impl Election {
+    pub(crate) const fn with_knobs(mut self, knobs: Knobs) -> Self {
+        self.knobs = knobs;
+        self
+    }
+
     /// Creates the state of a server that has not started an election yet.
     #[must_use]
     pub fn new(cfg: &PeerConfig, verifier: &Verifier) -> Self {
@@ -83,6 +90,7 @@ impl Election {
         Self {
             links: Links::new(cfg, ensemble),
             fle: FastLeaderElection::new(cfg.sid, verifier.clone(), &cfg.timing),
+            knobs: Knobs::default(),
             started: false,
             looking_since: 0,
             next_report_at: 0,

@@ -53,6 +53,7 @@ use crate::error::CloseReason;
 use crate::event::{Event, Outbox, Role};
 use crate::hash::IdMap;
 use crate::ids::{LinkId, Millis, Now, SessionId, Zxid, earlier};
+use crate::knob::Knobs;
 use crate::mutant::Planted;
 use crate::request::QueuedRequest;
 use crate::request::lists::ChildListCache;
@@ -218,6 +219,7 @@ pub struct Front {
     /// A reusable buffer for the event that they get.
     event_frame: Vec<u8>,
     keeper: KeeperState,
+    knobs: Knobs,
 }
 
 /// ZooKeeper's default trace mask.
@@ -226,6 +228,11 @@ const DEFAULT_TRACE_MASK: i64 = 306;
 const IDLE_GRACE_MS: Millis = 100;
 
 impl Front {
+    pub(crate) const fn with_knobs(mut self, knobs: Knobs) -> Self {
+        self.knobs = knobs;
+        self
+    }
+
     /// Creates a front end that has no connections and is not serving yet.
     #[must_use]
     pub fn new(cfg: &PeerConfig, now: Now) -> Self {
@@ -235,6 +242,7 @@ impl Front {
             by_link: IdMap::default(),
             by_session: IdMap::default(),
             by_address: BTreeMap::new(),
+            knobs: Knobs::default(),
             serving: None,
             hold: None,
             moves_committed: None,

@@ -15,6 +15,7 @@ mod disk;
 mod effects;
 mod failover;
 mod inherited;
+mod invariants;
 mod log_status;
 mod memory;
 mod own_syncs;
@@ -192,21 +193,21 @@ impl Peer {
             Some(ensemble) => Verifier::new(ensemble, cfg.mutants),
             None => Verifier::alone(cfg.sid),
         };
-        let election = cfg.ensemble.is_some().then(|| Election::new(&cfg, &verifier));
+        let election = cfg.ensemble.is_some().then(|| Election::new(&cfg, &verifier).with_knobs(options.knobs));
         let own_expiry = cfg
             .mutants
             .has(crate::mutant::Planted::LearnerExpiresSessions)
             .then(|| ExpiryQueue::new(cfg.timing.tick_ms));
         Self {
-            disk: Disk::new(&cfg),
+            disk: Disk::new(&cfg).with_knobs(options.knobs),
             tree: DataTree::new(cfg.seed, cfg.features.ttl_forms()).planted(cfg.mutants),
             history: History::new(cfg.limits.window_count, cfg.limits.window_bytes),
             watches: WatchManager::new(cfg.seed).planted(cfg.mutants),
-            front: Front::new(&cfg, now).with_keeper_dialect(options.keeper_dialect),
+            front: Front::new(&cfg, now).with_keeper_dialect(options.keeper_dialect).with_knobs(options.knobs),
             election,
             quorum_auth: QuorumAuth::new(&cfg).filter(|_| cfg.ensemble.is_some()),
             state: State::Recovering,
-            effects: Effects::default(),
+            effects: Effects::default().with_knobs(options.knobs),
             front_effects: FrontEffects::default(),
             buffers: Buffers::default(),
             syncs: VecDeque::new(),

@@ -42,6 +42,7 @@ use crate::event::{Event, Outbox};
 use crate::histogram::Histogram;
 use crate::ids::{Epoch, LinkId, Now, SessionId, Sid, Zxid};
 use crate::jute::{Put, Reader};
+use crate::knob::Knobs;
 use crate::message::{Data, Message};
 use crate::mutant::Planted;
 use crate::quorum::Verifier;
@@ -161,6 +162,7 @@ pub struct Effects {
     /// The identities of the last forwarded request. The next request often has the same ones.
     #[serde(skip)]
     last_ids: Cache<Arc<[Id<'static>]>>,
+    knobs: Knobs,
 }
 
 /// Statistics of the broadcast phase. They are used only for metrics.
@@ -190,6 +192,11 @@ pub struct PacketCounts {
 }
 
 impl Effects {
+    pub(crate) const fn with_knobs(mut self, knobs: Knobs) -> Self {
+        self.knobs = knobs;
+        self
+    }
+
     /// Returns a shared copy of the identities of a forwarded request.
     fn share_ids(&mut self, ids: &[Id<'_>]) -> Arc<[Id<'static>]> {
         if self.last_ids[..] != *ids {

@@ -25,7 +25,7 @@ const MODULES: &[(&str, Layers)] = &[
     (
         "core",
         &[
-            "address cache hash histogram mutant slots",
+            "address cache hash histogram invariant knob mutant slots",
             "ids",
             "failover",
             "error sasl",
@@ -57,7 +57,7 @@ const MODULES: &[(&str, Layers)] = &[
     (
         "sim",
         &[
-            "answer ballot catalogue digest effect json_position keeper names past process rng time",
+            "answer ballot catalogue digest effect json_position keeper names past process rng time trigger",
             "clock coverage disk fact model spec",
             "assertion latency quorum zookeeper",
             "durability erasure initial observe workload",

@@ -663,7 +663,14 @@ impl Check for Checks {
     fn observe(&mut self, what: &Observation<'_>) -> Result<(), Violation> {
         self.backup.time_ms = what.time_ms;
         let checked = match &mut self.outside {
-            Some(outside) if !matches!(what.what, Obs::Unkept { invariant: "U7", .. }) => outside.observe(&what.what),
+            Some(outside)
+                if !matches!(
+                    what.what,
+                    Obs::Unkept { invariant: "U7", .. } | Obs::Unjustified { invariant: "P1", .. }
+                ) =>
+            {
+                outside.observe(&what.what)
+            }
             _ => self.check_observation(what),
         };
         let Err(b) = checked else { return Ok(()) };

@@ -149,6 +149,7 @@ pub(super) fn event(at: Micros, node: usize, event: &Event) -> Option<Fact> {
         Event::ConnectionsNotKept { connections, reason } => {
             (Kind::Note, [0; 4], format!("cannot keep {connections} connections: {}", reason.name()))
         }
+        Event::KnobUsed(knob) => (Kind::Note, [0; 4], format!("uses the knob {}", knob.name())),
         Event::Login(_)
         | Event::PortMoves { .. }
         | Event::FsyncTook(_)

@@ -172,6 +172,13 @@ rules! {
     L11 Steady "a healthy quorum serves its clients promptly and without a break",
     L12 Command "a leader transfer or a shutdown does what was asked",
     L13 Polled "what a server reports about itself matches the run",
+    P1 Commit "a server’s counters and indexes match its state",
+    P2 Vote "each step of an election has its precondition",
+    P3 Reconfig "each step of a reconfiguration has its precondition",
+    P4 Sync "each step of synchronisation and broadcast has its precondition",
+    P5 Reply "each step in the life of a session has its precondition",
+    P6 Reply "each step on a client connection has its precondition",
+    P7 Log "each change to a server’s files has its precondition",
 }
 
 /// Returns a short statement of the invariant `id`, which may also be `panic` or `determinism`.

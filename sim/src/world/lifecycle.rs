@@ -5,6 +5,7 @@ use quorate_core::event::{Outbox, Port};
 use quorate_core::peer::Peer;
 
 use super::World;
+use super::protocol::Step;
 use crate::fact::{Kind, Origin};
 use crate::observe::{Down, Obs};
 use crate::process::Process;
@@ -74,13 +75,15 @@ impl World<'_> {
         self.record_active_faults();
         self.monitor.digest.number(self.now ^ 0xb007 ^ ((n as u64) << 48));
         self.running = Some(n);
-        let mut process = script.map_or_else(|| Process::Server(Box::new(Peer::new(cfg, now))), Process::Script);
+        let server = || Process::Server(Box::new(Peer::with_options(cfg, setup::peer_options(self.spec), now)));
+        let mut process = script.map_or_else(server, Process::Script);
         if self.spec.network.typed {
             self.nodes[n].out = Outbox::with_messages();
         }
         process.start(now, &mut self.nodes[n].out);
         self.nodes[n].process = Some(process);
         self.running = None;
+        self.check_protocol(n, &Step::Started);
         self.end_turn(n);
         self.retry_stalled();
     }
@@ -136,6 +139,7 @@ impl World<'_> {
             self.hang_up(conn, side, !silent);
         }
         self.monitor.observe(Obs::Stopped { node: n, how });
+        self.check_protocol(n, &Step::Stopped);
         self.record_active_faults();
     }
 

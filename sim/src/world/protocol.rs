@@ -1,0 +1,223 @@
+//! The protocol monitor, which does for servers what the model does for clients.
+//!
+//! The other checks wait for harm, which a second guard usually prevents. The monitor checks the precondition of each
+//! step that a server takes, and that it takes each step that is required. It judges by packets, events and the
+//! contents of disks, and has no deadlines. Each area has a table of rules, and is one invariant of docs/guarantees.md.
+
+mod broadcast;
+mod connections;
+mod election;
+mod membership;
+mod packets;
+mod sessions;
+mod storage;
+
+use quorate_core::event::{Action, Input, LinkEvent, Port};
+use quorate_core::ids::LinkId;
+
+use super::World;
+use crate::spec::RunSpec;
+use crate::trigger::{TriggerKind, Triggers};
+use packets::{Packet, Packets};
+
+/// The invariant that a failed self-check of a server violates.
+const SELF_CHECK: &str = "P1";
+/// A server checks itself after one in this many turns. Broken state lasts, and a check costs as much as many turns.
+const TURNS_PER_SELF_CHECK: u64 = 16;
+
+/// A rule of the protocol monitor.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct ProtocolRule {
+    /// The name by which reports refer to the rule.
+    pub name: &'static str,
+    /// The id of the invariant that the rule is part of.
+    pub invariant: &'static str,
+    /// What must hold.
+    pub text: &'static str,
+}
+
+#[derive(Clone, Copy)]
+enum Area {
+    Election,
+    Membership,
+    Broadcast,
+    Sessions,
+    Connections,
+    Storage,
+}
+
+/// The table of each [`Area`].
+const TABLES: [&[ProtocolRule]; 6] =
+    [election::RULES, membership::RULES, broadcast::RULES, sessions::RULES, connections::RULES, storage::RULES];
+
+/// Returns every rule of the protocol monitor.
+pub fn protocol_rules() -> impl Iterator<Item = &'static ProtocolRule> {
+    TABLES.into_iter().flatten()
+}
+
+/// Defines an area's `Rule` and its table.
+macro_rules! rules {
+    ($invariant:ident $area:ident; $($variant:ident $name:literal $text:literal,)*) => {
+        #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+        enum Rule { $($variant,)* }
+
+        pub(super) const RULES: &[super::ProtocolRule] =
+            &[$(super::ProtocolRule { name: $name, invariant: stringify!($invariant), text: $text },)*];
+
+        impl super::Row for Rule {
+            const AREA: super::Area = super::Area::$area;
+
+            fn index(self) -> usize {
+                self as usize
+            }
+        }
+    };
+}
+use rules;
+
+/// A row in an area's table.
+trait Row: Copy {
+    const AREA: Area;
+
+    fn index(self) -> usize;
+}
+
+/// Something that happens on one server.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Step<'a> {
+    /// The process has started.
+    Started,
+    /// The process has stopped, perhaps between two actions.
+    Stopped,
+    /// The server is about to handle this input. It is still in the state from before.
+    Input(&'a Input<'a>),
+    /// The preceding input completes this packet on a quorum link. The server may leave it in a buffer.
+    Received(LinkId, Packet<'a>),
+    /// This action is about to be executed, and sends these bytes. The server is in the state after the whole input.
+    Action(&'a Action, &'a [u8]),
+    /// The preceding action completes this packet on a quorum link.
+    Sent(LinkId, Packet<'a>),
+    /// The turn has ended, and all its actions have been executed.
+    TurnEnded,
+}
+
+/// Counts the triggered rules, and keeps the first violation.
+#[derive(Debug)]
+struct Judge {
+    counts: [Vec<u64>; TABLES.len()],
+    violation: Option<(&'static ProtocolRule, String)>,
+}
+
+impl Judge {
+    /// Triggers `rule`, which is violated unless it `holds`. `happened` describes what the server did.
+    fn require<R: Row>(&mut self, rule: R, holds: bool, happened: impl FnOnce() -> String) {
+        self.counts[R::AREA as usize][rule.index()] += 1;
+        if !holds && self.violation.is_none() {
+            self.violation = Some((&TABLES[R::AREA as usize][rule.index()], happened()));
+        }
+    }
+}
+
+/// The state of the monitor.
+#[derive(Debug)]
+pub(super) struct Protocol {
+    areas: Areas,
+    packets: Packets,
+    turns: u64,
+}
+
+#[derive(Debug)]
+struct Areas {
+    judge: Judge,
+    election: election::Monitor,
+    membership: membership::Monitor,
+    broadcast: broadcast::Monitor,
+    sessions: sessions::Monitor,
+    connections: connections::Monitor,
+    storage: storage::Monitor,
+}
+
+impl Areas {
+    fn observe(&mut self, world: &World<'_>, n: usize, step: &Step<'_>) {
+        self.election.observe(world, n, step, &mut self.judge);
+        self.membership.observe(world, n, step, &mut self.judge);
+        self.broadcast.observe(world, n, step, &mut self.judge);
+        self.sessions.observe(world, n, step, &mut self.judge);
+        self.connections.observe(world, n, step, &mut self.judge);
+        self.storage.observe(world, n, step, &mut self.judge);
+    }
+}
+
+impl Protocol {
+    /// Returns the monitor for a run. An older run with a planted bug has none, because it names the invariant that
+    /// must catch the bug, and the monitor would be earlier.
+    pub(super) fn new(spec: &RunSpec) -> Option<Box<Self>> {
+        let servers = spec.servers();
+        let areas = Areas {
+            judge: Judge { counts: TABLES.map(|table| vec![0; table.len()]), violation: None },
+            election: election::Monitor::new(servers),
+            membership: membership::Monitor::new(servers),
+            broadcast: broadcast::Monitor::new(servers),
+            sessions: sessions::Monitor::new(servers),
+            connections: connections::Monitor::new(servers),
+            storage: storage::Monitor::new(servers),
+        };
+        let is_wanted = spec.mutant.is_none() || spec.generator() > 1;
+        is_wanted.then(|| Box::new(Self { areas, packets: Packets::new(servers), turns: 0 }))
+    }
+
+    /// Adds the counts of the rules to `triggers`.
+    pub(super) fn count(&self, triggers: &mut Triggers) {
+        for (rule, count) in protocol_rules().zip(self.areas.judge.counts.iter().flatten()) {
+            triggers.add(TriggerKind::Rule, rule.name, *count);
+        }
+    }
+
+    fn observe(&mut self, world: &World<'_>, n: usize, step: &Step<'_>) {
+        let Self { areas, packets, .. } = self;
+        areas.observe(world, n, step);
+        let is_quorum = |link| world.nodes[n].port_of(link) == Some(Port::Quorum);
+        match *step {
+            Step::Input(&Input::Link { link, event: LinkEvent::Bytes(bytes) | LinkEvent::Messages { bytes, .. } })
+                if is_quorum(link) =>
+            {
+                packets.received(n, link).read(bytes, |packet| areas.observe(world, n, &Step::Received(link, packet)));
+            }
+            Step::Action(&Action::Send { link, .. }, bytes) if is_quorum(link) => {
+                packets.sent(n, link).read(bytes, |packet| areas.observe(world, n, &Step::Sent(link, packet)));
+            }
+            Step::Input(&Input::Link { link, event: LinkEvent::Closed }) => packets.closed(n, link),
+            Step::Started => packets.restarted(n),
+            _ => {}
+        }
+    }
+}
+
+impl World<'_> {
+    /// Passes a step of server `n` to the monitor. Its rules hold only within the fault model, and for servers with the
+    /// settings of the spec.
+    pub(super) fn check_protocol(&mut self, n: usize, step: &Step<'_>) {
+        let is_server = matches!(step, Step::Stopped) || self.nodes[n].server().is_some();
+        if !is_server || self.relaxations.outside_fault_model || !self.config_overrides.is_empty() {
+            return;
+        }
+        let Some(mut protocol) = self.protocol.take() else { return };
+        protocol.observe(self, n, step);
+        if let Some((rule, happened)) = protocol.areas.judge.violation.take() {
+            self.unjustified(n, rule.invariant, &happened, &format!("{} (rule {})", rule.text, rule.name));
+        }
+        self.protocol = Some(protocol);
+    }
+
+    /// Lets server `n` check itself after some of its turns.
+    pub(super) fn self_check(&mut self, n: usize) {
+        let Some(protocol) = &mut self.protocol else { return };
+        protocol.turns += 1;
+        if protocol.turns.is_multiple_of(TURNS_PER_SELF_CHECK)
+            && let Some(Err(broken)) = self.nodes[n].server().map(quorate_core::Peer::check_invariants)
+        {
+            self.unjustified(n, SELF_CHECK, "the server's state is inconsistent", &broken.to_string());
+        }
+    }
+}

@@ -1,0 +1,19 @@
+//! The rules of recovery, the files and lineage.
+
+use super::{Judge, Step, rules};
+use crate::world::World;
+
+rules! { P7 Storage;
+}
+
+/// What the rules of this area remember.
+#[derive(Debug)]
+pub(super) struct Monitor {}
+
+impl Monitor {
+    pub(super) fn new(_servers: usize) -> Self {
+        Self {}
+    }
+
+    pub(super) fn observe(&mut self, _world: &World<'_>, _n: usize, _step: &Step<'_>, _judge: &mut Judge) {}
+}
