@@ -132,7 +132,11 @@ impl Tap {
             DecodeState::Quorum => {
                 let bad = |e| ("quorum", format!("quorum: bytes that are no packet ({e})"));
                 let Some((packet, n)) = Packet::decode(buf, 16 << 20).map_err(bad)? else { return Ok(None) };
-                let category = if packet.kind == kind::PING { "ping" } else { "quorum" };
+                let category = match packet.kind {
+                    kind::PING => "ping",
+                    kind::CONTACT => "contact",
+                    _ => "quorum",
+                };
                 let line = (category, format!("quorum {}", quorum(&packet)));
                 if packet.kind == kind::SNAP {
                     self.view = DecodeState::Snapshot(Box::default(), SnapshotSummary::default());
@@ -413,6 +417,12 @@ pub fn event(e: &Event) -> (&'static str, String) {
         Event::DigestMismatch { zxid, .. } => ("state", format!("DIGEST MISMATCH after {zxid}")),
         Event::Warning(text) => ("state", format!("warns: {text}")),
         Event::Error(text) => ("state", format!("reports an error: {text}")),
+        Event::ConnectionsKept { connections, resent, .. } => {
+            ("state", format!("has kept {connections} connections, and sends {resent} requests again"))
+        }
+        Event::ConnectionsNotKept { connections, reason } => {
+            ("state", format!("cannot keep {connections} connections: {}", reason.name()))
+        }
         Event::TreeReplaced { zxid, .. } => ("events", format!("tree replaced, now at {zxid}")),
         Event::Applied { zxid, .. } => ("applied", format!("applied {zxid}")),
         Event::Decided(zxid) => ("applied", format!("decided {zxid}")),
@@ -427,9 +437,9 @@ pub fn event(e: &Event) -> (&'static str, String) {
 /// The categories of lines that are printed.
 pub struct Shown(pub BTreeSet<&'static str>);
 
-pub const CATEGORIES: [&str; 14] = [
+pub const CATEGORIES: [&str; 15] = [
     "election", "quorum", "ping", "client", "disk", "side", "reads", "events", "state", "closes", "opens", "sync",
-    "applied", "flow",
+    "applied", "flow", "contact",
 ];
 
 impl Default for Shown {

@@ -87,8 +87,6 @@ impl Default for Script {
     fn default() -> Self {
         let mut base = PeerConfig { trace: true, ..PeerConfig::default() };
         base.timing.tick_ms = 2000;
-        // Transcripts show ZooKeeper's protocol, which has no move records and holds no connections.
-        base.timing.failover_hold_ms = 0;
         base.storage.prealloc_bytes = 0;
         Self { base, config_text: String::new(), members: Vec::new(), clients: BTreeMap::new() }
     }

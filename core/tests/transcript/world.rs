@@ -192,6 +192,7 @@ impl World {
         let server = self.server(name);
         if let Some(peer) = &mut server.peer {
             peer.step(now, input, &mut server.out);
+            peer.check_invariants().unwrap_or_else(|broken| panic!("server {name}: {broken}"));
             self.execute_actions(name);
         }
     }

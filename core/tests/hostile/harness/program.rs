@@ -94,13 +94,12 @@ impl Profile {
     }
 
     pub fn config(self) -> PeerConfig {
-        let timing = Timing {
+        let mut timing = Timing {
             tick_ms: 2000,
             min_session_ms: 4000,
             max_session_ms: 40_000,
-            // Disable the container check and move records, so that only client requests consume zxids.
+            // Disable the container check, so that only clients consume zxids.
             container_check_ms: 1 << 40,
-            failover_hold_ms: 0,
             ..Timing::default()
         };
         let storage = Storage { prealloc_bytes: 0, ..Storage::default() };
@@ -123,6 +122,7 @@ impl Profile {
                     (2000, 1024, 4, 2000)
             }
             5 => {
+                timing.failover_hold_ms = 0;
                 features.auth.skip_acl = true;
                 features.auth.digest = false;
                 features.local_sessions = true;

@@ -293,7 +293,10 @@ impl Run {
             ClientEvent::Sent(_, bytes) => {
                 self.sent += bytes.len();
                 let reached = self.cluster.peer().tree().last_zxid();
+                let resumes = matches!(s.conn.due.front(), Some(Expected::Handshake { session, .. }) if *session != 0);
                 s.conn.sent(&bytes, reached.0, &self.cfg, &mut self.tally);
+                let logs_moves = self.ensemble && self.cfg.timing.failover_hold_ms > 0;
+                self.tally.zxids += i64::from(logs_moves && resumes && s.conn.session.is_some());
                 self.largest = self.largest.max(s.conn.largest);
                 if let Some(session) = s.conn.session {
                     self.sessions[slot] = session;
@@ -354,6 +357,7 @@ impl Run {
 
     fn check(&mut self) {
         assert!(self.cluster.serves(), "client input must not cause a role change or stop a server from serving");
+        self.cluster.peer().check_invariants().unwrap_or_else(|broken| panic!("{broken}"));
         let (used, allowed) = (self.cluster.allocated, allowance(self));
         assert!(
             used <= allowed,
