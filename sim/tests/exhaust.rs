@@ -54,6 +54,20 @@ fn crash_and_disconnect_at_every_point() {
     }
 }
 
+#[test]
+fn seamless_failover_in_every_order() {
+    for bounds in [bounds(2, 0), bounds(0, 1), Bounds { cuts: 1, ..bounds(1, 0) }] {
+        let mut start = State::start(&bounds, None, false).expect("starts");
+        start.take(Choice::Failover).expect("starts with seamless failover");
+        assert!(!start.allows(Choice::Failover));
+        let all = Visited::default();
+        let found = search(&start, &Root::whole(), &all);
+        let done = all.total.get();
+        assert!(found.is_none(), "{bounds:?}: {found:?}");
+        assert!((done.covered - 1.0).abs() < 1e-9 && done.states > 100, "{bounds:?}: {done:?}");
+    }
+}
+
 fn search_reconfiguration(
     change: &str,
     writes: u32,

@@ -112,7 +112,7 @@ fn name(bounds: &Bounds, reconfig: Option<&str>) -> String {
     words.chain(reconfig.map(|change| format!("reconfig {change}"))).collect::<Vec<_>>().join(", ")
 }
 
-/// Searches within `bounds` on `jobs` threads.
+/// Searches within `bounds` on `jobs` threads. The servers have seamless failover, as real ones do by default.
 #[must_use]
 pub fn round(bounds: Bounds, mutant: Option<&str>, jobs: usize, until: Option<Instant>, stop: &Stop) -> Round {
     round_with(bounds, None, mutant, jobs, until, stop)
@@ -127,7 +127,8 @@ fn round_with(
     until: Option<Instant>,
     stop: &Stop,
 ) -> Round {
-    let (plan, reconfig) = (change.map(Choice::Plan), change.map(|change| change.to_string()));
+    let set_up: Vec<Choice> = [Choice::Failover].into_iter().chain(change.map(Choice::Plan)).collect();
+    let reconfig = change.map(|change| change.to_string());
     let began = Instant::now();
     let shared = Shared {
         seen: (0..SHARDS).map(|_| Mutex::default()).collect(),
@@ -140,7 +141,7 @@ fn round_with(
     // A violation while setting up the initial state is reported with an empty list of choices.
     let begin = || {
         State::start(&bounds, mutant, false)
-            .and_then(|mut start| plan.map_or(Ok(()), |plan| start.take(plan)).map(|()| start))
+            .and_then(|mut start| set_up.iter().try_for_each(|choice| start.take(*choice)).map(|()| start))
             .map_err(|violation| Counterexample { choices: Vec::new(), violation: violation.into() })
     };
     let cpu_before = process::thread_cpu();
@@ -167,7 +168,7 @@ fn round_with(
     let complete = found.is_none() && !shared.is_over();
     let (p, cpu_s) = (locked(&shared.sum).0, locked(&cpu).as_secs_f64());
     if let Some(mut long) = found.take() {
-        long.choices.splice(..0, plan);
+        long.choices.splice(..0, set_up);
         found = Some(exhaust::shorten(&bounds, mutant, long));
     }
     Round {

@@ -59,6 +59,9 @@ pub enum Choice {
         /// The leader that receives the request.
         node: usize,
     },
+    /// Turns on seamless failover, which servers have by default. The search never offers this choice, and it is only
+    /// allowed as the first one, before [`Choice::Plan`].
+    Failover,
 }
 
 impl fmt::Display for Choice {
@@ -71,6 +74,7 @@ impl fmt::Display for Choice {
             Self::Restart { node } => write!(f, "restart s{}", node + 1),
             Self::Cut { a, b } => write!(f, "cut s{} s{}", a + 1, b + 1),
             Self::Time => f.write_str("time"),
+            Self::Failover => f.write_str("failover"),
             Self::Plan(change) => write!(f, "plan {change}"),
             Self::Reconfig { node } => write!(f, "reconfig s{}", node + 1),
         }
@@ -112,11 +116,12 @@ impl FromStr for Choice {
             ["restart", node] => Ok(Self::Restart { node: server(node)? }),
             ["cut", a, b] => Ok(Self::Cut { a: server(a)?, b: server(b)? }),
             ["time"] => Ok(Self::Time),
+            ["failover"] => Ok(Self::Failover),
             ["plan", change] => change.parse().map(Self::Plan),
             ["reconfig", node] => Ok(Self::Reconfig { node: server(node)? }),
             _ => Err(format!(
                 "invalid choice {text:?}; expected one of: deliver FROM TO, disk SERVER log|bulk, write SERVER, \
-                 crash SERVER lose|keep, restart SERVER, cut A B, time, plan BEFORE:AFTER, reconfig SERVER"
+                 crash SERVER lose|keep, restart SERVER, cut A B, time, failover, plan BEFORE:AFTER, reconfig SERVER"
             )),
         }
     }
@@ -129,7 +134,9 @@ mod tests {
     #[test]
     fn choices_round_trip_through_text() {
         let texts = ["deliver s3 s1", "disk s2 log", "disk s2 bulk", "write s3", "crash s1 lose", "crash s1 keep"];
-        for text in texts.into_iter().chain(["restart s2", "cut s1 s3", "time", "plan vv-:ovv", "reconfig s2"]) {
+        for text in
+            texts.into_iter().chain(["restart s2", "cut s1 s3", "time", "failover", "plan vv-:ovv", "reconfig s2"])
+        {
             assert_eq!(text.parse::<Choice>().expect(text).to_string(), text);
         }
         for bad in ["vvv", "vv:vvv", "vvv:v--", "vvv:vvx", "vvé:vvvv", ":", "vvvvvvvvvv:vvvvvvvvvv"] {

@@ -12,7 +12,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quorate_core::config::Configuration;
+use quorate_core::config::{Configuration, Timing};
 use quorate_core::event::{Action, Dir, Event, FileName, Input, LinkEvent, Port, Role};
 use quorate_core::ids::{LinkId, Millis, Now, Zxid};
 use quorate_core::peer::Peer;
@@ -93,16 +93,23 @@ impl State {
     /// # Errors
     /// Returns a violation that occurs during startup.
     pub fn start(bounds: &Bounds, mutant: Option<&str>, trace: bool) -> Result<Self, Violation> {
-        Self::begin(bounds, None, mutant, trace)
+        Self::begin(bounds, spec(bounds, mutant), None, trace)
+    }
+
+    /// Starts the ensemble again, because the servers read their settings when they start.
+    fn restart_with(&mut self, spec: RunSpec, change: Option<MembershipChange>) {
+        match Self::begin(&self.left, spec, change, false) {
+            Ok(state) => *self = Self { trace: self.trace.take(), ..state },
+            Err(violation) => self.violation = Some(violation),
+        }
     }
 
     fn begin(
         bounds: &Bounds,
+        mut spec: RunSpec,
         change: Option<MembershipChange>,
-        mutant: Option<&str>,
         trace: bool,
     ) -> Result<Self, Violation> {
-        let mut spec = spec(bounds, mutant);
         (spec.topology.reconfig, spec.topology.super_digest) = (change.is_some(), change.is_some());
         let spec = Rc::new(spec);
         let machines = (0..spec.servers()).map(|_| Rc::new(Machine::new(spec.disk.sector as usize)));
@@ -221,6 +228,7 @@ impl State {
     #[must_use]
     pub fn allows(&self, choice: Choice) -> bool {
         match choice {
+            Choice::Failover => self.members == Members::Open && self.spec.limits.failover_hold_ms == 0,
             Choice::Plan(change) => self.members == Members::Open && change.servers() == self.left.servers,
             _ => self.choices().contains(&choice),
         }
@@ -271,13 +279,12 @@ impl State {
                 let bytes = self.with_client(|client, now, tell| client.write(now, tell));
                 self.client_sends(&bytes);
             }
-            Choice::Plan(change) => {
-                // Reconfiguration must be enabled when the servers start, so the ensemble is rebuilt.
-                match Self::begin(&self.left, Some(change), self.spec.mutant.as_deref(), false) {
-                    Ok(state) => *self = Self { trace: self.trace.take(), ..state },
-                    Err(violation) => self.violation = Some(violation),
-                }
+            Choice::Failover => {
+                let mut spec = RunSpec::clone(&self.spec);
+                spec.limits.failover_hold_ms = Timing::default().failover_hold_ms;
+                self.restart_with(spec, None);
             }
+            Choice::Plan(change) => self.restart_with(RunSpec::clone(&self.spec), Some(change)),
             Choice::Reconfig { node } => {
                 if let Members::Planned(change) = self.members {
                     self.members = Members::Requested(change);
@@ -430,8 +437,11 @@ impl State {
         let now = self.clocks();
         self.observe(Obs::Started { node: n, digests: true });
         let incarnation = self.machines[n].incarnation;
-        let make =
-            || Peer::new(setup::peer_config(&self.spec, &self.ensemble, n, n, incarnation, Default::default()), now);
+        let make = || {
+            let mut cfg = setup::peer_config(&self.spec, &self.ensemble, n, n, incarnation, Default::default());
+            cfg.timing.failover_hold_ms = self.spec.limits.failover_hold_ms;
+            Peer::new(cfg, now)
+        };
         let step = self.memo.borrow_mut().start(n, incarnation, now, make);
         self.carry_out(n, &step);
     }
