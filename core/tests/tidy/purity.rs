@@ -46,6 +46,18 @@ fn pure_crates_use_no_clock_thread_or_io() {
     }
 }
 
+/// Deleting every `plant!` statement and every `planted.rs` must leave code that knows nothing about planted bugs.
+#[test]
+fn bugs_are_planted_only_by_the_macro() {
+    for (path, text) in sources("core") {
+        if !path.ends_with("mutant.rs") && !path.ends_with("planted.rs") {
+            for word in ["mutants.has(", "Planted::"] {
+                assert!(!code(&text).contains(word), "{}: {word}: use `plant!`", path.display());
+            }
+        }
+    }
+}
+
 /// The exhaustive search in `sim` compares Peers by their `Debug` text, so a hidden field would merge two states.
 #[test]
 fn debug_hides_nothing() {

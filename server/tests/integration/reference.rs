@@ -47,3 +47,22 @@ fn command_reference_is_current() {
 fn configuration_reference_is_current() {
     check("configuration.md", &stdout(&["config-reference"]));
 }
+
+#[test]
+fn protocol_rules_are_current() {
+    let mut page =
+        "# Protocol rules\n\nThe simulator's protocol monitor checks these rules at every step of every server, as \
+        long as a run stays within the fault model. Each table is one invariant of [the guarantees](guarantees.md). A \
+        campaign names the rules that it never triggered.\n"
+            .to_owned();
+    let mut invariant = "";
+    for rule in quorate_sim::protocol_rules() {
+        if rule.invariant != invariant {
+            invariant = rule.invariant;
+            let title = quorate_sim::report::exercised::rule_of(invariant).unwrap();
+            write!(page, "\n## {invariant}: {title}\n\n| rule | what must hold |\n| --- | --- |\n").unwrap();
+        }
+        writeln!(page, "| `{}` | {} |", rule.name, rule.text).unwrap();
+    }
+    check("protocol-rules.md", &page);
+}

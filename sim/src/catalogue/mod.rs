@@ -87,6 +87,13 @@ impl Row {
         }
     }
 
+    /// Returns whether a violation of `invariant` is an expected way to find this bug. The self-checks and the protocol
+    /// monitor always are, because they report the mistake itself and not its damage.
+    #[must_use]
+    pub fn expects(&self, invariant: &str) -> bool {
+        invariant.starts_with('P') || self.violates.contains(&invariant)
+    }
+
     /// Returns whether this bug is planted in `core`.
     #[must_use]
     pub const fn is_planted(&self) -> bool {

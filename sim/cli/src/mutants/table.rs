@@ -157,12 +157,12 @@ impl Entry {
     /// Returns whether the first violated invariant is one that the catalogue expects, or `None` if no seed failed.
     fn expected(&self) -> Option<bool> {
         let invariant = self.kill.as_ref()?.invariant.as_deref()?;
-        Some(self.row.violates.contains(&invariant))
+        Some(self.row.expects(invariant))
     }
 
     /// Returns whether any sampled seed violated an invariant that the catalogue expects.
     fn named(&self) -> bool {
-        self.kill.as_ref().is_some_and(|k| k.invariants.iter().any(|i| self.row.violates.contains(&i.as_str())))
+        self.kill.as_ref().is_some_and(|k| k.invariants.iter().any(|i| self.row.expects(i)))
     }
 
     /// Parses a JSON row. Returns `None` unless its `id` and `applies` match a planted bug in the catalogue.
@@ -342,7 +342,8 @@ pub fn markdown(entries: &[Entry], command: &str) -> String {
          does not fail without it. CPU seconds and simulated minutes are counted up to that seed. \"Failing \
          seeds\" is measured over a sample. \"Seeds to confirm a fix\" is the number of seeds that a bug with this \
          failure rate would pass with a probability of 1 %. Any violation ends a run, so the first one may not be \
-         among the expected invariants; it is then marked as unexpected.\n\n\
+         among the expected invariants; it is then marked as unexpected. The self-checks and the protocol monitor (P1 to P7) \
+         are expected for every bug.\n\n\
          {}.\n\n\
          | id | origin | planted bug, or the original mistake | applies | expected invariants | killed by, or why \
          not tested | seed | CPU s | simulated min | failing seeds | seeds to confirm a fix | also violated |\n\
