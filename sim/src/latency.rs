@@ -33,3 +33,8 @@ pub(crate) fn is_service_judged(spec: &RunSpec) -> bool {
     let slowest = spec.timing.tick_ms.unsigned_abs().saturating_mul(1000 * SLOWEST_ROUND_TRIP_TICKS);
     spec.checks.service && spec.checks.liveness && round_trip(spec) <= slowest
 }
+
+/// Returns whether a round trip takes at most a tick.
+pub(crate) fn is_fast(spec: &RunSpec) -> bool {
+    round_trip(spec) <= spec.timing.tick_ms.unsigned_abs().saturating_mul(1000)
+}

@@ -236,7 +236,11 @@ impl Node {
             proposed: None,
             keeps_proposed: false,
             elected_at: 0,
-            features: Features { tree_digest: true, leader_serves: true, ..Features::default() },
+            features: Features {
+                tree_digest: spec.setting("tree_digest") != Some(0),
+                leader_serves: spec.setting("leader_serves") != Some(0),
+                ..Features::default()
+            },
             frame_max: None,
             effects: [0; Effect::COUNT],
             large: (Bytes::new(), 0),

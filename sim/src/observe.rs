@@ -1,5 +1,7 @@
 //! The observations that the simulator passes to checks, and the results of checks and runs.
 
+mod kind;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_core::error::ErrorCode;
@@ -16,6 +18,7 @@ use crate::fact::EarlierFact;
 use crate::keeper::{Call, PartResult};
 use crate::spec::FaultSpec;
 use crate::trigger::Triggers;
+pub use kind::RunKind;
 
 /// The prefix of every reason for leaving the fault model that is caused by an unreliable connection.
 pub(crate) const NETWORK_REASON_PREFIX: &str = "the network ";

@@ -1,6 +1,81 @@
 //! Counts how often runs trigger each rule of the protocol monitor, each knob and each exception to a check.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
+use std::hash::{Hash, Hasher};
+use std::panic::RefUnwindSafe;
+
+macro_rules! exceptions {
+    ($($variant:ident $name:literal $reason:literal,)*) => {
+        /// A circumstance in which a check accepts what it would otherwise report (docs/guarantees.md, "Exceptions").
+        #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+        #[non_exhaustive]
+        pub enum Exception {
+            $(#[doc = $reason] $variant,)*
+        }
+
+        impl Exception {
+            /// Every exception.
+            pub const ALL: &'static [Self] = &[$(Self::$variant,)*];
+
+            /// Returns the name used in reports.
+            #[must_use]
+            pub const fn name(self) -> &'static str {
+                match self { $(Self::$variant => $name,)* }
+            }
+
+            /// Returns why the exception is made.
+            #[must_use]
+            pub const fn reason(self) -> &'static str {
+                match self { $(Self::$variant => $reason,)* }
+            }
+        }
+    };
+}
+
+exceptions! {
+    CorruptDisk "corrupt-disk" "A server cannot keep what a fault has destroyed on its disk.",
+    FailedDisk "failed-disk" "A server cannot continue when its disk reports an error.",
+    InterruptedSync "interrupted-sync" "A learner has no complete history while its leader replaces it.",
+    ObserverWithoutLog "observer-without-log" "An observer that keeps no log has no durable copy.",
+    ZooKeeperServer "zookeeper-server" "ZooKeeper lacks the extensions of the protocol that the promise needs.",
+    CorruptVotes "corrupt-votes" "Election messages have no checksum, so changed bytes can state anything.",
+    ElectionRace "election-race" "An election can end with outdated votes, which discovery then rejects.",
+    ClockRate "clock-rate" "A server measures time with its own clock, which may drift or stand still.",
+    SlowProcess "slow-process" "A process that is paused or slow notices a timeout late.",
+    UnsettledSession "unsettled-session" "A handshake or a closeSession can take effect although it gets no reply.",
+    QuotaRecord "quota-record" "The record of a quota's usage grows without a check against the memory budget.",
+    UntrustedQuorum "untrusted-quorum" "Servers that cannot trust their disks wait, rather than risk committed writes.",
+    PlannedElection "planned-election" "A reconfiguration, or the last zxid of an epoch, may need a new election.",
+    SlowRecovery "slow-recovery" "No fixed deadline fits disks and links that stay slow after healing.",
+}
+
+/// Counts the exceptions that checks make. A count is not part of a check's state, so it is not hashed.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Exceptions([Cell<u64>; Exception::ALL.len()]);
+
+/// `Checks` has this trait, and a panic cannot leave a counter half changed.
+impl RefUnwindSafe for Exceptions {}
+
+impl Hash for Exceptions {
+    fn hash<H: Hasher>(&self, _: &mut H) {}
+}
+
+impl Exceptions {
+    /// Returns whether `exception` `applies`, and counts it if so. Ask only when the check would fail without it.
+    pub(crate) fn allow(&self, exception: Exception, applies: bool) -> bool {
+        let count = &self.0[exception as usize];
+        count.set(count.get() + u64::from(applies));
+        applies
+    }
+
+    /// Adds the counts to `triggers`.
+    pub(crate) fn count(&self, triggers: &mut Triggers) {
+        for (exception, count) in Exception::ALL.iter().zip(&self.0) {
+            triggers.add(TriggerKind::Exception, exception.name(), count.get());
+        }
+    }
+}
 
 /// What a count is about.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

@@ -57,7 +57,7 @@ use crate::report::{Reporter, Wire};
 use crate::spec::{At, ExplicitOp, RunSpec, When};
 use crate::time::Micros;
 use crate::time::NEVER;
-use crate::trigger::{TriggerKind, Triggers};
+use crate::trigger::{Exceptions, TriggerKind, Triggers};
 use crate::world::faults::FaultState;
 use crate::world::healing::Progress;
 use crate::world::protocol::{Protocol, Step};
@@ -149,8 +149,10 @@ pub(crate) struct World<'a> {
     commands: commands::Commands,
     /// The protocol monitor. It is taken out while it looks at the world.
     protocol: Option<Box<Protocol>>,
-    /// The knobs that servers have used, and the exceptions that the world's checks have made.
+    /// The knobs that servers have used.
     triggers: Triggers,
+    /// The exceptions that the world's own checks have made.
+    exceptions: Exceptions,
     /// The sessions that a leader has declared expired.
     expired: BTreeSet<SessionId>,
     expiries: expiry::Expiries,
@@ -192,6 +194,7 @@ pub fn run_counted<'a>(spec: &'a RunSpec, check: &'a mut dyn Check, options: Opt
     }
     let mut triggers = std::mem::take(&mut world.triggers);
     world.protocol.iter().for_each(|protocol| protocol.count(&mut triggers));
+    world.exceptions.count(&mut triggers);
     world.monitor.check().count_exceptions(&mut triggers);
     (world.outcome(), triggers)
 }
@@ -235,6 +238,7 @@ impl<'a> World<'a> {
             commands: commands::Commands::default(),
             protocol: Protocol::new(spec),
             triggers: Triggers::default(),
+            exceptions: Exceptions::default(),
             expired: BTreeSet::new(),
             expiries: expiry::Expiries::default(),
             leadership: Leadership {

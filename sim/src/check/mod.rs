@@ -79,6 +79,7 @@ use crate::model::Model;
 use crate::observe::{Check, DiskFault, Down, Obs, Observation, Violation};
 use crate::quorum::Quorum;
 use crate::spec::{FaultKind, RunSpec};
+use crate::trigger::Triggers;
 use clients::{Clients, Opened, Proposer, Reply};
 use proposals::ProposalTree;
 pub use reply_counts::ReplyCounts;
@@ -706,5 +707,9 @@ impl Check for Checks {
 
     fn excuse(&self, core: &[usize]) -> Option<String> {
         self.inconclusive_reason(core)
+    }
+
+    fn count_exceptions(&self, triggers: &mut Triggers) {
+        self.proposals.exceptions.count(triggers);
     }
 }

@@ -15,6 +15,7 @@ use quorate_core::wire::txnlog::Record;
 use super::inherited::{self, InheritedConfig};
 use crate::past::partition_point_from_end;
 use crate::quorum::Quorum;
+use crate::trigger::Exceptions;
 
 /// The index of a proposal in [`ProposalTree`]. [`ROOT`] precedes the first proposal.
 pub(super) type ProposalId = u32;
@@ -157,6 +158,7 @@ pub(super) struct ProposalTree {
     pub(super) diskless_observers: bool,
     /// Whether all servers write digests.
     pub(super) digests: bool,
+    pub(super) exceptions: Exceptions,
 }
 
 impl ProposalTree {
@@ -231,6 +233,7 @@ impl ProposalTree {
             epoch_len: u32::MAX - 1,
             diskless_observers: false,
             digests: true,
+            exceptions: Exceptions::default(),
         }
     }
 
