@@ -1,5 +1,6 @@
 //! The inputs of a `Peer`, the actions and events that it produces, and the buffer that passes them to the driver.
 
+mod cause;
 mod outbox;
 
 use alloc::boxed::Box;
@@ -18,6 +19,7 @@ use crate::ids::{DiskOpId, Epoch, LinkId, Millis, Position, SessionId, Sid, Zxid
 use crate::knob::Knob;
 use crate::message::Framed;
 use crate::sasl;
+pub use cause::CloseCause;
 pub use outbox::{Messages, Outbox};
 
 #[doc(hidden)]

@@ -5,7 +5,7 @@
 //! when a client is rejected by the connection limit.
 
 use quorate_core::error::CloseReason;
-use quorate_core::event::{Event, Port, Role};
+use quorate_core::event::{CloseCause, Event, Port, Role};
 
 use super::World;
 use crate::network::End;
@@ -13,9 +13,6 @@ use crate::observe::Obs;
 
 /// The length in ticks of a pause that a server is expected to detect when it resumes.
 const DETECTABLE_PAUSE_TICKS: u64 = 2;
-/// The timeouts with which a learner and a leader claim that the other is silent. The texts must match the core's.
-const SILENCE: [&str; 2] =
-    ["received nothing from the leader within syncLimit", "the learner has been silent for too long"];
 
 impl World<'_> {
     pub(super) fn check_timeouts(&mut self, n: usize, event: &Event) {
@@ -36,8 +33,9 @@ impl World<'_> {
                     self.monitor.observe(Obs::Unkept { node: n, invariant: "L2", event, lacks: &lacks });
                 }
             }
-            Event::LinkClosed { link, why: CloseReason::Timeout(why), .. }
-                if self.spec.checks.service && SILENCE.contains(why) =>
+            Event::LinkClosed { link, why, .. }
+                if self.spec.checks.service
+                    && matches!(why.cause(), Some(CloseCause::SilentLeader | CloseCause::SilentLearner)) =>
             {
                 let Some((id, side)) = self.nodes[n].find(*link) else { return };
                 let Some(silence) = self.net.get(id).map(|conn| self.now - conn.dirs[1 - side].received_at) else {
@@ -49,7 +47,9 @@ impl World<'_> {
                     self.monitor.observe(Obs::Unkept { node: n, invariant: "L11", event, lacks: &lacks });
                 }
             }
-            Event::LinkClosed { link, why: CloseReason::Limit { key: "maxCnxns", limit, .. }, .. } => {
+            Event::LinkClosed { link, why: why @ CloseReason::Limit { limit, .. }, .. }
+                if why.cause() == Some(CloseCause::ConnectionLimit) =>
+            {
                 let here = |end: &End| end.host as usize == n && end.alive && end.link != *link;
                 let open = self.net.all().filter(|(_, c)| c.port == Port::Client && here(&c.ends[1])).count();
                 if open != *limit {
