@@ -1,10 +1,8 @@
-//! Bounds the time that a request takes without faults, which the checks of steady service measure against.
+//! Bounds the time that a request takes without faults.
 
 use crate::spec::{Dist, RunSpec};
 use crate::time::Micros;
 
-/// The longest round trip, in ticks, at which service is judged. On a slower network, timeouts expire without a fault.
-const SLOWEST_ROUND_TRIP_TICKS: u64 = 3;
 /// The most network hops of one request: from a client through an observer and its master to the leader, from there to
 /// the followers, and back.
 const HOPS: u64 = 8;
@@ -28,13 +26,7 @@ pub(crate) fn round_trip(spec: &RunSpec) -> Micros {
     hop.saturating_mul(HOPS).saturating_add(disk.saturating_mul(DISK_STEPS))
 }
 
-/// Returns whether a run is held to the checks of steady service.
-pub(crate) fn is_service_judged(spec: &RunSpec) -> bool {
-    let slowest = spec.timing.tick_ms.unsigned_abs().saturating_mul(1000 * SLOWEST_ROUND_TRIP_TICKS);
-    spec.checks.service && spec.checks.liveness && round_trip(spec) <= slowest
-}
-
-/// Returns whether a round trip takes at most a tick.
-pub(crate) fn is_fast(spec: &RunSpec) -> bool {
-    round_trip(spec) <= spec.timing.tick_ms.unsigned_abs().saturating_mul(1000)
+/// Returns whether a round trip takes at most this many ticks.
+pub(crate) fn is_within(spec: &RunSpec, ticks: u64) -> bool {
+    round_trip(spec) <= spec.timing.tick_ms.unsigned_abs().saturating_mul(1000 * ticks)
 }

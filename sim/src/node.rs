@@ -115,8 +115,6 @@ pub(crate) struct DiskGroundTruth {
     pub(crate) wiped: bool,
     /// Whether a power loss left a hole in a file, or a synchronisation began, since the server last caught up.
     pub(crate) may_be_incomplete: bool,
-    /// Whether recovery found less than a complete history, and no leader has supplied one yet.
-    pub(crate) needs_leader: bool,
     /// The index of the first epoch file that was corrupted.
     pub(crate) corrupt_epoch_file: Option<usize>,
 }

@@ -19,14 +19,7 @@ use crate::keeper::{Call, PartResult};
 use crate::spec::FaultSpec;
 use crate::trigger::Triggers;
 pub use kind::RunKind;
-
-/// The prefix of every reason for leaving the fault model that is caused by an unreliable connection.
-pub(crate) const NETWORK_REASON_PREFIX: &str = "the network ";
-
-/// The reason for leaving the fault model when a server is cloned. Each copy may have data that the other lacks, and a
-/// quorum may include either, so acknowledged writes can be lost. The only remaining requirement is that no quorum
-/// counts both copies.
-pub(crate) const DUPLICATE_SERVER_ID: &str = "two servers have one id";
+pub(crate) use kind::WARNING_OPS;
 
 /// One simulation event, with its time and sequence number.
 #[derive(Clone, Debug)]

@@ -39,7 +39,7 @@ exceptions! {
     InterruptedSync "interrupted-sync" "A learner has no complete history while its leader replaces it.",
     ObserverWithoutLog "observer-without-log" "An observer that keeps no log has no durable copy.",
     ZooKeeperServer "zookeeper-server" "ZooKeeper lacks the extensions of the protocol that the promise needs.",
-    CorruptVotes "corrupt-votes" "Election messages have no checksum, so changed bytes can state anything.",
+    CorruptVotes "corrupt-messages" "Messages between servers have no checksum, so changed bytes can state anything.",
     ElectionRace "election-race" "An election can end with outdated votes, which discovery then rejects.",
     ClockRate "clock-rate" "A server measures time with its own clock, which may drift or stand still.",
     SlowProcess "slow-process" "A process that is paused or slow notices a timeout late.",

@@ -13,7 +13,6 @@ mod failover;
 mod fairness;
 mod faults;
 mod healing;
-mod health;
 mod leftovers;
 mod lifecycle;
 mod links;
@@ -22,10 +21,10 @@ mod mixed;
 mod monitoring;
 mod operator;
 pub(crate) mod protocol;
+mod recovery;
 mod reports;
 mod scaling;
 mod service;
-mod slow_syncs;
 mod timeouts;
 
 use crate::setup;
@@ -57,7 +56,7 @@ use crate::report::{Reporter, Wire};
 use crate::spec::{At, ExplicitOp, RunSpec, When};
 use crate::time::Micros;
 use crate::time::NEVER;
-use crate::trigger::{Exceptions, TriggerKind, Triggers};
+use crate::trigger::{Exception, Exceptions, TriggerKind, Triggers};
 use crate::world::faults::FaultState;
 use crate::world::healing::Progress;
 use crate::world::protocol::{Protocol, Step};
@@ -147,6 +146,7 @@ pub(crate) struct World<'a> {
     fairness: fairness::Fairness,
     service: service::Service,
     commands: commands::Commands,
+    next_claims_review: Micros,
     /// The protocol monitor. It is taken out while it looks at the world.
     protocol: Option<Box<Protocol>>,
     /// The knobs that servers have used.
@@ -236,6 +236,7 @@ impl<'a> World<'a> {
             fairness: fairness::Fairness::new(spec),
             service: service::Service::new(spec),
             commands: commands::Commands::default(),
+            next_claims_review: NEVER,
             protocol: Protocol::new(spec),
             triggers: Triggers::default(),
             exceptions: Exceptions::default(),
@@ -259,6 +260,9 @@ impl<'a> World<'a> {
             credentials: None,
             znodes: None,
         };
+        if world.verifies_claims() {
+            world.next_claims_review = 0;
+        }
         world.monitor.coverage = options.reach.then(|| Recorder::new(spec.servers()));
         world
     }
@@ -326,6 +330,9 @@ impl<'a> World<'a> {
         }
         if at >= self.service.next_review {
             self.review_service();
+        }
+        if at >= self.next_claims_review {
+            self.review_claims();
         }
         self.execute(plan);
         self.report_messages();
@@ -659,9 +666,11 @@ impl<'a> World<'a> {
         if self.spec.limits.failover_hold_ms > 0 {
             self.observe_failover(n, event);
         }
-        if self.spec.checks.service {
+        if self.service.is_checked() {
             self.observe_service(n, event);
             self.observe_commands(n, event);
+        }
+        if self.next_claims_review != NEVER {
             self.check_claims(n, event);
         }
         let node = &mut self.nodes[n];
@@ -670,8 +679,11 @@ impl<'a> World<'a> {
         }
         let disk = &self.nodes[n].disk;
         // An observer without a log has no copy to lose, and changed bytes can forge a leader's proof.
-        let can_check = !(self.spec.topology.forgetful_observers || self.relaxations.bytes_corrupted);
-        if let Some(erased) = self.erasure.observe(n, event, disk).filter(|_| can_check) {
+        let has_no_log = self.spec.topology.forgetful_observers && !self.spec.is_voter(n);
+        if let Some(erased) = self.erasure.observe(n, event, disk)
+            && !self.exceptions.allow(Exception::ObserverWithoutLog, has_no_log)
+            && !self.exceptions.allow(Exception::CorruptVotes, self.relaxations.bytes_corrupted)
+        {
             self.monitor.observe(Obs::Unkept { node: n, invariant: "U7", event, lacks: &erased });
         }
         if matches!(event, Event::Recovered { health: Health::Intact, .. }) && disk.is_intact() {

@@ -11,6 +11,7 @@ use super::proposals::{ProposalId, ProposalTree, Server};
 use super::{Checked, broken, broken_by};
 use crate::fact::EarlierFact;
 use crate::fact::Kind;
+use crate::trigger::Exception;
 
 /// Checks a server's report that its acceptedEpoch is durable.
 pub(super) fn accepted(g: &mut ProposalTree, n: usize, epoch: Epoch) -> Checked {
@@ -162,7 +163,8 @@ pub(super) fn vote_sent(g: &ProposalTree, n: usize, zxid: Zxid, epoch: Epoch) ->
     // A leader has truncated this server's log, but another server still votes for it with its old zxid. As in
     // ZooKeeper, a server adopts a larger vote even if the vote is for itself. This is safe because discovery compares
     // the real histories. `vote` checks the server's own initial vote.
-    if s.cut && epoch == s.current && zxid > g.zxid(s.durable) && g.find(zxid, s.durable).is_some() {
+    let is_old = s.cut && epoch == s.current && zxid > g.zxid(s.durable) && g.find(zxid, s.durable).is_some();
+    if g.exceptions.allow(Exception::ElectionRace, is_old) {
         return Ok(());
     }
     check_vote(g, n, zxid, epoch)
@@ -199,7 +201,7 @@ fn check_vote(g: &ProposalTree, n: usize, zxid: Zxid, epoch: Epoch) -> Checked {
 /// Checks the epochs that recovery read from disk.
 pub(super) fn recovered(g: &mut ProposalTree, n: usize, accepted: Epoch, current: Epoch) -> Checked {
     let s = &mut g.servers[n];
-    if !s.corrupted && (accepted < s.accepted || current < s.current) {
+    if (accepted < s.accepted || current < s.current) && !g.exceptions.allow(Exception::CorruptDisk, s.corrupted) {
         let first = format!("recovery finds acceptedEpoch {accepted} and currentEpoch {current}");
         let second =
             format!("acceptedEpoch {} and currentEpoch {} were durable before the restart", s.accepted, s.current);

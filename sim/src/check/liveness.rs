@@ -12,6 +12,7 @@ use super::{BrokenInvariant, Checks};
 use crate::fact::EarlierFact;
 use crate::fact::Kind;
 use crate::spec::FaultKind;
+use crate::trigger::Exception;
 
 /// The counters at the time of healing, from which progress is measured.
 #[derive(Clone, Debug, Default)]
@@ -84,8 +85,8 @@ impl Checks {
         // Each exhausted zxid counter ends an epoch, and each reconfiguration may need a new leader.
         let enough = MAX_LEADERS + self.reconfigs - self.healed.reconfigs
             + (self.commits - self.healed.commits).div_ceil(u64::from(g.epoch_len.max(1)));
-        if self.healed.healed && self.leaders_established - self.healed.leaders_established > enough {
-            let n = self.leaders_established - self.healed.leaders_established;
+        let n = self.leaders_established - self.healed.leaders_established;
+        if self.healed.healed && n > MAX_LEADERS && !g.exceptions.allow(Exception::PlannedElection, n <= enough) {
             return violation(
                 "L7",
                 format!("{n} leaders have been established since the faults were healed"),
@@ -98,8 +99,10 @@ impl Checks {
         // leader steps down for an observer.
         let newest = leader.map_or(0, |n| g.servers[*n].synced_epoch);
         let locked_out = |s: &Server| !s.voter && s.corrupted && s.accepted > newest;
+        // A server with a corrupt disk may exit on every start, as long as it reports the problem (U3).
+        let is_excused = |s: &Server| g.exceptions.allow(Exception::CorruptDisk, s.refuses_to_start || locked_out(s));
         let rounds = |n: &usize| self.healed.rounds.get(*n).copied().unwrap_or(0);
-        if let Some(n) = core.iter().find(|n| rounds(n) > MAX_ELECTION_ROUNDS && !locked_out(&g.servers[**n])) {
+        if let Some(n) = core.iter().find(|n| rounds(n) > MAX_ELECTION_ROUNDS && !is_excused(&g.servers[**n])) {
             let happened =
                 format!("server {} has started {} election rounds without finding a leader", n + 1, rounds(n));
             return violation("L7", happened, format!("at most {MAX_ELECTION_ROUNDS} should be needed"));
@@ -112,11 +115,7 @@ impl Checks {
         let (sid, epoch) = (g.servers[*leader].sid, g.servers[*leader].synced_epoch);
         for n in core.iter().filter(|n| *n != leader) {
             let s = &g.servers[*n];
-            // U3: a server with a corrupt disk may exit on every start, as long as it reports the problem.
-            if s.refuses_to_start || locked_out(s) {
-                continue;
-            }
-            if s.synced_epoch != epoch || !s.serves {
+            if (s.synced_epoch != epoch || !s.serves) && !is_excused(s) {
                 let known = format!("it should be synced with server {sid}, the leader of epoch {epoch}");
                 return violation(
                     "L2",
@@ -131,7 +130,7 @@ impl Checks {
         }
         for n in core {
             let s = &g.servers[*n];
-            if s.applied != g.tip && !s.refuses_to_start && !locked_out(s) {
+            if s.applied != g.tip && !is_excused(s) {
                 let known = format!("the last committed zxid is {}", g.zxid(g.tip));
                 return violation(
                     "L4",

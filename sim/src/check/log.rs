@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use quorate_core::event::{Health, Role};
+use quorate_core::event::{CloseCause, Health, Role};
 use quorate_core::ids::{Epoch, Sid, Zxid};
 
 use super::proposals::{ProposalId, ProposalTree};
@@ -15,24 +15,27 @@ use super::{Checked, broken, broken_by};
 use crate::fact::EarlierFact;
 use crate::fact::Kind;
 use crate::spec::FaultKind;
-
-/// The protocol errors that a server may legitimately report about another, each with the faults that can cause it. The
-/// first two need no fault: they result from election races. The texts must match the core's exactly.
-const LEGITIMATE_ERRORS: &[(&str, Option<&[FaultKind]>)] = &[
-    ("the learner has a newer history than the leader", None),
-    ("the leader's epoch is older than this server's accepted epoch", None),
-    ("invalid length of an election notification", Some(&[FaultKind::Corrupt, FaultKind::Garbage])),
-    (
-        "another server has the same id as this server; check the myid files",
-        Some(&[FaultKind::Clone, FaultKind::AddressChange]),
-    ),
-];
+use crate::trigger::Exception;
 
 /// Checks a server that closes its connection to server `sid` because of the protocol error `what`. `injected` holds
 /// the kinds of faults that have occurred in this run.
-pub(super) fn protocol_error(sid: Sid, what: &str, injected: &BTreeSet<FaultKind>) -> Checked {
-    let occurred = |kinds: &[FaultKind]| kinds.iter().any(|kind| injected.contains(kind));
-    if LEGITIMATE_ERRORS.iter().any(|(text, faults)| *text == what && faults.is_none_or(occurred)) {
+pub(super) fn protocol_error(
+    g: &ProposalTree,
+    sid: Sid,
+    (cause, what): (Option<CloseCause>, &str),
+    injected: &BTreeSet<FaultKind>,
+) -> Checked {
+    let occurred = |kinds: [FaultKind; 2]| kinds.iter().any(|kind| injected.contains(kind));
+    let is_explained = match cause {
+        Some(CloseCause::NewerHistory | CloseCause::StaleEpoch) => g.exceptions.allow(Exception::ElectionRace, true),
+        Some(CloseCause::NotificationLength) => {
+            g.exceptions.allow(Exception::CorruptVotes, occurred([FaultKind::Corrupt, FaultKind::Garbage]))
+        }
+        // The error is true: the other end has this server's id, or is this server.
+        Some(CloseCause::DuplicateId) => occurred([FaultKind::Clone, FaultKind::AddressChange]),
+        _ => false,
+    };
+    if is_explained {
         return Ok(());
     }
     broken(
@@ -130,7 +133,7 @@ pub(super) fn durable(g: &mut ProposalTree, n: usize, zxid: Zxid) -> Checked {
     let s = &g.servers[n];
     let (end, before) = (s.logged, s.durable);
     let at = g.entry_at_or_before(end, zxid);
-    if g.zxid(at) != zxid && s.snapshot && s.corrupted_since_start {
+    if g.zxid(at) != zxid && g.exceptions.allow(Exception::CorruptDisk, s.snapshot && s.corrupted_since_start) {
         // A snapshot is replacing a diverged tree, and the pending writes to the old log are still completing.
         return Ok(());
     }
@@ -243,8 +246,8 @@ pub(super) fn truncated(g: &mut ProposalTree, n: usize, to: Zxid) -> Checked {
 }
 
 fn check_keeps_committed(g: &ProposalTree, n: usize, to: ProposalId, what: impl Fn() -> String) -> Checked {
-    let had = g.must_keep(n, g.servers[n].logged);
-    if g.entry(g.last_committed(to)).depth < g.entry(had).depth {
+    let had = g.last_committed(g.servers[n].logged);
+    if g.loses_committed(n, had, to) {
         let second = format!("that removes the committed transaction {} from its log", g.zxid(had));
         return broken_by("Z10", what(), second, EarlierFact::about(Kind::Decided, g.zxid(had).0));
     }
@@ -289,13 +292,19 @@ pub(super) fn recovered(g: &mut ProposalTree, n: usize, last: Zxid, health: Heal
     // A partial history on an empty server is not a copy. The server did not count towards any quorum, and still does
     // not.
     let empty = resync.is_some() && s.health == Health::Empty && health == Health::Empty;
-    let trusted = !corrupted && !doubtful && !empty && health != Health::Damaged;
-    if trusted && resync.is_none() && !g.contains(at, durable) {
+    let allow = |exception, applies| g.exceptions.allow(exception, applies);
+    // `Damaged` needs a cause, which is checked below.
+    let is_excused = || {
+        allow(Exception::CorruptDisk, corrupted)
+            || allow(Exception::InterruptedSync, doubtful || empty)
+            || health == Health::Damaged
+    };
+    if resync.is_none() && !g.contains(at, durable) && !is_excused() {
         let second = format!("the log was durable up to {}", g.zxid(durable));
         let earlier = EarlierFact::of(Kind::Durable, n);
         return broken_by("U1", format!("recovery finds a log that ends at {last} ({health:?})"), second, earlier);
     }
-    if trusted && g.entry(g.last_committed(at)).depth < g.entry(g.must_keep(n, durable)).depth {
+    if g.loses_committed(n, durable, at) && !is_excused() {
         let second = format!("{} was committed and durable on this server", g.zxid(g.last_committed(durable)));
         let earlier = EarlierFact::about(Kind::Decided, g.zxid(g.last_committed(durable)).0);
         return broken_by("U1", format!("recovery finds a log that ends at {last} ({health:?})"), second, earlier);
@@ -306,7 +315,11 @@ pub(super) fn recovered(g: &mut ProposalTree, n: usize, last: Zxid, health: Heal
     //   does not count: the server exits on it, and afterwards rewrites whatever it acknowledges.
     // - The server's log could not be truncated, so it stays damaged until a leader has synced it.
     let known = g.servers[n].health == Health::Damaged;
-    if !corrupted && !g.servers[n].failing && !known && resync.is_none() && matches!(health, Health::Damaged) {
+    if health == Health::Damaged
+        && !allow(Exception::CorruptDisk, corrupted)
+        && !allow(Exception::InterruptedSync, resync.is_some())
+        && !allow(Exception::FailedDisk, g.servers[n].failing || known)
+    {
         return broken("U3", format!("recovery reports {health:?} at {last}"), "no fault has damaged this disk".into());
     }
     // The server may have completed a requested truncation and crashed before reporting it.

@@ -16,9 +16,9 @@
 //! | `outside` | U2 U6, replacing all others; no quorum counts an id twice | every event after a fault beyond the fault model |
 //! | `liveness` | L1 L2 L3 L4 L5 L7 | the state after healing; `crate::world::healing` checks L6, L8 and L3 per request |
 //! | `crate::world::fairness` | L9 L10 | a reply, a closed connection, an expiry, the end of a server's turn |
-//! | `crate::world::service` | L11 C13 C6 | twice per tick, a changed role, a closed connection, an expiry |
-//! | `crate::world::commands` | L12 | twice per tick, a newly established leader |
-//! | `crate::world::scaling`, `crate::world::disaster` | L12 | once per tick during an operator's procedure |
+//! | `crate::world::service` | L11 C13 C6 L13, in service runs | four times within the bound on an answer, a changed role, a closed connection, an expiry |
+//! | `crate::world::commands` | L12, in service runs | as often, and at a newly established leader |
+//! | `crate::world::disaster` | L12 | once per tick during an operator's procedure |
 //! | `crate::world::monitoring` | L13 L12 | once per tick |
 //! | `crate::zookeeper` | Z21 | each packet for a ZooKeeper learner |
 //! | `crate::world::claims` | Z20 U3 | twice per tick, recovery, the start of an election |
@@ -79,7 +79,7 @@ use crate::model::Model;
 use crate::observe::{Check, DiskFault, Down, Obs, Observation, Violation};
 use crate::quorum::Quorum;
 use crate::spec::{FaultKind, RunSpec};
-use crate::trigger::Triggers;
+use crate::trigger::{Exception, Triggers};
 use clients::{Clients, Opened, Proposer, Reply};
 use proposals::ProposalTree;
 pub use reply_counts::ReplyCounts;
@@ -253,8 +253,11 @@ impl Checks {
     fn event(&mut self, n: usize, now: Millis, event: &Event) -> Checked {
         storage::after_failure(&self.proposals, n, event, now, self.step_down_ms)?;
         let writes = matches!(event, Event::Logged { .. } | Event::Decided(_));
-        if writes && !self.injected.iter().any(|kind| DELAYING_FAULTS.contains(kind)) {
-            storage::while_writing(&self.proposals, n, event, now, self.step_down_ms)?;
+        if writes && let Err(late) = storage::while_writing(&self.proposals, n, event, now, self.step_down_ms) {
+            let is_delayed = self.injected.iter().any(|kind| DELAYING_FAULTS.contains(kind));
+            if !self.proposals.exceptions.allow(Exception::SlowProcess, is_delayed) {
+                return Err(late);
+            }
         }
         let check_durability = |g: &ProposalTree| storage::check_acknowledged_durable(g, || format!("{event:?}"));
         let g = &mut self.proposals;
@@ -340,8 +343,8 @@ impl Checks {
                 log::truncated(g, n, *to)?;
                 check_durability(g)
             }
-            Event::LinkClosed { sid: Some(sid), why: CloseReason::Misbehaved(what), .. } => {
-                log::protocol_error(*sid, what, &self.injected)
+            Event::LinkClosed { sid: Some(sid), why: why @ CloseReason::Misbehaved(what), .. } => {
+                log::protocol_error(g, *sid, (why.cause(), what), &self.injected)
             }
             Event::TreeReplaced { zxid, digest } => self.replaced(n, *zxid, *digest),
             Event::Recovered { .. } => {
@@ -485,6 +488,8 @@ impl Checks {
             Down::PowerCut | Down::Kill | Down::Halt(Halt::Shutdown) => Ok(()),
             Down::Halt(_) if s.corrupted || s.failing => {
                 s.refuses_to_start = s.corrupted && !s.failing;
+                let exception = if s.failing { Exception::FailedDisk } else { Exception::CorruptDisk };
+                self.proposals.exceptions.allow(exception, true);
                 Ok(())
             }
             Down::Halt(halt) => {
@@ -603,8 +608,9 @@ impl Checks {
             Obs::Watch { conn, zxid, kind, path, .. } => {
                 self.clients.event(*conn, *zxid, *kind, path, &mut self.watches)
             }
-            Obs::Outside { why } => {
-                self.outside = Some(outside::BeyondModel::new(&self.proposals, &self.identities, why));
+            Obs::Outside { .. } => {
+                let is_reliable = !self.injected.contains(&FaultKind::Replay);
+                self.outside = Some(outside::BeyondModel::new(&self.proposals, &self.identities, is_reliable));
                 Ok(())
             }
             Obs::Cloned { node, of } => {

@@ -11,6 +11,7 @@ use super::proposals::{ProposalId, ProposalTree, ROOT};
 use super::{BrokenInvariant, Checked, broken, broken_by};
 use crate::fact::EarlierFact;
 use crate::fact::Kind;
+use crate::trigger::Exception;
 
 /// Checks a newly established leader, whose entire initial history is now committed. Returns the end of that history.
 pub(super) fn established(g: &ProposalTree, n: usize, epoch: Epoch, last: Zxid) -> Result<ProposalId, BrokenInvariant> {
@@ -58,7 +59,8 @@ pub(super) fn committed(g: &ProposalTree, n: usize, zxid: Zxid) -> Result<Propos
 fn check_quorum(g: &ProposalTree, at: ProposalId, what: &impl Fn() -> String) -> Checked {
     // A disk that was corrupted later may have lost a copy that was correctly acknowledged.
     let is_safe = if g.reconfig { g.can_commit(at, |s| g.contains(s.durable, at)) } else { g.is_safe(at) };
-    if at != ROOT && !is_safe && !g.can_commit(at, |s| s.corrupted || g.contains(s.durable, at)) {
+    let was_safe = || g.can_commit(at, |s| s.corrupted || g.contains(s.durable, at));
+    if at != ROOT && !is_safe && !g.exceptions.allow(Exception::CorruptDisk, was_safe()) {
         let copies = g.copies(at);
         let holders: Vec<String> =
             g.servers.iter().filter(|s| s.voter && g.contains(s.durable, at)).map(|s| s.sid.to_string()).collect();
@@ -120,7 +122,9 @@ pub(super) fn applied(
         let second = format!("the last committed zxid is {}", g.zxid(g.tip));
         return broken_by("Z5", what(), second, EarlierFact::about(Kind::Decided, g.zxid(g.tip).0));
     }
-    if s.role == Role::Recovering && s.corrupted && (s.log_has_gap || e.parent != before) {
+    if (s.log_has_gap || e.parent != before)
+        && g.exceptions.allow(Exception::CorruptDisk, s.role == Role::Recovering && s.corrupted)
+    {
         let s = &mut g.servers[n];
         (s.log_has_gap, s.applied) = (true, at);
         return Ok(());
@@ -131,8 +135,8 @@ pub(super) fn applied(
     }
     // During recovery the log is whatever the server reads, because a record can survive a power loss without an fsync.
     // `recovered` checks that case.
-    let keeps_log = s.voter || !g.diskless_observers;
-    if s.role != Role::Recovering && keeps_log && e.depth > g.entry(durable).depth {
+    let is_ahead = s.role != Role::Recovering && e.depth > g.entry(durable).depth;
+    if is_ahead && !g.exceptions.allow(Exception::ObserverWithoutLog, !s.voter && g.diskless_observers) {
         let second = format!("its log is only durable up to {}", g.zxid(durable));
         return broken_by("Z13", what(), second, EarlierFact::of(Kind::Durable, n));
     }

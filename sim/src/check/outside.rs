@@ -11,17 +11,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_core::event::{Event, Health, Role};
+use quorate_core::event::{Event, Health, Port, Role};
 use quorate_core::ids::{Epoch, Zxid};
 
 use super::proposals::{ProposalTree, Server};
 use super::{Checked, broken, broken_by};
 use crate::fact::EarlierFact;
 use crate::fact::Kind;
-use crate::observe::DUPLICATE_SERVER_ID;
-use crate::observe::NETWORK_REASON_PREFIX;
 use crate::observe::Obs;
 use crate::quorum::Quorum;
+use crate::spec::Fault;
 
 /// A server's reported state after the last record that carried a tree digest.
 #[derive(Clone, Copy, Debug, Default)]
@@ -71,6 +70,8 @@ pub(super) struct BeyondModel {
     /// Whether a duplicate server id is the only fault beyond the model, so no message to a leader was lost or
     /// fabricated.
     check_distinct_ids: bool,
+    /// Whether a clone has just started, which is the reason of the next [`Obs::Outside`].
+    is_cloning: bool,
     /// Whether every transaction carries a tree digest. Without digests, a log cannot reveal a gap between two epochs.
     digests: bool,
     /// For each record (zxid and hash), the resulting tree digest and the first server that applied it.
@@ -82,7 +83,7 @@ pub(super) struct BeyondModel {
 }
 
 impl BeyondModel {
-    pub(super) fn new(proposals: &ProposalTree, identities: &BTreeMap<usize, usize>, why: &str) -> Self {
+    pub(super) fn new(proposals: &ProposalTree, identities: &BTreeMap<usize, usize>, network_reliable: bool) -> Self {
         let state = |s: &Server| {
             let (recovering, reported) = (s.role == Role::Recovering, s.health != Health::Intact);
             ServerState { recovering, reported, ..ServerState::default() }
@@ -93,11 +94,13 @@ impl BeyondModel {
             quorum: proposals.quorum().clone(),
             joined: BTreeMap::new(),
             floor: proposals.servers.iter().map(|s| s.accepted.max(s.acked_epoch)).max().unwrap_or(0),
-            check_distinct_ids: why == DUPLICATE_SERVER_ID,
+            // A clone leaves the fault model at once, so it is the first fault beyond it.
+            check_distinct_ids: identities.iter().any(|(node, of)| node != of),
+            is_cloning: false,
             digests: proposals.digests,
             trees: BTreeMap::new(),
             proposed: proposals.entries.iter().map(|e| (e.zxid, e.hash)).collect(),
-            network_reliable: !why.starts_with(NETWORK_REASON_PREFIX),
+            network_reliable,
         }
     }
 
@@ -114,10 +117,16 @@ impl BeyondModel {
                 self.servers.insert(*node, ServerState { reported, recovering: true, ..ServerState::default() });
             }
             Obs::Started { digests, .. } => self.digests &= *digests,
-            Obs::Cloned { node, of } => _ = self.identities.insert(*node, *of),
-            Obs::Outside { why } => {
-                self.check_distinct_ids &= *why == DUPLICATE_SERVER_ID;
-                self.network_reliable &= !why.starts_with(NETWORK_REASON_PREFIX);
+            Obs::Cloned { node, of } => {
+                self.identities.insert(*node, *of);
+                self.is_cloning = node != of;
+            }
+            Obs::Outside { .. } => self.check_distinct_ids &= std::mem::take(&mut self.is_cloning),
+            Obs::Fault(fault) => {
+                self.network_reliable &= match fault.fault() {
+                    Fault::Corrupt { port } => port == Port::Election,
+                    other => !matches!(other, Fault::Lose { .. } | Fault::Duplicate { .. } | Fault::Replay),
+                };
             }
             Obs::End => return self.check_final_state(),
             _ => {}
@@ -236,11 +245,12 @@ impl BeyondModel {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::spec::{At, FaultSpec};
     use quorate_core::ids::Sid;
 
     fn five() -> BeyondModel {
         let proposals = ProposalTree::new((1..=5).map(|n| (Sid(n), true)), Quorum::plain(5), 0);
-        BeyondModel::new(&proposals, &BTreeMap::from([(2, 1)]), DUPLICATE_SERVER_ID)
+        BeyondModel::new(&proposals, &BTreeMap::from([(2, 1)]), true)
     }
     fn establish(outside: &mut BeyondModel, followers: &[usize]) -> Checked {
         let last_logged = Zxid::new(1, 1);
@@ -267,7 +277,7 @@ mod tests {
     fn disk() -> BeyondModel {
         let mut proposals = ProposalTree::new((1..=3).map(|n| (Sid(n), true)), Quorum::plain(3), 0);
         proposals.servers.iter_mut().for_each(|s| s.role = Role::Following);
-        BeyondModel::new(&proposals, &BTreeMap::new(), "disks are corrupt")
+        BeyondModel::new(&proposals, &BTreeMap::new(), true)
     }
     fn sees(outside: &mut BeyondModel, node: usize, event: Event) -> Option<&'static str> {
         outside.observe(&Obs::Server { node, event: &event }).err().map(|b| b.invariant)
@@ -344,7 +354,8 @@ mod tests {
     fn applying_an_unproposed_record_violates_u2() {
         let mut outside = history();
         assert_eq!(apply(&mut outside, 1, 6, 106), Some("U2"));
-        assert!(outside.observe(&Obs::Outside { why: "the network repeats itself" }).is_ok());
+        let repeats = FaultSpec::of(1, At::Us { us: 0 }, Fault::Duplicate { permille: 1 });
+        assert!(outside.observe(&Obs::Fault(&repeats)).is_ok());
         assert_eq!(apply(&mut outside, 1, 6, 106), None, "a faulty network can deliver anything");
     }
 

@@ -15,7 +15,7 @@ use quorate_core::wire::txnlog::Record;
 use super::inherited::{self, InheritedConfig};
 use crate::past::partition_point_from_end;
 use crate::quorum::Quorum;
-use crate::trigger::Exceptions;
+use crate::trigger::{Exception, Exceptions};
 
 /// The index of a proposal in [`ProposalTree`]. [`ROOT`] precedes the first proposal.
 pub(super) type ProposalId = u32;
@@ -405,10 +405,12 @@ impl ProposalTree {
         end
     }
 
-    /// Returns the newest committed entry that server `n` must keep of the history that ends at `end`.
-    pub(super) fn must_keep(&self, n: usize, end: ProposalId) -> ProposalId {
-        let (s, committed) = (&self.servers[n], self.last_committed(end));
-        s.resync.and(s.resync_tip).map_or(committed, |tip| self.entry_at_or_before(committed, self.zxid(tip)))
+    /// Returns whether server `n` loses a committed entry if its history ends at `to` instead of `end`.
+    pub(super) fn loses_committed(&self, n: usize, end: ProposalId, to: ProposalId) -> bool {
+        let (s, had) = (&self.servers[n], self.last_committed(end));
+        let keeps = |at| self.entry(self.last_committed(to)).depth >= self.entry(at).depth;
+        let before_sync = || s.resync.and(s.resync_tip).map(|tip| self.entry_at_or_before(had, self.zxid(tip)));
+        !keeps(had) && !self.exceptions.allow(Exception::ZooKeeperServer, before_sync().is_some_and(keeps))
     }
 
     /// Returns whether the history that ends at `end` contains every committed transaction.

@@ -6,6 +6,7 @@
 
 mod faults;
 mod service;
+mod situations;
 
 pub(super) use crate::observe::RunKind as Kind;
 use crate::rng::{Purpose, Stream};
@@ -16,7 +17,7 @@ const KIND_STREAM: u64 = 300;
 const SHAPE_STREAM: u64 = 301;
 
 /// The ticks after the fault period in which a safety run may finish its work.
-const SAFETY_END_TICKS: i64 = 100;
+const SAFETY_END_TICKS: i64 = 50;
 /// The range of the number of operations in a fault period, with three servers.
 const OPERATIONS: [u64; 2] = [50, 220];
 

@@ -2,8 +2,11 @@
 
 use quorate_core::knob::Knob;
 
-use crate::latency::is_fast;
+use crate::latency::is_within;
 use crate::spec::{FaultKind, FaultSpec, HealedQuorum, Host, Limits, RunSpec};
+
+/// The operations of a mix that may make a server warn: of an exceeded quota, or of a request that is too long.
+pub(crate) const WARNING_OPS: [&str; 5] = ["quota", "hard-quota", "odd", "edge", "long-acl"];
 
 /// What a run is judged by. Each kind has the checks of those before it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -35,7 +38,7 @@ impl RunSpec {
     pub fn kind(&self) -> RunKind {
         if !self.checks.liveness {
             RunKind::Safety
-        } else if self.checks.service && is_fast(self) && has_one_fault(self) && is_undisturbed(self) {
+        } else if self.checks.service && is_within(self, 1) && has_one_fault(self) && is_undisturbed(self) {
             RunKind::Service
         } else {
             RunKind::Convergence

@@ -10,7 +10,7 @@ use quorate_core::wire::client::Request;
 use quorate_core::wire::opcode::{Opcode, WriteOp};
 use quorate_core::wire::txn::TxnHeader;
 
-use crate::observe::{Check, DiskFault, Obs, Observation, Violation};
+use crate::observe::{Check, DiskFault, Obs, Observation, RunKind, Violation};
 use crate::spec::{FaultKind, RunSpec};
 
 /// Defines the kinds of events that exercise invariants, each with its description.
@@ -66,8 +66,8 @@ triggers! {
     Refusal "a write is refused in a run with a memory budget",
     Turns "a server with a budget of work per turn answers a greedy client",
     RateLimit "a server with a rate limit answers a client",
-    Steady "a client is answered in a run that is judged from the clients’ side",
-    Command "a transfer or shutdown is requested in a run that is judged from the clients’ side",
+    Steady "a client is answered in a service run",
+    Command "a transfer or shutdown is requested in a service run",
     Reconfig "a reconfiguration is proposed in a run that verifies the servers’ claims",
     Polled "a client is answered in a run whose servers are polled",
     Mixed "a ZooKeeper learner finishes its synchronisation",
@@ -221,8 +221,8 @@ impl Exercised {
             has_budget: !spec.limits.memory_budget.is_empty(),
             greedy: if spec.limits.turn_work > 0 { spec.topology.greedy_clients as usize } else { 0 },
             has_rate_limit: !spec.limits.rate_limits.is_empty(),
-            verifies_claims: spec.checks.service,
-            judges_service: crate::latency::is_service_judged(spec),
+            verifies_claims: spec.checks.service || spec.generator() > 1,
+            judges_service: spec.kind() == RunKind::Service,
         }
     }
 
@@ -231,7 +231,8 @@ impl Exercised {
     pub fn invariants(&self, spec: &RunSpec) -> Vec<&'static str> {
         let checks = &spec.checks;
         let is_checked = |id: &&str| {
-            checks.safety && (checks.liveness || !id.starts_with('L')) && !checks.skip.iter().any(|skip| skip == id)
+            let needs_deadline = matches!(*id, "L1" | "L2" | "L3" | "L4" | "L5" | "L6" | "L7");
+            checks.safety && (checks.liveness || !needs_deadline) && !checks.skip.iter().any(|skip| skip == id)
         };
         RULES.iter().filter(|rule| self.has(rule.trigger)).map(|rule| rule.id).filter(is_checked).collect()
     }
@@ -345,7 +346,12 @@ impl Check for Exercised {
             Obs::Outside { .. } => Some(Trigger::Outside),
             Obs::Healed { .. } => Some(Trigger::Healed),
             Obs::End => Some(Trigger::End),
-            Obs::Fault(fault) if matches!(fault.kind, FaultKind::HandOver | FaultKind::Stop) => {
+            Obs::Fault(fault)
+                if matches!(
+                    fault.kind,
+                    FaultKind::HandOver | FaultKind::TransferLeader | FaultKind::Stop | FaultKind::Shutdown
+                ) =>
+            {
                 if self.judges_service {
                     self.mark(Trigger::Command);
                 }

@@ -7,6 +7,7 @@ use quorate_core::peer::Peer;
 use super::World;
 use crate::names::server;
 use crate::spec::FaultKind;
+use crate::trigger::Exception;
 
 /// The znode that holds the text of the last applied reconfiguration.
 const CONFIG: &str = "/zookeeper/config";
@@ -18,17 +19,24 @@ fn version_of(text: &[u8]) -> Option<i64> {
 }
 
 impl World<'_> {
-    /// Checks the active configuration of server `n`. A server that stops during a synchronisation never activates that
-    /// of its snapshot, and needs it only if it starts an election, which `check_claims` covers.
-    pub(super) fn review_active_configuration(&mut self, n: usize) {
-        let is_looking = self.nodes[n].server().is_some_and(|peer| peer.role() == Role::Looking);
-        if !(is_looking && self.is_stopping(n)) {
-            self.check_active_configuration(n);
+    /// Returns whether this run has these checks. Older runs have them only if they ask for them.
+    pub(super) fn verifies_claims(&self) -> bool {
+        self.spec.checks.service || self.spec.generator() > 1
+    }
+
+    /// Checks every server twice per tick.
+    pub(super) fn review_claims(&mut self) {
+        self.next_claims_review = self.now + self.ticks(1) / 2;
+        for n in 0..self.nodes.len() {
+            // A server that stops during a synchronisation never activates the configuration of its snapshot.
+            let is_looking = self.nodes[n].server().is_some_and(|peer| peer.role() == Role::Looking);
+            self.check_active_configuration(n, is_looking && self.is_stopping(n));
+            self.review_doubt(n);
         }
     }
 
     /// Checks that server `n` has activated the last reconfiguration that it has applied, or a later one.
-    fn check_active_configuration(&mut self, n: usize) {
+    fn check_active_configuration(&mut self, n: usize, is_leaving_sync: bool) {
         let node = &self.nodes[n];
         // A learner that is still synchronising counts no quorums, and gets the configuration at the end.
         let counts_quorums = |peer: &&Peer| peer.serving() || matches!(peer.role(), Role::Looking | Role::Leading);
@@ -38,7 +46,8 @@ impl World<'_> {
         let Some(znode) = peer.tree().node(CONFIG).filter(|znode| znode.stat().version == -1) else { return };
         let committed = znode.data().unwrap_or_default();
         let Some(version) = version_of(committed) else { return };
-        if active.version < version || (active.version == version && **active.text() != *committed) {
+        let is_outdated = active.version < version || (active.version == version && **active.text() != *committed);
+        if is_outdated && !self.exceptions.allow(Exception::InterruptedSync, is_leaving_sync) {
             let [active, committed] = [active.text(), committed].map(String::from_utf8_lossy);
             let happened = format!("the server's active configuration is {active:?}");
             self.unjustified(n, "Z20", &happened, &format!("it has applied the reconfiguration to {committed:?}"));
@@ -48,39 +57,32 @@ impl World<'_> {
     /// Checks the configuration with which server `n` votes, and that it doubts its disk only with cause. Doubt excuses
     /// a missed deadline, so it must not rest on the server's word alone.
     pub(super) fn check_claims(&mut self, n: usize, event: &Event) {
-        let is_damaged = self.has_damaged_disk(n);
-        let truth = &mut self.nodes[n].ground_truth;
         match event {
-            Event::ElectionStarted { .. } => self.check_active_configuration(n),
+            Event::ElectionStarted { .. } => self.check_active_configuration(n, false),
             // A synchronisation replaces part of the history, and a crash can leave it incomplete.
             Event::RoleChanged { role: Role::Following | Role::Observing, .. } | Event::EpochAcked(_) => {
-                truth.may_be_incomplete = true;
+                self.nodes[n].ground_truth.may_be_incomplete = true;
             }
-            Event::UpToDate { .. } | Event::Established { .. } | Event::RoleChanged { role: Role::Standalone, .. } => {
-                truth.needs_leader = false;
-            }
-            Event::Recovered { health, .. } => {
-                truth.needs_leader =
-                    *health != Health::Intact && self.counters.commits > 0 || *health == Health::Doubtful;
-                if *health == Health::Doubtful && !truth.may_be_incomplete && !is_damaged && !self.had_disk_error(n) {
-                    let rule = "no fault left a hole in its files, and no synchronisation was interrupted";
-                    self.unjustified(n, "U3", "recovery reports Doubtful", rule);
-                }
+            Event::Recovered { health: Health::Doubtful, .. } if !self.has_cause_for_doubt(n) => {
+                let rule = "no fault left a hole in its files, and no synchronisation was interrupted";
+                self.unjustified(n, "U3", "recovery reports Doubtful", rule);
             }
             _ => {}
         }
     }
 
     /// Records that server `n` has no more cause for doubt if it has caught up and its disk has nothing left to write.
-    pub(super) fn review_doubt(&mut self, n: usize) {
+    fn review_doubt(&mut self, n: usize) {
         let node = &self.nodes[n];
         if self.serves(n) && node.lanes.iter().all(|lane| lane.ops.is_empty()) {
             self.nodes[n].ground_truth.may_be_incomplete = false;
         }
     }
 
-    fn had_disk_error(&self, n: usize) -> bool {
+    fn has_cause_for_doubt(&self, n: usize) -> bool {
         let is_here = |node: &Option<String>| node.as_deref().and_then(server) == Some(n);
-        self.faults.injected.iter().any(|fault| fault.kind == FaultKind::DiskError && is_here(&fault.node))
+        self.nodes[n].ground_truth.may_be_incomplete
+            || self.has_damaged_disk(n)
+            || self.faults.injected.iter().any(|fault| fault.kind == FaultKind::DiskError && is_here(&fault.node))
     }
 }

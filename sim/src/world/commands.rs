@@ -1,4 +1,4 @@
-//! Sends administrative commands to servers, and checks that each does what it says (L12).
+//! Sends administrative commands to servers, and checks in a service run that each does what it says (L12).
 
 use quorate_core::event::{AdminCommand, Event, Input, Role};
 
@@ -15,12 +15,14 @@ struct Transfer {
     at: Micros,
 }
 
-/// The commands whose effects are awaited.
+/// The effects that are awaited.
 #[derive(Debug, Default)]
 pub(super) struct Commands {
+    /// Whether this is a service run in which every server was steady until the command.
+    pub(super) was_calm: bool,
     transfer: Option<Transfer>,
-    /// The servers that were told to shut down, each with the incarnation of its process and the time.
-    shutdowns: Vec<(usize, u32, Micros)>,
+    /// The server that was told to shut down, and the time.
+    shutdown: Option<(usize, Micros)>,
 }
 
 impl World<'_> {
@@ -32,7 +34,6 @@ impl World<'_> {
         if self.mixed.zookeepers.contains(&n) {
             // ZooKeeper has no leader transfer, and a shutdown just ends its process.
             if stop {
-                self.forget_commands();
                 self.stop_and_restart(n, Down::Kill);
             }
             return;
@@ -45,7 +46,7 @@ impl World<'_> {
         if leads {
             self.leadership.transfer_at = Some(self.now);
         }
-        if self.spec.checks.service {
+        if self.commands.was_calm {
             self.expect_effect(n, stop, leads);
         }
         if stop {
@@ -56,44 +57,25 @@ impl World<'_> {
 
     fn expect_effect(&mut self, n: usize, stop: bool, leads: bool) {
         let may_lead = |n: usize| self.operator.voters().group_and_weight(n).is_some_and(|(_, weight)| weight > 0);
-        let servers = || 0..self.nodes.len();
-        // A leader waits half a tick for its transferee, so a slower network may get another one.
-        let is_calm = self.service.round_trip <= self.ticks(1) && servers().all(|n| self.steady_since(n).is_some());
-        let has_transferee = if leads { servers().any(|other| other != n && may_lead(other)) } else { may_lead(n) };
-        // ZooKeeper servers hold an election instead, which any server may win.
-        let transfers = has_transferee && (leads || !stop) && self.mixed.zookeepers.is_empty();
-        let from = self.established_leader().filter(|_| is_calm && transfers);
+        let mut others = (0..self.nodes.len()).filter(|other| *other != n);
+        let transfers = if leads { others.any(may_lead) } else { !stop && may_lead(n) };
+        let from = self.established_leader().filter(|_| transfers);
         self.commands.transfer = from.map(|from| Transfer { from, to: (!leads).then_some(n), at: self.now });
+        self.commands.shutdown = stop.then_some((n, self.now));
         self.failover.plan_transfer(from.map(|_| self.now));
-        if stop {
-            if self.steady_since(n).is_some() {
-                self.commands.shutdowns.push((n, self.nodes[n].incarnation, self.now));
-            }
-            self.observe_stop(n);
-        }
-        if leads || !stop {
-            self.interrupt_service(self.planned_change_time());
-        }
     }
 
-    /// Stops awaiting the effects of commands, because a fault or a reconfiguration may change them.
-    pub(super) fn forget_commands(&mut self) {
-        self.commands = Commands::default();
-        self.failover.planned_at = None;
+    /// Records that the process of server `n` is about to end.
+    pub(super) fn observe_stop(&mut self, n: usize) {
+        self.commands.shutdown.take_if(|(told, _)| *told == n);
     }
 
     /// Checks that a requested transfer leads to the requested leader.
     pub(super) fn observe_commands(&mut self, n: usize, event: &Event) {
-        match event {
-            Event::MembersProposed(_) => (self.commands.transfer, self.failover.planned_at) = (None, None),
-            Event::Proposed { .. } if self.leadership.disrupted_at == self.now => self.commands.transfer = None,
-            Event::Established { .. } => {
-                let Some(transfer) = self.commands.transfer.take() else { return };
-                if transfer.to.map_or(n == transfer.from, |to| to != n) {
-                    self.unjustified(n, "L12", "the server is established as leader", &transfer.to_string());
-                }
-            }
-            _ => {}
+        if let Some(transfer) = self.commands.transfer.take_if(|_| matches!(event, Event::Established { .. }))
+            && transfer.to.map_or(n == transfer.from, |to| to != n)
+        {
+            self.unjustified(n, "L12", "the server is established as leader", &transfer.to_string());
         }
     }
 
@@ -103,8 +85,7 @@ impl World<'_> {
         if let Some(transfer) = self.commands.transfer.take_if(|transfer| transfer.at < overdue) {
             self.unjustified(transfer.from, "L12", "no new leader is established yet", &transfer.to_string());
         }
-        self.commands.shutdowns.retain(|(n, incarnation, _)| self.nodes[*n].incarnation == *incarnation);
-        if let Some((n, _, at)) = self.commands.shutdowns.pop_if(|(.., at)| *at < overdue) {
+        if let Some((n, at)) = self.commands.shutdown.take_if(|(_, at)| *at < overdue) {
             let rule = format!("it was healthy when it was told to shut down at {} ms", at / 1000);
             self.unjustified(n, "L12", "the server is still running", &rule);
         }

@@ -7,6 +7,8 @@ use quorate_core::ids::Zxid;
 use quorate_core::lineage::FORCED_EPOCH_GAP;
 
 use super::World;
+use super::recovery::SLOWEST_ROUND_TRIP_TICKS;
+use crate::latency::is_within;
 use crate::observe::{Down, Verdict, Violation};
 use crate::spec::FaultKind;
 use crate::time::Micros;
@@ -57,7 +59,8 @@ impl World<'_> {
     /// Takes the operator's next step towards an ensemble in which every server serves. Returns whether to wait for it.
     pub(super) fn recover_from_disaster(&mut self) -> bool {
         let is_byzantine = self.faults.injected.iter().any(|fault| BYZANTINE_FAULTS.contains(&fault.kind));
-        let is_expected = self.spec.checks.service && self.spec.checks.liveness && self.service.is_judged;
+        let is_expected =
+            self.verifies_claims() && self.spec.checks.liveness && is_within(self.spec, SLOWEST_ROUND_TRIP_TICKS);
         if !is_expected || is_byzantine || self.spec.topology.impostor {
             return false;
         }
@@ -75,7 +78,7 @@ impl World<'_> {
             self.disaster.acted_at = Some(self.now);
             return true;
         }
-        if self.now < acted_at + self.ticks(self.deadlines()[1]) {
+        if self.now < acted_at + self.deadline("L2") {
             return true;
         }
         if !all.iter().all(has_started) {

@@ -8,9 +8,10 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use quorate_core::error::{CloseReason, ErrorCode};
-use quorate_core::event::Port;
+use quorate_core::event::{CloseCause, Port};
 use quorate_core::ids::{LinkId, SessionId};
 use quorate_core::jute::Reader;
+use quorate_core::knob::Knob;
 use quorate_core::wire::records::op;
 
 use super::World;
@@ -26,8 +27,6 @@ const REQUEST_WORK: usize = 256;
 const QUEUED_READS: usize = 16;
 /// The number of a connection's latest requests over which its rate is measured.
 const RATE_WINDOW: usize = 256;
-/// The keys of the limits at which a server may close a connection although its client keeps to the protocol.
-const CONNECTION_LIMITS: [&str; 3] = ["maxCnxns", "maxClientCnxns", "jute.maxbuffer"];
 
 /// A rate limit that delays requests, read from its text independently of the server.
 #[derive(Debug)]
@@ -78,6 +77,7 @@ impl Fairness {
             limits: l.rate_limits.iter().filter_map(|text| RateLimit::delaying(text)).collect(),
             is_only_cause: l.requests == 0
                 && l.total_output == 0
+                && spec.setting(Knob::TinyClientBuffers.name()) != Some(1)
                 && l.outstanding >= default.outstanding
                 && l.client_output >= default.client_output,
             turns: (0..spec.servers()).map(|_| Turn::default()).collect(),
@@ -183,7 +183,12 @@ impl World<'_> {
     pub(super) fn check_close(&mut self, n: usize, link: LinkId, why: &CloseReason) {
         let Some((c, _)) = self.client_on(n, link) else { return };
         self.fairness.turns[n].bystanders.retain(|bystander| *bystander != c);
-        if matches!(why, CloseReason::Limit { key, .. } if !CONNECTION_LIMITS.iter().any(|known| **known == **key)) {
+        // These limits may close a connection although its client keeps to the protocol.
+        let is_fixed = matches!(
+            why.cause(),
+            Some(CloseCause::ConnectionLimit | CloseCause::AddressLimit | CloseCause::FrameLimit)
+        );
+        if matches!(why, CloseReason::Limit { .. }) && !is_fixed {
             let happened = format!("the server closes the connection of client {}: {why}", c + 1);
             self.unjustified(n, "L10", &happened, "a client that sends too much is only delayed");
         }

@@ -1,8 +1,8 @@
-//! The liveness phase. After the fault period, a quorum is healed permanently and must recover within set deadlines
+//! The liveness phase. After the fault period, a quorum is healed permanently and must recover by a deadline
 //! (docs/simulator-catalogue.md 3).
 //!
-//! The other servers stay faulty. The checks know which conditions are still unmet, and this module knows their
-//! deadlines. It also winds the run down: the workload finishes, the ensemble becomes idle, and all sessions end.
+//! The other servers stay faulty. The checks know which conditions are still unmet, and `recovery` knows the
+//! deadline. This module also winds the run down: the workload finishes, the ensemble becomes idle, and all sessions end.
 
 use quorate_core::event::{Port, Role};
 
@@ -16,15 +16,6 @@ use crate::rng::{Purpose, Stream};
 use crate::spec::{Generate, HealedQuorum};
 use crate::time::Micros;
 use crate::world::World;
-use crate::world::slow_syncs::SyncProgress;
-
-/// The number of ticks allowed for an election. It covers starting and reading the disks, two or three rounds of
-/// notifications, one connection timeout, and the timeout of a leader that gets no followers. The maximum over 1,500
-/// seeds was 20 ticks, and most need one.
-const ELECTION_TICKS: i64 = 50;
-
-/// The number of ticks allowed for syncing the learners.
-const SYNC_TICKS: i64 = 30;
 
 /// The probability, per thousand, that a server in the healed quorum is restarted within a few ticks of healing.
 const RESTART_PERMILLE: u64 = 300;
@@ -33,11 +24,8 @@ const RESTART_PERMILLE: u64 = 300;
 /// but is still progress.
 const RECOVERY_TICKS: i64 = 300;
 
-/// The maximum number of ticks to wait for the next purge. No seed generates a longer purge interval.
-const PURGE_TICKS: i64 = 50;
-
-/// The number of ticks without a commit after which a run outside the fault model ends.
-const STUCK_TICKS: i64 = 300;
+/// The number of ticks without a commit after which a run outside the fault model ends, in generator 1 and later.
+const STUCK_TICKS: [i64; 2] = [300, 30];
 
 /// The share of writes, per thousand generated operations, that is enough to expect a write between healing and the L3
 /// deadline.
@@ -51,19 +39,20 @@ const OPERATIONS_AFTER_HEALING: u64 = 16;
 pub(crate) struct Progress {
     pub(super) healed: Vec<usize>,
     healed_at: Micros,
-    /// The last time that a server in the healed quorum was seen reading its disk.
-    read_at: Micros,
+    /// The time from which the deadline is measured: when the quorum was healed and had read its disks.
+    pub(super) started_at: Micros,
+    /// The number of times that the deadline has restarted because the recovery is slow.
+    pub(super) extensions: u32,
     /// The last time that the healed quorum had no leader and too few trusted disks to elect one.
-    doubted_at: Micros,
-    /// The last time that a deadline was missed for a valid reason. Deadlines restart from this time.
-    extended_at: Micros,
-    pub(super) syncs: SyncProgress,
+    pub(super) doubted_at: Micros,
+    /// The last time that a server was seen reading the history for a learner.
+    pub(super) history_read_at: Micros,
     /// The number of committed transactions at the previous liveness check.
     commits: u64,
     /// The last time that a new commit was seen.
     last_commit_at: Micros,
     /// The time since which there have been no requests and no commits.
-    idle_since: Option<Micros>,
+    pub(super) idle_since: Option<Micros>,
     /// The time at which the clients were told to leave.
     left_at: Option<Micros>,
     /// Whether the leak checks have passed once, so that only overdue snapshots remain to be checked.
@@ -169,7 +158,7 @@ impl World<'_> {
     /// Adds the remaining intact voters to the healed quorum, or the corrupt ones if no intact voter remains. Servers
     /// that cannot trust their disks count in an election only once all voters are reachable. Returns whether any
     /// server was added.
-    fn extend_healed_quorum(&mut self) -> bool {
+    pub(super) fn extend_healed_quorum(&mut self) -> bool {
         // With reconfiguration, any server may have become a voter.
         let voters = if self.spec.topology.reconfig { self.nodes.len() } else { self.spec.topology.voters as usize };
         let impostor = crate::setup::impostor(self.spec);
@@ -197,14 +186,13 @@ impl World<'_> {
             self.heal_node(*n);
         }
         self.abandon(&healed);
-        self.observe_healing();
         let attachable: Vec<usize> = healed.iter().copied().filter(|n| self.attachable.contains(n)).collect();
         if !attachable.is_empty() {
             self.attachable = attachable;
         }
         self.retry_stalled();
         self.monitor.observe(Obs::Healed { core: &healed });
-        self.progress = Progress { healed, healed_at: self.now, ..Progress::default() };
+        self.progress = Progress { healed, healed_at: self.now, started_at: self.now, ..Progress::default() };
         let mut stream = Stream::new(self.spec.seed, Purpose::Core, u64::MAX);
         let intact: Vec<usize> = self.progress.healed.iter().copied().filter(|n| !self.has_damaged_disk(*n)).collect();
         if self.spec.faults.restart_after_healing
@@ -224,7 +212,7 @@ impl World<'_> {
         self.nodes[n].booting = false;
         self.heal_node(n);
         self.monitor.observe(Obs::Healed { core: &self.progress.healed });
-        self.progress.healed_at = self.now;
+        (self.progress.healed_at, self.progress.started_at) = (self.now, self.now);
     }
 
     /// Kills or partitions every server outside the healed quorum, which must recover without them.
@@ -281,7 +269,7 @@ impl World<'_> {
         self.queue.push(self.now + self.ticks(ticks as i64), SimEvent::Flap { node: n as u32, on: !on });
     }
 
-    fn schedule_liveness_check(&mut self) {
+    pub(super) fn schedule_liveness_check(&mut self) {
         self.queue.push(self.now + self.ticks(1), SimEvent::CheckLiveness);
     }
 
@@ -293,7 +281,7 @@ impl World<'_> {
     /// Returns whether a write should complete soon (L3): clients generate writes often, or a listed write is overdue.
     fn writing(&self) -> bool {
         let generating = self.work.left > 0 || self.spec.workload.unfinished;
-        let overdue = self.now.saturating_sub(self.ticks(self.deadlines()[2]));
+        let overdue = self.now.saturating_sub(self.deadline("L3"));
         (generating && self.work.writes_permille >= FREQUENT_WRITES_PERMILLE)
             || self.clients.iter().any(|c| c.has_overdue_write(overdue))
     }
@@ -320,12 +308,12 @@ impl World<'_> {
         }
         let reads = |n: &usize| self.nodes[*n].server().is_some_and(|peer| peer.role() == Role::Recovering);
         if self.now < self.progress.healed_at + self.ticks(RECOVERY_TICKS) && self.progress.healed.iter().any(reads) {
-            self.progress.read_at = self.now;
+            self.progress.started_at = self.now;
         }
         if !self.spec.checks.liveness || self.relaxations.outside_fault_model {
             // Outside the fault model, the ensemble may never commit again.
-            let stuck = self.relaxations.outside_fault_model
-                && self.now > self.progress.last_commit_at + self.ticks(STUCK_TICKS);
+            let patience = self.ticks(STUCK_TICKS[usize::from(self.spec.generator() > 1)]);
+            let stuck = self.relaxations.outside_fault_model && self.now > self.progress.last_commit_at + patience;
             let is_over = !working || stuck || self.disaster.has_begun();
             if is_over && !(self.relaxations.outside_fault_model && self.recover_from_disaster()) {
                 self.finish();
@@ -335,60 +323,15 @@ impl World<'_> {
             return;
         }
         let unmet = self.monitor.check().unmet(&self.progress.healed, self.writing());
-        if let Some(unmet) = &unmet {
-            self.note_reasons(unmet.invariant);
+        let is_recovered = unmet.is_none();
+        unmet.iter().for_each(|unmet| self.note_reasons(unmet.invariant));
+        if let Some(late) = unmet.filter(|unmet| self.is_late(unmet.invariant)).or_else(|| self.unanswered()) {
+            return self.on_missed_deadline(late);
         }
-        if let Some(unmet) = &unmet
-            && self.is_late(unmet.invariant)
-        {
-            self.on_missed_deadline(unmet.clone());
-            return;
-        }
-        if let Some(waiting) = self.unanswered() {
-            return self.on_missed_deadline(waiting);
-        }
-        if let Some(left_at) = self.progress.left_at {
-            if let Some(waiting) = self.cannot_leave(left_at) {
-                return self.on_missed_deadline(waiting);
-            }
-            if unmet.is_none() && self.clients.iter().all(crate::client::Client::is_gone) {
-                let left = if self.progress.tidied {
-                    None
-                } else {
-                    self.monitor.check().undead().or_else(|| self.find_leak())
-                };
-                match left {
-                    None => {
-                        self.progress.tidied = true;
-                        match self.find_overdue_snapshot() {
-                            None => return self.finish(),
-                            Some(unmet) if self.now > left_at + self.longest_snapshot() => {
-                                return self.on_missed_deadline(unmet);
-                            }
-                            Some(_) => {}
-                        }
-                    }
-                    Some(unmet) => {
-                        let [_, longest] = self.spec.timing.session_ms;
-                        // Closing sessions can trigger snapshots, which remain until the next purge.
-                        let purge =
-                            if unmet.invariant == "L6" { self.spec.limits.purge_ticks.min(PURGE_TICKS) } else { 0 };
-                        let bound = self.ticks(longest / self.spec.timing.tick_ms.max(1) + 2 + 20 + purge);
-                        let deadline_start =
-                            left_at.max(self.leadership.disrupted_at).max(self.leadership.established_at);
-                        if self.now > deadline_start + bound {
-                            return self.on_missed_deadline(unmet);
-                        }
-                    }
-                }
-            }
-        } else if unmet.is_none() && !working {
-            self.progress.left_at = Some(self.now);
-            self.read_znodes();
-            for c in 0..self.clients.len() {
-                self.clients[c].leave(c % 2 == 0);
-                self.schedule_client(c);
-            }
+        match self.progress.left_at {
+            Some(left_at) => return self.wind_down(left_at, is_recovered),
+            None if is_recovered && !working => self.dismiss_clients(),
+            None => {}
         }
         self.schedule_liveness_check();
     }
@@ -398,33 +341,58 @@ impl World<'_> {
         if invariant == "L1" && self.monitor.check().excuse(&self.progress.healed).is_some() {
             self.progress.doubted_at = self.now;
         }
-        self.note_sync_progress(invariant);
+        if self.is_history_being_read() {
+            self.progress.history_read_at = self.now;
+        }
     }
 
-    /// Returns a violation if a client has failed to close its session for longer than reconnecting and getting a
-    /// response can take.
-    fn cannot_leave(&self, left_at: Micros) -> Option<Violation> {
-        let [_, longest] = self.spec.timing.session_ms;
-        let bound = self.ticks(2 * longest / self.spec.timing.tick_ms.max(1) + 6 * self.spec.timing.sync_limit + 20);
-        let waiting = self.clients.iter().position(|c| !c.is_gone())?;
-        (self.now > left_at.max(self.leadership.disrupted_at) + bound).then(|| Violation {
-            invariant: "L3",
-            at_ms: 0,
-            node: None,
-            text: format!(
-                "client {} got no response to closeSession, although the healed quorum is healthy",
-                waiting + 1
-            ),
-            earlier: Some(EarlierFact::any(Kind::Healed)),
-        })
+    fn dismiss_clients(&mut self) {
+        self.progress.left_at = Some(self.now);
+        self.read_znodes();
+        for c in 0..self.clients.len() {
+            self.clients[c].leave(c % 2 == 0);
+            self.schedule_client(c);
+        }
+    }
+
+    /// Ends the run once the clients and their sessions are gone, and the servers have tidied up.
+    fn wind_down(&mut self, left_at: Micros, is_recovered: bool) {
+        let timeouts = 2 * self.spec.timing.session_ms[1].unsigned_abs() * 1000;
+        let (mut since, mut bound) = (left_at, self.deadline("L5") + timeouts);
+        let mut unmet = self.cannot_leave();
+        if unmet.is_none() && is_recovered {
+            if !self.progress.tidied {
+                // A new leader grants every session a full timeout.
+                since = since.max(self.leadership.established_at);
+                unmet = self.monitor.check().undead().or_else(|| self.find_leak());
+            }
+            self.progress.tidied = unmet.is_none();
+            if self.progress.tidied {
+                unmet = self.find_overdue_snapshot();
+                if unmet.is_none() {
+                    self.check_healed_data();
+                    return self.finish();
+                }
+                bound = self.longest_snapshot();
+            }
+        }
+        match unmet.filter(|_| self.is_overdue(since, bound)) {
+            Some(late) => self.on_missed_deadline(late),
+            None => self.schedule_liveness_check(),
+        }
+    }
+
+    /// Returns an L3 violation if a client is still closing its session.
+    fn cannot_leave(&self) -> Option<Violation> {
+        let waiting = self.clients.iter().position(|c| !c.is_gone())? + 1;
+        let text = format!("client {waiting} got no response to closeSession, although the healed quorum is healthy");
+        Some(Violation { invariant: "L3", at_ms: 0, node: None, text, earlier: Some(EarlierFact::any(Kind::Healed)) })
     }
 
     /// Returns an L3 violation if a request on an open connection has had no response for longer than a full recovery
     /// takes.
     fn unanswered(&self) -> Option<Violation> {
-        let deadline_start = self.deadline_start();
-        let bound = self.ticks(self.deadlines()[2]);
-        let is_late = |at: &Micros| self.now > deadline_start.max(*at) + bound;
+        let is_late = |at: &Micros| self.is_overdue(self.progress.started_at.max(*at), self.deadline("L3"));
         let (c, at) =
             self.clients.iter().enumerate().find_map(|(c, client)| Some((c, client.waits_since().filter(is_late)?)))?;
         let text = format!(
@@ -433,79 +401,6 @@ impl World<'_> {
             at / 1000
         );
         Some(Violation { invariant: "L3", at_ms: 0, node: None, text, earlier: None })
-    }
-
-    /// Returns the deadlines of L1, L2 and L3 in ticks after healing. They do not depend on initLimit, which limits how
-    /// long one learner may take for a large snapshot; a healthy majority does not wait for such a learner.
-    pub(super) fn deadlines(&self) -> [i64; 3] {
-        // A follower detects a silent leader after syncLimit, and may then elect a second server that is also silent.
-        let silence = 2 * self.spec.timing.sync_limit;
-        let l1 = silence + ELECTION_TICKS;
-        let l2 = l1 + silence + SYNC_TICKS;
-        [l1, l2, l2 + silence]
-    }
-
-    /// Returns the time from which deadlines are measured: when the quorum was healed and had read its disks. Deadlines
-    /// restart when the leader steps down because of zxid counter exhaustion or a reconfiguration.
-    pub(super) fn deadline_start(&self) -> Micros {
-        self.progress
-            .healed_at
-            .max(self.progress.read_at)
-            .max(self.progress.extended_at)
-            .max(self.leadership.disrupted_at)
-    }
-
-    /// Returns whether the deadline for this invariant has passed.
-    fn is_late(&self, invariant: &str) -> bool {
-        let [l1, l2, l3] = self.deadlines();
-        let deadline_start = self.deadline_start();
-        let since_heal = |ticks| self.now > deadline_start + self.ticks(ticks);
-        match invariant {
-            "L1" => since_heal(l1),
-            "L2" => since_heal(l2),
-            "L3" => since_heal(l3),
-            "L4" => {
-                since_heal(l3)
-                    && self
-                        .progress
-                        .idle_since
-                        .is_some_and(|idle| self.now > idle + self.ticks(2 * self.spec.timing.sync_limit))
-            }
-            _ => true,
-        }
-    }
-
-    fn on_missed_deadline(&mut self, mut unmet: Violation) {
-        unmet.at_ms = self.monitor.ms();
-        match self.monitor.check().excuse(&self.progress.healed) {
-            // The servers regained trust in their disks only recently, and no leader was required before then.
-            None if matches!(unmet.invariant, "L1" | "L2") && self.progress.doubted_at > self.deadline_start() => {
-                self.progress.extended_at = self.progress.doubted_at;
-                self.relaxations.extra_recovery = true;
-                self.schedule_liveness_check();
-            }
-            None if unmet.invariant == "L2" && self.are_syncing() => {
-                self.progress.extended_at = self.now;
-                self.schedule_liveness_check();
-            }
-            // As in ZooKeeper, the operator must raise initLimit.
-            None if self.spec.checks.service && self.is_sync_too_long(unmet.invariant) => {
-                unmet.text += "; inconclusive: reading the history for a follower takes longer than initLimit";
-                self.fail(Verdict::Excused, unmet);
-            }
-            None if self.spec.checks.service && self.has_allowance(unmet.invariant) => {
-                self.schedule_liveness_check();
-            }
-            None => self.fail(Verdict::LivenessFailure, unmet),
-            Some(_) if self.extend_healed_quorum() || self.call_operator() => {
-                self.relaxations.extra_recovery = true;
-                self.schedule_liveness_check();
-            }
-            Some(why) => {
-                unmet.text = format!("{}; inconclusive: {why}", unmet.text);
-                self.fail(Verdict::Excused, unmet);
-            }
-        }
     }
 
     fn finish(&mut self) {

@@ -10,6 +10,7 @@ use crate::network::{Chunk, ConnId, End, Sent, address_of};
 use crate::observe::Obs;
 use crate::queue::SimEvent;
 use crate::time::Micros;
+use crate::trigger::Exception;
 
 /// The connect timeout in µs.
 const SYN_TIMEOUT_US: Micros = 5_000_000;
@@ -212,9 +213,11 @@ impl World<'_> {
         if self.net.get(id).is_some_and(|c| !c.ends[side].opened) {
             return;
         }
-        if !self.relaxations.bytes_corrupted && self.nodes[n].port_of(link) == Some(Port::Election) {
+        if self.nodes[n].port_of(link) == Some(Port::Election) {
             for (zxid, epoch) in own_votes(sent.bytes, Sid(self.nodes[n].identity as i64 + 1)) {
-                self.monitor.observe(Obs::Voted { node: n, zxid, epoch });
+                if !self.exceptions.allow(Exception::CorruptVotes, self.relaxations.bytes_corrupted) {
+                    self.monitor.observe(Obs::Voted { node: n, zxid, epoch });
+                }
             }
         }
         let at = match self.rewrite_for_zookeeper(n, id, side, sent.bytes) {

@@ -15,8 +15,8 @@ use crate::time::Micros;
 
 /// A word that is always allowed, one that is refused, and the one that has an argument.
 const WORDS: [&[u8]; 3] = [b"srvr", b"dump", b"stmk\0\0\0\0\0\0\0\x01"];
-/// One poll in this many is followed by each kind of command.
-const POLLS_PER_COMMAND: u64 = 40;
+/// One poll in this many is followed by each kind of command, in generator 1 and later.
+const POLLS_PER_COMMAND: [u64; 2] = [40, 20];
 /// The most requests that a server may count in the turn in which it resets its statistics.
 const REQUESTS_PER_TURN: u64 = 256;
 
@@ -60,7 +60,7 @@ impl World<'_> {
     }
 
     fn send_harmless_command(&mut self, n: usize) {
-        let command = match self.monitoring.stream.below(POLLS_PER_COMMAND) {
+        let command = match self.monitoring.stream.below(POLLS_PER_COMMAND[usize::from(self.spec.generator() > 1)]) {
             0 => AdminCommand::Snapshot,
             1 => AdminCommand::ResetStats,
             2 => AdminCommand::ResetConnectionStats,
@@ -72,7 +72,8 @@ impl World<'_> {
                 let word = WORDS[self.monitoring.stream.index(WORDS.len())];
                 return self.send_external(n, n, Port::Client, word);
             }
-            4 => return self.check_stored_data(n),
+            4 if self.steady_since(n).is_some() => return self.check_stored_data(n),
+            5 | 6 if self.spec.generator() > 1 && !self.mixed.zookeepers.contains(&n) => AdminCommand::Sync,
             _ => return,
         };
         let received = |peer: &Peer| match command {
@@ -93,7 +94,7 @@ impl World<'_> {
         }
     }
 
-    /// Checks that a healthy server has the snapshot that was asked for, once it says that it is taking none.
+    /// Checks that a steady server has the snapshot that was asked for, once it says that it is taking none.
     fn check_snapshot_command(&mut self) {
         let Some((n, applied, at)) = self.monitoring.snapshot else { return };
         let node = &self.nodes[n];

@@ -136,10 +136,20 @@ impl World<'_> {
         self.require(n, statements);
     }
 
+    /// Checks the trees and the files of the healed servers at the end of a run.
+    pub(super) fn check_healed_data(&mut self) {
+        let is_wanted = self.spec.checks.monitoring && self.spec.generator() > 1;
+        for n in self.progress.healed.clone() {
+            if is_wanted && !self.has_damaged_disk(n) {
+                self.check_stored_data(n);
+            }
+        }
+    }
+
     /// Checks the tree and the files of server `n`, which takes much longer than a poll.
     pub(super) fn check_stored_data(&mut self, n: usize) {
         let node = &self.nodes[n];
-        let Some(peer) = node.server().filter(|_| self.steady_since(n).is_some()) else { return };
+        let Some(peer) = node.server().filter(|_| self.serves(n)) else { return };
         let mut statements = Vec::from(about_tree(peer.tree()));
         let is_idle = node.lanes.iter().all(|lane| lane.ops.is_empty());
         if is_idle && peer.backup_status(Now::default()).is_ok() && !self.relaxations.outside_fault_model {

@@ -16,6 +16,8 @@ use crate::time::Micros;
 
 /// The ticks that the operator waits between two sizes, and for a restarted server to serve.
 const WAIT_TICKS: i64 = 15;
+/// The wait between two sizes from generator 2 on, whose runs are short.
+const PAUSE_TICKS: i64 = 4;
 
 /// The progress of the operator. A size of `n` means the list of the first `n` servers.
 #[derive(Debug)]
@@ -39,10 +41,6 @@ impl Scaling {
         let from = later.pop_front()?;
         let files: Vec<usize> = (0..spec.servers()).map(|n| if n < from { from } else { 0 }).collect();
         Some(Self { from, to: from, later, running: files.clone(), files, acted_at: 0 })
-    }
-
-    pub(super) const fn is_changing(&self) -> bool {
-        self.from != self.to
     }
 
     pub(super) fn is_installed(&self, n: usize) -> bool {
@@ -75,7 +73,7 @@ impl World<'_> {
         let all_serve = (0..to).all(|n| self.serves(n));
         let is_waiting = waited < self.ticks(WAIT_TICKS);
         if from == to {
-            if all_serve && !is_waiting {
+            if all_serve && (!is_waiting || (self.spec.generator() > 1 && waited >= self.ticks(PAUSE_TICKS))) {
                 self.begin_step();
             }
         } else if all_serve || !is_waiting {
@@ -92,7 +90,6 @@ impl World<'_> {
         scaling.files.iter_mut().take(to).skip(from).for_each(|size| *size = to);
         self.monitor.note(Origin::World, format_args!("an operator scales the ensemble from {from} to {to} servers"));
         self.announce_sizes();
-        self.interrupt_service(self.detection_time());
         if from.abs_diff(to) > 1 {
             self.leave_fault_model("an operator added or removed several servers at once");
         }
@@ -118,13 +115,6 @@ impl World<'_> {
         } else if all_serve {
             (scaling.from, scaling.acted_at) = (to, self.now);
             self.announce_sizes();
-        } else {
-            let acted_at = scaling.acted_at;
-            let healthy_from = (0..to).map(|n| self.healthy_from(n)).fold(acted_at, Micros::max);
-            if self.service.is_judged && self.now > healthy_from + self.ticks(self.deadlines()[1]) {
-                let happened = format!("scaling from {from} to {to} servers does not finish");
-                self.unjustified(0, "L12", &happened, "all of them are healthy and have the new list");
-            }
         }
     }
 

@@ -91,6 +91,11 @@ const STEPS: &[(Effect, u64)] = &[
 /// Adds the generators and the listed faults of a run.
 pub(super) fn add(s: &mut Stream, spec: &mut RunSpec) {
     let mut plan = Plan { s, spec };
+    plan.situation();
+    // Other faults often get in the way of a situation.
+    if !plan.spec.faults.explicit.is_empty() && plan.s.permille(500) {
+        return plan.random();
+    }
     for _ in 0..plan.s.between(1, 4) {
         plan.random();
     }
@@ -115,9 +120,9 @@ pub(super) fn add(s: &mut Stream, spec: &mut RunSpec) {
 }
 
 /// A run whose faults are being chosen.
-struct Plan<'a> {
-    s: &'a mut Stream,
-    spec: &'a mut RunSpec,
+pub(super) struct Plan<'a> {
+    pub(super) s: &'a mut Stream,
+    pub(super) spec: &'a mut RunSpec,
 }
 
 impl Plan<'_> {
@@ -152,7 +157,7 @@ impl Plan<'_> {
         self.spec.faults.generate.push(generator);
     }
 
-    fn list(&mut self, fault: FaultSpec) -> u32 {
+    pub(super) fn list(&mut self, fault: FaultSpec) -> u32 {
         let listed = &mut self.spec.faults.explicit;
         let id = FIRST_ID + listed.len() as u32;
         listed.push(FaultSpec { id, ..fault });

@@ -2,6 +2,7 @@
 
 use super::spread_load;
 use crate::names::host_name;
+use crate::observe::WARNING_OPS;
 use crate::rng::Stream;
 use crate::spec::{At, Dist, Fault, FaultSpec, HealedQuorum, Host, Limits, RunSpec};
 
@@ -12,6 +13,10 @@ const RECONFIGURATIONS: [&str; 4] = ["members", "weights", "ports", "joins"];
 
 pub(super) fn shape(s: &mut Stream, spec: &mut RunSpec) {
     remove_disturbances(spec);
+    if s.permille(600) {
+        spec.limits.memory_budget.clear();
+        spec.workload.generate.mix.retain(|op, _| !WARNING_OPS.contains(&op.as_str()));
+    }
     spec.network.delay = Dist::Const { us: s.log_between(50, 1000) };
     spec.disk.fsync = Dist::Const { us: s.log_between(100, 1500) };
     spec.disk.write = Dist::Const { us: s.log_between(5, 100) };
@@ -54,6 +59,9 @@ fn remove_disturbances(spec: &mut RunSpec) {
     (topology.zookeeper, topology.scaling, topology.initial) = Default::default();
     (spec.faults.generate, spec.faults.explicit, spec.workload.explicit) = Default::default();
     let load = &mut spec.workload.generate;
+    if load.mix.is_empty() {
+        load.mix = crate::workload::random_mix(spec.seed);
+    }
     load.mix.retain(|op, _| !RECONFIGURATIONS.contains(&op.as_str()));
     (load.hasty, load.lingering, spec.faults.hostile, spec.checks.core) = (0, 0, false, HealedQuorum::All);
     let Limits { memory_budget, turn_work, failover_hold_ms, .. } = std::mem::take(&mut spec.limits);
@@ -73,10 +81,6 @@ fn fill_queues(s: &mut Stream, spec: &mut RunSpec) {
 fn add_greedy_client(s: &mut Stream, spec: &mut RunSpec) {
     (spec.topology.clients, spec.topology.greedy_clients) = (spec.topology.clients.max(2), 1);
     spec.limits.turn_work = s.log_between(1000, 8000) as usize;
-    let mix = &mut spec.workload.generate.mix;
-    if mix.is_empty() {
-        *mix = crate::workload::random_mix(spec.seed);
-    }
-    mix.insert("flood".into(), s.between(3, 8) as u32);
+    spec.workload.generate.mix.insert("flood".into(), s.between(3, 8) as u32);
     spread_load(spec, 60);
 }

@@ -4,7 +4,6 @@
 //! The machine's own server stays down meanwhile. The clone makes and accepts connections at the machine's own address.
 
 use crate::names::server;
-use crate::observe::DUPLICATE_SERVER_ID;
 use crate::observe::{Down, Obs};
 use crate::spec::FaultSpec;
 use crate::world::World;
@@ -28,7 +27,7 @@ impl World<'_> {
         }
         node.identity = other;
         self.monitor.observe(Obs::Cloned { node: n, of: other });
-        self.leave_fault_model(DUPLICATE_SERVER_ID);
+        self.leave_fault_model("two servers have one id");
         self.boot_after(n, 0);
         true
     }

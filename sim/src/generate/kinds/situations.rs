@@ -1,0 +1,101 @@
+//! Combinations of faults and settings that independent draws rarely produce.
+
+use quorate_core::event::Port;
+
+use super::faults::Plan;
+use crate::names::{host_name, names};
+use crate::spec::{At, Fault, FaultSpec, Host};
+
+impl Plan<'_> {
+    /// Adds one of the situations to some runs.
+    pub(super) fn situation(&mut self) {
+        let topology = &self.spec.topology;
+        if topology.voters < 3 || !topology.scaling.is_empty() || !topology.initial.is_empty() {
+            return;
+        }
+        // The last voter is the first leader, and the one before it is the best candidate after that.
+        let leader = topology.voters as usize - 1;
+        let may_stand_alone = topology.zookeeper.is_empty() && !topology.reconfig;
+        let at = At::Tick { tick: self.s.between(4, 8) as i64 };
+        match self.s.below(100) {
+            0..6 => self.hide_candidate(&at, leader),
+            6..12 if leader >= 4 => self.cut_off_minority(&at, leader),
+            12..16 => self.fall_far_behind(&at, leader),
+            16..18 if may_stand_alone => self.run_standalone(&at, leader),
+            18..20 => self.start_slowly(),
+            20..23 => self.stop_twice(&at),
+            _ => {}
+        }
+    }
+
+    fn lasting(&mut self, fault: Fault, at: &At, ticks: [u64; 2]) -> FaultSpec {
+        let hold_ms = Some(self.s.between(ticks[0], ticks[1]) as i64 * self.spec.timing.tick_ms);
+        FaultSpec { hold_ms, ..FaultSpec::of(0, at.clone(), fault) }
+    }
+
+    fn list_on(&mut self, n: usize, fault: Fault, at: &At, ticks: [u64; 2]) {
+        let fault = self.lasting(fault, at, ticks);
+        self.list(FaultSpec { node: Some(host_name(n)), ..fault });
+    }
+
+    fn list_between(&mut self, [from, to]: [&[usize]; 2], fault: Fault, at: &At) {
+        let fault = self.lasting(fault, at, [12, 20]);
+        self.list(FaultSpec { from: Some(names(from)), to: Some(names(to)), ..fault });
+    }
+
+    /// The leader dies, and the best candidate reaches too few voters or cannot be followed.
+    fn hide_candidate(&mut self, at: &At, leader: usize) {
+        let others: Vec<usize> = (0..leader - 1).collect();
+        if leader >= 4 && self.s.permille(600) {
+            self.list_between([&[leader - 1], &others[1..]], Fault::Partition, at);
+        } else {
+            self.list_between([&[leader - 1], &others], Fault::PortBlock { port: Port::Quorum }, at);
+        }
+        self.list_on(leader, Fault::KILL, at, [8, 20]);
+    }
+
+    /// The leader and one follower are cut off, and notice that later than their clients' sessions can expire.
+    fn cut_off_minority(&mut self, at: &At, leader: usize) {
+        let timing = &mut self.spec.timing;
+        timing.sync_limit = self.s.between(8, 12) as i64;
+        timing.init_limit = timing.init_limit.max(timing.sync_limit);
+        timing.session_ms = [3 * timing.tick_ms, 6 * timing.tick_ms];
+        let others: Vec<usize> = (1..self.spec.servers()).filter(|n| *n != leader).collect();
+        self.list_between([&[0, leader], &others], Fault::Partition, at);
+        // The majority must elect its own leader before the old one steps down.
+        for n in others.into_iter().filter(|n| *n < leader) {
+            self.list_on(n, Fault::KILL, at, [0, 1]);
+        }
+    }
+
+    /// A follower misses many times as much as its leader may queue for it.
+    fn fall_far_behind(&mut self, at: &At, leader: usize) {
+        self.spec.limits.learner_queue = self.s.log_between(1 << 10, 8 << 10) as usize;
+        self.spec.timing.snap_count = 1000;
+        super::spread_load(self.spec, super::OPERATIONS[1]);
+        let follower = self.s.index(leader);
+        self.list_on(follower, Fault::KILL, at, [15, 50]);
+    }
+
+    /// A follower runs standalone until it has expired sessions, and then needs a snapshot.
+    fn run_standalone(&mut self, at: &At, leader: usize) {
+        let timing = &mut self.spec.timing;
+        (timing.session_ms, timing.window) = ([3 * timing.tick_ms, 6 * timing.tick_ms], 1);
+        self.spec.limits.diff_log_permille = -1;
+        let follower = self.s.index(leader);
+        self.list_on(follower, Fault::Standalone, at, [8, 14]);
+    }
+
+    /// One voter is still reading its disk while the others hold their first election.
+    fn start_slowly(&mut self) {
+        let (n, factor) = (self.s.index(self.spec.topology.voters as usize), self.s.log_between(100, 10_000));
+        self.list_on(n, Fault::SlowDisk { factor }, &At::Us { us: 0 }, [2, 15]);
+    }
+
+    /// The leader is told to stop while it is stopping.
+    fn stop_twice(&mut self, at: &At) {
+        let stop = |at, host: Host| FaultSpec { node: Some(host.to_string()), ..FaultSpec::of(0, at, Fault::Stop) };
+        let after = self.list(stop(at.clone(), Host::Leader));
+        self.list(stop(At::After { after, ticks: 0 }, Host::OldLeader));
+    }
+}
