@@ -46,7 +46,7 @@ exceptions! {
     UnsettledSession "unsettled-session" "A handshake or a closeSession can take effect although it gets no reply.",
     QuotaRecord "quota-record" "The record of a quota's usage grows without a check against the memory budget.",
     UntrustedQuorum "untrusted-quorum" "Servers that cannot trust their disks wait, rather than risk committed writes.",
-    PlannedElection "planned-election" "A reconfiguration, or the last zxid of an epoch, may need a new election.",
+    PlannedElection "planned-election" "A reconfiguration, the last zxid of an epoch or a knob may cause an election.",
     SlowRecovery "slow-recovery" "No fixed deadline fits disks and links that stay slow after healing.",
 }
 

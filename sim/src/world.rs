@@ -35,6 +35,7 @@ use std::sync::Arc;
 use quorate_core::config::{Configuration, PeerConfig};
 use quorate_core::event::{Action, Dir, Event, FileName, Health, Input, Payload, Port, Role};
 use quorate_core::ids::{Epoch, SessionId, Zxid};
+use quorate_core::knob::Knob;
 use quorate_core::sasl::CredentialStore;
 
 use crate::Options;
@@ -96,8 +97,8 @@ pub(crate) struct Leadership {
     pub(crate) count: u64,
     /// The maximum number of transactions per epoch.
     epoch_len: u32,
-    /// The last time that a new election may have been needed without a fault: the leader exhausted the zxid counter
-    /// and stepped down, or the configuration changed.
+    /// The last time that a new election may have been needed without a fault: the leader exhausted the zxid counter,
+    /// a knob made it step down, or the configuration changed.
     pub(crate) disrupted_at: Micros,
     /// The version of the active configuration.
     members: i64,
@@ -619,7 +620,12 @@ impl<'a> World<'a> {
         self.expiries.observe(event, self.now);
         self.monitoring.proposals[n] += u64::from(matches!(event, Event::Proposed { .. }));
         match event {
-            Event::KnobUsed(knob) => self.triggers.add(TriggerKind::Knob, knob.name(), 1),
+            Event::KnobUsed(knob) => {
+                self.triggers.add(TriggerKind::Knob, knob.name(), 1);
+                if *knob == Knob::EarlyStepDown {
+                    self.leadership.disrupted_at = self.now;
+                }
+            }
             Event::Decided(_) => self.counters.commits += 1,
             Event::SessionExpired { session, .. } => {
                 self.expired.insert(*session);

@@ -24,6 +24,8 @@ pub(super) struct Healed {
     rounds: Vec<u32>,
     /// The number of reconfigurations before healing.
     reconfigs: u64,
+    /// The number of leaders that a knob has made step down since healing.
+    step_downs: u64,
     healed: bool,
 }
 
@@ -38,6 +40,10 @@ const MAX_ELECTION_ROUNDS: u32 = 80;
 const ROUNDS_PER_LEADER_CHANGE: u32 = 2;
 
 impl Healed {
+    pub(super) const fn stepped_down(&mut self) {
+        self.step_downs += 1;
+    }
+
     /// Records that a leader has used up its zxid counter. Simulated epochs can be shorter than a synchronisation, so a
     /// correct learner may need new elections after each of them.
     pub(super) fn epoch_exhausted(&mut self) {
@@ -56,6 +62,7 @@ impl Checks {
             commits: self.commits,
             rounds: vec![0; self.proposals.servers.len()],
             reconfigs: self.reconfigs,
+            step_downs: 0,
             healed: true,
         };
     }
@@ -83,7 +90,7 @@ impl Checks {
             Some(BrokenInvariant { invariant, happened, known, earlier: Some(EarlierFact::any(Kind::Healed)) })
         };
         // Each exhausted zxid counter ends an epoch, and each reconfiguration may need a new leader.
-        let enough = MAX_LEADERS + self.reconfigs - self.healed.reconfigs
+        let enough = MAX_LEADERS + self.healed.step_downs + self.reconfigs - self.healed.reconfigs
             + (self.commits - self.healed.commits).div_ceil(u64::from(g.epoch_len.max(1)));
         let n = self.leaders_established - self.healed.leaders_established;
         if self.healed.healed && n > MAX_LEADERS && !g.exceptions.allow(Exception::PlannedElection, n <= enough) {

@@ -70,6 +70,7 @@ use std::rc::Rc;
 use quorate_core::error::CloseReason;
 use quorate_core::event::{Event, Halt, Health, Role, SyncKind};
 use quorate_core::ids::{Millis, SessionId, Sid, Zxid};
+use quorate_core::knob::Knob;
 use quorate_core::peer::Peer;
 
 use crate::disk::SimDisk;
@@ -166,6 +167,8 @@ pub struct Checks {
     is_mixed: bool,
     /// The ids of invariants whose violations are not reported.
     skip: Vec<String>,
+    /// Whether one of them has been violated.
+    has_skipped: bool,
     /// The memory budget of each server in bytes, or 0.
     budgets: Vec<u64>,
 }
@@ -199,6 +202,7 @@ impl Checks {
             impostor: crate::setup::impostor(spec),
             is_mixed: !spec.topology.zookeeper.is_empty(),
             skip: spec.checks.skip.clone(),
+            has_skipped: false,
             budgets: (0..spec.servers()).map(|n| spec.limits.memory_budget_of(n)).collect(),
         };
         checks.clients.wait_ms = if spec.limits.requests > 0 { spec.limits.request_wait_ms } else { 0 };
@@ -299,6 +303,10 @@ impl Checks {
                 self.commit(at)?;
                 self.settled(n);
                 order::serves(&self.proposals, n)
+            }
+            Event::KnobUsed(Knob::EarlyStepDown) => {
+                self.healed.stepped_down();
+                Ok(())
             }
             Event::EpochAccepted(epoch) => epochs::accepted(g, n, *epoch),
             Event::EpochCurrent(epoch) => epochs::current(g, n, *epoch),
@@ -609,9 +617,10 @@ impl Checks {
                 self.clients.event(*conn, *zxid, *kind, path, &mut self.watches)
             }
             Obs::Outside { .. } => {
+                let backed_up = self.finish_backup();
                 let is_reliable = !self.injected.contains(&FaultKind::Replay);
                 self.outside = Some(outside::BeyondModel::new(&self.proposals, &self.identities, is_reliable));
-                Ok(())
+                backed_up
             }
             Obs::Cloned { node, of } => {
                 self.identities.insert(*node, *of);
@@ -654,10 +663,14 @@ impl Checks {
                 self.injected.insert(fault.kind);
                 Ok(())
             }
-            // A backup relies on the other invariants, so it cannot be judged if a run ignores some of them.
-            Obs::End if self.skip.is_empty() => self.backup.finish(&self.model),
-            Obs::End | Obs::Connecting { .. } => Ok(()),
+            Obs::End => self.finish_backup(),
+            Obs::Connecting { .. } => Ok(()),
         }
+    }
+
+    /// Judges the backup. It relies on the other invariants, so it promises nothing once one of them is violated.
+    fn finish_backup(&mut self) -> Checked {
+        if self.has_skipped { Ok(()) } else { self.backup.finish(&self.model) }
     }
 }
 
@@ -673,7 +686,7 @@ impl Check for Checks {
             Some(outside)
                 if !matches!(
                     what.what,
-                    Obs::Unkept { invariant: "U7", .. } | Obs::Unjustified { invariant: "P1", .. }
+                    Obs::Unkept { invariant: "U7", .. } | Obs::Unjustified { invariant: "P1" | "P7", .. }
                 ) =>
             {
                 outside.observe(&what.what)
@@ -682,6 +695,7 @@ impl Check for Checks {
         };
         let Err(b) = checked else { return Ok(()) };
         if self.skips(b.invariant) {
+            self.has_skipped = true;
             return Ok(());
         }
         let node = match what.what {

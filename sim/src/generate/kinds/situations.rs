@@ -24,6 +24,7 @@ impl Plan<'_> {
             16..18 if may_stand_alone => self.run_standalone(&at, leader),
             18..20 => self.start_slowly(),
             20..23 => self.stop_twice(&at),
+            23..28 => self.lag(&at, leader),
             _ => {}
         }
     }
@@ -75,6 +76,15 @@ impl Plan<'_> {
         super::spread_load(self.spec, super::OPERATIONS[1]);
         let follower = self.s.index(leader);
         self.list_on(follower, Fault::KILL, at, [15, 50]);
+    }
+
+    /// A follower reads so slowly that it is served from the leader's log.
+    fn lag(&mut self, at: &At, leader: usize) {
+        self.spec.limits.learner_queue = self.s.log_between(2 << 10, 20 << 10) as usize;
+        self.spec.timing.window = self.s.between(1, 8);
+        self.spec.workload.generate.data_max = self.spec.workload.generate.data_max.max(600);
+        let (follower, bytes_per_s) = (self.s.index(leader), self.s.log_between(500, 5000));
+        self.list_on(follower, Fault::SlowReceiver { bytes_per_s }, at, [10, 25]);
     }
 
     /// A follower runs standalone until it has expired sessions, and then needs a snapshot.
