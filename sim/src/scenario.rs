@@ -34,6 +34,7 @@ pub use crate::answer::{Answer, Znode, result_name};
 pub use crate::spec::Host;
 
 use crate::assertion::Assertion;
+use crate::generate::Version;
 use crate::observe::{Outcome, Verdict};
 use crate::spec::{
     At, Checks, DiskSpec, ExplicitOp, FaultKind, FaultSpec, Faults, Generate, Limits, Network, RunSpec, Timing,
@@ -217,7 +218,9 @@ impl Scenario {
             Err(e) if !plain.contains(SCHEMA) => return Err(v2::syntax_error(file, &plain, &e).into()),
             parsed => parsed.unwrap_or_default(),
         };
-        let holds_only_a_seed = value.as_object().is_some_and(|keys| keys.keys().eq(["seed"]));
+        let holds_only_a_seed = value.as_object().is_some_and(|keys| {
+            keys.contains_key("seed") && keys.keys().all(|key| key == "seed" || key == "generator")
+        });
         if value["schema"] == SCHEMA_2 || holds_only_a_seed {
             return v2::parse(file, &plain, &value);
         }
@@ -268,6 +271,7 @@ impl Scenario {
     fn needs_schema_2(&self) -> bool {
         let RunSpec { faults, workload, checks, .. } = &self.spec;
         self.expect.needs_schema_2()
+            || self.spec.generator() > 1
             || checks.beyond_fault_model
             || checks.service
             || !(faults.restart_after_healing && faults.client_quirks)
@@ -283,7 +287,8 @@ impl Scenario {
     #[must_use]
     pub fn with_seed(&self, seed: u64) -> Self {
         let generated = |seed| {
-            let mut spec = RunSpec { mutant: self.spec.mutant.clone(), ..RunSpec::seeded(seed) };
+            let mut spec =
+                RunSpec { mutant: self.spec.mutant.clone(), ..RunSpec::generated(Version::of(&self.spec), seed) };
             spec.checks.znodes.clone_from(&self.spec.checks.znodes);
             spec
         };

@@ -20,6 +20,7 @@ pub use faults::{
 };
 pub use host::Host;
 pub use limits::Limits;
+pub(crate) use settings::{Setting, Values, is_setting};
 
 use serde::{Deserialize, Serialize};
 
@@ -130,6 +131,7 @@ pub struct Topology {
     /// majority of the groups. If the list is empty, a quorum is a simple majority of the voters.
     pub groups: Vec<String>,
     /// The weight of each voter in its group; the default is 1. A voter with weight 0 never becomes leader.
+    /// The other keys hold the named settings ([`RunSpec::setting`]), so keep them when you change a weight.
     pub weights: BTreeMap<String, u64>,
     /// The disk contents before the first start, by server name (`s1`, …). An unlisted server gets an empty directory.
     pub initial: BTreeMap<String, InitialDisk>,

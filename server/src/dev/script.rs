@@ -21,9 +21,10 @@ const MAX_SESSION_TIMEOUT_MS: i64 = 40_000;
 const MAX_SESSION_TICKS: i64 = 20;
 
 /// The keys of a scenario file that real servers can honour, or that do not affect a run.
-const SUPPORTED: [&str; 24] = [
+const SUPPORTED: [&str; 25] = [
     "$schema",
     "schema",
+    "generator",
     "name",
     "note",
     "seed",

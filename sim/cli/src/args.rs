@@ -2,6 +2,7 @@
 
 mod authoring;
 mod help;
+mod seeds;
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -11,6 +12,7 @@ use clap::{Args, Subcommand, ValueEnum};
 use serde::{Deserialize, Serialize};
 
 pub use authoring::{Convert, New, Schema};
+pub use seeds::SeedOptions;
 
 /// The default seeds of `sim mutants`. They are far from the seeds that developers and tests fuzz, and fixed so that
 /// results are reproducible.
@@ -73,11 +75,9 @@ impl Shard {
 }
 
 /// The arguments of `quorate sim`.
-#[derive(Debug, Args)]
-#[command(after_help = help::EXAMPLES)]
+#[derive(Debug)]
 pub struct Sim {
     /// The subcommand to run.
-    #[command(subcommand)]
     pub command: SimCommand,
 }
 
@@ -85,7 +85,7 @@ pub struct Sim {
 #[derive(Debug, Subcommand)]
 pub enum SimCommand {
     /// Run one seed
-    #[command(after_help = help::TRACE_HELP)]
+    #[command(after_help = help::TRACE_HELP, arg = seeds::generator())]
     Run(Run),
     /// Replay scenario files, directories of them, or a server recording, and compare with the expected results
     #[command(after_help = help::REPLAY_HELP)]
@@ -97,13 +97,13 @@ pub enum SimCommand {
     /// Convert scenario files from schema 1 to schema 2
     Convert(Convert),
     /// Turn a seed or scenario into a self-contained scenario with every fault and operation listed
-    #[command(after_help = help::FREEZE_HELP)]
+    #[command(after_help = help::FREEZE_HELP, arg = seeds::generator())]
     Freeze(Freeze),
     /// Reduce a failing seed or scenario to a small scenario that fails in the same way
-    #[command(after_help = help::MINIMISE_HELP)]
+    #[command(after_help = help::MINIMISE_HELP, arg = seeds::generator())]
     Minimise(Minimise),
     /// Run many seeds on several threads, or one scenario file under many seeds
-    #[command(after_help = help::FUZZ_HELP)]
+    #[command(after_help = help::FUZZ_HELP, args = seeds::of_fuzz())]
     Fuzz(Fuzz),
     /// Merge the reports of a campaign's shards
     #[command(after_help = help::MERGE_HELP)]
@@ -115,6 +115,9 @@ pub enum SimCommand {
     Exhaust(Exhaust),
     /// Measure the simulator's speed and scalability
     Bench(SimBench),
+    /// One of the other commands, with options that its struct lacks.
+    #[command(skip)]
+    WithSeedOptions(Box<Self>, SeedOptions),
 }
 
 /// The arguments of `quorate sim run`.
@@ -312,7 +315,7 @@ pub struct Fuzz {
     /// Write the summary to this file as JSON
     #[arg(long, value_name = "FILE")]
     pub report: Option<PathBuf>,
-    /// Write one `SEED DIGEST` line per seed to this file, sorted by seed
+    /// Write the generator's version and one `SEED DIGEST` line per seed to this file, sorted by seed
     #[arg(long, value_name = "FILE")]
     pub digests: Option<PathBuf>,
     /// Write state coverage to this file: one line per state reached, rarest first
@@ -470,7 +473,7 @@ pub(crate) fn seed_or_commit(text: &str) -> Result<u64, String> {
     let is_hash = (COMMIT_DIGITS..=64).contains(&text.len())
         && text.bytes().all(|b| b.is_ascii_hexdigit())
         && (is_full || !text.bytes().all(|b| b.is_ascii_digit()));
-    // The leading 1 keeps the seed above the low ranges, whose runs use fewer features.
+    // The leading 1 keeps the seed above the low ranges, in which generator 1 has fewer features.
     let number = if is_hash { seed(&format!("0x1{}", &text[..COMMIT_DIGITS])) } else { seed(text) };
     number.map_err(|e| format!("{e}, or a commit hash of {COMMIT_DIGITS} to 64 hexadecimal digits"))
 }

@@ -1,6 +1,7 @@
 //! The summary of a fuzzing campaign, as a table or JSON, and the thresholds that detect a campaign with too little
 //! activity.
 
+mod coverage;
 mod service;
 
 use std::collections::BTreeMap;
@@ -16,6 +17,7 @@ use crate::args::Connections;
 pub use crate::args::{Shard, Span};
 use crate::conclusion::Conclusion;
 use crate::seed_run::{PARTLY_CHECKED, RunResult, UNEXPECTED};
+pub(crate) use coverage::Coverage;
 pub use service::{OUTAGE_BOUNDS_MS, Service};
 
 /// The schema version of the summary's JSON. Increment it for any change that could break a reader.
@@ -37,6 +39,9 @@ const EXCUSED_ONE_IN: u64 = 100;
 const WIDENED_ONE_IN: u64 = 25;
 /// The minimum number of runs for the activity thresholds to apply. Means over fewer runs are not reliable.
 pub const FLOOR_RUNS: u64 = 200;
+
+/// The number of ranges of seeds that a text names. A corpus has hundreds.
+const MAX_LISTED_RANGES: usize = 16;
 
 /// The largest run count accepted in a report, so that arithmetic on the count cannot overflow.
 const MAX_RUNS: u64 = 1 << 48;
@@ -162,7 +167,6 @@ pub enum Ended {
 
 /// The totals of a campaign. `quorate sim fuzz --help` describes the JSON form.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
 pub struct Summary {
     /// Always `campaign`. The per-seed JSON lines have no `kind` key, so it identifies the summary.
     pub kind: String,
@@ -322,7 +326,11 @@ impl Summary {
 
     /// Returns the ranges of seeds that have run, as `--seeds` takes them.
     pub(crate) fn seeds_text(&self) -> String {
-        self.seeds.iter().map(|span| format!("{}..{}", span.from, span.to)).collect::<Vec<_>>().join(", ")
+        let ranges: Vec<String> = self.seeds.iter().map(|span| format!("{}..{}", span.from, span.to)).collect();
+        match ranges.split_at_checked(MAX_LISTED_RANGES) {
+            Some((listed, rest @ [_, ..])) => format!("{} and {} more ranges", listed.join(", "), rest.len()),
+            _ => ranges.join(", "),
+        }
     }
 
     /// Says how many of the passing runs left the fault model, if any did.
@@ -470,14 +478,27 @@ impl Summary {
     /// Returns the summary as one line of JSON, including the newline.
     #[must_use]
     pub fn json(&self) -> String {
-        let mut text = serde_json::to_string(self).unwrap_or_default();
-        text.push('\n');
-        text
+        self.json_with(None)
+    }
+
+    pub(crate) fn json_with(&self, coverage: Option<&Coverage>) -> String {
+        #[derive(Serialize)]
+        struct Report<'a> {
+            #[serde(flatten)]
+            totals: &'a Summary,
+            #[serde(flatten)]
+            coverage: Option<&'a Coverage>,
+        }
+        serde_json::to_string(&Report { totals: self, coverage }).unwrap_or_default() + "\n"
     }
 
     /// Returns the summary as a human-readable table.
     #[must_use]
     pub fn table(&self, colour: bool) -> String {
+        self.table_with(None, colour)
+    }
+
+    pub(crate) fn table_with(&self, coverage: Option<&Coverage>, colour: bool) -> String {
         let (red, green, plain) = if colour { ("\x1b[31m", "\x1b[32m", "\x1b[0m") } else { ("", "", "") };
         let (conclusion, is_stopped) = (self.conclusion(), self.exit == SimExit::Stopped as u8);
         let tint = match conclusion {
@@ -508,7 +529,7 @@ impl Summary {
         if let Some(caveat) = self.caveat() {
             let _ = write!(out, "\n  {:<18} {caveat}", "partly checked");
         }
-        for (what, text) in self.service.rows(true) {
+        for (what, text) in self.service.rows(true).into_iter().chain(coverage.into_iter().flat_map(Coverage::rows)) {
             let _ = write!(out, "\n  {what:<18} {text}");
         }
         let _ = writeln!(out, "\n  {:<18} {:>14} {:>10} {:>12}", "", "total", "min", "mean");
@@ -608,7 +629,12 @@ impl Summary {
         if self.ended == Ended::Complete {
             self.ended = other.ended;
         }
-        self.seeds.extend(other.seeds);
+        self.add_seeds(other.seeds);
+    }
+
+    /// Adds ranges of seeds that have run, and joins those that touch.
+    pub(crate) fn add_seeds(&mut self, spans: impl IntoIterator<Item = Span>) {
+        self.seeds.extend(spans);
         self.seeds.sort_unstable();
         self.seeds.retain(|s| s.from < s.to);
         self.seeds.dedup_by(|next, last| {
@@ -618,79 +644,5 @@ impl Summary {
             }
             touches
         });
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn shards_cover_all_seeds_without_overlap() {
-        for whole in [Span { from: 5, to: 5 + 17 }, Span { from: 0, to: 3 }, Span { from: 7, to: u64::MAX }] {
-            let mut at = whole.from;
-            for index in 0..6 {
-                let part = Shard { index, of: 6 }.part(whole);
-                assert_eq!(part.from, at);
-                at = part.to;
-            }
-            assert_eq!(at, whole.to);
-        }
-    }
-
-    fn summary(runs: u64) -> Summary {
-        let mut s = Summary::new(Settings { floors: true, ..Settings::default() }, None);
-        s.runs = runs;
-        s.pass = runs;
-        s.worked = runs;
-        s.leader_changes.sum = runs;
-        s.faults_effective.sum = 3 * runs;
-        s
-    }
-
-    #[test]
-    fn missed_thresholds_fail_the_campaign() {
-        assert_eq!(summary(1000).finish(), SimExit::Clean);
-        let lacking: [fn(&mut Summary); 5] = [
-            |s| s.worked = 949,
-            |s| s.leader_changes.sum = 999,
-            |s| s.faults_effective.sum = 2999,
-            |s| s.excused = 11,
-            |s| s.widened = 41,
-        ];
-        for degrade in lacking {
-            let mut s = summary(1000);
-            degrade(&mut s);
-            assert_eq!(s.finish(), SimExit::Floors);
-            assert_eq!(s.shortfalls.len(), 1, "{:?}", s.shortfalls);
-            s.settings.floors = false;
-            assert_eq!(s.finish(), SimExit::Clean);
-        }
-        let mut few = summary(FLOOR_RUNS - 1);
-        few.worked = 0;
-        assert_eq!(few.finish(), SimExit::Clean);
-        let mut worse = summary(1000);
-        (worse.worked, worse.liveness_failures) = (0, 1);
-        assert_eq!(worse.finish(), SimExit::Liveness);
-    }
-
-    #[test]
-    fn join_adds_the_counters() {
-        let (mut a, mut b) = (summary(2), summary(3));
-        a.commits = Amount { sum: 30, min: 10, mean: 15.0 };
-        b.commits = Amount { sum: 30, min: 5, mean: 10.0 };
-        a.seeds = vec![Span { from: 3, to: 5 }];
-        b.seeds = vec![Span { from: 0, to: 3 }];
-        a.join(b);
-        assert_eq!(a.commits, Amount { sum: 60, min: 5, mean: 12.0 });
-        assert_eq!(a.seeds, [Span { from: 0, to: 5 }]);
-        assert_eq!(a.runs, 5);
-    }
-
-    #[test]
-    fn summary_round_trips_through_json() {
-        let mut s = summary(1000);
-        s.finish();
-        assert_eq!(serde_json::from_str::<Summary>(&s.json()).ok(), Some(s));
     }
 }

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use quorate_sim::freeze::freeze;
+use quorate_sim::generate::Version;
 use quorate_sim::scenario::{Expect, Scenario};
 use quorate_support::exit::SimExit;
 use quorate_support::output::print;
@@ -18,6 +19,7 @@ use crate::{report, source};
 struct FreezeJson<'a> {
     file: String,
     seed: u64,
+    generator: u32,
     #[serde(skip_serializing_if = "Option::is_none")]
     mutant: Option<&'a str>,
     verdict: &'a str,
@@ -86,7 +88,11 @@ impl Frozen {
 /// Runs `quorate sim freeze`.
 #[must_use]
 pub fn run(options: &Freeze) -> SimExit {
-    let mut from = match source::seed_or_file(&options.source, options.mutant.as_deref()) {
+    run_with(options, None)
+}
+
+pub(crate) fn run_with(options: &Freeze, generator: Option<Version>) -> SimExit {
+    let mut from = match source::generated_or_file(generator, &options.source, options.mutant.as_deref()) {
         Ok(from) => from,
         Err(e) => return usage(&e),
     };
@@ -111,6 +117,7 @@ pub fn run(options: &Freeze) -> SimExit {
         let line = FreezeJson {
             file: file.to_string(),
             seed: spec.seed,
+            generator: spec.generator(),
             mutant: spec.mutant.as_deref(),
             verdict: frozen.again.verdict,
             invariant: frozen.again.violation.as_ref().map(|v| v.invariant),

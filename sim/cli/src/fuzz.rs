@@ -10,15 +10,18 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
+use quorate_sim::generate::{Corpus, CorpusBuilder, Version};
 use quorate_sim::scenario::{DETERMINISM, Scenario};
+use quorate_sim::trigger::Triggers;
 use quorate_sim::{Options, RunSpec};
 use quorate_support::exit::SimExit;
+use quorate_support::input::{self, Limit};
 use quorate_support::output;
 use quorate_support::output::print;
 pub use quorate_support::signals::Stop;
 
-use crate::args::Fuzz;
-use crate::campaign::{Ended, Failure, ScenarioFile, Settings, Span, Summary};
+use crate::args::{Fuzz, SeedOptions};
+use crate::campaign::{Coverage, Ended, Failure, ScenarioFile, Settings, Span, Summary};
 use crate::ci::Results;
 use crate::minimise::{self, Bounds};
 use crate::reach::Reach;
@@ -52,12 +55,23 @@ pub struct Plan<'a> {
     pub scenario: Option<&'a Scenario>,
 }
 
-/// Runs the seeds of a plan and returns the range that has run.
+/// Runs the seeds of a plan with the newest generator, and returns the range that has run.
 ///
 /// `each` is called with every result as it arrives, and with `None` periodically while there is none. It returns
 /// whether to continue.
 pub fn run_plan(plan: &Plan<'_>, stop: &Stop, mut each: impl FnMut(Option<RunResult>) -> bool) -> Result<Span, String> {
-    seed_run::spec_of(plan.seeds.from, plan.mutant)?;
+    run_seeds(plan, Version::default(), None, stop, |ran| each(ran.map(|(ran, _)| ran)))
+}
+
+/// Like [`run_plan`]. With a `list` of seeds, the ranges are of positions in that list.
+fn run_seeds(
+    plan: &Plan<'_>,
+    generator: Version,
+    list: Option<&[u64]>,
+    stop: &Stop,
+    mut each: impl FnMut(Option<(RunResult, Triggers)>) -> bool,
+) -> Result<Span, String> {
+    plan.mutant.map_or(Ok(()), seed_run::can_plant)?;
     let next = AtomicU64::new(plan.seeds.from);
     let ended = Stop::default();
     thread::scope(|scope| {
@@ -69,8 +83,8 @@ pub fn run_plan(plan: &Plan<'_>, stop: &Stop, mut each: impl FnMut(Option<RunRes
                 while !stop.is_set() && !ended.is_set() && plan.until.is_none_or(|at| Instant::now() < at) {
                     // The counter never passes the end of the range, so its final value shows which seeds have run.
                     let claim = |at: u64| (at < plan.seeds.to).then_some(at + 1);
-                    let Ok(seed) = next.fetch_update(Ordering::Relaxed, Ordering::Relaxed, claim) else { break };
-                    if send.send(run_seed(seed, plan)).is_err() {
+                    let Ok(at) = next.fetch_update(Ordering::Relaxed, Ordering::Relaxed, claim) else { break };
+                    if send.send(run_seed(generator, list.map_or(at, |list| list[at as usize]), plan)).is_err() {
                         break;
                     }
                 }
@@ -91,20 +105,15 @@ pub fn run_plan(plan: &Plan<'_>, stop: &Stop, mut each: impl FnMut(Option<RunRes
     Ok(Span { from: plan.seeds.from, to: next.into_inner() })
 }
 
-fn run_seed(seed: u64, plan: &Plan<'_>) -> RunResult {
+fn run_seed(generator: Version, seed: u64, plan: &Plan<'_>) -> (RunResult, Triggers) {
     let options = Options { reach: plan.reach, ..Options::default() };
-    if let Some(scenario) = plan.scenario {
-        let scenario = scenario.with_seed(seed);
-        let mut ran = seed_run::run_in_modes(&scenario.spec, plan.connections, plan.twice, options);
-        findings::check_expectations(&scenario, &mut ran);
-        return ran;
-    }
-    let spec = match seed_run::spec_of(seed, plan.mutant) {
-        Ok(spec) => spec,
-        // `run_plan` has already checked that this build can enable the planted bug.
-        Err(e) => unreachable!("{e}"),
+    let Some(scenario) = plan.scenario.map(|scenario| scenario.with_seed(seed)) else {
+        let spec = RunSpec { mutant: plan.mutant.map(String::from), ..RunSpec::generated(generator, seed) };
+        return seed_run::count_in_modes(&spec, plan.connections, plan.twice, options);
     };
-    seed_run::run_in_modes(&spec, plan.connections, plan.twice, options)
+    let (mut ran, triggers) = seed_run::count_in_modes(&scenario.spec, plan.connections, plan.twice, options);
+    findings::check_expectations(&scenario, &mut ran);
+    (ran, triggers)
 }
 
 /// Returns the current Unix time in ms, as a first seed that earlier campaigns are unlikely to have used.
@@ -178,28 +187,42 @@ fn identify(file: &Path, scenario: &Scenario) -> ScenarioFile {
 /// Runs `quorate sim fuzz`.
 #[must_use]
 pub fn fuzz(options: &Fuzz) -> SimExit {
+    fuzz_with(options, &SeedOptions::default())
+}
+
+fn read_corpus(file: &Path) -> Result<Corpus, String> {
+    let name = file.display().to_string();
+    Corpus::parse(&name, &input::read_text(file, Limit::SCENARIO).map_err(|e| format!("{name}: {e}"))?)
+}
+
+pub(crate) fn fuzz_with(options: &Fuzz, more: &SeedOptions) -> SimExit {
     let mutant = options.common.mutant.as_deref();
     let prepare = || -> Result<_, String> {
-        let seeds = seeds_of(options)?;
+        let corpus = more.corpus.as_deref().map(read_corpus).transpose()?;
+        let positions = corpus.as_ref().map(|corpus| (None, Span { from: 0, to: corpus.seeds.len() as u64 }));
+        let seeds = positions.map_or_else(|| seeds_of(options), Ok)?;
         let scenario = options.file.as_ref().map(|file| source::file(file, mutant)).transpose()?;
-        let files = [&options.report, &options.digests, &options.reach].into_iter().filter_map(Option::as_deref);
-        output::check_writable(files.chain(options.reports.files()))?;
+        let files = [&options.report, &options.digests, &options.reach, &more.write_corpus];
+        output::check_writable(files.into_iter().filter_map(Option::as_deref).chain(options.reports.files()))?;
         output::check_dir_writable(&options.common.out)?;
-        Ok((seeds, scenario))
+        Ok((seeds, scenario, corpus))
     };
-    let ((whole, seeds), scenario) = match prepare() {
+    let ((whole, seeds), scenario, corpus) = match prepare() {
         Ok(prepared) => prepared,
         Err(e) => return output::usage(&e),
     };
-    let scenario = scenario.as_ref();
+    let (scenario, list) = (scenario.as_ref(), corpus.as_ref().map(|corpus| &corpus.seeds[..]));
+    let of_file = scenario.map(|scenario| Version::of(&scenario.spec)).or(corpus.as_ref().map(|corpus| corpus.version));
+    let generator = of_file.or(more.generator).unwrap_or_default();
+    let count = (whole.is_some() || list.is_some()).then_some(seeds.to - seeds.from);
     let stop = Stop::on_signals();
     let began = Instant::now();
-    let duration = options.duration.or_else(|| whole.is_none().then_some(DEFAULT_DURATION));
+    let duration = options.duration.or_else(|| count.is_none().then_some(DEFAULT_DURATION));
     let until = duration.map(|d| began + d);
-    if options.seeds.is_none() {
+    if options.seeds.is_none() && list.is_none() {
         eprintln!("starting at seed {}", seeds.from);
     }
-    let floors = !options.no_floors && mutant.is_none() && scenario.is_none();
+    let floors = !options.no_floors && mutant.is_none() && of_file.is_none();
     let connections = options.common.connections;
     let settings = Settings {
         mutant: options.common.mutant.clone(),
@@ -212,14 +235,18 @@ pub fn fuzz(options: &Fuzz) -> SimExit {
     };
     let mut totals = Summary::new(settings, options.shard);
     let mut digests = options.digests.as_ref().map(|_| BTreeMap::new());
-    let count = whole.map(|_| seeds.to - seeds.from);
     let mut progress = Progress { began, last_report: began, count, until };
     let (mut first, mut noted_rate) = (false, false);
-    let reach = options.reach.is_some();
+    let reach = options.reach.is_some() || more.write_corpus.is_some();
     let plan = Plan { seeds, mutant, jobs: options.jobs, connections, reach, twice: options.twice, until, scenario };
-    let mut reached = Reach::default();
-    let result = run_plan(&plan, &stop, |ran| {
-        if let Some(ran) = ran {
+    let (mut reached, mut coverage, mut chosen) =
+        (Reach::default(), Coverage::new(generator), CorpusBuilder::default());
+    let result = run_seeds(&plan, generator, list, &stop, |ran| {
+        if let Some((ran, triggers)) = ran {
+            coverage.add(&ran.spec, &triggers);
+            if let Some(outcome) = ran.outcome.as_ref().filter(|_| more.write_corpus.is_some() && !ran.failed()) {
+                chosen.add(outcome, &triggers, &ran.exercised);
+            }
             first |= options.first && ran.failed();
             record_run(&ran, scenario, options, &mut totals);
             if let Some(note) = findings::unreached_rate(&ran).filter(|_| !std::mem::replace(&mut noted_rate, true)) {
@@ -245,25 +272,34 @@ pub fn fuzz(options: &Fuzz) -> SimExit {
         false if stop.is_set() => Ended::Stopped,
         false => Ended::Time,
     };
-    totals.seeds = Vec::from([span]);
+    match list {
+        Some(list) => totals.add_seeds(list[..span.to as usize].iter().map(|seed| Span { from: *seed, to: seed + 1 })),
+        None => totals.seeds = Vec::from([span]),
+    }
     totals.seconds = began.elapsed().as_secs_f64();
     if options.minimise {
         minimise_findings(&totals, options, &stop);
     }
-    let mut written = digests.is_none_or(|d| write_digests(options.digests.as_deref(), &d));
+    let mut written = digests.is_none_or(|d| write_digests(options.digests.as_deref(), generator, &d));
+    written &= more.write_corpus.as_ref().is_none_or(|file| write(file, &chosen.build(generator).to_string()));
     if let Some(file) = &options.reach {
         eprintln!("{}", reached.words(span.from));
         written &= write(file, &reached.lines());
     }
-    let exit = conclude(&mut totals, options.common.json, options.report.as_deref());
-    written &= Results::of_campaign(&totals, exit).write(&options.reports);
+    let exit = conclude_with(&mut totals, Some(&coverage), options.common.json, options.report.as_deref());
+    written &= Results::of_campaign(&totals, &coverage, exit).write(&options.reports);
     if options.operations {
         eprint!("{}", totals.operations_table());
     }
     if totals.ended != Ended::Complete {
         let why = if totals.ended == Ended::Time { "time limit reached" } else { "stopped early" };
-        let file = options.file.as_ref().map(|file| format!(" {}", report::shell_word(file))).unwrap_or_default();
-        eprintln!("{why}; to repeat: quorate sim fuzz{file} --seeds {}..{}", span.from, span.to);
+        let range = format!("--seeds {}..{}", span.from, span.to);
+        let arguments = match (&options.file, &more.corpus) {
+            (Some(file), _) => format!("{} {range}", report::shell_word(file)),
+            (_, Some(file)) => format!("--corpus {}", report::shell_word(file)),
+            _ => format!("{range} --generator {generator}"),
+        };
+        eprintln!("{why}; to repeat: quorate sim fuzz {arguments}");
     }
     if written { exit } else { exit.worse(SimExit::Usage) }
 }
@@ -330,24 +366,28 @@ fn record_run(ran: &RunResult, scenario: Option<&Scenario>, options: &Fuzz, tota
 
 /// Finishes a campaign or a merge: prints the table and JSON, writes the report file and returns the exit code.
 pub fn conclude(totals: &mut Summary, as_json: bool, report: Option<&Path>) -> SimExit {
-    let exit = totals.finish();
-    eprint!("{}", totals.table(std::io::stderr().is_terminal()));
-    if as_json {
-        print(&totals.json());
-    }
-    if let Some(file) = report
-        && let Err(e) = std::fs::write(file, totals.json())
-    {
-        eprintln!("error: cannot write {}: {e}", file.display());
-        return exit.worse(SimExit::Usage);
-    }
-    exit
+    conclude_with(totals, None, as_json, report)
 }
 
-/// Writes one line per seed, sorted, so that `diff` shows where two builds differ.
-fn write_digests(file: Option<&Path>, digests: &BTreeMap<u64, Option<u64>>) -> bool {
+pub(crate) fn conclude_with(
+    totals: &mut Summary,
+    coverage: Option<&Coverage>,
+    as_json: bool,
+    report: Option<&Path>,
+) -> SimExit {
+    let exit = totals.finish();
+    eprint!("{}", totals.table_with(coverage, std::io::stderr().is_terminal()));
+    if as_json {
+        print(&totals.json_with(coverage));
+    }
+    if report.is_none_or(|file| write(file, &totals.json_with(coverage))) { exit } else { exit.worse(SimExit::Usage) }
+}
+
+/// Writes one line per seed, sorted, so that `diff` shows where two builds differ. The file of generator 1
+/// keeps its released form, which has no heading.
+fn write_digests(file: Option<&Path>, generator: Version, digests: &BTreeMap<u64, Option<u64>>) -> bool {
     let Some(file) = file else { return true };
-    let mut text = String::new();
+    let mut text = if generator == Version::V1 { String::new() } else { format!("# generator {generator}\n") };
     for (seed, digest) in digests {
         let _ = match digest {
             Some(digest) => writeln!(text, "{seed} {digest:#018x}"),

@@ -29,7 +29,7 @@ mod suite;
 
 use std::process::ExitCode;
 
-use crate::args::{Sim, SimCommand};
+use crate::args::{SeedOptions, Sim, SimCommand};
 
 /// The story of a run, which `quorate dev` also tells.
 pub use quorate_sim::report::story;
@@ -41,20 +41,25 @@ pub use quorate_support::output;
 #[must_use]
 pub fn sim(options: &Sim) -> ExitCode {
     seed_run::quiet_panics();
-    let exit = match &options.command {
-        SimCommand::Run(o) => replay::run(o),
+    let exit = execute(&options.command, &SeedOptions::default());
+    let exit = if output::is_output_lost() { exit.worse(SimExit::Usage) } else { exit };
+    exit.into()
+}
+
+fn execute(command: &SimCommand, seeds: &SeedOptions) -> SimExit {
+    match command {
+        SimCommand::Run(o) => replay::run_with(o, seeds.generator.unwrap_or_default()),
         SimCommand::Replay(o) => replay::replay(o),
         SimCommand::New(o) => authoring::new(o),
         SimCommand::Schema(o) => authoring::schema(o),
         SimCommand::Convert(o) => authoring::convert(o),
-        SimCommand::Freeze(o) => freeze::run(o),
-        SimCommand::Minimise(o) => minimise::run(o),
-        SimCommand::Fuzz(o) => fuzz::fuzz(o),
+        SimCommand::Freeze(o) => freeze::run_with(o, seeds.generator),
+        SimCommand::Minimise(o) => minimise::run_with(o, seeds.generator),
+        SimCommand::Fuzz(o) => fuzz::fuzz_with(o, seeds),
         SimCommand::Merge(o) => merge::merge(o),
         SimCommand::Mutants(o) => mutants::mutants(o),
         SimCommand::Exhaust(o) => exhaust::exhaust(o),
         SimCommand::Bench(o) => bench::bench(o),
-    };
-    let exit = if output::is_output_lost() { exit.worse(SimExit::Usage) } else { exit };
-    exit.into()
+        SimCommand::WithSeedOptions(command, seeds) => execute(command, seeds),
+    }
 }

@@ -1,6 +1,6 @@
 //! `quorate sim merge`: combines the reports of a campaign's shards into one.
 
-use std::path::Path;
+use std::path::PathBuf;
 
 use quorate_sim::scenario::Problem;
 use quorate_support::exit::SimExit;
@@ -8,7 +8,7 @@ use quorate_support::input::{self, Limit};
 use quorate_support::output;
 
 use crate::args::Merge;
-use crate::campaign::{SCHEMA, Shard, Span, Summary};
+use crate::campaign::{Coverage, SCHEMA, Shard, Span, Summary};
 use crate::ci::Results;
 use crate::fuzz;
 
@@ -18,28 +18,41 @@ pub fn merge(options: &Merge) -> SimExit {
     if let Err(e) = output::check_writable(options.reports.files().chain(options.report.as_deref())) {
         return output::usage(&e);
     }
-    let mut parts = Vec::new();
-    for file in &options.files {
-        match read(file) {
-            Ok(part) => parts.push((file.display().to_string(), part)),
-            Err(e) => return output::usage(&e),
-        }
-    }
+    let (parts, coverage) = match read_all(&options.files) {
+        Ok(read) => read,
+        Err(e) => return output::usage(&e),
+    };
     match join(parts) {
         Ok(mut whole) => {
-            let exit = fuzz::conclude(&mut whole, options.json, options.report.as_deref());
+            let exit = fuzz::conclude_with(&mut whole, Some(&coverage), options.json, options.report.as_deref());
             whole.missing.iter().for_each(|part| eprintln!("error: no report covers {part}"));
-            if Results::of_campaign(&whole, exit).write(&options.reports) { exit } else { exit.worse(SimExit::Usage) }
+            if Results::of_campaign(&whole, &coverage, exit).write(&options.reports) {
+                exit
+            } else {
+                exit.worse(SimExit::Usage)
+            }
         }
         Err(e) => output::usage(&e),
     }
 }
 
-/// Reads a report. The file holds either the summary alone or the output of `fuzz --json`, which ends with the summary.
-fn read(file: &Path) -> Result<Summary, String> {
-    let name = file.display().to_string();
-    let text = input::read_text(file, Limit::REPORT).map_err(|e| format!("{name}: {e}"))?;
-    parse(&name, &text)
+/// Reads the reports, and sums their coverage. A file holds either the summary alone or the output of `fuzz --json`,
+/// which ends with the summary.
+fn read_all(files: &[PathBuf]) -> Result<(Vec<(String, Summary)>, Coverage), String> {
+    let (mut parts, mut all) = (Vec::<(String, Summary)>::new(), Coverage::default());
+    for file in files {
+        let name = file.display().to_string();
+        let text = input::read_text(file, Limit::REPORT).map_err(|e| format!("{name}: {e}"))?;
+        let (part, coverage) = parse(&name, &text)?;
+        if let Some((first, _)) = parts.first().filter(|_| all.generator != coverage.generator) {
+            let (own, other) = (coverage.generator, all.generator);
+            return Err(format!("{name}: its seeds are of generator {own}, but those of {first} are of {other}"));
+        }
+        all.generator = coverage.generator;
+        all.join(&coverage);
+        parts.push((name, part));
+    }
+    Ok((parts, all))
 }
 
 /// Returns the offset of the last JSON value, or of the last line if `text` also contains something other than JSON.
@@ -56,7 +69,7 @@ fn last_value(text: &str) -> usize {
     last
 }
 
-fn parse(name: &str, text: &str) -> Result<Summary, String> {
+fn parse(name: &str, text: &str) -> Result<(Summary, Coverage), String> {
     const EXPECTED: &str = "expected a report written by `quorate sim fuzz --report FILE`";
     if text.trim().is_empty() {
         return Err(format!("{name}: the file is empty; {EXPECTED}"));
@@ -78,7 +91,12 @@ fn parse(name: &str, text: &str) -> Result<Summary, String> {
     }
     let summary: Summary = serde_json::from_str(&own).map_err(unreadable)?;
     summary.consistent().map_err(|(field, what)| invalid(field, what))?;
-    Ok(summary)
+    let coverage: Coverage = serde_json::from_str(&own).map_err(unreadable)?;
+    let known: serde_json::Value = serde_json::from_str(&summary.json_with(Some(&coverage))).unwrap_or_default();
+    match value.as_object().into_iter().flatten().find(|(key, _)| known.get(key).is_none()) {
+        Some((key, _)) => Err(invalid(key, format!("unknown field `{}`", key.escape_debug()))),
+        None => Ok((summary, coverage)),
+    }
 }
 
 /// Merges named reports into one summary and records missing shards. Fails if they overlap or belong to different
@@ -215,7 +233,7 @@ mod tests {
         let pretty = serde_json::to_string_pretty(&value).unwrap();
         let (noisy, several) = (format!("5 of 7 runs\n{line}\n"), format!("{{\n\"seed\":7\n}}\n{pretty}\n"));
         for text in [line.clone(), format!("{{\"seed\":7}}\n{line}\n"), pretty.clone(), noisy, several] {
-            assert_eq!(parse("r", &text).as_ref(), Ok(&report), "{text}");
+            assert_eq!(parse("r", &text), Ok((report.clone(), Coverage::default())), "{text}");
         }
         for (from, to, expected) in [
             ("\"commits\": {", "\"commits\": {\"more\": 1,", "commits"),
@@ -225,6 +243,8 @@ mod tests {
             ("\"pass\": 50", "\"pass\": 18446744073709551615", "pass: "),
             ("\"index\": 0", "\"index\": 2", "shard.index: index 2"),
             ("\"schema\": 1", "\"schema\": 2", "schema: version 2 is not supported"),
+            ("\"schema\": 1", "\"schema\": 1, \"more\": 1", "more: unknown field"),
+            ("\"schema\": 1", "\"schema\": 1, \"generator\": 3", "unknown generator 3"),
             ("\"campaign\"", "\"run\"", "kind: not a campaign summary"),
         ] {
             let bad = pretty.replacen(from, to, 1);

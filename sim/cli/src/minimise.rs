@@ -11,6 +11,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use quorate_sim::catalogue;
+use quorate_sim::generate::Version;
 use quorate_sim::scenario::{DETERMINISM, Expect, Scenario, VERSION};
 use quorate_sim::shrink::{Size, Trial, remove_steps, shrink};
 use quorate_sim::{Outcome, RunSpec};
@@ -334,6 +335,7 @@ fn describe_size(s: &Size) -> String {
 struct MinimiseJson<'a> {
     file: String,
     seed: u64,
+    generator: u32,
     #[serde(skip_serializing_if = "Option::is_none")]
     mutant: Option<&'a str>,
     invariant: &'a str,
@@ -368,6 +370,7 @@ impl Minimised {
         let line = MinimiseJson {
             file: file.display().to_string(),
             seed: self.scenario.spec.seed,
+            generator: self.scenario.spec.generator(),
             mutant: self.bug.as_deref().or(self.scenario.spec.mutant.as_deref()),
             invariant: &self.invariant,
             before: self.before,
@@ -389,8 +392,12 @@ pub fn minimised_path(file: &Path) -> PathBuf {
 /// Runs `quorate sim minimise`.
 #[must_use]
 pub fn run(options: &Minimise) -> SimExit {
+    run_with(options, None)
+}
+
+pub(crate) fn run_with(options: &Minimise, generator: Option<Version>) -> SimExit {
     let stop = Stop::on_signals();
-    let from = match source::seed_or_file(&options.source, options.mutant.as_deref()) {
+    let from = match source::generated_or_file(generator, &options.source, options.mutant.as_deref()) {
         Ok(from) => from,
         Err(e) => return usage(&e),
     };

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use quorate_sim::RunSpec;
 use quorate_sim::freeze::freeze_faults;
+use quorate_sim::generate::Version;
 use quorate_sim::report::Picture;
 use quorate_sim::report::exercised::rule_of;
 use quorate_sim::report::story::{Story, Timeline};
@@ -78,12 +79,14 @@ impl DiagramInfo {
             let (commits, changes, faults) = (o.commits, o.leader_changes, o.faults_effective);
             format!("{commits} commits, {changes} leader changes, {faults} faults, {ms} virtual ms")
         });
-        let mut seeded = RunSpec { mutant: spec.mutant.clone(), ..RunSpec::seeded(spec.seed) };
+        let mut seeded = RunSpec { mutant: spec.mutant.clone(), ..RunSpec::generated(Version::of(spec), spec.seed) };
         seeded.network.typed = spec.network.typed;
         let connections = if spec.network.typed { " --connections typed" } else { "" };
         let command = match file.filter(|_| *spec != seeded) {
             Some(file) => format!("quorate sim replay {}{mutant}", crate::report::shell_word(file)),
-            None => format!("quorate sim run --seed {}{mutant}{connections}", spec.seed),
+            None => {
+                format!("quorate sim run --seed {} --generator {}{mutant}{connections}", spec.seed, spec.generator())
+            }
         };
         let scenario = outcome.map(|outcome| {
             let mut frozen = ran.scenario(name, spec);

@@ -3,6 +3,7 @@
 use quorate_recording::parts;
 use quorate_sim::Options;
 use quorate_sim::exhaust::Choices;
+use quorate_sim::generate::Version;
 use quorate_sim::report::{Picture, plain_text};
 use quorate_support::exit::SimExit;
 use quorate_support::input::{self, Limit};
@@ -22,8 +23,12 @@ use crate::{exhaust, picture, report, source};
 /// Runs `quorate sim run`.
 #[must_use]
 pub fn run(options: &Run) -> SimExit {
+    run_with(options, Version::default())
+}
+
+pub(crate) fn run_with(options: &Run, generator: Version) -> SimExit {
     let mutant = options.common.mutant.as_deref();
-    let mut spec = match seed_run::spec_of(options.seed, mutant) {
+    let mut spec = match seed_run::generate(generator, options.seed, mutant) {
         Ok(spec) => spec,
         Err(e) => return usage(&e),
     };

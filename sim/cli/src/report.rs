@@ -16,13 +16,14 @@ use crate::seed_run::{CHECKED_OUTSIDE_FAULT_MODEL, RunResult, UNEXPECTED};
 #[derive(Debug, Serialize)]
 pub struct RunJson<'a> {
     seed: u64,
+    generator: u32,
     verdict: &'a str,
     /// Unlike the verdict, this also covers the file's expectations and what could not be checked.
     result: Conclusion,
     /// What could not be checked, and why.
     #[serde(skip_serializing_if = "Option::is_none")]
     unchecked: Option<String>,
-    /// The run digest, which is the same for a given seed on every machine and build.
+    /// The run digest, which is the same for a given seed on every machine, and in every build of one version.
     digest: Option<String>,
     commits: u64,
     leader_changes: u64,
@@ -101,6 +102,7 @@ pub fn json(ran: &RunResult, mutant: Option<&str>, file: Option<&Path>, replayed
     let (o, v) = (ran.outcome.as_ref(), ran.violation.as_ref());
     let line = RunJson {
         seed: ran.seed,
+        generator: ran.spec.generator(),
         verdict: ran.verdict,
         result: Conclusion::of(ran, differences.as_ref().is_some_and(|missed| !missed.is_empty())),
         unchecked: unchecked(ran),
@@ -161,6 +163,7 @@ pub(crate) fn text_of(name: Option<&str>, ran: &RunResult, missed: bool, file: O
             let _ = write!(out, ", {} states covered", reached.count());
         }
     }
+    let _ = write!(out, ", generator {}", ran.spec.generator());
     out.extend(unchecked(ran).map(|why| format!("; {why}")));
     out.push('\n');
     if ran.outcome.is_some() {

@@ -7,9 +7,11 @@ use std::time::{Duration, Instant};
 
 use quorate_core::mutant::Planted;
 use quorate_sim::check::{Checks, ReplyCounts};
+use quorate_sim::generate::Version;
 use quorate_sim::report::exercised::Exercised;
 use quorate_sim::report::story::{Story, StoryCheck};
 use quorate_sim::scenario::{DETERMINISM, Expect, Scenario, VERSION, verdict_of};
+use quorate_sim::trigger::Triggers;
 use quorate_sim::{Check, Options, Outcome, RunSpec, Verdict, Violation};
 
 pub use crate::args::Connections;
@@ -96,13 +98,17 @@ pub fn run(spec: &RunSpec, trace: Option<&mut dyn FnMut(&str)>, record: bool) ->
 /// Runs `spec` with the given output options. If `spec.checks.twice` is set, repeats the run with the other connection
 /// mode and reports a violation unless the run digests match.
 pub fn run_with_options(spec: &RunSpec, options: Options<'_>) -> RunResult {
-    let mut ran = once(spec, options);
+    run_counted(spec, options, &mut Triggers::default())
+}
+
+fn run_counted(spec: &RunSpec, options: Options<'_>, triggers: &mut Triggers) -> RunResult {
+    let mut ran = once(spec, options, triggers);
     if !spec.checks.twice || ran.failed() {
         return ran;
     }
     let mut other = spec.clone();
     other.network.typed = !spec.network.typed;
-    let again = once(&other, Options::default());
+    let again = once(&other, Options::default(), &mut Triggers::default());
     let digest = |ran: &RunResult| ran.outcome.as_ref().map_or(0, |o| o.digest);
     let (first, second) = (digest(&ran), digest(&again));
     ran.took += again.took;
@@ -126,18 +132,29 @@ pub fn run_with_options(spec: &RunSpec, options: Options<'_>) -> RunResult {
 /// Runs `spec` in each connection mode, twice per mode if `twice` is set. Returns the first result, marked as
 /// nondeterministic if a later run differs.
 pub fn run_in_modes(spec: &RunSpec, connections: Connections, twice: bool, options: Options<'_>) -> RunResult {
+    count_in_modes(spec, connections, twice, options).0
+}
+
+/// Like [`run_in_modes`], and also returns what the first run has triggered.
+pub(crate) fn count_in_modes(
+    spec: &RunSpec,
+    connections: Connections,
+    twice: bool,
+    options: Options<'_>,
+) -> (RunResult, Triggers) {
+    let mut triggers = Triggers::default();
     let times = if twice { 2 } else { 1 };
     let mut modes = connections.typed_modes().iter().flat_map(|typed| std::iter::repeat_n(*typed, times));
     let mut spec = spec.clone();
     spec.network.typed = modes.next().unwrap_or_default();
-    let mut ran = run_with_options(&spec, options);
+    let mut ran = run_counted(&spec, options, &mut triggers);
     for typed in modes {
         spec.network.typed = typed;
         if ran.verdict != DETERMINISM {
             compare(&mut ran, &run(&spec, None, false), connection_mode(&spec));
         }
     }
-    ran
+    (ran, triggers)
 }
 
 /// Marks `ran` as nondeterministic if `again` differs. That verdict replaces any other, because a result that cannot be
@@ -156,7 +173,7 @@ fn compare(ran: &mut RunResult, again: &RunResult, way: &str) {
     }
 }
 
-fn once(spec: &RunSpec, options: Options<'_>) -> RunResult {
+fn once(spec: &RunSpec, options: Options<'_>, triggers: &mut Triggers) -> RunResult {
     let Options { mut trace, record, reach, tail, messages, mut picture, .. } = options;
     let began = Instant::now();
     LAST_PANIC.with(|last| *last.borrow_mut() = None);
@@ -172,8 +189,9 @@ fn once(spec: &RunSpec, options: Options<'_>) -> RunResult {
         };
         let trace: Option<&mut dyn FnMut(&str)> = if traced { Some(&mut line) } else { None };
         let picture = picture.as_deref_mut();
-        let outcome =
-            quorate_sim::run(spec, check, Options { trace, record, reach, tail, messages, picture, between: None });
+        let options = Options { trace, record, reach, tail, messages, picture, between: None };
+        let (outcome, counted) = quorate_sim::run_counted(spec, check, options);
+        *triggers = counted;
         let ((story, exercised), checks) = all;
         (story.story(outcome.end_ms), exercised.invariants(spec), outcome, checks.tally(), checks.judged().clone())
     }));
@@ -224,9 +242,14 @@ fn once(spec: &RunSpec, options: Options<'_>) -> RunResult {
     }
 }
 
-/// Returns the spec of a seed, optionally with a planted bug. Fails if this build cannot enable that bug.
+/// Like [`generate`], with the newest generator.
 pub fn spec_of(seed: u64, mutant: Option<&str>) -> Result<RunSpec, String> {
-    let mut spec = RunSpec::seeded(seed);
+    generate(Version::default(), seed, mutant)
+}
+
+/// Returns the spec of a seed, optionally with a planted bug. Fails if this build cannot enable that bug.
+pub fn generate(version: Version, seed: u64, mutant: Option<&str>) -> Result<RunSpec, String> {
+    let mut spec = RunSpec::generated(version, seed);
     if let Some(id) = mutant {
         can_plant(id)?;
         spec.mutant = Some(id.to_string());

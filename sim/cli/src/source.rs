@@ -4,6 +4,7 @@ use std::path::Path;
 
 use quorate_sim::RunSpec;
 use quorate_sim::exhaust::Choices;
+use quorate_sim::generate::Version;
 use quorate_sim::scenario::{self, Expect, Problem, Scenario, VERSION};
 use quorate_support::encoding::as_utf8;
 use quorate_support::input::{self, Limit};
@@ -65,6 +66,15 @@ pub(crate) fn parse<'a>(path: &Path, bytes: &'a [u8]) -> Result<(Scenario, &'a s
 /// # Errors
 /// Fails for the same reasons as [`file()`].
 pub fn seed_or_file(text: &str, mutant: Option<&str>) -> Result<Scenario, String> {
+    generated_or_file(None, text, mutant)
+}
+
+/// Like [`seed_or_file`], with the value of `--generator`.
+pub(crate) fn generated_or_file(
+    version: Option<Version>,
+    text: &str,
+    mutant: Option<&str>,
+) -> Result<Scenario, String> {
     // A file takes precedence over a commit hash of the same spelling.
     let commit = || args::seed_or_commit(text).ok().filter(|_| !Path::new(text).exists());
     let Some(seed) = args::seed(text).ok().or_else(commit) else {
@@ -72,9 +82,12 @@ pub fn seed_or_file(text: &str, mutant: Option<&str>) -> Result<Scenario, String
         if matches!(path.try_exists(), Ok(false)) && !text.contains(['.', '/']) {
             return Err(format!("{text:?} is neither a seed (such as 7 or 0x7) nor an existing file"));
         }
+        if version.is_some() {
+            return Err(format!("{text}: --generator applies only to a seed; a file has the key \"generator\""));
+        }
         return file(path, mutant);
     };
-    let spec: RunSpec = seed_run::spec_of(seed, mutant)?;
+    let spec: RunSpec = seed_run::generate(version.unwrap_or_default(), seed, mutant)?;
     let name = mutant.map_or_else(|| format!("seed-{seed}"), |id| format!("{id}-seed-{seed}"));
     Ok(Scenario { name, note: String::new(), version: VERSION.into(), binary: 0, spec, expect: Expect::default() })
 }

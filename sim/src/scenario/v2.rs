@@ -9,6 +9,7 @@ mod expect;
 mod faults;
 mod json_schema;
 mod keeper;
+mod named;
 mod operations;
 mod read;
 mod repeat;
@@ -33,6 +34,7 @@ pub(super) use shape::MAX_ITEMS;
 pub(super) use steps::Times;
 
 use super::{FEATURES, Problem, Problems, SCHEMA_2, Scenario, strict, validate};
+use crate::generate::Version;
 use crate::json_position::{Step, offset_of};
 use crate::spec::{Generate, Limits, RunSpec};
 use read::{Context, Reader};
@@ -46,7 +48,8 @@ const MAX_ERRORS: usize = 100;
 /// The sections that hold settings of the [`RunSpec`] section with the same name.
 const SECTIONS: [&str; 6] = ["topology", "timing", "network", "disk", "limits", "checks"];
 /// The keys that say nothing about the run. A file with only these is the run of its seed.
-const BESIDE_THE_RUN: [&str; 8] = ["$schema", "schema", "name", "note", COMMENT, "seed", "build", "expect"];
+const BESIDE_THE_RUN: [&str; 9] =
+    ["$schema", "schema", "generator", "name", "note", COMMENT, "seed", "build", "expect"];
 
 /// The fields of schema 1 that have another name in schema 2.
 const RENAMED: &[(&str, &str)] = &[
@@ -77,6 +80,7 @@ static FILE: LazyLock<Vec<Key>> = LazyLock::new(|| {
     vec![
         key("$schema", Shape::Text, "Where an editor finds the JSON Schema. Quorate ignores it."),
         key("schema", Shape::words("schema", [SCHEMA_2]), "The version of the format."),
+        key("generator", named::generator(), "Write 2, for the server's defaults. With 1, seamless failover is off."),
         key("name", Shape::Text, "The name in reports; the file's name by default."),
         key("note", Shape::Text, "What the scenario shows."),
         key("seed", Shape::Seed, "Determines delays and every other random choice."),
@@ -87,6 +91,8 @@ static FILE: LazyLock<Vec<Key>> = LazyLock::new(|| {
         key("network", settings::network(), "The network without faults."),
         key("disk", settings::disk(), "The disks without faults."),
         key("limits", settings::limits(), "The servers' size limits and throttles."),
+        key("settings", named::settings(), "Further settings of all servers."),
+        key("knobs", named::knobs(), "Legal but poor choices that the servers make on purpose."),
         key("random_faults", settings::random_faults(), "Faults that the seed chooses; none by default."),
         key("faults", Shape::List(Box::new(faults::shape()), MAX_FAULTS), "The faults, each with its time."),
         key("workload", settings::workload(), "Generated operations; on by default if there are no `operations`."),
@@ -126,7 +132,7 @@ fn elsewhere(word: &str) -> Option<String> {
 
 /// Reads the settings that the other values of a file depend on.
 fn context(file: &Value) -> Context {
-    let defaults = settings::defaults();
+    let defaults = settings::defaults(Version::V1);
     let count = |name: &str, default: u32, min: u64| match file["topology"].get(name) {
         Some(value) => read::integer(value).and_then(|n| u32::try_from(n).ok()).map(u64::from).filter(|n| *n >= min),
         // A key that is misspelled or misplaced may hold the count.
@@ -153,6 +159,7 @@ fn context(file: &Value) -> Context {
 /// Returns the lowered form of a run's settings: what the reader produces, and what the writer starts from.
 fn sections(spec: &RunSpec) -> Value {
     let mut all = json!(spec.topology);
+    all["weights"] = spec.topology.server_weights().map(|(name, weight)| (name.clone(), weight)).collect();
     for (_, disk) in all["initial"].as_object_mut().into_iter().flatten() {
         if let Some(last) = disk.get("snapshot").cloned() {
             disk["snapshots"] = json!([last]);
@@ -178,6 +185,7 @@ fn sections(spec: &RunSpec) -> Value {
     });
     file["workload"]["unfinished"] = spec.workload.unfinished.into();
     file["checks"]["beyond_fault_model"] = spec.checks.beyond_fault_model.into();
+    named::raise(spec, &mut file);
     file
 }
 
@@ -188,8 +196,8 @@ fn take<T: DeserializeOwned + Default>(section: &mut Value, key: &str) -> T {
 }
 
 /// Builds a run's settings from a lowered file. A section with errors keeps its defaults.
-fn lower_settings(file: &Value, reader: &Reader) -> Result<RunSpec, serde_json::Error> {
-    let mut all = sections(&settings::defaults());
+fn lower_settings(file: &Value, version: Version, reader: &Reader) -> Result<RunSpec, serde_json::Error> {
+    let mut all = sections(&settings::defaults(version));
     for name in SECTIONS.into_iter().chain(["workload", "random_faults"]).filter(|name| reader.is_clean(name)) {
         for (key, value) in file[name].as_object().into_iter().flatten() {
             all[name][key] = value.clone();
@@ -300,13 +308,15 @@ pub(super) fn parse(name: &str, plain: &str, value: &Value) -> Result<Scenario, 
     }
     let mut expect = expect::lower(&file["expect"], &mut reader);
     let seed = file["seed"].as_u64().unwrap_or(0);
+    let version = named::version(value, &mut reader);
     let mut spec = if is_seed_only(value) {
-        RunSpec::seeded(seed)
+        RunSpec::generated(version, seed)
     } else {
-        let mut spec = lower_settings(&file, &reader).unwrap_or_else(|e| {
+        let mut spec = lower_settings(&file, version, &reader).unwrap_or_else(|e| {
             reader.reject("", e.to_string());
-            settings::defaults()
+            settings::defaults(version)
         });
+        named::lower(&file, version, &mut spec, &mut reader);
         steps::lower(&file, &mut spec, &mut expect, &mut reader);
         RunSpec { seed, ..spec }
     };
@@ -383,7 +393,7 @@ pub(super) fn syntax_error(name: &str, plain: &str, e: &serde_json::Error) -> Pr
 /// Returns the text of a scenario, with only the values that differ from the defaults.
 pub(super) fn text(scenario: &Scenario) -> String {
     let spec = &scenario.spec;
-    let mut defaults = settings::defaults();
+    let mut defaults = settings::defaults(Version::of(spec));
     defaults.timing.max_ticks = steps::default_max_ticks(spec.timing.fault_ticks);
     let (mut file, mut omitted) = (sections(spec), sections(&defaults));
     let load = &spec.workload.generate;
@@ -412,6 +422,7 @@ pub(super) fn text(scenario: &Scenario) -> String {
         "mutant": spec.mutant,
     });
     omitted["build"] = json!({"version": null, "binary": null, "features": null, "mutant": null});
+    omitted["generator"] = json!(Version::V1);
     (omitted["operations"], omitted["expect"]) = (json!([]), Value::Null);
     for (name, value) in [
         ("schema", SCHEMA_2.into()),
@@ -433,7 +444,7 @@ pub(super) fn text(scenario: &Scenario) -> String {
 /// Returns the JSON Schema of schema 2.
 #[must_use]
 pub fn json_schema() -> String {
-    let defaults = settings::defaults();
+    let defaults = settings::defaults(Version::V1);
     let schema = json_schema::document(&FILE, &sections(&defaults), Writer { tick_ms: defaults.timing.tick_ms });
     format!("{schema:#}\n")
 }

@@ -10,7 +10,7 @@ use super::{Expect, Scenario, fault_options, invariants, is_mutant};
 use crate::effect::Effect;
 use crate::initial::{Histories, parse_zxid};
 use crate::quorum::Quorum;
-use crate::spec::{At, Dist, FaultKind, Generator, RunSpec, Target};
+use crate::spec::{At, Dist, FaultKind, Generator, RunSpec, Target, is_setting};
 use crate::workload::{OPS, SCHEMA_2_OPS};
 
 /// The path of an invalid field and the error message.
@@ -60,6 +60,9 @@ pub(super) fn heading(scenario: &Scenario) -> Result<(), FieldError> {
 pub(super) fn validate(scenario: &Scenario) -> Result<(), FieldError> {
     let spec = &scenario.spec;
     heading(scenario)?;
+    if let Some(name) = spec.topology.weights.keys().find(|name| is_setting(name)) {
+        server(spec, name, &format!("topology.weights.{name}"))?;
+    }
     numbers(spec)?;
     network(spec)?;
     let explicit = &spec.faults.explicit;
@@ -191,7 +194,7 @@ fn groups(spec: &RunSpec) -> Result<(), FieldError> {
     if let Some(n) = (1..=top.voters as usize).find(|n| !top.groups.is_empty() && !seen.contains(n)) {
         return invalid("topology.groups", format!("s{n} is not in any group; every voter must be in one"));
     }
-    for name in top.weights.keys() {
+    for (name, _) in top.server_weights() {
         let field = format!("topology.weights.{name}");
         voter(name, field.clone())?;
         if top.groups.is_empty() {

@@ -15,7 +15,8 @@ const SIMPLIFICATIONS: &[Simplification] = &[
     |s| s.network.delay = Dist::Const { us: 1000 },
     |s| s.disk.fsync = Dist::Const { us: 1000 },
     |s| s.disk.write = Dist::Const { us: 50 },
-    |s| s.limits = Limits::default(),
+    |s| s.limits = Limits { failover_hold_ms: default_hold_ms(s), ..Limits::default() },
+    |s| s.clone().setting_names().for_each(|name| s.remove_setting(name)),
     |s| s.disk.budget = Default::default(),
     |s| s.disk.sector = 512,
     |s| s.disk.keeps_own_files = false,
@@ -51,9 +52,9 @@ const SIMPLIFICATIONS: &[Simplification] = &[
     |s| s.checks.operator = false,
     |s| {
         s.topology.groups.clear();
-        s.topology.weights.clear();
+        s.topology.set_server_weights([]);
     },
-    |s| s.topology.weights.clear(),
+    |s| s.topology.set_server_weights([]),
     |s| s.timing.never_used_ticks = 0,
     |s| s.topology.read_only = false,
     |s| s.topology.attachable = Topology::default().attachable,
@@ -82,7 +83,7 @@ const SIMPLIFICATIONS: &[Simplification] = &[
     |s| s.limits.connect_tokens = 0,
     |s| s.limits.turn_work = 0,
     |s| s.limits.total_output = 0,
-    |s| s.limits.failover_hold_ms = 0,
+    |s| s.limits.failover_hold_ms = default_hold_ms(s),
     |s| s.checks.monitoring = false,
     |s| s.limits.rate_limits.clear(),
     |s| s.limits.memory_budget.clear(),
@@ -91,6 +92,11 @@ const SIMPLIFICATIONS: &[Simplification] = &[
 
 /// The number of leading entries in `SIMPLIFICATIONS` that make delays constant.
 const DELAYS: usize = 4;
+
+/// Returns the value that a scenario file of this run need not state.
+fn default_hold_ms(spec: &RunSpec) -> i64 {
+    if spec.generator() > 1 { quorate_core::config::Timing::default().failover_hold_ms } else { 0 }
+}
 
 impl Shrinker<'_> {
     pub(super) fn settings(&mut self) {
@@ -107,6 +113,9 @@ impl Shrinker<'_> {
             self.seeds = seeds / 8;
             let candidate = self.with(simple);
             self.attempt(vec![candidate]);
+        }
+        for name in self.best.clone().setting_names() {
+            self.attempt(vec![self.with(|spec| spec.remove_setting(name))]);
         }
         self.seeds = seeds;
     }

@@ -15,7 +15,7 @@ use quorate_support::exit::SimExit;
 use quorate_support::text::count;
 
 use crate::args::Reports;
-use crate::campaign::{Ended, Failure, Summary};
+use crate::campaign::{Coverage, Ended, Failure, Summary};
 use crate::conclusion::Conclusion;
 use crate::report;
 
@@ -100,11 +100,14 @@ pub(crate) struct Results<'a> {
     /// Whether each case is a scenario file. Otherwise the cases are those of a campaign.
     pub(crate) of_files: bool,
     pub(crate) totals: &'a Summary,
+    /// The generator and what was triggered, as labels and texts.
+    pub(crate) coverage: Vec<(&'static str, String)>,
 }
 
 impl<'a> Results<'a> {
     /// Describes a finished campaign.
-    pub(crate) fn of_campaign(totals: &'a Summary, exit: SimExit) -> Self {
+    pub(crate) fn of_campaign(totals: &'a Summary, coverage: &Coverage, exit: SimExit) -> Self {
+        let coverage = coverage.rows();
         let mut cases: Vec<Case> = totals.failures.iter().map(Case::of_failure).collect();
         let mut add = |name: &str, status, result: &str, message: String| {
             cases.push(Case { message, ..Case::new(name, status, result) });
@@ -130,8 +133,9 @@ impl<'a> Results<'a> {
         }
         if totals.fully_passed() > 0 {
             // The name is the same in every campaign, so that a CI server can show its history.
-            let details =
+            let passed =
                 format!("{} passed, of the seeds {}", count(totals.fully_passed(), "run"), totals.seeds_text());
+            let details = coverage.iter().fold(passed, |all, (label, text)| format!("{all}\n{label}: {text}"));
             cases.push(Case {
                 details,
                 seconds: totals.seconds,
@@ -146,6 +150,7 @@ impl<'a> Results<'a> {
             cases,
             of_files: false,
             totals,
+            coverage,
         }
     }
 
@@ -180,6 +185,7 @@ impl<'a> Results<'a> {
         rows.push(("activity", format!("{commits}, {changes}, {}", count(totals.faults_effective.sum, "fault"))));
         rows.extend(totals.service.rows(!self.of_files));
         rows.extend(totals.settings.mutant.clone().map(|id| ("planted bug", id)));
+        rows.extend(self.coverage.iter().cloned());
         rows.push(("version", totals.settings.version.clone()));
         rows
     }

@@ -1,4 +1,5 @@
 //! Tests of the simulator commands that need no binary.
 #![allow(clippy::unwrap_used)]
 
+mod campaign;
 mod freeze;

@@ -17,7 +17,8 @@ pub(super) fn document(keys: &[Key], defaults: &Value, writer: Writer) -> Value 
                              that involve several keys, such as that a named server exists."
         .into();
     // A file with nothing but a seed needs no `schema`.
-    schema["anyOf"] = json!([{"required": ["schema"]}, {"required": ["seed"], "maxProperties": 1}]);
+    schema["anyOf"] =
+        json!([{"required": ["schema"]}, {"required": ["seed"], "propertyNames": {"enum": ["seed", "generator"]}}]);
     // These two tell Visual Studio Code to accept what Quorate accepts.
     (schema["allowComments"], schema["allowTrailingCommas"]) = (true.into(), true.into());
     schema["$defs"] = builder.definitions.into();

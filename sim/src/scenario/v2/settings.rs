@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 
 use super::shape::{Hosts, Key, Shape, Unit, key};
 use crate::effect::Effect;
+use crate::generate::Version;
 use crate::scenario::{BOUNDS, INVARIANTS};
 use crate::spec::{Generate, HealedQuorum, KINDS, RunSpec, SCHEDULES};
 use crate::workload::OPS;
@@ -14,8 +15,12 @@ const PLAIN_MIX: [(&str, u32); 3] = [("set", 6), ("get", 3), ("children", 1)];
 const SESSION_MS: i64 = 4000;
 
 /// Returns the run of a file that says nothing: a steady workload, and nothing that disturbs it.
-pub(super) fn defaults() -> RunSpec {
+pub(super) fn defaults(version: Version) -> RunSpec {
     let mut spec = RunSpec::default();
+    spec.set_generator(version.into());
+    if version > Version::V1 {
+        spec.limits.failover_hold_ms = quorate_core::config::Timing::default().failover_hold_ms;
+    }
     spec.timing.session_ms = [SESSION_MS; 2];
     spec.timing.epoch_len = u64::from(u32::MAX - 1);
     (spec.faults.swarm, spec.faults.restart_after_healing, spec.faults.client_quirks) = (false, false, false);
@@ -206,7 +211,7 @@ pub(super) fn limits() -> Shape {
         key(
             "failover_hold_ms",
             Shape::Int(0, 1 << 30),
-            "How long servers hold connections through a leader change (quorate.failoverHold).",
+            "How long servers hold connections through a leader change (quorate.failoverHold); 2000 with generator 2.",
         ),
         key("total_output", Shape::Int(1, 1 << 30), "The bytes of unsent replies to all clients of a server."),
         key("turn_work", Shape::Int(1, 1 << 30), "The work of one connection in one turn; a read costs 256 or more."),

@@ -10,7 +10,7 @@ use crate::rng::{Purpose, Stream};
 use crate::spec::{At, Budget, Dist, ExplicitOp, Fault, FaultKind, FaultSpec, HealedQuorum, RunSpec, When};
 
 /// Returns whether the run of this seed uses reconfiguration, as a third of the newer seeds do.
-pub(crate) fn reconfigures(seed: u64) -> bool {
+pub(super) fn reconfigures(seed: u64) -> bool {
     seed >= NEW_DRAWS && Stream::new(seed, Purpose::Spec, 54).permille(333)
 }
 
@@ -73,7 +73,7 @@ pub(super) fn change_members(seed: u64, spec: &mut RunSpec) {
 
 /// Generates the most common operations under load: a new server replaces a voter, a voter is added, or a voter changes
 /// its address. A server crashes in the middle of the reconfiguration.
-fn replace_one(s: &mut Stream, spec: &mut RunSpec) {
+pub(in crate::generate) fn replace_one(s: &mut Stream, spec: &mut RunSpec) {
     let voters = spec.topology.voters as usize;
     let mut before: Vec<char> = (0..spec.servers()).map(|n| if n < voters { 'v' } else { '-' }).collect();
     let mut after = before.clone();
@@ -140,7 +140,7 @@ pub(super) fn request_reconfigs(s: &mut Stream, spec: &mut RunSpec, members: &[&
 
 /// Requests two reconfigurations back to back, and kills the followers when they receive the second, possibly before
 /// the first is in their files. The followers restart before their leader.
-fn change_twice(s: &mut Stream, spec: &mut RunSpec) {
+pub(in crate::generate) fn change_twice(s: &mut Stream, spec: &mut RunSpec) {
     (spec.topology.voters, spec.topology.observers) = (3, 1);
     spec.faults.swarm = s.permille(250);
     spec.workload.generate.pipeline = 1;
@@ -154,7 +154,7 @@ fn change_twice(s: &mut Stream, spec: &mut RunSpec) {
 
 /// Adds a voter to three, and kills the leader permanently during the reconfiguration, so that no election can finish
 /// without the new voter. Unconstrained runs rarely reach this state.
-fn need_new_voter(s: &mut Stream, spec: &mut RunSpec) {
+pub(in crate::generate) fn need_new_voter(s: &mut Stream, spec: &mut RunSpec) {
     let with_weightless_voter = s.permille(300);
     (spec.topology.voters, spec.topology.observers) = (3, if with_weightless_voter { 2 } else { 1 });
     spec.checks.core = HealedQuorum::AllButOne;
@@ -250,7 +250,7 @@ fn abandon_change(s: &mut Stream, spec: &mut RunSpec, change: u64) {
 
 /// Kills one server permanently while reconfiguration number `change` is in flight. Some of the others miss the
 /// reconfiguration, and some miss what follows it.
-fn interrupt_change(s: &mut Stream, spec: &mut RunSpec, change: u64) {
+pub(in crate::generate) fn interrupt_change(s: &mut Stream, spec: &mut RunSpec, change: u64) {
     const DEAF: u32 = 4;
     // The last voter is the first leader.
     let lost = if s.permille(800) { spec.topology.voters as usize } else { 1 + s.index(spec.servers()) };

@@ -39,7 +39,7 @@ pub(super) fn mixed_reconfiguration(s: &mut Stream, spec: &mut RunSpec) {
 
 /// A ZooKeeper leader dies with a reconfiguration in its files but in no log. It is elected again, activates it without
 /// a transaction, and dies again. The old voters crash before they learn of the activation.
-pub(super) fn unlogged_activation(s: &mut Stream, spec: &mut RunSpec) {
+pub(in crate::generate) fn unlogged_activation(s: &mut Stream, spec: &mut RunSpec) {
     const PROPOSES: u32 = 10;
     enable_reconfiguration(spec.seed, s, spec);
     let topology = &mut spec.topology;

@@ -30,7 +30,7 @@ pub(super) fn add(spec: &mut RunSpec) {
 }
 
 /// A follower is paused, and the first leader is stopped or asked to transfer leadership before it has noticed.
-fn transfer_with_paused_follower(s: &mut Stream, spec: &mut RunSpec) {
+pub(in crate::generate) fn transfer_with_paused_follower(s: &mut Stream, spec: &mut RunSpec) {
     const PAUSE: u32 = 4;
     let leader = spec.topology.voters as usize - 1;
     let pause = FaultSpec::new(PAUSE, At::Tick { tick: s.between(8, 20) as i64 }, FaultKind::Pause);
@@ -44,7 +44,7 @@ fn transfer_with_paused_follower(s: &mut Stream, spec: &mut RunSpec) {
 
 /// The tree of an observer master differs from the leader's. It must not spread that tree before the difference is
 /// detected, so it has the lowest id, no other fault is injected, and no observer needs a snapshot.
-pub(super) fn diverge_observer_master(s: &mut Stream, spec: &mut RunSpec) {
+pub(in crate::generate) fn diverge_observer_master(s: &mut Stream, spec: &mut RunSpec) {
     let topology = &mut spec.topology;
     (topology.voters, topology.observers, topology.observer_masters) = (3, 3, true);
     topology.forgetful_observers = false;
@@ -65,7 +65,7 @@ pub(super) fn diverge_observer_master(s: &mut Stream, spec: &mut RunSpec) {
 }
 
 /// A reconfiguration makes the leader a quorum by itself while clients sync. The other voter dies right after acknowledging it.
-fn shrink_quorum_during_sync(s: &mut Stream, spec: &mut RunSpec) {
+pub(in crate::generate) fn shrink_quorum_during_sync(s: &mut Stream, spec: &mut RunSpec) {
     (spec.topology.voters, spec.topology.observers, spec.topology.next_files) = (2, 0, false);
     (spec.faults.swarm, spec.checks.core) = (false, HealedQuorum::AllButOne);
     spec.network.delay = Dist::Const { us: s.log_between(2000, 10_000) };

@@ -19,7 +19,7 @@ pub(super) fn add(spec: &mut RunSpec) {
 }
 
 /// Lets some of the clients speak Keeper's dialect.
-pub(super) fn keeper(s: &mut Stream, spec: &mut RunSpec) {
+pub(in crate::generate) fn keeper(s: &mut Stream, spec: &mut RunSpec) {
     let top = &mut spec.topology;
     top.keeper_clients = s.between(1, u64::from(top.clients)) as u32;
     top.xid64_clients = if s.permille(500) { s.between(1, u64::from(top.clients)) as u32 } else { 0 };
@@ -29,13 +29,13 @@ pub(super) fn keeper(s: &mut Stream, spec: &mut RunSpec) {
 
 /// Sets a budget that the workload soon reaches. If the servers have different ones, a new leader may find the tree
 /// beyond its own.
-pub(super) fn memory_budget(s: &mut Stream, spec: &mut RunSpec) {
+pub(in crate::generate) fn memory_budget(s: &mut Stream, spec: &mut RunSpec) {
     let count = if s.permille(600) { spec.servers() } else { 1 };
     spec.limits.memory_budget = (0..count).map(|_| EMPTY_TREE_BYTES + s.log_between(600, 8000)).collect();
 }
 
 /// Lets clients send floods of requests, to servers with short turns and sometimes with rate limits.
-pub(super) fn greedy_clients(s: &mut Stream, spec: &mut RunSpec) {
+pub(in crate::generate) fn greedy_clients(s: &mut Stream, spec: &mut RunSpec) {
     // A run that keeps its load on until the liveness deadline has enough operations already.
     if spec.workload.generate.ops > Generate::default().ops {
         return;

@@ -1,0 +1,77 @@
+//! The generator of a campaign, its kinds of run, and how often they triggered each rule, knob and exception.
+
+use std::collections::BTreeMap;
+
+use quorate_core::knob::Knob;
+use quorate_sim::RunSpec;
+use quorate_sim::generate::Version;
+use quorate_sim::trigger::{Exception, TriggerKind, Triggers};
+use serde::{Deserialize, Serialize};
+
+type Counts = BTreeMap<String, u64>;
+
+/// The fields of a report that [`super::Summary`] lacks, because callers can write it as a literal. The default is what
+/// a report without them means.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Coverage {
+    pub(crate) generator: Version,
+    kinds: Counts,
+    rules: Counts,
+    knobs: Counts,
+    exceptions: Counts,
+}
+
+impl Default for Coverage {
+    fn default() -> Self {
+        let [kinds, rules, knobs, exceptions] = Default::default();
+        Self { generator: Version::V1, kinds, rules, knobs, exceptions }
+    }
+}
+
+fn add(counts: &mut Counts, name: &str, count: u64) {
+    let sum = counts.entry(name.to_owned()).or_default();
+    *sum = sum.saturating_add(count);
+}
+
+impl Coverage {
+    /// Lists every rule, knob and exception with a count of 0.
+    pub(crate) fn new(generator: Version) -> Self {
+        let rules = quorate_sim::protocol_rules().map(|rule| (rule.name.into(), 0)).collect();
+        let knobs = Knob::ALL.iter().map(|knob| (knob.name().into(), 0)).collect();
+        let exceptions = Exception::ALL.iter().map(|exception| (exception.name().into(), 0)).collect();
+        Self { generator, kinds: Counts::new(), rules, knobs, exceptions }
+    }
+
+    pub(crate) fn add(&mut self, spec: &RunSpec, triggers: &Triggers) {
+        add(&mut self.kinds, spec.kind().name(), 1);
+        for (kind, name, count) in triggers.iter() {
+            match kind {
+                TriggerKind::Rule => add(&mut self.rules, name, count),
+                TriggerKind::Knob => add(&mut self.knobs, name, count),
+                _ => add(&mut self.exceptions, name, count),
+            }
+        }
+    }
+
+    pub(crate) fn join(&mut self, other: &Self) {
+        let mine = [&mut self.kinds, &mut self.rules, &mut self.knobs, &mut self.exceptions];
+        for (mine, theirs) in mine.into_iter().zip([&other.kinds, &other.rules, &other.knobs, &other.exceptions]) {
+            theirs.iter().for_each(|(name, count)| add(mine, name, *count));
+        }
+    }
+
+    /// Returns the figures as labels and texts.
+    pub(crate) fn rows(&self) -> Vec<(&'static str, String)> {
+        let kinds: Vec<String> = self.kinds.iter().map(|(kind, runs)| format!("{runs} {kind}")).collect();
+        let mut rows = vec![("generator", self.generator.to_string()), ("kinds of run", kinds.join(", "))];
+        for (label, counts) in [("rules", &self.rules), ("knobs", &self.knobs), ("exceptions", &self.exceptions)] {
+            let never: Vec<&str> = counts.iter().filter(|(_, count)| **count == 0).map(|(name, _)| &**name).collect();
+            let list = if never.is_empty() { String::new() } else { format!("; never: {}", never.join(", ")) };
+            let text = format!("{} of {} triggered{list}", counts.len() - never.len(), counts.len());
+            rows.extend((!counts.is_empty()).then_some((label, text)));
+        }
+        rows.retain(|(_, text)| !text.is_empty());
+        rows
+    }
+}
