@@ -11,6 +11,9 @@
 //!
 //! Each link has its own state and deadline, so a silent peer does not delay the others.
 
+#[cfg(feature = "mutants")]
+mod planted;
+
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
@@ -21,7 +24,7 @@ use crate::config::{PeerConfig, QuorumSaslConfig};
 use crate::error::CloseReason;
 use crate::event::{Action, Event, LinkEvent, Outbox, Port};
 use crate::ids::{LinkId, Millis, Now};
-use crate::mutant::{Mutants, Planted};
+use crate::mutant::{Mutants, plant};
 use crate::sasl::{Answer, AuthFailures, Nonce, NonceGenerator, Side, Step, TOKEN_MAX, Token};
 use crate::wire::notification::ElectionHandshake;
 use crate::wire::quorum_auth::{MAGIC, QuorumAuthPacket, Status};
@@ -283,17 +286,17 @@ impl QuorumAuth {
 
     /// Continues the exchange with the driver's result for the last token.
     pub fn login(&mut self, id: LinkId, answer: Answer, ctx: &mut Ctx<'_>) {
-        let joins_anyway = self.joins_anyway(id);
         let Some(link) = self.links.get_mut(&id) else { return };
         let Stage::Asked { token: response } = &link.stage else { return };
         let response = Some(response.clone());
+        plant!(self.mutants, RefusedServerJoins => let answer = planted::admit(answer, true));
+        plant!(self.mutants, RefusedServerVotes => let answer = planted::admit(answer, link.election));
         let (status, token) = match answer {
             Answer::Continue(token) => {
                 link.stage = Stage::Token { response };
                 (Status::InProgress, token)
             }
             Answer::Proved { token, .. } => (Status::Success, token),
-            Answer::Refused(_) if joins_anyway => (Status::Success, Token::default()),
             Answer::Refused(why) => return self.refuse(id, why, ctx),
         };
         if link.side == Side::Acceptor || status == Status::InProgress {
@@ -304,12 +307,6 @@ impl QuorumAuth {
         } else {
             self.read(id, ctx);
         }
-    }
-
-    /// Returns whether a planted bug admits a peer that failed to authenticate.
-    fn joins_anyway(&self, id: LinkId) -> bool {
-        let votes = || self.links.get(&id).is_some_and(|link| link.election);
-        self.mutants.has(Planted::RefusedServerJoins) || (self.mutants.has(Planted::RefusedServerVotes) && votes())
     }
 
     /// Handles an authentication failure. It is logged, and the response may be delayed to slow down password guessing.

@@ -29,7 +29,7 @@ use crate::election::OwnHistory;
 use crate::election::by_sid::BySid;
 use crate::election::links::{Announcement, ReceivedNotification};
 use crate::ids::{Epoch, Millis, Sid, Zxid};
-use crate::mutant::{Mutants, Planted};
+use crate::mutant::{Mutants, plant};
 use crate::quorum::{Tally, Verifier};
 use crate::wire::notification::{Vote, VoterState};
 use new_voter::Candidacy;
@@ -280,9 +280,9 @@ impl FastLeaderElection {
             self.agree = Tally::new();
         } else if self.looking() {
             self.looking.clear();
-            if self.waits_for_restarted_voters() {
+            plant!(self.mutants(), WouldBeLeaderWaitsForRestartedVoters => {
                 self.verifier.voters().iter().for_each(|sid| _ = self.agree.add(&self.verifier, *sid));
-            }
+            });
         }
         self.state = state;
         self.vote = vote;
@@ -318,7 +318,8 @@ impl FastLeaderElection {
         {
             all.add(&self.verifier, sid);
         }
-        all.len() > present.len() && all.is_quorum(&self.verifier) && !self.waits_for_restarted_voters()
+        plant!(self.mutants(), WouldBeLeaderWaitsForRestartedVoters => return false);
+        all.len() > present.len() && all.is_quorum(&self.verifier)
     }
 
     /// Filters the `connected` followers, given with their last activity, down to those that have not started LOOKING
@@ -474,7 +475,8 @@ impl FastLeaderElection {
         } else {
             *to
         };
-        let may_win = self.may_win(theirs.leader) || (introduced && !self.mutants().has(Planted::NewWeightIsIgnored));
+        let may_win = self.may_win(theirs.leader) || introduced;
+        plant!(self.mutants(), NewWeightIsIgnored => let may_win = self.may_win(theirs.leader));
         (theirs.leader != self.me || matches_own_history) && may_win && self.is_above(theirs, &to)
     }
 
@@ -493,7 +495,8 @@ impl FastLeaderElection {
         if n.round > self.round {
             let own = self.carried_vote(n).unwrap_or_else(|| self.initial_vote());
             self.round = n.round;
-            self.vote = if self.takes_any_vote(&own) || self.prefers(n, &own, introduced) { n.vote } else { own };
+            self.vote = if self.prefers(n, &own, introduced) { n.vote } else { own };
+            plant!(self.mutants(), ObserverTakesAnyVote => if own.leader == NO_CANDIDATE { self.vote = n.vote });
             changed = true;
         } else if self.prefers(n, &self.vote, introduced) {
             self.vote = n.vote;
@@ -558,12 +561,13 @@ impl FastLeaderElection {
         // An abstaining server belongs to no round. A leader may be waiting for it before the followers learn the new
         // epoch.
         let same_round = n.round == self.round || !self.can_vote();
-        let has_quorum = (self.joins_in_any_round() && quorum(self.settled.get(&(leader, n.vote.epoch))))
-            || (same_round && quorum(self.same_round.get(&(leader, n.round))));
+        let in_epoch = quorum(self.settled.get(&(leader, n.vote.epoch)));
+        plant!(self.mutants(), LateJoinerCountsOwnRoundOnly => let in_epoch = false);
+        let has_quorum = in_epoch || (same_round && quorum(self.same_round.get(&(leader, n.round))));
         if ((leads && has_quorum) || self.joins_on_follower_reports(leader, n.round)) && leader != self.me {
             // After a reconfiguration ZooKeeper reports round 0 or -1. Here round 0 means that the log is still being read.
-            let lowest = i64::from(!self.mutants().has(Planted::RoundZeroIsAdopted));
-            self.round = n.round.max(lowest);
+            self.round = n.round.max(1);
+            plant!(self.mutants(), RoundZeroIsAdopted => self.round = n.round.max(0));
             return Reaction::Join(Decision { leader, vote: n.vote, round: n.round, nothing_anywhere: false });
         }
         // A matching vote from the same round counts towards this server's vote. Any other vote withdraws the sender's
@@ -669,16 +673,14 @@ impl FastLeaderElection {
         let wait_over = self.quorum_since.map(|s| s + self.min_interval);
         Some(wait_over.map_or(self.resend_at, |q| q.min(self.resend_at)))
     }
-}
 
-/// The rules of the election, with the planted bugs (`sim/src/catalogue`) that break them.
-impl FastLeaderElection {
     /// Compares votes by epoch, then zxid, then server id (ZOOKEEPER-1419). The order must match ZooKeeper's, or mixed
     /// ensembles would never agree.
     fn is_above(&self, new: &Vote, old: &Vote) -> bool {
-        let by_id = new.zxid == old.zxid && new.leader > old.leader;
-        let key = |vote: &Vote| (vote.epoch, vote.zxid, vote.leader);
-        key(new) > key(old) || (by_id && self.mutants().has(Planted::VotesOrderedByIdAcrossEpochs))
+        plant!(self.mutants(), VotesOrderedByIdAcrossEpochs => if new.zxid == old.zxid && new.leader > old.leader {
+            return true;
+        });
+        new.key() > old.key()
     }
 
     /// Returns whether others vote for this server with a newer history than it has, because it has lost data or a vote
@@ -688,8 +690,8 @@ impl FastLeaderElection {
             let current = seen.state == VoterState::Looking && seen.round == self.round;
             current && seen.vote.leader == self.me && self.is_better(&seen.vote, &self.vote)
         };
-        let stuck = self.quorum_since.is_none() && self.seen.iter().any(|(_, seen)| overstates(seen));
-        stuck && !self.mutants().has(Planted::UntrueVoteStands)
+        plant!(self.mutants(), UntrueVoteStands => return false);
+        self.quorum_since.is_none() && self.seen.iter().any(|(_, seen)| overstates(seen))
     }
 
     /// Moves a server that has no candidate back to the voters' round, because the voters never advance to its round. A
@@ -702,7 +704,8 @@ impl FastLeaderElection {
             (self.vote, self.agree, self.quorum_since) = (NO_VOTE, Tally::new(), None);
         }
         let has_no_candidate = self.looking() && self.vote.leader == NO_CANDIDATE;
-        if has_no_candidate && is_voting && !self.mutants().has(Planted::NewVoterStaysInItsRound) {
+        plant!(self.mutants(), NewVoterStaysInItsRound => return);
+        if has_no_candidate && is_voting {
             self.round = self.round.min(n.round);
         }
     }
@@ -714,22 +717,8 @@ impl FastLeaderElection {
         let is_new =
             n.vote.leader != self.me && !(self.verifier.is_voter(n.vote.leader) && self.may_win(n.vote.leader));
         let sender_is_voter = self.looking() && self.verifier.is_voter(n.sid);
-        is_new && sender_is_voter && !self.mutants().has(Planted::NewCandidateIsIgnored)
-    }
-
-    /// Returns whether a late server joins a leader that has a quorum in its epoch, whichever round elected it.
-    fn joins_in_any_round(&self) -> bool {
-        !self.mutants().has(Planted::LateJoinerCountsOwnRoundOnly)
-    }
-
-    /// Planted bug: a server without a vote adopts the first vote of a round, even for a candidate that cannot win.
-    fn takes_any_vote(&self, own: &Vote) -> bool {
-        own.leader == NO_CANDIDATE && self.mutants().has(Planted::ObserverTakesAnyVote)
-    }
-
-    /// Planted bug: a leader still counts restarted voters as its supporters.
-    fn waits_for_restarted_voters(&self) -> bool {
-        self.mutants().has(Planted::WouldBeLeaderWaitsForRestartedVoters)
+        plant!(self.mutants(), NewCandidateIsIgnored => return false);
+        is_new && sender_is_voter
     }
 }
 

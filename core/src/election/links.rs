@@ -21,7 +21,7 @@ use crate::hash::IdMap;
 use crate::ids::{LinkId, Millis, Now, Sid};
 use crate::jute::Reader;
 use crate::message::{DecodedMessages, Message};
-use crate::mutant::{Mutants, Planted};
+use crate::mutant::{Mutants, plant};
 use crate::quorum::Verifier;
 use crate::wire::inbuf::InBuf;
 use crate::wire::notification::{ElectionHandshake, FRAME_MAX, Notification, Vote, VoterState};
@@ -653,10 +653,9 @@ impl Links {
         let has_moved = |member: &Member| {
             self.reconfig && advertised.iter().any(|address| member.election_addresses().all(|known| known != *address))
         };
-        if self
-            .member(hello.sid)
-            .is_some_and(|member| !has_moved(member) || self.mutants.has(Planted::MovedMemberIsCalledWhereItWas))
-        {
+        let is_known = self.member(hello.sid).is_some_and(|member| !has_moved(member));
+        plant!(self.mutants, MovedMemberIsCalledWhereItWas => let is_known = self.member(hello.sid).is_some());
+        if is_known {
             return;
         }
         let remote = self.remotes.or_default(hello.sid);

@@ -26,7 +26,7 @@ use crate::config::PeerConfig;
 use crate::event::{Action, Event, LinkEvent, Outbox, Port};
 use crate::ids::{Epoch, LinkId, Millis, Now, Sid, Zxid, earlier};
 use crate::knob::Knobs;
-use crate::mutant::Planted;
+use crate::mutant::plant;
 use crate::quorum::Verifier;
 use crate::wire::notification::{ElectionHandshake, Notification, Vote, VoterState};
 pub use fle::Decision;
@@ -209,9 +209,7 @@ impl Election {
         decision: &mut Option<Decision>,
     ) {
         let mut arrivals = Vec::new();
-        if self.fle.mutants().has(Planted::ElectionCallsCross) {
-            self.links.forget_round_trips();
-        }
+        plant!(self.fle.mutants(), ElectionCallsCross => self.links.forget_round_trips());
         let own = self.links.words();
         let (reconfig, mutants, newer) = (self.reconfig, self.fle.mutants(), &mut self.newer_configs);
         let mut ctx = Ctx { now, own: self.fle.announcement(), out };
@@ -287,9 +285,7 @@ impl Election {
             if let Some(why) = self.fle.withdrawal_reason().filter(|_| was_candidate) {
                 out.event(Event::Warning(why.into()));
             }
-            if self.fle.mutants().has(Planted::SlowElectionLinksGetNoMoreTime) {
-                self.links.forget_silences();
-            }
+            plant!(self.fle.mutants(), SlowElectionLinksGetNoMoreTime => self.links.forget_silences());
             let mut ctx = Ctx { now, own: self.fle.announcement(), out };
             self.links.refresh(2 * self.fle.interval(), &mut ctx);
             if now.mono_ms >= self.next_report_at

@@ -12,7 +12,7 @@ use crate::election::links::ReceivedNotification;
 use crate::election::{Election, OwnHistory};
 use crate::event::{Event, Outbox};
 use crate::ids::{Now, Sid};
-use crate::mutant::{Mutants, Planted};
+use crate::mutant::{Mutants, plant};
 use crate::quorum::Verifier;
 use crate::wire::notification::Vote;
 
@@ -36,10 +36,7 @@ impl NewerConfigs {
         if Ensemble::version_of(text) <= Ensemble::version_of(known) {
             return;
         }
-        if mutants.has(Planted::NewsOfMembersBelievedAtOnce) {
-            self.newest = Some(Bytes::copy_from_slice(text));
-            return;
-        }
+        plant!(mutants, NewsOfMembersBelievedAtOnce => self.unconfirmed.push(Bytes::copy_from_slice(text)));
         if let Some(at) = self.unconfirmed.iter().position(|seen| **seen == *text) {
             self.newest = Some(self.unconfirmed.remove(at));
             return;

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use crate::config::Ensemble;
 use crate::ids::Sid;
-use crate::mutant::Planted;
+use crate::mutant::plant;
 use crate::quorum::{Tally, Verifier};
 
 impl Verifier {
@@ -14,9 +14,7 @@ impl Verifier {
     #[must_use]
     pub fn joined_with(&self, proposed: &Ensemble) -> Self {
         let proposed = Self::new(proposed, self.mutants);
-        if self.mutants.has(Planted::ReconfigNeedsNewQuorumOnly) {
-            return proposed;
-        }
+        plant!(self.mutants, ReconfigNeedsNewQuorumOnly => return proposed);
         let mut voters: Vec<Sid> = self.voters.iter().chain(proposed.voters.iter()).copied().collect();
         voters.sort_unstable();
         voters.dedup();
@@ -45,7 +43,8 @@ impl Verifier {
     /// Returns the verifiers that must all report a quorum, or `None` if no reconfiguration is in progress.
     pub(super) fn joint(&self) -> Option<&[Self]> {
         let both = self.joint.as_deref()?;
-        Some(if self.mutants.has(Planted::ReconfigNeedsOldQuorumOnly) { &both[..1] } else { both })
+        plant!(self.mutants, ReconfigNeedsOldQuorumOnly => return Some(&both[..1]));
+        Some(both)
     }
 }
 

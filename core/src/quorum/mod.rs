@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::config::Ensemble;
 use crate::ids::Sid;
-use crate::mutant::{Mutants, Planted};
+use crate::mutant::{Mutants, plant};
 
 /// Decides which sets of servers are a quorum of one configuration.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -90,7 +90,8 @@ impl Verifier {
     /// Returns whether server `sid` may be a candidate in an election.
     #[must_use]
     pub fn is_electable(&self, sid: Sid) -> bool {
-        self.is_voter(sid) || self.mutants.has(Planted::ObserverIsElected)
+        plant!(self.mutants, ObserverIsElected => return true);
+        self.is_voter(sid)
     }
 
     /// Returns the enabled planted bugs.
@@ -119,24 +120,6 @@ impl Verifier {
     }
 }
 
-/// The quorum rules, with the planted bugs (`sim/src/catalogue`) that break them.
-impl Verifier {
-    /// Returns the groups, if the configuration uses hierarchical quorums.
-    fn groups(&self) -> Option<&Groups> {
-        self.groups.as_ref().filter(|_| !self.mutants.has(Planted::GroupsAndWeightsIgnored))
-    }
-
-    /// Returns the size of a majority quorum: more than half of the voters, so that any two quorums intersect.
-    fn quorum_size(&self) -> usize {
-        if self.mutants.has(Planted::HalfOfTheVotersIsAQuorum) { self.voters.len() / 2 } else { self.majority() }
-    }
-
-    /// Returns what an invalid vote adds to a tally: 0, or 1 if the planted bug `bug` is enabled.
-    fn invalid_vote_count(&self, bug: Planted) -> usize {
-        usize::from(self.mutants.has(bug))
-    }
-}
-
 /// A set of voters, such as those that have acknowledged a proposal. Adding a voter and testing for a majority take
 /// O(1).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -156,11 +139,11 @@ impl Tally {
     /// Adds server `sid` if it is a voter. Returns whether the tally changed.
     pub fn add(&mut self, verifier: &Verifier, sid: Sid) -> bool {
         let Some(i) = verifier.index(sid) else {
-            self.count += verifier.invalid_vote_count(Planted::ObserverAcksCount);
+            plant!(verifier.mutants, ObserverAcksCount => self.count += 1);
             return false;
         };
         if self.bit(i) {
-            self.count += verifier.invalid_vote_count(Planted::DuplicateAcksCount);
+            plant!(verifier.mutants, DuplicateAcksCount => self.count += 1);
             return false;
         }
         if i < 64 {
@@ -211,7 +194,11 @@ impl Tally {
         if let Some(both) = verifier.joint() {
             return both.iter().all(|one| self.under(verifier, one).is_quorum(one));
         }
-        let Some(groups) = verifier.groups() else { return self.count >= verifier.quorum_size() };
+        plant!(verifier.mutants, GroupsAndWeightsIgnored => return self.count >= verifier.majority());
+        let Some(groups) = &verifier.groups else {
+            plant!(verifier.mutants, HalfOfTheVotersIsAQuorum => return self.count >= verifier.voters.len() / 2);
+            return self.count >= verifier.majority();
+        };
         let mut have = alloc::vec![0_i64; groups.weight.len()];
         for (i, member) in groups.member.iter().enumerate() {
             if let Some((group, weight)) = member

@@ -459,6 +459,8 @@ fn running_server_with_newest_history_wins() {
 #[test]
 #[cfg(feature = "mutants")]
 fn planted_election_bugs_are_detected() {
+    use crate::mutant::Planted;
+
     let diverges = |servers: Servers, mutant: Planted, own: Vote, received: &[ReceivedNotification]| {
         let mut real = Real::new(servers, 1, own, 1);
         real.fle.verifier = Verifier::new(&ensemble(servers), Mutants::planted(mutant));

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::{FastLeaderElection, LatestVote, NO_CANDIDATE, Reaction};
 use crate::election::links::ReceivedNotification;
 use crate::ids::{Millis, Sid};
-use crate::mutant::Planted;
+use crate::mutant::plant;
 use crate::quorum::Tally;
 use crate::wire::notification::{Vote, VoterState};
 
@@ -59,7 +59,8 @@ impl FastLeaderElection {
             |seen: &LatestVote| (seen.state, seen.round, seen.vote) == (VoterState::Looking, self.round, self.vote);
         let carries_over =
             self.verifier.is_new(candidate) && n.sid != candidate && self.seen.get(candidate).is_some_and(stands);
-        (carries_over && !self.mutants().has(Planted::NewRoundForgetsNewVoter)).then_some(self.vote)
+        plant!(self.mutants(), NewRoundForgetsNewVoter => return None);
+        carries_over.then_some(self.vote)
     }
 
     /// Returns whether to join a new voter as leader on its followers' reports alone, because they form a quorum with
@@ -103,7 +104,8 @@ impl FastLeaderElection {
     /// Sets the candidacy at the start of an election. If this server deferred last time and that leader failed, its
     /// history may be needed, so it stands at once.
     pub(super) fn begin_candidacy(&mut self, now: Millis) {
-        let is_needed = self.candidacy == Candidacy::Yielded && !self.mutants().has(Planted::NewVoterNeverStands);
+        let is_needed = self.candidacy == Candidacy::Yielded;
+        plant!(self.mutants(), NewVoterNeverStands => let is_needed = false);
         self.candidacy = if is_needed { Candidacy::Stands(now) } else { Candidacy::HoldsBack };
     }
 
@@ -121,7 +123,8 @@ impl FastLeaderElection {
 
     /// Advances the candidacy timers. Called before notifications are resent.
     pub(super) fn review_candidacy(&mut self, now: Millis) {
-        if !self.is_new_voter() || self.vote.leader != self.me || self.mutants().has(Planted::NewVoterNeverStands) {
+        plant!(self.mutants(), NewVoterNeverStands => return);
+        if !self.is_new_voter() || self.vote.leader != self.me {
             return;
         }
         self.candidacy = match self.candidacy {

@@ -10,7 +10,7 @@ use crate::config::Timing;
 use crate::election::by_sid::BySid;
 use crate::election::links::ReceivedNotification;
 use crate::ids::{Epoch, Millis, Zxid};
-use crate::mutant::Planted;
+use crate::mutant::plant;
 use crate::quorum::Tally;
 use crate::wire::notification::Vote;
 
@@ -135,13 +135,13 @@ impl FastLeaderElection {
     /// Returns whether other voters have been voting for this server for a long time while it is in contact with less
     /// than a quorum.
     fn blocks_election(&self, now: Millis) -> bool {
+        plant!(self.mutants(), UnreachableCandidateStays => return false);
+        // Withdrawing would hide this planted bug by releasing the server that adopted the wrong vote.
+        plant!(self.mutants(), ObserverTakesAnyVote => return false);
         self.vote.leader == self.me
             && self.quorum_since.is_none()
             && self.withdrawal.supported_since.is_some_and(|since| now - since >= self.contact_timeout())
             && !self.reaches_quorum(now)
-            && !self.mutants().has(Planted::UnreachableCandidateStays)
-            // Withdrawing would hide this planted bug by releasing the server that adopted the wrong vote.
-            && !self.mutants().has(Planted::ObserverTakesAnyVote)
     }
 
     fn reaches_quorum(&self, now: Millis) -> bool {
