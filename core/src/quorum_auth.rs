@@ -11,6 +11,7 @@
 //!
 //! Each link has its own state and deadline, so a silent peer does not delay the others.
 
+mod invariants;
 #[cfg(feature = "mutants")]
 mod planted;
 

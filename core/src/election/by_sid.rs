@@ -8,6 +8,7 @@ use core::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::ids::Sid;
+use crate::invariant::{Checked, invariant};
 
 /// Ids below this value are stored in the vector. ZooKeeper's manual recommends a `myid` of at most 255.
 const DENSE_IDS: usize = 1 << 13;
@@ -86,6 +87,11 @@ impl<T> BySid<T> {
     /// Returns the values in no particular order.
     pub(super) fn values_mut(&mut self) -> impl Iterator<Item = &mut T> {
         self.places.iter_mut().flatten().chain(self.far.values_mut())
+    }
+    pub(super) fn check_invariants(&self) -> Checked {
+        invariant!(self.taken == self.places.iter().flatten().count(), "a map by server id counts its entries");
+        invariant!(self.far.keys().all(|sid| dense_index(*sid).is_none()), "a small server id is in the vector");
+        Ok(())
     }
 }
 

@@ -14,6 +14,8 @@
 //! leader that lacks committed transactions. A damaged server never votes. An empty server votes only if no server is
 //! known to have data, or if every voter is taking part.
 
+mod invariants;
+mod knobs;
 mod new_voter;
 mod withdrawal;
 
@@ -29,6 +31,7 @@ use crate::election::OwnHistory;
 use crate::election::by_sid::BySid;
 use crate::election::links::{Announcement, ReceivedNotification};
 use crate::ids::{Epoch, Millis, Sid, Zxid};
+use crate::knob::Knobs;
 use crate::mutant::{Mutants, plant};
 use crate::quorum::{Tally, Verifier};
 use crate::wire::notification::{Vote, VoterState};
@@ -124,6 +127,7 @@ pub struct FastLeaderElection {
     withdrawal: Withdrawal,
     /// After `quorate members resolve`, this server votes only for the given server or for that server's candidate.
     backs: Option<Sid>,
+    pub(super) knobs: Knobs,
 }
 
 /// The factor by which the interval between notifications may grow. The limit keeps the wait short for a server that
@@ -175,6 +179,7 @@ impl FastLeaderElection {
             hearsay: None,
             withdrawal: Withdrawal::new(timing),
             backs: None,
+            knobs: Knobs::default(),
         }
     }
 
@@ -192,6 +197,10 @@ impl FastLeaderElection {
     #[must_use]
     pub fn interval(&self) -> Millis {
         self.interval
+    }
+    /// Returns the history with which this server entered its latest election.
+    pub(super) const fn own_history(&self) -> OwnHistory {
+        self.own
     }
     /// Returns the enabled planted bugs.
     pub(super) const fn mutants(&self) -> Mutants {
@@ -586,9 +595,13 @@ impl FastLeaderElection {
             let v = &self.verifier;
             v.voters().iter().all(|s| self.agree.contains(v, *s) || unreachable(*s))
         };
-        let nothing_anywhere = self.nothing_anywhere();
+        (wait_over || everyone()).then(|| self.decision())
+    }
+
+    /// Returns the result that the election has if it ends with this server's current vote.
+    fn decision(&self) -> Decision {
         let (leader, vote, round) = (self.vote.leader, self.vote, self.round);
-        (wait_over || everyone()).then_some(Decision { leader, vote, round, nothing_anywhere })
+        Decision { leader, vote, round, nothing_anywhere: self.nothing_anywhere() }
     }
 
     /// Returns whether `decision` must be postponed.
@@ -680,7 +693,7 @@ impl FastLeaderElection {
         plant!(self.mutants(), VotesOrderedByIdAcrossEpochs => if new.zxid == old.zxid && new.leader > old.leader {
             return true;
         });
-        new.key() > old.key()
+        (self.arbitrary_rank(new), new.key()) > (self.arbitrary_rank(old), old.key())
     }
 
     /// Returns whether others vote for this server with a newer history than it has, because it has lost data or a vote

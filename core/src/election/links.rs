@@ -4,6 +4,8 @@
 //! smaller id connects only to send its handshake, which prompts the other server to connect back. Notifications are
 //! not queued: a flag records that one is due, and the current state is sent once the connection is free.
 
+mod invariants;
+
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -282,6 +284,10 @@ impl Links {
     /// Adds a candidate that a voter has introduced.
     pub(super) fn add_candidate(&mut self, sid: Sid, address: Arc<str>) {
         self.text.candidates.insert(sid, address);
+    }
+    /// Returns the proposed configuration, during a reconfiguration.
+    pub(super) const fn proposed(&self) -> Option<&Arc<Configuration>> {
+        self.proposed.as_ref()
     }
     fn member(&self, sid: Sid) -> Option<&Member> {
         self.ensemble.member(sid).or_else(|| self.proposed.as_ref()?.member(sid))

@@ -14,24 +14,26 @@
 mod by_sid;
 mod candidates;
 pub mod fle;
+mod invariants;
 pub mod links;
 mod reconfig;
 
 use alloc::string::String;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use crate::config::PeerConfig;
+use crate::config::{Configuration, PeerConfig};
 use crate::event::{Action, Event, LinkEvent, Outbox, Port};
 use crate::ids::{Epoch, LinkId, Millis, Now, Sid, Zxid, earlier};
-use crate::knob::Knobs;
+use crate::knob::{Knob, Knobs};
 use crate::mutant::plant;
 use crate::quorum::Verifier;
 use crate::wire::notification::{ElectionHandshake, Notification, Vote, VoterState};
 pub use fle::Decision;
 use fle::{FastLeaderElection, Reaction};
-use links::{Ctx, Links, ReceivedNotification};
+use links::{Announcement, Ctx, Links, ReceivedNotification};
 
 /// The state of this server's history, which determines its vote.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -65,7 +67,6 @@ pub struct Election {
     /// The time until which an empty server waits for voters that are still loading their data.
     waits_for_loading_until: Option<Millis>,
     tick_ms: Millis,
-    knobs: Knobs,
 }
 
 /// The number of ticks, from the start of its first election, for which an empty server waits for a voter that accepts
@@ -79,7 +80,7 @@ const REPEAT_FACTOR: Millis = 20;
 
 impl Election {
     pub(crate) const fn with_knobs(mut self, knobs: Knobs) -> Self {
-        self.knobs = knobs;
+        self.fle.knobs = knobs;
         self
     }
 
@@ -90,7 +91,6 @@ impl Election {
         Self {
             links: Links::new(cfg, ensemble),
             fle: FastLeaderElection::new(cfg.sid, verifier.clone(), &cfg.timing),
-            knobs: Knobs::default(),
             started: false,
             looking_since: 0,
             next_report_at: 0,
@@ -193,6 +193,24 @@ impl Election {
         self.fle.announcement().vote
     }
 
+    /// Returns the state, vote and round that this server sends in its notifications.
+    #[must_use]
+    pub fn announcement(&self) -> Announcement {
+        self.fle.announcement()
+    }
+
+    /// Returns the history with which this server entered its latest election.
+    #[must_use]
+    pub const fn own_history(&self) -> OwnHistory {
+        self.fle.own_history()
+    }
+
+    /// Returns the proposed configuration whose quorum an election needs too, if there is one.
+    #[must_use]
+    pub const fn proposed(&self) -> Option<&Arc<Configuration>> {
+        self.links.proposed()
+    }
+
     /// Returns the time in ms since this server started looking for a leader.
     #[must_use]
     pub fn looking_for(&self, now: Now) -> Millis {
@@ -229,11 +247,15 @@ impl Election {
             arrivals.push((arrival, address));
         });
         for (arrival, address) in arrivals {
+            let before = self.current();
             let reaction = self.on_notification(now, &arrival, address);
+            if self.fle.has_misordered(&arrival, &before) {
+                out.event(Event::KnobUsed(Knob::ArbitraryVoteOrder));
+            }
             self.react(now, reaction, out, decision);
         }
         if decision.is_none() && self.fle.looking() {
-            self.conclude(now, decision);
+            self.conclude(now, out, decision);
         }
     }
 
@@ -246,17 +268,21 @@ impl Election {
             Reaction::Join(d) => *decision = Some(d),
         }
         if decision.is_none() && self.fle.looking() {
-            self.conclude(now, decision);
+            self.conclude(now, out, decision);
         }
     }
 
     /// Ends the election if a quorum shares this server's vote, and either no voter can still object or the finalise
     /// wait has passed.
-    fn conclude(&mut self, now: Now, decision: &mut Option<Decision>) {
+    fn conclude(&mut self, now: Now, out: &mut Outbox, decision: &mut Option<Decision>) {
         let links = &self.links;
-        let Some(d) = self.fle.conclude(now.mono_ms, |sid| links.unreachable(sid)) else { return };
+        let due = self.fle.conclude(now.mono_ms, |sid| links.unreachable(sid));
+        let Some(d) = due.or_else(|| self.fle.conclude_without_waiting()) else { return };
         let waits_for_loading = self.waits_for_loading_until.is_some_and(|until| now.mono_ms < until);
         if !self.fle.postpones(now.mono_ms, &d, |sid| waits_for_loading && links.is_listening(sid)) {
+            if due.is_none() {
+                out.event(Event::KnobUsed(Knob::NoFinalizeWait));
+            }
             *decision = Some(d);
         }
     }
@@ -279,7 +305,7 @@ impl Election {
         if !self.fle.looking() {
             return;
         }
-        self.conclude(now, decision);
+        self.conclude(now, out, decision);
         let was_candidate = self.fle.withdrawal_reason().is_none();
         if decision.is_none() && self.fle.resend_due(now.mono_ms) {
             if let Some(why) = self.fle.withdrawal_reason().filter(|_| was_candidate) {

@@ -7,6 +7,7 @@
 //! A [`Verifier`] holds the rules of a configuration, and a [`Tally`] counts servers against them. Neither knows about
 //! roles.
 
+mod invariants;
 mod joint;
 
 use alloc::sync::Arc;

@@ -1,10 +1,46 @@
 //! The self-checks of the election and the authentication of other servers.
 
-use crate::invariant::Checked;
-use crate::peer::Peer;
+use crate::election::Election;
+use crate::invariant::{Checked, invariant};
+use crate::peer::{Peer, State};
+use crate::wire::notification::VoterState;
 
 impl Peer {
+    /// Returns the state of the leader election, for checks of the protocol. A standalone server has none.
+    #[must_use]
+    pub const fn election(&self) -> Option<&Election> {
+        self.election.as_ref()
+    }
+
     pub(super) fn check_election(&self) -> Checked {
+        invariant!(self.election.is_some() == self.cfg.ensemble.is_some(), "only a member of an ensemble elects");
+        let (Some(election), Some(members)) = (&self.election, &self.cfg.ensemble) else { return Ok(()) };
+        election.check_invariants(members)?;
+        self.verifier.check_invariants(members)?;
+        if let Some(auth) = &self.quorum_auth {
+            auth.check_invariants()?;
+        }
+        let (state, leader) = (election.state(), election.current().leader);
+        match &self.state {
+            State::Looking { .. } => {
+                invariant!(state == VoterState::Looking, "a server in an election announces LOOKING");
+                invariant!(
+                    self.verifier.is_joint() == election.proposed().is_some(),
+                    "a server needs two quorums exactly if its election does"
+                );
+            }
+            State::Leading(_) => {
+                invariant!(state == VoterState::Leading && leader == self.cfg.sid, "a leader announces LEADING");
+            }
+            State::Following(learner) => {
+                let follows = matches!(state, VoterState::Following | VoterState::Observing);
+                invariant!(follows && leader == learner.leader, "a learner announces its leader");
+            }
+            State::Recovering | State::Settling => {
+                invariant!(state != VoterState::Leading, "a server without a role does not announce LEADING");
+            }
+            State::Standalone(_) | State::Stopped => {}
+        }
         Ok(())
     }
 }
