@@ -18,7 +18,7 @@ use super::by_sid::BySid;
 use crate::config::{Configuration, MAX_ADDRESSES, Member, PeerConfig};
 use crate::election::candidates::Candidates;
 use crate::error::CloseReason;
-use crate::event::{Event, LinkEvent, Outbox, Port};
+use crate::event::{CloseCause, Event, LinkEvent, Outbox, Port};
 use crate::hash::IdMap;
 use crate::ids::{LinkId, Millis, Now, Sid};
 use crate::jute::Reader;
@@ -196,7 +196,7 @@ fn frame_len(buf: &[u8], known: Option<(&Message, usize)>) -> Result<Option<usiz
     }
     let len = Reader::new(buf).i32().map_err(CloseReason::Undecodable)?;
     let Some(len) = usize::try_from(len).ok().filter(|n| (1..=FRAME_MAX).contains(n)) else {
-        return Err(CloseReason::Misbehaved("invalid length of an election notification"));
+        return Err(CloseReason::Misbehaved(CloseCause::NotificationLength.text()));
     };
     Ok((buf.len() >= 4 + len).then_some(4 + len))
 }
@@ -622,7 +622,7 @@ impl Links {
     fn on_handshake(&mut self, link: LinkId, hello: &ElectionHandshake, ctx: &mut Ctx<'_>) -> Result<(), CloseReason> {
         let sid = hello.sid;
         if sid == self.me {
-            return Err(CloseReason::Misbehaved("another server has the same id as this server; check the myid files"));
+            return Err(CloseReason::Misbehaved(CloseCause::DuplicateId.text()));
         }
         if self.member(sid).is_none() && self.remotes.get(sid).is_none() {
             let unknown = self.remotes.iter().filter(|(s, _)| self.member(*s).is_none()).count();
