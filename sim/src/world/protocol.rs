@@ -140,12 +140,16 @@ struct Areas {
 
 impl Areas {
     fn observe(&mut self, world: &World<'_>, n: usize, step: &Step<'_>) {
+        // The rules of storage concern only one server and its disk, so they hold outside the fault model too.
+        self.storage.observe(world, n, step, &mut self.judge);
+        if world.relaxations.outside_fault_model {
+            return;
+        }
         self.election.observe(world, n, step, &mut self.judge);
         self.membership.observe(world, n, step, &mut self.judge);
         self.broadcast.observe(world, n, step, &mut self.judge);
         self.sessions.observe(world, n, step, &mut self.judge);
         self.connections.observe(world, n, step, &mut self.judge);
-        self.storage.observe(world, n, step, &mut self.judge);
     }
 }
 
@@ -195,11 +199,10 @@ impl Protocol {
 }
 
 impl World<'_> {
-    /// Passes a step of server `n` to the monitor. Its rules hold only within the fault model, and for servers with the
-    /// settings of the spec.
+    /// Passes a step of server `n` to the monitor. Its rules hold only for servers with the settings of the spec.
     pub(super) fn check_protocol(&mut self, n: usize, step: &Step<'_>) {
         let is_server = matches!(step, Step::Stopped) || self.nodes[n].server().is_some();
-        if !is_server || self.relaxations.outside_fault_model || !self.config_overrides.is_empty() {
+        if !is_server || !self.config_overrides.is_empty() {
             return;
         }
         let Some(mut protocol) = self.protocol.take() else { return };
