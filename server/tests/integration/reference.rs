@@ -51,8 +51,8 @@ fn configuration_reference_is_current() {
 #[test]
 fn protocol_rules_are_current() {
     let mut page =
-        "# Protocol rules\n\nThe simulator's protocol monitor checks these rules at every step of every server, as \
-        long as a run stays within the fault model. Each table is one invariant of [the guarantees](guarantees.md). A \
+        "# Protocol rules\n\nThe simulator's protocol monitor checks these rules at every step of every server. Outside \
+        the fault model, only P7 is checked. Each table is one invariant of [the guarantees](guarantees.md). A \
         campaign names the rules that it never triggered.\n"
             .to_owned();
     let mut invariant = "";

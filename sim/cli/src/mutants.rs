@@ -129,9 +129,6 @@ pub fn search(
     mut event: impl FnMut(SearchEvent<'_>),
 ) -> Result<SearchResult, String> {
     seed_run::can_plant(id)?;
-    let first = catalogue::rows().find(|row| row.id == id).map_or(0, Row::first_seed);
-    let shift = first.saturating_sub(how.seeds.start);
-    let how = &SearchOptions { seeds: how.seeds.start + shift..how.seeds.end.saturating_add(shift), ..how.clone() };
     // Seeds at or above `end` are not started. It is lowered once the bug has been detected.
     let end = AtomicU64::new(how.seeds.end);
     let next = AtomicU64::new(how.seeds.start);

@@ -45,23 +45,23 @@ pub struct Row {
     pub violates: &'static [&'static str],
 }
 
-/// The first seed that uses the second generation of generators. Lower seeds keep producing the same runs.
+/// In generator 1, seeds from here on also generate authentication and reconfiguration.
 pub const NEW_DRAWS: u64 = 2_000_000;
 
-/// The first seed that uses the third generation of generators.
+/// In generator 1, seeds from here on also generate observer masters and the actions of an operator.
 pub const NEWER_DRAWS: u64 = 3_000_000;
 
-/// Seeds from here on also generate the faults of `generate/availability.rs`.
+/// In generator 1, seeds from here on also generate faults that test availability.
 pub const AVAILABILITY_DRAWS: u64 = 4_000_000;
 
-/// Seeds from here on also generate Keeper's dialect, memory budgets, greedy clients and rate limits.
+/// In generator 1, seeds from here on also generate Keeper's dialect, memory budgets, greedy clients and rate
+/// limits.
 pub const EXTENSION_DRAWS: u64 = 5_000_000;
 
-/// Seeds from here on are judged from the clients' side throughout, and also generate calm runs and runs that dwell on
-/// one or two features.
+/// In generator 1, seeds from here on also generate calm runs and runs that dwell on one or two features.
 pub const SERVICE_DRAWS: u64 = 6_000_000;
 
-/// Most seeds from here on run with seamless failover.
+/// In generator 1, most seeds from here on run with seamless failover.
 pub const FAILOVER_DRAWS: u64 = 7_000_000;
 
 /// The bugs that only seeds from `NEW_DRAWS` onwards can trigger.
@@ -73,7 +73,7 @@ const IN_EXTENSION_DRAWS: &[&str] = &["Q83", "Q84", "Q85", "Q86", "Q87", "Q88", 
 const IN_SERVICE_DRAWS: &[&str] = &["Q92", "Q93", "Q94", "Q95", "Q96", "Q97", "Q99", "Q100", "Q101", "Q102", "Q103"];
 
 impl Row {
-    /// Returns the lowest seed that can trigger this bug.
+    /// Returns the lowest seed of generator 1 that can trigger this bug.
     #[must_use]
     pub fn first_seed(&self) -> u64 {
         match self.id {
