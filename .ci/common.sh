@@ -42,17 +42,23 @@ kerberos_headers() {
     fi
 }
 
-# Fails unless the program $1, and the program $2 with the remaining arguments, do the same in old and in new kinds of run.
+# Fails unless the program $1, and the program $2 with the remaining arguments, do the same in the runs of both generators.
 same_digests() {
-    local first=$1 second=$2 seeds dir
+    local first=$1 second=$2 run dir
     shift 2
     dir=$(mktemp -d)
-    for seeds in 0..100 7000000..7000100; do
-        "$first" sim fuzz --seeds "$seeds" --jobs 2 --digests "$dir/first"
-        "$second" sim fuzz --seeds "$seeds" --jobs 2 --digests "$dir/second" "$@"
+    for run in 2:0..200 1:7000000..7000030; do
+        local seeds=(--generator "${run%:*}" --seeds "${run#*:}" --jobs 2)
+        "$first" sim fuzz "${seeds[@]}" --digests "$dir/first"
+        "$second" sim fuzz "${seeds[@]}" --digests "$dir/second" "$@"
         diff "$dir/first" "$dir/second"
     done
     rm -r "$dir"
+}
+
+# Prints a seed from the hash of the core and the simulator. Each change to them meets unused seeds, and a failure repeats.
+unused_seed() {
+    echo $((16#$(find core/src sim/src -name '*.rs' -print0 | LC_ALL=C sort -z | xargs -0 cat | sha256sum | head -c 12)))
 }
 
 # Runs seeds with $quorate. Prints the minimised scenario of each failing seed, so that the log alone reproduces it.
