@@ -1,6 +1,11 @@
 //! Determines which sets of voters form a quorum (docs/protocol/quorum.md 11). It is independent of the implementation
 //! in `core`, which it is used to check.
 
+use std::sync::Arc;
+
+use quorate_core::config::{Configuration, Ensemble, Member};
+use quorate_core::ids::Sid;
+
 use crate::spec::Topology;
 
 /// The groups of voters and their weights. A majority quorum is a single group in which every voter has weight 1.
@@ -97,6 +102,86 @@ impl Quorum {
         };
         order.iter().position(decide).map_or(order.len(), |last| last + 1)
     }
+}
+
+/// Returns the weight of server `sid` in a configuration. It is 0 for a non-voter.
+pub(crate) fn weight_in(members: &Ensemble, sid: Sid) -> i64 {
+    let Some(voter) = members.voters().find(|m| m.sid == sid) else { return 0 };
+    match voter.group {
+        Some(_) => voter.weight,
+        None => i64::from(members.voters().all(|m| m.group.is_none())),
+    }
+}
+
+/// Returns whether the servers selected by the predicate form a quorum of a configuration.
+pub(crate) fn is_quorum_of(members: &Ensemble, includes: impl Fn(Sid) -> bool) -> bool {
+    if members.voters().all(|m| m.group.is_none()) {
+        return members.voters().filter(|m| includes(m.sid)).count() * 2 > members.voters().count();
+    }
+    let (mut counted, mut won) = (0, 0);
+    for first in members.voters().filter(|m| m.group.is_some()) {
+        let group = || members.voters().filter(|m| m.group == first.group);
+        let all: i128 = group().map(|m| i128::from(m.weight)).sum();
+        if all > 0 && group().next().is_some_and(|m| m.sid == first.sid) {
+            let theirs: i128 = group().filter(|m| includes(m.sid)).map(|m| i128::from(m.weight)).sum();
+            counted += 1;
+            won += usize::from(theirs * 2 > all);
+        }
+    }
+    won * 2 > counted
+}
+
+/// The configurations that decide together: the active one, and during a reconfiguration the proposed one.
+#[derive(Clone, Debug)]
+pub(crate) struct Electorate {
+    pub(crate) active: Arc<Configuration>,
+    pub(crate) proposed: Option<Arc<Configuration>>,
+}
+
+impl Electorate {
+    fn both(&self) -> impl Iterator<Item = &Arc<Configuration>> {
+        std::iter::once(&self.active).chain(&self.proposed)
+    }
+
+    /// Returns the voters of either configuration, in ascending order.
+    pub(crate) fn voters(&self) -> Vec<Sid> {
+        let mut voters: Vec<Sid> = self.both().flat_map(|members| members.voters()).map(|m| m.sid).collect();
+        voters.sort_unstable();
+        voters.dedup();
+        voters
+    }
+
+    /// Returns a server's line in the active configuration, or else in the proposed one.
+    pub(crate) fn member(&self, sid: Sid) -> Option<&Member> {
+        self.both().find_map(|members| members.member(sid))
+    }
+
+    pub(crate) fn is_voter(&self, sid: Sid) -> bool {
+        self.both().any(|members| members.is_voter(sid))
+    }
+
+    pub(crate) fn has_weight(&self, sid: Sid) -> bool {
+        self.both().any(|members| weight_in(members, sid) > 0)
+    }
+
+    /// Returns whether server `sid` has a weight only in the proposed configuration.
+    pub(crate) fn is_new(&self, sid: Sid) -> bool {
+        self.proposed.is_some() && self.has_weight(sid) && weight_in(&self.active, sid) == 0
+    }
+
+    pub(crate) fn is_quorum(&self, includes: impl Fn(Sid) -> bool) -> bool {
+        self.both().all(|members| is_quorum_of(members, &includes))
+    }
+
+    pub(crate) fn is_quorum_of_either(&self, includes: impl Fn(Sid) -> bool) -> bool {
+        self.both().any(|members| is_quorum_of(members, &includes))
+    }
+}
+
+/// Returns the version in the last line of a configuration text, or 0 if there is none.
+pub(crate) fn version_of(text: &[u8]) -> i64 {
+    let digits = text.rsplit(|byte| *byte == b'\n').next().and_then(|line| line.strip_prefix(b"version="));
+    digits.and_then(|digits| i64::from_str_radix(std::str::from_utf8(digits).ok()?.trim(), 16).ok()).unwrap_or(0)
 }
 
 #[cfg(test)]

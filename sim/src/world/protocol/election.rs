@@ -1,19 +1,144 @@
 //! The rules of elections, and the authentication of other servers.
+//!
+//! A reference model receives the same inputs as each server and predicts every message, connection and result. Each
+//! prediction names the rule that requires it.
+
+mod auth;
+mod links;
+mod model;
+mod server;
+mod votes;
+mod wire;
+
+use std::collections::VecDeque;
+use std::fmt;
+use std::sync::Arc;
+
+use quorate_core::ids::{LinkId, Sid};
 
 use super::{Judge, Step, rules};
+use crate::setup;
 use crate::world::World;
+use model::Model;
+use server::Server;
 
 rules! { P2 Election;
+    OwnHistory "own-history"
+        "a server enters an election with its last zxid, its current epoch and the health of its data",
+    FirstVote "first-vote" "an election starts the next round with the server's own vote, which goes to every voter",
+    Restart "election-restart"
+        "only a newer configuration, an operator or the end of an abstention restarts an election",
+    Loading "no-vote-while-loading" "a server neither votes nor answers before it has loaded its data",
+    NonVoter "non-voter-answered" "a LOOKING server that is no voter gets an answer, and its vote does not count",
+    SettledAnswer "settled-answer" "a server that has a leader answers each LOOKING voter with the winning vote",
+    OlderRound "older-round" "a vote from an older round is answered and not counted",
+    NewerRound "newer-round" "a server moves to a newer round with the better of that vote and its own",
+    BetterVote "better-vote" "a better vote, by epoch, zxid and id, is adopted and sent to every voter",
+    OtherVote "other-vote" "a vote that is no better, cannot win or overstates this server's history is only counted",
+    Ineligible "ineligible-candidate"
+        "a vote for a non-voter is ignored, except that this non-voter starts a new round",
+    Abstention "abstention"
+        "a damaged server abstains, and so does an empty one that knows of data until all voters look",
+    NewVoter "new-voter"
+        "a voter of only the proposed configuration is introduced, and is the candidate of last resort",
+    Withdrawal "withdrawal" "a candidate withdraws while it reaches no quorum, and after two wins without followers",
+    Resend "resend-votes" "a LOOKING server resends its vote to every voter at doubling intervals",
+    Result "election-result" "an election ends when a quorum agrees, and all voters have spoken or the wait is over",
+    FirstLeader "first-leader" "an empty server starts a history only when no voter may still be loading its data",
+    Join "join-leader" "a server joins a leader exactly when a quorum follows it and it reports LEADING",
+    LeaderAddress "leader-address" "a follower connects to the quorum address of the server that it has elected",
+    EpochInVote "epoch-in-vote" "a server puts its leader's epoch into its vote once it knows that epoch",
+    Support "leader-support" "a leader knows from their notifications which voters may still follow it",
+    Abandoned "abandoned-leader"
+        "a leader without learners steps down once its voters have left and its backoff is over",
+    NewerConfiguration "announced-configuration" "a LOOKING server activates a newer configuration that arrives twice",
+    Handshake "election-handshake" "a server sends its id and election address first on a connection that it opens",
+    LargerIdConnects "larger-id-connects" "both ends close a connection that the smaller id has opened",
+    CallBack "call-back" "a server connects back to a smaller id, at the advertised address if that server has moved",
+    OneLink "one-election-link" "two servers keep one connection, and a newer handshake replaces it",
+    NewLink "vote-on-new-link" "a server sends its current vote and its configuration on each new connection",
+    DeferredVote "deferred-vote" "a vote that had to wait for its connection is sent when that has drained",
+    Redial "redial" "a LOOKING server reconnects at once to a smaller id, and to a larger one after four round trips",
+    SilentLink "silent-election-link"
+        "a LOOKING server replaces a silent connection, and doubles that timeout each time",
+    BadLink "bad-election-link" "a connection is closed for a malformed message, or a late or unacceptable handshake",
+    HangUp "hang-up" "a server closes all election connections when it loses its role through silence",
+    Timer "election-timer" "a server's timer is set no later than the next deadline of its election or authentication",
+    NothingElse "election-only-as-required"
+        "a server sends, connects, closes, elects and leads only as a rule requires",
+    AuthStart "quorum-auth-start" "a server that must authenticate starts to as soon as its connection is open",
+    AuthToken "quorum-auth-token" "each token of another server goes to the driver, together with the previous one",
+    AuthVerdict "quorum-auth-verdict" "a server sends the driver's next token, and reports success only after a proof",
+    AuthRefusal "quorum-auth-refusal" "a link that fails to authenticate in time is refused, later after many failures",
 }
 
-/// What the rules of this area remember.
+/// The largest ensemble that these rules apply to. The model counts all votes again for each notification.
+const MAX_SERVERS: usize = 32;
+
+/// Something that a server must do.
+#[derive(Clone, PartialEq, Eq, Debug)]
+enum Output {
+    Connect(Sid, Arc<str>),
+    Send(LinkId, Vec<u8>),
+    Close(LinkId),
+    /// The server passes the previous and the current token to its driver.
+    Verify(LinkId, Option<Vec<u8>>, Vec<u8>),
+    Elect(Sid),
+    Activate(Vec<u8>),
+    Restart,
+}
+
+/// What a server must do, in order, each with the rule that requires it.
+type Expected = VecDeque<(Rule, Output)>;
+
+impl Output {
+    const fn link(&self) -> Option<LinkId> {
+        if let Self::Send(link, _) | Self::Close(link) = self { Some(*link) } else { None }
+    }
+}
+
+impl fmt::Display for Output {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Connect(sid, address) => write!(f, "connect to server {sid} at {address}"),
+            Self::Send(link, bytes) => write!(f, "send {} on link {}", wire::describe(bytes), link.0),
+            Self::Close(link) => write!(f, "close link {}", link.0),
+            Self::Verify(link, _, token) => write!(f, "verify a token of {} bytes from link {}", token.len(), link.0),
+            Self::Elect(sid) => write!(f, "elect server {sid}"),
+            Self::Activate(text) => write!(f, "activate configuration {:x}", crate::quorum::version_of(text)),
+            Self::Restart => f.write_str("start its election again"),
+        }
+    }
+}
+
+/// What the rules of this area remember. A server has no model after an ambiguous input, until it restarts.
 #[derive(Debug)]
-pub(super) struct Monitor {}
+pub(super) struct Monitor(Vec<Option<Server>>);
 
 impl Monitor {
-    pub(super) fn new(_servers: usize) -> Self {
-        Self {}
+    pub(super) fn new(servers: usize) -> Self {
+        Self((0..servers).map(|_| None).collect())
     }
 
-    pub(super) fn observe(&mut self, _world: &World<'_>, _n: usize, _step: &Step<'_>, _judge: &mut Judge) {}
+    pub(super) fn observe(&mut self, world: &World<'_>, n: usize, step: &Step<'_>, judge: &mut Judge) {
+        let (node, is_small) = (&world.nodes[n], self.0.len() <= MAX_SERVERS);
+        let Some(peer) = node.server() else { return self.0[n] = None };
+        if matches!(step, Step::Started) && is_small {
+            self.0[n] = Model::new(peer.config(), setup::peer_options(world.spec).knobs).map(Server::new);
+        }
+        let Some(server) = &mut self.0[n] else { return };
+        let result = match *step {
+            Step::Input(input) => {
+                let now = node.clock.now(world.now).mono_ms;
+                server.end_input(peer, judge).and_then(|()| server.begin_input(peer, now, input))
+            }
+            Step::Action(action, bytes) => server.on_action(node, peer, (action, bytes), judge),
+            Step::TurnEnded => server.end_input(peer, judge).map(|()| server.end_turn(peer, judge)),
+            Step::Received(..) => return server.on_packet(),
+            Step::Started | Step::Stopped | Step::Sent(..) => return,
+        };
+        if result.is_err() || judge.violation.is_some() {
+            self.0[n] = None;
+        }
+    }
 }
