@@ -10,11 +10,10 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use crate::disk::RecoverySink;
-use crate::error::ErrorCode;
 use crate::event::{Event, Outbox};
 use crate::ids::{Millis, Now, SessionId, Zxid};
 use crate::lineage::Lineage;
-use crate::mutant::{Mutants, Planted};
+use crate::mutant::{Mutants, plant};
 use crate::peer::{Peer, SnapshotJob, State};
 use crate::session;
 use crate::tree::{Applied, DataTree, PathHash};
@@ -78,10 +77,10 @@ impl RecoverySink for Loader<'_> {
         self.history.reset(Zxid::ZERO);
     }
     fn record(&mut self, zxid: Zxid, payload: Bytes) -> Result<(), String> {
-        let (_, txn, _) = decode_record(&payload).map_err(|e| e.to_string())?;
-        if matches!(txn, Txn::Error(ErrorCode::NoNode)) && self.mutants.has(Planted::NoNodeTxnCountsAsDamage) {
+        decode_record(&payload).map_err(|e| e.to_string())?;
+        plant!(self.mutants, NoNodeTxnCountsAsDamage => if super::planted::is_no_node_error(&payload) {
             return Err("the transaction refers to a znode that does not exist".into());
-        }
+        });
         self.history.push(Record { zxid, payload });
         Ok(())
     }
@@ -95,9 +94,7 @@ impl Peer {
         let mut applied = None;
         while let Some(record) = self.history.next_to_apply(self.apply_limit()) {
             let payload = record.payload.clone();
-            if self.planted_at_multi(&payload) {
-                break;
-            }
+            plant!(self.cfg.mutants, MultiInTwoSteps => if self.apply_start_of_multi(&payload) { break });
             let applied = applied.get_or_insert_with(|| core::mem::take(&mut self.buffers.applied));
             self.apply(now, &payload, applied, out);
             applied_any = true;
@@ -138,10 +135,8 @@ impl Peer {
     /// Applies the records that recovery has read so far and that are known to be committed. This keeps only the end of
     /// a long log in memory.
     pub(super) fn replay(&mut self, now: Now, out: &mut Outbox) {
-        let Some(mut committed) = self.disk.replays_to() else { return };
-        if self.cfg.mutants.has(Planted::ReplayAppliesUndecided) {
-            committed = self.history.last();
-        }
+        let Some(committed) = self.disk.replays_to() else { return };
+        plant!(self.cfg.mutants, ReplayAppliesUndecided => let committed = self.history.last());
         self.history.commit_to(committed.min(self.history.last()));
         let mut applied = Applied::default();
         while self.history.next_to_apply(committed).is_some() {
@@ -179,7 +174,11 @@ impl Peer {
             }
             _ => self.tree.apply(header, txn, applied),
         }
-        self.history.applied_into(self.stays_in_window());
+        // Learners may need the transaction, even if this server does not serve clients yet.
+        let stays_in_window = true;
+        plant!(self.cfg.mutants, AppliedBeforeServingMissesWindow =>
+            let stays_in_window = !self.applies_before_serving());
+        self.history.applied_into(stays_in_window);
         self.history.identify(&self.tree);
         let digest = digest.filter(|d| d.version == TxnDigest::VERSION && header.zxid > self.fuzzy_until);
         if self.cfg.trace {
@@ -207,13 +206,7 @@ impl Peer {
                 p.tracker.remove(session::clock(now, self.cfg.mutants), header.session);
             }
         }
-        if let Some(expiry) = &mut self.own_expiry {
-            match txn {
-                Txn::CreateSession { timeout } => expiry.touch(now.mono_ms, header.session, (*timeout).into()),
-                Txn::CloseSession { .. } => expiry.remove(header.session),
-                _ => {}
-            }
-        }
+        plant!(self.cfg.mutants, LearnerExpiresSessions => self.bugs.track_session(now, header.session, txn));
         if self.disk.replays_to().is_some() {
             // A replayed transaction was already applied before the restart. No client waits for it, and the audit log
             // already has it.
@@ -229,8 +222,10 @@ impl Peer {
     pub(super) fn continue_snapshot(&mut self, now: Now, out: &mut Outbox) {
         if self.walk.is_none() && (self.walk_wanted || self.disk.snapshot_due()) && self.may_snapshot() {
             self.walk_wanted = false;
-            self.planted_at_snapshot(now, out);
-            let zxid = self.snapshot_zxid();
+            plant!(self.cfg.mutants, SnapshotOfUncommitted => self.apply_uncommitted(now, out));
+            plant!(self.cfg.mutants, CutKeepsSnapshotsAboveIt => self.apply_uncommitted(now, out));
+            let zxid = self.tree.last_zxid();
+            plant!(self.cfg.mutants, SnapshotNamedByNewestLogged => let zxid = self.history.last());
             self.tree.begin_walk();
             if !self.history.is_tentative() {
                 self.disk.write_lineage((zxid, self.tree.digest()), self.history.lineage(), out);
@@ -267,10 +262,9 @@ impl Peer {
             walk.complete = self.tree.walk(chunk, &mut bytes);
             self.disk.snapshot_bytes(Bytes::from(bytes), out);
             if walk.complete {
-                debug_assert!(
-                    walk.zxid <= self.history.applied() || self.cfg.mutants.has(Planted::SnapshotNamedByNewestLogged)
-                );
                 self.disk.snapshot_finish(out);
+                plant!(self.cfg.mutants, SnapshotNamedByNewestLogged => return);
+                debug_assert!(walk.zxid <= self.history.applied());
             }
         }
     }

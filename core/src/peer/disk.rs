@@ -65,7 +65,12 @@ impl Peer {
                 self.with_learner(now, out, |l, ctx| l.epoch_current(ctx));
             }
             DiskEvent::Truncated { ok } => match &self.state {
-                State::Settling => self.planted_truncation_done(out),
+                // A learner that shuts down does not reload, so its truncation ends between roles.
+                State::Settling => {
+                    let to = self.disk.last_logged();
+                    out.event(Event::Truncated(to));
+                    self.history.truncate(to);
+                }
                 _ => self.with_learner(now, out, |l, ctx| l.truncated(ok, ctx)),
             },
             DiskEvent::IncomingProgress => self.with_learner(now, out, |l, ctx| l.incoming_drained(ctx)),

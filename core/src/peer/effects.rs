@@ -3,7 +3,7 @@
 use crate::event::{Action, Event, Outbox};
 use crate::front::{FrontEffect, SyncCaller};
 use crate::ids::{Now, Zxid};
-use crate::peer::requests::skips_quorum_check;
+use crate::mutant::plant;
 use crate::peer::{Peer, State};
 use crate::session;
 use crate::zab::Effect;
@@ -122,10 +122,15 @@ impl Peer {
                         timeout,
                         p.zab.origin(from, link),
                     );
-                    if skips_quorum_check(valid, ctx.cfg.mutants) {
-                        let before = valid.then(|| p.zab.last_proposed());
-                        p.zab.revalidated(link, session, before, ctx);
-                    } else if !valid || p.log_move(link, session, ctx) {
+                    plant!(ctx.cfg.mutants, DeposedLeaderResumesSession => if valid {
+                        p.zab.revalidated(link, session, Some(p.zab.last_proposed()), ctx);
+                        return valid;
+                    });
+                    plant!(ctx.cfg.mutants, DeposedLeaderEndsSession => if !valid {
+                        p.zab.revalidated(link, session, None, ctx);
+                        return valid;
+                    });
+                    if !valid || p.log_move(link, session, ctx) {
                         p.zab.sync(SyncOrigin::ResumedAt(link, session, valid), ctx);
                     }
                     valid

@@ -7,7 +7,7 @@ use crate::event::{Outbox, Role};
 use crate::failover::Fallback;
 use crate::front::{FrontEffect, ServeInfo};
 use crate::ids::{Epoch, Millis, Now};
-use crate::mutant::Planted;
+use crate::mutant::plant;
 use crate::peer::{Peer, State};
 
 /// How long a shutdown waits for the pending requests of its clients, in ms.
@@ -51,8 +51,8 @@ impl Peer {
     fn contact_deadline(&self) -> Option<Millis> {
         let silence_limit = self.front.shortest_silence_limit()?;
         let has_leader = !matches!(self.front.serving()?.role, Role::Standalone | Role::ReadOnly);
-        let applies = has_leader && !self.cfg.mutants.has(Planted::SessionServedWithoutContact);
-        applies.then_some(self.failover.contact + silence_limit)
+        plant!(self.cfg.mutants, SessionServedWithoutContact => return None);
+        has_leader.then_some(self.failover.contact + silence_limit)
     }
 
     /// Returns when [`Peer::close_overdue_connections`] must next be called.
@@ -87,10 +87,8 @@ impl Peer {
 
     /// Ends a hold if a snapshot is replacing the tree.
     pub(super) fn end_hold_at_snapshot(&mut self, now: Now, out: &mut Outbox) {
-        if self.front.is_holding()
-            && matches!(&self.state, State::Following(l) if l.took_snapshot())
-            && !self.cfg.mutants.has(Planted::ConnectionKeptThroughSnapshot)
-        {
+        plant!(self.cfg.mutants, ConnectionKeptThroughSnapshot => return);
+        if self.front.is_holding() && matches!(&self.state, State::Following(l) if l.took_snapshot()) {
             self.close_connections(Fallback::Snapshot, now, out);
         }
     }
@@ -129,13 +127,15 @@ impl Peer {
         }
         let (served, previous) = (self.failover.served_epoch, self.leaders_previous_epoch());
         let is_next = served == previous || served == Some(self.epoch());
+        plant!(self.cfg.mutants, MissedEpochIsIgnored => let is_next = true);
         if previous.is_none() {
             self.close_connections(Fallback::LeaderUnsupported, now, out);
-        } else if !is_next && !self.cfg.mutants.has(Planted::MissedEpochIsIgnored) {
+        } else if !is_next {
             self.close_connections(Fallback::MissedEpoch, now, out);
-        } else if self.cfg.mutants.has(Planted::ResendBeforeCatchUp) && self.role() != Role::Leading {
-            self.serve_clients(ServeInfo { role: self.role(), min_seen: self.history.applied() }, now, out);
         }
+        plant!(self.cfg.mutants, ResendBeforeCatchUp => if self.front.is_holding() && self.role() != Role::Leading {
+            self.serve_clients(ServeInfo { role: self.role(), min_seen: self.history.applied() }, now, out);
+        });
     }
 
     /// Ends a hold if the clients would miss something that has happened to the tree.
@@ -159,8 +159,8 @@ impl Peer {
 
     /// Tells the front end which move records are committed. Returns whether that has let requests through.
     pub(super) fn report_committed_moves(&mut self, now: Now, out: &mut Outbox) -> bool {
-        let is_awaited = !self.cfg.mutants.has(Planted::ResumeAnsweredBeforeMoveCommits);
-        let committed = self.leaders_previous_epoch().filter(|_| is_awaited).map(|_| self.history.committed());
+        let committed = self.leaders_previous_epoch().map(|_| self.history.committed());
+        plant!(self.cfg.mutants, ResumeAnsweredBeforeMoveCommits => let committed = None);
         let (front, mut ctx) = self.front_ctx(now, out);
         front.commit_moves(committed, &mut ctx);
         !self.front_effects.list.is_empty()
@@ -184,15 +184,16 @@ impl Peer {
         let (front, mut ctx) = self.front_ctx(now, out);
         if front.is_holding() {
             front.resume(info, is_same_epoch, &mut ctx);
-        } else if front.serving().is_none() || !ctx.cfg.mutants.has(Planted::ResendBeforeCatchUp) {
+        } else {
+            plant!(ctx.cfg.mutants, ResendBeforeCatchUp => if front.serving().is_some() { return });
             front.start_serving(info, &mut ctx);
         }
     }
 
     /// Handles a request to shut down. The first one drains the clients, and a second one does not wait for that.
     pub(super) fn drain_and_shut_down(&mut self, now: Now, out: &mut Outbox) {
-        if !self.holds_connections() || self.front.is_draining() || self.cfg.mutants.has(Planted::ShutdownDoesNotDrain)
-        {
+        plant!(self.cfg.mutants, ShutdownDoesNotDrain => return self.begin_shutdown(now, out));
+        if !self.holds_connections() || self.front.is_draining() {
             self.failover.drain_until = None;
             return self.begin_shutdown(now, out);
         }

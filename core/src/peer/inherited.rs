@@ -16,7 +16,7 @@ use bytes::Bytes;
 use crate::config::{Configuration, Ensemble};
 use crate::event::{Event, Outbox};
 use crate::ids::{Now, Zxid};
-use crate::mutant::Planted;
+use crate::mutant::plant;
 use crate::peer::{Peer, State};
 use crate::request::prepare::Outcome;
 use crate::wire::txnlog::Record;
@@ -58,9 +58,9 @@ impl Peer {
     /// Inherits `next` if it is newer than the log. If the log holds a pending reconfiguration too, `next` counts once
     /// that one is active.
     fn inherit(&mut self, next: Arc<Configuration>, out: &mut Outbox) {
-        let is_ignored = self.cfg.mutants.has(Planted::InheritedChangeIsIgnored)
-            || (self.cfg.mutants.has(Planted::LoggedChangeHidesInherited) && !self.is_unresolved(&next));
-        if self.is_ahead_of_log(&next) && !is_ignored {
+        plant!(self.cfg.mutants, InheritedChangeIsIgnored => return);
+        plant!(self.cfg.mutants, LoggedChangeHidesInherited => if !self.is_unresolved(&next) { return });
+        if self.is_ahead_of_log(&next) {
             out.event(Event::MembersInherited(Some(next.text().clone())));
             self.inherited = Some(next);
         }

@@ -19,10 +19,11 @@ mod invariants;
 mod log_status;
 mod memory;
 mod own_syncs;
+#[cfg(feature = "mutants")]
+mod planted;
 mod reaper;
 mod requests;
 mod roles;
-mod rules;
 mod standoff;
 mod transfer;
 mod view;
@@ -41,10 +42,11 @@ use crate::event::{AdminCommand, Event, Halt, Input, LinkEvent, Outbox, Port, Ro
 use crate::front::{Front, FrontCtx, FrontEffects, SyncCaller};
 use crate::hash::indexed;
 use crate::ids::{Epoch, LinkId, Millis, Now, SessionId, Sid, Zxid};
+use crate::mutant::plant;
 use crate::quorum::Verifier;
 use crate::quorum_auth::QuorumAuth;
 use crate::request::prepare::Preparer;
-use crate::session::{ExpiryQueue, SessionTracker};
+use crate::session::SessionTracker;
 use crate::tree::{Applied, DataTree};
 use crate::watch::WatchManager;
 use crate::zab::history::History;
@@ -164,9 +166,8 @@ pub struct Peer {
     retires: bool,
     stopping: bool,
     reported: (Role, i64),
-    /// The session timers for the planted bug `LearnerExpiresSessions`, in which a learner expires sessions by its own
-    /// clock.
-    own_expiry: Option<ExpiryQueue>,
+    #[cfg(feature = "mutants")]
+    bugs: planted::BugState,
     past: RoleHistory,
     standoff: Standoff,
     failover: failover::Failover,
@@ -194,10 +195,6 @@ impl Peer {
             None => Verifier::alone(cfg.sid),
         };
         let election = cfg.ensemble.is_some().then(|| Election::new(&cfg, &verifier).with_knobs(options.knobs));
-        let own_expiry = cfg
-            .mutants
-            .has(crate::mutant::Planted::LearnerExpiresSessions)
-            .then(|| ExpiryQueue::new(cfg.timing.tick_ms));
         Self {
             disk: Disk::new(&cfg).with_knobs(options.knobs),
             tree: DataTree::new(cfg.seed, cfg.features.ttl_forms()).planted(cfg.mutants),
@@ -218,7 +215,8 @@ impl Peer {
             retires: false,
             stopping: false,
             reported: (Role::Recovering, 0),
-            own_expiry,
+            #[cfg(feature = "mutants")]
+            bugs: planted::BugState::new(&cfg),
             past: RoleHistory::default(),
             standoff: Standoff::default(),
             failover: failover::Failover::default(),
@@ -323,7 +321,8 @@ impl Peer {
                     consider(Some(p.zab.next_deadline()));
                 }
                 if p.zab.established() {
-                    consider(p.next_expiry(self.cfg.mutants));
+                    consider(p.next_expiry());
+                    plant!(self.cfg.mutants, SessionsExpireDuringTransfer => consider(p.tracker.next_deadline()));
                     consider(Some(p.reaper.next_deadline()));
                 }
             }
@@ -340,9 +339,7 @@ impl Peer {
         if self.cfg.storage.purge_interval_ms > 0 {
             consider(Some(self.next_purge));
         }
-        if let Some(expiry) = &self.own_expiry {
-            consider(expiry.next_deadline());
-        }
+        plant!(self.cfg.mutants, LearnerExpiresSessions => consider(self.bugs.expiry.next_deadline()));
         (next < i64::MAX).then_some(next)
     }
 
@@ -564,7 +561,7 @@ impl Peer {
             self.next_purge = now.mono_ms + self.cfg.storage.purge_interval_ms;
             self.disk.purge(out);
         }
-        self.expire_by_own_clock(now, out);
+        plant!(self.cfg.mutants, LearnerExpiresSessions => self.expire_by_own_clock(now, out));
     }
 
     /// Processes effects and applies committed, durable transactions until no work remains.

@@ -10,7 +10,7 @@ use crate::error::ErrorCode;
 use crate::event::{Event, Outbox};
 use crate::front::SyncCaller;
 use crate::ids::{LinkId, Millis, Now, SessionId, Zxid};
-use crate::mutant::{Mutants, Planted};
+use crate::mutant::plant;
 use crate::peer::{LeaderState, Peer, State};
 use crate::request::ClientRequest;
 use crate::request::prepare::{MembershipState, Outcome};
@@ -21,12 +21,6 @@ use crate::wire::txn::{MOVE_CXID, Txn, TxnHeader, encode_record};
 use crate::wire::txnlog::Record;
 use crate::zab::leader::confirm::SyncOrigin;
 use crate::zab::{Ctx, Effect};
-
-/// Returns whether the leader answers a session revalidation without confirming its quorum first. Only the planted bugs
-/// `DeposedLeaderEndsSession` and `DeposedLeaderResumesSession` do that.
-pub(super) fn skips_quorum_check(valid: bool, mutants: Mutants) -> bool {
-    mutants.has(if valid { Planted::DeposedLeaderResumesSession } else { Planted::DeposedLeaderEndsSession })
-}
 
 /// Returns whether the owner of a znode is the encoding of a TTL, which reads as a session id while extended types are
 /// disabled. ZooKeeper then deletes the znode.
@@ -111,17 +105,17 @@ impl Peer {
             State::Leading(p) | State::Standalone(p) => {
                 let at = session::clock(now, self.cfg.mutants);
                 let valid = p.tracker.revalidate(at, session, timeout, Origin::Local);
-                if skips_quorum_check(valid, self.cfg.mutants) {
-                    let before = p.zab.last_proposed();
-                    let (front, mut ctx) = self.front_ctx(now, out);
-                    front.revalidated(session, valid.then_some(before), &mut ctx);
-                } else {
-                    self.with_leader(now, out, |p, ctx| {
-                        if !valid || p.log_move(link, session, ctx) {
-                            p.zab.sync(SyncOrigin::Resumed(link, session, valid), ctx);
-                        }
-                    });
-                }
+                plant!(self.cfg.mutants, DeposedLeaderResumesSession => if valid {
+                    return self.answer_unconfirmed(now, session, valid, out);
+                });
+                plant!(self.cfg.mutants, DeposedLeaderEndsSession => if !valid {
+                    return self.answer_unconfirmed(now, session, valid, out);
+                });
+                self.with_leader(now, out, |p, ctx| {
+                    if !valid || p.log_move(link, session, ctx) {
+                        p.zab.sync(SyncOrigin::Resumed(link, session, valid), ctx);
+                    }
+                });
             }
             // Without a leader the session cannot be validated. The client connections are about to be closed anyway.
             _ => {}
@@ -185,9 +179,8 @@ impl Peer {
             State::Following(l) => l.touch(session, timeout),
             _ => {}
         }
-        if let Some(expiry) = &mut self.own_expiry {
-            expiry.touch(now.mono_ms, session, timeout.into());
-        }
+        plant!(self.cfg.mutants, LearnerExpiresSessions =>
+            self.bugs.expiry.touch(now.mono_ms, session, timeout.into()));
     }
 
     /// Queues the reply to a confirmed `sync` until every committed transaction is applied, which may have to wait for
@@ -226,7 +219,9 @@ impl Peer {
             return;
         }
         let mut expired = Vec::new();
-        if p.next_expiry(self.cfg.mutants).is_some_and(|at| at <= session::clock(now, self.cfg.mutants)) {
+        let next_expiry = p.next_expiry();
+        plant!(self.cfg.mutants, SessionsExpireDuringTransfer => let next_expiry = p.tracker.next_deadline());
+        if next_expiry.is_some_and(|at| at <= session::clock(now, self.cfg.mutants)) {
             // A client cannot ping while its handshake waits for its move record to commit.
             for session in p.zab.resuming().filter(|_| !p.moves.is_empty()) {
                 p.tracker.goes_on(session::clock(now, self.cfg.mutants), session);
@@ -286,19 +281,6 @@ impl Peer {
         }
     }
 
-    /// Implements the planted bug `LearnerExpiresSessions`: a learner expires sessions by its own clock and misses
-    /// their activity on other servers.
-    pub(super) fn expire_by_own_clock(&mut self, now: Now, out: &mut Outbox) {
-        let Some(expiry) = &mut self.own_expiry else { return };
-        let expired = expiry.expire(now.mono_ms);
-        for session in expired {
-            self.with_learner(now, out, |l, ctx| {
-                let request = ForwardedRequest { session, cxid: 0, op: Opcode::CloseSession.code(), body: &[] };
-                l.forward(&request, &[], ctx);
-            });
-        }
-    }
-
     /// Returns the zxid of the last applied transaction, which is the state that clients read.
     #[must_use]
     pub fn applied_zxid(&self) -> Zxid {
@@ -309,8 +291,8 @@ impl Peer {
 impl LeaderState {
     /// Returns when the next session may expire. None does during a transfer: its close could not be proposed, so its
     /// client would be told of an expiry that the next leader knows nothing about.
-    pub(super) fn next_expiry(&self, mutants: Mutants) -> Option<Millis> {
-        let may_expire = !self.zab.is_leaving() || mutants.has(Planted::SessionsExpireDuringTransfer);
+    pub(super) fn next_expiry(&self) -> Option<Millis> {
+        let may_expire = !self.zab.is_leaving();
         self.tracker.next_deadline().filter(|_| may_expire)
     }
 

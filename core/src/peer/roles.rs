@@ -15,9 +15,8 @@ use crate::failover::Fallback;
 use crate::front::ServeInfo;
 use crate::hash::nth_random;
 use crate::ids::{Epoch, Millis, Now, Sid, Zxid};
-use crate::mutant::Planted;
+use crate::mutant::plant;
 use crate::peer::reaper::Reaper;
-use crate::peer::rules::closed_session_retention_ms;
 use crate::peer::{LeaderState, Peer, State};
 use crate::request::prepare::Preparer;
 use crate::session::{self, SessionIdGenerator, SessionTracker};
@@ -37,7 +36,10 @@ const SYNC_BACKOFF_STEPS: u32 = 8;
 
 impl Peer {
     pub(super) fn on_recovered(&mut self, now: Now, recovered: &Recovered, out: &mut Outbox) {
-        self.history.commit_to(self.committed_at_start(recovered));
+        // The rest of the log is not applied until a leader commits it or the server starts standalone.
+        self.history.commit_to(recovered.committed_hint);
+        plant!(self.cfg.mutants, UncommittedTailAppliedAtRestart =>
+            self.history.commit_to(recovered.last_logged.max(recovered.committed_hint)));
         self.apply_ready(now, out);
         self.history.recover_provenance(self.cfg.ensemble.is_none(), &self.tree, &mut self.disk, out);
         if let Some(active) = self.disk.unlogged_members().active {
@@ -65,7 +67,10 @@ impl Peer {
         {
             // Each attempt may transfer a snapshot, so the delay between attempts also holds across a reload.
             self.state = State::Settling;
-        } else if !self.planted_at_start(recovered, out) {
+        } else {
+            plant!(self.cfg.mutants, UncommittedTailDroppedAtRestart => if self.drop_uncommitted_tail(recovered, out) {
+                return;
+            });
             self.start_election(now, out);
         }
         self.walk_wanted |= !recovered.has_snapshot;
@@ -74,7 +79,10 @@ impl Peer {
     // ----- LOOKING -----------------------------------------------------------------------------------------------
 
     pub(super) fn start_election_when_idle(&mut self, now: Now, out: &mut Outbox) {
-        if self.log_is_idle() && self.past.next_election_at.is_none() && !self.stopping {
+        // A vote can name the end of the log only when all writes from the previous role have finished.
+        let log_is_idle = !self.disk.is_busy();
+        plant!(self.cfg.mutants, ElectionBeforeLogIsQuiet => let log_is_idle = true);
+        if log_is_idle && self.past.next_election_at.is_none() && !self.stopping {
             self.start_election(now, out);
         }
         self.maybe_stop(out);
@@ -98,11 +106,26 @@ impl Peer {
         self.on_election_result(now, decision, out);
     }
 
+    fn assert_vote_matches_disk(&self) {
+        plant!(self.cfg.mutants, UninstalledSnapshotStaysInMemory => return);
+        plant!(self.cfg.mutants, ElectionBeforeLogIsQuiet => return);
+        plant!(self.cfg.mutants, UnloggedHistorySurvivesInterruptedSync => return);
+        let last_logged = self.disk.last_logged();
+        assert!(self.disk.durable() == last_logged, "the whole log must be durable before the server votes");
+        assert!(
+            self.history.last() == last_logged,
+            "the in-memory history and the log must end at the same zxid when the server votes"
+        );
+    }
+
     /// Returns the summary of this server's history that its vote is based on.
     pub(super) fn own_history(&self) -> OwnHistory {
         let health = self.disk.health();
+        let zxid = self.history.last();
+        plant!(self.cfg.mutants, VoteWithEpochThatNeverBegan =>
+            let zxid = zxid.max(Zxid::new(self.past.highest_accepted_epoch, 0)));
         OwnHistory {
-            zxid: self.zxid_to_vote_with(),
+            zxid,
             epoch: self.disk.current_epoch(),
             damaged: health == Health::Damaged || self.is_superseded() || self.standoff.withholds_vote(),
             empty: health == Health::Empty,
@@ -123,7 +146,7 @@ impl Peer {
         if let State::Looking { read_only, .. } = &mut self.state {
             *read_only = true;
         }
-        self.planted_at_read_only();
+        plant!(self.cfg.mutants, ReadOnlyPhaseKeepsWindowFloor => self.history.empty_window());
         if self.front.is_holding() {
             self.close_connections(Fallback::ReadOnly, now, out);
         }
@@ -225,7 +248,8 @@ impl Peer {
     /// Applies the initial history and starts serving clients. Called when a leader has established its quorum or a
     /// standalone server is ready.
     pub(super) fn on_established(&mut self, now: Now, out: &mut Outbox) {
-        let known = self.planted_sessions();
+        plant!(self.cfg.mutants, SessionsOfInitialHistoryUntracked =>
+            self.bugs.old_sessions.clone_from(self.tree.sessions()));
         self.fuzzy_until = self.fuzzy_until.min(self.history.last());
         // Capture the inherited configuration whose quorum established this leader, because applying the history may
         // drop it.
@@ -243,10 +267,11 @@ impl Peer {
             // quorum's history.
             p.reaper.start(now.mono_ms, &cfg.timing);
             p.tracker = new_tracker(&cfg);
-            for (session, timeout) in known.as_ref().unwrap_or(tree.sessions()) {
+            for (session, timeout) in tree.sessions() {
                 p.tracker.add(session::clock(now, cfg.mutants), *session, *timeout, None);
             }
         }
+        plant!(cfg.mutants, SessionsOfInitialHistoryUntracked => self.track_only_old_sessions(now));
         if let Some(next) = inherited {
             self.propose_inherited(&next, now, out);
         }
@@ -337,7 +362,8 @@ impl Peer {
             if !self.stopping {
                 self.reload(out);
             }
-        } else if !self.cfg.mutants.has(Planted::SnapshotOfFailedSyncKeepsOldMembers) {
+        } else {
+            plant!(self.cfg.mutants, SnapshotOfFailedSyncKeepsOldMembers => return);
             // A sync that ended after its snapshot has left a tree whose reconfigurations are not in the log.
             self.adopt_configuration_of_tree(out);
         }
@@ -348,10 +374,10 @@ impl Peer {
     fn back_off_after_failed_syncs(&mut self, now: Now) {
         let steps = self.past.failed_syncs.saturating_sub(PROMPT_SYNC_RETRIES).min(SYNC_BACKOFF_STEPS);
         let delay = self.cfg.timing.tick_ms * Millis::from(steps) / Millis::from(SYNC_BACKOFF_STEPS);
-        // With the delay, the scenario of `NewRoundForgetsNewVoter` no longer reaches its livelock.
-        let is_planted = self.cfg.mutants.has(Planted::FailedSyncsAreRetriedAtOnce)
-            || self.cfg.mutants.has(Planted::NewRoundForgetsNewVoter);
-        if delay > 0 && !is_planted {
+        plant!(self.cfg.mutants, FailedSyncsAreRetriedAtOnce => return);
+        // This bug is a livelock of elections that follow each other at once.
+        plant!(self.cfg.mutants, NewRoundForgetsNewVoter => return);
+        if delay > 0 {
             self.past.next_election_at = self.past.next_election_at.max(Some(now.mono_ms + delay));
         }
     }
@@ -383,9 +409,11 @@ impl Peer {
     /// attempt.
     pub(super) fn step_down_if_abandoned(&mut self, now: Now, out: &mut Outbox) {
         let (State::Leading(p), Some(election)) = (&self.state, &self.election) else { return };
-        if !self.may_step_down_early(&p.zab) {
+        if !p.zab.lacks_quorum() {
             return;
         }
+        plant!(self.cfg.mutants, LeaderServesWithoutQuorum => if p.zab.established() { return });
+        plant!(self.cfg.mutants, AbandonedLeaderWaitsForever => if !p.zab.established() { return });
         let waited_ticks = p.zab.waits_for(now.mono_ms) / self.cfg.timing.tick_ms;
         let backoff_ticks =
             if self.past.step_downs == 0 { 0 } else { 1 << (self.past.step_downs - 1).min(MAX_BACKOFF_EXPONENT) };
@@ -418,6 +446,10 @@ impl Peer {
 }
 
 /// Creates the session tracker for a new leader.
-fn new_tracker(cfg: &PeerConfig) -> SessionTracker {
-    SessionTracker::new(cfg.timing.tick_ms).planted(cfg.mutants).remembering(closed_session_retention_ms(cfg))
+pub(super) fn new_tracker(cfg: &PeerConfig) -> SessionTracker {
+    // With local sessions, a session that the leader does not know may write, so closed sessions must be remembered. The
+    // maximum session timeout is long enough, because a server that lags by more has lost its clients.
+    let retention_ms = if cfg.features.local_sessions { cfg.timing.max_session_ms } else { 0 };
+    plant!(cfg.mutants, EndedSessionWrites => let retention_ms = 0);
+    SessionTracker::new(cfg.timing.tick_ms).planted(cfg.mutants).remembering(retention_ms)
 }

@@ -10,7 +10,7 @@ use crate::event::{Event, Health, Port, Role};
 use crate::front::Front;
 use crate::histogram::Histogram;
 use crate::ids::{Epoch, LinkId, Millis, Now, SessionId, Sid, Zxid};
-use crate::mutant::Planted;
+use crate::mutant::plant;
 use crate::peer::{Peer, State};
 use crate::tree::DataTree;
 use crate::watch::WatchManager;
@@ -129,12 +129,11 @@ impl Peer {
         if matches!(&self.state, State::Following(l) if l.keeps_no_log()) {
             return Err("the server is an observer that keeps no transaction log (syncEnabled=false)");
         }
-        let applied = self.history.applied();
-        if self.history.differs().is_some() || applied < self.fuzzy_until || applied != self.tree.last_zxid() {
+        let committed = self.history.applied();
+        if self.history.differs().is_some() || committed < self.fuzzy_until || committed != self.tree.last_zxid() {
             return Err("the server cannot confirm that its tree matches the digests in its log");
         }
-        let committed =
-            if self.cfg.mutants.has(Planted::FeedIncludesUncommitted) { self.history.last() } else { applied };
+        plant!(self.cfg.mutants, FeedIncludesUncommitted => let committed = self.history.last());
         let lineage = self.history.lineage().up_to(committed);
         Ok(Status { committed, digest: self.tree.digest(), time: now.wall_ms, lineage })
     }

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::config::PeerConfig;
 use crate::ids::{Millis, Now, SessionId, Sid};
-use crate::mutant::{Mutants, Planted};
+use crate::mutant::{Mutants, plant};
 
 const LOW_56: i64 = (1 << 56) - 1;
 const COUNTER_BITS: u32 = 16;
@@ -47,7 +47,7 @@ impl SessionIdGenerator {
         );
         let mut source = Self { server: byte << 56, next: 0, salt: salt(cfg.seed), mutants: cfg.mutants };
         source.next = source.base(now.wall_ms);
-        source.inject_id_reuse_bug();
+        plant!(cfg.mutants, SessionIdsBeginAnew => source.next = 1 << COUNTER_BITS);
         source
     }
 
@@ -69,13 +69,16 @@ impl SessionIdGenerator {
             let floor = ((((newest & LOW_56) >> COUNTER_BITS) + 1) << COUNTER_BITS) | self.salt;
             self.next = self.next.max(floor);
         }
-        self.inject_id_reuse_bug();
+        plant!(self.mutants, SessionIdsBeginAnew => self.next = 1 << COUNTER_BITS);
     }
 
     /// Returns a new session id.
     pub fn next_id(&mut self) -> SessionId {
         loop {
-            let id = self.server | self.clock_and_counter();
+            // The mask keeps a carry out of the server byte.
+            let id = self.server | (self.next & LOW_56);
+            plant!(self.mutants, SessionIdClockBitsSpillIntoServerByte =>
+                let id = self.server | ((self.next << 8) >> 8));
             self.next = (self.next & LOW_56) + 1;
             // Skip the two reserved values: the container marker and "no session".
             if id != i64::MIN && id != SessionId::NONE.0 {
@@ -95,18 +98,6 @@ impl SessionIdGenerator {
 
     fn base(&self, wall_ms: Millis) -> i64 {
         (wall_ms & CLOCK_MASK) << COUNTER_BITS | self.salt
-    }
-
-    /// Returns the clock and counter bits, masked so that they cannot change the server byte.
-    fn clock_and_counter(&self) -> i64 {
-        let spills = self.mutants.has(Planted::SessionIdClockBitsSpillIntoServerByte);
-        if spills { (self.next << 8) >> 8 } else { self.next & LOW_56 }
-    }
-
-    fn inject_id_reuse_bug(&mut self) {
-        if self.mutants.has(Planted::SessionIdsBeginAnew) {
-            self.next = 1 << COUNTER_BITS;
-        }
     }
 }
 

@@ -14,7 +14,7 @@ pub use touches::TouchTable;
 pub use tracker::{ExpiredSession, Origin, SessionStatus, SessionTracker};
 
 use crate::ids::{Millis, Now};
-use crate::mutant::{Mutants, Planted};
+use crate::mutant::{Mutants, plant};
 
 #[doc(hidden)]
 pub use crate::compat::session::*;
@@ -23,5 +23,6 @@ pub use crate::compat::session::*;
 /// affect it (ZOOKEEPER-1366).
 #[must_use]
 pub fn clock(now: Now, mutants: Mutants) -> Millis {
-    if mutants.has(Planted::SessionsExpireByWallClock) { now.wall_ms } else { now.mono_ms }
+    plant!(mutants, SessionsExpireByWallClock => return now.wall_ms);
+    now.mono_ms
 }

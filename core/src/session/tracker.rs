@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::hash::IdMap;
 use crate::ids::{Millis, SessionId, Sid};
-use crate::mutant::{Mutants, Planted};
+use crate::mutant::{Mutants, plant};
 use crate::session::expiry::ExpiryQueue;
 use crate::session::pause::PauseDetector;
 
@@ -69,14 +69,8 @@ struct Session {
     last_active: Millis,
     /// The owning server. It is `None` after an election, until the first request or revalidation claims the session.
     owner: Option<Origin>,
+    /// Whether the session has expired or its closeSession is ordered. Nothing revives it then.
     closing: bool,
-}
-
-impl Session {
-    /// Returns whether the session can be kept alive. Nothing revives a session that is closing.
-    fn is_renewable(&self, mutants: Mutants) -> bool {
-        !self.closing || mutants.has(Planted::TouchWakesClosingSession)
-    }
 }
 
 /// The record of a session that ended recently.
@@ -136,12 +130,13 @@ impl SessionTracker {
     }
 
     /// Adds a session that is new or was loaded from the tree, with `timeout` in ms. `owner` is the server that
-    /// requested the session, or `None` after an election.
+    /// requested the session, or `None` after an election. A new leader knows of no activity, so every session starts
+    /// with its full timeout.
     pub fn add(&mut self, now: Millis, session: SessionId, timeout: i32, owner: Option<Origin>) {
-        let last_active = self.initial_activity_time(now, timeout, owner);
-        self.sessions.insert(session, Session { timeout, last_active, owner, closing: false });
-        self.expiry.touch(last_active, session, timeout.into());
         self.pause_detector.begin(now);
+        plant!(self.mutants, TouchesLostWithLeader => let now = owner.map_or(now - Millis::from(timeout), |_| now));
+        self.sessions.insert(session, Session { timeout, last_active: now, owner, closing: false });
+        self.expiry.touch(now, session, timeout.into());
     }
 
     /// Removes a session whose close has been applied.
@@ -168,10 +163,11 @@ impl SessionTracker {
     /// Records activity on a session, with the `timeout` in ms negotiated on its connection. Does nothing if the
     /// session is closing or unknown.
     pub fn touch(&mut self, now: Millis, session: SessionId, timeout: i32) {
+        plant!(self.mutants, TouchWakesClosingSession => self.sessions.entry(session).and_modify(|s| s.closing = false));
         if let Some(known) = self.sessions.get_mut(&session)
-            && known.is_renewable(self.mutants)
+            && !known.closing
         {
-            (known.last_active, known.timeout, known.closing) = (now, timeout, false);
+            (known.last_active, known.timeout) = (now, timeout);
             self.expiry.touch(now, session, timeout.into());
         }
     }
@@ -181,7 +177,8 @@ impl SessionTracker {
     /// Otherwise the session is recorded as ended, because its client is told that it has expired. That includes a
     /// local session whose upgrade is still in flight, until it is resumed on the server that owns it.
     pub fn revalidate(&mut self, now: Millis, session: SessionId, timeout: i32, origin: Origin) -> bool {
-        let known = self.sessions.get_mut(&session).filter(|s| s.is_renewable(self.mutants));
+        plant!(self.mutants, TouchWakesClosingSession => self.sessions.entry(session).and_modify(|s| s.closing = false));
+        let known = self.sessions.get_mut(&session).filter(|s| !s.closing);
         let alive = known.map(|s| s.owner = Some(origin)).is_some();
         if alive {
             self.touch(now, session, timeout);
@@ -194,7 +191,8 @@ impl SessionTracker {
     /// Returns whether a session is still alive after a quorum has confirmed its resumption. Its timeout restarts now,
     /// because the client could not ping while it waited for the response.
     pub fn goes_on(&mut self, now: Millis, session: SessionId) -> bool {
-        let timeout = self.sessions.get(&session).filter(|s| s.is_renewable(self.mutants)).map(|s| s.timeout);
+        plant!(self.mutants, TouchWakesClosingSession => self.sessions.entry(session).and_modify(|s| s.closing = false));
+        let timeout = self.sessions.get(&session).filter(|s| !s.closing).map(|s| s.timeout);
         timeout.inspect(|timeout| self.touch(now, session, *timeout)).is_some()
     }
 
@@ -236,7 +234,10 @@ impl SessionTracker {
     /// If this process was paused, every session gets its full timeout again, as after an election, because client
     /// traffic may be waiting unread.
     pub fn expire(&mut self, now: Millis, expired: &mut Vec<ExpiredSession>) {
-        if self.pause_detector.look(now) && self.pause_restarts_timeouts() {
+        let was_paused = self.pause_detector.look(now);
+        plant!(self.mutants, SessionsExpireByWallClock => let was_paused = false);
+        plant!(self.mutants, StandstillCountsAsSilence => let was_paused = false);
+        if was_paused {
             for session in self.expiry.buckets().into_iter().flat_map(|(_, sessions)| sessions) {
                 let timeout = self.sessions.get(&session).map_or(0, |known| known.timeout);
                 self.touch(now, session, timeout);
@@ -254,18 +255,6 @@ impl SessionTracker {
                 timeout_ms: known.timeout.into(),
             });
         }
-    }
-
-    /// Returns the initial last-activity time of a session. A new leader has no activity history, so every session
-    /// starts with its full timeout.
-    fn initial_activity_time(&self, now: Millis, timeout: i32, owner: Option<Origin>) -> Millis {
-        let lost = owner.is_none() && self.mutants.has(Planted::TouchesLostWithLeader);
-        if lost { now - Millis::from(timeout) } else { now }
-    }
-
-    /// Returns whether a pause of this process restarts session timeouts. Only a planted bug disables that.
-    fn pause_restarts_timeouts(&self) -> bool {
-        !(self.mutants.has(Planted::SessionsExpireByWallClock) || self.mutants.has(Planted::StandstillCountsAsSilence))
     }
 
     /// Returns when [`SessionTracker::expire`] must next be called.

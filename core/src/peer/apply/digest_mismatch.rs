@@ -13,7 +13,7 @@
 use crate::event::{Event, Outbox};
 use crate::failover::Fallback;
 use crate::ids::{Now, Zxid};
-use crate::mutant::Planted;
+use crate::mutant::plant;
 use crate::peer::{Peer, State};
 use crate::zab::Effect;
 
@@ -25,9 +25,7 @@ impl Peer {
             return;
         }
         out.event(Event::DigestMismatch { zxid, ours: self.tree.digest(), theirs });
-        if self.cfg.mutants.has(Planted::FollowerServesAnotherTree) {
-            return;
-        }
+        plant!(self.cfg.mutants, FollowerServesAnotherTree => return);
         if let State::Following(l) = &self.state
             && l.has_tree_of_another_implementation()
         {

@@ -22,7 +22,7 @@ use bytes::Bytes;
 use crate::config::{Configuration, Ensemble, Member};
 use crate::event::{Action, Event, Outbox, Port};
 use crate::ids::{Sid, Zxid};
-use crate::mutant::Planted;
+use crate::mutant::plant;
 use crate::peer::{Peer, State};
 use crate::quorum::Verifier;
 use crate::wire::txn::TxnHeader;
@@ -65,7 +65,8 @@ impl Peer {
         let Some(data) = self.tree.committed_config() else { return };
         let is_newer = |data: &&[u8]| Ensemble::version_of(data) > own.version;
         let Some(known) = Some(data).filter(is_newer).and_then(parse_ensemble) else { return };
-        if own.shares_a_member_with(&known) && !self.cfg.mutants.has(Planted::RecoveryKeepsOldMembers) {
+        plant!(self.cfg.mutants, RecoveryKeepsOldMembers => return);
+        if own.shares_a_member_with(&known) {
             let text = Bytes::copy_from_slice(data);
             self.learn_configuration(text, out);
         }
