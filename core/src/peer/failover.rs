@@ -1,6 +1,8 @@
 //! Decides whether client connections outlive a leader, and drains them before a shutdown (docs/failover.md).
 //! `front/hold.rs` does the holding.
 
+mod invariants;
+
 use serde::{Deserialize, Serialize};
 
 use crate::event::{Outbox, Role};

@@ -2,6 +2,8 @@
 //!
 //! This module reports them, keeps a server in conflict out of elections, and carries out `quorate members resolve`.
 
+mod invariants;
+
 use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::{String, ToString as _};

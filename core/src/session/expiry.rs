@@ -1,5 +1,7 @@
 //! The session expiry queue, with buckets that are one `tickTime` wide (docs/protocol/client.md 2.3).
 
+mod invariants;
+
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 

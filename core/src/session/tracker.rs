@@ -1,6 +1,8 @@
 //! The leader's tracker of global sessions: which server owns each one, when it expires, and whether it is closing
 //! (docs/protocol/client.md 2.3, 2.4).
 
+mod invariants;
+
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 

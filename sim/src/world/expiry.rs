@@ -15,6 +15,7 @@ use quorate_core::wire::txn::TxnHeader;
 use super::World;
 use crate::network::ConnId;
 use crate::time::Micros;
+use crate::trigger::Exception;
 
 /// How a server has heard from a client on its current connection.
 #[derive(Clone, Copy, Debug)]
@@ -83,10 +84,14 @@ impl World<'_> {
         let pings = expiries.clients.get(&c).is_some_and(|pinging| {
             (pinging.is_regular || pinging.since + timeout <= declared) && self.now - pinging.last <= timeout / 2
         });
-        // A ZooKeeper leader confirms no contact, and half of a timeout below two ticks is shorter than a PING takes.
-        let is_promised = self.mixed.zookeepers.is_empty() && timeout + 3 >= self.ticks(2) && !expiries.has_bad_clock;
         let Some(closed) = expiries.closed.get(&client.session()) else { return };
-        if pings && is_promised && !client.may_have_ended() {
+        // Half of a timeout below two ticks is shorter than a PING takes.
+        if pings
+            && timeout + 3 >= self.ticks(2)
+            && !self.exceptions.allow(Exception::UnsettledSession, client.may_have_ended())
+            && !self.exceptions.allow(Exception::ZooKeeperServer, !self.mixed.zookeepers.is_empty())
+            && !self.exceptions.allow(Exception::ClockRate, expiries.has_bad_clock)
+        {
             let happened = format!("the server sends a frame to client {}", c + 1);
             let rule = format!("the client has kept pinging, and its session expired at {closed}");
             self.unjustified(n, "C17", &happened, &rule);

@@ -10,11 +10,18 @@ use quorate_core::event::{CloseCause, Event, Port, Role};
 use super::World;
 use crate::network::End;
 use crate::observe::Obs;
+use crate::trigger::Exception;
 
 /// The length in ticks of a pause that a server is expected to detect when it resumes.
 const DETECTABLE_PAUSE_TICKS: u64 = 2;
 
 impl World<'_> {
+    /// Returns whether a server that has waited `waited` µs cannot have measured `limit` µs. It counts whole
+    /// milliseconds, and its clock may run fast.
+    fn is_too_early(&self, waited: u64, limit: u64) -> bool {
+        waited + 1000 <= limit && !self.exceptions.allow(Exception::ClockRate, waited >= limit * 3 / 4)
+    }
+
     pub(super) fn check_timeouts(&mut self, n: usize, event: &Event) {
         let tick = self.spec.timing.tick_ms.unsigned_abs() * 1000;
         match event {
@@ -34,15 +41,15 @@ impl World<'_> {
                 }
             }
             Event::LinkClosed { link, why, .. }
-                if self.spec.checks.service
+                if (self.spec.checks.service || self.spec.generator() > 1)
                     && matches!(why.cause(), Some(CloseCause::SilentLeader | CloseCause::SilentLearner)) =>
             {
                 let Some((id, side)) = self.nodes[n].find(*link) else { return };
                 let Some(silence) = self.net.get(id).map(|conn| self.now - conn.dirs[1 - side].received_at) else {
                     return;
                 };
-                // Leave a margin, because the server's clock may run fast.
-                if silence < self.ticks(self.spec.timing.sync_limit.min(self.spec.timing.init_limit)) * 3 / 4 {
+                let limit = self.ticks(self.spec.timing.sync_limit.min(self.spec.timing.init_limit));
+                if self.is_too_early(silence, limit) {
                     let lacks = format!("it last read from that connection {} ms ago", silence / 1000);
                     self.monitor.observe(Obs::Unkept { node: n, invariant: "L11", event, lacks: &lacks });
                 }
@@ -76,10 +83,9 @@ impl World<'_> {
                 let node = &self.nodes[n];
                 let awake = self.now - node.resumed_at;
                 let (from, to) = (node.paused_at, node.resumed_at);
-                // Leave a margin, because the server's clock may drift.
                 if to > from
                     && to - from >= DETECTABLE_PAUSE_TICKS * tick
-                    && awake / 1000 < timeout_ms.unsigned_abs() * 3 / 4
+                    && self.is_too_early(awake, timeout_ms.unsigned_abs() * 1000)
                 {
                     let lacks = format!(
                         "this server was paused for {} ms and resumed only {} ms ago",

@@ -1,10 +1,185 @@
-//! The self-checks of the role, the membership and the sessions.
+//! The self-checks of the role, its timers and the sessions.
 
-use crate::invariant::Checked;
-use crate::peer::Peer;
+use crate::event::Role;
+use crate::ids::Millis;
+use crate::invariant::{Checked, invariant};
+use crate::peer::memory::MemoryWarning;
+use crate::peer::{LeaderState, Peer, State};
 
 impl Peer {
     pub(super) fn check_roles(&self) -> Checked {
+        if matches!(self.state, State::Stopped) {
+            return Ok(());
+        }
+        self.check_role()?;
+        self.check_service()?;
+        self.check_applying()?;
+        self.check_own_snapshot()?;
+        self.check_timers()?;
+        self.check_memory_warning()?;
+        self.check_standoff()?;
+        self.check_failover_state()?;
+        match &self.state {
+            State::Leading(p) | State::Standalone(p) => self.check_leader_state(p),
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns whether this server is an established leader, standalone, or in sync with a leader.
+    pub(in crate::peer) fn serves_with_leader(&self) -> bool {
+        self.serving() && self.role() != Role::ReadOnly
+    }
+
+    fn check_role(&self) -> Checked {
+        let (state, past) = (&self.state, &self.past);
+        invariant!(self.effects.list.is_empty() && self.front_effects.list.is_empty(), "a step handles all effects");
+        invariant!(self.reported == (self.role(), self.epoch()), "every change of role or epoch is reported");
+        let is_between_roles = matches!(state, State::Recovering | State::Settling);
+        if !is_between_roles {
+            let is_standalone = matches!(state, State::Standalone(_));
+            invariant!(is_standalone == self.cfg.ensemble.is_none(), "only a server without members is standalone");
+            invariant!(past.transferee.is_none(), "a transferee replaces one election");
+            invariant!(!self.stopping, "a server that stops takes no role");
+        }
+        if self.stopping {
+            invariant!(self.retires, "a server stops only on request");
+            invariant!(self.disk.is_busy(), "a server that stops waits only for its disk");
+        } else if self.retires {
+            invariant!(self.is_transferring_leadership(), "only a leader transfer delays the end of a role");
+        } else if matches!(state, State::Settling) {
+            invariant!(past.next_election_at.is_some() || self.disk.is_busy(), "an election waits only for a reason");
+        }
+        if matches!(state, State::Looking { .. }) {
+            invariant!(past.next_election_at.is_none(), "an election ends the delay before it");
+        }
+        if let State::Following(l) = state
+            && l.is_up()
+        {
+            let transferee = l.transferee(self.history.applied());
+            invariant!(transferee.is_none_or(|next| next == l.leader), "a learner leaves for a transferee at once");
+            let is_current = !self.cfg.features.reconfig || l.kind() == self.member_kind();
+            invariant!(is_current, "a learner rejoins when it becomes a voter or an observer");
+        }
+        Ok(())
+    }
+
+    fn check_service(&self) -> Checked {
+        let role = self.role();
+        let serves_clients = self.serving() && (role != Role::Leading || self.cfg.features.leader_serves);
+        let served_as = self.front.serving().map(|info| info.role);
+        invariant!(served_as == serves_clients.then_some(role), "clients are served in the server's role");
+        if role == Role::ReadOnly {
+            invariant!(self.cfg.features.read_only_mode, "read-only mode needs its setting");
+            invariant!(self.awaited_server().is_none(), "a tree that is set aside is not served");
+        }
+        if self.serves_with_leader() {
+            invariant!(self.past.step_downs == 0 && self.past.failed_syncs == 0, "service ends every backoff");
+        }
+        if !matches!(self.state, State::Leading(_) | State::Following(_) | State::Standalone(_)) {
+            invariant!(self.syncs.is_empty(), "confirmed syncs end with their role");
+        }
+        let is_waiting = self.syncs.front().is_none_or(|(after, _)| *after > self.history.applied());
+        invariant!(is_waiting, "a confirmed sync is answered once its zxid is applied");
+        invariant!(self.own_syncs.completed <= self.own_syncs.started, "only a sync that was started completes");
+        Ok(())
+    }
+
+    fn check_applying(&self) -> Checked {
+        let history = &self.history;
+        invariant!(history.differs().is_none() || self.digest_mismatches > 0, "every digest mismatch is counted");
+        if !self.serves_with_leader() {
+            return Ok(());
+        }
+        let learner = if let State::Following(l) = &self.state { Some(l) } else { None };
+        let keeps_log = learner.is_none_or(|l| !l.keeps_no_log());
+        let next = history.tail().next().map(|record| record.zxid);
+        let is_ready = next.is_some_and(|z| z <= history.committed() && (!keeps_log || z <= self.disk.durable()));
+        invariant!(!is_ready, "a transaction is applied once it is committed and durable");
+        let is_repaired = history.differs().is_none() || matches!(self.state, State::Standalone(_));
+        invariant!(is_repaired, "a member does not serve a tree that differs from the digests");
+        let trusts_no_digest = learner.is_some_and(|l| l.has_tree_of_another_implementation());
+        invariant!(self.fuzzy_until <= history.last() || trusts_no_digest, "the digests of new records are compared");
+        Ok(())
+    }
+
+    fn check_own_snapshot(&self) -> Checked {
+        let is_serialising = self.walk.is_some_and(|walk| !walk.complete);
+        invariant!(is_serialising == self.tree.is_walking(), "the tree is serialised while a snapshot is incomplete");
+        if is_serialising {
+            let is_applied = self.walk.is_some_and(|walk| walk.zxid <= self.history.applied());
+            invariant!(is_applied, "a snapshot is named after an applied transaction");
+            let storage = &self.cfg.storage;
+            let waits_for_disk = self.disk.snapshot_backlog() >= storage.chunk_bytes * 2;
+            invariant!(waits_for_disk || storage.snapshot_pace > 0, "a snapshot waits only for the disk or its pace");
+        }
+        if self.walk.is_none() && self.serves_with_leader() {
+            invariant!(!self.walk_wanted, "a server that serves starts a requested snapshot at once");
+        }
+        Ok(())
+    }
+
+    fn check_timers(&self) -> Checked {
+        let next = self.next_deadline().unwrap_or(Millis::MAX);
+        let covers = |at: Option<Millis>| at.is_none_or(|at| next <= at);
+        invariant!(covers(self.front.next_deadline()), "the next deadline covers the timers of the clients");
+        let turn = self.front.needs_turn().then(|| self.front.paused_until().unwrap_or(self.started_ms));
+        invariant!(covers(turn), "the next deadline covers the client work that was put off");
+        let retired = self.watches.has_retired().then_some(self.started_ms);
+        invariant!(covers(retired), "the next deadline covers the removal of watches");
+        invariant!(covers(self.disk.next_deadline()), "the next deadline covers the timers of the disk");
+        let storage = &self.cfg.storage;
+        let has_capacity = self.disk.snapshot_backlog() < storage.chunk_bytes * 2;
+        let chunk = self.walk.filter(|walk| !walk.complete && has_capacity).map(|walk| walk.next);
+        invariant!(covers(chunk), "the next deadline covers the next chunk of a snapshot");
+        let purge = (storage.purge_interval_ms > 0).then_some(self.next_purge);
+        invariant!(covers(purge), "the next deadline covers the next purge");
+        invariant!(covers(self.standoff.abstains_until), "the next deadline covers the end of an abstention");
+        let election = self.election.as_ref().and_then(|election| election.next_deadline());
+        invariant!(covers(election), "the next deadline covers the timers of the election");
+        let auth = self.quorum_auth.as_ref().and_then(|auth| auth.next_deadline());
+        invariant!(covers(auth), "the next deadline covers the authentication of other servers");
+        let of_role = match &self.state {
+            State::Leading(p) => [Some(p.zab.next_deadline()), None],
+            State::Following(l) => [Some(l.next_deadline(&self.cfg)), l.observers_deadline()],
+            State::Looking { since, read_only: false } if self.may_serve_read_only() => {
+                [Some(since + self.read_only_delay_ms()), None]
+            }
+            State::Settling => [self.past.next_election_at, None],
+            _ => [None; 2],
+        };
+        invariant!(of_role.into_iter().all(covers), "the next deadline covers the timers of the role");
+        Ok(())
+    }
+
+    fn check_memory_warning(&self) -> Checked {
+        // The thresholds are those of docs/memory.md.
+        let (used, budget) = (u128::from(self.tree.memory_estimate()), u128::from(self.cfg.limits.memory.tree_bytes));
+        let allowed = match used * 100 {
+            percent if budget == 0 || percent < budget * 70 => MemoryWarning::None..=MemoryWarning::None,
+            percent if percent < budget * 80 => MemoryWarning::None..=MemoryWarning::Above,
+            _ if used <= budget => MemoryWarning::Near..=MemoryWarning::Above,
+            _ => MemoryWarning::Above..=MemoryWarning::Above,
+        };
+        let is_current = allowed.contains(&self.memory_warning) || matches!(self.state, State::Recovering);
+        invariant!(is_current, "the last warning about memory fits the size of the tree");
+        Ok(())
+    }
+
+    fn check_leader_state(&self, p: &LeaderState) -> Checked {
+        if !p.zab.established() {
+            invariant!(p.tracker.is_empty() && p.moves.is_empty(), "only an established leader tracks sessions");
+            return Ok(());
+        }
+        p.tracker.check_invariants(self.cfg.timing.tick_ms, self.tree.sessions().keys().copied())?;
+        let known = self.tree.sessions().len() + self.history.tail_len();
+        invariant!(p.tracker.len() <= known, "a tracked session is in the tree or in a proposal");
+        invariant!(p.moves.len() <= p.zab.pending_syncs(), "a move record is forgotten when its client is answered");
+        if p.zab.logs_moves_since.is_some() {
+            invariant!(p.zab.resuming().count() <= p.moves.len(), "each resumed session has a move record");
+        }
+        let is_over = p.zab.hands_over_to(self.history.applied(), &self.verifier).is_some()
+            || (self.retires && p.zab.leaves_nobody(&self.verifier));
+        invariant!(!is_over, "a leader leaves as soon as its transfer is complete");
         Ok(())
     }
 }

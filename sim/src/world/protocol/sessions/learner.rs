@@ -1,0 +1,175 @@
+//! The shadow of what a learner tells its leader about sessions, and what it does with the responses.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use quorate_core::event::{Action, Event, Port, Role};
+use quorate_core::ids::{Millis, SessionId, Zxid};
+use quorate_core::wire::packet::kind;
+
+use super::clients::{Clients, Resumption};
+use super::{Context, Packet, Rule, int_at, sessions_in, verdict_in};
+
+/// The flag of LEADERINFO with which a leader promises to send CONTACT (docs/protocol/quorum.md).
+const CONFIRMS_CONTACT: i32 = 256;
+
+#[derive(Debug, Default)]
+pub(super) struct Learner {
+    /// The sessions that the next echo must report.
+    active: Vec<SessionId>,
+    /// The sessions and timeouts that it may report, besides those of the open connections, each with the time when it
+    /// was last seen.
+    possible: Vec<((SessionId, i32), Millis)>,
+    /// The unanswered REVALIDATEs of each session. True stands for a client of this server, false for an observer.
+    asked: BTreeMap<SessionId, VecDeque<bool>>,
+    /// The REVALIDATE that the current input must cause.
+    to_ask: Option<(SessionId, i32)>,
+    /// The leader's last responses about sessions, which the current input has delivered.
+    verdicts: Vec<(SessionId, bool)>,
+    has_confirming_leader: bool,
+    /// The latest time that the server may count as contact with a quorum.
+    contact: Millis,
+    /// Whether the current input has made the server serve, and not the connections that it held.
+    starts_afresh: bool,
+}
+
+fn serves_as_learner(cx: &Context<'_, '_>) -> bool {
+    cx.peer.serving() && matches!(cx.peer.role(), Role::Following | Role::Observing)
+}
+
+impl Learner {
+    pub(super) fn act(&mut self, action: &Action, cx: &Context<'_, '_>) {
+        match action {
+            Action::Connect { port: Port::Quorum, .. } => {
+                self.active.clear();
+                self.asked.clear();
+            }
+            Action::Event(Event::UpToDate { .. }) => self.starts_afresh = true,
+            Action::Event(Event::Established { .. }) => self.contact = cx.input.now,
+            Action::Event(Event::ConnectionsKept { .. }) => self.starts_afresh = false,
+            _ => {}
+        }
+        // A leader's own contact, and any bytes from a leader that confirms none, are outside this rule.
+        if cx.input.served_as.is_some_and(|role| role == Role::Leading || !self.has_confirming_leader) {
+            self.contact = cx.input.now;
+        }
+    }
+
+    pub(super) fn received(&mut self, packet: Packet<'_>) {
+        match packet.kind {
+            kind::LEADERINFO => {
+                self.has_confirming_leader = int_at(packet.data, 8).is_some_and(|flags| flags & CONFIRMS_CONTACT != 0);
+            }
+            kind::CONTACT => self.contact = self.contact.max(packet.zxid.0),
+            kind::REVALIDATE => {
+                let Some((session, is_valid)) = verdict_in(packet.data) else { return };
+                let Some(asked) = self.asked.get_mut(&session) else { return };
+                if asked.pop_front() == Some(true) && !asked.contains(&true) {
+                    self.verdicts.push((session, is_valid));
+                }
+                if asked.is_empty() {
+                    self.asked.remove(&session);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    pub(super) fn received_from_observer(&mut self, packet: Packet<'_>) {
+        if packet.kind == kind::PING {
+            self.active.extend(sessions_in(packet.data).map(|(session, _)| session));
+            self.possible.extend(sessions_in(packet.data).map(|reported| (reported, Millis::MIN)));
+        }
+    }
+
+    pub(super) fn sent(&mut self, packet: Packet<'_>, clients: &Clients, cx: &mut Context<'_, '_>) {
+        match packet.kind {
+            // A heartbeat has no zxid.
+            kind::PING if packet.zxid != Zxid::NONE => self.check_echo(packet.data, clients, cx),
+            kind::REVALIDATE => {
+                let Some(asked) = sessions_in(packet.data).next() else { return };
+                self.asked.entry(asked.0).or_default().push_back(packet.zxid == Zxid::NONE);
+                if self.to_ask.take_if(|expected| *expected == asked).is_some() {
+                    cx.judge.require(Rule::RevalidationSent, packet.zxid == Zxid::NONE, || {
+                        format!("the server asks about session {} in the name of an observer", asked.0)
+                    });
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn check_echo(&mut self, data: &[u8], clients: &Clients, cx: &mut Context<'_, '_>) {
+        for session in self.active.drain(..) {
+            cx.judge.require(
+                Rule::ActivityReported,
+                sessions_in(data).any(|(reported, _)| reported == session),
+                || format!("the server echoes a PING without session {session}"),
+            );
+        }
+        for reported in sessions_in(data) {
+            let is_real = clients.connected().chain(self.possible.iter().map(|(seen, _)| *seen)).any(|s| s == reported);
+            cx.judge.require(Rule::ActivityReal, is_real, || {
+                format!("the server reports session {} with a timeout of {} ms", reported.0, reported.1)
+            });
+        }
+        // The last request of a connection that has just closed may count only after this echo.
+        self.possible.retain(|(_, at)| *at == cx.input.now);
+    }
+
+    pub(super) fn touched(&mut self, session: SessionId, cx: &Context<'_, '_>) {
+        if serves_as_learner(cx) && !self.active.contains(&session) && cx.peer.tree().sessions().contains_key(&session)
+        {
+            self.active.push(session);
+        }
+    }
+
+    pub(super) fn was_connected(&mut self, session: SessionId, timeout: i32, cx: &Context<'_, '_>) {
+        if matches!(cx.peer.role(), Role::Following | Role::Observing) {
+            self.possible.push(((session, timeout), cx.input.now));
+        }
+    }
+
+    pub(super) fn resumed(&mut self, resumption: Resumption, cx: &Context<'_, '_>) {
+        if resumption.is_certain && !resumption.is_local && serves_as_learner(cx) {
+            self.to_ask = Some((resumption.session, resumption.timeout));
+        }
+    }
+
+    pub(super) fn answered(&mut self, session: SessionId, is_valid: bool, cx: &mut Context<'_, '_>) {
+        // The shadow of a leader ends with the input that ends its role.
+        if !matches!(cx.input.served_as, Some(Role::Leading | Role::Standalone)) {
+            cx.judge.require(Rule::RevalidationObeyed, self.verdicts.contains(&(session, is_valid)), || {
+                let verdict = if is_valid { "alive" } else { "expired" };
+                format!("the server tells a client that session {session} is {verdict}")
+            });
+        }
+    }
+
+    /// Checks a frame on a connection with this session timeout (docs/failover.md, "Confirmed contact").
+    pub(super) fn check_contact(&self, timeout: i32, cx: &mut Context<'_, '_>) {
+        let is_learner = matches!(cx.input.served_as, Some(Role::Following | Role::Observing));
+        if is_learner && self.has_confirming_leader && cx.peer.config().timing.failover_hold_ms > 0 {
+            let (silence, limit) = (cx.input.now - self.contact, (Millis::from(timeout) / 2).max(cx.tick_ms()));
+            cx.judge.require(Rule::Contact, silence < limit, || {
+                format!("the server sends a frame {silence} ms after its contact, with a timeout of {timeout} ms")
+            });
+        }
+    }
+
+    pub(super) fn end_input(&mut self, clients: &Clients, cx: &mut Context<'_, '_>) {
+        // A quorum confirms the handshake of each connection from here on.
+        if std::mem::take(&mut self.starts_afresh) {
+            self.contact = cx.input.now;
+        }
+        if let Some((session, timeout)) = self.to_ask.take() {
+            cx.judge.require(Rule::RevalidationSent, false, || {
+                format!("the server sends no REVALIDATE for session {session} with a timeout of {timeout} ms")
+            });
+        }
+        for (session, _) in self.verdicts.drain(..) {
+            cx.judge.require(Rule::RevalidationObeyed, !clients.is_revalidating(session), || {
+                format!("the server leaves the handshake of session {session} unanswered")
+            });
+        }
+    }
+}
