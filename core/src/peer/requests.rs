@@ -10,6 +10,7 @@ use crate::error::ErrorCode;
 use crate::event::{Event, Outbox};
 use crate::front::SyncCaller;
 use crate::ids::{LinkId, Millis, Now, SessionId, Zxid};
+use crate::knob::Knob;
 use crate::mutant::plant;
 use crate::peer::{LeaderState, Peer, State};
 use crate::request::ClientRequest;
@@ -72,6 +73,12 @@ impl Peer {
         self.buffers.record = record;
         let ClientRequest { session, cxid, .. } = *request;
         match (result, link) {
+            // The leader's own client is then treated like a follower's, so the preparer must drop its writes.
+            (ProposeResult::Proposed, None)
+                if request.op == Opcode::CloseSession.code() && self.options.knobs.has(Knob::NoLocalChecks) =>
+            {
+                out.event(Event::KnobUsed(Knob::NoLocalChecks));
+            }
             (ProposeResult::Proposed, _) if request.op == Opcode::CloseSession.code() => {
                 self.front.session_closing(session)
             }
