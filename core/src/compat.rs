@@ -165,6 +165,10 @@ mod methods {
 
     #[doc(hidden)]
     impl crate::zab::leader::handler::Handler {
+        #[deprecated = "a learner that lags is served from the log"]
+        pub const fn is_too_slow(&self, _now: crate::ids::Millis, _cfg: &crate::config::PeerConfig) -> bool {
+            false
+        }
         #[deprecated = "no learner delays commits that a quorum has acknowledged"]
         pub const fn holds_back(&self, _now: crate::ids::Millis, _cfg: &crate::config::PeerConfig) -> bool {
             false

@@ -37,9 +37,9 @@ knobs! {
     NoFinalizeWait "no-finalize-wait",
     /// The leader sometimes sends a snapshot where DIFF or TRUNC would do.
     NeedlessSnap "needless-snap",
-    /// The leader sometimes steps down with proposals in flight.
+    /// The leader of an odd epoch steps down early, with proposals in flight.
     EarlyStepDown "early-step-down",
-    /// A learner logs a long synchronisation in very small batches.
+    /// A learner logs a long synchronisation in batches of about 512 bytes.
     TinySyncBatches "tiny-sync-batches",
     /// A server forwards writes that it could refuse itself, so the leader must refuse them.
     NoLocalChecks "no-local-checks",

@@ -4,6 +4,7 @@
 //! *tail* holds the transactions that are logged but not yet applied, whether committed or not. The tail survives
 //! elections.
 
+mod invariants;
 mod provenance;
 
 use alloc::collections::VecDeque;

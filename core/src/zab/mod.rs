@@ -27,6 +27,8 @@ mod extensions;
 pub mod history;
 pub mod leader;
 pub mod learner;
+#[cfg(feature = "mutants")]
+mod planted;
 pub mod sync;
 
 use alloc::sync::Arc;
@@ -41,17 +43,15 @@ use crate::disk::Disk;
 use crate::event::{Event, Outbox};
 use crate::histogram::Histogram;
 use crate::ids::{Epoch, LinkId, Now, SessionId, Sid, Zxid};
-use crate::jute::{Put, Reader};
+use crate::jute::Put;
 use crate::knob::Knobs;
 use crate::message::{Data, Message};
-use crate::mutant::Planted;
+use crate::mutant::plant;
 use crate::quorum::Verifier;
 use crate::request::QueuedRequest;
 use crate::tree::DataTree;
-use crate::wire::opcode::Opcode;
 use crate::wire::packet::{Packet, kind};
 use crate::wire::records::Id;
-use crate::wire::txn::TxnHeader;
 use crate::wire::txnlog::Record;
 use history::History;
 
@@ -217,11 +217,7 @@ impl Effects {
 
 /// Appends a record to the transaction log.
 fn log(record: &Record, cfg: &PeerConfig, disk: &mut Disk, out: &mut Outbox) {
-    if cfg.mutants.has(Planted::ErrorTxnsAreNotLogged)
-        && TxnHeader::decode(&mut Reader::new(&record.payload)).is_ok_and(|h| h.kind == Opcode::Error.code())
-    {
-        return;
-    }
+    plant!(cfg.mutants, ErrorTxnsAreNotLogged => if planted::is_error(record) { return });
     if cfg.trace {
         out.event(Event::Logged { zxid: record.zxid, hash: payload_hash(&record.payload) });
     }

@@ -2,7 +2,7 @@
 //! 15).
 
 use crate::ids::Zxid;
-use crate::mutant::{Mutants, Planted};
+use crate::mutant::{Mutants, plant};
 use crate::zab::history::{History, ZxidLookup};
 
 #[doc(hidden)]
@@ -47,9 +47,18 @@ pub fn plan(history: &History, end: Zxid, learner_last: Zxid, is_quorate: bool, 
         return SyncPlan::Diff { from: learner_last };
     }
     let place = history.place(learner_last);
-    if let Some(faulty_plan) = planted_plan(place, history.floor(), end, learner_last, mutants) {
-        return faulty_plan;
-    }
+    plant!(mutants, WindowWithoutItsBase => if place == ZxidLookup::Below {
+        return SyncPlan::Diff { from: history.floor() };
+    });
+    plant!(mutants, WindowForOneBeforeItsBase => if learner_last.next() == history.floor() {
+        return SyncPlan::Diff { from: history.floor() };
+    });
+    plant!(mutants, DiffByRange => if let ZxidLookup::Foreign { prev } = place && learner_last < end {
+        return SyncPlan::Diff { from: prev };
+    });
+    plant!(mutants, TruncToLastOfLeader => if let ZxidLookup::Foreign { .. } = place {
+        return SyncPlan::Trunc { to: end };
+    });
     match place {
         ZxidLookup::Held if learner_last <= end => SyncPlan::Diff { from: learner_last },
         // The learner's last zxid is an uncommitted proposal of this leader, which the learner may have acknowledged. A
@@ -65,23 +74,6 @@ pub fn plan(history: &History, end: Zxid, learner_last: Zxid, is_quorate: bool, 
             SyncPlan::Trunc { to: prev }
         }
         ZxidLookup::Foreign { .. } => SyncPlan::Snap,
-    }
-}
-
-/// Returns the incorrect plan that an enabled planted bug (`sim/src/catalogue`) chooses, if any.
-fn planted_plan(place: ZxidLookup, floor: Zxid, end: Zxid, learner_last: Zxid, mutants: Mutants) -> Option<SyncPlan> {
-    match place {
-        ZxidLookup::Below
-            if mutants.has(Planted::WindowWithoutItsBase)
-                || (mutants.has(Planted::WindowForOneBeforeItsBase) && learner_last.next() == floor) =>
-        {
-            Some(SyncPlan::Diff { from: floor })
-        }
-        ZxidLookup::Foreign { prev } if mutants.has(Planted::DiffByRange) && learner_last < end => {
-            Some(SyncPlan::Diff { from: prev })
-        }
-        ZxidLookup::Foreign { .. } if mutants.has(Planted::TruncToLastOfLeader) => Some(SyncPlan::Trunc { to: end }),
-        ZxidLookup::Held | ZxidLookup::Below | ZxidLookup::Foreign { .. } => None,
     }
 }
 

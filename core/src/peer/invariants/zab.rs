@@ -1,10 +1,32 @@
 //! The self-checks of the leader, the learner and the history.
 
+use crate::ids::Zxid;
 use crate::invariant::Checked;
-use crate::peer::Peer;
+use crate::peer::{Peer, State};
+use crate::quorum::Verifier;
 
 impl Peer {
     pub(super) fn check_zab(&self) -> Checked {
-        Ok(())
+        let Self { cfg, verifier, disk, history, .. } = self;
+        match &self.state {
+            // A server that has halted may have done so in the middle of a step.
+            State::Stopped => return Ok(()),
+            State::Leading(p) | State::Standalone(p) => p.zab.check_invariants(cfg, verifier, disk, history)?,
+            State::Following(learner) => learner.check_invariants(cfg, verifier, disk, history)?,
+            State::Recovering | State::Settling | State::Looking { .. } => {}
+        }
+        history.check_invariants()
+    }
+
+    /// Returns the quorum rules of the active configuration and, during a reconfiguration, of the proposed one.
+    #[must_use]
+    pub const fn verifier(&self) -> &Verifier {
+        &self.verifier
+    }
+
+    /// Returns the oldest zxid from which this server can sync a learner without reading its disk.
+    #[must_use]
+    pub const fn window_floor(&self) -> Zxid {
+        self.history.floor()
     }
 }

@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 use crate::error::CloseReason;
 use crate::ids::{LinkId, Sid, Zxid};
 use crate::lineage::{Claim, Contents, Samples, Verdict};
-use crate::mutant::Planted;
+use crate::mutant::plant;
 use crate::wire::packet::kind;
 use crate::zab::leader::confirm::SyncOrigin;
 use crate::zab::leader::handler::{Handler, Stage};
@@ -31,8 +31,8 @@ impl Leader {
         let by_epochs = ctx.history.lineage().check(&claim, leading, ctx.cfg.mutants);
         let contents = samples.map_or(Contents::Unknown, |samples| ctx.history.compare(samples));
         let has_history = claim.logged.zxid > Zxid::ZERO;
+        plant!(ctx.cfg.mutants, HistoriesComparedByZxid => let contents = Contents::Equal);
         let verdict = match (by_epochs, contents) {
-            _ if ctx.cfg.mutants.has(Planted::HistoriesComparedByZxid) => by_epochs,
             (_, Contents::Forked) => {
                 ctx.history.dispute(claim);
                 Verdict::Missing

@@ -11,7 +11,8 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use crate::ids::{LinkId, SessionId, Sid, Zxid};
-use crate::mutant::Planted;
+use crate::invariant::{Checked, invariant};
+use crate::mutant::plant;
 use crate::quorum::{Tally, Verifier};
 
 /// A request that waits for a quorum to confirm the leader.
@@ -89,9 +90,8 @@ impl ConfirmationQueue {
     /// Recounts the echoes of the current round after the quorum rules have changed.
     pub fn recount(&mut self, old: &Verifier, new: &Verifier) {
         self.echoed = self.echoed.under(old, new);
-        if !new.mutants().has(Planted::RecountLeavesSyncRoundOpen) {
-            self.complete_round(new);
-        }
+        plant!(new.mutants(), RecountLeavesSyncRoundOpen => return);
+        self.complete_round(new);
     }
     /// Recounts the echoes, and adds that of the leader `me` if it was not a voter before. The new quorum may need it.
     pub(super) fn recount_with_leader(&mut self, old: &Verifier, new: &Verifier, me: Sid) {
@@ -135,6 +135,26 @@ impl ConfirmationQueue {
             return None;
         }
         self.ready.pop_front().map(|w| w.origin)
+    }
+}
+
+/// The self-check.
+impl ConfirmationQueue {
+    /// Returns how many unanswered requests have this origin.
+    pub(super) fn count(&self, origin: SyncOrigin) -> usize {
+        let waiting = self.next.iter().chain(&self.round).chain(&self.ready).map(|waiting| &waiting.origin);
+        waiting.chain(&self.free).filter(|other| **other == origin).count()
+    }
+
+    /// Checks that every request waits for something. All proposals up to `decided` are committed.
+    pub(super) fn check_invariants(&self, verifier: &Verifier, decided: Zxid) -> Checked {
+        invariant!(!self.wants_round(), "a confirmation round starts as soon as a request needs one");
+        invariant!(!self.in_round() || !self.echoed.is_quorum(verifier), "a quorum of echoes ends the round");
+        invariant!(
+            self.free.is_empty() && self.ready.front().is_none_or(|waiting| waiting.after > decided),
+            "a confirmed request is answered as soon as the proposals before it are committed"
+        );
+        Ok(())
     }
 }
 

@@ -14,7 +14,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::config::PeerConfig;
 use crate::ids::{Millis, Sid, Zxid};
-use crate::mutant::Planted;
+use crate::invariant::{Checked, invariant};
+use crate::mutant::plant;
 use crate::quorum::{Tally, Verifier};
 use crate::wire::packet::kind;
 use crate::zab::Ctx;
@@ -117,7 +118,8 @@ impl Leader {
             // A follower counts for itself: it uses the reading only if it still follows this leader.
             let present = [Some(me), h.sid.filter(|_| !h.observer)].into_iter().flatten().map(|sid| (sid, now));
             let confirmed = confirmed_by_quorum(present.chain(confirmations.iter().copied()), ctx.verifier);
-            h.return_reading(if ctx.cfg.mutants.has(Planted::ContactIsNotConfirmed) { now } else { confirmed }, ctx);
+            plant!(ctx.cfg.mutants, ContactIsNotConfirmed => let confirmed = now);
+            h.return_reading(confirmed, ctx);
         }
     }
 
@@ -135,4 +137,21 @@ fn confirmed_by_quorum(mut confirmations: impl Iterator<Item = (Sid, Millis)>, v
         tally.is_quorum(verifier)
     };
     confirmations.find(completes_quorum).map_or(Millis::MIN, |(_, at)| at)
+}
+
+/// The self-check.
+impl Leader {
+    /// Checks that no clock reading waits although a quorum has confirmed it. The quorum rules must not have changed.
+    pub(super) fn check_readings(&self, verifier: &Verifier) -> Checked {
+        for h in self.handlers.values() {
+            let Echoes { awaited, readings, .. } = &h.echoes;
+            invariant!(awaited.iter().is_sorted_by(|a, b| a.0 < b.0), "timed PINGs are in the order of their numbers");
+            invariant!(awaited.front().is_none_or(|(ping, _)| *ping > h.pings.1), "an echo ends the wait for its PING");
+            invariant!(h.confirms_contact || readings.is_empty(), "only learners that want them get readings back");
+            let Some(&(arrived, _)) = readings.front() else { continue };
+            let confirms = |other: &Handler| other.link == h.link || other.echoes.confirmed >= Some(arrived);
+            invariant!(!self.has_quorum(verifier, confirms), "a reading is returned once a quorum has confirmed it");
+        }
+        Ok(())
+    }
 }

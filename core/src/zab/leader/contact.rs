@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::CloseReason;
 use crate::ids::{Millis, Sid};
-use crate::mutant::Planted;
+use crate::mutant::plant;
 use crate::quorum::{Tally, Verifier};
 use crate::wire::packet::kind;
 
@@ -112,9 +112,8 @@ impl Leader {
             }
             if let Some(why) = h.is_silent(now, ctx.cfg) {
                 to_drop.push((h.link, CloseReason::Timeout(why)));
-            } else if h.is_too_slow(now, ctx.cfg) {
-                to_drop.push((h.link, CloseReason::TooSlow));
             }
+            plant!(ctx.cfg.mutants, SlowNetworkCountsAsSlowLearner => to_drop.extend(h.overflow(now, ctx.cfg)));
         }
         if !(to_drop.is_empty() && self.contact.short) {
             self.contact.silence = to_drop.iter().any(|(_, why)| matches!(why, CloseReason::Timeout(_)));
@@ -130,34 +129,30 @@ impl Leader {
         if connected {
             self.contact.joined_ms = now;
         }
+        let is_establishing = matches!(self.phase, Phase::Promising | Phase::Opening | Phase::Syncing);
+        plant!(ctx.cfg.mutants, WouldBeLeaderWaitsForRestartedVoters => let is_establishing = false);
         if self.established() && ctx.disk.writing_ms(now) > sync {
             // The leader applies only locally durable transactions. Its own clients would hang while those of other
             // servers make progress.
             ctx.effects.push(Effect::StepDown("a write to the transaction log has taken longer than syncLimit"));
-        } else if self.is_establishing(ctx)
-            && !connected
-            && (self.contact.silence || now - self.contact.joined_ms > sync)
-        {
+        } else if is_establishing && !connected && (self.contact.silence || now - self.contact.joined_ms > sync) {
             // The voters that left may be following another leader, and this server would never be told.
             ctx.effects.push(Effect::StepDown("lost the quorum of voters before the leader was established"));
         } else if self.needs_newer_epoch(ctx) {
             ctx.effects.push(Effect::StepDown(
                 "a voter had already accepted this epoch, so a newer epoch is needed to count its vote",
             ));
-        } else if self.must_step_down(connected, ctx) {
+        } else if self.contact.short && !connected {
+            // A leader stays while a quorum is connected, because learners that are still syncing will count soon.
+            plant!(ctx.cfg.mutants, LeaderServesWithoutQuorum => return);
             ctx.effects.push(Effect::StepDown("too few synced voters are connected to form a quorum"));
         }
-    }
-
-    /// Returns whether a quorum has connected but has not finished syncing.
-    fn is_establishing(&self, ctx: &Ctx<'_>) -> bool {
-        matches!(self.phase, Phase::Promising | Phase::Opening | Phase::Syncing)
-            && !ctx.cfg.mutants.has(Planted::WouldBeLeaderWaitsForRestartedVoters)
     }
 
     /// Returns whether a tick has passed without a quorum of ACKEPOCH while a connected voter cannot count, because it
     /// had already accepted this epoch.
     fn needs_newer_epoch(&self, ctx: &Ctx<'_>) -> bool {
+        plant!(ctx.cfg.mutants, PromiseToAnotherIsAwaited => return false);
         let timing = &ctx.cfg.timing;
         let since = self.deadline - timing.tick_ms * timing.init_limit;
         let cannot_count = |h: &Handler| {
@@ -165,7 +160,6 @@ impl Leader {
             h.promised_before && voter.is_some_and(|sid| !self.discovery.promised.contains(ctx.verifier, sid))
         };
         self.phase == Phase::Promising
-            && !ctx.cfg.mutants.has(Planted::PromiseToAnotherIsAwaited)
             && ctx.now.mono_ms - since >= timing.tick_ms
             && self.handlers.values().any(|h| cannot_count(h))
     }

@@ -12,10 +12,11 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use crate::error::CloseReason;
-use crate::event::{Event, Health};
+use crate::event::{CloseCause, Event, Health};
 use crate::ids::{Epoch, LinkId, Sid, Zxid};
+use crate::invariant::{Checked, invariant};
 use crate::jute::Put;
-use crate::mutant::Planted;
+use crate::mutant::plant;
 use crate::quorum::{Tally, Verifier};
 use crate::wire::packet::kind;
 use crate::zab::extensions::{
@@ -78,9 +79,8 @@ impl Discovery {
     /// determine what is committed up to that point, and whether a later epoch has started without the reconfiguration.
     /// The new voter may be ahead in both epoch and zxid, but can never be elected.
     fn is_behind(&self, sid: Sid, current: Epoch, last: Zxid, verifier: &Verifier) -> bool {
-        let is_exempt = verifier.active().weight(sid) == 0
-            && last < self.proposed
-            && !verifier.mutants().has(Planted::UnawareNewVoterHasASay);
+        let is_exempt = verifier.active().weight(sid) == 0 && last < self.proposed;
+        plant!(verifier.mutants(), UnawareNewVoterHasASay => let is_exempt = false);
         (current, last) > self.summary && !is_exempt
     }
 
@@ -127,7 +127,8 @@ impl Leader {
         if self.phase != Phase::Gathering || !self.discovery.heard.is_quorum(ctx.verifier) {
             return;
         }
-        self.epoch = self.new_epoch(ctx);
+        self.epoch = self.discovery.highest_accepted_epoch + 1;
+        plant!(ctx.cfg.mutants, NewEpochFromOwnPromiseOnly => self.epoch = ctx.disk.accepted_epoch() + 1);
         if self.epoch >= i64::from(i32::MAX) {
             ctx.out.event(Event::Warning("cannot lead: the epoch number has reached its maximum".into()));
             ctx.effects.push(Effect::StepDown("the epoch number has reached its maximum"));
@@ -136,7 +137,7 @@ impl Leader {
         self.phase = Phase::Fixing;
         self.discovery.clear_tallies();
         ctx.disk.write_accepted(self.epoch, ctx.out);
-        self.planted_at_accept_epoch(ctx);
+        plant!(ctx.cfg.mutants, AckEpochBeforeAcceptedEpochIsDurable => self.epoch_accepted(ctx));
     }
 
     /// Sends LEADERINFO to the waiting learners, now that the new accepted epoch is durable.
@@ -211,6 +212,14 @@ impl Leader {
         }
     }
 
+    /// Returns whether server `sid` may have accepted an epoch as a voter, before a quorum did. With reconfiguration
+    /// enabled, any server may have: it may have lost its vote since, or the reconfiguration that made it a voter may
+    /// have been discarded.
+    fn may_have_voted(sid: Sid, ctx: &Ctx<'_>) -> bool {
+        plant!(ctx.cfg.mutants, EpochOfNonVoterIsIgnored => return ctx.verifier.is_voter(sid));
+        ctx.verifier.is_voter(sid) || ctx.cfg.features.reconfig
+    }
+
     fn record_accepted_epoch(&mut self, epoch: Epoch) {
         self.discovery.highest_accepted_epoch = self.discovery.highest_accepted_epoch.max(epoch);
     }
@@ -252,7 +261,7 @@ impl Leader {
                         "a voter has a newer history than this leader, whose own data may be incomplete",
                     ));
                 }
-                return Err(CloseReason::Misbehaved("the learner has a newer history than the leader"));
+                return Err(CloseReason::Misbehaved(CloseCause::NewerHistory.text()));
             }
             if !empty || self.discovery.counts_empty_voters() {
                 self.discovery.promise(sid, !h.doubtful, ctx.verifier);
@@ -286,7 +295,8 @@ impl Leader {
         assert_eq!(ctx.disk.durable(), self.initial, "the initial history is durable before the epoch starts");
         self.phase = Phase::Syncing;
         self.deadline = ctx.now.mono_ms + ctx.cfg.timing.tick_ms * ctx.cfg.timing.init_limit;
-        self.last_proposed = self.epoch_start_zxid(ctx);
+        self.last_proposed = Zxid::new(self.epoch, 0);
+        plant!(ctx.cfg.mutants, NewLeaderExtendsOldEpoch => self.last_proposed = self.initial);
         self.newleader.add(ctx.verifier, self.me);
         let links: Vec<LinkId> =
             self.handlers.iter().filter(|(_, h)| h.stage == Stage::Waiting).map(|(l, _)| *l).collect();
@@ -297,5 +307,23 @@ impl Leader {
             });
         }
         self.establish(ctx);
+    }
+}
+
+/// The self-check.
+impl Discovery {
+    pub(super) fn check_invariants(&self, phase: Phase, verifier: &Verifier) -> Checked {
+        if phase == Phase::Gathering {
+            invariant!(!self.heard.is_quorum(verifier), "the epoch is chosen as soon as a quorum has connected");
+        }
+        if phase == Phase::Promising {
+            invariant!(!self.has_enough_acks(verifier), "the epoch starts as soon as enough voters have accepted it");
+            let is_counted = |sid: &Sid| !self.sound.contains(verifier, *sid) || self.promised.contains(verifier, *sid);
+            invariant!(verifier.voters().iter().all(is_counted), "an intact voter counts only with its acceptance");
+        } else {
+            let tallies = [&self.promised, &self.sound, &self.without];
+            invariant!(tallies.iter().all(|tally| tally.is_empty()), "ACKEPOCH counts only while the leader waits");
+        }
+        Ok(())
     }
 }

@@ -10,11 +10,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::config::PeerConfig;
 use crate::disk::ReaderId;
-use crate::event::Outbox;
+use crate::event::{CloseCause, Outbox};
 use crate::histogram::Histogram;
 use crate::ids::{Epoch, LinkId, Millis, Sid, Zxid};
+use crate::invariant::{Checked, invariant};
 use crate::lineage::Verdict;
-use crate::mutant::Planted;
+use crate::mutant::plant;
 use crate::wire::inbuf::InBuf;
 use crate::wire::packet::{Packet, activation, kind};
 use crate::wire::txnlog::Record;
@@ -213,12 +214,11 @@ impl Handler {
     pub fn is_silent(&self, now: Millis, cfg: &PeerConfig) -> Option<&'static str> {
         let timing = &cfg.timing;
         let (init, sync) = (timing.tick_ms * timing.init_limit, timing.tick_ms * timing.sync_limit);
-        let pings_expected = self.stage == Stage::Up
-            || (self.beats
-                && !matches!(self.stage, Stage::Info | Stage::EpochPending)
-                && !cfg.mutants.has(Planted::SilentLearnersHaveInitLimit));
+        let pings_expected =
+            self.stage == Stage::Up || (self.beats && !matches!(self.stage, Stage::Info | Stage::EpochPending));
+        plant!(cfg.mutants, SilentLearnersHaveInitLimit => let pings_expected = self.stage == Stage::Up);
         if now - self.heard_ms > if pings_expected { sync } else { init } {
-            return Some("the learner has been silent for too long");
+            return Some(CloseCause::SilentLearner.text());
         }
         (self.stage != Stage::Up && now - self.advanced_ms > init)
             .then_some("the learner did not sync within initLimit")
@@ -380,5 +380,44 @@ impl Handler {
     pub fn ping(&mut self, out: &mut Outbox, last_proposed: Zxid) {
         self.pings.0 += 1;
         self.send(out, kind::PING, last_proposed, None);
+    }
+}
+
+/// The self-check.
+impl Handler {
+    /// Returns the number of forwarded `sync` requests whose response has not been queued.
+    pub(super) fn pending_syncs(&self) -> usize {
+        self.syncs.len() + self.unordered_syncs
+    }
+
+    pub(super) fn check_invariants(&self) -> Checked {
+        invariant!(
+            self.sid.is_some() == (self.stage != Stage::Info && self.rejected.is_none()),
+            "exactly the admitted learners have an id"
+        );
+        invariant!(self.sid.is_none() || self.verdict != Some(Verdict::Missing), "a conflict admits no learner");
+        invariant!(self.advanced_ms <= self.heard_ms, "progress shows that a learner is alive");
+        invariant!(
+            self.held.is_empty() || matches!(self.stage, Stage::Forwarding | Stage::Acked),
+            "commits are held back for UPTODATE only after NEWLEADER"
+        );
+        invariant!(
+            self.early_acks.is_empty() || self.stage == Stage::Forwarding,
+            "early ACKs count with the ACK of NEWLEADER"
+        );
+        invariant!(
+            [self.confirm_at, self.transfer_ping]
+                .into_iter()
+                .flatten()
+                .all(|ping| ping <= self.pings.0 && self.stage == Stage::Up && !self.observer),
+            "the leader awaits only echoes of PINGs that it has sent to a synced follower"
+        );
+        invariant!(
+            self.owes == if self.ours { Zxid::ZERO } else { self.unacknowledged },
+            "only a ZooKeeper follower owes its newest ACK"
+        );
+        invariant!(!self.observer || self.unacknowledged == Zxid::ZERO, "an observer gets no proposals");
+        invariant!(self.lag.is_none() || self.forwarding(), "only a learner that has been sent NEWLEADER lags");
+        self.lag.as_ref().map_or(Ok(()), Lag::check_invariants)
     }
 }

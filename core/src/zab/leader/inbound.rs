@@ -3,12 +3,13 @@
 use alloc::vec::Vec;
 
 use crate::error::CloseReason;
+use crate::event::CloseCause;
 use crate::ids::SessionId;
 use crate::ids::{LinkId, Sid, Zxid};
 use crate::jute::Reader;
 use crate::lineage::{Claim, Samples};
 use crate::message::DecodedMessages;
-use crate::mutant::Planted;
+use crate::mutant::plant;
 use crate::request::QueuedRequest;
 use crate::session::Origin;
 use crate::wire::opcode::{Opcode, WriteOp};
@@ -81,10 +82,11 @@ impl Leader {
             }
             (Stage::AckEpoch, _) => Err(CloseReason::Misbehaved("expected ACKEPOCH")),
             (Stage::Forwarding, kind::ACK) => {
+                plant!(ctx.cfg.mutants, ProposalAckedBeforeNewLeader => if p.zxid != Zxid::new(self.epoch, 0) {
+                    return Err(CloseReason::Misbehaved("received the ACK of a proposal before the ACK of NEWLEADER"));
+                });
                 if p.zxid == Zxid::new(self.epoch, 0) {
                     self.newleader_acked(h, ctx);
-                } else if ctx.cfg.mutants.has(Planted::ProposalAckedBeforeNewLeader) {
-                    return Err(CloseReason::Misbehaved("received the ACK of a proposal before the ACK of NEWLEADER"));
                 } else if p.zxid > h.early_acks.last().copied().unwrap_or_default() && p.zxid <= self.last_proposed() {
                     // Only increasing zxids are kept, so the list cannot grow beyond the number of proposals.
                     h.early_acks.push(p.zxid);
@@ -110,7 +112,7 @@ impl Leader {
             ));
         }
         if info.sid == ctx.cfg.sid {
-            return Err(CloseReason::Misbehaved("another server has the same id as this server; check the myid files"));
+            return Err(CloseReason::Misbehaved(CloseCause::DuplicateId.text()));
         }
         let mut extra = Reader::new(p.data.unwrap_or_default().get(20..).unwrap_or_default());
         let is_quorate = extra.i32() == Ok(QUORATE_MARKER);
@@ -130,11 +132,8 @@ impl Leader {
         h.sid = Some(info.sid);
         // The learner may not know yet that it has become a voter, and the new configuration may need its vote.
         // LEADERINFO tells it.
-        let is_voter = is_quorate
-            && ctx.cfg.features.reconfig
-            && !self.relays
-            && ctx.verifier.is_voter(info.sid)
-            && !ctx.cfg.mutants.has(Planted::NewVoterIsNotAsked);
+        let is_voter = is_quorate && ctx.cfg.features.reconfig && !self.relays && ctx.verifier.is_voter(info.sid);
+        plant!(ctx.cfg.mutants, NewVoterIsNotAsked => let is_voter = false);
         h.observer = p.kind == kind::OBSERVERINFO && !is_voter;
         h.ours = is_quorate;
         h.beats = is_quorate && flags & FLAG_HEARTBEATS != 0;

@@ -15,7 +15,8 @@ use crate::disk::{LogChunk, LogEnd, ReaderId};
 use crate::error::CloseReason;
 use crate::event::Outbox;
 use crate::ids::{LinkId, Sid, Zxid};
-use crate::mutant::Planted;
+use crate::invariant::{Checked, invariant};
+use crate::mutant::plant;
 use crate::wire::txnlog::Record;
 use crate::zab::Ctx;
 use crate::zab::leader::Leader;
@@ -78,8 +79,8 @@ impl Handler {
     /// Stops queueing transactions if the link is busy with more than the initial sync. Everything up to these zxids is
     /// queued.
     fn review_link(&mut self, proposed: Zxid, committed: Zxid, cfg: &PeerConfig) {
-        let is_planted = cfg.mutants.has(Planted::SlowNetworkCountsAsSlowLearner);
-        if self.lag.is_none() && self.queued() > link_limit(cfg) + self.handed && !is_planted {
+        plant!(cfg.mutants, SlowNetworkCountsAsSlowLearner => return);
+        if self.lag.is_none() && self.queued() > link_limit(cfg) + self.handed {
             self.lag = Some(Lag { proposed, committed, ..Lag::default() });
         }
     }
@@ -228,5 +229,30 @@ impl Leader {
             lag.reader.take().into_iter().for_each(|reader| ctx.disk.close_reader(reader));
         }
         self.catch_up(h, ctx)
+    }
+}
+
+/// The self-check.
+impl Lag {
+    pub(super) fn check_invariants(&self) -> Checked {
+        let bytes: usize = self.kept.iter().map(|record| size_of::<Record>() + record.payload.len()).sum();
+        invariant!(self.kept_bytes == bytes, "the size of the kept transactions is that of their records");
+        invariant!(self.committed <= self.proposed, "a COMMIT follows its PROPOSAL");
+        let is_next = |a: &Zxid, b: &Zxid| a < b && (a.epoch() < b.epoch() || a.next() == *b);
+        invariant!(
+            [self.committed].into_iter().chain(self.kept.iter().map(|record| record.zxid)).is_sorted_by(is_next),
+            "the kept transactions directly follow those on the link"
+        );
+        let delayed = self.responses.iter().map(|(zxid, _)| zxid).chain(self.activations.iter().map(|(zxid, _)| zxid));
+        invariant!(delayed.min().is_none_or(|zxid| *zxid > self.committed), "nothing waits for a commit that is sent");
+        Ok(())
+    }
+}
+
+impl Handler {
+    /// Returns the number of `sync` responses that wait behind the commits that the learner has missed.
+    pub(super) fn delayed_syncs(&self) -> usize {
+        let responses = self.lag.iter().flat_map(|lag| &lag.responses);
+        responses.filter(|(_, response)| matches!(response, Response::Sync)).count()
     }
 }

@@ -4,8 +4,11 @@
 use crate::disk::{LogChunk, LogEnd, ReaderId};
 use crate::error::CloseReason;
 use crate::event::{Event, SyncKind};
+use crate::hash::nth_random;
 use crate::ids::{LinkId, Zxid};
 use crate::jute::Put;
+use crate::knob::Knob;
+use crate::mutant::plant;
 use crate::quorum::Tally;
 use crate::wire::packet::kind;
 use crate::zab::leader::handler::{Handler, Stage, SyncSource};
@@ -35,7 +38,12 @@ impl Leader {
             let change = self.change.as_ref();
             self.outstanding.iter_mut().for_each(|o| o.acks.remove(reconfig::verifier_for(change, o.zxid, ctx), sid));
         }
-        match plan(ctx.history, end, h.peer_last, h.ours, ctx.cfg.mutants) {
+        let plan = plan(ctx.history, end, h.peer_last, h.ours, ctx.cfg.mutants);
+        if plan != SyncPlan::Snap && Self::prefers_snapshot(ctx) {
+            ctx.out.event(Event::KnobUsed(Knob::NeedlessSnap));
+            return self.start_snap(h, ctx);
+        }
+        match plan {
             SyncPlan::Diff { from } => {
                 self.report_sync(h, SyncKind::Diff, from, ctx);
                 h.send(ctx.out, kind::DIFF, end, None);
@@ -60,6 +68,13 @@ impl Leader {
             }
             SyncPlan::LogThenSnap { .. } | SyncPlan::Snap => self.start_snap(h, ctx),
         }
+    }
+
+    /// Returns whether [`Knob::NeedlessSnap`] applies to a sync that starts now.
+    fn prefers_snapshot(ctx: &Ctx<'_>) -> bool {
+        ctx.effects.knobs.has(Knob::NeedlessSnap)
+            && ctx.disk.newest_snapshot().is_some()
+            && nth_random(ctx.cfg.seed, ctx.now.mono_ms.unsigned_abs()).is_multiple_of(3)
     }
 
     /// Returns whether the log after `from` is small enough to send, by `snapshotSizeFactor` (docs/protocol/quorum.md
@@ -209,7 +224,9 @@ impl Leader {
                     h.send_history(ctx.out, record);
                 }
             }
-            if Self::reaches_window(h, ctx) {
+            let reaches_window = h.sent >= ctx.history.floor();
+            plant!(ctx.cfg.mutants, FirstLogChunkCountsAsAll => let reaches_window = true);
+            if reaches_window {
                 ctx.disk.close_reader(reader);
                 leader.start_forwarding(h, ctx);
             } else if *ends == LogEnd::Last {

@@ -8,10 +8,12 @@ mod contact;
 mod discovery;
 pub mod handler;
 mod inbound;
+mod invariants;
 mod lag;
 mod learner_sync;
+#[cfg(feature = "mutants")]
+mod planted;
 pub(crate) mod reconfig;
-mod rules;
 mod transfer;
 
 use alloc::boxed::Box;
@@ -22,9 +24,11 @@ use serde::{Deserialize, Serialize};
 use crate::config::PeerConfig;
 use crate::error::CloseReason;
 use crate::event::{Action, Event, LinkEvent, Port};
+use crate::hash::nth_random;
 use crate::ids::{Epoch, LinkId, Millis, SessionId, Sid, Zxid};
+use crate::knob::Knob;
 use crate::message::DecodedMessages;
-use crate::mutant::Planted;
+use crate::mutant::plant;
 use crate::quorum::Tally;
 use crate::wire::txnlog::Record;
 use crate::zab::{Ctx, Effect, log, log_is_full, payload_hash};
@@ -37,6 +41,9 @@ use handler::{Handler, Stage, SyncSource};
 pub(crate) use lag::Response;
 use reconfig::PendingReconfig;
 use transfer::Transferee;
+
+/// The most proposals that a leader makes before [`Knob::EarlyStepDown`] ends its epoch.
+const EARLY_STEP_DOWN_PROPOSALS: u64 = 64;
 
 /// The protocol phase of a leader.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -145,7 +152,10 @@ impl Leader {
         }
         ctx.out.push(Action::Listen(Port::Quorum));
         let mut leader = Self::new(ctx, Phase::Gathering, Discovery::new(max_accepted, all_empty, ctx));
-        leader.deadline = Self::join_deadline(ctx);
+        // Servers that elected this one connect immediately, and only this timeout reveals that they follow another.
+        let timing = &ctx.cfg.timing;
+        leader.deadline = ctx.now.mono_ms + timing.tick_ms * timing.sync_limit.min(timing.init_limit);
+        plant!(ctx.cfg.mutants, AbandonedLeaderWaitsForever => leader.deadline = Millis::MAX);
         leader.logs_moves_since = (ctx.cfg.timing.failover_hold_ms > 0).then(|| ctx.disk.current_epoch());
         leader.choose_epoch(ctx);
         leader
@@ -230,7 +240,10 @@ impl Leader {
     /// standalone server needs no election and simply moves to the next epoch.
     #[must_use]
     pub fn next_zxid(&self, cfg: &PeerConfig) -> Option<Zxid> {
-        if self.epoch_has_capacity(cfg) {
+        let epoch_len = cfg.limits.epoch_len;
+        plant!(cfg.mutants, EpochHasOneTxnTooMany => let epoch_len = epoch_len.saturating_add(1));
+        plant!(cfg.mutants, EpochGoesOnBehindCounterEnd => return Some(self.last_proposed.next()));
+        if self.last_proposed.counter() < epoch_len {
             return Some(self.last_proposed.next());
         }
         self.alone.then(|| Zxid::new(self.last_proposed.epoch() + 1, 1))
@@ -242,7 +255,8 @@ impl Leader {
         assert_eq!(Some(record.zxid), self.next_zxid(ctx.cfg), "ZAB: local primary order");
         self.last_proposed = record.zxid;
         self.sizes.add(record.payload.len());
-        if record.zxid.epoch() > self.epoch && !ctx.cfg.mutants.has(Planted::StandaloneEpochIsNotRecorded) {
+        plant!(ctx.cfg.mutants, StandaloneEpochIsNotRecorded => self.epoch = record.zxid.epoch());
+        if record.zxid.epoch() > self.epoch {
             // If this standalone server next starts in an ensemble, a log ahead of its epoch file would look corrupt.
             ctx.disk.write_accepted(record.zxid.epoch(), ctx.out);
             ctx.disk.write_current(record.zxid.epoch(), ctx.out);
@@ -255,9 +269,30 @@ impl Leader {
         log(&record, ctx.cfg, ctx.disk, ctx.out);
         self.forward(&record, ctx);
         ctx.effects.broadcast.proposals += 1;
-        let acks = self.initial_acks(ctx);
+        // Not even the leader has the proposal on disk yet.
+        let acks = Tally::new();
+        plant!(ctx.cfg.mutants, LeaderCountsItselfBeforeFsync => let acks = self.own_ack(ctx));
         self.outstanding.push_back(Outstanding { zxid: record.zxid, since: ctx.now.mono_ms, acks });
         ctx.history.push(record);
+        if ctx.effects.knobs.has(Knob::EarlyStepDown) && self.is_early_end(ctx.cfg) {
+            ctx.out.event(Event::KnobUsed(Knob::EarlyStepDown));
+            ctx.effects.push(Effect::StepDown("stepping down early, as a test has requested"));
+        }
+    }
+
+    /// Returns whether [`Knob::EarlyStepDown`] ends the epoch with the last proposal. Every other epoch is spared, so
+    /// that the ensemble still settles.
+    fn is_early_end(&self, cfg: &PeerConfig) -> bool {
+        let last = 1 + nth_random(cfg.seed, self.epoch.unsigned_abs()) % EARLY_STEP_DOWN_PROPOSALS;
+        !self.alone && self.epoch % 2 == 1 && u64::from(self.last_proposed.counter()) == last
+    }
+
+    /// Sends a proposal to the learners in link order, so that equal inputs produce equal actions.
+    fn forward(&mut self, record: &Record, ctx: &mut Ctx<'_>) {
+        plant!(ctx.cfg.mutants, OrderFromRandomHasher => return self.forward_in_any_order(record, ctx));
+        for h in self.handlers.values_mut().filter(|h| h.forwarding()) {
+            h.offer_proposal(record, ctx);
+        }
     }
 
     /// Counts the leader's own ACK for all proposals up to `zxid`, which are now durable in its log.
@@ -281,7 +316,9 @@ impl Leader {
             h.unacknowledged = Zxid::ZERO;
         }
         let (Some(sid), Some(first)) = (h.sid, self.outstanding.front().map(|o| o.zxid)) else { return };
-        if zxid.counter() == 0 || !self.counts_ack_of(zxid, ctx) {
+        plant!(ctx.cfg.mutants, AckOfOldEpochCounts => let zxid = Zxid::new(self.epoch, zxid.counter()));
+        // An ACK from an earlier epoch refers to another transaction with the same counter.
+        if zxid.counter() == 0 || zxid.epoch() != self.epoch {
             return;
         }
         let Some(i) = zxid.counter().checked_sub(first.counter()) else { return };
@@ -300,7 +337,7 @@ impl Leader {
             ctx.effects.broadcast.quorum_ack.add(ctx.now.mono_ms - o.since);
             self.designate_successor(&o, ctx);
             self.commit(o.zxid, ctx);
-            self.planted_at_quorum(ctx);
+            plant!(ctx.cfg.mutants, LaterQuorumCommitsEarlierProposal => self.commit_all(ctx));
         }
         self.finish_syncs(ctx);
     }
@@ -327,8 +364,10 @@ impl Leader {
         }
         let record = ctx.history.after(before.max(ctx.history.floor())).find(|r| r.zxid == zxid).cloned();
         if let Some(record) = record {
-            let cfg = ctx.cfg;
-            for h in self.handlers.values_mut().filter(|h| Self::receives_commits(h, cfg)) {
+            for h in self.handlers.values_mut().filter(|h| h.forwarding()) {
+                plant!(ctx.cfg.mutants, ObserverMissesCommitsBeforeUpToDate => if h.observer && h.stage != Stage::Up {
+                    continue;
+                });
                 h.offer_commit(before, &record, new_leader, ctx);
             }
         }
@@ -338,17 +377,13 @@ impl Leader {
 
     /// Queues a `sync` or a session revalidation, which is answered once a quorum has confirmed this leader.
     pub fn sync(&mut self, origin: SyncOrigin, ctx: &mut Ctx<'_>) {
-        if Self::must_be_confirmed(origin, ctx) {
-            self.confirm
-                .add(origin, if self.can_skip_commit_wait(origin, ctx) { Zxid::ZERO } else { self.last_proposed });
-        } else {
-            self.confirm.believe(origin, self.last_proposed);
-        }
         if let SyncOrigin::Learner(link) = origin
             && let Some(h) = self.handlers.get_mut(&link)
         {
             h.sync_arrived(self.last_proposed);
         }
+        plant!(ctx.cfg.mutants, DeposedLeaderAnswersSync => if self.answers_unconfirmed(origin, ctx) { return });
+        self.confirm.add(origin, if self.can_skip_commit_wait(origin, ctx) { Zxid::ZERO } else { self.last_proposed });
         self.finish_syncs(ctx);
     }
 
@@ -481,9 +516,10 @@ impl Leader {
                 // A first proposal could not commit now, and would stop empty voters from counting in the next
                 // election.
                 let is_unused = !self.relays && ctx.history.last() == Zxid::ZERO;
-                let gives_up =
-                    self.contact.short && is_unused && !ctx.cfg.mutants.has(Planted::LeaderServesWithoutQuorum);
-                if gives_up || (self.established() && ctx.cfg.mutants.has(Planted::LeaderLeavesWithAnyLearner)) {
+                let gives_up = self.contact.short && is_unused;
+                plant!(ctx.cfg.mutants, LeaderServesWithoutQuorum => return);
+                plant!(ctx.cfg.mutants, LeaderLeavesWithAnyLearner => let gives_up = self.established());
+                if gives_up {
                     ctx.effects.push(Effect::StepDown("the quorum was lost before the first transaction"));
                 }
             }

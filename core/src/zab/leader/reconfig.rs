@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::config::{Ensemble, MemberKind};
 use crate::ids::{Sid, Zxid};
-use crate::mutant::Planted;
+use crate::mutant::plant;
 use crate::quorum::Verifier;
 use crate::zab::Ctx;
 use crate::zab::leader::handler::Handler;
@@ -29,13 +29,6 @@ pub(super) struct PendingReconfig {
     members: Ensemble,
     /// The quorum rules for the proposals that precede the reconfiguration.
     before: Verifier,
-}
-
-impl PendingReconfig {
-    /// Returns whether proposal `zxid` needs only the old quorum, because it precedes the reconfiguration.
-    fn needs_only_old_quorum(&self, zxid: Zxid, quorums: &Verifier) -> bool {
-        zxid < self.at || (zxid > self.at && quorums.mutants().has(Planted::OldMembersDecideBehindReconfig))
-    }
 }
 
 impl Leader {
@@ -68,9 +61,8 @@ impl Leader {
     pub fn recount(&mut self, old: &Verifier, new: &Verifier) {
         self.confirm.recount_with_leader(old, new, self.me);
         let change = self.change.take();
-        let before = |zxid| change.as_ref().filter(|c| c.needs_only_old_quorum(zxid, new)).map(|c| &c.before);
         for o in &mut self.outstanding {
-            o.acks = o.acks.under(before(o.zxid).unwrap_or(old), new);
+            o.acks = o.acks.under(rules_for(change.as_ref(), o.zxid, old), new);
         }
     }
 
@@ -89,8 +81,8 @@ impl Leader {
 
     /// Returns whether a reconfiguration has designated another leader, so that this one must commit nothing further.
     pub(super) fn is_deposed(&self, ctx: &Ctx<'_>) -> bool {
+        plant!(ctx.cfg.mutants, OldMembersDecideBehindReconfig => return false);
         matches!(self.successor, Some(Transferee::Designated(_)))
-            && !ctx.cfg.mutants.has(Planted::OldMembersDecideBehindReconfig)
     }
 
     /// Chooses a successor if the proposal being committed is a reconfiguration that removes, demotes or moves this
@@ -154,6 +146,13 @@ fn normalise_address(address: &str) -> String {
 /// Returns the quorum rules for the ACKs of proposal `zxid`. Proposals that precede a reconfiguration need only the old
 /// quorum.
 pub(super) fn verifier_for<'a>(change: Option<&'a PendingReconfig>, zxid: Zxid, ctx: &'a Ctx<'_>) -> &'a Verifier {
-    let before = change.filter(|change| change.needs_only_old_quorum(zxid, ctx.verifier));
-    before.map_or(ctx.verifier, |change| &change.before)
+    rules_for(change, zxid, ctx.verifier)
+}
+
+/// Like [`verifier_for`], given the `current` rules.
+pub(super) fn rules_for<'a>(change: Option<&'a PendingReconfig>, zxid: Zxid, current: &'a Verifier) -> &'a Verifier {
+    plant!(current.mutants(), OldMembersDecideBehindReconfig => if let Some(change) = change.filter(|c| zxid > c.at) {
+        return &change.before;
+    });
+    change.filter(|change| zxid < change.at).map_or(current, |change| &change.before)
 }

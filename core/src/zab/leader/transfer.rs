@@ -10,7 +10,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::event::Event;
 use crate::ids::{Millis, Sid, Zxid};
-use crate::mutant::Planted;
+use crate::invariant::{Checked, invariant};
+use crate::mutant::plant;
 use crate::quorum::Verifier;
 use crate::wire::packet::kind;
 use crate::zab::leader::Leader;
@@ -54,9 +55,8 @@ impl Transfer {
 }
 
 /// Returns whether this follower has responded to the PING that was sent for the transfer, and was sent everything.
-fn has_responded(h: &Handler, quorums: &Verifier) -> bool {
-    (h.transfer_ping.is_some_and(|ping| h.pings.1 >= ping) && h.lag.is_none())
-        || quorums.mutants().has(Planted::TransferToSilentFollower)
+fn has_responded(h: &Handler) -> bool {
+    h.transfer_ping.is_some_and(|ping| h.pings.1 >= ping) && h.lag.is_none()
 }
 
 impl Leader {
@@ -65,7 +65,7 @@ impl Leader {
         if !self.established() || self.is_leaving() {
             return Err("this server is not an established leader, or a leader transfer is already in progress");
         }
-        let to = to.filter(|_| !ctx.cfg.mutants.has(Planted::TransferIgnoresRequestedServer));
+        plant!(ctx.cfg.mutants, TransferIgnoresRequestedServer => let to = None);
         let likely = self.candidates(ctx.verifier).filter(|(sid, _)| to.is_none_or(|to| to == *sid));
         let (next, _) =
             likely.min_by_key(|(_, h)| (!h.ours, h.undrained)).ok_or("no matching follower is a synced voter")?;
@@ -101,15 +101,16 @@ impl Leader {
 
     /// Returns the transferee, or `None` while the leader waits for responses.
     fn choose_transferee(&self, transfer: &Transfer, quorums: &Verifier) -> Option<Sid> {
+        plant!(quorums.mutants(), TransferToSilentFollower => let has_responded = (|_| true) as fn(&Handler) -> bool);
         let waits = transfer.waits();
         if let Some((sid, h)) = self.candidates(quorums).find(|(sid, _)| Some(*sid) == transfer.to)
-            && (waits || has_responded(h, quorums))
+            && (waits || has_responded(h))
         {
-            return has_responded(h, quorums).then_some(sid);
+            return has_responded(h).then_some(sid);
         }
         // A follower with a stalled disk responds too, but could not start an epoch. A Quorate follower needs no election.
         let rank = |h: &Handler| (h.unacknowledged > Zxid::ZERO, !h.ours);
-        let responsive = self.candidates(quorums).filter(|(_, h)| has_responded(h, quorums));
+        let responsive = self.candidates(quorums).filter(|(_, h)| has_responded(h));
         let (sid, best) = responsive.min_by_key(|(_, h)| (rank(h), h.undrained))?;
         let better_may_respond =
             waits && self.candidates(quorums).any(|(_, h)| rank(h) < rank(best) || (h.ours && !best.ours));
@@ -187,5 +188,23 @@ impl Leader {
                 "this leader is no longer a voter, but cannot transfer leadership: {why}"
             )));
         }
+    }
+}
+
+/// The self-check.
+impl Leader {
+    pub(super) fn check_transfer(&self) -> Checked {
+        if let Some(Transferee::Asked(transfer)) = self.successor {
+            let Transfer { began, next_timer, deadline, .. } = transfer;
+            invariant!(
+                [began, next_timer, deadline, began + MAX_TRANSFER_MS].is_sorted(),
+                "the timers of a transfer are within its time limit"
+            );
+        }
+        invariant!(
+            self.is_leaving() || self.handlers.values().all(|h| h.transfer_ping.is_none()),
+            "only a transfer asks followers to respond"
+        );
+        Ok(())
     }
 }

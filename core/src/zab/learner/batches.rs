@@ -6,14 +6,18 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::event::Event;
 use crate::ids::Zxid;
 use crate::jute::Reader;
+use crate::knob::Knob;
 use crate::wire::packet::Packet;
 use crate::zab::learner::{Learner, PersistStep, Stage};
 use crate::zab::{Ctx, log};
 
 /// A batch takes 1/N of the limit of a learner's send queue.
 const BATCH_DIVISOR: usize = 4;
+/// The size in bytes of a batch with [`Knob::TinySyncBatches`].
+const TINY_BATCH_BYTES: usize = 512;
 
 /// The progress of a learner through the batches of its sync.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
@@ -75,8 +79,13 @@ impl Learner {
     pub(super) fn add_to_batch(&mut self, p: &Packet<'_>, ctx: &mut Ctx<'_>) {
         self.batches.bytes += p.data.map_or(0, <[u8]>::len);
         let is_full = self.batches.bytes > ctx.cfg.limits.learner_queue_bytes / BATCH_DIVISOR;
+        let is_early =
+            !is_full && self.batches.bytes > TINY_BATCH_BYTES && ctx.effects.knobs.has(Knob::TinySyncBatches);
         // A snapshot must not replace the files while the leader may still be refused for a history that is too short.
-        if is_full && (!self.has_snapshot_to_install() || self.accepts_end(ctx.history.last())) {
+        if (is_full || is_early) && (!self.has_snapshot_to_install() || self.accepts_end(ctx.history.last())) {
+            if is_early {
+                ctx.out.event(Event::KnobUsed(Knob::TinySyncBatches));
+            }
             self.batches.bytes = 0;
             self.persist(ctx);
         }

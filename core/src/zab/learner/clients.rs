@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use crate::ids::{SessionId, Zxid};
 use crate::jute::{Put, frame};
-use crate::mutant::Planted;
+use crate::mutant::plant;
 use crate::wire::opcode::{Opcode, WriteOp};
 use crate::wire::packet::{ForwardedRequest, kind};
 use crate::wire::records::Id;
@@ -48,7 +48,8 @@ impl Learner {
     /// Returns whether the connection to the leader accepts requests. A request can still be queued when this server
     /// closes its clients and reconnects for a snapshot.
     fn may_forward(&self, ctx: &Ctx<'_>) -> bool {
-        self.is_synced() || ctx.cfg.mutants.has(Planted::ObserversKeptDuringResync)
+        plant!(ctx.cfg.mutants, ObserversKeptDuringResync => return true);
+        self.is_synced()
     }
 
     /// Asks the leader whether a client may resume this session on this server.

@@ -5,10 +5,10 @@
 
 use bytes::Bytes;
 
-use crate::config::Ensemble;
+use crate::config::{Ensemble, Member, PeerConfig};
 use crate::disk::UnloggedMembers;
 use crate::ids::Zxid;
-use crate::mutant::Planted;
+use crate::mutant::plant;
 use crate::zab::learner::{Implementation, Learner};
 use crate::zab::{Ctx, Effect};
 
@@ -38,11 +38,19 @@ impl Learner {
             // This leader activates it with a transaction, not with UPTODATE.
             self.configuration = Bytes::new();
         }
-        if !ctx.cfg.mutants.has(Planted::ConfigurationOfNewLeaderIsNotStored) {
-            ctx.disk.write_unlogged_members(UnloggedMembers { active, proposed: proposed.clone() }, ctx.out);
+        if let Some(text) = &proposed {
+            ctx.effects.push(Effect::ConfigurationOffered(text.clone()));
         }
-        if let Some(text) = proposed {
-            ctx.effects.push(Effect::ConfigurationOffered(text));
-        }
+        plant!(ctx.cfg.mutants, ConfigurationOfNewLeaderIsNotStored => return);
+        ctx.disk.write_unlogged_members(UnloggedMembers { active, proposed }, ctx.out);
+    }
+
+    /// Returns whether a ZooKeeper leader has started its epoch by completing a reconfiguration that removes or moves
+    /// it. Such a leader commits nothing and names no successor, but keeps leading as long as a quorum follows it.
+    pub(crate) fn has_deposed_leader(&self, cfg: &PeerConfig) -> bool {
+        let changed = cfg.ensemble.as_ref().filter(|own| cfg.features.reconfig && Zxid(own.version).counter() > 0);
+        let is_leader =
+            |m: &Member| m.sid == self.leader && (m.quorum_list() == self.address || self.master != self.leader);
+        self.implementation == Implementation::Other && changed.is_some_and(|own| !own.voters().any(is_leader))
     }
 }

@@ -4,12 +4,14 @@
 mod ack;
 mod batches;
 mod clients;
+mod invariants;
 mod members;
 pub(crate) mod observer_master;
 mod persist;
+#[cfg(feature = "mutants")]
+mod planted;
 mod protect;
 mod replace;
-mod rules;
 mod state;
 mod sync;
 mod timing;
@@ -23,11 +25,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::config::MemberKind;
 use crate::error::CloseReason;
-use crate::event::{Action, Event, Health, LinkEvent, Port};
+use crate::event::{Action, CloseCause, Event, Health, LinkEvent, Port};
 use crate::ids::{Epoch, LinkId, Millis, SessionId, Sid, Zxid};
 use crate::jute::{Put, Reader};
 use crate::message::DecodedMessages;
-use crate::mutant::Planted;
+use crate::mutant::plant;
 use crate::session::TouchTable;
 use crate::wire::inbuf::InBuf;
 use crate::wire::packet::{ForwardedRequest, LearnerInfo, Packet, PacketKind, kind};
@@ -45,6 +47,9 @@ use state::{Connection, Implementation, LearnerKind, PersistStep, Stage, SyncBas
 
 /// The number of attempts to connect to the leader before a new election starts (docs/protocol/quorum.md 1).
 const CONNECT_TRIES: u32 = 5;
+
+/// What ACKEPOCH carries in place of the current epoch if the leader must not count it.
+const UNCOUNTED_EPOCH: Epoch = -1;
 
 /// The error for a skipped proposal. Within an epoch, zxids must be consecutive.
 const GAP: CloseReason = CloseReason::Misbehaved("received a PROPOSAL that leaves a gap in the zxids");
@@ -98,8 +103,6 @@ pub struct Learner {
     replaced: u32,
     /// The last zxid that this learner has acknowledged.
     acked: Zxid,
-    /// The last zxid of the history when NEWLEADER was acknowledged.
-    moved_on: Zxid,
     /// The sessions that have been active since the last PING.
     touches: TouchTable,
     /// The number of pending REVALIDATE requests per session. A client may reconnect before a response arrives.
@@ -114,6 +117,9 @@ pub struct Learner {
     #[serde(default)]
     relay: Option<Box<ObserverMaster>>,
     protection: Protection,
+    #[cfg(feature = "mutants")]
+    #[serde(default)]
+    planted: planted::State,
 }
 
 impl Learner {
@@ -163,13 +169,14 @@ impl Learner {
             replace_at: None,
             replaced: 0,
             acked: Zxid::ZERO,
-            moved_on: Zxid::ZERO,
             touches: TouchTable::new(),
             asked: BTreeMap::new(),
             named: false,
             successor: None,
             relay: None,
             protection: Protection::default(),
+            #[cfg(feature = "mutants")]
+            planted: planted::State::default(),
         };
         learner.connect(ctx);
         learner
@@ -261,7 +268,10 @@ impl Learner {
             }
             LinkEvent::Closed => {
                 self.conn = None;
-                if matches!(self.stage, Stage::Connecting { .. } | Stage::LeaderInfo) && self.may_try_again(ctx) {
+                // The elected server may not be listening yet, but one that stays unreachable cannot lead.
+                let may_retry = self.tries < CONNECT_TRIES + self.extra_tries();
+                plant!(ctx.cfg.mutants, DeadElectedServerAwaitedForever => let may_retry = true);
+                if matches!(self.stage, Stage::Connecting { .. } | Stage::LeaderInfo) && may_retry {
                     let retry_at = ctx.now.mono_ms + self.retry_delay(ctx.cfg.timing.leader_connect_retry_ms);
                     self.stage = Stage::Connecting { retry_at: Some(retry_at) };
                 } else {
@@ -393,7 +403,7 @@ impl Learner {
         self.on_verdict(p.data.unwrap_or_default());
         if epoch < accepted {
             self.check_old_epoch(p.zxid, ctx);
-            return Err(CloseReason::Misbehaved("the leader's epoch is older than this server's accepted epoch"));
+            return Err(CloseReason::Misbehaved(CloseCause::StaleEpoch.text()));
         }
         self.implementation = Implementation::read(p.data.unwrap_or_default());
         self.leader_logs_moves_since = read_previous_epoch(p.data.unwrap_or_default());
@@ -405,15 +415,21 @@ impl Learner {
         self.clean |= ctx.disk.health() == Health::Doubtful && !self.leader_is_quorate();
         self.clean |= ctx.disk.health() == Health::Empty && !self.leader_empty;
         self.epoch = epoch;
-        if self.accepts_epoch_now(ctx) {
+        let votes = self.duty == LearnerKind::Follower;
+        plant!(ctx.cfg.mutants, ObserverPromisesBeforeQuorum => let votes = true);
+        if epoch > accepted && votes {
             self.stage = Stage::Accepting;
             ctx.disk.write_accepted(epoch, ctx.out);
-            self.planted_at_accept_epoch(ctx);
+            plant!(ctx.cfg.mutants, AckEpochBeforeAcceptedEpochIsDurable => {
+                self.ack_epoch(ctx.disk.current_epoch(), ctx);
+            });
         } else {
             // An epoch that was already accepted must not be counted again (C03). A non-voter's ACKEPOCH never counts,
             // even if the leader takes it for a voter: it accepts the epoch only after a quorum has (see
             // `on_sync_start`).
-            self.ack_epoch(Self::uncounted_ack_epoch(ctx), ctx);
+            let current = UNCOUNTED_EPOCH;
+            plant!(ctx.cfg.mutants, NewEpochFromOwnPromiseOnly => let current = ctx.disk.current_epoch());
+            self.ack_epoch(current, ctx);
         }
         Ok(())
     }
@@ -462,7 +478,9 @@ impl Learner {
         if zxid.epoch() > self.epoch {
             return Err(CloseReason::Misbehaved("received a PROPOSAL from an epoch later than the leader's"));
         }
-        if !self.is_next_zxid(zxid, ctx) {
+        let is_next = zxid == last.next() || (zxid.epoch() > last.epoch() && zxid.counter() == 1);
+        plant!(ctx.cfg.mutants, ObserverMissesCommitsBeforeUpToDate => let is_next = is_next || self.is_observer());
+        if !is_next {
             return Err(GAP);
         }
         let payload = p.shared.cloned().unwrap_or_else(|| ctx.history.copy_payload(payload));
@@ -492,18 +510,21 @@ impl Learner {
             PacketKind::UpToDate if matches!(self.stage, Stage::Acked) => {
                 self.stage = Stage::Up;
                 self.beat_at = Millis::MAX;
-                ctx.history.commit_to(self.committed_by_uptodate(ctx));
-                self.planted_at_uptodate(ctx);
+                // UPTODATE commits what the sync declared committed, not what was merely proposed.
+                ctx.history.commit_to(self.sync_committed);
+                plant!(ctx.cfg.mutants, UpToDateCommitsEverything => ctx.history.commit_to(ctx.history.last()));
+                plant!(ctx.cfg.mutants, NewLeaderAckedBeforeHistoryIsLogged => self.log_last(ctx));
+                plant!(ctx.cfg.mutants, CurrentEpochAfterUpToDate => ctx.disk.write_current(self.epoch, ctx.out));
                 self.send(ctx, kind::ACK, Zxid::new(self.epoch, 0), None);
                 ctx.effects.push(Effect::Configuration(core::mem::take(&mut self.configuration)));
                 ctx.effects.push(Effect::UpToDate);
             }
             PacketKind::Ping if self.is_synced() => {
                 Self::check_log_progress(ctx)?;
-                let mut touches = self.touches.drain();
-                if ctx.cfg.mutants.has(Planted::ObserverOmitsSessionActivity) && self.kind() == MemberKind::Observer {
-                    touches.clear();
-                }
+                plant!(ctx.cfg.mutants, ObserverOmitsSessionActivity => if self.is_observer() {
+                    self.touches.drain();
+                });
+                let touches = self.touches.drain();
                 let zxid = if self.leader_confirms_contact() { Zxid(ctx.now.mono_ms.max(0)) } else { p.zxid };
                 self.send(ctx, kind::PING, zxid, Some(&touches));
                 self.relay_contact(ctx);
@@ -520,7 +541,12 @@ impl Learner {
                 // zxid. If it logs moves, that is the zxid of this connection's record, and must stay exact.
                 let before =
                     if self.leader_logs_moves_since.is_some() { p.zxid } else { ctx.history.last().max(p.zxid) };
-                if !self.relay_revalidation(session, (valid, before), ctx) && self.accepts_revalidation(session, ctx) {
+                if self.relay_revalidation(session, (valid, before), ctx) {
+                    return Ok(());
+                }
+                let is_last = self.is_last_response(session);
+                plant!(ctx.cfg.mutants, FirstAnswerAboutSessionCounts => let is_last = true);
+                if is_last {
                     ctx.effects.push(Effect::Revalidated(session, valid.then_some(before)));
                 }
             }
@@ -572,7 +598,7 @@ impl Learner {
     fn on_proposal(&mut self, p: &Packet<'_>, ctx: &mut Ctx<'_>) -> Result<(), CloseReason> {
         if self.append_proposal(p, ctx)? {
             self.log_last(ctx);
-            self.planted_at_proposal(p.zxid, ctx);
+            plant!(ctx.cfg.mutants, AckBeforeFsync => if !self.is_observer() { self.ack_up_to(p.zxid, ctx) });
         }
         Ok(())
     }
@@ -607,7 +633,9 @@ impl Learner {
         if zxid <= ctx.history.committed() {
             return Ok(());
         }
-        if !self.may_commit(zxid, ctx) {
+        let next = ctx.history.next_undecided();
+        plant!(ctx.cfg.mutants, CommitBehindNewLeaderIsAnError => let next = self.unless_synced(next));
+        if next != Some(zxid) {
             return Err(CloseReason::Misbehaved("received a COMMIT that does not match the next pending transaction"));
         }
         let before = ctx.history.committed();
@@ -624,17 +652,24 @@ impl Learner {
         }
         if self.has_snapshot_to_install() {
             ctx.disk.incoming_abort(ctx.out);
-            return self.must_reload_after_abort(ctx);
+            plant!(ctx.cfg.mutants, UninstalledSnapshotStaysInMemory => {
+                return matches!(self.stage, Stage::Snapshot(..));
+            });
+            // The snapshot in the tree never reached the disk.
+            return true;
         }
         // The truncation is still running on the disk, or the tree is ahead of it. Either way, memory must be reloaded.
         if matches!(self.stage, Stage::Cutting(_)) {
             return true;
         }
         let logged = ctx.disk.last_logged();
-        if self.must_forget_unlogged(ctx) {
+        // Transactions that were received but never logged must be discarded (ZOOKEEPER-5094).
+        let has_unlogged = ctx.history.last() > logged;
+        plant!(ctx.cfg.mutants, UnloggedHistorySurvivesInterruptedSync => let has_unlogged = false);
+        if has_unlogged {
             ctx.history.truncate(logged);
         }
-        Self::planted_at_end(ctx);
+        plant!(ctx.cfg.mutants, LoggedTailCountsAsApplied => ctx.history.reset(logged));
         // Memory is behind the log if the disk refused a truncation, and ahead of it on an observer that does not log.
         ctx.history.last() < logged || ctx.history.applied() > logged || self.batches.may_lack_acknowledged()
     }

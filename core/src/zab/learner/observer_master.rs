@@ -12,7 +12,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::event::{Action, Event, LinkEvent, Port};
 use crate::ids::{LinkId, Millis, SessionId, Sid, Zxid};
-use crate::mutant::Planted;
+use crate::invariant::{Checked, invariant};
+use crate::mutant::plant;
 use crate::request::ClientRequest;
 use crate::session::Origin;
 use crate::wire::opcode::WriteOp;
@@ -124,17 +125,14 @@ impl Learner {
     /// Forwards a `sync` from an observer's client. For a ZooKeeper observer it carries the observer's id, and the
     /// leader then lets no commit of a later request overtake the response (see `Handler::sync_arrived`).
     pub fn pass_sync_on(&mut self, link: LinkId, ctx: &mut Ctx<'_>) {
-        if ctx.cfg.mutants.has(Planted::FollowerAnswersSyncsOfObservers) {
-            self.answer_sync(link, ctx);
-            return;
-        }
+        plant!(ctx.cfg.mutants, FollowerAnswersSyncsOfObservers => return self.answer_sync(link, ctx));
         if let Some(relay) = &mut self.relay {
             relay.syncs.push_back(Some(link));
         }
         let request = ForwardedRequest { session: SessionId::NONE, cxid: 0, op: WriteOp::Sync.code(), body: &[] };
         let java_observer = self.observers().and_then(|zab| zab.handlers.get(&link)).filter(|h| !h.ours);
-        let is_ordered = !ctx.cfg.mutants.has(Planted::RelayedSyncIsUnordered);
-        let from = java_observer.filter(|_| is_ordered).and_then(|h| h.sid).map_or(Zxid::NONE, encode_observer_id);
+        plant!(ctx.cfg.mutants, RelayedSyncIsUnordered => let java_observer = None);
+        let from = java_observer.and_then(|h| h.sid).map_or(Zxid::NONE, encode_observer_id);
         self.forward_from(from, &request, &[], ctx);
     }
 
@@ -230,4 +228,20 @@ pub(crate) const fn is_observer_master_effect(effect: &Effect) -> bool {
             | Effect::Touch(..)
             | Effect::LearnerSync(_)
     )
+}
+
+/// The self-check.
+impl ObserverMaster {
+    /// `own` is the number of pending revalidations of this server's clients, by session.
+    pub(super) fn check_invariants(&self, own: &BTreeMap<SessionId, u32>) -> Checked {
+        invariant!(self.zab.relays, "an observer master does not lead");
+        invariant!(self.asked.values().all(|waiting| !waiting.is_empty()), "an answered revalidation is forgotten");
+        let local =
+            self.asked.iter().map(|(session, waiting)| (session, waiting.iter().filter(|l| l.is_none()).count()));
+        invariant!(
+            local.filter(|(_, count)| *count > 0).eq(own.iter().map(|(session, count)| (session, *count as usize))),
+            "the revalidations of local clients keep their place among those of observers"
+        );
+        Ok(())
+    }
 }

@@ -7,15 +7,14 @@
 
 use crate::event::Event;
 use crate::ids::Zxid;
+use crate::mutant::plant;
 use crate::wire::packet::kind;
 use crate::zab::learner::{Learner, PersistStep, Stage, SyncBase};
-use crate::zab::{Ctx, Effect, log};
+use crate::zab::{Ctx, Effect};
 
 impl Learner {
     pub(super) fn persist(&mut self, ctx: &mut Ctx<'_>) {
-        if !self.history_goes_first(ctx) && self.batches.is_last() {
-            return self.planted_at_newleader(ctx);
-        }
+        plant!(ctx.cfg.mutants, CurrentEpochBeforeHistory => if self.writes_epoch_first(ctx) { return });
         let last = ctx.history.last();
         if last.epoch() > ctx.disk.current_epoch() {
             // After a crash, the log may hold a newer epoch than the epoch file. The intent tells recovery that this is
@@ -41,7 +40,7 @@ impl Learner {
             self.batches.on_install(ctx.history.applied() < ctx.disk.last_logged());
             // A ZooKeeper snapshot is fuzzy and may hold later transactions, so its tree digest corresponds to no zxid.
             ctx.disk.incoming_finish(self.leader_is_quorate().then(|| ctx.tree.digest()), ctx.out);
-            self.planted_at_install(ctx);
+            plant!(ctx.cfg.mutants, CurrentEpochBeforeSnapshot => ctx.disk.write_current(self.epoch, ctx.out));
         } else {
             self.log_history(ctx);
         }
@@ -66,20 +65,18 @@ impl Learner {
         }
         self.batches.on_complete();
         self.store_unlogged_members(ctx);
-        if self.history_must_be_logged(ctx) {
-            for record in ctx.history.after(ctx.disk.last_logged().max(ctx.history.floor())) {
-                log(record, ctx.cfg, ctx.disk, ctx.out);
-            }
-            self.stage = Stage::Persisting(PersistStep::Log(ctx.history.last()));
-            if self.log_must_be_durable(ctx) {
-                return;
-            }
+        plant!(ctx.cfg.mutants, NewLeaderAckedBeforeHistoryIsLogged => return self.write_epoch(ctx));
+        if ctx.history.last() > ctx.disk.last_logged() {
+            self.log_batch(ctx);
+            plant!(ctx.cfg.mutants, NewLeaderAckedWhileHistoryIsLogged => self.write_epoch(ctx));
+        } else {
+            self.write_epoch(ctx);
         }
-        self.write_epoch(ctx);
     }
 
     fn write_epoch(&mut self, ctx: &mut Ctx<'_>) {
-        if self.epoch_must_be_written(ctx) {
+        plant!(ctx.cfg.mutants, CurrentEpochAfterUpToDate => return self.ack_newleader(ctx));
+        if ctx.disk.current_epoch() != self.epoch {
             self.stage = Stage::Persisting(PersistStep::Epoch);
             ctx.disk.write_current(self.epoch, ctx.out);
         } else {
@@ -90,25 +87,28 @@ impl Learner {
     /// Acknowledges NEWLEADER, now that the current epoch is durable.
     pub fn epoch_current(&mut self, ctx: &mut Ctx<'_>) {
         if matches!(self.stage, Stage::Persisting(PersistStep::Epoch)) {
-            if !self.history_goes_first(ctx) && ctx.history.last() > ctx.disk.last_logged() {
-                self.log_history(ctx);
-            } else {
-                self.ack_newleader(ctx);
-            }
+            plant!(ctx.cfg.mutants, CurrentEpochBeforeHistory => if ctx.history.last() > ctx.disk.last_logged() {
+                return self.log_history(ctx);
+            });
+            self.ack_newleader(ctx);
         }
     }
 
     fn ack_newleader(&mut self, ctx: &mut Ctx<'_>) {
-        let last_logged = ctx.history.last();
-        assert!(self.may_ack_newleader(ctx), "the whole history is durable before ACK(NEWLEADER)");
+        let (last_logged, durable) = (ctx.history.last(), ctx.disk.durable());
+        plant!(ctx.cfg.mutants, NewLeaderAckedBeforeHistoryIsLogged => let durable = last_logged);
+        plant!(ctx.cfg.mutants, NewLeaderAckedWhileHistoryIsLogged => let durable = last_logged);
+        assert!(durable >= last_logged, "the whole history is durable before ACK(NEWLEADER)");
         ctx.disk.synchronised();
         self.stage = Stage::Acked;
         ctx.out.event(Event::NewLeaderAcked { epoch: self.epoch, last_logged });
         ctx.effects.push(Effect::EpochKnown(self.epoch));
-        self.planted_before_ack(ctx);
+        plant!(ctx.cfg.mutants, ProposalAckedBeforeNewLeader => self.ack_durable(ctx));
         self.send(ctx, kind::ACK, Zxid::new(self.epoch, 0), None);
-        self.acked = self.acknowledged_by_sync(ctx);
-        self.moved_on = last_logged;
+        plant!(ctx.cfg.mutants, AckOfOldEpochCounts => self.ack_durable(ctx));
+        // What the sync declared committed needs no ACK (docs/protocol/quorum.md 5.4, step 3).
+        self.acked = self.acked.max(self.sync_committed);
+        plant!(ctx.cfg.mutants, CommitBehindNewLeaderIsAnError => self.planted.synced = last_logged);
         self.ack_durable(ctx);
         self.resume_processing(ctx);
     }

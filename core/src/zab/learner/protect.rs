@@ -15,7 +15,7 @@ use crate::event::{Event, Health};
 use crate::ids::{Millis, Zxid};
 use crate::jute::Reader;
 use crate::lineage::{Claim, Lineage, Provenance, Verdict};
-use crate::mutant::Planted;
+use crate::mutant::plant;
 use crate::tree::DataTree;
 use crate::wire::packet::Packet;
 use crate::zab::extensions::{read_provenance, read_verdict};
@@ -58,9 +58,7 @@ impl Learner {
         if let Some((_, awaited)) = ctx.disk.awaited_history().filter(|(_, at)| at.zxid > claim.committed.zxid) {
             claim.committed = awaited;
         }
-        if ctx.cfg.mutants.has(Planted::WholeLogClaimed) {
-            claim.committed = claim.logged;
-        }
+        plant!(ctx.cfg.mutants, WholeLogClaimed => claim.committed = claim.logged);
         self.protection = Protection { claim, ..Protection::default() };
         claim.encode(data);
         samples.encode(data);

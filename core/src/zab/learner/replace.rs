@@ -2,7 +2,7 @@
 
 use crate::error::CloseReason;
 use crate::event::Event;
-use crate::mutant::Planted;
+use crate::mutant::plant;
 use crate::zab::Ctx;
 use crate::zab::learner::{Connection, Learner, Stage};
 
@@ -39,10 +39,10 @@ impl Learner {
     /// recurs, it stops serving clients and retries with exponential backoff. Meanwhile it keeps following, because the
     /// leader may need its vote.
     pub fn replace_tree(&mut self, ctx: &mut Ctx<'_>) {
-        if !ctx.cfg.mutants.has(Planted::ObserversKeptDuringResync) {
-            // The observers would miss the commits that the snapshot replaces, or be synced from the diverged tree.
-            self.disconnect_observers(ctx);
-        }
+        plant!(ctx.cfg.mutants, ObserversKeptDuringResync => self.planted.relay = self.relay.take());
+        // The observers would miss the commits that the snapshot replaces, or be synced from the diverged tree.
+        self.disconnect_observers(ctx);
+        plant!(ctx.cfg.mutants, ObserversKeptDuringResync => self.relay = self.planted.relay.take());
         self.replaced += 1;
         if self.replaced == 1 {
             self.request_snapshot("this server's tree differs from the leader's", ctx);

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use crate::error::CloseReason;
 use crate::event::Event;
 use crate::ids::Zxid;
+use crate::mutant::plant;
 use crate::wire::packet::{Packet, kind};
 use crate::wire::snapshot::StreamDecoder;
 use crate::zab::Ctx;
@@ -28,7 +29,7 @@ impl Learner {
                 if self.clean && ctx.history.last() != Zxid::ZERO {
                     return Err(CloseReason::Misbehaved("received DIFF after requesting a full snapshot"));
                 }
-                self.planted_at_diff(p.zxid, ctx);
+                plant!(ctx.cfg.mutants, DiffHeaderCountsAsCommitted => ctx.history.commit_to(p.zxid));
                 self.adopt_provenance(ctx);
                 // A Quorate leader's DIFF may name a zxid before the end of the local log if the rest is uncommitted.
                 self.begin_history(p.zxid, ctx);
@@ -70,7 +71,8 @@ impl Learner {
             self.close(CloseReason::Refused("the tree already contains transactions after the TRUNC zxid"), ctx);
             return;
         }
-        if Self::needs_snapshot_after_truncation(ok, ctx) {
+        plant!(ctx.cfg.mutants, TruncToLastOfLeader => let ok = true);
+        if !ok {
             self.request_snapshot("the truncated log does not end at a transaction that the leader has", ctx);
             return;
         }

@@ -2,8 +2,9 @@
 
 use crate::config::PeerConfig;
 use crate::error::CloseReason;
+use crate::event::CloseCause;
 use crate::ids::{Millis, Zxid};
-use crate::mutant::Planted;
+use crate::mutant::plant;
 use crate::wire::packet::kind;
 use crate::zab::Ctx;
 use crate::zab::learner::{LOG_HAS_STALLED, Learner, Stage};
@@ -28,7 +29,7 @@ impl Learner {
             let why = match self.stage {
                 Stage::Connecting { .. } => "could not connect to the leader in time",
                 Stage::Acked | Stage::Up if self.is_paused() => LOG_HAS_STALLED,
-                Stage::Acked | Stage::Up => "received nothing from the leader within syncLimit",
+                Stage::Acked | Stage::Up => CloseCause::SilentLeader.text(),
                 _ => "synchronisation with the leader timed out",
             };
             self.close(CloseReason::Timeout(why), ctx);
@@ -48,13 +49,15 @@ impl Learner {
     /// Returns when the current stage times out, or when an earlier retry is due.
     fn stage_deadline(&self, cfg: &PeerConfig) -> Millis {
         let timing = &cfg.timing;
+        plant!(cfg.mutants, DeadElectedServerAwaitedForever => if let Stage::Connecting { retry_at } = self.stage {
+            return retry_at.unwrap_or(i64::MAX);
+        });
+        plant!(cfg.mutants, SilentLeaderIsFollowedForever => if let Stage::Acked | Stage::Up = self.stage {
+            return i64::MAX;
+        });
         match self.stage {
-            Stage::Connecting { retry_at } if cfg.mutants.has(Planted::DeadElectedServerAwaitedForever) => {
-                retry_at.unwrap_or(i64::MAX)
-            }
             Stage::Connecting { retry_at: Some(at) } => at.min(self.deadline),
             Stage::Connecting { retry_at: None } => self.deadline,
-            Stage::Acked | Stage::Up if cfg.mutants.has(Planted::SilentLeaderIsFollowedForever) => i64::MAX,
             Stage::Acked | Stage::Up => {
                 let silent = self.heard_ms + timing.tick_ms * timing.sync_limit;
                 silent.min(self.replace_at.unwrap_or(i64::MAX))

@@ -116,7 +116,7 @@ fn learner_ends_with_leader_history_for_all_short_histories() {
 #[test]
 #[cfg(feature = "mutants")]
 fn planted_sync_bugs_are_detected() {
-    for mutant in [Planted::DiffByRange, Planted::TruncToLastOfLeader] {
+    for mutant in [crate::mutant::Planted::DiffByRange, crate::mutant::Planted::TruncToLastOfLeader] {
         let detected = worlds(3).into_iter().any(|world| {
             let leader = world.last().expect("three epochs");
             let end = leader.last().copied().unwrap_or_default();
