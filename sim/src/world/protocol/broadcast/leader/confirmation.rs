@@ -1,0 +1,117 @@
+//! PINGs, and the requests that a leader answers only after a quorum has echoed one (docs/protocol/quorum.md 6).
+
+use quorate_core::ids::{SessionId, Zxid};
+use quorate_core::jute::Reader;
+use quorate_core::wire::opcode::WriteOp;
+use quorate_core::wire::packet::kind;
+
+use super::link::{PendingSync, Stage};
+use super::{Leader, Phase};
+use crate::world::protocol::broadcast::{Context, require};
+use crate::world::protocol::packets::Packet;
+
+/// Returns the session with which the data of a REQUEST or a REVALIDATE starts.
+fn session_of(packet: Packet<'_>) -> SessionId {
+    SessionId(Reader::new(packet.data).i64().unwrap_or_default())
+}
+
+/// Returns the opcode of a REQUEST, which follows its session and its cxid.
+pub(super) fn opcode_of(packet: Packet<'_>) -> Option<i32> {
+    Reader::new(packet.data.get(12..).filter(|_| packet.kind == kind::REQUEST)?).i32().ok()
+}
+
+impl Leader {
+    pub(super) fn on_ping(&mut self, i: usize, packet: Packet<'_>, cx: &mut Context<'_>) {
+        let (link, zxid) = (&self.links[i], packet.zxid);
+        let (sid, stage) = (link.info.sid, link.stage);
+        let is_expected = stage >= Stage::Forwarding || (stage >= Stage::Waiting && link.is_quorate());
+        let has_zxid = self.master.is_some() || self.phase < Phase::Syncing || zxid == self.last_proposed();
+        require!(cx, Pings, is_expected && has_zxid, "it sends PING {zxid} to server {sid} in the stage {stage:?}");
+        if let Ok(announced) = Reader::new(packet.data).i64().map(Zxid) {
+            let committed = if self.phase == Phase::Established { self.committed } else { cx.replica.applied };
+            require!(
+                cx,
+                Announcement,
+                announced <= committed,
+                "it has committed {committed} and announces {announced}"
+            );
+        }
+        let link = &mut self.links[i];
+        link.pinged_ms = cx.now;
+        if stage == Stage::Up {
+            link.pings.push_back(cx.replica.input.number);
+        }
+    }
+
+    pub(super) fn on_echo(&mut self, i: usize, cx: &Context<'_>) {
+        let link = &mut self.links[i];
+        let Some(sent) = link.pings.pop_front() else { return };
+        link.echoed = sent;
+        if !link.is_observer {
+            self.echoed[link.server] = self.echoed[link.server].max(sent);
+            self.confirm_requests(cx);
+        }
+    }
+
+    /// Returns whether a quorum has echoed PINGs that were sent in this input or later.
+    pub(super) fn is_confirmed(&self, input: u64, cx: &Context<'_>) -> bool {
+        self.quorums.accept(|n| n == cx.n || self.echoed[n] >= input)
+    }
+
+    /// Forgets the requests that are confirmed. They stay so if the quorum rules change before the response.
+    pub(super) fn confirm_requests(&mut self, cx: &Context<'_>) {
+        while self.unconfirmed.front().is_some_and(|input| self.is_confirmed(*input, cx)) {
+            self.unconfirmed.pop_front();
+        }
+    }
+
+    fn was_confirmed(&self, input: u64) -> bool {
+        self.unconfirmed.front().is_none_or(|oldest| input < *oldest)
+    }
+
+    pub(super) fn on_request(&mut self, i: usize, packet: Packet<'_>, cx: &Context<'_>) {
+        let (input, link) = (cx.replica.input.number, &mut self.links[i]);
+        let is_sync = opcode_of(packet) == Some(WriteOp::Sync.code());
+        if let Some(master) = &mut self.master {
+            let number = master.expect(link, packet, is_sync);
+            if is_sync {
+                link.syncs.push_back(PendingSync { input, after: self.committed, forwarded_as: (number, u64::MAX) });
+            }
+            return;
+        }
+        if is_sync {
+            link.syncs.push_back(PendingSync { input, after: self.last, forwarded_as: (0, 0) });
+        } else if packet.kind == kind::REVALIDATE {
+            link.revalidations.push_back((session_of(packet), input));
+        } else {
+            return;
+        }
+        self.unconfirmed.push_back(input);
+        self.confirm_requests(cx);
+    }
+
+    pub(super) fn on_sync_response(&mut self, i: usize, cx: &mut Context<'_>) {
+        let link = &mut self.links[i];
+        link.released = cx.replica.input.number;
+        let (sync, sid, committed) = (link.syncs.pop_front(), link.info.sid, link.committed);
+        let follows_commits = sync.is_some_and(|sync| sync.after <= committed);
+        if let Some(master) = &self.master {
+            let holds = follows_commits && sync.is_some_and(|sync| sync.forwarded_as.0 <= master.answered);
+            require!(cx, MasterSync, holds, "it answers {sync:?} of server {sid} after the commit of {committed}");
+        } else {
+            let holds = follows_commits && sync.is_some_and(|sync| self.was_confirmed(sync.input));
+            require!(cx, SyncResponse, holds, "it answers {sync:?} of server {sid} after the commit of {committed}");
+        }
+    }
+
+    pub(super) fn on_revalidated(&mut self, i: usize, packet: Packet<'_>, cx: &mut Context<'_>) {
+        if self.master.is_some() {
+            return;
+        }
+        let (session, link) = (session_of(packet), &mut self.links[i]);
+        let oldest = link.revalidations.iter().position(|(asked, _)| *asked == session);
+        let (request, sid) = (oldest.and_then(|at| link.revalidations.remove(at)), link.info.sid);
+        let holds = request.is_some_and(|(_, input)| self.was_confirmed(input));
+        require!(cx, Revalidation, holds, "it answers server {sid} about the session {session:?}");
+    }
+}

@@ -1,0 +1,167 @@
+//! When a leader pings, drops a learner and steps down (docs/protocol/quorum.md 1, 4 and 8).
+//!
+//! A leader checks its learners and its quorum once per tick, at a phase that the monitor cannot see. A condition that
+//! has held for a whole tick has therefore been seen.
+
+use quorate_core::error::CloseReason;
+use quorate_core::ids::{Millis, Zxid};
+
+use super::link::{Link, Stage};
+use super::{Leader, Phase, ping_interval};
+use crate::world::protocol::broadcast::handshake::learner_flag;
+use crate::world::protocol::broadcast::{Context, require};
+
+#[derive(Debug)]
+pub(super) struct Timers {
+    /// When the time limit of the current phase began, and when it ends.
+    phase: (Millis, Millis),
+    /// Since when no quorum has been connected.
+    unconnected_since: Option<Millis>,
+    /// Whether the synced voters are no quorum.
+    is_short: bool,
+    /// Since when they have been one again, until the leader's next check is sure to have seen that.
+    restored_since: Option<Millis>,
+    /// When the learners' timers were last compared with the clock.
+    reviewed_ms: Millis,
+}
+
+impl Timers {
+    pub(super) fn new(cx: &Context<'_>) -> Self {
+        Self {
+            phase: (cx.now, cx.now + cx.sync_ms().min(cx.init_ms())),
+            unconnected_since: None,
+            is_short: false,
+            restored_since: None,
+            reviewed_ms: cx.now,
+        }
+    }
+}
+
+impl Link {
+    /// Returns the last time at which the leader must keep the learner. The time before `since` does not count.
+    fn deadline(&self, since: Millis, cx: &Context<'_>) -> Millis {
+        let (heard, advanced) = (self.heard_ms.max(since), self.advanced_ms.max(since));
+        if self.stage == Stage::Up {
+            return heard + cx.sync_ms();
+        }
+        let beats = self.stage >= Stage::Offered && self.info.has(learner_flag::HEARTBEATS);
+        (heard + if beats { cx.sync_ms() } else { cx.init_ms() }).min(advanced + cx.init_ms())
+    }
+}
+
+impl Leader {
+    pub(super) fn begin_phase(&mut self, phase: Phase, cx: &Context<'_>) {
+        self.phase = phase;
+        (self.timers.phase, self.timers.unconnected_since) = ((cx.now, cx.now + cx.init_ms()), None);
+        (self.news.concerns_all, self.news.changes_voters) = (true, true);
+    }
+
+    /// Checks the reason for which the leader closes the link to a learner.
+    pub(super) fn check_close(&mut self, i: usize, why: &CloseReason, cx: &mut Context<'_>) {
+        let link = &self.links[i];
+        let (sid, stage) = (link.info.sid, link.stage);
+        let is_justified = match why {
+            _ if stage == Stage::Arrived => {
+                return require!(cx, Admission, link.may_be_refused, "it refuses server {sid}: {why}");
+            }
+            CloseReason::Replaced => {
+                let newer = self.news.link.filter(|_| self.news.ack_epoch.is_some()).and_then(|id| self.find(id));
+                let holds = newer.is_some_and(|newer| newer != i && self.links[newer].server == link.server);
+                return require!(cx, OneLink, holds, "it replaces the connection of server {sid}");
+            }
+            CloseReason::Misbehaved(_) if self.news.ack_epoch.is_some() => return self.check_newer_history(i, cx),
+            CloseReason::Timeout(_) => {
+                let is_starved = link.is_fed(self.phase) && link.undrained == 0;
+                cx.now > link.deadline(Millis::MIN, cx) && !is_starved
+            }
+            // Too many observers may need the log on disk.
+            CloseReason::TooSlow => link.is_observer && link.may_lag,
+            // A file may be unreadable, and a throttle or a conflict may apply.
+            CloseReason::Refused(_) => stage == Stage::Rejected || link.is_fed(self.phase) || link.may_lag,
+            // The limit on the size of a packet may differ between servers.
+            CloseReason::Undecodable(_) => return,
+            _ => false,
+        };
+        require!(cx, LearnerKept, is_justified, "it drops server {sid} in the stage {stage:?}: {why}");
+    }
+
+    pub(super) fn settle_learner_timers(&mut self, cx: &mut Context<'_>) {
+        let (input, interval) = (cx.replica.input, ping_interval(cx));
+        if !input.is_tick && (!input.runs_timers || cx.now < self.timers.reviewed_ms + interval) {
+            return;
+        }
+        self.timers.reviewed_ms = cx.now;
+        for link in &self.links {
+            let (sid, stage, silent) = (link.info.sid, link.stage, cx.now - link.heard_ms);
+            if !link.is_fed(self.phase) || link.undrained > 0 {
+                let holds = cx.now <= link.deadline(link.starved_ms, cx) + cx.cfg.timing.tick_ms;
+                require!(cx, LearnerDropped, holds, "it keeps server {sid} in the stage {stage:?} after {silent} ms");
+            }
+            if stage >= Stage::Forwarding || (stage >= Stage::Waiting && link.is_quorate() && !link.is_in_snapshot) {
+                let pause = cx.now - link.pinged_ms;
+                require!(cx, Pings, pause < interval, "it has not pinged server {sid} for {pause} ms");
+            }
+        }
+    }
+
+    /// Returns whether the leader and its followers from `stage` on form a quorum.
+    fn has_quorum_from(&self, stage: Stage, cx: &Context<'_>) -> bool {
+        let mut present = vec![false; cx.servers];
+        for link in self.links.iter().filter(|link| link.stage >= stage && !link.is_observer) {
+            present[link.server] = true;
+        }
+        self.quorums.accept(|n| n == cx.n || present[n])
+    }
+
+    /// Updates the record of whether the leader has a quorum.
+    pub(super) fn note_quorum(&mut self, cx: &Context<'_>) {
+        let is_short = self.phase == Phase::Established && !self.has_quorum_from(Stage::Acked, cx);
+        let is_connected = self.has_quorum_from(Stage::Admitted, cx);
+        let timers = &mut self.timers;
+        if std::mem::replace(&mut timers.is_short, is_short) && !is_short {
+            timers.restored_since = Some(cx.now);
+        }
+        timers.unconnected_since = timers.unconnected_since.or(Some(cx.now)).filter(|_| !is_connected);
+    }
+
+    /// Checks that a server that still leads has no reason to step down.
+    pub(super) fn settle_leadership(&mut self, changes_voters: bool, cx: &mut Context<'_>) {
+        if changes_voters || self.phase < Phase::Promising {
+            self.note_quorum(cx);
+        }
+        if !cx.replica.input.runs_timers {
+            return;
+        }
+        let (now, tick, phase) = (cx.now, cx.cfg.timing.tick_ms, self.phase);
+        let has_lasted = |since: Option<Millis>, ms| since.is_some_and(|since| now >= since + ms);
+        self.timers.restored_since.take_if(|since| now >= *since + tick);
+        let Timers { phase: (began, deadline), unconnected_since, .. } = self.timers;
+        if phase == Phase::Established {
+            require!(cx, LeaderLeaves, !has_lasted(unconnected_since, tick), "it leads without a connected quorum");
+            require!(cx, LeaderLeaves, !cx.is_log_stalled(cx.sync_ms() + tick), "it leads with a stalled log");
+            return;
+        }
+        require!(cx, LeaderLeaves, now < deadline, "it stays in the phase {phase:?} beyond its time limit");
+        let is_deserted = phase >= Phase::Promising && has_lasted(unconnected_since, cx.sync_ms() + tick + 1);
+        require!(cx, LeaderLeaves, !is_deserted, "it stays in the phase {phase:?} without a connected quorum");
+        let is_blocked = has_lasted(self.blocked_since().map(|since| since.max(began + tick)), tick);
+        require!(cx, LeaderLeaves, !is_blocked, "it waits for a voter that had accepted its epoch before");
+    }
+
+    /// Checks the reason for which a leader steps down. Until it is established, the election may take its voters away.
+    pub(super) fn check_step_down(&mut self, cx: &mut Context<'_>) {
+        if self.phase < Phase::Established || self.check_transfer_end(cx) {
+            return;
+        }
+        self.note_quorum(cx);
+        let is_exhausted = self.last == Zxid::new(self.epoch, cx.cfg.limits.epoch_len);
+        let has_reason = self.timers.is_short
+            || self.timers.restored_since.is_some()
+            || self.news.ends_leadership
+            || is_exhausted
+            || cx.is_log_stalled(cx.sync_ms())
+            || cx.replica.has_diverged
+            || cx.replica.is_stopping;
+        require!(cx, LeaderStays, has_reason, "it steps down");
+    }
+}

@@ -1,0 +1,150 @@
+//! When a learner connects, sends heartbeats and gives up its leader (docs/protocol/quorum.md 1 and 19).
+
+use quorate_core::error::CloseReason;
+use quorate_core::event::Role;
+use quorate_core::ids::{LinkId, Millis};
+
+use super::{Connection, Learner, News, Stage};
+use crate::world::protocol::broadcast::handshake::leader_flag;
+use crate::world::protocol::broadcast::{Context, require};
+
+/// The number of attempts to connect to an elected leader.
+const ATTEMPTS: u32 = 5;
+/// The number of attempts to connect to a transferee, which may not be listening yet.
+const TRANSFER_ATTEMPTS: u32 = 9;
+
+/// A learner's attempts to connect to its leader.
+#[derive(Debug)]
+pub(super) struct Attempts {
+    count: u32,
+    deadline: Millis,
+    /// When the last attempt failed.
+    failed_ms: Option<Millis>,
+    /// Whether the leader may have been named in a transfer.
+    may_be_named: bool,
+}
+
+impl Attempts {
+    pub(super) fn new(may_be_named: bool, cx: &Context<'_>) -> Self {
+        let timing = &cx.cfg.timing;
+        let limit = match timing.connect_limit {
+            0 => cx.init_ms().min(timing.cnx_timeout_ms),
+            ticks => ticks * timing.tick_ms,
+        };
+        Self { count: 0, deadline: cx.now + limit, failed_ms: None, may_be_named }
+    }
+}
+
+impl Learner {
+    pub(super) fn on_connect(&mut self, link: LinkId, cx: &mut Context<'_>) {
+        let attempts = &mut self.attempts;
+        attempts.count += 1;
+        let (count, waited) = (attempts.count, attempts.failed_ms.take().map(|failed| cx.now - failed));
+        let has_waited = waited.is_none_or(|waited| waited >= cx.cfg.timing.leader_connect_retry_ms);
+        let holds = if attempts.may_be_named { count <= TRANSFER_ATTEMPTS } else { count <= ATTEMPTS && has_waited };
+        require!(cx, Connect, holds && self.conn.link.is_none(), "it makes attempt {count} after {waited:?} ms");
+        self.conn = Connection { link: Some(link), ..Connection::default() };
+    }
+
+    /// Notes that the connection has failed, or that the leader has closed it.
+    pub(super) fn on_closed(&mut self, cx: &Context<'_>) {
+        let attempts = &mut self.attempts;
+        if self.conn.stage <= Stage::Introduced {
+            attempts.failed_ms = Some(cx.now);
+            self.news.must_retry = attempts.count < ATTEMPTS && cx.now < attempts.deadline && !cx.replica.is_stopping;
+        }
+        self.conn = Connection::default();
+    }
+
+    /// Returns how long the leader may be silent, or `None` if the learner waits for its own disk.
+    fn silence_limit(&self, cx: &Context<'_>) -> Option<Millis> {
+        let (sync, init, is_pinged) = (cx.sync_ms(), cx.init_ms(), self.conn.info.has(leader_flag::PINGS));
+        match self.conn.stage {
+            Stage::Connecting | Stage::Offered | Stage::Persisting => None,
+            Stage::Introduced => Some(sync.min(init)),
+            Stage::Promised | Stage::History => Some(if is_pinged { sync } else { init }),
+            Stage::Snapshot => Some(if is_pinged { init.min(2 * sync) } else { init }),
+            Stage::Acked | Stage::Up => Some(sync),
+        }
+    }
+
+    /// Checks the reason for which the learner closes its connection.
+    pub(super) fn on_close(&mut self, why: &CloseReason, cx: &mut Context<'_>) {
+        let (stage, silent) = (self.conn.stage, cx.now - self.conn.heard_ms);
+        match why {
+            // Authentication fails on its own terms, and counts as a failed attempt.
+            _ if stage <= Stage::Introduced && cx.cfg.quorum_logins.is_some() => {}
+            CloseReason::Timeout(_) if stage == Stage::Connecting => {
+                require!(cx, Connect, cx.now >= self.attempts.deadline, "it stops connecting early");
+            }
+            CloseReason::Timeout(_) => {
+                let is_stalled = self.news.checks_log && cx.is_log_stalled(cx.sync_ms());
+                let holds = is_stalled || self.silence_limit(cx).is_some_and(|limit| silent >= limit);
+                require!(cx, LeaderKept, holds, "it times out in the stage {stage:?} after {silent} ms of silence");
+            }
+            CloseReason::Misbehaved(_) if stage == Stage::Offered => {
+                let (epoch, accepted) = (self.conn.epoch, cx.replica.accepted);
+                require!(
+                    cx,
+                    StaleLeader,
+                    epoch < accepted,
+                    "it has accepted epoch {accepted} and refuses epoch {epoch}"
+                );
+            }
+            CloseReason::Misbehaved(_) if stage > Stage::Offered => {
+                require!(cx, LeaderKept, false, "it leaves in the stage {stage:?}: {why}");
+            }
+            // The learner reconnects for a snapshot, unless it is refusing the leader.
+            CloseReason::Refused(_) if stage >= Stage::History => {
+                let is_cut = self.conn.truncates_to.is_some() && stage < Stage::Acked;
+                let is_unchecked = self.conn.info.verdict().is_none() && stage < Stage::Acked;
+                let holds = is_cut || is_unchecked || cx.replica.has_diverged;
+                require!(cx, LeaderKept, holds, "it leaves in the stage {stage:?}: {why}");
+                self.attempts = Attempts::new(self.attempts.may_be_named, cx);
+                self.wants_snapshot = true;
+            }
+            _ => {}
+        }
+        self.conn = Connection::default();
+    }
+
+    pub(super) fn on_heartbeat(&mut self, cx: &mut Context<'_>) {
+        let due = self.conn.beat_ms.replace(cx.now + cx.cfg.timing.tick_ms / 2);
+        let now = cx.now;
+        require!(cx, Heartbeat, due.is_some_and(|due| due <= now), "it sends a heartbeat at {now}, due at {due:?}");
+    }
+
+    pub(super) fn settle_timers(&self, news: &News, cx: &mut Context<'_>) {
+        let follows = matches!(cx.peer.role(), Role::Following | Role::Observing);
+        let (conn, attempts, now) = (&self.conn, &self.attempts, cx.now);
+        if news.must_retry {
+            require!(cx, Connect, follows, "it gives up after {} attempts", attempts.count);
+        }
+        if !follows || !cx.replica.input.runs_timers {
+            return;
+        }
+        if let Some(due) = conn.beat_ms {
+            let holds = now <= due && cx.peer.next_deadline().is_some_and(|next| next <= due);
+            require!(cx, Heartbeat, holds, "at {now}, it neither sends nor plans the heartbeat for {due}");
+        }
+        if conn.stage == Stage::Connecting {
+            let is_late = attempts.failed_ms.is_some_and(|failed| now > failed + cx.cfg.timing.leader_connect_retry_ms);
+            require!(cx, Connect, now < attempts.deadline && !is_late, "it neither retries nor gives up");
+        } else if conn.stage >= Stage::Acked {
+            let silent = now - conn.heard_ms;
+            require!(cx, LeaderDropped, silent < cx.sync_ms(), "it follows after {silent} ms of silence");
+            let is_stalled = news.checks_log && cx.is_log_stalled(cx.sync_ms());
+            require!(cx, LeaderDropped, !is_stalled, "it follows with a stalled log");
+        }
+    }
+
+    /// Checks that a learner with an idle disk has planned to give up a silent leader in time.
+    pub(super) fn check_silence_in_sync(&self, cx: &mut Context<'_>) {
+        let Some(limit) = self.silence_limit(cx) else { return };
+        // The time for which the learner has waited for its disk does not count.
+        let (due, stage) = (self.conn.heard_ms.max(cx.replica.disk_ms) + limit, self.conn.stage);
+        let is_late = cx.replica.input.runs_timers && cx.now >= due;
+        let holds = !is_late && cx.peer.next_deadline().is_some_and(|next| next <= due);
+        require!(cx, LeaderDropped, holds, "it waits in the stage {stage:?} beyond {due}");
+    }
+}
