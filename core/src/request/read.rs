@@ -15,7 +15,7 @@ use crate::config::Auth;
 use crate::error::ErrorCode;
 use crate::ids::{LinkId, SessionId, Zxid};
 use crate::jute::{JStr, Put, frame};
-use crate::mutant::{Mutants, Planted};
+use crate::mutant::{Mutants, plant};
 use crate::request::lists::ChildListCache;
 use crate::tree::{DataTree, NodeRef, acl};
 use crate::watch::{WatchManager, WatchMode, WatcherType};
@@ -236,7 +236,9 @@ impl<'a> ReadContext<'a> {
     fn acl(&self, path: &str, out: &mut Vec<u8>) -> Result<(), ReadError> {
         let node = self.tree.node(path).ok_or(ErrorCode::NoNode)?;
         self.require(&node, perm::READ | perm::ADMIN)?;
-        if self.allowed(&node, perm::ADMIN) || self.mutants.has(Planted::GetAclShowsSecrets) {
+        let is_admin = self.allowed(&node, perm::ADMIN);
+        plant!(self.mutants, GetAclShowsSecrets => let is_admin = true);
+        if is_admin {
             Acl::encode_list(node.acl(), out);
         } else {
             Acl::encode_list(&acl::masked(node.acl()), out);
@@ -314,7 +316,7 @@ impl<'a> ReadContext<'a> {
         else {
             return 0;
         };
-        let seen = if self.mutants.has(Planted::WatchesSetWithoutCatchUp) { &i64::MAX } else { seen };
+        plant!(self.mutants, WatchesSetWithoutCatchUp => let seen = &i64::MAX);
         let mut sent = 0;
         let mut send_event = |kind, path: &str| {
             encode_event(kind, path, Zxid::NONE, out);

@@ -198,8 +198,8 @@ impl AclTable {
 
     /// Keeps all ids stable until `thaw` is called. Returns the upper bound of the ids and the number of entries to
     /// write to the snapshot.
-    pub(super) fn freeze(&mut self, keep_ids: bool) -> (u32, usize) {
-        self.unused = keep_ids.then(Vec::new);
+    pub(super) fn freeze(&mut self) -> (u32, usize) {
+        self.unused = Some(Vec::new());
         let numbers = u32::try_from(self.entries.len()).expect("there are no more ACLs than znodes");
         (numbers, self.entries.iter().skip(1).flatten().count())
     }

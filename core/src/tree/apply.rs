@@ -10,7 +10,7 @@ use super::{DataTree, KnownSet, KnownSets, content_crc, node_ref};
 use crate::error::ErrorCode;
 use crate::ids::{SessionId, Zxid};
 use crate::jute::Reader;
-use crate::mutant::Planted;
+use crate::mutant::plant;
 use crate::wire::client::EventKind;
 use crate::wire::opcode::Opcode;
 use crate::wire::records::{Acl, Owner, Stat, StatPersisted};
@@ -35,16 +35,13 @@ impl DataTree {
         self.acls.drop_freed_indexes();
         match txn {
             Txn::Multi(parts) => {
+                plant!(self.mutants, MultiInTwoSteps => if self.apply_other_operations(header, parts, applied) { return });
                 let mut results = match core::mem::take(&mut applied.result) {
                     OpResult::Multi(results) => results,
                     _ => Vec::new(),
                 };
                 results.clear();
-                if let Some(begun) = self.begun.take() {
-                    (applied.changes, results) = begun;
-                    known.drop_up_to(header.zxid);
-                }
-                self.apply_multi(header, &parts[results.len()..], known, &mut applied.changes, &mut results);
+                self.apply_multi(header, parts, known, &mut applied.changes, &mut results);
                 applied.result = OpResult::Multi(results);
             }
             txn => applied.result = self.apply_single(header, txn, known, &mut applied.changes),
@@ -52,17 +49,12 @@ impl DataTree {
         self.last_zxid = self.last_zxid.max(header.zxid);
     }
 
-    /// Applies only the first operation of a multi, for the planted bug `MultiInTwoSteps`. The rest follow when the
+    /// Applies only the first operation of a multi if the bug `MultiInTwoSteps` is planted. The rest follow when the
     /// transaction is applied. Returns whether the first operation was applied.
+    #[cfg_attr(not(feature = "mutants"), allow(unused_variables))]
     pub fn begin_multi(&mut self, header: &TxnHeader, txn: &Txn<'_>) -> bool {
-        let Txn::Multi(parts) = txn else { return false };
-        if self.begun.is_some() || parts.len() < 2 || parts.iter().any(|part| part.kind == Opcode::Error.code()) {
-            return false;
-        }
-        let (mut changes, mut results) = (Changes::default(), Vec::new());
-        self.apply_multi(header, &parts[..1], &mut KnownSets::default(), &mut changes, &mut results);
-        self.begun = Some((changes, results));
-        true
+        plant!(self.mutants, MultiInTwoSteps => return self.apply_first_operation(header, txn));
+        false
     }
 
     fn apply_single(
@@ -113,7 +105,7 @@ impl DataTree {
         }
     }
 
-    fn apply_multi(
+    pub(super) fn apply_multi(
         &mut self,
         header: &TxnHeader,
         parts: &[SubTxn<'_>],
@@ -138,9 +130,9 @@ impl DataTree {
                 Err(_) => Err(ErrorCode::MarshallingError),
             };
             results.push(result.unwrap_or_else(OpResult::Error));
-            self.aside = Some(Planted::SnapshotSeesPartOfMulti);
+            plant!(self.mutants, SnapshotSeesPartOfMulti => self.bug_state.hides_change = true);
         }
-        self.aside = None;
+        plant!(self.mutants, SnapshotSeesPartOfMulti => self.bug_state.hides_change = false);
     }
 
     fn create(
@@ -239,13 +231,13 @@ impl DataTree {
         let session = header.session;
         self.preserve_session_for_snapshot(session);
         self.sessions.remove(&session);
-        self.aside = Some(Planted::SnapshotMissesEphemeralsOfClosingSession);
+        plant!(self.mutants, SnapshotMissesEphemeralsOfClosingSession => self.bug_state.hides_change = true);
         for path in paths {
             // During replay, the znode may already be deleted.
             let _ = self.delete(path.as_ref(), header.zxid, changes);
         }
         self.delete_owned(session, header.zxid, changes);
-        self.aside = None;
+        plant!(self.mutants, SnapshotMissesEphemeralsOfClosingSession => self.bug_state.hides_change = false);
     }
 
     fn delete_owned(&mut self, session: SessionId, zxid: Zxid, changes: &mut Changes) {

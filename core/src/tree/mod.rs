@@ -16,6 +16,8 @@ mod load;
 pub mod memory;
 mod node_ref;
 mod nodes;
+#[cfg(feature = "mutants")]
+mod planted;
 pub mod quota;
 mod reap;
 mod serialise;
@@ -41,7 +43,7 @@ use crate::cache::Cache;
 use crate::config::{Auth, TtlForms};
 use crate::hash::Indexed;
 use crate::ids::{Millis, SessionId, Zxid};
-use crate::mutant::{Mutants, Planted};
+use crate::mutant::{Mutants, plant};
 use crate::wire::records::{Acl, Id, Owner, StatPersisted, perm};
 use acls::AclTable;
 use arena::{Arena, Node, NodeId};
@@ -93,13 +95,9 @@ pub struct DataTree {
     bytes: usize,
     walk: Option<Serialiser>,
     loading: Option<Loading>,
-    /// The results of the first operation of a multi, for the planted bug `MultiInTwoSteps`.
+    #[cfg(feature = "mutants")]
     #[serde(skip)]
-    begun: Option<(Changes, alloc::vec::Vec<OpResult>)>,
-    /// The planted bug that would hide the current change from a snapshot in progress. It is set while a session's
-    /// ephemerals are deleted (`SnapshotMissesEphemeralsOfClosingSession`) and after the first operation of a multi
-    /// (`SnapshotSeesPartOfMulti`).
-    aside: Option<Planted>,
+    bug_state: planted::BugState,
     mutants: Mutants,
 }
 
@@ -153,8 +151,8 @@ impl DataTree {
             bytes: 0,
             walk: None,
             loading: None,
-            begun: None,
-            aside: None,
+            #[cfg(feature = "mutants")]
+            bug_state: planted::BugState::default(),
             mutants: Mutants::default(),
         };
         tree.clear();
@@ -194,7 +192,7 @@ impl DataTree {
         self.bytes = 0;
         self.walk = None;
         self.loading = None;
-        self.begun = None;
+        plant!(self.mutants, MultiInTwoSteps => self.bug_state.begun = None);
         self.acls.retain(acls::OPEN);
         let mut root = Node::new("", Some(&[]), acls::OPEN, &StatPersisted::default(), false);
         root.content_crc = content_crc("", root.data());

@@ -6,7 +6,7 @@ use super::digest::{changed_stat_digest, content_crc, is_counted, stat_digest};
 use super::index::path_len;
 use super::{DataTree, reap};
 use crate::ids::SessionId;
-use crate::mutant::Planted;
+use crate::mutant::plant;
 use crate::wire::records::{Owner, StatPersisted};
 
 impl DataTree {
@@ -194,9 +194,9 @@ impl DataTree {
         data: Option<&[u8]>,
         change: impl FnOnce(&mut Node),
     ) -> i64 {
-        if !self.mutants.has(Planted::SnapshotHasNewerData) {
-            self.preserve_for_snapshot(id);
-        }
+        plant!(self.mutants, SnapshotHasNewerData => self.bug_state.hides_change = true);
+        self.preserve_for_snapshot(id);
+        plant!(self.mutants, SnapshotHasNewerData => self.bug_state.hides_change = false);
         self.nodes.unshare(id);
         let (mut before, after) = (0, data.map_or(0, <[u8]>::len));
         self.modify(id, |node| {

@@ -16,7 +16,7 @@ use super::index::push_path;
 use super::{DataTree, acls};
 use crate::ids::SessionId;
 use crate::jute::Put;
-use crate::mutant::Planted;
+use crate::mutant::plant;
 use crate::wire::records::Acl;
 
 /// The bytes that a large buffer keeps free for the path and stat of a znode and for its unwritten ancestors.
@@ -151,7 +151,8 @@ impl DataTree {
     /// Starts serialising a snapshot of the current state, and cancels any serialisation in progress.
     pub fn begin_walk(&mut self) {
         self.cancel_walk();
-        let (acl_numbers, acl_count) = self.acls.freeze(!self.mutants.has(Planted::AclNumbersReusedDuringSnapshot));
+        let (acl_numbers, acl_count) = self.acls.freeze();
+        plant!(self.mutants, AclNumbersReusedDuringSnapshot => self.acls.thaw());
         let slots = self.nodes.slot_count();
         let mut ready = Vec::new();
         ready.put_len(self.sessions.len());
@@ -252,8 +253,11 @@ impl DataTree {
     }
 
     fn write_early(&mut self, id: NodeId) {
+        plant!(self.mutants, SnapshotHasNewerData => if self.bug_state.hides_change { return });
+        plant!(self.mutants, SnapshotSeesPartOfMulti => if self.bug_state.hides_change { return });
+        plant!(self.mutants, SnapshotMissesEphemeralsOfClosingSession => if self.bug_state.hides_change { return });
         let Some(walk) = &mut self.walk else { return };
-        if walk.is_done(id) || self.aside.is_some_and(|what| self.mutants.has(what)) {
+        if walk.is_done(id) {
             return;
         }
         let in_node_stage = matches!(walk.stage, Stage::Nodes(_));
@@ -269,8 +273,8 @@ impl DataTree {
 
     /// Saves the state of a session for the snapshot in progress. Call this before the session is created or closed.
     pub(super) fn preserve_session_for_snapshot(&mut self, id: SessionId) {
+        plant!(self.mutants, SnapshotHasSessionsAsTheyAreNow => return);
         if let Some(walk) = &mut self.walk
-            && !self.mutants.has(Planted::SnapshotHasSessionsAsTheyAreNow)
             && let Stage::Sessions(after) = walk.stage
             && after.is_none_or(|after| after < id)
         {

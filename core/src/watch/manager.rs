@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::hash::indexed;
 use crate::ids::LinkId;
-use crate::mutant::{Mutants, Planted};
+use crate::mutant::{Mutants, plant};
 use crate::watch::mode::{Modes, WatchMode, WatcherType};
 use crate::watch::table::{NIL, Table};
 use crate::wire::client::{EventKind, NodeChange};
@@ -56,8 +56,9 @@ impl WatchManager {
     /// Adds a watch on `path` for the connection `link`. Adding the same mode again has no effect.
     pub fn add(&mut self, path: &str, link: LinkId, mode: WatchMode) {
         let at = self.table.find_or_add(path, link);
-        let kept = self.modes_to_keep(self.table.watches[at as usize].modes);
-        self.set(at, kept.with(mode.into()));
+        let modes = self.table.watches[at as usize].modes;
+        plant!(self.mutants, OneWatchModePerPath => let modes = Modes::default());
+        self.set(at, modes.with(mode.into()));
     }
 
     /// Returns whether the connection `link` has a watch of type `kind` on `path`.
@@ -71,10 +72,10 @@ impl WatchManager {
     pub fn remove(&mut self, path: &str, link: LinkId, kind: WatcherType) -> bool {
         let Some(at) = self.table.find(path, link) else { return false };
         let modes = self.table.watches[at as usize].modes;
-        if self.mutants.has(Planted::RemovesWatchesOfOthers) && modes.has(kind.into()) {
+        plant!(self.mutants, RemovesWatchesOfOthers => if modes.has(kind.into()) {
             self.consume(self.table.watches[at as usize].path, kind.into());
             return true;
-        }
+        });
         self.set(at, modes.without(kind.into()));
         modes.has(kind.into())
     }
@@ -156,7 +157,10 @@ impl WatchManager {
         let used = match kind {
             EventKind::Created | EventKind::DataChanged => Modes::DATA,
             EventKind::ChildrenChanged => {
-                self.collect_watchers(at, kind, self.children_changed_modes(), fired);
+                // Recursive watches are left out, because they get an event for the child itself.
+                let modes = Modes::CHILD_TABLE;
+                plant!(self.mutants, RecursiveWatchersHearOfChildren => let modes = modes.with(Modes::RECURSIVE));
+                self.collect_watchers(at, kind, modes, fired);
                 Modes::CHILD
             }
             EventKind::Deleted => {
@@ -182,19 +186,6 @@ impl WatchManager {
             }
             at = watch.path_next;
         }
-    }
-
-    /// Returns the modes to keep when another one is added. That is all of them, since a connection can watch a path in
-    /// several modes at once.
-    fn modes_to_keep(&self, modes: Modes) -> Modes {
-        if self.mutants.has(Planted::OneWatchModePerPath) { Modes::default() } else { modes }
-    }
-
-    /// Returns the modes that receive ChildrenChanged events. Recursive watches do not, because they get an event for
-    /// the child itself.
-    fn children_changed_modes(&self) -> Modes {
-        let leaks = self.mutants.has(Planted::RecursiveWatchersHearOfChildren);
-        if leaks { Modes::CHILD_TABLE.with(Modes::RECURSIVE) } else { Modes::CHILD_TABLE }
     }
 
     /// Removes the given one-shot modes from all watches on a path.

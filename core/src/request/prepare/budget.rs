@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::ErrorCode;
 use crate::ids::Zxid;
-use crate::mutant::Planted;
+use crate::mutant::plant;
 use crate::request::prepare::PrepareContext;
 use crate::request::prepare::projection::{NodeView, Projection};
 use crate::tree::DataTree;
@@ -204,11 +204,13 @@ impl PrepareContext<'_> {
     /// Refuses the transaction that is being prepared, and drops its changes, if it raises the estimate and leaves it
     /// above the budget. `what` names the write in the warning.
     pub(super) fn check_budget(&mut self, what: &str) -> Result<(), ErrorCode> {
-        let (limit, growth, mutants) = (self.budget.limit, self.budget.growth(self.zxid), self.rules.mutants);
-        if limit == 0 || self.budget.in_multi || (growth <= 0 && !mutants.has(Planted::BudgetRefusesShrinking)) {
+        let (limit, in_flight) = (self.budget.limit, self.budget.in_flight);
+        let grows = self.budget.growth(self.zxid) > 0;
+        plant!(self.rules.mutants, BudgetRefusesShrinking => let grows = true);
+        if limit == 0 || self.budget.in_multi || !grows {
             return Ok(());
         }
-        let in_flight = if mutants.has(Planted::BudgetIgnoresInFlight) { growth } else { self.budget.in_flight };
+        plant!(self.rules.mutants, BudgetIgnoresInFlight => let in_flight = self.budget.growth(self.zxid));
         let needed = self.tree.memory_estimate().saturating_add_signed(in_flight);
         if needed <= limit {
             return Ok(());

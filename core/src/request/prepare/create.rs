@@ -7,9 +7,9 @@ use alloc::vec::Vec;
 
 use crate::error::ErrorCode;
 use crate::ids::Millis;
-use crate::mutant::Planted;
+use crate::mutant::plant;
 use crate::request::prepare::ops::{len, non_null_path};
-use crate::request::prepare::projection::{Lookup, Node, NodeView};
+use crate::request::prepare::projection::{Lookup, Node};
 use crate::request::prepare::{PrepareContext, paths};
 use crate::tree::{content_crc, is_counted};
 use crate::wire::client::Create;
@@ -107,11 +107,12 @@ impl PrepareContext<'_> {
         let (parent_place, parent) = self.get(parent_path);
         let parent = parent.ok_or(ErrorCode::NoNode)?;
         self.require(&parent, perm::CREATE)?;
-        let path = if kind.sequential {
-            Cow::Owned(self.sequential_name(path, parent_path, &parent))
-        } else {
-            Cow::Borrowed(path)
-        };
+        // A sequential name ends with the number of children ever created (docs/protocol/client.md 5.2).
+        let counter = parent.stat().cversion;
+        plant!(self.rules.mutants, SequenceFromNumberOfChildren => let counter = parent.children() as i32);
+        plant!(self.rules.mutants, ChildCounterInFlightIsNotSeen =>
+            let counter = self.tree.node(parent_path).map_or(counter, |node| node.persisted().cversion));
+        let path = if kind.sequential { Cow::Owned(format!("{path}{counter:010}")) } else { Cow::Borrowed(path) };
         if !paths::is_valid(&path) {
             return Err(ErrorCode::BadArguments);
         }
@@ -138,19 +139,6 @@ impl PrepareContext<'_> {
         self.projection.put(place, &path, self.zxid, Some(node));
         Txn::Create { path, data: c.data, acl: list, mode: kind.mode, parent_cversion }.encode(kind.txn_type, out);
         Ok(())
-    }
-
-    /// Returns the sequential name: the prefix followed by the parent's create counter in ten digits
-    /// (docs/protocol/client.md 5.2).
-    fn sequential_name(&self, prefix: &str, parent_path: &str, parent: &NodeView<'_>) -> alloc::string::String {
-        let mut counter = parent.stat().cversion;
-        if self.rules.mutants.has(Planted::SequenceFromNumberOfChildren) {
-            counter = parent.children() as i32;
-        }
-        if self.rules.mutants.has(Planted::ChildCounterInFlightIsNotSeen) {
-            counter = self.tree.node(parent_path).map_or(counter, |node| node.persisted().cversion);
-        }
-        format!("{prefix}{counter:010}")
     }
 
     /// Adds a child to the projected parent and returns the new cversion for the transaction. As when applying, a

@@ -11,7 +11,7 @@ use alloc::vec::Vec;
 
 use crate::error::ErrorCode;
 use crate::jute::{Put, frame};
-use crate::mutant::Planted;
+use crate::mutant::plant;
 use crate::request::prepare::multi::{is_well_formed, put_error};
 use crate::request::prepare::ops::valid_path;
 use crate::request::prepare::projection::NodeView;
@@ -98,7 +98,7 @@ impl PrepareContext<'_> {
         let mut too_long = ErrorCode::MarshallingError;
         match part {
             Operation::Standard(request) => self.part(request, out)?,
-            Operation::Check { path, condition } => self.check_condition(valid_path(Some(path))?, condition, out)?,
+            Operation::Check { path, condition } => self.check_condition(valid_path(Some(path))?, *condition, out)?,
             Operation::CreateIfNotExists(create) => self.create_if_not_exists(create, out)?,
             Operation::TryRemove { path, version } => self.try_remove(removable(path)?, *version, out)?,
             Operation::RemoveRecursive { path, limit } => {
@@ -111,17 +111,11 @@ impl PrepareContext<'_> {
         if out.len() + DIGEST_LEN <= self.rules.record_max { Ok(()) } else { Err(too_long) }
     }
 
-    fn check_condition(&self, path: &str, condition: &Condition, out: &mut Vec<u8>) -> Checked {
-        let (mut node, mut condition) = (self.get(path).1, *condition);
-        match &mut condition {
-            Condition::NotExists(_) if self.rules.mutants.has(Planted::NotExistsIgnoresInFlight) => {
-                node = self.tree.node(path).map(NodeView::Applied);
-            }
-            Condition::Matches(_, stat) if self.rules.mutants.has(Planted::CheckStatComparesOnlyVersion) => {
-                *stat = None
-            }
-            Condition::NotExists(_) | Condition::Matches(..) => {}
-        }
+    fn check_condition(&self, path: &str, condition: Condition, out: &mut Vec<u8>) -> Checked {
+        let node = self.get(path).1;
+        plant!(self.rules.mutants, NotExistsIgnoresInFlight => let node = self.ignoring_in_flight(path, condition));
+        plant!(self.rules.mutants, CheckStatComparesOnlyVersion =>
+            let condition = super::planted::without_stat(condition));
         if let Some(node) = &node {
             self.require(node, perm::READ)?;
         }
@@ -142,8 +136,9 @@ impl PrepareContext<'_> {
         if !matches!(create.flags, 0 | 1 | 4) {
             return Err(ErrorCode::BadArguments);
         }
-        let skips = self.rules.mutants.has(Planted::CreateIfMissingSkipsSibling) && parent.children() > 0;
-        if self.get(path).1.is_none() && !skips {
+        let exists = self.get(path).1.is_some();
+        plant!(self.rules.mutants, CreateIfMissingSkipsSibling => let exists = exists || parent.children() > 0);
+        if !exists {
             return self.part(&Request::Create(create.clone()), out);
         }
         put_no_effect(path, out);
@@ -151,7 +146,7 @@ impl PrepareContext<'_> {
     }
 
     fn try_remove(&mut self, path: &str, version: i32, out: &mut Vec<u8>) -> Checked {
-        let version = if self.rules.mutants.has(Planted::TryRemoveIgnoresVersion) { -1 } else { version };
+        plant!(self.rules.mutants, TryRemoveIgnoresVersion => let version = -1);
         let start = out.len();
         match self.part(&Request::Delete { path: Some(Cow::Borrowed(path)), version }, out) {
             Err(ErrorCode::NoNode | ErrorCode::BadVersion | ErrorCode::NotEmpty) => {
@@ -190,10 +185,10 @@ impl PrepareContext<'_> {
     /// the applied tree that none changes.
     fn collect_descendants(&self, path: &str, subtree: &mut Subtree, progress: &mut Progress) -> Checked {
         progress.visit(self.projection.len() / PATHS_PER_VISIT)?;
-        let sees = |below: &&str| {
-            !self.rules.mutants.has(Planted::RemoveRecursiveMissesInFlight) || self.tree.node(below).is_some()
-        };
-        self.projection.changed_below(path).filter(sees).try_for_each(|below| subtree.add(below))?;
+        for below in self.projection.changed_below(path) {
+            plant!(self.rules.mutants, RemoveRecursiveMissesInFlight => if self.tree.node(below).is_none() { continue });
+            subtree.add(below)?;
+        }
         let mut parents: Vec<_> = self.tree.node(path).map(|top| (String::from(path), top)).into_iter().collect();
         while let Some((prefix, parent)) = parents.pop() {
             for child in core::iter::successors(parent.first_child(), |child| child.younger()) {

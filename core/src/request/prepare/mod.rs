@@ -11,6 +11,8 @@ mod keeper;
 mod multi;
 mod ops;
 mod paths;
+#[cfg(feature = "mutants")]
+mod planted;
 mod projection;
 mod quota;
 mod reconfig;
@@ -27,7 +29,7 @@ use crate::error::ErrorCode;
 use crate::hash::indexed;
 use crate::ids::{Millis, Now, SessionId, Sid, Zxid};
 use crate::jute::Put;
-use crate::mutant::{Mutants, Planted};
+use crate::mutant::{Mutants, plant};
 use crate::request::ClientRequest;
 pub use crate::request::ClientRequest as Incoming;
 use crate::session::{self, Origin, SessionTracker};
@@ -298,12 +300,13 @@ impl Preparer {
                 return Err(Failure::Logged(ErrorCode::Unimplemented));
             }
             // A check is valid only inside a multi.
-            Opcode::Check if !self.rules.mutants.has(Planted::LoneCheckBecomesTxn) => {
+            Opcode::Check => {
+                plant!(self.rules.mutants, LoneCheckBecomesTxn =>
+                    return self.lone_check(incoming, header, now, tree, tracker, out));
                 return Err(Failure::Refused(ErrorCode::Unimplemented));
             }
             Opcode::Write(_)
             | Opcode::DeleteContainer
-            | Opcode::Check
             | Opcode::Read(_)
             | Opcode::Auth
             | Opcode::Sasl
@@ -340,7 +343,6 @@ impl Preparer {
             Request::SetData { path, data, version } => ctx.set_data(path.as_deref(), *data, *version, out)?,
             Request::SetAcl { path, acl, version } => ctx.set_acl(path.as_deref(), acl.as_deref(), *version, out)?,
             Request::Multi(parts) => ctx.multi(parts, out)?,
-            Request::Check { path, version } => ctx.check(path.as_deref(), *version, out)?,
             // Syncs and reads need no transaction, and the other request types were handled above.
             Request::Sync { .. }
             | Request::Exists { .. }
@@ -361,6 +363,7 @@ impl Preparer {
             | Request::Auth { .. }
             | Request::Sasl { .. }
             | Request::Create(_)
+            | Request::Check { .. }
             | Request::Reconfig { .. }
             | Request::CreateSession { .. }
             | Request::CloseSession => return Err(Failure::Refused(ErrorCode::Unimplemented)),

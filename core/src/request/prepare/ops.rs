@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use crate::error::ErrorCode;
 use crate::ids::Millis;
-use crate::mutant::Planted;
+use crate::mutant::plant;
 use crate::request::prepare::projection::{Content, Lookup, Node, NodeView};
 use crate::request::prepare::{PrepareContext, paths};
 use crate::tree::{acl, content_crc, is_counted};
@@ -27,23 +27,18 @@ impl PrepareContext<'_> {
         let parent_path = paths::parent(path);
         let (parent_place, parent) = self.get(parent_path);
         let parent = parent.ok_or(ErrorCode::NoNode)?;
-        let checks_own_acl = self.rules.mutants.has(Planted::DeleteAsksForRightsOnZnode);
-        if !checks_own_acl {
-            self.require(&parent, perm::DELETE)?;
-        }
         let (place, node) = self.get(path);
+        plant!(self.rules.mutants, DeleteAsksForRightsOnZnode => let parent = node.ok_or(ErrorCode::NoNode)?);
+        self.require(&parent, perm::DELETE)?;
+        plant!(self.rules.mutants, DeleteAsksForRightsOnZnode =>
+            let parent = self.get(parent_path).1.ok_or(ErrorCode::NoNode)?);
         let node = node.ok_or(ErrorCode::NoNode)?;
-        if checks_own_acl {
-            self.require(&node, perm::DELETE)?;
-        }
         expect_version(node.stat().version, version)?;
         if node.children() > 0 {
             return Err(ErrorCode::NotEmpty);
         }
         let parent = parent.node();
-        if self.rules.mutants.has(Planted::BudgetRefusesShrinking) {
-            self.check_budget(path)?;
-        }
+        plant!(self.rules.mutants, BudgetRefusesShrinking => self.check_budget(path)?);
         self.remove((place, path), (parent_place, parent_path), parent);
         Txn::Delete { path: Cow::Borrowed(path) }.encode(WriteOp::Delete.code(), out);
         Ok(())

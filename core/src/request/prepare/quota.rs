@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::config::MemoryBudget;
 use crate::error::ErrorCode;
 use crate::ids::Millis;
-use crate::mutant::Planted;
+use crate::mutant::plant;
 use crate::request::prepare::PrepareContext;
 
 /// The minimum interval between two quota warnings, in ms.
@@ -80,11 +80,8 @@ impl PrepareContext<'_> {
             let is_limit = |limit: &i64| *limit > -1;
             let (hard, soft) = (hard.filter(is_limit), soft.filter(is_limit));
             let (Some(used), Some(limit), true) = (used, hard.or(soft), delta != 0) else { continue };
-            let new = used.saturating_add(if self.rules.mutants.has(Planted::HardQuotaIgnoresTheRequest) {
-                0
-            } else {
-                delta
-            });
+            let new = used.saturating_add(delta);
+            plant!(self.rules.mutants, HardQuotaIgnoresTheRequest => let new = used);
             if new <= limit {
                 continue;
             }

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use crate::error::ErrorCode;
 use crate::ids::SessionId;
-use crate::mutant::Planted;
+use crate::mutant::plant;
 use crate::request::ClientRequest;
 use crate::request::prepare::projection::NodeView;
 use crate::request::prepare::{Failure, Preparer, Rules, paths};
@@ -35,8 +35,10 @@ impl Rules {
         match tracker.check(incoming.session, incoming.origin) {
             SessionStatus::Good => Ok(true),
             SessionStatus::Moved => Err(Failure::Logged(ErrorCode::SessionMoved)),
-            SessionStatus::Closing if self.mutants.has(Planted::RequestBehindCloseIsAccepted) => Ok(true),
-            SessionStatus::Closing => Err(ended),
+            SessionStatus::Closing => {
+                plant!(self.mutants, RequestBehindCloseIsAccepted => return Ok(true));
+                Err(ended)
+            }
             SessionStatus::Unknown if self.local_sessions && self.may_be_local(incoming) => Ok(false),
             SessionStatus::Unknown => Err(ended),
         }
