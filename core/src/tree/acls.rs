@@ -1,5 +1,7 @@
 //! The ACL table stores each distinct ACL once, with a reference count, so that a znode needs only a four-byte id.
 
+mod invariants;
+
 use alloc::vec::Vec;
 use core::hash::{Hash, Hasher};
 

@@ -57,6 +57,16 @@ impl PathIndex {
         self.parts.iter_mut().for_each(|part| *part = IndexTable::new());
     }
 
+    /// Returns the number of indexed znodes.
+    pub(super) fn len(&self) -> usize {
+        self.parts.iter().map(|part| part.len()).sum()
+    }
+
+    /// Returns whether the znode is indexed under this hash.
+    pub(super) fn contains(&self, id: NodeId, hash: u32) -> bool {
+        self.parts[shard_of(hash)].find(expand_hash(hash), |other| *other == id).is_some()
+    }
+
     pub(super) fn hash(&self, path: &str) -> u32 {
         SipHasher13::new_with_keys(self.key.0, self.key.1).hash(path.as_bytes()) as u32
     }

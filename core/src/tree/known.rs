@@ -18,6 +18,11 @@ pub(crate) struct KnownSet {
 pub(crate) struct KnownSets(VecDeque<(Zxid, KnownSet)>);
 
 impl KnownSets {
+    /// Returns the transaction of each value.
+    pub(crate) fn zxids(&self) -> impl Iterator<Item = Zxid> {
+        self.0.iter().map(|(zxid, _)| *zxid)
+    }
+
     pub(crate) fn push(&mut self, zxid: Zxid, set: KnownSet) {
         self.0.push_back((zxid, set));
     }

@@ -11,6 +11,7 @@ mod arena;
 mod digest;
 mod ephemerals;
 mod index;
+mod invariants;
 mod known;
 mod load;
 pub mod memory;

@@ -48,6 +48,18 @@ pub(super) struct Reapable {
 }
 
 impl Reapable {
+    pub(super) fn len(&self) -> usize {
+        self.emptied.len() + self.unused.len() + self.ttl.len()
+    }
+
+    pub(super) fn contains(&self, id: NodeId, candidate: Candidate) -> bool {
+        match candidate {
+            Candidate::Emptied => self.emptied.contains(&id),
+            Candidate::Unused(at) => self.unused.contains(&(at, id)),
+            Candidate::Ttl(at) => self.ttl.contains(&(at, id)),
+        }
+    }
+
     /// Updates the candidate sets after a znode's classification has changed from `before` to `after`.
     pub(super) fn update(&mut self, id: NodeId, before: Option<Candidate>, after: Option<Candidate>) {
         if before == after {

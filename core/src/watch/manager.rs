@@ -1,5 +1,7 @@
 //! Adding, removing and firing watches.
 
+mod invariants;
+
 use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};

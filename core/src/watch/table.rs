@@ -4,6 +4,8 @@
 //! A watch takes 32 bytes plus 6 to 12 bytes of index. A watched path takes 24 bytes, its text, and 6 to 12 bytes of
 //! index. Finding one watch never scans the watches of a path or of a connection.
 
+mod invariants;
+
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::fmt;

@@ -3,6 +3,8 @@
 //! The estimate of the projected tree is that of the applied tree plus the changes in flight. Each operation records
 //! its change here after all its other checks, and before it changes the projection.
 
+mod invariants;
+
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::format;
 use alloc::sync::Arc;

@@ -28,6 +28,7 @@ use crate::config::{Auth, BudgetError, PeerConfig, PeerOptions, RequestBounds};
 use crate::error::ErrorCode;
 use crate::hash::indexed;
 use crate::ids::{Millis, Now, SessionId, Sid, Zxid};
+use crate::invariant::{Checked, invariant};
 use crate::jute::Put;
 use crate::mutant::{Mutants, plant};
 use crate::request::ClientRequest;
@@ -239,6 +240,15 @@ impl Preparer {
             (self.long_acls, self.last_acl) = (Cache::default(), SharedAcl::from([]));
         }
         self.budget.applied(zxid);
+    }
+
+    /// Checks the changes in flight against `tree`, between two requests.
+    pub(crate) fn check_invariants(&self, tree: &DataTree) -> Checked {
+        self.projection.check_invariants(tree)?;
+        self.budget.check_invariants(tree)?;
+        let is_idle = self.projection.len() == 0;
+        invariant!(!is_idle || self.budget.is_idle(), "only changes in flight count against the budget");
+        Ok(())
     }
 
     /// Creates the context for preparing one request, assuming that its session is global.

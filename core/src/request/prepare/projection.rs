@@ -1,6 +1,8 @@
 //! The projected tree: the state after all transactions in flight are applied. It is an overlay of changed znodes on
 //! the applied tree.
 
+mod invariants;
+
 use alloc::collections::{BTreeSet, VecDeque};
 use alloc::string::String;
 use alloc::vec::Vec;

@@ -8,6 +8,7 @@ use alloc::vec::Vec;
 use super::ip::Network;
 use super::{is_anyone, is_super};
 use crate::config::Auth;
+use crate::invariant::{Checked, invariant};
 use crate::wire::client::SharedAcl;
 use crate::wire::records::{Acl, Id};
 
@@ -121,10 +122,14 @@ fn address(list: &SharedAcl) -> usize {
     Arc::as_ptr(list).cast::<Acl<'static>>().addr()
 }
 
+fn is_long(list: &[Acl<'_>]) -> bool {
+    list.len() > SHORT_ENTRIES || list.iter().any(|entry| entry.id.id().len() > SHORT_ID_BYTES)
+}
+
 impl AclIndexes {
     /// Indexes an ACL if it is long.
     pub(crate) fn add(&mut self, list: &SharedAcl) {
-        if list.len() > SHORT_ENTRIES || list.iter().any(|entry| entry.id.id().len() > SHORT_ID_BYTES) {
+        if is_long(list) {
             self.by_address.entry(address(list)).or_insert_with(|| {
                 self.entries += list.len();
                 Arc::new(AclIndex::new(list))
@@ -154,5 +159,17 @@ impl AclIndexes {
 
     pub(crate) fn is_empty(&self) -> bool {
         self.by_address.is_empty()
+    }
+
+    /// Checks that exactly the long ones among `lists` have an index.
+    pub(crate) fn check_invariants<'a>(&self, lists: impl Iterator<Item = &'a SharedAcl>) -> Checked {
+        let (mut indexed, mut entries) = (0, 0);
+        for list in lists.filter(|list| is_long(list)) {
+            invariant!(self.get(list).is_some(), "every long ACL has an index");
+            (indexed, entries) = (indexed + 1, entries + list.len());
+        }
+        invariant!(indexed == self.by_address.len(), "no index outlives its ACL");
+        invariant!(entries == self.entries, "the number of indexed ACL entries equals a recount");
+        Ok(())
     }
 }
