@@ -30,7 +30,8 @@ impl Projection {
         invariant!(digest == self.digest, "the projected digest is that of the applied tree plus the overlay");
         let queued = self.queue.iter().map(|(zxid, _)| *zxid);
         invariant!([applied.next()].into_iter().chain(queued).is_sorted(), "changes in flight are queued in order");
-        let newest = self.queue.iter().filter(|(zxid, at)| self.entries.get(*at as usize).is_some_and(|e| e.zxid == *zxid));
+        let newest =
+            self.queue.iter().filter(|(zxid, at)| self.entries.get(*at as usize).is_some_and(|e| e.zxid == *zxid));
         invariant!(newest.count() == self.entries.len(), "the newest change of each entry is queued once");
         invariant!(
             [applied.next()].into_iter().chain(self.known_sets.zxids()).is_sorted(),
