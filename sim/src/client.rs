@@ -2,7 +2,8 @@
 //!
 //! Like a real client, it pings after a third of its session timeout and abandons a silent server after two thirds. It
 //! carries its session, last seen zxid and watches to the next server, and starts a new session when the old one has
-//! expired.
+//! expired. From generator 2 on, it restarts its xids on each connection, as kazoo does, and gives up a session that has
+//! been disconnected for its timeout, as Curator does.
 
 mod conduct;
 mod handshake;
@@ -21,6 +22,7 @@ use quorate_core::wire::client::{Request, xid};
 use crate::answer::Answer;
 use crate::assertion::{Assertion, Experience};
 use crate::fact::Origin;
+use crate::model::Settings;
 use crate::monitor::Monitor;
 use crate::network::{ConnId, address_of};
 use crate::observe::Obs;
@@ -28,10 +30,10 @@ use crate::rng::{Purpose, Stream};
 use crate::spec::{At, ExplicitOp, RunSpec};
 use crate::time::Micros;
 use crate::time::NEVER;
-use crate::workload::{Announced, Create, Kind, Op, OpGenerator, credentials};
+use crate::workload::{Announced, Create, Kind, Op, OpGenerator, credentials, settings};
 use conduct::Conduct;
 use keeper::{Dialect, first_wide_xid, short_xid};
-use linger::Abandoned;
+use linger::{Abandoned, FIRST_ABANDONED_XID};
 use login::SaslState;
 pub(crate) use pending::SentRequest;
 use receive::decode_request;
@@ -118,6 +120,8 @@ struct Session {
     seen: Zxid,
     /// The watched paths by kind: data, exist, child, persistent and recursive.
     watches: [BTreeSet<String>; 5],
+    /// The time at which the session last lost a connection.
+    detached_at: Micros,
     conduct: Conduct,
 }
 
@@ -212,6 +216,10 @@ struct ClientBehaviour {
     address: String,
     /// Whether the client sometimes misbehaves ([`crate::spec::Faults::client_quirks`]).
     quirks: bool,
+    /// The version of the generator whose clients this one behaves like.
+    generator: u32,
+    /// The settings of the servers.
+    servers: Settings,
     /// The random stream for all other behaviour choices.
     rng: Stream,
 }
@@ -229,6 +237,8 @@ pub(crate) struct Client {
     agenda: Agenda,
     behaviour: ClientBehaviour,
     next_xid: i64,
+    /// The last xid on a connection that the session has left, if xids restart on each connection.
+    abandoned_xid: i64,
     chooser: OpGenerator,
     stream: Stream,
     /// The generation of the client's timer. Timer events from older generations are ignored.
@@ -274,6 +284,7 @@ impl Client {
             timeout: high as u64 * 1000,
             seen: Zxid::ZERO,
             watches: Default::default(),
+            detached_at: 0,
             conduct: Conduct::default(),
         };
         let behaviour = ClientBehaviour {
@@ -295,6 +306,8 @@ impl Client {
             wide_xids,
             address: address_of(host, 0).to_string(),
             quirks: spec.faults.client_quirks,
+            generator: spec.generator(),
+            servers: settings(spec),
             rng,
         };
         Self {
@@ -307,6 +320,7 @@ impl Client {
             agenda: Agenda::default(),
             behaviour,
             next_xid: if wide_xids { first_wide_xid(spec.seed, number) } else { 0 },
+            abandoned_xid: FIRST_ABANDONED_XID,
             chooser: OpGenerator::new(spec, number),
             stream,
             turn: 0,
@@ -584,7 +598,7 @@ impl Client {
         self.put_frame(whole_xid, &frame[4..], ctx);
         let (conn, client, session) = (self.connection.name, self.number, self.session.id);
         let (op, body, request) = decode_request(&frame);
-        let seq = match (self.connection.dialect.classify(op, body), request) {
+        let seq = match (self.connection.dialect.classify(op, body, &self.behaviour.servers), request) {
             (Some(call), _) => ctx.monitor.observe(Obs::AskedKeeper { conn, client, xid, call: &call }),
             (None, Ok(request)) => ctx.monitor.observe(Obs::Asked { conn, client, session, xid, request: &request }),
             (None, Err(_)) => ctx.monitor.observe(Obs::AskedNonsense { conn, client, xid, op, body }),
@@ -626,6 +640,7 @@ impl Client {
     /// Clears the connection state. Outstanding requests get no response.
     fn lost(&mut self, ctx: &mut ClientCtx<'_, '_>) {
         if self.state == State::Attached {
+            self.session.detached_at = ctx.now;
             ctx.monitor.observe(Obs::Detached { conn: self.connection.name, client: self.number });
         }
         self.session.conduct.may_have_moved |= self.state == State::Handshake && self.session.id != SessionId::NONE;

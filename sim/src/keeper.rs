@@ -184,6 +184,11 @@ impl<'a> Part<'a> {
         matches!(op, CHECK_NOT_EXISTS..=TRY_REMOVE)
     }
 
+    /// Returns whether this opcode of the dialect changes the tree.
+    pub(crate) const fn is_write(op: i32) -> bool {
+        matches!(op, CREATE_IF_NOT_EXISTS | REMOVE_RECURSIVE | TRY_REMOVE)
+    }
+
     /// Returns the path if this operation reads one of the znodes that the server answers from its configuration.
     #[must_use]
     pub fn setting(&self) -> Option<&str> {
@@ -295,7 +300,7 @@ impl<'a> Call<'a> {
     /// Returns whether the request becomes a transaction. A check that comes alone is a read.
     #[must_use]
     pub const fn is_write(&self) -> bool {
-        matches!(self.op(), op::MULTI | CREATE_IF_NOT_EXISTS | REMOVE_RECURSIVE | TRY_REMOVE)
+        self.op() == op::MULTI || Part::is_write(self.op())
     }
 
     /// Returns whether the request has an operation that a server accepts only if it [`announces_writes`].

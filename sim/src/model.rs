@@ -9,9 +9,13 @@ mod bounds;
 mod compare;
 mod exact;
 mod explain;
+mod footprint;
+mod members;
 mod path;
 mod quota;
 mod read;
+pub(crate) mod sasl;
+mod settings;
 mod znodes;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -26,14 +30,19 @@ use quorate_core::wire::opcode::WriteOp;
 use quorate_core::wire::records::{Acl, CONTAINER_OWNER, Stat};
 use quorate_core::wire::txn::{CreateMode, SubTxn, Txn, TxnHeader};
 
-pub(crate) use acl::PROVIDER_IDS;
 pub use acl::{DIGESTS, LOGINS, SUPER, SaslStep, authenticate, ip, permits, sasl_step, shown};
+pub(crate) use acl::{MORE_PROVIDER_IDS, PROVIDER_IDS};
 pub(crate) use bounds::{PATH_BYTES, PATH_DEPTH, QUOTA_BYTES};
 pub use compare::Difference;
 pub use exact::check_encoding;
+pub(crate) use explain::SideEffects;
 pub use explain::{Estimate, makes_ephemeral, part_code};
+use footprint::Footprint;
+pub(crate) use members::ActiveMembers;
 pub use path::{parent_of, valid_path};
+use quota::Quotas;
 pub use read::WatchList;
+pub(crate) use settings::{CERTIFICATES, SASL_SUPER, Settings, X509_SUPER};
 use znodes::Znodes;
 
 use crate::past::partition_point_from_end;
@@ -218,12 +227,27 @@ struct SessionLifetime {
     closed: i64,
 }
 
-/// The numbers of znodes, ephemerals and sessions after a transaction.
+/// The numbers of znodes, ephemerals and sessions after a transaction, and the estimate of its memory in bytes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 struct Totals {
     znodes: u32,
     ephemerals: u32,
     sessions: u32,
+    memory: u64,
+}
+
+/// The way in which a transaction contradicts the tree.
+#[derive(Debug)]
+pub(crate) struct Contradiction {
+    /// The id of the violated invariant.
+    pub(crate) invariant: &'static str,
+    pub(crate) text: String,
+}
+
+impl From<String> for Contradiction {
+    fn from(text: String) -> Self {
+        Self { invariant: "D3", text }
+    }
 }
 
 /// The reference model of the tree and the sessions, including their recent history.
@@ -244,7 +268,10 @@ pub struct Model {
     aging: VecDeque<(i64, Rc<str>)>,
     /// The oldest zxid at which reads can still be checked.
     horizon: i64,
+    quotas: Quotas,
+    footprint: Footprint,
     rules: Rules,
+    settings: Settings,
 }
 
 impl Model {
@@ -263,7 +290,10 @@ impl Model {
             changes: VecDeque::new(),
             aging: VecDeque::new(),
             horizon: 0,
+            quotas: Quotas::default(),
+            footprint: Footprint::default(),
             rules: Rules { extended_types, ..Rules::default() },
+            settings: Settings::default(),
         };
         for (path, perms, children) in
             [("/", 31, 1), ("/zookeeper", 31, 2), ("/zookeeper/quota", 31, 0), ("/zookeeper/config", 1, 0)]
@@ -275,11 +305,13 @@ impl Model {
             }
             let mut node = Znode { digest: digest_of(path, &state), ..Znode::default() };
             model.digest = model.digest.wrapping_add(node.digest);
+            model.footprint.replace(path, None, Some(&state));
             node.put(0, Some(state));
             *model.znodes.get_or_insert(&path.into()) = node;
         }
         model.child_names("/").insert("zookeeper".into());
         model.child_names("/zookeeper").extend(["quota".into(), "config".into()]);
+        model.record_totals();
         model
     }
 
@@ -293,6 +325,20 @@ impl Model {
     #[must_use]
     pub fn rules(&self) -> &Rules {
         &self.rules
+    }
+
+    /// Sets the server settings that [`Rules`] has no field for.
+    pub(crate) const fn with_settings(mut self, settings: Settings) -> Self {
+        self.settings = settings;
+        self
+    }
+    pub(crate) const fn settings(&self) -> &Settings {
+        &self.settings
+    }
+
+    fn record_totals(&mut self) {
+        self.totals.memory = self.footprint.bytes as u64;
+        self.past_totals.push_back((self.last, self.totals));
     }
 
     fn child_names(&mut self, path: &str) -> &mut BTreeSet<Rc<str>> {
@@ -364,8 +410,13 @@ impl Model {
 
     /// Applies the next committed transaction. Returns an error message if the transaction contradicts the tree.
     pub fn apply(&mut self, header: &TxnHeader, txn: &Txn<'_>) -> Result<Applied, String> {
+        self.commit(header, txn).map_err(|Contradiction { invariant, text }| format!("{invariant}: {text}"))
+    }
+
+    /// Like [`Model::apply`], and names the violated invariant apart from the message.
+    pub(crate) fn commit(&mut self, header: &TxnHeader, txn: &Txn<'_>) -> Result<Applied, Contradiction> {
         if header.zxid.0 <= self.last {
-            return Err(format!("zxid {} is not greater than the previous zxid {}", header.zxid, self.last()));
+            return Err(format!("zxid {} is not greater than the previous zxid {}", header.zxid, self.last()).into());
         }
         self.last = header.zxid.0;
         let ordered = !matches!(txn, Txn::CloseSession { .. });
@@ -374,12 +425,12 @@ impl Model {
             Txn::Multi(parts) => self.multi(header, parts, &mut applied)?,
             txn => self.single(header, txn, &mut applied)?,
         }
-        self.past_totals.push_back((self.last, self.totals));
+        self.record_totals();
         self.prune_history();
         Ok(applied)
     }
 
-    fn multi(&mut self, header: &TxnHeader, parts: &[SubTxn<'_>], applied: &mut Applied) -> Result<(), String> {
+    fn multi(&mut self, header: &TxnHeader, parts: &[SubTxn<'_>], applied: &mut Applied) -> Result<(), Contradiction> {
         let mut decoded = Vec::with_capacity(parts.len());
         for part in parts {
             decoded.push(Txn::decode(part.kind, &mut Reader::new(part.body)).map_err(|e| e.to_string())?);
@@ -398,7 +449,7 @@ impl Model {
         Ok(())
     }
 
-    fn single(&mut self, h: &TxnHeader, txn: &Txn<'_>, applied: &mut Applied) -> Result<(), String> {
+    fn single(&mut self, h: &TxnHeader, txn: &Txn<'_>, applied: &mut Applied) -> Result<(), Contradiction> {
         let outcome = match txn {
             Txn::CreateSession { timeout } => self.create_session(h, *timeout)?,
             Txn::CloseSession { paths } => self.close_session(h, paths.as_deref(), applied)?,
@@ -451,16 +502,16 @@ impl Model {
                 Outcome::Done
             }
             Txn::Error(code) => Outcome::Error(*code),
-            Txn::Multi(_) => return Err("a multi inside a multi".into()),
+            Txn::Multi(_) => return Err(String::from("a multi inside a multi").into()),
         };
         applied.outcomes.push(outcome);
         Ok(())
     }
 
-    fn create_session(&mut self, h: &TxnHeader, timeout: i32) -> Result<Outcome, String> {
+    fn create_session(&mut self, h: &TxnHeader, timeout: i32) -> Result<Outcome, Contradiction> {
         let life = SessionLifetime { timeout, born: h.zxid.0, closed: i64::MAX };
         if self.granted.insert(h.session.0, life).is_some() {
-            return Err(format!("C10: session {} was created twice", h.session));
+            return Err(Contradiction { invariant: "C10", text: format!("session {} was created twice", h.session) });
         }
         self.sessions.insert(h.session.0, Session { timeout, owns: BTreeSet::new() });
         self.session_events.push_back((h.zxid.0, h.session.0));
@@ -473,7 +524,7 @@ impl Model {
         h: &TxnHeader,
         paths: Option<&[S]>,
         applied: &mut Applied,
-    ) -> Result<Outcome, String> {
+    ) -> Result<Outcome, Contradiction> {
         let ended = self.sessions.remove(&h.session.0);
         if let Some(life) = self.granted.get_mut(&h.session.0).filter(|_| ended.is_some()) {
             life.closed = h.zxid.0;
@@ -483,11 +534,12 @@ impl Model {
         let owns = ended.map(|s| s.owns).unwrap_or_default();
         if let Some(listed) = paths {
             let listed: BTreeSet<&str> = listed.iter().map(AsRef::as_ref).collect();
-            if listed.len() != owns.len() || !owns.iter().all(|p| listed.contains(&**p)) {
-                return Err(format!(
-                    "D5: closeSession of {} lists the ephemerals {listed:?}, but the session owns {owns:?}",
-                    h.session
-                ));
+            // A list that would not fit into the record is left empty.
+            let fits = owns.iter().map(|path| 4 + path.len()).sum::<usize>() < self.settings.record_max();
+            if !listed.iter().copied().eq(owns.iter().map(|path| &**path).filter(|_| fits)) {
+                let session = h.session;
+                let text = format!("closeSession of {session} lists the ephemerals {listed:?}, but it owns {owns:?}");
+                return Err(Contradiction { invariant: "D5", text });
             }
         }
         for path in owns {
@@ -507,16 +559,17 @@ impl Model {
         born: State,
         counter: i32,
         applied: &mut Applied,
-    ) -> Result<Stat, String> {
+    ) -> Result<Stat, Contradiction> {
         if self.state(path).is_some() {
-            return Err(format!("create of {path}, which exists"));
+            return Err(format!("create of {path}, which exists").into());
         }
         let (parent, name) =
             path::split(path).ok_or_else(|| format!("create of {path:?}, which is not a valid path"))?;
         if let Some(owner) = born.ephemeral()
             && self.sessions.get_mut(&owner.0).map(|s| s.owns.insert(path.into())).is_none()
         {
-            return Err(format!("D5: {path} is created for session {owner}, which is not alive"));
+            let text = format!("{path} is created for session {owner}, which is not alive");
+            return Err(Contradiction { invariant: "D5", text });
         }
         self.totals.znodes += 1;
         self.totals.ephemerals += u32::from(born.ephemeral().is_some());
@@ -535,7 +588,7 @@ impl Model {
             Ok(())
         })?;
         if orphan {
-            return Err(format!("D4: {path} is created under an ephemeral znode"));
+            return Err(Contradiction { invariant: "D4", text: format!("{path} is created under an ephemeral znode") });
         }
         let name: Rc<str> = name.into();
         let node = self.znodes.get_mut(parent).expect("the parent was just updated");
@@ -546,6 +599,7 @@ impl Model {
         let node = self.znodes.get_or_insert(&shared);
         node.digest = digest_of(path, &born);
         self.digest = self.digest.wrapping_add(node.digest);
+        self.footprint.replace(path, None, Some(&born));
         node.put(h.zxid.0, Some(born));
         self.aging.push_back((h.zxid.0, shared));
         self.account(h.zxid.0, path, 1, i64::from(stat.data_length));
@@ -553,15 +607,17 @@ impl Model {
         Ok(stat)
     }
 
-    fn delete(&mut self, zxid: Zxid, path: &str, applied: &mut Applied) -> Result<(), String> {
-        let Some(state) = self.state(path) else { return Err(format!("delete of {path}, which does not exist")) };
+    fn delete(&mut self, zxid: Zxid, path: &str, applied: &mut Applied) -> Result<(), Contradiction> {
+        let state = self.znodes.get(path).and_then(Znode::now);
+        let state = state.ok_or_else(|| format!("delete of {path}, which does not exist"))?;
         if state.children > 0 {
-            return Err(format!("D4: delete of {path}, which has children"));
+            return Err(Contradiction { invariant: "D4", text: format!("delete of {path}, which has children") });
         }
         let (parent, name) =
             path::split(path).ok_or_else(|| format!("delete of {path:?}, which is the root or not a valid path"))?;
         let (gone, owner) = (digest_of(path, state), state.ephemeral());
         let length = i64::from(state.stat().data_length);
+        self.footprint.replace(path, Some(state), None);
         self.digest = self.digest.wrapping_sub(gone);
         self.totals.znodes -= 1;
         self.totals.ephemerals -= u32::from(owner.is_some());
@@ -600,6 +656,7 @@ impl Model {
         node.digest = digest_of(path, &state);
         self.digest = self.digest.wrapping_add(node.digest);
         let stat = state.stat();
+        self.footprint.replace(path, node.now(), Some(&state));
         node.put(zxid.0, Some(state));
         let shared = node.path.get_or_insert_with(|| path.into()).clone();
         self.aging.push_back((zxid.0, shared));
@@ -653,7 +710,10 @@ impl Model {
         while self.session_events.front().is_some_and(|(z, _)| *z <= self.horizon) {
             self.session_events.pop_front();
         }
-        while self.past_totals.len() > HISTORY_LEN {
+        while self.quotas.rewrites.front().is_some_and(|(z, _)| *z <= self.horizon) {
+            self.quotas.rewrites.pop_front();
+        }
+        while self.past_totals.get(1).is_some_and(|(z, _)| *z <= self.horizon) {
             self.past_totals.pop_front();
         }
     }

@@ -5,8 +5,11 @@
 //! O(log n) lookup in the model's history checks it, without a search. The `reply_content` module checks the contents
 //! of replies.
 
+mod commits;
+mod expected;
 mod failover;
 pub(super) mod keeper;
+mod leaders;
 mod replies;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -17,16 +20,19 @@ use quorate_core::ids::{Millis, SessionId, Sid, Zxid};
 use quorate_core::wire::client::{EventKind, Request, Response};
 use quorate_core::wire::opcode::{Opcode, WriteOp};
 use quorate_core::wire::records::Id;
-use quorate_core::wire::txn::{Txn, TxnHeader, is_move_record};
 
 use super::reply_counts::ReplyCounts;
 use super::watch::Watches;
 use super::{Checked, broken, broken_by};
 use crate::fact::EarlierFact;
 use crate::fact::Kind;
-use crate::keeper::{Call, Part, PartResult, is_extension};
-use crate::model::{self, Model, Outcome, Rules, SaslStep};
+use crate::keeper::{Call, PartResult, is_extension};
+use crate::model::{Model, Outcome, Rules, Settings};
+use crate::observe::Obs;
+use crate::spec::{FaultKind, RunSpec};
+pub(super) use expected::proved;
 use failover::{Moves, Place};
+use leaders::Leaders;
 
 /// A reply as decoded by its client.
 #[derive(Clone, Copy)]
@@ -56,8 +62,8 @@ pub(super) struct Proposer {
     pub(super) budget: u64,
 }
 
-/// The initial buffer capacity for an encoded request body, in bytes. Most bodies are smaller.
-const BODY_CAPACITY: usize = 256;
+/// A transaction as the result of a write: its zxid, the outcome of each operation, and whether it is a multi.
+type Decision = (Zxid, Vec<Outcome>, bool);
 
 /// A connection's identities, in the order in which it authenticated.
 pub(super) type Identities = Rc<[Id<'static>]>;
@@ -69,8 +75,10 @@ pub(super) enum ExpectedReply {
     Served,
     /// The reply is only a header with this zxid and error. A zxid of `None` stands for the server's current zxid.
     Header(Option<Zxid>, ErrorCode),
-    /// The reply is a SASL token, or a rejection with this error.
-    Sasl(SaslStep, ErrorCode),
+    /// The reply is a SASL challenge with a new nonce.
+    Challenge,
+    /// The reply ends a SASL exchange with this token and this error.
+    Sasl(Option<String>, ErrorCode),
     /// No reply is sent, because this request or an earlier one closes the connection.
     Unanswered,
 }
@@ -78,7 +86,12 @@ pub(super) enum ExpectedReply {
 /// A request that has no reply yet.
 #[derive(Clone, Debug)]
 pub(super) struct PendingRequest {
+    /// The xid plus the offset of its connection, which makes it unique in the session.
     pub(super) xid: i32,
+    /// The xid as the client sent it.
+    sent_xid: i32,
+    /// The highest zxid that the connection had seen when the request was sent.
+    seen_before: Zxid,
     pub(super) op: i32,
     /// Whether the request becomes a transaction if it is served.
     writes: bool,
@@ -93,8 +106,6 @@ pub(super) struct PendingRequest {
 pub(super) struct Conn {
     pub(super) session: SessionId,
     ids: Identities,
-    /// The client's address as the server sees it.
-    address: String,
     /// The id of the server, if it is known for certain.
     server: Option<Sid>,
     /// Whether the server is in read-only mode because it has no quorum.
@@ -112,6 +123,13 @@ pub(super) struct Conn {
     moves_after: Option<Zxid>,
     /// The number of SASL frames that the client has sent.
     sasl_step: u32,
+    /// The nonce of the server's SASL challenge.
+    nonce: Option<Vec<u8>>,
+    /// Whether xids have 64 bits.
+    has_wide_xids: bool,
+    /// What is added to the connection's xids, so that they follow those of the session's earlier connections. It is
+    /// chosen at the first request.
+    offset: Option<i32>,
     /// Whether the connection speaks Keeper's dialect.
     dialect: bool,
     /// Whether the server has announced the writes of Keeper's dialect on this connection.
@@ -134,6 +152,7 @@ pub(super) struct Opened<'a> {
 /// A write request in flight.
 #[derive(Clone, Debug)]
 pub(super) struct PendingWrite {
+    sent_xid: i32,
     pub(super) op: i32,
     body: Vec<u8>,
     /// Whether the request is in Keeper's dialect, and the server has announced its operations.
@@ -141,15 +160,23 @@ pub(super) struct PendingWrite {
     known_before: Zxid,
     ids: Identities,
     place: Place,
-    pub(super) decided: Option<(Zxid, Vec<Outcome>, bool)>,
+    /// The transaction that can only be the result of this write.
+    pub(super) decided: Option<Decision>,
+    /// The transactions that are the result either of this write or of one with the same xid on another connection.
+    pub(super) possible: Vec<Decision>,
 }
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Session {
     /// The highest zxid in any reply to this session.
     pub(super) seen: Zxid,
-    /// The xid of the session's last committed write.
-    last_cxid: Option<i32>,
+    /// The unique xid of the session's last committed write.
+    last_committed: Option<i32>,
+    /// The xid of the newest request, as the client sent it.
+    last_sent: i32,
+    /// The offsets of the connections that have restarted their xids, in ascending order.
+    offsets: Vec<i32>,
+    /// The writes without a reply, by their unique xids.
     pub(super) writes: BTreeMap<i32, PendingWrite>,
     closing: bool,
     moves: Moves,
@@ -169,8 +196,22 @@ pub(super) struct Clients {
     known: Zxid,
     /// Sessions that a leader has proposed to close.
     ending: BTreeSet<SessionId>,
-    /// The leader's state at each proposal. It is tracked only with enforced quotas or a memory budget.
-    proposers: BTreeMap<Zxid, Proposer>,
+    leaders: Leaders,
+    /// The unique xids of the writes that the transaction being committed can belong to.
+    matched: Vec<i32>,
+    /// The body of the request being recorded.
+    body: Vec<u8>,
+    /// The nonces of all SASL challenges.
+    nonces: BTreeSet<Vec<u8>>,
+    settings: Settings,
+    /// The number of clients, from the first on, that use 64-bit xids.
+    wide_clients: usize,
+    /// The client whose handshake has succeeded last.
+    attaching: usize,
+    /// Whether a server has run without an ensemble.
+    has_standalone: bool,
+    /// Whether a server's clock has run at another rate than virtual time.
+    has_drift: bool,
     /// The number of reads checked against the model.
     pub(super) reads: u64,
     /// The number of acknowledged writes.
@@ -213,18 +254,25 @@ fn is_write(code: i32) -> bool {
     }
 }
 
-/// Returns whether this transaction only reports that the session has moved to another server.
-fn moved(txn: &Txn<'_>) -> bool {
-    match txn {
-        Txn::Error(code) => *code == ErrorCode::SessionMoved,
-        Txn::Multi(parts) => parts.first().is_some_and(|p| {
-            p.kind == Opcode::Error.code() && p.body.get(..4) == Some(&ErrorCode::SessionMoved.code().to_be_bytes()[..])
-        }),
-        _ => false,
-    }
-}
-
 impl Clients {
+    /// Adopts the settings of a run that change what its clients are told.
+    pub(super) fn configure(&mut self, spec: &RunSpec) {
+        self.settings = crate::workload::settings(spec);
+        self.wide_clients = spec.topology.xid64_clients as usize;
+    }
+
+    /// Takes from an observation what later replies depend on, before the observation is checked.
+    pub(super) fn note(&mut self, what: &Obs<'_>) {
+        match what {
+            Obs::Server { node, event } => self.leaders.note(*node, event),
+            Obs::Started { node, .. } => self.leaders.started(*node),
+            Obs::Attached { client, .. } => self.attaching = *client,
+            Obs::Standalone { .. } => self.has_standalone = true,
+            Obs::Fault(fault) => self.has_drift |= fault.kind == FaultKind::ClockDrift,
+            _ => {}
+        }
+    }
+
     /// Checks and records a successful handshake.
     pub(super) fn attached(&mut self, opened: &Opened<'_>, model: &Model, watches: &mut Watches) -> Checked {
         let Opened { conn, session, fresh, read_only, .. } = *opened;
@@ -250,12 +298,11 @@ impl Clients {
         let moves = &mut self.sessions.entry(session.0).or_default().moves;
         let moves_after = moves.attach().filter(|_| self.logs_every_move);
         let place = Place { moves: moves.proposed, previous: None, is_disowned: false };
-        let ids = Identities::from([model::ip(opened.address)]);
+        let ids = expected::first_identities(opened.address, self.attaching, &self.settings);
         watches.open(conn, ids.clone());
         let conn_state = Conn {
             session,
             ids,
-            address: opened.address.to_owned(),
             server: fresh.flatten(),
             read_only,
             ending: false,
@@ -264,6 +311,9 @@ impl Clients {
             place,
             moves_after,
             sasl_step: 0,
+            nonce: None,
+            has_wide_xids: self.attaching < self.wide_clients,
+            offset: None,
             dialect: false,
             keeper_writes: false,
             pending: VecDeque::new(),
@@ -297,18 +347,16 @@ impl Clients {
         watches: &mut Watches,
     ) -> Checked {
         let Some(c) = self.conns.get_mut(&conn) else { return Ok(()) };
-        let expected = c
-            .expect_reply(op, request, rules)
-            .or_else(|why| broken("harness", format!("a client sends {request:?}"), why))?;
+        self.body.clear();
+        match request {
+            Some(request) => request.encode_body(&mut self.body),
+            None => self.body.extend_from_slice(body),
+        }
+        let expected = c.expect_reply((op, self.body.len()), request, rules, &self.settings);
         if matches!(Opcode::of(op), Some(Opcode::Auth | Opcode::Sasl)) {
             watches.set_sent_ids(conn, c.ids.clone());
         }
-        let (ids, known_before) = (c.ids.clone(), self.known);
-        let pending = PendingRequest { xid, op, writes: is_write(op), known_before, ids, expected };
-        self.await_reply(conn, pending, false, |kept| match request {
-            Some(request) => request.encode_body(kept),
-            None => kept.extend_from_slice(body),
-        });
+        self.await_reply(conn, (xid, op), expected, is_write(op), false);
         Ok(())
     }
 
@@ -316,32 +364,41 @@ impl Clients {
     pub(super) fn on_keeper_request(&mut self, conn: u64, xid: i32, call: &Call<'_>, rules: &Rules) {
         let Some(c) = self.conns.get_mut(&conn) else { return };
         c.dialect |= call.is_discovery();
+        self.body.clear();
+        call.encode_body(&mut self.body);
         let is_announced = c.dialect && (c.keeper_writes || !call.needs_writes());
-        let expected = c.expect_keeper_reply(call, is_announced, rules);
-        let (ids, known_before) = (c.ids.clone(), self.known);
-        let pending = PendingRequest { xid, op: call.op(), writes: call.is_write(), known_before, ids, expected };
-        self.await_reply(conn, pending, is_announced, |kept| call.encode_body(kept));
+        let expected = c.expect_keeper_reply((call, self.body.len()), is_announced, rules, &self.settings);
+        self.await_reply(conn, (xid, call.op()), expected, call.is_write(), is_announced);
     }
 
-    /// Queues a request on its connection. If it becomes a transaction, `encode` supplies the body to compare that with.
-    fn await_reply(&mut self, conn: u64, pending: PendingRequest, keeper: bool, encode: impl FnOnce(&mut Vec<u8>)) {
+    /// Queues a request on its connection. If it becomes a transaction, its body is kept to compare that with.
+    fn await_reply(
+        &mut self,
+        conn: u64,
+        (sent_xid, op): (i32, i32),
+        expected: ExpectedReply,
+        writes: bool,
+        keeper: bool,
+    ) {
         let Some(c) = self.conns.get_mut(&conn) else { return };
-        let PendingRequest { xid, op, known_before, .. } = pending;
-        if pending.writes && pending.expected == ExpectedReply::Served {
-            let session = self.sessions.entry(c.session.0).or_default();
+        let session = self.sessions.entry(c.session.0).or_default();
+        let (xid, known_before, ids) = (c.unique_xid(sent_xid, session), self.known, c.ids.clone());
+        if writes && expected == ExpectedReply::Served {
             session.closing |= op == Opcode::CloseSession.code();
             if c.superseded {
-                session.stale_xids.insert(xid);
+                session.stale_xids.insert(sent_xid);
             } else {
-                let (mut body, ids) = (Vec::with_capacity(BODY_CAPACITY), pending.ids.clone());
-                encode(&mut body);
-                session
-                    .writes
-                    .insert(xid, PendingWrite { op, body, keeper, known_before, ids, place: c.place, decided: None });
-                c.place.previous = self.checks_gaps.then_some(xid);
+                let (body, ids, place, decided, possible) = (self.body.clone(), ids.clone(), c.place, None, Vec::new());
+                let write = PendingWrite { sent_xid, op, body, keeper, known_before, ids, place, decided, possible };
+                session.writes.insert(xid, write);
+                // A write that its server refuses leaves a gap.
+                if !self.settings.checks_eagerly(op) {
+                    c.place.previous = self.checks_gaps.then_some(xid);
+                }
             }
         }
-        c.pending.push_back(pending);
+        let seen_before = c.left.unwrap_or(session.seen);
+        c.pending.push_back(PendingRequest { xid, sent_xid, seen_before, op, writes, known_before, ids, expected });
     }
 
     /// Checks the reply to a ping.
@@ -379,18 +436,6 @@ impl Clients {
         broken_by("C6", format!("a client is told that session {session} has expired"), second, earlier)
     }
 
-    /// Records the state in which a leader proposes `zxid`.
-    pub(super) fn proposed(&mut self, zxid: Zxid, proposer: Proposer, rules: &Rules) {
-        if rules.enforce_quota || proposer.budget > 0 {
-            self.proposers.insert(zxid, proposer);
-        }
-    }
-
-    /// Returns and forgets the state in which a leader proposed `zxid`.
-    pub(super) fn take_proposer(&mut self, zxid: Zxid) -> Proposer {
-        self.proposers.remove(&zxid).unwrap_or_default()
-    }
-
     /// Records that a leader has proposed to close this session.
     pub(super) fn on_close_proposed(&mut self, session: SessionId) {
         self.ending.insert(session);
@@ -406,127 +451,6 @@ impl Clients {
     /// Returns whether the client has requested to close this session.
     pub(super) fn is_closing(&self, session: SessionId) -> bool {
         self.sessions.get(&session.0).is_some_and(|s| s.closing)
-    }
-
-    /// Checks that a committed transaction is the correct result of its request. The model must be in the state just
-    /// before the transaction.
-    pub(super) fn check_committed(
-        &mut self,
-        header: &TxnHeader,
-        txn: &Txn<'_>,
-        proposer: Proposer,
-        model: &Model,
-    ) -> Checked {
-        if header.session == SessionId::NONE && header.kind == WriteOp::Reconfig.code() {
-            // This was already checked when it was proposed (`inherited.rs`).
-            return Ok(());
-        }
-        if header.session == SessionId::NONE {
-            check_sessionless(header, txn, model)?;
-            if let Txn::Delete { .. } = txn {
-                self.reply_counts.count("deleteContainer (reaped)", ErrorCode::Ok);
-            }
-            return Ok(());
-        }
-        if let Txn::CreateSession { .. } = txn
-            && self.sessions.contains_key(&header.session.0)
-        {
-            self.reply_counts.count("createSession (upgraded)", ErrorCode::Ok);
-        }
-        if let Some(session) = self.sessions.get_mut(&header.session.0).filter(|_| is_move_record(header, txn)) {
-            session.moves.committed = header.zxid;
-        }
-        let own = matches!(txn, Txn::CreateSession { .. })
-            || (matches!(txn, Txn::CloseSession { .. } | Txn::Error(_)) && header.cxid == 0)
-            // A late request from a connection that the session has left is rejected without a reply. It has no effect
-            // and no place in the session order (docs/protocol/client.md 2.4).
-            || moved(txn)
-            // So is a late request of a session that has since been closed.
-            || (matches!(txn, Txn::Error(ErrorCode::SessionExpired)) && !model.is_alive(header.session));
-        if own {
-            return Ok(());
-        }
-        let what = || format!("{} is committed for xid {} of session {}", header.zxid, header.cxid, header.session);
-        let unrequested = || broken("C2", what(), format!("no client requested that transaction: {txn:?}"));
-        let Some(session) = self.sessions.get_mut(&header.session.0) else { return unrequested() };
-        if session.stale_xids.contains(&header.cxid) {
-            return broken(
-                "C10",
-                what(),
-                format!("the request was sent on a connection that the session had left: {txn:?}"),
-            );
-        }
-        // With 64-bit xids, the 31 bits of the cxid wrap around.
-        if let Some(last) = session.last_cxid.filter(|last| header.cxid.wrapping_sub(*last) << 1 <= 0) {
-            // A closeSession that was in flight on an old connection still closes the session after it has moved.
-            if session.closing && matches!(txn, Txn::CloseSession { .. }) {
-                return Ok(());
-            }
-            // An invalid request is rejected before the session's owner is checked (docs/protocol/client.md 4.1, 8.3),
-            // so the error may commit late.
-            let form = [ErrorCode::BadArguments, ErrorCode::Unimplemented, ErrorCode::MarshallingError];
-            let off = session.writes.get(&header.cxid).is_none_or(|write| write.op == WriteOp::Reconfig.code());
-            let is_allowed = |code| form.contains(&code) || (code == ErrorCode::ReconfigDisabled && off);
-            if matches!(txn, Txn::Error(code) if is_allowed(*code)) {
-                return Ok(());
-            }
-            let known = format!("the session's xid {last} was already committed: {txn:?}");
-            let then = session.writes.get(&last).and_then(|write| write.decided.as_ref()).map_or(Zxid::ZERO, |d| d.0);
-            return broken_by("C1", what(), known, EarlierFact::about(Kind::Decided, then.0));
-        }
-        session.check_place(header, txn, what)?;
-        let Some(write) = session.writes.get_mut(&header.cxid) else { return unrequested() };
-        session.last_cxid = Some(header.cxid);
-        if header.zxid <= write.known_before {
-            let second = format!("a client already knew of {} before the request was sent", write.known_before);
-            return broken_by("C2", what(), second, EarlierFact::about(Kind::Decided, write.known_before.0));
-        }
-        // Outside the dialect, a multi with its operations is malformed.
-        let call = write.call();
-        let request = call.is_none().then(|| Request::decode(write.op, &write.body).ok()).flatten();
-        let call = call.filter(|_| write.keeper);
-        let Proposer { applied, budget } = proposer;
-        if budget > 0
-            && let Some(call) = call.clone().or_else(|| request.clone().map(as_call))
-            && let Some(judged) = model.explain_refusal(header, &write.ids, &call, txn, (applied, budget))
-        {
-            let earlier = EarlierFact::about(Kind::Proposed, header.zxid.0);
-            return judged.or_else(|why| broken_by("C12", format!("{} as a refusal", what()), why, earlier));
-        }
-        let explained = match &call {
-            Some(call) => model.explain_keeper(header, &write.ids, call, txn, applied),
-            None => model.explain(header.session, &write.ids, request.as_ref(), txn, applied),
-        };
-        match explained {
-            Ok(()) => Ok(()),
-            Err(why) => {
-                let sequential = matches!(&request, Some(Request::Create(c)) if matches!(c.flags, 2 | 3 | 6));
-                let id = if !model.is_alive(header.session) {
-                    "D5"
-                } else if sequential {
-                    "D4"
-                } else {
-                    "C2"
-                };
-                // The transaction contradicts either the close of its session or the tree just before it.
-                let then = model.ended(header.session).unwrap_or_else(|| model.last());
-                broken_by(id, what(), why, EarlierFact::about(Kind::Decided, then.0))
-            }
-        }
-    }
-
-    /// Records the outcomes that the model computed for a committed transaction.
-    pub(super) fn on_committed(&mut self, header: &TxnHeader, txn: &Txn<'_>, outcomes: Vec<Outcome>) -> Checked {
-        if let Some(session) = self.sessions.get_mut(&header.session.0)
-            && let Some(write) = session.writes.get_mut(&header.cxid)
-        {
-            let outcomes = match write.keeper.then(|| write.call()).flatten() {
-                Some(call) => keeper::outcomes_by_part(&call, txn, outcomes),
-                None => outcomes,
-            };
-            write.decided = Some((header.zxid, outcomes, matches!(txn, Txn::Multi(_))));
-        }
-        Ok(())
     }
 
     /// Checks a watch event. Events with zxid -1 are checked later, with the reply to setWatches.
@@ -550,43 +474,25 @@ impl Clients {
     }
 }
 
-impl PendingWrite {
-    /// Decodes the request if it has an operation that exists only in Keeper's dialect.
-    fn call(&self) -> Option<Call<'_>> {
-        Call::decode(self.op, &self.body, false)
-    }
-}
-
-/// Converts a write of ZooKeeper into the more general form of Keeper's dialect.
-fn as_call(request: Request<'_>) -> Call<'_> {
-    match request {
-        Request::Multi(parts) => Call::Multi(parts.into_iter().map(Part::ZooKeeper).collect()),
-        other => Call::Alone(Part::ZooKeeper(other)),
-    }
-}
-
 impl Conn {
-    fn lacks_authentication(&self, rules: &Rules) -> bool {
-        rules.enforced_auth && !self.ids.iter().any(|id| id.scheme() == if rules.sasl { "sasl" } else { "digest" })
-    }
-
-    /// Returns the reply that a request in Keeper's dialect should get on this connection.
-    fn expect_keeper_reply(&mut self, call: &Call<'_>, is_announced: bool, rules: &Rules) -> ExpectedReply {
-        let (expected, ends) = match call {
-            _ if self.ending => (ExpectedReply::Unanswered, true),
-            _ if self.lacks_authentication(rules) => {
-                (ExpectedReply::Header(Some(Zxid::ZERO), ErrorCode::SessionClosedRequireSaslAuth), true)
+    /// Returns the xid under which the checks know a request of this connection.
+    fn unique_xid(&mut self, xid: i32, session: &mut Session) -> i32 {
+        if xid <= 0 {
+            return xid;
+        }
+        let offset = *self.offset.get_or_insert_with(|| {
+            let before = session.offsets.last().copied().unwrap_or(0);
+            // A much lower xid has wrapped around instead.
+            if xid > session.last_sent || session.last_sent >= 1 << 30 || self.superseded {
+                return before;
             }
-            Call::Alone(_) if !is_announced => (ExpectedReply::Header(Some(Zxid(-1)), ErrorCode::Unimplemented), true),
-            Call::Multi(_) if self.dialect && !is_announced => {
-                (ExpectedReply::Header(None, ErrorCode::MarshallingError), false)
-            }
-            _ if self.read_only && call.is_write() => (ExpectedReply::Header(None, ErrorCode::NotReadOnly), false),
-            _ if keeper::is_malformed_read(call) => (ExpectedReply::Header(None, ErrorCode::MarshallingError), false),
-            _ => (ExpectedReply::Served, false),
-        };
-        self.ending = ends;
-        expected
+            session.offsets.push(before + session.last_sent);
+            before + session.last_sent
+        });
+        if !self.superseded {
+            session.last_sent = xid;
+        }
+        xid.wrapping_add(offset)
     }
 
     /// Checks that the zxid in a reply header is committed and does not go backwards. The comparison is per session, or
@@ -603,95 +509,6 @@ impl Conn {
         }
         *seen = zxid;
         Ok(())
-    }
-
-    /// Returns the reply that a request should get on this connection, or an error if the simulator cannot predict it.
-    fn expect_reply(&mut self, op: i32, request: Option<&Request<'_>>, rules: &Rules) -> Result<ExpectedReply, String> {
-        if self.ending {
-            return Ok(ExpectedReply::Unanswered);
-        }
-        let (expected, ends) = self.classify(op, request, rules)?;
-        self.ending = ends;
-        Ok(expected)
-    }
-
-    /// Returns the expected reply, and whether the request closes the connection.
-    fn classify(
-        &mut self,
-        op: i32,
-        request: Option<&Request<'_>>,
-        rules: &Rules,
-    ) -> Result<(ExpectedReply, bool), String> {
-        match request {
-            Some(Request::Auth { scheme, auth }) => {
-                let proved = model::authenticate(scheme.as_deref(), *auth, &self.address, rules.super_digest)?;
-                let Some(proved) = proved else {
-                    return Ok((ExpectedReply::Header(Some(Zxid::ZERO), ErrorCode::AuthFailed), true));
-                };
-                let new: Vec<Id<'static>> = proved.into_iter().filter(|id| !self.ids.contains(id)).collect();
-                self.ids = self.ids.iter().cloned().chain(new).collect();
-                return Ok((ExpectedReply::Header(Some(Zxid::ZERO), ErrorCode::Ok), false));
-            }
-            None if matches!(Opcode::of(op), Some(Opcode::Auth | Opcode::Sasl)) => {
-                return Ok((ExpectedReply::Unanswered, true));
-            }
-            Some(Request::Sasl { token: None }) if rules.sasl => return Ok((ExpectedReply::Unanswered, true)),
-            Some(Request::Sasl { token }) if rules.sasl => {
-                let step = model::sasl_step(self.sasl_step, token.unwrap_or_default());
-                self.sasl_step += 1;
-                let err =
-                    if rules.enforced_auth { ErrorCode::SessionClosedRequireSaslAuth } else { ErrorCode::AuthFailed };
-                let refused = step == SaslStep::Nothing;
-                if let SaslStep::Name(name) = step {
-                    self.ids = self.ids.iter().cloned().chain([Id::new("sasl", name)]).collect();
-                }
-                return Ok((ExpectedReply::Sasl(step, if refused { err } else { ErrorCode::Ok }), refused));
-            }
-            Some(Request::Sasl { .. }) => return Ok((ExpectedReply::Served, false)),
-            _ => {}
-        }
-        if self.lacks_authentication(rules) {
-            return Ok((ExpectedReply::Header(Some(Zxid::ZERO), ErrorCode::SessionClosedRequireSaslAuth), true));
-        }
-        // A request that the dialect adds arrives here only if it is malformed.
-        let is_added = op == Opcode::Check.code() || is_extension(op);
-        if self.dialect && is_added && (self.keeper_writes || !Part::needs_writes(op)) {
-            return Ok((ExpectedReply::Header(None, ErrorCode::MarshallingError), false));
-        }
-        let writes = is_write(op) && op != Opcode::CloseSession.code();
-        if self.read_only && (writes || matches!(Opcode::of(op), Some(Opcode::Write(WriteOp::Sync) | Opcode::Check))) {
-            return Ok((ExpectedReply::Header(None, ErrorCode::NotReadOnly), false));
-        }
-        // Clients may not send these opcodes, and unknown opcodes are treated the same way.
-        if matches!(Opcode::of(op), Some(Opcode::Check | Opcode::DeleteContainer | Opcode::CreateSession))
-            || !is_client_opcode(op)
-        {
-            return Ok((ExpectedReply::Header(Some(Zxid(-1)), ErrorCode::Unimplemented), true));
-        }
-        if request.is_none() && op != WriteOp::Multi.code() {
-            return Ok((ExpectedReply::Header(None, ErrorCode::MarshallingError), false));
-        }
-        Ok((ExpectedReply::Served, op == Opcode::CloseSession.code()))
-    }
-}
-
-/// Whether a client may use this opcode (docs/protocol/client.md 3). The numbers are spelled out so that this check
-/// does not depend on the table in [`Opcode::of`].
-const fn is_client_opcode(op: i32) -> bool {
-    matches!(op, 1..=9 | 11 | 12 | 14..=19 | 21 | 22 | 100..=107) || op == Opcode::CloseSession.code()
-}
-
-/// Checks a transaction without a session. A leader may delete unused container and TTL znodes on its own (D7). Initial
-/// disks also contain creates without a session.
-fn check_sessionless(header: &TxnHeader, txn: &Txn<'_>, model: &Model) -> Checked {
-    let what = || format!("{} is committed without a session: {txn:?}", header.zxid);
-    match txn {
-        Txn::Delete { path } if header.kind == Opcode::DeleteContainer.code() => {
-            model.may_reap(path, header.time).or_else(|why| broken("D7", what(), why))
-        }
-        Txn::Error(_) => Ok(()),
-        Txn::Create { path, .. } if path.starts_with("/log-") => Ok(()),
-        _ => broken("C2", what(), "no client requested that transaction".into()),
     }
 }
 

@@ -7,7 +7,7 @@ use quorate_core::ids::Zxid;
 use quorate_core::wire::client::{EventKind, MultiResult, Request, Response};
 use quorate_core::wire::opcode::{Opcode, ReadOp, WriteOp};
 
-use super::clients::{PendingRequest, Reply, Session, keeper};
+use super::clients::{PendingRequest, Reply, Session, keeper, proved};
 use super::watch::{Mode, Watches, modes_of};
 use crate::model::{Model, Outcome, WatchList, makes_ephemeral, part_code, shown};
 
@@ -35,7 +35,9 @@ pub(super) fn check_connection_reply(
             let Some(Response::Ids(got)) = body else {
                 return Some(Err(("C3", "the reply has no list of identities".into())));
             };
-            let mut want: Vec<(&str, &str)> = p.ids.iter().map(shown).collect();
+            // A user is named only if the scheme has a provider.
+            let named = |(scheme, user)| (scheme, if scheme == "x509" && !model.rules().sasl { "" } else { user });
+            let mut want: Vec<(&str, &str)> = proved(&p.ids).map(shown).map(named).collect();
             let mut got: Vec<(&str, &str)> = got.iter().map(|id| (id.scheme(), id.id())).collect();
             want.sort_unstable();
             got.sort_unstable();
@@ -139,7 +141,8 @@ pub(super) fn check_write(
     let Some(write) = session.writes.remove(&p.xid) else {
         return Err(("C2", format!("no pending write has xid {}", p.xid)));
     };
-    let Some((zxid, outcomes, multi)) = write.decided else {
+    let answered = write.possible.into_iter().rfind(|(zxid, ..)| reply.zxid == *zxid.max(&seen));
+    let Some((zxid, outcomes, multi)) = write.decided.or(answered) else {
         return Err(("U1", format!("the write (op {}) is not committed", p.op)));
     };
     if reply.zxid != zxid.max(seen) {

@@ -17,7 +17,7 @@ use crate::fact::Kind;
 use crate::model::Model;
 
 /// Checks a server's report that a session expired after `idle` ms with a timeout of `timeout` ms. `now` is the virtual
-/// time in ms. `drifts` is true if any server's clock has drifted; otherwise the leader's clock matches virtual time.
+/// time in ms. It measures the leader's clock only unless that `drifts`; the protocol monitor reads the clock itself.
 pub(super) fn expired(
     g: &mut ProposalTree,
     n: usize,
@@ -35,8 +35,12 @@ pub(super) fn expired(
     if idle < timeout {
         return broken("C6", what(), "it was idle for less than its timeout".into());
     }
+    s.expired.insert(session);
+    if drifts {
+        return Ok(());
+    }
     // Each of the two clock readings can be off by less than 1 ms. A stopped clock only delays expiry.
-    let least = if drifts { timeout * 3 / 4 } else { timeout - 2 };
+    let least = timeout - 2;
     if now - since < least {
         let second = format!(
             "the leader was established only {} ms ago and must give every session its full timeout",
@@ -51,7 +55,6 @@ pub(super) fn expired(
             format!("the leader answered a request that the client sent only {} ms ago", now - at),
         );
     }
-    s.expired.insert(session);
     Ok(())
 }
 

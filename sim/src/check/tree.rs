@@ -8,21 +8,26 @@ use bytes::Bytes;
 use quorate_core::ids::Zxid;
 use quorate_core::wire::txn::decode_record;
 
-use super::clients::Clients;
+use super::clients::{Clients, Proposer};
 use super::proposals::{ProposalId, ProposalTree};
 use super::watch::Watches;
 use super::{Checked, broken, broken_by};
 use crate::fact::EarlierFact;
 use crate::fact::Kind;
-use crate::model::{Estimate, Model};
+use crate::model::{Contradiction, Model};
 
-/// Checks that a transaction does not grow the tree beyond the budget of the leader that proposed it. A tree that is
-/// already beyond it may stay so.
-fn check_budget(zxid: Zxid, before: Estimate, after: Estimate, budget: u64) -> Checked {
-    if after.bytes <= (before.bytes + after.slack).max(budget + after.slack) {
+/// Checks that the transaction that the model has just applied does not grow the tree from `before` bytes beyond the
+/// budget of its leader. A tree that is already beyond it may stay so. The budget does not count what stats znodes gain
+/// from the writes in flight, and the leader's figure is unknown while one of those writes is to a stats znode.
+fn check_budget(before: u64, previous: Zxid, Proposer { applied, budget }: Proposer, model: &Model) -> Checked {
+    let (Some(own), Some(in_flight)) = (model.unforeseen_bytes(previous), model.unforeseen_bytes(applied)) else {
+        return Ok(());
+    };
+    let (zxid, after) = (model.last(), model.estimate().bytes);
+    if after.saturating_add_signed(-own) <= before || after.saturating_add_signed(-in_flight) <= budget {
         return Ok(());
     }
-    let first = format!("{zxid} grows the tree from {} to {} bytes", before.bytes, after.bytes);
+    let first = format!("{zxid} grows the tree from {before} to {after} bytes");
     let second = format!("the memory budget of its leader is {budget} bytes");
     broken_by("D10", first, second, EarlierFact::about(Kind::Proposed, zxid.0))
 }
@@ -46,19 +51,18 @@ pub(super) fn committed(
         if header.zxid != zxid {
             return broken("Z4", format!("{zxid} was proposed"), format!("its record has zxid {}", header.zxid));
         }
-        let proposer = clients.take_proposer(zxid);
-        clients.check_committed(&header, &txn, proposer, model)?;
-        let before = (proposer.budget > 0).then(|| model.estimate());
-        let applied = match model.apply(&header, &txn) {
+        let proposal = clients.take_proposal(zxid);
+        clients.check_committed(&header, &txn, &proposal, model)?;
+        let before = (proposal.proposer.budget > 0).then(|| (model.estimate().bytes, model.last()));
+        let applied = match model.commit(&header, &txn) {
             Ok(applied) => applied,
-            Err(why) => {
-                let id = ["C10", "D4", "D5"].into_iter().find(|id| why.starts_with(id)).unwrap_or("D3");
+            Err(Contradiction { invariant, text }) => {
                 let earlier = EarlierFact::about(Kind::Proposed, zxid.0);
-                return broken_by(id, format!("{zxid} is committed: {header:?} {txn:?}"), why, earlier);
+                return broken_by(invariant, format!("{zxid} is committed: {header:?} {txn:?}"), text, earlier);
             }
         };
-        if let Some(before) = before {
-            check_budget(zxid, before, model.estimate(), proposer.budget)?;
+        if let Some((before, previous)) = before {
+            check_budget(before, previous, proposal.proposer, model)?;
         }
         entry.digest = model.digest();
         if let Some(digest) = digest.filter(|d| d.version == 2)
@@ -69,7 +73,7 @@ pub(super) fn committed(
             let second = format!("the model's tree digest is {:#x}", entry.digest);
             return broken_by("D8", first, second, EarlierFact::about(Kind::Proposed, zxid.0));
         }
-        clients.on_committed(&header, &txn, applied.outcomes)?;
+        clients.on_committed(&header, &txn, applied.outcomes);
         for change in &applied.changes {
             watches.changed(change);
         }

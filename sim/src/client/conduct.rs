@@ -35,11 +35,6 @@ impl Client {
         self.connection.name
     }
 
-    /// Returns the most requests that the client has in flight.
-    pub(crate) const fn pipeline(&self) -> u64 {
-        self.behaviour.pipeline as u64
-    }
-
     pub(crate) const fn last_seen(&self) -> Zxid {
         self.session.seen
     }
@@ -68,6 +63,9 @@ impl Client {
     pub(crate) fn has_provoked_close(&self) -> bool {
         // C3 checks the outcome of these requests, including whether the connection stays open.
         let may_close = |pending: &PendingRequest| {
+            if pending.frame.len() + if self.behaviour.wide_xids { 4 } else { 0 } > self.behaviour.servers.frame_max {
+                return true;
+            }
             let (op, body, request) = decode_request(&pending.frame);
             if self.connection.dialect.decode(op, body).is_some() {
                 return self.connection.dialect != Dialect::Keeper { writes: true };

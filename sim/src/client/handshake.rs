@@ -1,13 +1,12 @@
 //! How a client chooses a server, establishes or resumes its session there, authenticates and restores its watches.
 
-use std::collections::BTreeSet;
-
 use quorate_core::ids::SessionId;
 use quorate_core::jute::JStr;
 use quorate_core::wire::client::{ConnectRequest, ConnectResponse, Request, xid};
 
 use super::conduct::Conduct;
 use super::{Client, ClientCtx, State};
+use crate::fact::Origin;
 use crate::keeper::XID_64_VERSION;
 use crate::names::host_name;
 use crate::observe::Obs;
@@ -18,11 +17,18 @@ use crate::workload::{Kind, Op};
 const WRONG_PASSWORD_PERMILLE: u64 = 30;
 /// The probability, per thousand, that a connection skips authentication although it is required.
 const SKIP_AUTH_PERMILLE: u64 = 60;
+/// The bytes of a setWatches2 without any path, with a 64-bit xid.
+const SET_WATCHES_BYTES: usize = 40;
 
 impl Client {
     /// Returns the protocol version of the handshake, which the response repeats.
     const fn protocol(&self) -> i32 {
         if self.behaviour.wide_xids { XID_64_VERSION } else { 0 }
+    }
+
+    /// Returns the subject of the client's certificate, if it has one.
+    pub(crate) fn certificate(&self) -> Option<&'static str> {
+        self.behaviour.servers.certificate(self.number)
     }
 
     pub(super) fn connect(&mut self, ctx: &mut ClientCtx<'_, '_>) {
@@ -31,6 +37,14 @@ impl Client {
             self.agenda.homes.pop_front();
         }
         let Some(mut any) = self.stream.pick(ctx.servers) else { return };
+        if self.behaviour.generator >= 2
+            && self.session.id != SessionId::NONE
+            && ctx.now >= self.session.detached_at + self.session.timeout
+        {
+            ctx.monitor.note(Origin::Client(self.number as u32), format_args!("gives up session {}", self.session.id));
+            self.drop_abandoned(ctx);
+            self.reset_session();
+        }
         if !self.behaviour.quirks
             && let Some(last) = self.agenda.recorded_home
         {
@@ -131,6 +145,9 @@ impl Client {
         self.session.timeout = u64::try_from(response.timeout).unwrap_or(0).max(1) * 1000;
         self.state = State::Attached;
         self.attached += 1;
+        if self.behaviour.generator >= 2 && !self.behaviour.wide_xids {
+            self.next_xid = 0;
+        }
         self.connection.name = (client as u64) << 32 | self.attached;
         ctx.monitor.observe(Obs::Attached {
             conn: self.connection.name,
@@ -161,20 +178,38 @@ impl Client {
         if self.behaviour.uses_sasl {
             return self.start_sasl(ctx);
         }
-        for credential in self.behaviour.credentials.clone() {
-            let auth = Some(credential.as_bytes());
+        for credentials in self.behaviour.credentials.clone() {
+            self.send_digest(credentials, ctx);
+        }
+    }
+
+    pub(super) fn send_digest(&mut self, credentials: &str, ctx: &mut ClientCtx<'_, '_>) {
+        if self.behaviour.servers.digest_auth {
+            let auth = Some(credentials.as_bytes());
             self.send_request(xid::AUTH.into(), &Request::Auth { scheme: Some("digest".into()), auth }, ctx);
         }
     }
 
-    /// Registers the client's watches with the new server, as real clients do.
+    /// Registers the client's watches with the new server, as real clients do, in requests that fit into a frame.
     pub(super) fn restore_watches(&mut self, ctx: &mut ClientCtx<'_, '_>) {
-        if self.session.watches.iter().all(BTreeSet::is_empty) {
-            return;
-        }
         let watches = std::mem::take(&mut self.session.watches);
-        let [data, exist, child, persistent, recursive]: [Vec<JStr<'_>>; 5] =
-            watches.each_ref().map(|set| set.iter().map(|p| JStr::Borrowed(p.as_str())).collect());
+        let (mut batch, mut bytes): ([Vec<JStr<'_>>; 5], _) = (Default::default(), 0);
+        for (list, path) in watches.iter().enumerate().flat_map(|(list, set)| set.iter().map(move |p| (list, p))) {
+            if bytes > 0 && SET_WATCHES_BYTES + bytes + 4 + path.len() > self.behaviour.servers.frame_max {
+                self.send_watches(std::mem::take(&mut batch), ctx);
+                bytes = 0;
+            }
+            batch[list].push(JStr::Borrowed(path));
+            bytes += 4 + path.len();
+        }
+        if bytes > 0 {
+            self.send_watches(batch, ctx);
+        }
+        self.session.watches = watches;
+    }
+
+    fn send_watches(&mut self, lists: [Vec<JStr<'_>>; 5], ctx: &mut ClientCtx<'_, '_>) {
+        let [data, exist, child, persistent, recursive] = lists;
         let seen = self.session.seen.0;
         // Like the Java client, use the older request type when it suffices (docs/protocol/client.md 16, quirk 9).
         let request = if persistent.is_empty() && recursive.is_empty() {
@@ -183,7 +218,5 @@ impl Client {
             Request::SetWatches2 { seen, data, exist, child, persistent, recursive }
         };
         self.send_request(xid::SET_WATCHES.into(), &request, ctx);
-        drop(request);
-        self.session.watches = watches;
     }
 }

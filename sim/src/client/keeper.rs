@@ -7,6 +7,7 @@ use quorate_core::wire::opcode::Opcode;
 use super::{Client, ClientCtx, PendingRequest};
 use crate::answer::Answer;
 use crate::keeper::{Call, FEATURE_FLAGS, announces_writes, first_error};
+use crate::model::Settings;
 use crate::observe::Obs;
 use crate::rng::{Purpose, Stream};
 
@@ -36,9 +37,10 @@ pub(super) enum Dialect {
 impl Dialect {
     /// Decodes a request that is about to be sent if it belongs to Keeper's dialect. The first request decides the
     /// dialect of the connection.
-    pub(super) fn classify<'a>(&mut self, op: i32, body: &'a [u8]) -> Option<Call<'a>> {
+    pub(super) fn classify<'a>(&mut self, op: i32, body: &'a [u8], servers: &Settings) -> Option<Call<'a>> {
         if *self == Self::Undecided && !matches!(Opcode::of(op), Some(Opcode::Auth | Opcode::Sasl | Opcode::Ping)) {
-            let discovers = Call::decode(op, body, true).is_some_and(|call| call.is_discovery());
+            let discovers =
+                servers.keeper_dialect && Call::decode(op, body, true).is_some_and(|call| call.is_discovery());
             *self = if discovers { Self::Discovering } else { Self::ZooKeeper };
         }
         self.decode(op, body)
@@ -76,7 +78,8 @@ impl Client {
         if self.behaviour.keeper {
             let xid = self.take_xid();
             self.send_request(xid, &Request::GetData { path: Some(FEATURE_FLAGS.into()), watch: false }, ctx);
-        } else {
+        }
+        if self.connection.dialect != Dialect::Discovering {
             self.restore_watches(ctx);
         }
     }

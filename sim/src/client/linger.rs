@@ -21,6 +21,10 @@ use crate::observe::Obs;
 use crate::time::Micros;
 use crate::time::NEVER;
 
+/// Where the xids on old connections start if xids restart on each connection. No new connection gets that far, so the
+/// checks know the transaction of such a write.
+pub(super) const FIRST_ABANDONED_XID: i64 = 1 << 20;
+
 /// A connection that the client keeps open after moving its session to another server.
 #[derive(Debug)]
 pub(super) struct Abandoned {
@@ -64,6 +68,7 @@ impl Client {
         let (pending, inbuf) = (VecDeque::new(), std::mem::take(&mut self.connection.inbuf));
         self.abandoned = Some(Abandoned { conn, name: self.connection.name, pending, inbuf, next: 0, until });
         self.conn = None;
+        self.session.detached_at = ctx.now;
         self.connection.dialect = Dialect::Undecided;
         self.state = State::Down(ctx.now + self.behaviour.linger.below(20_000));
         true
@@ -92,8 +97,9 @@ impl Client {
             50..65 => Request::Sync { path: path() },
             _ => Request::SetData { path: path(), data: Some(b"moved"), version: -1 },
         };
-        self.next_xid += 1;
-        let xid = self.next_xid as i32;
+        let counter = if self.behaviour.generator >= 2 { &mut self.abandoned_xid } else { &mut self.next_xid };
+        *counter += 1;
+        let xid = *counter as i32;
         let mut frame = Vec::from(xid.to_be_bytes());
         frame.extend_from_slice(&request.op().to_be_bytes());
         request.encode_body(&mut frame);
@@ -103,7 +109,7 @@ impl Client {
         let seq = ctx.monitor.observe(Obs::Asked { conn, client, session, xid, request: &request });
         left.pending.push_back(PendingRequest {
             frame,
-            xid: self.next_xid,
+            xid: xid.into(),
             at: ctx.now,
             pings_ahead: 0,
             due: ctx.now,

@@ -1,16 +1,24 @@
 //! Client-side SASL authentication. The client sends no other requests until authentication completes.
 
+mod response;
+
+use quorate_core::error::ErrorCode;
 use quorate_core::ids::LinkId;
 use quorate_core::sasl::{Account, Answer, CredentialStore, Nonce, NonceGenerator, Realm, Side, Step, Token};
 use quorate_core::wire::client::Request;
 
 use super::{Client, ClientCtx};
-use crate::model::LOGINS;
+use crate::model::{LOGINS, sasl};
+use response::Response;
 
 /// The probability, per thousand, that a client authenticates as an unknown user.
 const UNKNOWN_USER_PERMILLE: u64 = 30;
 /// The probability, per thousand, that a client that forges tokens does so.
 const FORGED_TOKEN_PERMILLE: u64 = 200;
+/// The probability, per thousand, that a client with quirks sends a valid response in an unusual form.
+const UNUSUAL_TOKEN_PERMILLE: u64 = 500;
+/// The number of [`LOGINS`] that clients use as a rule.
+const USUAL_LOGINS: usize = 3;
 /// What a forger sends in place of its proof: nothing, an empty one, a short one, or a guess.
 const FORGED_PROOFS: [&str; 4] = ["", "response=", "response=0", "response=00000000000000000000000000000000"];
 
@@ -45,17 +53,24 @@ impl Client {
     }
 
     /// Handles a SASL token from the server. `None` means that authentication was rejected.
-    pub(super) fn on_sasl_token(&mut self, token: Option<&[u8]>, ctx: &mut ClientCtx<'_, '_>) {
+    pub(super) fn on_sasl_token(&mut self, token: Option<&[u8]>, err: ErrorCode, ctx: &mut ClientCtx<'_, '_>) {
         let login = std::mem::take(&mut self.connection.login);
         let (SaslState::Begun(nonce), Some(challenge)) = (&login, token) else {
-            if login.is_in_progress() && token.is_some() {
+            if login.is_in_progress() && err == ErrorCode::Ok {
+                if self.behaviour.generator >= 2 && self.behaviour.credentials.contains(&"super:s") {
+                    self.send_digest("super:s", ctx);
+                }
                 self.on_authenticated(ctx);
             }
             return;
         };
         let credential = self.behaviour.credentials.first().copied().unwrap_or("guest");
         let name = credential.split(':').next().unwrap_or_default();
-        let (name, password) = LOGINS.iter().find(|(known, _)| *known == name).copied().unwrap_or(("guest", ""));
+        let login = LOGINS[..USUAL_LOGINS].iter().find(|(known, _)| *known == name);
+        let (name, password) = login.copied().unwrap_or(("guest", ""));
+        if self.behaviour.generator >= 2 {
+            return self.respond(challenge, (name, password), ctx);
+        }
         let name =
             if self.behaviour.quirks && self.behaviour.rng.permille(UNKNOWN_USER_PERMILLE) { "mallory" } else { name };
         let store =
@@ -71,6 +86,26 @@ impl Client {
             return self.send_token(&with_proof(&answer.0, proof), ctx);
         }
         self.send_token(&answer.0, ctx);
+    }
+
+    /// Responds to a challenge without the core's help.
+    fn respond(&mut self, challenge: &[u8], login: (&'static str, &'static str), ctx: &mut ClientCtx<'_, '_>) {
+        let Some(nonce) = sasl::nonce_of(challenge) else {
+            return self.report_malformed("C3", "the server sent an invalid SASL challenge", ctx);
+        };
+        let behaviour = &mut self.behaviour;
+        let (rng, may_be_long) = (&mut behaviour.rng, behaviour.servers.frame_max > 2 * sasl::RESPONSE_MAX);
+        let is_unusual = behaviour.quirks && rng.permille(UNUSUAL_TOKEN_PERMILLE);
+        let other = rng.pick(&LOGINS[USUAL_LOGINS..]).filter(|_| is_unusual && rng.permille(500));
+        let mut response = Response::new(other.unwrap_or(login), nonce);
+        if is_unusual {
+            response.vary(rng, may_be_long);
+        }
+        if behaviour.forges_tokens && rng.permille(FORGED_TOKEN_PERMILLE) {
+            response.forge(rng, may_be_long);
+        }
+        self.connection.login = SaslState::Answered;
+        self.send_token(&response.token(), ctx);
     }
 }
 

@@ -145,7 +145,7 @@ impl Client {
             self.chooser.saw(path, stat);
         }
         if let (Request::Sasl { .. }, Some(Response::Token(token))) = (&request, response) {
-            self.on_sasl_token(*token, ctx);
+            self.on_sasl_token(*token, err, ctx);
         }
         if matches!(request, Request::CloseSession) {
             self.drop_abandoned(ctx);

@@ -1,7 +1,10 @@
 //! Models identities and ACLs (docs/protocol/client.md 9). Written from the specification, independently of the core.
 
+use quorate_core::config::DigestAlgorithm;
 use quorate_core::error::ErrorCode;
 use quorate_core::wire::records::{Acl, Id};
+
+use super::Settings;
 
 /// The credentials that clients send for digest authentication, each with the resulting identity: the user name and the
 /// base64 of the SHA-1 of the whole credential.
@@ -17,8 +20,9 @@ pub const DIGESTS: &[(&str, &str)] = &[
 /// The value of superDigest in runs that set it.
 pub const SUPER: &str = "super:BDYfsKZtexvW+zRgsJ2N0pMNlLY=";
 
-/// The SASL users and their passwords.
-pub const LOGINS: &[(&str, &str)] = &[("ann", "a"), ("bob", "b"), ("guest", "")];
+/// The SASL users and their passwords. The later ones have a special name, or characters that are encoded or quoted.
+pub const LOGINS: &[(&str, &str)] =
+    &[("ann", "a"), ("bob", "b"), ("guest", ""), ("super", "s"), ("jürgen", "pä"), ("a\"b\\,c", "пароль")];
 
 /// The identities that clients put in ACLs for the schemes that need a provider, each with whether it is valid: an X.500
 /// name (RFC 2253), or a Kerberos principal.
@@ -33,6 +37,35 @@ pub(crate) const PROVIDER_IDS: &[(&str, &str, bool)] = &[
     ("sasl", "ann", true),
     ("sasl", "zk/s1@EXAMPLE.COM", true),
     ("sasl", "ann@A@B", false),
+];
+
+/// Further identities of the same kind. They are apart, because a longer list would change the runs of generator 1.
+pub(crate) const MORE_PROVIDER_IDS: &[(&str, &str, bool)] = &[
+    ("x509", "CN=ann,O=Example", true),
+    ("x509", "CN=admin", true),
+    ("x509", "", true),
+    ("x509", "cn = a=b ", true),
+    ("x509", "1.2.840=x", true),
+    ("x509", r#"CN="a\"b",O=c"#, true),
+    ("x509", "CN=a,", false),
+    ("x509", "CN=a+", false),
+    ("x509", r"CN=a\", false),
+    ("x509", r"CN=a\z", false),
+    ("x509", r"CN=a\2z", false),
+    ("x509", r#"CN=a"b""#, false),
+    ("x509", "CN=#", false),
+    ("x509", "CN=#040", false),
+    ("x509", "CN=#zz", false),
+    ("x509", "3.1=x", false),
+    ("x509", "1=x", false),
+    ("x509", "1..2=x", false),
+    ("sasl", "bob", true),
+    ("sasl", "guest", true),
+    ("sasl", "jürgen", true),
+    ("sasl", "a/b/c", true),
+    ("sasl", "ann@", true),
+    ("sasl", "a/b/c@R", false),
+    ("sasl", "a@R/x", false),
 ];
 
 /// The step of a SASL exchange that a client's frame represents, which determines the reply (docs/protocol/client.md
@@ -91,6 +124,31 @@ pub fn authenticate(
     })
 }
 
+impl Settings {
+    /// Returns the id that digest credentials prove. Unless it is in [`DIGESTS`], the core computes it, whose own tests
+    /// compare every algorithm with Java.
+    pub(crate) fn digest_id(&self, credentials: &[u8]) -> String {
+        let known = DIGESTS.iter().find(|(text, _)| text.as_bytes() == credentials);
+        match known.filter(|_| self.digest_algorithm == DigestAlgorithm::Sha1) {
+            Some((_, id)) => (*id).to_owned(),
+            None => quorate_core::tree::acl::digest_id(credentials, self.digest_algorithm),
+        }
+    }
+
+    /// Returns whether a connection with the identities `ids` may gain `new`.
+    pub(crate) fn has_room_for<'a>(&self, ids: impl Iterator<Item = &'a Id<'static>>, new: &Id<'_>) -> bool {
+        let size = |id: &Id<'_>| 8 + id.scheme().len() + id.id().len();
+        let (mut count, mut bytes) = (1, size(new));
+        for id in ids {
+            if id == new {
+                return true;
+            }
+            (count, bytes) = (count + 1, bytes + size(id));
+        }
+        (self.identities == 0 || count <= self.identities) && bytes <= self.frame_extra.min(64 << 10)
+    }
+}
+
 /// Returns the `ip` identity that every connection gets from its address.
 #[must_use]
 pub fn ip(address: &str) -> Id<'static> {
@@ -119,7 +177,8 @@ pub fn permits(acl: &[Acl<'_>], wanted: i32, ids: &[Id<'_>]) -> bool {
             named == ("world", "anyone")
                 || ids.iter().any(|id| match id.scheme() {
                     "ip" => named.0 == "ip" && within(id.id(), named.1),
-                    "digest" | "sasl" => named == (id.scheme(), id.id()),
+                    "sasl" if id.id() == "super" => named.0 == "sasl",
+                    "digest" | "sasl" | "x509" => named == (id.scheme(), id.id()),
                     _ => false,
                 })
         })
@@ -128,9 +187,13 @@ pub fn permits(acl: &[Acl<'_>], wanted: i32, ids: &[Id<'_>]) -> bool {
 /// Parses an IP address into its numeric value and its length in bits.
 fn number(text: &str) -> Option<(u128, u32)> {
     if text.contains(':') {
-        return text.parse::<core::net::Ipv6Addr>().ok().map(|a| (a.into(), 128));
+        // ZooKeeper does not accept an IPv4 address as the last two groups.
+        return text.parse::<core::net::Ipv6Addr>().ok().filter(|_| !text.contains('.')).map(|a| (a.into(), 128));
     }
-    text.parse::<core::net::Ipv4Addr>().ok().map(|a| (u128::from(u32::from(a)), 32))
+    // It does accept leading zeros.
+    let byte = |part: &str| part.parse::<u8>().ok().filter(|_| !part.starts_with('+'));
+    let bytes: [u8; 4] = text.split('.').map(byte).collect::<Option<Vec<_>>>()?.try_into().ok()?;
+    Some((u32::from_be_bytes(bytes).into(), 32))
 }
 
 /// Parses an address or CIDR network into its numeric value, the address length and the prefix length, both in bits.
@@ -155,7 +218,15 @@ pub(super) fn stored_acl(
     acl: Option<&[Acl<'_>]>,
     ids: &[Id<'_>],
     has_providers: bool,
+    settings: &Settings,
 ) -> Result<Vec<Acl<'static>>, ErrorCode> {
+    let is_known = |scheme: &str| match scheme {
+        "digest" => settings.digest_auth,
+        "sasl" | "x509" => has_providers,
+        _ => false,
+    };
+    // The bytes that the identities in place of `auth` entries may take.
+    let mut room = (settings.frame_extra / 2).min(256 << 10);
     let mut kept: Vec<Acl<'static>> = Vec::new();
     let list = acl.unwrap_or_default();
     for (i, entry) in list.iter().enumerate() {
@@ -166,22 +237,27 @@ pub(super) fn stored_acl(
         let valid = match entry.id.scheme() {
             "world" => text()? == "anyone",
             "ip" => network(text()?).is_some(),
-            "digest" => {
+            "digest" if settings.digest_auth => {
                 // Java's split(":") drops empty parts at the end.
                 let parts = text()?.trim_end_matches(':');
                 !parts.is_empty() && parts.matches(':').count() == 1
             }
             "auth" => {
                 let before = kept.len();
-                let proved =
-                    ids.iter().filter(|id| matches!(id.scheme(), "digest" | "sasl")).cloned().map(Id::into_owned);
-                kept.extend(proved.map(|id| Acl { perms: entry.perms, id }));
+                for id in ids.iter().filter(|id| is_known(id.scheme())) {
+                    room = room.checked_sub(24 + id.id().len()).ok_or(ErrorCode::InvalidAcl)?;
+                    kept.push(Acl { perms: entry.perms, id: id.clone().into_owned() });
+                }
                 if kept.len() == before {
                     return Err(ErrorCode::InvalidAcl);
                 }
                 continue;
             }
-            scheme => has_providers && PROVIDER_IDS.contains(&(scheme, entry.id.id(), true)),
+            scheme if is_known(scheme) => {
+                let valid = (scheme, text()?, true);
+                PROVIDER_IDS.contains(&valid) || MORE_PROVIDER_IDS.contains(&valid)
+            }
+            _ => false,
         };
         if !valid {
             return Err(ErrorCode::InvalidAcl);
@@ -218,6 +294,9 @@ mod tests {
 
     #[test]
     fn lists() {
+        let stored_acl = |acl: Option<&[Acl<'_>]>, ids: &[Id<'_>], has_providers| {
+            stored_acl(acl, ids, has_providers, &Settings::default())
+        };
         let entry = |scheme, id| Acl { perms: 31, id: Id::new(scheme, id) };
         let ann = Id::new("digest", DIGESTS[0].1);
         let auth = stored_acl(Some(&[entry("auth", ""), entry("auth", "")]), &[ip("1.1.1.1"), ann.clone()], false);

@@ -8,7 +8,6 @@ use quorate_core::ids::{SessionId, Zxid};
 use quorate_core::tree::{DataTree, NodeRef};
 use quorate_core::wire::records::{Acl, StatPersisted};
 
-use super::quota::ROOT as QUOTA;
 use super::{Model, State, Totals};
 use crate::past::partition_point_from_end;
 
@@ -33,17 +32,12 @@ pub(super) fn is_local(path: &str) -> bool {
     path == "/zookeeper/config"
 }
 
-/// Returns whether this is a quota statistics znode, whose data changes without a transaction of its own.
-pub(super) fn is_usage(path: &str) -> bool {
-    path.strip_prefix(QUOTA).is_some_and(|rest| rest.ends_with("/zookeeper_stats"))
-}
-
 fn differs<T>(invariant: &'static str, text: String) -> Result<T, Difference> {
     Err(Difference { invariant, text })
 }
 
 impl Model {
-    /// Compares a tree with the model at zxid `at`. If the tree is known to have matched at `partition_point_from_end`, only later changes
+    /// Compares a tree with the model at zxid `at`. If the tree is known to have matched at `after`, only later changes
     /// are compared. Returns `Ok(false)` if that state is outside the model's history.
     ///
     /// # Errors
@@ -61,21 +55,27 @@ impl Model {
             znodes: tree.node_count() as u32,
             ephemerals: tree.ephemeral_count() as u32,
             sessions: tree.sessions().len() as u32,
+            memory: tree.memory_estimate(),
         };
         if theirs != sums {
-            let id = if theirs.znodes == sums.znodes { "D5" } else { "D1" };
+            let id = if theirs.znodes != sums.znodes {
+                "D1"
+            } else if (theirs.ephemerals, theirs.sessions) != (sums.ephemerals, sums.sessions) {
+                "D5"
+            } else {
+                "D10"
+            };
             return differs(id, format!("the tree has {theirs:?} and the model has {sums:?}"));
         }
         Ok(true)
     }
 
-    fn sums_at(&self, at: i64) -> Totals {
+    pub(super) fn sums_at(&self, at: i64) -> Totals {
         if self.past_totals.back().is_none_or(|(z, _)| *z <= at) {
             return self.totals;
         }
         let i = partition_point_from_end(&self.past_totals, |(z, _)| *z <= at);
-        let none = Totals { znodes: 4, ..Totals::default() };
-        i.checked_sub(1).map_or(none, |i| self.past_totals[i].1)
+        self.past_totals[i.saturating_sub(1)].1
     }
 
     fn compare_changes(&self, tree: &DataTree, at: i64, after: i64) -> Result<(), Difference> {
@@ -160,20 +160,14 @@ impl Model {
         differs("D5", format!("the ephemeral index has {got:?} for session {session}, and the model expects {want:?}"))
     }
 
-    /// Checks each quota's recorded usage against a fresh count (D6). The tree must be at the model's latest zxid.
+    /// Checks the usage of each quota that has counted all changes in its subtree against a fresh count (D6). The tree
+    /// must be at the model's latest zxid.
     ///
     /// # Errors
     /// Returns the first quota whose usage is wrong.
     pub fn compare_usage(&self, tree: &DataTree) -> Result<(), Difference> {
-        let range = self.znodes.range((std::ops::Bound::Excluded(QUOTA), std::ops::Bound::Unbounded));
-        for (path, _) in
-            range.take_while(|(p, _)| p.starts_with(QUOTA)).filter(|(p, n)| is_usage(p) && n.now().is_some())
-        {
-            let Some(subtree) = path[QUOTA.len()..].strip_suffix("/zookeeper_stats") else { continue };
-            // Usage is not tracked for a subtree without a limits znode.
-            if self.state(&format!("{QUOTA}{subtree}/zookeeper_limits")).is_none() {
-                continue;
-            }
+        for quota in self.quotas.all.iter().filter(|quota| quota.is_plain_count) {
+            let (path, subtree) = (&quota.stats, &quota.top);
             let (count, bytes) = self.usage(subtree);
             let want = format!("count={count},bytes={bytes}");
             let node = tree.node(path);

@@ -4,6 +4,7 @@
 pub(super) mod keeper;
 mod memory;
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
@@ -13,11 +14,12 @@ use quorate_core::jute::Reader;
 use quorate_core::wire::client::{Create, Request};
 use quorate_core::wire::opcode::WriteOp;
 use quorate_core::wire::records::{Acl, CONTAINER_OWNER, Id, perm};
-use quorate_core::wire::txn::{CreateMode, SubTxn, Txn};
+use quorate_core::wire::txn::{CreateMode, SubTxn, Txn, TxnHeader};
 
 use super::acl::{permits, stored_acl};
-use super::bounds::{check_data, check_new_path};
+use super::bounds::check_data;
 use super::path::{split, valid_path};
+use super::quota::Excess;
 use super::{Model, State, next_version};
 pub use memory::Estimate;
 
@@ -29,6 +31,40 @@ enum ExpectedTxn {
     SetData { path: String, data: Option<Bytes>, version: i32 },
     SetAcl { path: String, acl: Vec<Acl<'static>>, version: i32 },
     Check(String),
+}
+
+/// The bytes of a failed operation in the record of a multi.
+const ERROR_ENTRY_BYTES: usize = 12;
+
+impl ExpectedTxn {
+    /// Returns the bytes that this takes in the record of a multi, with its type and length (docs/protocol/storage.md).
+    fn entry_bytes(&self) -> usize {
+        let data_bytes = |data: &Option<Bytes>| 4 + data.as_ref().map_or(0, Bytes::len);
+        let acl_bytes =
+            |acl: &[Acl<'_>]| 4 + acl.iter().map(|e| 12 + e.id.scheme().len() + e.id.id().len()).sum::<usize>();
+        let (path, rest) = match self {
+            Self::Create { path, data, acl, mode, .. } => {
+                let mode_bytes = match mode {
+                    CreateMode::Plain { .. } => 1,
+                    CreateMode::Container => 0,
+                    CreateMode::Ttl(_) => 8,
+                };
+                (path, data_bytes(data) + acl_bytes(acl) + mode_bytes + 4)
+            }
+            Self::Delete(path) => (path, 0),
+            Self::SetData { path, data, .. } => (path, data_bytes(data) + 4),
+            Self::SetAcl { path, acl, .. } => (path, acl_bytes(acl) + 4),
+            Self::Check(path) => (path, 4),
+        };
+        12 + path.len() + rest
+    }
+}
+
+/// What a leader does besides proposing the transaction of a write.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct SideEffects {
+    /// Whether it logs that the write exceeds a quota, unless it has recently logged such a warning.
+    pub(crate) warns_of_quota: bool,
 }
 
 type Prediction = Result<ExpectedTxn, ErrorCode>;
@@ -43,11 +79,26 @@ struct Projection<'a> {
     applied: i64,
     /// The zxid and the time of the transaction, which a check of a stat sees after earlier operations.
     stamp: (i64, i64),
+    /// The bytes of a multi's record so far.
+    record_bytes: usize,
+    side_effects: Cell<SideEffects>,
 }
 
 impl<'a> Projection<'a> {
     fn new(model: &'a Model, session: SessionId, applied: Zxid, stamp: (i64, i64)) -> Self {
-        Self { model, changed: BTreeMap::new(), global: model.is_alive(session), applied: applied.0, stamp }
+        let (global, record_bytes, side_effects) = (model.is_alive(session), TxnHeader::LEN + 4, Cell::default());
+        Self { model, changed: BTreeMap::new(), global, applied: applied.0, stamp, record_bytes, side_effects }
+    }
+    fn check_quota(&self, path: &str, count: i64, bytes: i64) -> Result<(), ErrorCode> {
+        let excess = self.model.quota_excess(self.applied, path, count, bytes);
+        if excess != Excess::None {
+            self.side_effects.set(SideEffects { warns_of_quota: true });
+        }
+        if excess == Excess::Refused { Err(ErrorCode::QuotaExceeded) } else { Ok(()) }
+    }
+    fn stored_acl(&self, acl: Option<&[Acl<'_>]>, ids: &[Id<'_>]) -> Result<Vec<Acl<'static>>, ErrorCode> {
+        self.model.settings.check_acl_length(acl)?;
+        stored_acl(acl, ids, self.model.rules.sasl, &self.model.settings)
     }
     fn get(&self, path: &str) -> Option<&State> {
         let path = if path.is_empty() { "/" } else { path };
@@ -66,6 +117,7 @@ impl<'a> Projection<'a> {
     }
     fn take_effect(&mut self, want: &ExpectedTxn, session: SessionId) {
         let (zxid, time) = self.stamp;
+        self.record_bytes += want.entry_bytes();
         match want {
             ExpectedTxn::Create { path, data, acl, mode, .. } => {
                 let owner = match mode {
@@ -117,6 +169,30 @@ impl Model {
         txn: &Txn<'_>,
         applied: Zxid,
     ) -> Result<(), String> {
+        self.explain_in(&mut Projection::new(self, session, applied, (0, 0)), session, ids, request, txn)
+    }
+
+    /// Like [`Model::explain`], for the transaction with this header.
+    pub(crate) fn explain_request(
+        &self,
+        header: &TxnHeader,
+        ids: &[Id<'_>],
+        request: Option<&Request<'_>>,
+        txn: &Txn<'_>,
+        applied: Zxid,
+    ) -> Result<SideEffects, String> {
+        let mut view = Projection::new(self, header.session, applied, (header.zxid.0, header.time));
+        self.explain_in(&mut view, header.session, ids, request, txn).map(|()| view.side_effects.get())
+    }
+
+    fn explain_in(
+        &self,
+        view: &mut Projection<'_>,
+        session: SessionId,
+        ids: &[Id<'_>],
+        request: Option<&Request<'_>>,
+        txn: &Txn<'_>,
+    ) -> Result<(), String> {
         match (request, txn) {
             // The tree does not know which connection owns a session. Such a request is rejected without a reply
             // (docs/protocol/client.md 2.4).
@@ -130,7 +206,6 @@ impl Model {
             _ => {}
         }
         let global = self.is_alive(session);
-        let mut view = Projection::new(self, session, applied, (0, 0));
         // Create flags are validated before the session (docs/protocol/client.md 4.1).
         if let Some(Request::Create(c)) = request
             && let Err(code) = view.mode(c, false)
@@ -150,68 +225,16 @@ impl Model {
         if !global && !self.rules.local_sessions && request.is_some() {
             return Err(format!("session {session} is not alive, and its write produced {txn:?}"));
         }
-        if let Some(Request::Reconfig { joining, leaving, new_members, .. }) = request
-            && self.rules.reconfig
-        {
-            let before = self.state("/zookeeper/config").and_then(|config| config.data.as_deref());
-            let changed = || incremented(before?, joining.as_deref(), leaving.as_deref());
-            return check_reconfig(new_members.as_deref().map(str::to_owned).or_else(changed).as_deref(), ids, txn);
+        if matches!(request, Some(Request::Reconfig { .. })) && self.rules.reconfig {
+            return self.explain_reconfig_permission(ids, txn);
         }
         let want = match request {
-            Some(Request::Multi(parts)) => return explain_multi(&mut view, session, ids, parts, txn),
+            Some(Request::Multi(parts)) => return explain_multi(view, session, ids, parts, txn),
             Some(Request::Create(c)) => view.create(c, ids, false),
             Some(other) => view.other(other, ids),
             None => Err(ErrorCode::MarshallingError),
         };
         matches(&want, txn).map_err(|e| format!("{request:?}: {e}"))
-    }
-}
-
-/// Returns the server lines after an incremental reconfiguration, or `None` if the model cannot tell: the tree has no
-/// configuration before the first reconfiguration, and a server completes a line that omits its role.
-fn incremented(before: &[u8], joining: Option<&str>, leaving: Option<&str>) -> Option<String> {
-    fn by_id(line: &str) -> Option<(u64, &str)> {
-        Some((line.strip_prefix("server.")?.split_once('=')?.0.parse().ok()?, line))
-    }
-    let mut lines: BTreeMap<u64, &str> = std::str::from_utf8(before).ok()?.lines().filter_map(by_id).collect();
-    if lines.is_empty() {
-        return None;
-    }
-    for id in leaving.into_iter().flat_map(|ids| ids.split(',')) {
-        lines.remove(&id.parse().ok()?);
-    }
-    for line in joining.into_iter().flat_map(|lines| lines.split(',')) {
-        lines.extend([by_id(line).filter(|_| line.contains(":participant") || line.contains(":observer"))?]);
-    }
-    Some(lines.into_values().collect::<Vec<_>>().join("\n"))
-}
-
-/// Checks the result of a reconfig. An authorised client gets the requested members in the requested order, or an error
-/// that the tree cannot predict, such as another reconfiguration in progress, unavailable followers or an unparsable
-/// server line.
-fn check_reconfig(wanted: Option<&str>, ids: &[Id<'_>], txn: &Txn<'_>) -> Result<(), String> {
-    let authorised = ids.iter().any(|id| id.scheme() == "super");
-    let unpredictable = [
-        ErrorCode::BadArguments,
-        ErrorCode::MarshallingError,
-        ErrorCode::BadVersion,
-        ErrorCode::ReconfigInProgress,
-        ErrorCode::NewConfigNoQuorum,
-    ];
-    match txn {
-        Txn::Error(ErrorCode::NoAuth) if !authorised => Ok(()),
-        Txn::Error(code) if unpredictable.contains(code) => Ok(()),
-        Txn::SetData { path, data: Some(data), version: -1 } if authorised && &**path == "/zookeeper/config" => {
-            let text = String::from_utf8_lossy(data);
-            let servers = |text: &str| {
-                let lines = text.lines().filter(|line| !line.starts_with("version="));
-                let roles = lines.map(|line| line.split_once(';').map_or(line, |(servers, _)| servers).to_owned());
-                roles.collect::<Vec<_>>()
-            };
-            let same = wanted.is_none_or(|wanted| servers(wanted) == servers(&text));
-            if same { Ok(()) } else { Err(format!("the requested configuration {wanted:?} produced {text:?}")) }
-        }
-        other => Err(format!("a reconfig by {ids:?} produced {other:?}")),
     }
 }
 
@@ -258,11 +281,15 @@ fn explain_multi(
     }
     let Txn::Multi(subs) = txn else { return Err(format!("a multi produced {txn:?}")) };
     let mut wants: Vec<Prediction> = Vec::new();
-    for part in parts {
+    for (i, part) in parts.iter().enumerate() {
         let want = match part {
             Request::Create(c) => view.create(c, ids, true),
             other => view.other(other, ids),
         };
+        // The record keeps room for the errors of the remaining operations.
+        let reserved = view.record_bytes + (parts.len() - i - 1) * ERROR_ENTRY_BYTES;
+        let fits = |want: &ExpectedTxn| reserved + want.entry_bytes() <= view.model.settings.record_max();
+        let want = want.and_then(|want| if fits(&want) { Ok(want) } else { Err(ErrorCode::MarshallingError) });
         if let Ok(want) = &want {
             view.take_effect(want, session);
         }
@@ -305,9 +332,9 @@ impl Projection<'_> {
             return Err(ErrorCode::BadArguments);
         }
         let sequential = matches!(c.flags, 2 | 3 | 6);
-        check_new_path(path, sequential)?;
+        self.model.settings.check_new_path(path, sequential)?;
         check_data(path, c.data)?;
-        let acl = stored_acl(c.acl.as_deref(), ids, self.model.rules.sasl)?;
+        let acl = self.stored_acl(c.acl.as_deref(), ids)?;
         let (parent, _) = split(path).unwrap_or(("/", ""));
         let parent_state = self.get(parent).ok_or(ErrorCode::NoNode)?;
         check_permission(parent_state, perm::CREATE, ids)?;
@@ -321,7 +348,7 @@ impl Projection<'_> {
         if parent_state.ephemeral().is_some() {
             return Err(ErrorCode::NoChildrenForEphemerals);
         }
-        self.model.check_quota(self.applied, &path, 1, c.data.map_or(0, |d| d.len() as i64))?;
+        self.check_quota(&path, 1, c.data.map_or(0, |d| d.len() as i64))?;
         let counter = parent_state.created + 1;
         Ok(ExpectedTxn::Create { path, data: c.data.map(Bytes::copy_from_slice), acl, mode, counter })
     }
@@ -355,7 +382,7 @@ impl Projection<'_> {
                 check_permission(state, perm::WRITE, ids)?;
                 let length = |data: Option<&[u8]>| data.map_or(0, |d| d.len() as i64);
                 let more = length(*data) - length(state.data.as_deref());
-                self.model.check_quota(self.applied, &path, 0, more)?;
+                self.check_quota(&path, 0, more)?;
                 let version = check_version(*version, state.version)?;
                 Ok(ExpectedTxn::SetData { path, data: data.map(Bytes::copy_from_slice), version })
             }
@@ -364,14 +391,18 @@ impl Projection<'_> {
                 if !valid_path(text) {
                     return Err(ErrorCode::BadArguments);
                 }
-                let acl = stored_acl(acl.as_deref(), ids, self.model.rules.sasl)?;
+                let acl = self.stored_acl(acl.as_deref(), ids)?;
                 let (path, state) = self.existing(Some(text))?;
                 check_permission(state, perm::ADMIN, ids)?;
                 Ok(ExpectedTxn::SetAcl { path, acl, version: check_version(*version, state.aversion)? })
             }
             Request::Check { path, version } => {
-                let (path, state) = self.existing(path.as_deref())?;
+                let pinned = path.as_deref().and_then(|path| pinned_mzxid(path).filter(|_| self.get(path).is_none()));
+                let (path, state) = self.existing(pinned.map(|(path, _)| path).or(path.as_deref()))?;
                 check_permission(state, perm::READ, ids)?;
+                if pinned.is_some_and(|(_, mzxid)| mzxid != state.mzxid) {
+                    return Err(ErrorCode::BadVersion);
+                }
                 check_version(*version, state.version)?;
                 Ok(ExpectedTxn::Check(path))
             }
@@ -401,6 +432,13 @@ impl Projection<'_> {
         }
         Ok(ExpectedTxn::Delete(path.to_string()))
     }
+}
+
+/// Returns the znode and the mzxid that the path of a virtual znode stands for (docs/protocol/client.md 5.6).
+fn pinned_mzxid(path: &str) -> Option<(&str, i64)> {
+    let rest = path.strip_prefix("/zookeeper/quorate/mzxid/")?;
+    let (digits, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
+    Some((if path.is_empty() { "/" } else { path }, u64::from_str_radix(digits, 16).ok()? as i64))
 }
 
 /// Returns whether this is one of the znodes that cannot be deleted.

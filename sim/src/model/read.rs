@@ -1,6 +1,8 @@
 //! Computes the expected result of a read at the zxid in its reply header (docs/protocol/client.md 3 to 6).
 
+mod eager;
 mod keeper;
+mod virtual_znodes;
 
 use std::cmp::Ordering;
 

@@ -1,11 +1,16 @@
 //! Generates the next operation of a simulated client.
 
+mod acls;
+mod bounds;
 mod flood;
 mod keeper;
+mod quotas;
+mod reconfigs;
 
 use std::collections::VecDeque;
 use std::fmt::Write;
 
+use quorate_core::ids::Zxid;
 use quorate_core::wire::records::Stat;
 
 use super::OPS;
@@ -13,6 +18,7 @@ use super::edge::edge;
 use super::members::{members_text, random_increment, with_random_weights};
 use super::odd::odd;
 use super::op::{AclKind, Create, Kind, Lifetime, Op, Part, ReadPart, WatchMode};
+use crate::model::Settings;
 use crate::rng::{Purpose, Stream};
 use crate::spec::RunSpec;
 pub(crate) use keeper::Announced;
@@ -89,9 +95,28 @@ pub(crate) struct OpGenerator {
     count: u64,
     /// The sequential and ephemeral znodes that this client has created.
     own: VecDeque<String>,
-    /// Whether the client is the super user, who could overwrite the configuration znode that each server maintains
-    /// locally.
+    /// Whether the client knows the superDigest, and is the one that changes the members.
     is_super: bool,
+    /// Whether no ACL may stop the client, so that it could overwrite the configuration znode or add unknown servers.
+    may_be_super: bool,
+    /// The version of the generator.
+    generator: u32,
+    /// The settings of the servers.
+    servers: Settings,
+    /// The servers' and the clients' number of hosts. The clients' addresses follow those of the servers.
+    hosts: (usize, usize),
+    /// The bytes of a request's xid and opcode.
+    header_bytes: usize,
+    has_reconfig: bool,
+    /// Whether the servers know the schemes `sasl` and `x509`.
+    has_providers: bool,
+    /// Whether a server may count the usage of quotas again, as it does in a snapshot from ZooKeeper. Usage must then
+    /// stay a plain count.
+    is_recounted: bool,
+    /// Whether the client has set up the subtree with small quotas.
+    has_quota: bool,
+    /// The path and the mzxid of the znode that the client has read last.
+    last_read: (String, Zxid),
     /// The membership that the client last requested, with one character per server: `v`, `o` or `-`.
     members: Vec<u8>,
     /// The only server whose ports change. The others keep theirs, so a server that missed the change can still reach
@@ -140,13 +165,25 @@ impl OpGenerator {
             (client..if is_orderly { g.paths as usize } else { 0 }).step_by(spec.topology.clients.max(1) as usize);
         let share: Vec<String> = registers.map(|n| format!("/r{n}")).collect();
         queued.extend(share.iter().map(|path| create(Create::PLAIN, path.as_str())));
+        let servers = super::settings(spec);
         Self {
             client,
+            may_be_super: super::may_be_super(spec, client),
+            generator: spec.generator(),
+            servers,
+            hosts: (spec.servers(), spec.topology.clients as usize),
+            header_bytes: if client < spec.topology.xid64_clients as usize { 12 } else { 8 },
+            has_reconfig: spec.topology.reconfig,
+            has_providers: spec.topology.sasl,
+            is_recounted: !spec.topology.zookeeper.is_empty(),
+            has_quota: false,
+            last_read: ("/".into(), Zxid::ZERO),
             share,
             total: weights.iter().sum(),
             weights,
             paths: u64::from(g.paths.max(1)),
-            data_max: u64::from(g.data_max),
+            // A multi of five operations must fit into a small frame.
+            data_max: u64::from(g.data_max).min(spec.setting("max_buffer").map_or(u64::MAX, |max| max as u64 / 8)),
             stream: Stream::new(spec.seed, Purpose::Workload, client as u64),
             count: 0,
             own: VecDeque::new(),
@@ -157,7 +194,7 @@ impl OpGenerator {
             queued,
             burst: VecDeque::new(),
             is_greedy: client < spec.topology.greedy_clients as usize,
-            speaks_keeper: client < spec.topology.keeper_clients as usize,
+            speaks_keeper: servers.keeper_dialect && client < spec.topology.keeper_clients as usize,
             announced: Announced::Nothing,
             seen: None,
         }
@@ -224,7 +261,34 @@ impl OpGenerator {
         self.make(OPS[chosen])
     }
 
+    /// Sometimes generates an operation that generator 1 lacks, as a member of the named family.
+    fn boundary(&mut self, name: &str) -> Option<Op> {
+        let roll = self.stream.below(100);
+        Some(match name {
+            "hard-quota" if roll < 90 => self.small_quota(),
+            "quota" if roll < 50 => self.small_quota(),
+            "acl" if roll < 70 => self.random_rights(false),
+            "long-acl" if roll < 80 => self.random_rights(true),
+            "login" if roll < 70 => self.unusual_login(),
+            "edge" if self.has_reconfig && roll < 40 => self.doubtful_reconfig(),
+            // The older requests have the sizes of the default limits.
+            "edge" if roll < 92 || self.servers.frame_max < 128 << 10 => self.at_a_bound(),
+            "members" | "weights" | "ports" | "joins" if !self.may_be_super && roll < 50 => self.doubtful_reconfig(),
+            _ => return None,
+        })
+    }
+
+    /// Returns one of the items.
+    fn one_of<T: Copy>(&mut self, items: &[T]) -> T {
+        items[self.stream.index(items.len())]
+    }
+
     fn make(&mut self, name: &str) -> Op {
+        if self.generator >= 2
+            && let Some(op) = self.boundary(name)
+        {
+            return op;
+        }
         let watch = self.stream.permille(300);
         let mut op = match name {
             "set" if !self.share.is_empty() => {
@@ -283,7 +347,7 @@ impl OpGenerator {
             }
             "odd" => {
                 let data = self.data();
-                return odd(&mut self.stream, self.is_super, data);
+                return odd(&mut self.stream, self.may_be_super, data);
             }
             "members" | "weights" | "ports" | "joins" if !self.is_super && self.stream.permille(900) => {
                 return Op { data: self.data(), ..Op::new(Kind::Set, self.register()) };

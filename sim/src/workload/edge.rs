@@ -1,8 +1,6 @@
 //! Generates well-formed requests at the edges of what a server accepts: sizes at and beyond its limits, unusual
 //! identities in ACLs, and reconfigurations with mistakes.
 
-use std::fmt::Write;
-
 use quorate_core::wire::client::Request;
 use quorate_core::wire::records::{Acl, Id, perm};
 
@@ -11,7 +9,7 @@ use crate::model::{PATH_BYTES, PATH_DEPTH, PROVIDER_IDS, QUOTA_BYTES};
 use crate::rng::Stream;
 
 /// Valid and invalid identities of the schemes that every server knows.
-const IDS: &[(&str, Option<&str>)] = &[
+pub(super) const IDS: &[(&str, Option<&str>)] = &[
     ("world", Some("someone")),
     ("world", None),
     ("digest", Some("ann:x:")),
@@ -25,7 +23,7 @@ const IDS: &[(&str, Option<&str>)] = &[
 ];
 
 /// Server lines and other entries that no reconfiguration may contain.
-const MISTAKES: &[&str] = &[
+pub(super) const MISTAKES: &[&str] = &[
     "server.9",
     "server.x=s9:2888:3888:observer;2181",
     "server.9=s9:2888:observer;2181",
@@ -86,12 +84,10 @@ pub(super) fn edge(s: &mut Stream, register: String, members: &str) -> Op {
 }
 
 /// Returns the operation that sends a request for which scenario files have no notation.
-fn raw(request: &Request<'_>) -> Op {
-    let (mut body, mut data) = (Vec::new(), String::new());
+pub(super) fn raw(request: &Request<'_>) -> Op {
+    let mut body = Vec::new();
     request.encode_body(&mut body);
-    for byte in body {
-        // Writing to a string cannot fail.
-        let _ = write!(data, "{byte:02x}");
-    }
+    let digits = body.iter().flat_map(|byte| [byte >> 4, byte & 15]);
+    let data = digits.map(|digit| char::from(b"0123456789abcdef"[usize::from(digit)])).collect();
     Op { version: request.op(), data, ..Op::new(Kind::Raw, "") }
 }

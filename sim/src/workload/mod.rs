@@ -18,6 +18,7 @@ pub(crate) use op::{AclKind, Create, Kind, Lifetime, Op, Part, ReadPart, WatchMo
 
 use std::collections::BTreeMap;
 
+use crate::model::{SASL_SUPER, Settings, X509_SUPER};
 use crate::spec::RunSpec;
 
 #[doc(hidden)]
@@ -149,6 +150,21 @@ pub(crate) const fn person(client: usize) -> Option<usize> {
 #[must_use]
 pub(crate) fn is_super(spec: &RunSpec, client: usize) -> bool {
     spec.topology.super_digest && client + 1 == spec.topology.clients as usize
+}
+
+/// Returns the named settings of a run that change what its clients are told.
+pub(crate) fn settings(spec: &RunSpec) -> Settings {
+    Settings::read(|name| spec.setting(name))
+}
+
+/// Returns whether this client can get past every ACL, by any means.
+fn may_be_super(spec: &RunSpec, client: usize) -> bool {
+    let servers = settings(spec);
+    let user = person(client).and_then(|person| USERS[person].0.split(':').next());
+    is_super(spec, client)
+        || servers.skip_acl
+        || (servers.sasl_super && user == Some(SASL_SUPER))
+        || (servers.x509_super && servers.certificate(client) == Some(X509_SUPER))
 }
 
 /// Returns the digest credentials that a client sends after connecting.

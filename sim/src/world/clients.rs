@@ -1,5 +1,8 @@
 //! The client side of the event loop: executes the clients' actions and schedules their timers.
 
+use quorate_core::event::{Input, LinkEvent};
+use quorate_core::ids::LinkId;
+
 use super::World;
 use crate::answer::{Results, Znode};
 use crate::assertion::Assertion;
@@ -147,6 +150,16 @@ impl World<'_> {
             self.with_client(c, |client, ctx| client.bytes(bytes, ctx));
         } else if self.clients[c].abandoned_conn() == Some(id) {
             self.with_client(c, |client, ctx| client.abandoned_bytes(bytes, ctx));
+        }
+    }
+
+    /// Tells server `n` the subject of the certificate of the client at `host`, whose connection it has just accepted.
+    pub(super) fn present_certificate(&mut self, n: usize, link: LinkId, host: u32) {
+        let client = (host as usize).checked_sub(self.nodes.len()).and_then(|c| self.clients.get(c));
+        if let Some(id) = client.and_then(Client::certificate)
+            && self.nodes[n].server().is_some_and(|peer| peer.front().owns(link))
+        {
+            self.step(n, Input::Link { link, event: LinkEvent::Proved { scheme: "x509", id } });
         }
     }
 

@@ -1,6 +1,7 @@
 //! Checks a reply in this order: its position, throttling, what it implies about the session, the expected kind of
 //! reply, the zxid in its header, and finally its contents.
 
+use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use quorate_core::error::ErrorCode;
@@ -15,7 +16,7 @@ use crate::check::watch::Watches;
 use crate::check::{BrokenInvariant, Checked, broken, broken_by, reply_content};
 use crate::fact::{EarlierFact, Kind};
 use crate::keeper::{Call, FEATURE_FLAGS, PartResult, announces_writes};
-use crate::model::{self, Model, SaslStep};
+use crate::model::{self, Model, sasl};
 
 /// A reply together with the state needed to check it.
 struct ReplyCheck<'a> {
@@ -47,12 +48,15 @@ impl Clients {
         let (known, judged) = (&mut self.known, &mut self.reply_counts);
         let mut check = ReplyCheck { reply, pending, caught_up, conn, session, known, judged, model, watches };
         if reply.err == ErrorCode::ThrottledOp {
-            check.throttled(self.wait_ms)?;
+            check.throttled(self.wait_ms, self.has_drift)?;
+            return Ok(None);
+        }
+        if model.settings().checks_eagerly(check.pending.op) && check.is_refused_eagerly(self.has_standalone)? {
             return Ok(None);
         }
         check.check_session()?;
         check.check_encoding()?;
-        check.check_expected()?;
+        check.check_expected(&mut self.nonces)?;
         if check.has_fixed_zxid() {
             return Ok(None);
         }
@@ -80,8 +84,8 @@ impl Conn {
         let Some(pending) = self.pending.pop_front() else {
             return broken("C1", reply.what(), "no request is waiting for a reply".into());
         };
-        if pending.xid != reply.xid {
-            let known = format!("the oldest unanswered request is xid {} (op {})", pending.xid, pending.op);
+        if pending.sent_xid != reply.xid {
+            let known = format!("the oldest unanswered request is xid {} (op {})", pending.sent_xid, pending.op);
             return broken("C1", reply.what(), known);
         }
         Ok(pending)
@@ -106,13 +110,13 @@ impl ReplyCheck<'_> {
     /// Checks the reply to a request that was throttled after waiting too long. The request must not have been
     /// executed, and its reply must keep its place in the order. Exempt requests are never throttled, and a throttled
     /// request does not touch the session (docs/protocol/client.md 1.4).
-    fn throttled(&mut self, wait_ms: i64) -> Checked {
+    fn throttled(&mut self, wait_ms: i64, has_drift: bool) -> Checked {
         let pending = &self.pending;
         let exempt = pending.op == Opcode::CloseSession.code()
             || !matches!(pending.expected, ExpectedReply::Served | ExpectedReply::Header(None, _));
-        // The server's clock may drift from virtual time, so half the limit is accepted.
+        // Virtual time measures the wait only if the server's clock keeps to it. Each reading is rounded by up to 1 ms.
         let waited = self.reply.now - self.reply.sent_ms;
-        if exempt || wait_ms == 0 || waited * 2 < wait_ms || self.reply.body.is_some() {
+        if exempt || wait_ms == 0 || (!has_drift && waited + 2 < wait_ms) || self.reply.body.is_some() {
             return self.broken(
                 "C3",
                 format!("the request should not be throttled (it waited {waited} ms; the limit is {wait_ms} ms)"),
@@ -124,6 +128,28 @@ impl ReplyCheck<'_> {
         self.judged.reply(&self.pending, self.reply);
         self.observe_zxid()?;
         self.watches.replied(self.reply.conn, self.reply.zxid, Some(&self.pending.ids))
+    }
+
+    /// Checks whether the server has refused a write by the ACLs in its own tree, which it shows by zxid 0. A standalone
+    /// server never does.
+    fn is_refused_eagerly(&mut self, has_standalone: bool) -> Result<bool, BrokenInvariant> {
+        let (reply, pending) = (self.reply, &self.pending);
+        let Some(request) = reply.request.filter(|_| pending.expected == ExpectedReply::Served) else {
+            return Ok(false);
+        };
+        let is_refused = reply.zxid == Zxid::ZERO && reply.err != ErrorCode::Ok;
+        let results = self.model.eager_results(pending.seen_before, &pending.ids, request);
+        let result = if is_refused { reply.err } else { ErrorCode::Ok };
+        if !results.contains(&result) && (is_refused || !has_standalone) {
+            return self.broken("C3", format!("the server's own check of the ACL should give one of {results:?}"));
+        }
+        if is_refused {
+            if self.session.writes.remove(&pending.xid).is_some_and(|write| write.decided.is_some()) {
+                return self.broken("C2", "the refused write was committed");
+            }
+            self.check_encoding()?;
+        }
+        Ok(is_refused)
     }
 
     /// Checks what a reply implies about its session: the session is alive and attached to this connection (C10).
@@ -164,7 +190,7 @@ impl ReplyCheck<'_> {
     }
 
     /// Checks the reply against the kind of reply that was predicted when the request was sent.
-    fn check_expected(&self) -> Checked {
+    fn check_expected(&mut self, nonces: &mut BTreeSet<Vec<u8>>) -> Checked {
         let Reply { zxid, err, body, .. } = *self.reply;
         match &self.pending.expected {
             ExpectedReply::Unanswered => {
@@ -184,19 +210,23 @@ impl ReplyCheck<'_> {
                     self.broken("C3", "SASL is not configured, so the reply should have zxid 0 and no token")
                 }
             }
-            ExpectedReply::Sasl(said, want) => {
-                let token = if let Some(Response::Token(token)) = body { *token } else { Some(&b"no token"[..]) };
-                let begins = |text: &str| token.is_some_and(|token| token.starts_with(text.as_bytes()));
-                let valid = match said {
-                    SaslStep::Hello => begins("realm=\"zk-sasl-md5\",nonce=\""),
-                    SaslStep::Name(_) => begins("rspauth="),
-                    SaslStep::Nothing => token.is_none(),
-                };
-                let valid = valid && err == *want && zxid == Zxid::ZERO;
-                if valid {
+            ExpectedReply::Challenge => {
+                let challenge = if let Some(Response::Token(token)) = body { *token } else { None };
+                match challenge.and_then(sasl::nonce_of).filter(|_| (zxid, err) == (Zxid::ZERO, ErrorCode::Ok)) {
+                    Some(nonce) if nonces.insert(nonce.into()) => {
+                        self.conn.nonce = Some(nonce.into());
+                        Ok(())
+                    }
+                    Some(_) => self.broken("C3", "an earlier SASL challenge had the same nonce"),
+                    None => self.broken("C3", "the reply should be a DIGEST-MD5 challenge with zxid 0"),
+                }
+            }
+            ExpectedReply::Sasl(token, want) => {
+                let response = Response::Token(token.as_deref().map(str::as_bytes));
+                if (zxid, err, body) == (Zxid::ZERO, *want, Some(&response)) {
                     Ok(())
                 } else {
-                    self.broken("C3", format!("the expected SASL step is {said:?} with {want:?}"))
+                    self.broken("C3", format!("the SASL exchange should end with {want:?} and the token {token:?}"))
                 }
             }
             ExpectedReply::Header(..) | ExpectedReply::Served => Ok(()),
@@ -263,6 +293,9 @@ impl ReplyCheck<'_> {
             return judged.map(|()| false).or_else(|(invariant, why)| self.broken(invariant, why));
         }
         let Some(read) = reply.request else { return Ok(false) };
+        if let Some(judged) = model.check_virtual_read(reply.zxid, &pending.ids, read, (reply.err, reply.body)) {
+            return judged.map(|()| true).or_else(|why| self.broken("C3", why));
+        }
         let judged = model
             .check_read(reply.zxid, self.conn.session, &pending.ids, read, reply.err, reply.body)
             .or_else(|why| broken_by("C3", reply.what(), why, EarlierFact::about(Kind::Decided, reply.zxid.0)))?;
@@ -273,6 +306,10 @@ impl ReplyCheck<'_> {
     /// Checks each result of a read in Keeper's dialect, and registers the watches that it has set.
     fn check_keeper_read(&mut self, call: &Call<'_>, results: &[PartResult<'_>]) -> Result<bool, BrokenInvariant> {
         let (reply, model) = (self.reply, self.model);
+        let may_overflow = |part| model.may_overflow(reply.zxid, &self.pending.ids, part);
+        if reply.err == ErrorCode::MarshallingError && call.parts().iter().any(may_overflow) {
+            return Ok(true);
+        }
         if results.len() != call.parts().len() {
             return self.broken("C3", "each operation should have a result");
         }

@@ -10,10 +10,13 @@ use quorate_core::wire::client::{Create, Request};
 use quorate_core::wire::records::{Id, perm};
 use quorate_core::wire::txn::{Txn, TxnHeader};
 
-use super::{ExpectedTxn, Prediction, Projection, check_permission, is_reserved, malformed, matches};
+use super::{ExpectedTxn, Prediction, Projection, SideEffects, check_permission, is_reserved, malformed, matches};
 use crate::keeper::{Call, Part, stat_fields};
 use crate::model::path::{parent_of, valid_path};
 use crate::model::{Model, State};
+
+/// The bytes of the tree digest at the end of a record.
+const DIGEST_BYTES: usize = 12;
 
 /// The entries that one operation adds to the record.
 #[derive(Debug)]
@@ -36,9 +39,21 @@ impl Model {
         txn: &Txn<'_>,
         applied: Zxid,
     ) -> Result<(), String> {
+        self.explain_call(header, ids, call, txn, applied).map(|_| ())
+    }
+
+    /// Like [`Model::explain_keeper`], and returns what else the leader must have done.
+    pub(crate) fn explain_call(
+        &self,
+        header: &TxnHeader,
+        ids: &[Id<'_>],
+        call: &Call<'_>,
+        txn: &Txn<'_>,
+        applied: Zxid,
+    ) -> Result<SideEffects, String> {
         let session = header.session;
         if !self.is_alive(session) && (self.was_granted(session) || !self.rules.local_sessions) {
-            return matches(&Err(ErrorCode::SessionExpired), txn);
+            return matches(&Err(ErrorCode::SessionExpired), txn).map(|()| SideEffects::default());
         }
         let is_malformed = |part: &Part<'_>| match part {
             Part::ZooKeeper(request) => malformed(request),
@@ -46,17 +61,23 @@ impl Model {
             _ => false,
         };
         if call.parts().iter().any(is_malformed) {
-            return matches(&Err(ErrorCode::MarshallingError), txn);
+            return matches(&Err(ErrorCode::MarshallingError), txn).map(|()| SideEffects::default());
         }
         let mut view = Projection::new(self, session, applied, (header.zxid.0, header.time));
         let mut wants = Vec::new();
         for part in call.parts() {
-            match view.run(part, ids, session) {
-                Ok(entries) => wants.push(entries),
-                Err(code) => return check_failure(call, wants.len(), code, txn),
-            }
+            let error = match view.run(part, ids, session) {
+                Ok(entries) if view.record_bytes + DIGEST_BYTES <= self.settings.record_max() => {
+                    wants.push(entries);
+                    continue;
+                }
+                Ok(_) if matches!(part, Part::RemoveRecursive { .. }) => ErrorCode::NotEmpty,
+                Ok(_) => ErrorCode::MarshallingError,
+                Err(code) => code,
+            };
+            return check_failure(call, wants.len(), error, txn).map(|()| view.side_effects.get());
         }
-        check_success(wants, txn).map_err(|e| format!("{call:?}: {e}"))
+        check_success(wants, txn).map(|()| view.side_effects.get()).map_err(|e| format!("{call:?}: {e}"))
     }
 }
 
@@ -175,7 +196,8 @@ impl Projection<'_> {
         let changed = self.changed.keys().map(String::as_str).filter(|path| path.starts_with(&below));
         let subtree: BTreeMap<&str, &State> =
             committed.chain(changed).chain([top]).filter_map(|path| Some((path, self.get(path)?))).collect();
-        if subtree.len() > limit as usize {
+        let deletes: usize = subtree.keys().map(|path| ExpectedTxn::Delete((*path).into()).entry_bytes()).sum();
+        if subtree.len() > limit as usize || self.record_bytes + deletes > self.model.settings.record_max() {
             return Err(ErrorCode::NotEmpty);
         }
         subtree.values().try_for_each(|state| check_permission(state, perm::DELETE, ids))?;

@@ -13,6 +13,9 @@ use crate::model::acl::permits;
 use crate::model::explain::keeper::check;
 use crate::model::{Model, State};
 
+/// The bytes of a reply before the first name of its list.
+const LIST_HEADER_BYTES: usize = 20;
+
 fn child_path(parent: &str, name: &str) -> String {
     format!("{}/{name}", parent.trim_end_matches('/'))
 }
@@ -59,6 +62,26 @@ impl Model {
             Ok(Ok(())) => Err(format!("{part:?} at {at} should succeed")),
             Ok(Err(want)) => Err(format!("{part:?} at {at} should return {want}")),
         }
+    }
+
+    /// Returns whether this is a recursive list whose reply may not fit into a frame, which fails its whole request.
+    pub(crate) fn may_overflow(&self, at: Zxid, ids: &[Id<'_>], part: &Part<'_>) -> bool {
+        let Part::ListRecursive { path, limit } = part else { return false };
+        let (mut level, mut left, mut bytes) = (vec![path.to_string()], *limit as usize, LIST_HEADER_BYTES);
+        while left > 0 && !level.is_empty() {
+            level = level.iter().flat_map(|parent| self.visible_children(at.0, parent, ids)).collect();
+            // The limit may cut the last level anywhere.
+            level.sort_unstable_by_key(|path| std::cmp::Reverse(path.len()));
+            level.truncate(left);
+            (left, bytes) = (left - level.len(), bytes + level.iter().map(|path| 4 + path.len()).sum::<usize>());
+        }
+        bytes > self.settings.frame_max && self.readable(at.0, path, ids).is_ok()
+    }
+
+    /// Returns the paths of the children that these identities may read.
+    fn visible_children(&self, at: i64, parent: &str, ids: &[Id<'_>]) -> Vec<String> {
+        let visible = self.children(at, parent).into_iter().filter(|(_, s)| permits(&s.acl, perm::READ, ids));
+        visible.map(|(name, _)| child_path(parent, name)).collect()
     }
 
     fn readable(&self, at: i64, path: &str, ids: &[Id<'_>]) -> Result<&State, ErrorCode> {
@@ -116,14 +139,13 @@ impl Model {
             Some(Response::Names { names, .. }) => names.as_slice(),
             _ => &[],
         };
+        if LIST_HEADER_BYTES + rest.iter().map(|path| 4 + path.len()).sum::<usize>() > self.settings.frame_max {
+            return Err(ErrorCode::MarshallingError);
+        }
         let (mut level, mut left) = (BTreeSet::from([path.to_owned()]), limit);
         // The order within one level is open, so the limit may cut the last level anywhere.
         while left > 0 && !level.is_empty() {
-            let children = |parent: &String| {
-                let visible = self.children(at, parent).into_iter().filter(|(_, s)| permits(&s.acl, perm::READ, ids));
-                visible.map(|(name, _)| child_path(parent, name)).collect::<Vec<_>>()
-            };
-            level = level.iter().flat_map(children).collect();
+            level = level.iter().flat_map(|parent| self.visible_children(at, parent, ids)).collect();
             let count = level.len().min(left);
             let (got, after) = rest.split_at(count.min(rest.len()));
             let known: BTreeSet<&str> = got.iter().map(|path| &**path).filter(|path| level.contains(*path)).collect();

@@ -51,6 +51,8 @@ pub(crate) enum Announced {
 impl OpGenerator {
     /// Records the stat that the client has just read, for a later check of the same znode.
     pub(crate) fn saw(&mut self, path: &str, stat: &Stat) {
+        path.clone_into(&mut self.last_read.0);
+        self.last_read.1 = stat.mzxid;
         if path.starts_with(TOP) {
             self.seen = Some((path.to_owned(), *stat));
         }
@@ -181,7 +183,14 @@ impl OpGenerator {
             paths.push(path);
             parts.push((data, version));
         }
-        Op { parts, watch: self.stream.permille(400), ..Op::new(Kind::MultiRead(kinds), paths.join(",")) }
+        // A list that overflows its frame fails the request, and hides from the client which watches it has set.
+        let may_overflow =
+            self.servers.frame_max < 64 << 10 && kinds.contains(&ReadPart::Keeper(Extension::ListRecursive));
+        Op {
+            parts,
+            watch: self.stream.permille(400) && !may_overflow,
+            ..Op::new(Kind::MultiRead(kinds), paths.join(","))
+        }
     }
 
     /// In the dialect, reads a setting, checks a version or sends a malformed request. Otherwise creates a real znode that a setting must hide.
