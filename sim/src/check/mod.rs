@@ -182,7 +182,8 @@ impl Checks {
     #[must_use]
     pub fn new(spec: &RunSpec) -> Self {
         let servers = (0..spec.servers()).map(|n| (Sid(n as i64 + 1), spec.is_voter(n)));
-        let model = Model::new(false).with_rules(crate::setup::rules(spec));
+        let model =
+            Model::new(false).with_rules(crate::setup::rules(spec)).with_settings(crate::workload::settings(spec));
         let mut checks = Self {
             proposals: ProposalTree::new(servers, Quorum::of(&spec.topology), model.digest()),
             model: Rc::new(model),
@@ -205,6 +206,7 @@ impl Checks {
             has_skipped: false,
             budgets: (0..spec.servers()).map(|n| spec.limits.memory_budget_of(n)).collect(),
         };
+        checks.clients.configure(spec);
         checks.clients.wait_ms = if spec.limits.requests > 0 { spec.limits.request_wait_ms } else { 0 };
         checks.clients.logs_every_move =
             spec.limits.failover_hold_ms > 0 && spec.topology.zookeeper.is_empty() && !spec.topology.local_sessions;
@@ -529,6 +531,7 @@ impl Checks {
     }
 
     fn check_observation(&mut self, o: &Observation<'_>) -> Checked {
+        self.clients.note(&o.what);
         match &o.what {
             Obs::Server { node, event } => self.event(*node, o.time_ms, event),
             Obs::Tree { node, .. } if self.proposals.servers[*node].has_diverged() => Ok(()),

@@ -169,6 +169,7 @@ impl World<'_> {
         self.queue.push(self.now + delay, SimEvent::Deliver { conn: id, dir: 1 });
         let event = LinkEvent::Opened { port, remote: self.remote(remote) };
         self.step(to as usize, Input::Link { link, event });
+        self.present_certificate(to as usize, link, remote.host);
     }
 
     pub(super) fn refuse(&mut self, id: ConnId) {

@@ -14,32 +14,6 @@ const KNOB_PERMILLE: [u64; 2] = [250, 80];
 
 pub(super) fn draw(kind: Kind, situation: Situation, spec: &mut RunSpec) {
     for setting in Setting::ALL.iter().copied() {
-        // Until the model follows them.
-        if matches!(
-            setting,
-            Setting::MaxBuffer
-                | Setting::MaxBufferExtra
-                | Setting::PathDepth
-                | Setting::PathBytes
-                | Setting::AclEntries
-                | Setting::Identities
-                | Setting::BudgetBadArguments
-                | Setting::KeeperDialect
-                | Setting::Emulate353
-                | Setting::LoneVoter
-                | Setting::MultiAddress
-                | Setting::SkipAcl
-                | Setting::EagerAclCheck
-                | Setting::DigestAuth
-                | Setting::DigestAlgorithm
-                | Setting::Certificates
-                | Setting::X509Super
-                | Setting::SaslMayFail
-                | Setting::SaslSuper
-                | Setting::EnsembleNames
-        ) {
-            continue;
-        }
         if let Some(value) = value(setting, kind, spec, &mut stream(spec, setting.name())) {
             spec.set(setting, value);
         }
