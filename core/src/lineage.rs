@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::ids::{Epoch, Position, Zxid};
 use crate::jute::{Put as _, Reader};
-use crate::mutant::{Mutants, Planted};
+use crate::mutant::{Mutants, plant};
 pub use identity::EnsembleId;
 pub(crate) use identity::{Identity, put_identity, read_identity};
 pub use provenance::Evidence;
@@ -205,9 +205,8 @@ impl Lineage {
     #[must_use]
     pub fn check(&self, claim: &Claim, leading: Option<Epoch>, mutants: Mutants) -> Verdict {
         let Claim { committed, logged } = *claim;
-        if mutants.has(Planted::HistoriesComparedByZxid) {
-            return if committed.zxid <= self.last().zxid { Verdict::Proved } else { Verdict::Missing };
-        }
+        plant!(mutants, HistoriesComparedByZxid =>
+            return if committed.zxid <= self.last().zxid { Verdict::Proved } else { Verdict::Missing });
         // Only an established leader proposes, so even an uncommitted transaction of this epoch or a later one must be
         // in this leader's history.
         let has_rival = leading.is_some_and(|epoch| logged.zxid.epoch() >= epoch) && self.lacks(logged);

@@ -19,7 +19,7 @@ use crate::disk::watermark::Mark;
 use crate::disk::{Disk, DiskEvent, KEPT_DIR, KeptBecause, Recovered, SESSION_ID_RESERVATION_MS};
 use crate::event::{Dir, DiskOp, Halt, Health, Resolution};
 use crate::ids::{Epoch, Millis, Zxid};
-use crate::mutant::Planted;
+use crate::mutant::plant;
 
 /// The result of reading the log.
 struct LogRead {
@@ -58,13 +58,14 @@ impl Disk {
                 self.late.push(DiskEvent::Warning(
                     "quorate/state is corrupt, so ZooKeeper's epoch files are used instead".into(),
                 ));
-                if !self.is_standalone() && !self.cfg.mutants.has(Planted::UnreadableTrustCountsAsTrust) {
+                if !self.is_standalone() {
                     // The record may have stated that acknowledged transactions are missing, or from which zxid the log
                     // is complete.
                     let text = "quorate/state is unreadable, so this server cannot tell whether its history is complete. \
                          If so many servers report this that no leader is elected, remove that file to make a \
                          server trust its data; any transactions it has lost then stay lost";
                     r.untrusted = Some(text.into());
+                    plant!(self.cfg.mutants, UnreadableTrustCountsAsTrust => r.untrusted = None);
                 }
                 StateRecord::default()
             }
@@ -184,11 +185,12 @@ impl Disk {
     /// Returns the operations that remove the files superseded by an installed snapshot: the old log, and any later
     /// snapshots of the abandoned history.
     pub(super) fn remove_superseded_ops(&self, install: Install) -> Vec<DiskOp> {
-        let stays = self.cfg.mutants.has(Planted::InstalledSnapshotKeepsOlderLog);
-        let logs = self.files.logs.iter().filter(|f| f.first <= install.logs_to && !stays).map(|f| f.name.clone());
+        let logs = self.files.logs.iter().filter(|f| f.first <= install.logs_to).map(|f| f.name.clone());
         let is_superseded = |z: Zxid| z > install.zxid && z <= install.snaps_to;
         let snaps = self.files.snaps.iter().filter(|s| is_superseded(s.zxid)).map(|s| s.name.clone());
         let mut ops: Vec<DiskOp> = logs.chain(snaps).map(DiskOp::Unlink).collect();
+        plant!(self.cfg.mutants, InstalledSnapshotKeepsOlderLog =>
+            ops.retain(|op| !matches!(op, DiskOp::Unlink(file) if file.dir == Dir::Log)));
         ops.extend([DiskOp::FsyncDir(Dir::Log), DiskOp::FsyncDir(Dir::Data)]);
         ops
     }
@@ -266,7 +268,7 @@ impl Disk {
         self.files.chain = r.base.map_or(Zxid::ZERO, |i| self.files.snaps[i].zxid);
         self.files.holed = Zxid::ZERO;
         self.apply_log_damage(truncate_at, health, last);
-        self.log.reset(last, false);
+        self.log.reset(last);
         self.health = health;
         self.first_start = health != Health::Damaged && self.files.snaps.is_empty() && self.files.logs.is_empty();
         Self::enter_writing_step(r);
@@ -361,8 +363,10 @@ impl Disk {
                 };
                 self.late.push(DiskEvent::Warning(format!("{}: {consequence}", tear.what)));
                 truncate_at = Some(tear.place);
-                let is_harmless = tear.interrupted && !self.cfg.mutants.has(Planted::InterruptedWriteIsDoubtful);
-                trust = if trust == Trust::Damaged || is_harmless { trust } else { Trust::Doubtful };
+                trust = if trust == Trust::Damaged || tear.interrupted { trust } else { Trust::Doubtful };
+                plant!(self.cfg.mutants, InterruptedWriteIsDoubtful => if trust != Trust::Damaged {
+                    trust = Trust::Doubtful;
+                });
             }
             Verdict::Damaged(what, at) => {
                 let text = format!(

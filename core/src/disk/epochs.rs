@@ -18,7 +18,7 @@ use crate::disk::resolution;
 use crate::disk::state::{StateRecord, Trust};
 use crate::event::{Dir, DiskOp, FileName, Health, Outbox};
 use crate::ids::Epoch;
-use crate::mutant::Planted;
+use crate::mutant::plant;
 
 /// The durable values of both epochs.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
@@ -63,9 +63,8 @@ impl Disk {
             rename_java.push(DiskOp::Unlink(data(name::CURRENT_TMP)));
         }
         write.extend(write_java);
-        if self.cfg.mutants.has(Planted::EpochFileNamedBeforeContentIsDurable) {
-            write.retain(|op| !matches!(op, DiskOp::Fsync(_)));
-        }
+        plant!(self.cfg.mutants, EpochFileNamedBeforeContentIsDurable =>
+            write.retain(|op| !matches!(op, DiskOp::Fsync(_))));
         let mut task = Task::new(done).step(write).step(rename_state).step(rename_java);
         if matches!(done, TaskOutcome::Current(_)) && self.resolution.take().is_some() {
             // The awaited history is durable by now.
@@ -81,9 +80,8 @@ impl Disk {
             return;
         }
         self.state.accepted = self.state.accepted.max(epoch);
-        let accepted = self.state.accepted;
-        let file =
-            if self.cfg.mutants.has(Planted::PromiseInCurrentEpochFile) { name::CURRENT } else { name::ACCEPTED };
+        let (file, accepted) = (name::ACCEPTED, self.state.accepted);
+        plant!(self.cfg.mutants, PromiseInCurrentEpochFile => let file = name::CURRENT);
         let mut jobs = core::mem::take(&mut self.jobs);
         let mut io = Io { out, jobs: &mut jobs };
         self.epoch_task(name::ACCEPTED_TMP, file, accepted, TaskOutcome::Accepted(accepted), &mut io);
@@ -100,10 +98,9 @@ impl Disk {
             return;
         }
         let mut task = Task::new(TaskOutcome::Intent(epoch));
-        if self.health != Health::Intact
-            && self.state.trust == Trust::Unknown
-            && !self.cfg.mutants.has(Planted::HalfHistoryAfterWipeCountsAsWhole)
-        {
+        let is_unrecorded = self.health != Health::Intact && self.state.trust == Trust::Unknown;
+        plant!(self.cfg.mutants, HalfHistoryAfterWipeCountsAsWhole => let is_unrecorded = false);
+        if is_unrecorded {
             // The incoming history may include transactions that this server acknowledged before it was wiped. If a
             // crash interrupts the sync, the partial history must not count as complete.
             self.state.trust = if self.health == Health::Damaged { Trust::Damaged } else { Trust::Doubtful };

@@ -24,7 +24,7 @@ use crate::disk::{Disk, DiskEvent};
 use crate::error::DiskError;
 use crate::event::{Dir, DiskOp, Halt, Outbox};
 use crate::ids::Zxid;
-use crate::mutant::Planted;
+use crate::mutant::plant;
 
 /// The number of snapshot bytes between fsyncs. Regular fsyncs make a slow disk throttle the leader during the
 /// transfer, instead of causing a long silence at the end.
@@ -78,8 +78,10 @@ impl Disk {
     /// follows.
     pub fn incoming_finish(&mut self, digest: Option<u64>, out: &mut Outbox) {
         if let Some(incoming) = &mut self.incoming {
-            let sync = !self.cfg.mutants.has(Planted::InstalledSnapshotNotSynced);
-            incoming.writer.finish(digest, sync, Job::Incoming, &mut Io { out, jobs: &mut self.jobs });
+            let mut io = Io { out, jobs: &mut self.jobs };
+            incoming.writer.finish(digest, Job::Incoming, &mut io);
+            plant!(self.cfg.mutants, InstalledSnapshotNotSynced => return);
+            incoming.writer.sync(Job::Incoming, &mut io);
         }
     }
 
@@ -120,7 +122,9 @@ impl Disk {
             return;
         }
         let (zxid, tmp) = (incoming.writer.zxid, incoming.writer.tmp.clone());
-        let newest_log = self.files.logs.last().filter(|_| !self.keeps_log(zxid)).map_or(Zxid::ZERO, |f| f.first);
+        let newest_log = self.files.logs.last().map_or(Zxid::ZERO, |f| f.first);
+        plant!(self.cfg.mutants, LogWithGapBelowSnapshotIsRead =>
+            let newest_log = if zxid >= self.log.last { Zxid::ZERO } else { newest_log });
         let newest_snap = self.files.snaps.last().map_or(Zxid::ZERO, |s| s.zxid);
         let install = Install { zxid, logs_to: newest_log, snaps_to: newest_snap };
         self.state.fresh = false;
@@ -130,9 +134,10 @@ impl Disk {
             self.state.trust = Trust::Doubtful;
         }
         let mut begun = self.state;
-        if !self.keeps_log(zxid) {
-            self.state.behind = zxid;
-        }
+        self.state.behind = zxid;
+        plant!(self.cfg.mutants, LogWithGapBelowSnapshotIsRead => if zxid >= self.log.last {
+            self.state.behind = begun.behind;
+        });
         begun.install = Some(install);
         let [write, rename] = write_state(&begun);
         let [clear_write, clear_rename] = write_state(&self.state);
@@ -159,25 +164,23 @@ impl Disk {
         }
     }
 
-    /// Returns whether the old log survives the installation. Only the planted bug `LogWithGapBelowSnapshotIsRead`
-    /// keeps it, as if it led up to the snapshot.
-    fn keeps_log(&self, snapshot: Zxid) -> bool {
-        self.cfg.mutants.has(Planted::LogWithGapBelowSnapshotIsRead) && snapshot >= self.log.last
+    /// Removes the log that the snapshot at `zxid` has replaced from the inventory.
+    fn forget_log(&mut self, zxid: Zxid) {
+        plant!(self.cfg.mutants, LogWithGapBelowSnapshotIsRead => if zxid >= self.log.last { return });
+        self.files.logs.clear();
+        self.files.chain = zxid;
+        self.files.holed = Zxid::ZERO;
     }
 
     /// Completes the installation once it is durable.
     pub(super) fn on_installed(&mut self, zxid: Zxid, events: &mut Vec<DiskEvent>) {
         let Some(incoming) = self.incoming.take() else { return };
-        if !self.keeps_log(zxid) {
-            self.files.logs.clear();
-            self.files.chain = zxid;
-            self.files.holed = Zxid::ZERO;
-        }
+        self.forget_log(zxid);
         self.files.snaps.retain(|s| s.zxid <= zxid);
         self.files.add_snap(inventory_entry(&incoming.writer, self.cfg.storage.compression));
         self.stale = None;
         self.first_start = false;
-        self.log.reset(zxid, false);
+        self.log.reset(zxid);
         self.log.count = 0;
         self.log.bytes = 0;
         events.push(DiskEvent::Installed(zxid));

@@ -14,7 +14,7 @@ use crate::error::DiskError;
 use crate::event::{Dir, DiskOp, Lane, Outbox};
 use crate::hash::nth_random;
 use crate::ids::{Millis, Zxid};
-use crate::mutant::Planted;
+use crate::mutant::plant;
 use crate::wire::txnlog::FRAME_LEN;
 
 /// The delay before a failed snapshot is retried, in ms. A full disk is unlikely to be freed immediately.
@@ -117,11 +117,13 @@ impl Disk {
     /// Finishes the snapshot after its last chunk. [`DiskEvent::SnapshotDone`] or [`DiskEvent::SnapshotFailed`]
     /// follows.
     pub fn snapshot_finish(&mut self, out: &mut Outbox) {
-        // The contents must be durable before the rename, or a power loss could leave an incomplete file under the
-        // final name.
-        let skip_sync = self.cfg.mutants.has(Planted::SnapshotNamedBeforeContentIsDurable);
         if let Some(own) = &mut self.own.writing {
-            own.file.finish(Some(own.digest), !skip_sync, Job::Own, &mut Io { out, jobs: &mut self.jobs });
+            let mut io = Io { out, jobs: &mut self.jobs };
+            own.file.finish(Some(own.digest), Job::Own, &mut io);
+            plant!(self.cfg.mutants, SnapshotNamedBeforeContentIsDurable => return);
+            // The contents must be durable before the rename, or a power loss could leave an incomplete file under the
+            // final name.
+            own.file.sync(Job::Own, &mut io);
         }
     }
 
@@ -219,9 +221,8 @@ impl Disk {
         let size = self.newest_snapshot_bytes();
         let enough =
             size <= storage.small_snapshot || u128::from(self.log.bytes) * 1000 >= u128::from(size) * u128::from(share);
-        let by_count = self.log.count > randomised(storage.snap_count)
-            && enough
-            && !self.cfg.mutants.has(Planted::FirstSnapshotIsTheLast);
+        let by_count = self.log.count > randomised(storage.snap_count) && enough;
+        plant!(self.cfg.mutants, FirstSnapshotIsTheLast => let by_count = false);
         let by_size = storage.snap_size_bytes > 0 && self.log.bytes > randomised(storage.snap_size_bytes);
         // Without any snapshot, this server could not sync an empty learner.
         let has_no_snapshot = matches!(self.phase, Phase::Ready) && self.newest_snapshot().is_none();

@@ -7,6 +7,9 @@
 //! Only one group of records is in flight at a time, and the next one accumulates in the meantime. A file is closed
 //! only when all of it is durable, so a crash can tear only the newest file.
 
+#[cfg(feature = "mutants")]
+mod planted;
+
 use alloc::vec::Vec;
 
 use bytes::Bytes;
@@ -17,7 +20,6 @@ use crate::disk::files::{LogFile, log_name};
 use crate::disk::io::{Io, Job, LogJob};
 use crate::event::{Dir, DiskOp, FileName, Lane};
 use crate::ids::{Millis, Zxid};
-use crate::mutant::{Mutants, Planted};
 use crate::wire::txnlog::{self, FRAME_LEN, HEADER_LEN};
 
 /// The maximum capacity in bytes of a buffer that is kept for a later group.
@@ -72,17 +74,15 @@ pub(super) struct Log {
     active: Option<ActiveFile>,
     group: Option<Group>,
     roll: bool,
-    /// Whether a record was appended since the last call to `flush`. Only the planted bug
-    /// `GatheredAppendsWaitForTheNext` uses this.
-    asked: bool,
-    mutants: Mutants,
+    #[cfg(feature = "mutants")]
+    pub(super) planted: planted::State,
     /// The number of records since the log was last rolled for a snapshot. `bytes` is their total size.
     pub(super) count: u64,
     pub(super) bytes: u64,
 }
 
 impl Log {
-    pub(super) fn new(storage: &crate::config::Storage, mutants: Mutants) -> Self {
+    pub(super) fn new(storage: &crate::config::Storage) -> Self {
         Self {
             force_sync: storage.force_sync,
             prealloc: storage.prealloc_bytes,
@@ -96,20 +96,20 @@ impl Log {
             active: None,
             group: None,
             roll: false,
-            asked: false,
-            mutants,
+            #[cfg(feature = "mutants")]
+            planted: planted::State::default(),
             count: 0,
             bytes: 0,
         }
     }
 
     /// Sets the end of the log to `last`, all of it durable, after recovery, a truncation or a snapshot installation.
-    /// The next record opens a new file, unless `keep_file` is set.
-    pub(super) fn reset(&mut self, last: Zxid, keep_file: bool) {
+    /// The next record opens a new file.
+    pub(super) fn reset(&mut self, last: Zxid) {
         assert!(self.is_idle(), "the log must be idle when its end is reset");
         self.last = last;
         self.durable = last;
-        self.active.take_if(|_| !keep_file);
+        self.active = None;
         self.roll = false;
     }
 
@@ -125,7 +125,6 @@ impl Log {
     pub(super) fn append(&mut self, zxid: Zxid, payload: &[u8]) {
         assert!(zxid > self.last, "log zxids must increase: {zxid} appended after {}", self.last);
         self.last = zxid;
-        self.asked = true;
         self.buffered_first.get_or_insert(zxid);
         self.buffer.reserve(payload.len() + FRAME_LEN);
         self.buffered_sum = txnlog::encode(payload, &mut self.buffer);
@@ -154,10 +153,6 @@ impl Log {
 
     /// Writes the buffered records as one group, unless a group is already in flight.
     pub(super) fn flush(&mut self, now: Millis, files: &mut Vec<LogFile>, io: &mut Io<'_>) {
-        let asked = core::mem::take(&mut self.asked);
-        if !asked && self.mutants.has(Planted::GatheredAppendsWaitForTheNext) {
-            return;
-        }
         let Some(first) = self.buffered_first.filter(|_| self.group.is_none()) else { return };
         self.buffered_first = None;
         let records = self.take_records();
@@ -225,14 +220,6 @@ impl Log {
             io.op(Lane::Log, DiskOp::Truncate(active.name.clone(), file.end), Job::Unawaited);
             io.op(Lane::Log, DiskOp::Fsync(active.name.clone()), Job::Unawaited);
         }
-    }
-
-    /// Implements the planted bug `FailedFsyncIsRetried`: retries the fsync without rewriting the pages that the failed
-    /// fsync dropped.
-    pub(super) fn retry_fsync(&self, io: &mut Io<'_>) {
-        let Some(active) = &self.active else { return };
-        io.op(Lane::Log, DiskOp::Fsync(active.name.clone()), Job::Log(LogJob::Step));
-        io.op(Lane::Log, DiskOp::FsyncDir(Dir::Log), Job::Log(LogJob::Group));
     }
 
     /// Returns when the group in flight was issued, in monotonic ms.

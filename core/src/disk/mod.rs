@@ -43,7 +43,7 @@ use crate::event::{DiskOp, DiskReply, Halt, Health, Outbox};
 use crate::ids::{DiskOpId, Epoch, Millis, Now, Zxid, earlier};
 use crate::knob::Knobs;
 use crate::lineage::Lineage;
-use crate::mutant::Planted;
+use crate::mutant::plant;
 use crate::wire::snapshot::SnapSink;
 use crate::wire::txnlog::Record;
 use io::{Ctx, Io, Job, LogJob, Task, TaskOutcome};
@@ -294,7 +294,7 @@ impl Disk {
             trust_dirty: false,
             first_start: false,
             tasks: io::Tasks::default(),
-            log: log::Log::new(&cfg.storage, cfg.mutants),
+            log: log::Log::new(&cfg.storage),
             mark: watermark::Watermark::default(),
             files: files::Files::default(),
             stale: None,
@@ -382,13 +382,10 @@ impl Disk {
     ) -> Result<(), Halt> {
         match job {
             Job::List(_) | Job::Small(_) | Job::Stream(_) => self.on_read_done(ticket, job, result, ctx)?,
-            Job::Log(LogJob::Group) if result.is_err() && self.cfg.mutants.has(Planted::FailedFsyncIsRetried) => {
-                self.log.retry_fsync(&mut ctx.io)
-            }
             Job::Log(job) => self.on_log_op_done(job, result.map(|_| ()), ctx)?,
             Job::Task { absent_ok } => {
-                let ignore_error = self.cfg.mutants.has(Planted::FailedCutCountsAsDone) && self.cut.is_some();
-                let result = if ignore_error { Ok(DiskReply::Done) } else { result };
+                plant!(self.cfg.mutants, FailedCutCountsAsDone =>
+                    let result = if self.cut.is_some() { Ok(DiskReply::Done) } else { result });
                 let fail =
                     |e| Halt::Disk(format!("cannot durably update the epoch, state, log or snapshot files: {e}"));
                 if let Some(done) = self.tasks.on_op_done(result.map(|_| ()), absent_ok, &mut ctx.io).map_err(fail)? {
@@ -448,9 +445,13 @@ impl Disk {
     }
 
     fn on_log_op_done(&mut self, job: LogJob, result: Result<(), DiskError>, ctx: &mut Ctx<'_>) -> Result<(), Halt> {
+        plant!(self.cfg.mutants, FailedFsyncIsRetried => if job == LogJob::Group && result.is_err() {
+            self.log.retry_fsync(&mut ctx.io);
+            return Ok(());
+        });
+        plant!(self.cfg.mutants, FailedLogWriteKeepsRole => if result.is_err() { return Ok(()) });
         match (job, result) {
             (LogJob::Extend, _) | (LogJob::Step, Ok(())) => Ok(()),
-            (_, Err(_)) if self.cfg.mutants.has(Planted::FailedLogWriteKeepsRole) => Ok(()),
             (_, Err(e)) => {
                 self.log.discard_failed_group(&self.files.logs, &mut ctx.io);
                 Err(Halt::Disk(format!("cannot write the transaction log: {e}")))
@@ -533,6 +534,7 @@ impl Disk {
     pub(crate) fn append_slice(&mut self, zxid: Zxid, payload: &[u8]) {
         if !self.dead {
             self.log.append(zxid, payload);
+            plant!(self.cfg.mutants, GatheredAppendsWaitForTheNext => self.log.planted.has_appended = true);
         }
     }
 
@@ -563,6 +565,8 @@ impl Disk {
         let installing = self.incoming.as_ref().is_some_and(incoming::Incoming::is_installing);
         let held = self.cleaning || installing || self.cut.as_ref().is_some_and(|c| !c.is_waiting());
         if !held {
+            plant!(self.cfg.mutants, GatheredAppendsWaitForTheNext =>
+                if !core::mem::take(&mut self.log.planted.has_appended) { return });
             self.log.flush(self.now, &mut self.files.logs, &mut io);
         }
     }
@@ -578,7 +582,8 @@ impl Disk {
     #[must_use]
     pub fn log_proves(&self, from: Zxid) -> bool {
         let is_verified = from >= self.files.chain || from.epoch() == self.files.chain.epoch();
-        from >= self.files.holed && (is_verified || self.cfg.mutants.has(Planted::LogWithGapBelowSnapshotIsRead))
+        plant!(self.cfg.mutants, LogWithGapBelowSnapshotIsRead => let is_verified = true);
+        from >= self.files.holed && is_verified
     }
     /// Records that the transactions after `zxid` are missing from the log, so that this server does not try to read
     /// them again when it next leads.
@@ -593,8 +598,8 @@ impl Disk {
     /// Returns how long the current log write has been in flight, in ms, or 0 if there is none.
     #[must_use]
     pub fn writing_ms(&self, now: Millis) -> Millis {
-        let since = self.log.writing_since().filter(|_| !self.cfg.mutants.has(Planted::HangingDiskKeepsRole));
-        since.map_or(0, |since| now - since)
+        plant!(self.cfg.mutants, HangingDiskKeepsRole => return 0);
+        self.log.writing_since().map_or(0, |since| now - since)
     }
     /// Returns whether records wait for the log write in flight.
     pub(crate) fn has_log_backlog(&self) -> bool {

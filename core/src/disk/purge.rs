@@ -16,7 +16,7 @@ use crate::disk::{Disk, DiskEvent, Phase};
 use crate::error::DiskError;
 use crate::event::{Dir, DiskOp, DiskReply, FileName, Health, Lane, Outbox};
 use crate::ids::{DiskOpId, Zxid};
-use crate::mutant::Planted;
+use crate::mutant::plant;
 use crate::wire::snapshot::{FileDecoder, NullSink};
 
 /// The minimum number of snapshots to keep, whatever the configuration says.
@@ -85,7 +85,11 @@ impl Disk {
                 self.purge.run = None;
                 return;
             };
-            if !(snap.read || self.cfg.mutants.has(Planted::PurgeCountsUnreadableSnapshots)) {
+            plant!(self.cfg.mutants, PurgeCountsUnreadableSnapshots => {
+                (purge.done_from, purge.good) = (snap.zxid, purge.good + 1);
+                continue
+            });
+            if !snap.read {
                 let (name, length) = (snap.name.clone(), snap.length());
                 let id = self.files.next_stream();
                 let mut stream = Stream::new(id, name.clone(), 0, length, self.cfg.storage.chunk_bytes);
@@ -114,11 +118,12 @@ impl Disk {
         let old: Vec<FileName> = old.into_iter().filter(|name| !self.readers.reads(name)).collect();
         self.files.snaps.retain(|s| !old.contains(&s.name));
         // Repeating the removals in flight would keep a disk busy forever once they take longer than the purge interval.
-        let is_planted = self.cfg.mutants.has(Planted::PurgeRepeatsQueuedRemovals);
         let (in_flight, failed): (BTreeMap<_, _>, BTreeMap<_, _>) = core::mem::take(&mut self.purge.removing)
             .into_iter()
-            .partition(|(ticket, _)| io.jobs.get(*ticket).is_some() && !is_planted);
+            .partition(|(ticket, _)| io.jobs.get(*ticket).is_some());
         self.purge.removing = in_flight;
+        plant!(self.cfg.mutants, PurgeRepeatsQueuedRemovals =>
+            let failed = core::mem::take(&mut self.purge.removing).into_iter().chain(failed).collect());
         let retries = failed.into_values().filter(|name| !self.files.contains(name));
         for name in retries.chain(old_logs).chain(old).collect::<Vec<_>>() {
             let ticket = io.op(Lane::Bulk, DiskOp::Unlink(name.clone()), Job::Removal);

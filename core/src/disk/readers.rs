@@ -17,7 +17,7 @@ use crate::disk::{Disk, DiskEvent, LogChunk, LogEnd, ReaderId};
 use crate::error::DiskError;
 use crate::event::{DiskOp, FileName, Lane, Outbox};
 use crate::ids::Zxid;
-use crate::mutant::{Mutants, Planted};
+use crate::mutant::{Mutants, plant};
 use crate::wire::adler::Adler;
 use crate::wire::snapshot::FILE_HEADER_LEN;
 use crate::wire::txnlog::{HEADER_LEN, PAYLOAD_MAX, Record, ScanResult, Scanner};
@@ -109,6 +109,8 @@ impl LogReader {
     fn take(&mut self, bytes: Bytes, mutants: Mutants, records: &mut Vec<Record>) -> Result<bool, &'static str> {
         self.at += bytes.len() as u64;
         self.scanner.feed(bytes);
+        let first = self.file;
+        plant!(mutants, LogReaderIgnoresFileName => let first = Zxid(i64::MAX));
         loop {
             match self.scanner.next(false) {
                 ScanResult::More => return Ok(false),
@@ -120,11 +122,7 @@ impl LogReader {
                 }
                 ScanResult::Broken { what, .. } => return Err(what),
                 // After a misdirected write, valid records of a later epoch would pass for the next ones.
-                ScanResult::Record { record, start, .. }
-                    if start == HEADER_LEN as u64
-                        && record.zxid > self.file
-                        && !mutants.has(Planted::LogReaderIgnoresFileName) =>
-                {
+                ScanResult::Record { record, start, .. } if start == HEADER_LEN as u64 && record.zxid > first => {
                     return Err("the first record is newer than the file's name says");
                 }
                 ScanResult::Record { record, .. } if record.zxid < self.after => {}
@@ -133,7 +131,8 @@ impl LogReader {
                 ScanResult::Record { record, .. } => {
                     let unproved = record.zxid.epoch() != self.last.epoch() && (self.last < self.chain || self.torn);
                     let gap = unproved || !follows(self.last, record.zxid);
-                    if !self.found || (gap && !mutants.has(Planted::LogWithGapBelowSnapshotIsRead)) {
+                    plant!(mutants, LogWithGapBelowSnapshotIsRead => let gap = false);
+                    if !self.found || gap {
                         return Ok(true);
                     }
                     self.torn = false;

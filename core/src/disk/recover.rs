@@ -22,10 +22,9 @@ use crate::disk::{Disk, DiskEvent, Phase};
 use crate::error::DiskError;
 use crate::event::{Dir, DiskOp, DiskReply, FileName, Halt, Lane, Outbox};
 use crate::ids::{DiskOpId, Epoch, Zxid};
-use crate::mutant::Planted;
+use crate::mutant::plant;
 use crate::wire::snapshot::{FileDecoder, Trailer};
 use crate::wire::txn::TxnDigest;
-use crate::wire::txnlog::HEADER_LEN;
 
 /// The maximum number of snapshots that recovery tries to load. ZooKeeper uses the same limit.
 const MAX_SNAPSHOT_CANDIDATES: usize = 100;
@@ -320,12 +319,12 @@ impl Disk {
 
     fn load_without_snapshot(&mut self, r: &mut Recovery, ctx: &mut Ctx<'_>) {
         let (logs, snaps) = (!self.files.logs.is_empty(), !self.files.snaps.is_empty());
-        let trusting = self.cfg.mutants.has(Planted::PurgeCountsUnreadableSnapshots);
-        if !trusting && r.log_start() > Zxid::ZERO {
+        plant!(self.cfg.mutants, PurgeCountsUnreadableSnapshots => return self.scan_logs(r, Zxid::ZERO, ctx));
+        if r.log_start() > Zxid::ZERO {
             self.conclude(r, Some(missing_snapshot_message(r.log_start())), &mut ctx.io);
             return;
         }
-        if !trusting && logs && (snaps || !(self.cfg.storage.trust_empty || self.state.fresh)) {
+        if logs && (snaps || !(self.cfg.storage.trust_empty || self.state.fresh)) {
             let what = if snaps { "no snapshot can be read" } else { "there are transaction logs but no snapshot" };
             let hint = if snaps { "" } else { " (set snapshot.trust.empty=true to accept this)" };
             r.scan = None;
@@ -335,7 +334,7 @@ impl Disk {
         // A server that has started before has a snapshot, unless its state record shows that it has yet to write the
         // first one.
         let started = self.state.current > 0 || r.record.is_some();
-        if !trusting && (snaps || (!logs && started && !self.state.fresh)) {
+        if snaps || (!logs && started && !self.state.fresh) {
             let what = if snaps { "no snapshot can be read" } else { "all snapshots and transaction logs are missing" };
             self.conclude(r, Some(what.to_string()), &mut ctx.io);
             return;
@@ -470,11 +469,11 @@ impl Disk {
             return;
         };
         let (name, first, end) = (file.name.clone(), file.first, file.end);
-        if end < HEADER_LEN as u64 && self.cfg.mutants.has(Planted::HalfHeaderStopsRecovery) {
+        plant!(self.cfg.mutants, HalfHeaderStopsRecovery => if end < crate::wire::txnlog::HEADER_LEN as u64 {
             r.fatal = Some(format!("{} has no header", name.name));
             self.conclude(r, None, &mut ctx.io);
             return;
-        }
+        });
         if let Some(scan) = &mut r.scan {
             scan.begin_file(i, &name.name, first, end, i + 1 == self.files.logs.len());
             if file.is_renamed() {

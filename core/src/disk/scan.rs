@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::disk::files::{LogPosition, RENAMED, follows};
 use crate::disk::watermark::Mark;
 use crate::ids::Zxid;
-use crate::mutant::{Mutants, Planted};
+use crate::mutant::{Mutants, plant};
 use crate::wire::opcode::Opcode;
 use crate::wire::txn::TxnHeader;
 use crate::wire::txnlog::{self, HEADER_LEN, PAYLOAD_MAX, Record, START_LEN, ScanResult, Scanner, TailSearch};
@@ -269,9 +269,7 @@ impl LogScan {
             (None, None) if search.nonzero => format!("invalid data after byte {at}"),
             (None, None) => return,
         };
-        if within && self.setup.mutants.has(Planted::DamagedRecordEndsLog) {
-            return;
-        }
+        plant!(self.setup.mutants, DamagedRecordEndsLog => if within { return });
         let what = format!("{}: {what}", self.name);
         self.foreign.extend(foreign.then_some(self.file));
         match &mut self.tear {
@@ -346,12 +344,8 @@ impl LogScan {
 
     fn check_order(&self, zxid: Zxid) -> Result<(), String> {
         let last = self.last;
-        if self.setup.mutants.has(Planted::PurgeCountsUnreadableSnapshots)
-            && self.setup.base == Zxid::ZERO
-            && self.previous.is_none()
-        {
-            return Ok(());
-        }
+        plant!(self.setup.mutants, PurgeCountsUnreadableSnapshots =>
+            if self.setup.base == Zxid::ZERO && self.previous.is_none() { return Ok(()) });
         if !follows(last, zxid) {
             return Err(format!("record {zxid} follows {last}: the records between them are missing"));
         }
@@ -381,10 +375,9 @@ impl LogScan {
             let what = format!("the log ends at {}, but a snapshot refers to the later zxid {newest}", self.last);
             return Verdict::Damaged(also(what), at);
         }
-        if let Some(mark) = self.setup.mark
-            && mark.zxid > self.last
-            && !self.setup.mutants.has(Planted::DamagedRecordEndsLog)
-        {
+        let beyond = self.setup.mark.filter(|mark| mark.zxid > self.last);
+        plant!(self.setup.mutants, DamagedRecordEndsLog => let beyond = None);
+        if let Some(mark) = beyond {
             let what = format!("the log ends at {}, but it was durable up to {}", self.last, mark.zxid);
             return Verdict::Damaged(also(what), at);
         }

@@ -1,8 +1,5 @@
 //! Writes a local or incoming snapshot to a temporary file.
 
-use alloc::vec;
-use alloc::vec::Vec;
-
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -64,26 +61,24 @@ impl SnapWriter {
         self.pending += 1;
         self.unsynced += len;
         if self.unsynced >= self.sync_every {
-            self.unsynced = 0;
-            io.op(Lane::Bulk, DiskOp::Fsync(self.tmp.clone()), job(self.id, 0));
-            self.pending += 1;
+            self.sync(job, io);
         }
     }
 
-    /// Writes the checksums and trailers, and syncs the file if `sync` is set.
-    pub(super) fn finish(&mut self, digest: Option<u64>, sync: bool, job: fn(u64, usize) -> Job, io: &mut Io<'_>) {
+    pub(super) fn sync(&mut self, job: fn(u64, usize) -> Job, io: &mut Io<'_>) {
+        self.unsynced = 0;
+        io.op(Lane::Bulk, DiskOp::Fsync(self.tmp.clone()), job(self.id, 0));
+        self.pending += 1;
+    }
+
+    /// Writes the checksums and trailers. The caller then syncs the file.
+    pub(super) fn finish(&mut self, digest: Option<u64>, job: fn(u64, usize) -> Job, io: &mut Io<'_>) {
         let encoder = self.encoder.take().expect("a snapshot must be finished only once");
         let trailers = Bytes::from(encoder.finish(self.zxid, digest));
         let len = trailers.len() as u64;
-        let mut ops: Vec<DiskOp> = vec![DiskOp::WriteAt(self.tmp.clone(), self.offset, trailers)];
-        if sync {
-            ops.push(DiskOp::Fsync(self.tmp.clone()));
-        }
+        io.op(Lane::Bulk, DiskOp::WriteAt(self.tmp.clone(), self.offset, trailers), job(self.id, 0));
         self.offset += len;
-        for op in ops {
-            io.op(Lane::Bulk, op, job(self.id, 0));
-            self.pending += 1;
-        }
+        self.pending += 1;
     }
 
     pub(super) fn is_finished(&self) -> bool {
@@ -114,6 +109,8 @@ pub(super) const CHECKSUM_RECORD_LEN: u64 = CHECKSUM_LEN as u64;
 
 #[cfg(test)]
 mod tests {
+    use alloc::vec;
+
     use super::*;
     use crate::disk::io::Jobs;
     use crate::event::{Action, Outbox};

@@ -21,7 +21,7 @@ use crate::disk::{Disk, DiskEvent, Phase};
 use crate::error::DiskError;
 use crate::event::{Dir, DiskOp, DiskReply, Health, Outbox};
 use crate::ids::{DiskOpId, Zxid};
-use crate::mutant::Planted;
+use crate::mutant::plant;
 use crate::wire::snapshot::{FileDecoder, NullSink};
 use crate::wire::txnlog::{PAYLOAD_MAX, ScanResult, Scanner};
 
@@ -246,24 +246,19 @@ impl Disk {
         let Some(cut) = &mut self.cut else { return };
         cut.step = Step::Writing;
         let (to, last, base) = (cut.to, cut.last, cut.base);
-        let mut place = cut.end.unwrap_or(LogPosition::START);
-        if self.cfg.mutants.has(Planted::CutTakesOneByteMore) {
-            place.at = place.at.saturating_sub(1);
-        }
+        let place = cut.end.unwrap_or(LogPosition::START);
+        plant!(self.cfg.mutants, CutTakesOneByteMore =>
+            let place = LogPosition { at: place.at.saturating_sub(1), ..place });
         let mark = match self.files.logs.get(place.file) {
             Some(f) if last > base => {
                 Mark { file: f.first, zxid: last, offset: place.at, sum: cut.sum, committed: Zxid::ZERO }
             }
             _ => Mark { zxid: last, ..Mark::default() },
         };
-        let above = !self.cfg.mutants.has(Planted::CutKeepsSnapshotsAboveIt);
-        let is_removed = |s: &super::files::SnapFile| above && (s.zxid > to || s.end > to);
-        let mut snaps: Vec<DiskOp> =
-            self.files.snaps.iter().filter(|s| is_removed(s)).map(|s| DiskOp::Unlink(s.name.clone())).collect();
-        snaps.push(DiskOp::FsyncDir(Dir::Data));
         let epoch_start = to.counter() == 0 && self.epochs.current >= to.epoch() && last.epoch() < to.epoch();
         let ok = last == to || epoch_start;
         let keep = self.preserve.take().map(|set| self.preserve_ops(&set, Some(place))).unwrap_or_default();
+        let snaps = self.remove_snapshots_after(to);
         self.mark.uncommit(to);
         let mut task =
             Task::new(TaskOutcome::Truncated { last, ok }).step(keep).step(self.mark.lower(mark)).step(snaps);
@@ -271,9 +266,16 @@ impl Disk {
             task = task.step(step);
         }
         self.tasks.push(task, io);
-        self.files.snaps.retain(|s| !is_removed(s));
         record_truncation(&mut self.files.logs, place);
         self.files.chain = self.files.chain.min(base);
+    }
+
+    /// Takes the snapshots that may contain a transaction after `to` out of the inventory, and returns the operations
+    /// that remove them.
+    fn remove_snapshots_after(&mut self, to: Zxid) -> Vec<DiskOp> {
+        plant!(self.cfg.mutants, CutKeepsSnapshotsAboveIt => let to = Zxid(i64::MAX));
+        let removed = self.files.snaps.extract_if(.., |s| s.zxid > to || s.end > to);
+        removed.map(|s| DiskOp::Unlink(s.name)).chain([DiskOp::FsyncDir(Dir::Data)]).collect()
     }
 
     /// Refuses a truncation whose result could not be loaded. The server counts as damaged until it receives a full
@@ -294,8 +296,9 @@ impl Disk {
     /// Completes the truncation once it is durable.
     pub(super) fn on_truncated(&mut self, last: Zxid, ok: bool, events: &mut Vec<DiskEvent>) {
         self.cut = None;
-        self.log.reset(last, self.cfg.mutants.has(Planted::LogWritesOnAtOldPlaceAfterCut));
         events.append(&mut self.late);
         events.extend(vec![DiskEvent::Truncated { ok }]);
+        plant!(self.cfg.mutants, LogWritesOnAtOldPlaceAfterCut => return self.log.reset_without_closing(last));
+        self.log.reset(last);
     }
 }

@@ -11,7 +11,7 @@ use crate::backup::name::{Kind, Name};
 use crate::backup::store::truncated;
 use crate::backup::{Error, ErrorKind, File, Findings, Inspection, PART, Retention, Snapshot};
 use crate::ids::Millis;
-use crate::mutant::Planted;
+use crate::mutant::plant;
 
 /// A snapshot is due when the log after the last one exceeds both this many bytes and that snapshot's size.
 const LOG_BYTES_PER_SNAPSHOT: u64 = 256 << 20;
@@ -108,11 +108,8 @@ impl Destination {
         // Each clock is compared only with itself, and a snapshot stays unless both say that it is old.
         let since = |now: Millis| keep_for.map(|age| now.saturating_sub(age));
         let by_servers = catalog.expirable(Retention { count: cx.settings.keep, since: since(end.time) });
-        let now = if cx.settings.mutants.has(Planted::RetentionTrustsTheClock) {
-            cx.time.now.wall_ms
-        } else {
-            cx.time.earliest
-        };
+        let now = cx.time.earliest;
+        plant!(cx.settings.mutants, RetentionTrustsTheClock => let now = cx.time.now.wall_ms);
         let is_old = |snapshot: &&Snapshot| since(now).is_none_or(|since| self.added_at(snapshot) < since);
         let count = by_servers.min(snapshots.iter().rposition(is_old).unwrap_or(0));
         // An older snapshot and the log stand in for a damaged one.
