@@ -7,6 +7,7 @@
 //! proposer", and the module `provenance` covers them.
 
 mod identity;
+mod invariants;
 mod provenance;
 
 use alloc::vec::Vec;

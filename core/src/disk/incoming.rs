@@ -7,6 +7,8 @@
 //! Once the state record announces the installation, recovery completes it after a crash. A crash before that point
 //! leaves the old history in place.
 
+mod invariants;
+
 use alloc::vec;
 use alloc::vec::Vec;
 
@@ -17,7 +19,7 @@ use crate::disk::epochs::write_state;
 use crate::disk::files::{name, snapshot_name};
 use crate::disk::io::{Ctx, Io, Job, Task, TaskOutcome};
 use crate::disk::local_snapshot::inventory_entry;
-use crate::disk::snapwriter::SnapWriter;
+use crate::disk::snapwriter::{SnapWriter, sync_interval};
 use crate::disk::state::{Install, Trust};
 use crate::disk::watermark::Mark;
 use crate::disk::{Disk, DiskEvent};
@@ -57,7 +59,8 @@ impl Disk {
         assert!(self.incoming.is_none(), "an installation must finish before the next snapshot arrives");
         let id = self.files.next_stream();
         let mut io = Io { out, jobs: &mut self.jobs };
-        let writer = SnapWriter::begin(id, zxid, name::INCOMING_TMP, SYNC_INTERVAL_BYTES, Job::Incoming, &mut io);
+        let sync_every = sync_interval(self.knobs, SYNC_INTERVAL_BYTES);
+        let writer = SnapWriter::begin(id, zxid, name::INCOMING_TMP, sync_every, Job::Incoming, &mut io);
         self.incoming = Some(Incoming { writer, installing: false });
     }
 

@@ -1,5 +1,7 @@
 //! Tracks disk operations in flight, and runs sequences of operations that must complete in order.
 
+mod invariants;
+
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 

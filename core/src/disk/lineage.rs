@@ -10,9 +10,10 @@ use crate::disk::Disk;
 use crate::disk::epochs::write_small;
 use crate::disk::files::{name, side};
 use crate::disk::io::{Io, Job};
-use crate::event::{DiskOp, Lane, Outbox};
+use crate::event::{DiskOp, Event, Lane, Outbox};
 use crate::ids::Zxid;
 use crate::jute::{Put as _, Reader};
+use crate::knob::Knob;
 use crate::lineage::Lineage;
 
 const MAGIC: i32 = 0x5152_4c4e;
@@ -86,6 +87,11 @@ impl Disk {
         }
         let snaps = &self.files.snaps;
         self.described.retain(|(zxid, _)| *zxid < snapshot.0 && snaps.iter().any(|s| s.zxid == *zxid));
+        if self.knobs.has(Knob::TinyDiskBuffers) && !self.described.is_empty() {
+            // Recovery from an older snapshot then has no lineage.
+            self.described.clear();
+            out.event(Event::KnobUsed(Knob::TinyDiskBuffers));
+        }
         self.described.push(snapshot);
         self.described.drain(..self.described.len().saturating_sub(MAX_SNAPSHOTS));
         let tmp = side(name::LINEAGE_TMP);

@@ -1,6 +1,8 @@
 //! Writes snapshots of the local tree. The data goes to a temporary file on the bulk lane, which is renamed once it is
 //! durable.
 
+mod invariants;
+
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -8,7 +10,7 @@ use crate::config::Compression;
 use crate::disk::epochs::write_state;
 use crate::disk::files::{SnapFile, name, snapshot_name};
 use crate::disk::io::{Ctx, Io, Job, Task, TaskOutcome};
-use crate::disk::snapwriter::SnapWriter;
+use crate::disk::snapwriter::{SnapWriter, sync_interval};
 use crate::disk::{Disk, DiskEvent, Phase};
 use crate::error::DiskError;
 use crate::event::{Dir, DiskOp, Lane, Outbox};
@@ -97,7 +99,8 @@ impl Disk {
         self.randomise_snapshot_threshold();
         let id = self.files.next_stream();
         let mut io = Io { out, jobs: &mut self.jobs };
-        let file = SnapWriter::begin(id, zxid, name::OWN_TMP, SYNC_INTERVAL_BYTES, Job::Own, &mut io);
+        let sync_every = sync_interval(self.knobs, SYNC_INTERVAL_BYTES);
+        let file = SnapWriter::begin(id, zxid, name::OWN_TMP, sync_every, Job::Own, &mut io);
         self.own.writing = Some(PendingSnapshot { file, digest, renaming: false, log_records, log_bytes });
     }
 

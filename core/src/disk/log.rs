@@ -7,6 +7,7 @@
 //! Only one group of records is in flight at a time, and the next one accumulates in the meantime. A file is closed
 //! only when all of it is durable, so a crash can tear only the newest file.
 
+mod invariants;
 #[cfg(feature = "mutants")]
 mod planted;
 

@@ -9,6 +9,7 @@ mod epochs;
 mod files;
 mod incoming;
 pub mod inspect;
+mod invariants;
 mod io;
 mod lineage;
 mod local_snapshot;

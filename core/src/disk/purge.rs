@@ -1,6 +1,8 @@
 //! Purges old files, keeping the newest valid snapshots and every log file that they need (docs/protocol/storage.md
 //! 11).
 
+mod invariants;
+
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;

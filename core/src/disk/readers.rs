@@ -4,6 +4,8 @@
 //! epoch change. An epoch change therefore counts as a gap if it precedes the snapshot that recovery loaded, because
 //! that part of the log was never verified, or if it follows a file that does not end with a valid record.
 
+mod invariants;
+
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 

@@ -1,13 +1,24 @@
 //! Writes a local or incoming snapshot to a temporary file.
 
+mod invariants;
+
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::disk::files::data;
 use crate::disk::io::{Io, Job};
-use crate::event::{DiskOp, FileName, Lane};
+use crate::event::{DiskOp, Event, FileName, Lane};
 use crate::ids::Zxid;
+use crate::knob::{Knob, Knobs};
 use crate::wire::snapshot::{CHECKSUM_LEN, FileEncoder, TRAILERS_LEN};
+
+/// The number of snapshot bytes between fsyncs with [`Knob::TinyDiskBuffers`].
+const TINY_SYNC_INTERVAL_BYTES: usize = 1 << 10;
+
+/// Returns the number of snapshot bytes between fsyncs, which is `usual` without a knob.
+pub(super) const fn sync_interval(knobs: Knobs, usual: usize) -> usize {
+    if knobs.has(Knob::TinyDiskBuffers) { TINY_SYNC_INTERVAL_BYTES } else { usual }
+}
 
 /// The writer of one snapshot file.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -61,6 +72,9 @@ impl SnapWriter {
         self.pending += 1;
         self.unsynced += len;
         if self.unsynced >= self.sync_every {
+            if self.sync_every == TINY_SYNC_INTERVAL_BYTES {
+                io.out.event(Event::KnobUsed(Knob::TinyDiskBuffers));
+            }
             self.sync(job, io);
         }
     }

@@ -4,6 +4,8 @@
 //! The file has two slots. A synced slot is not overwritten until the other slot has been synced with newer contents,
 //! so the newest valid slot is correct after any crash.
 
+mod invariants;
+
 use alloc::vec::Vec;
 
 use bytes::Bytes;

@@ -6,6 +6,8 @@
 //! branch of both, or in no branch of either. ZooKeeper and earlier versions do not record branches, so the second rule
 //! holds only for transactions that they did not handle.
 
+mod invariants;
+
 use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};

@@ -1,0 +1,15 @@
+//! The self-checks of the local snapshot.
+
+use super::LocalSnapshots;
+use crate::disk::io::Jobs;
+use crate::invariant::{Checked, invariant};
+
+impl LocalSnapshots {
+    pub(in crate::disk) fn check_invariants(&self, jobs: &Jobs) -> Checked {
+        invariant!(self.due_permille < 1000, "the random part of the snapshot threshold is a share");
+        let Some(own) = &self.writing else { return Ok(()) };
+        invariant!(own.file.is_finished() || !own.renaming, "only a finished snapshot is renamed");
+        invariant!(!own.file.is_finished() || own.file.pending > 0, "a finished snapshot is being synced or renamed");
+        own.file.check_invariants(jobs)
+    }
+}
