@@ -6,10 +6,11 @@
 
 mod damage;
 mod durable;
+pub(crate) mod formats;
+mod kept;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{Hash as _, Hasher};
-use std::sync::Arc;
 
 use bytes::Bytes;
 use quorate_core::error::DiskError;
@@ -273,8 +274,8 @@ pub struct SimDisk {
     bad_ranges: Vec<damage::BadRange>,
     /// The ids of the faults that reads have hit, which the world marks as effective.
     pub(crate) faults_hit: Vec<u32>,
-    /// The files in `quorate-kept`, with the name of their set. No server reads them, so their bytes are not stored.
-    kept: Vec<(Arc<str>, FileName)>,
+    /// The files in `quorate-kept`, oldest first. No server reads them.
+    kept: Vec<kept::KeptFile>,
 }
 
 const fn slot(dir: Dir) -> usize {
@@ -422,7 +423,7 @@ impl SimDisk {
                 }
                 for inode in self.directories[slot(*dir)].sync() {
                     if !self.directories.iter().any(|dir| dir.names(inode)) {
-                        self.files.remove(&inode);
+                        self.release(inode);
                     }
                 }
             }
@@ -439,10 +440,7 @@ impl SimDisk {
                 let file = self.file(name)?;
                 return Ok(DiskReply::Data(Bytes::copy_from_slice(&file.cache[start..end])));
             }
-            DiskOp::Preserve { file, set, .. } => {
-                self.inode(file)?;
-                self.kept.push((set.clone(), file.clone()));
-            }
+            DiskOp::Preserve { file, set, copy } => self.preserve(file, set, *copy)?,
             DiskOp::List(dir) => {
                 self.directories[slot(*dir)].exists = true;
                 // The base directory is the parent of the data and side directories.
@@ -517,7 +515,8 @@ impl SimDisk {
             named.extend(dir.unsynced.iter().flatten().filter_map(|(_, inode)| *inode));
         }
         named.sort_unstable();
-        self.files.retain(|inode, _| named.binary_search(inode).is_ok());
+        let unnamed: Vec<Inode> = self.files.keys().copied().filter(|i| named.binary_search(i).is_err()).collect();
+        unnamed.into_iter().for_each(|inode| self.release(inode));
     }
 
     /// Simulates a power loss in which a random subset of the unsynced changes survives.
@@ -599,12 +598,11 @@ impl SimDisk {
         }
     }
 
-    /// Returns whether the world executes this operation immediately, without faults and without counting it as an
-    /// effect.
+    /// Returns whether a run of generator 1 executes this operation immediately, without faults and without counting it
+    /// as an effect.
     ///
     /// Scenario files schedule faults at the n-th effect and at times derived from the seed, so operations that servers
-    /// did not have in schema 1 must not shift either. The disk tests of `core` simulate a power loss after each of
-    /// these operations.
+    /// did not have in schema 1 must not shift either.
     pub(crate) fn is_untimed(op: &DiskOp) -> bool {
         match op {
             DiskOp::Create(name)
@@ -623,9 +621,10 @@ impl SimDisk {
 
     /// Executes an [untimed](Self::is_untimed) operation and makes it durable.
     pub(crate) fn execute_untimed(&mut self, op: &DiskOp) -> Result<DiskReply, DiskError> {
-        let lying = std::mem::take(&mut self.lying);
+        let (lying, full) = (std::mem::take(&mut self.lying), self.full);
+        self.full &= !matches!(op, DiskOp::Preserve { .. });
         let result = self.execute(op);
-        self.lying = lying;
+        (self.lying, self.full) = (lying, full);
         let Directory { unsynced, durable, .. } = &mut self.directories[slot(Dir::Side)];
         for binding in unsynced.extract_if(.., |binding| binding.iter().all(|(name, _)| Self::is_lineage(name))) {
             bind(durable, &binding);
@@ -634,11 +633,6 @@ impl SimDisk {
             self.remove_unlinked_files();
         }
         result
-    }
-
-    /// Returns the files in `quorate-kept`, with the name of their set.
-    pub(crate) fn kept(&self) -> &[(Arc<str>, FileName)] {
-        &self.kept
     }
 
     /// Returns whether this operation writes to the log, which acknowledgements depend on. Truncation does not count,

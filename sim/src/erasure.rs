@@ -7,8 +7,9 @@ use std::collections::BTreeMap;
 
 use quorate_core::event::Event;
 use quorate_core::ids::Zxid;
+use quorate_core::zab::payload_hash;
 
-use crate::disk::SimDisk;
+use crate::disk::{SimDisk, formats};
 
 /// A record's zxid and hash.
 type Record = (Zxid, u64);
@@ -49,6 +50,20 @@ impl Erasure {
         Some(end == record)
     }
 
+    /// Returns whether a kept log has the record, or a kept snapshot includes it. A file that a fault has damaged cannot
+    /// show that, and counts unless it is among the first `earlier` ones.
+    fn is_kept(&self, record: Record, earlier: usize, disk: &SimDisk) -> bool {
+        disk.kept().enumerate().any(|(i, (name, bytes, is_damaged))| {
+            let has_record = match formats::snapshot_zxid(&name.name) {
+                Some(zxid) if zxid < record.0 || !formats::is_snapshot(bytes) => false,
+                Some(zxid) => self.identify(zxid, None).and_then(|end| self.contains(end, record)) != Some(false),
+                None => formats::records(bytes, formats::LOG_HEADER)
+                    .any(|kept| kept.zxid == record.0 && payload_hash(kept.payload) == record.1),
+            };
+            has_record || (is_damaged && i >= earlier)
+        })
+    }
+
     /// Resets the state of server `n` when it starts, because its disk may have changed.
     pub(crate) fn started(&mut self, n: usize) {
         self.servers.remove(&n);
@@ -78,10 +93,10 @@ impl Erasure {
                 if std::mem::take(&mut s.gave_up_applied) {
                     let lost =
                         s.applied.take().filter(|at| s.logged.and_then(|end| self.contains(end, *at)) == Some(false));
-                    erased = lost.filter(|_| disk.kept().len() <= s.kept_before).map(|(zxid, _)| {
+                    erased = lost.filter(|at| !self.is_kept(*at, s.kept_before, disk)).map(|(zxid, _)| {
                         format!(
                             "the server had applied {zxid}, which the leader's history lacks, and discarded it \
-                             without keeping a copy"
+                             without keeping a file that contains it"
                         )
                     });
                 }

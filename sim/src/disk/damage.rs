@@ -66,7 +66,7 @@ impl SimDisk {
         for dir in dirs {
             named.extend(self.directories[slot(*dir)].durable.iter().map(|(n, i)| (n.to_string(), *i)));
         }
-        named.retain(|(name, _)| !spared(name) && !Self::is_lineage(name));
+        named.retain(|(name, _)| !spared(name));
         named.retain(|(_, i)| self.files.get(i).is_some_and(|f| f.durable.iter().any(|b| *b != 0)));
         (!named.is_empty()).then(|| named.swap_remove(stream.index(named.len())))
     }
@@ -272,6 +272,18 @@ impl SimDisk {
     /// Records that a byte range is corrupt.
     pub(super) fn mark_corrupt(&mut self, inode: Inode, from: usize, to: usize) {
         self.bad_ranges.push(BadRange { inode, from, to, how: DamageKind::Corrupt, fault_id: 0 });
+    }
+
+    pub(super) fn has_damage(&self, inode: Inode) -> bool {
+        self.bad_ranges.iter().any(|bad| bad.inode == inode)
+    }
+
+    /// Returns whether a fault has damaged the file that has this name, or that would have it after a power loss.
+    pub(crate) fn is_damaged(&self, name: &FileName) -> bool {
+        let directory = &self.directories[slot(name.dir)];
+        let is_hit = |inode: Option<&Inode>| inode.is_some_and(|inode| self.has_damage(*inode));
+        !self.bad_ranges.is_empty()
+            && (is_hit(directory.cache.get(&*name.name)) || is_hit(directory.durable.get(&*name.name)))
     }
 
     /// Returns whether no existing file still contains damaged bytes. A file that a fault deleted leaves no trace here;

@@ -54,6 +54,18 @@ impl SimDisk {
         self.files.get(inode).map(|f| f.durable.as_slice())
     }
 
+    /// Returns whether the contents of a file are durable, although its name may not be.
+    pub(crate) fn is_synced(&self, name: &FileName) -> bool {
+        let file = self.inode(name).ok().and_then(|inode| self.files.get(&inode));
+        self.lied || file.is_some_and(|file| file.unsynced.is_empty() && file.lost.is_empty())
+    }
+
+    /// Returns the names in `dir` that would survive a power loss, like [`SimDisk::durable_bytes`].
+    pub(crate) fn durable_names(&self, dir: Dir) -> impl Iterator<Item = &str> {
+        let directory = &self.directories[slot(dir)];
+        if self.lied { &directory.cache } else { &directory.durable }.keys().map(|name| &**name)
+    }
+
     /// Describes a log file whose name or data, other than padding, is readable but not yet durable, if there is one.
     pub(crate) fn unsynced_log(&self) -> Option<String> {
         let Directory { entry_durable: entered, cache, durable, .. } = &self.directories[slot(Dir::Log)];

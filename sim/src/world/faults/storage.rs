@@ -105,9 +105,10 @@ impl World<'_> {
     fn spared(&self, n: usize) -> impl Fn(&str) -> bool + use<> {
         let other =
             self.nodes[n].ground_truth.corrupt_epoch_file.filter(|_| self.spec.disk.budget != Budget::Unlimited);
+        let spares_lineage = self.spec.generator() == 1;
         move |file| {
             let at = EPOCH_FILES.iter().position(|f| file.starts_with(f));
-            other.is_some() && at.is_some() && at != other
+            (other.is_some() && at.is_some() && at != other) || (spares_lineage && SimDisk::is_lineage(file))
         }
     }
 
