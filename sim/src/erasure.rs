@@ -58,7 +58,7 @@ impl Erasure {
                 Some(zxid) if zxid < record.0 || !formats::is_snapshot(bytes) => false,
                 Some(zxid) => self.identify(zxid, None).and_then(|end| self.contains(end, record)) != Some(false),
                 None => formats::records(bytes, formats::LOG_HEADER)
-                    .any(|kept| kept.zxid == record.0 && payload_hash(kept.payload) == record.1),
+                    .any(|kept| kept.zxid == record.0 && payload_hash(&kept.payload.to_vec().into()) == record.1),
             };
             has_record || (is_damaged && i >= earlier)
         })

@@ -2,14 +2,14 @@
 
 use super::io::{Job, TaskOutcome};
 use super::state::Trust;
-use super::{Disk, Phase};
+use super::{Disk, Phase, ReaderId};
 use crate::event::Health;
 use crate::invariant::{Checked, invariant};
 
 impl Disk {
-    /// Returns whether a reader is open on behalf of a learner.
-    pub(crate) fn reads_for_learner(&self) -> bool {
-        self.readers.has_learner()
+    /// Returns the readers that are open on behalf of a learner, in ascending order.
+    pub(crate) fn attended_readers(&self) -> impl Iterator<Item = ReaderId> {
+        self.readers.attended()
     }
 
     /// Returns whether a local snapshot is open that can still be aborted.

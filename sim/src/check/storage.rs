@@ -6,13 +6,13 @@
 
 use quorate_core::event::{Dir, Event, FileName, Health, Role};
 use quorate_core::ids::{Millis, Zxid};
-use quorate_core::wire::snapshot::{FileDecoder, NullSink};
 
 use super::proposals::{ProposalTree, ROOT, Server};
 use super::{Checked, broken, broken_by};
-use crate::disk::SimDisk;
+use crate::disk::{SimDisk, formats};
 use crate::fact::EarlierFact;
 use crate::fact::Kind;
+use crate::trigger::Exception;
 
 /// Checks a write that was acknowledged to a client.
 pub(super) fn acknowledged(g: &mut ProposalTree, zxid: Zxid) -> Checked {
@@ -38,11 +38,16 @@ pub(super) fn check_acknowledged_durable(g: &ProposalTree, what: impl Fn() -> St
     // A server whose state was replaced by an older snapshot is not expected to have the write until its sync
     // completes.
     let has = |s: &Server| g.contains(s.durable, g.acknowledged);
-    let exempt = |s: &Server| s.corrupted || s.health == Health::Doubtful || s.resync.is_some();
+    let is_excused = |s: &Server| {
+        g.exceptions.allow(Exception::CorruptDisk, s.corrupted)
+            || g.exceptions.allow(Exception::InterruptedSync, s.health == Health::Doubtful || s.resync.is_some())
+    };
     // A write made while other servers were down may exist only on corrupted disks, after an unreadable record. A
     // quorum then reports itself damaged, and no leader is elected until those disks are repaired.
     let reported_damaged = || g.is_quorum(|s| !has(s) && s.corrupted && s.health == Health::Damaged);
-    if g.is_quorum(|s| has(s) || exempt(s)) && (copies > 0 || (!g.acknowledged_on_intact_disk && reported_damaged())) {
+    if g.is_quorum(|s| has(s) || is_excused(s))
+        && (copies > 0 || (!g.acknowledged_on_intact_disk && reported_damaged()))
+    {
         return Ok(());
     }
     let known = format!(
@@ -65,30 +70,22 @@ pub(super) fn unlinked(g: &ProposalTree, n: usize, name: &FileName, disk: &SimDi
     if s.role == Role::Recovering || s.health != Health::Intact || ordered || s.corrupted_since_start {
         return Ok(());
     }
-    let numbers = |dir, prefix: &'static str| {
-        disk.names(dir).filter_map(move |n| i64::from_str_radix(n.strip_prefix(prefix)?, 16).ok()).map(Zxid)
-    };
-    let first = numbers(Dir::Log, "log.").min();
+    let snapshots = || disk.names(Dir::Data).filter_map(|name| Some((formats::snapshot_zxid(name)?, name)));
+    let first = disk.names(Dir::Log).filter_map(formats::log_zxid).min();
     // The zxid that precedes the first record of the oldest log file.
     let before = first.map(|first| g.find(first, ROOT).map_or(Zxid(first.0 - 1), |at| g.zxid(g.entry(at).parent)));
     let recoverable_from = |z: &Zxid| *z >= g.zxid(s.durable) || before.is_some_and(|before| before <= *z);
-    let is_valid = |z: &Zxid| !s.corrupted || decodes(disk, *z);
-    if numbers(Dir::Data, "snapshot.").any(|z| recoverable_from(&z) && is_valid(&z)) {
+    let is_valid = |name| !s.corrupted || disk.bytes(&FileName::new(Dir::Data, name)).is_some_and(formats::is_snapshot);
+    if snapshots().any(|(z, name)| recoverable_from(&z) && is_valid(name)) {
         return Ok(());
     }
-    let left: Vec<String> = numbers(Dir::Data, "snapshot.").map(|z| z.to_string()).collect();
+    let left: Vec<String> = snapshots().map(|(z, _)| z.to_string()).collect();
     let log = first.map_or_else(|| "no log file remains".to_owned(), |first| format!("the log now begins at {first}"));
     let known = format!(
         "{log}, and no remaining snapshot [{}] is both valid and recent enough to recover from",
         left.join(" ")
     );
     broken("U4", format!("the server removes {}", name.name), known)
-}
-
-fn decodes(disk: &SimDisk, zxid: Zxid) -> bool {
-    let name = FileName::new(Dir::Data, &format!("snapshot.{:x}", zxid.0));
-    let mut decoder = FileDecoder::new();
-    disk.bytes(&name).is_some_and(|file| decoder.feed(file, &mut NullSink).is_ok() && decoder.finish().is_ok())
 }
 
 /// Checks that a server whose log write has failed acknowledges nothing more, and leads for at most `bound` ms.

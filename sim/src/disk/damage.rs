@@ -1,7 +1,7 @@
 //! Disk faults other than power loss: unreadable, stale and misdirected sectors, lost files, leftover files and
 //! restored backups.
 
-use super::{File, FileChange, Inode, SimDisk, slot};
+use super::{File, FileChange, Inode, SimDisk, formats, slot};
 use crate::rng::Stream;
 use quorate_core::error::DiskError;
 use quorate_core::event::{Dir, FileName};
@@ -156,8 +156,7 @@ impl SimDisk {
     /// Deletes the newest `count` snapshots (all if 0), or makes them unreadable. Returns a description of the damage.
     pub(crate) fn lose_snapshots(&mut self, count: usize, unreadable: bool) -> Option<String> {
         let mut snaps = self.durable_files(|n| n.starts_with("snapshot."));
-        let number = |n: &str| i64::from_str_radix(n.trim_start_matches("snapshot."), 16).unwrap_or(0);
-        snaps.sort_by_key(|(n, ..)| std::cmp::Reverse(number(n)));
+        snaps.sort_by_key(|(n, ..)| std::cmp::Reverse(formats::snapshot_zxid(n)));
         snaps.truncate(if count == 0 { usize::MAX } else { count });
         for (name, dir, inode) in &snaps {
             if unreadable {

@@ -3,6 +3,7 @@
 use quorate_core::event::Dir;
 use quorate_core::ids::Sid;
 
+use crate::disk::formats;
 use crate::durability;
 use crate::observe::Violation;
 use crate::time::Micros;
@@ -52,24 +53,26 @@ impl World<'_> {
                 return violation(*n, format!("server {} has {queued} unsent bytes queued for a learner", n + 1));
             }
             let (limits, disk) = (&self.spec.limits, &self.nodes[*n].disk);
-            let number = |name: &str, prefix: &str| i64::from_str_radix(name.strip_prefix(prefix)?, 16).ok();
-            let snapshots: Vec<i64> = disk.names(Dir::Data).filter_map(|name| number(name, "snapshot.")).collect();
-            let retain = limits.retain.max(3);
+            let snapshots: Vec<_> = disk.names(Dir::Data).filter_map(formats::snapshot_zxid).collect();
+            let retain = peer.config().storage.retain_count.max(3);
             // With fewer snapshots than the retention count, the logs are kept as a fallback in case the snapshots
             // become corrupt.
             if limits.purge_ticks == 0 || self.has_damaged_disk(*n) || snapshots.len() < retain {
                 return None;
             }
-            let oldest = snapshots.iter().min().copied().unwrap_or(0);
-            let logs = disk.names(Dir::Log).filter_map(|name| number(name, "log."));
+            let oldest = snapshots.iter().min().copied().unwrap_or_default();
+            let logs = disk.names(Dir::Log).filter_map(formats::log_zxid);
             // A log file ends where the next one starts, so the last of these files is still needed.
             let old = logs.filter(|first| *first <= oldest).count().saturating_sub(1);
             if old > FILE_SLACK {
                 return violation(*n, format!("server {} has {old} log files from before its oldest snapshot", n + 1));
             }
             if snapshots.len() > retain + FILE_SLACK {
-                let (there, stay) = (snapshots.len(), limits.retain);
-                return violation(*n, format!("server {} has {there} snapshots but should retain only {stay}", n + 1));
+                let there = snapshots.len();
+                return violation(
+                    *n,
+                    format!("server {} has {there} snapshots but should retain only {retain}", n + 1),
+                );
             }
             None
         })

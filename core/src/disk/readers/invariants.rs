@@ -1,14 +1,15 @@
 //! The self-checks of the readers of logs and snapshots.
 
 use super::{Kind, Readers};
+use crate::disk::ReaderId;
 use crate::disk::files::Files;
 use crate::disk::io::{Job, Jobs};
 use crate::ids::Zxid;
 use crate::invariant::{Checked, invariant};
 
 impl Readers {
-    pub(in crate::disk) fn has_learner(&self) -> bool {
-        self.open.values().any(|reader| !reader.alone)
+    pub(in crate::disk) fn attended(&self) -> impl Iterator<Item = ReaderId> {
+        self.open.iter().filter(|(_, reader)| !reader.alone).map(|(id, _)| *id)
     }
 
     pub(in crate::disk) fn check_invariants(&self, jobs: &Jobs, files: &Files) -> Checked {

@@ -18,7 +18,10 @@ impl Peer {
             State::Following(learner) => learner.observers().is_some(),
             _ => false,
         };
-        invariant!(syncs_learners || !self.disk.reads_for_learner(), "a reader is closed when its learner is gone");
+        invariant!(
+            syncs_learners || self.disk.attended_readers().next().is_none(),
+            "a reader is closed when its learner is gone"
+        );
         Ok(())
     }
 }

@@ -1,19 +1,386 @@
-//! The rules of recovery, the files and lineage.
+//! The rules of recovery, the files and lineage (docs/protocol/storage.md, docs/recovery.md).
+//!
+//! An operation is judged when the server issues it. Its precondition must be durable by then, because an earlier
+//! operation that is merely queued may still fail.
+
+mod expected;
+mod files;
+mod history;
+mod lineage;
+mod log;
+mod recovery;
+mod removal;
+mod snapshots;
+mod watermark;
+
+use std::collections::VecDeque;
+
+use quorate_core::Peer;
+use quorate_core::error::DiskError;
+use quorate_core::event::{Action, Dir, DiskOp, DiskReply, Event, FileName, Halt, Health, Input, Lane};
+use quorate_core::ids::{DiskOpId, Millis, Zxid};
 
 use super::{Judge, Step, rules};
+use crate::disk::{SimDisk, formats};
+use crate::node::Node;
+use crate::time::Micros;
 use crate::world::World;
 
 rules! { P7 Storage;
+    RecoveryRefuses "recovery-refuses" "recovery fails exactly if an epoch is unknown, or a standalone server is damaged",
+    RecoveryResumes "recovery-resumes" "recovery first completes an installation or a resolution that is on record",
+    RecoveredEnd "recovered-end" "recovery loads the newest valid snapshot, and the records that follow without a gap",
+    RecoveredEpochs "recovered-epochs" "recovery reports the epochs that the state record and the epoch files give",
+    RecoveredHealth "recovered-health" "recovery reports the health that the files and the watermark give",
+    RecoveredCommits "recovered-commits" "recovery applies exactly the transactions that are known to be committed",
+    RecoveryRecords "recovery-records" "recovery makes its findings and a new reservation of session ids durable",
+    RecoveryMarks "recovery-marks" "recovery moves the watermark to the end of the log, unless the log is damaged",
+    RecoveryCuts "recovery-cuts" "recovery cuts off a torn tail and nothing else, after it has recorded any doubt",
+    RecoveryTidies "recovery-tidies" "recovery keeps unreadable files, and removes temporary ones and `initialize`",
+    HealthKept "health-kept" "a disk's health changes only by recovery, a completed sync or a refused truncation",
+    DamagedAbstains "damaged-abstains" "a damaged server offers no history to a leader, and does not lead",
+    GroupContents "group-contents" "a write to the log appends exactly the logged records that are not yet written",
+    GroupSynced "group-synced" "a group of records is followed by an fsync, and in a new file by one of the directory",
+    GroupReported "group-reported" "a group is reported as durable in the turn in which its last operation succeeds",
+    GroupStarted "group-started" "logged records are written as soon as the disk has nothing else to do",
+    LogRolled "log-rolled" "a log file begins, under its first zxid, exactly after a reset, a snapshot or the size limit",
+    LogAllocated "log-allocated" "a log file is extended before a write passes its end, and is closed without padding",
+    EpochBeforeLog "epoch-before-log" "a transaction is stored only once its epoch is durable as current or intended",
+    MarkExact "mark-exact" "the watermark names the last durable record, and only committed transactions as committed",
+    MarkAlternates "mark-alternates" "the watermark never overwrites its newest synced slot",
+    MarkTimely "mark-timely" "a changed watermark is written within 50 ms, and synced within a second",
+    MarkLowered "mark-lowered" "the watermark is durably lowered before the records that it covers are removed",
+    RenameSynced "rename-synced" "a file gets its final name only once its contents are synced",
+    ChangeSynced "change-synced" "a rename, a removal or a truncation is followed by the fsync that makes it durable",
+    FailureStops "failure-stops" "a failed operation stops the server exactly if the history or an epoch depends on it",
+    EpochOrder "epoch-order" "an epoch file changes only after the state record has the same epoch",
+    Intent "intent" "an intent covers the log's epoch, and follows the record that an empty history is incomplete",
+    StateChange "state-change" "epochs never fall, and the state record gains trust only through a completed sync",
+    StateWritten "state-written" "the state record follows each completed sync, first snapshot and purge",
+    InstallBegins "install-begins" "an installation is recorded with a durable snapshot and all files that it replaces",
+    InstallOrder "install-order" "an installation records, renames and removes in this order, and leaves no old file",
+    TruncationExact "truncation-exact" "a truncation removes what follows its zxid and nothing else",
+    NewestFirst "newest-first" "a truncation removes log files newest first, so that a crash leaves no gap",
+    FilesKept "files-kept" "a sync keeps the files that it replaces exactly if the leader has not proved to have them",
+    SnapshotComplete "snapshot-complete" "a snapshot has valid checksums, and is named by its last transaction",
+    SnapshotDue "snapshot-due" "a serving server starts a snapshot once its log has passed the largest threshold",
+    SnapshotEarly "snapshot-early" "an unrequested snapshot waits for the smallest threshold, and 10 s after a failure",
+    PurgeSafe "purge-safe" "a purge removes only what precedes the retained number of snapshots that it has read back",
+    PurgeComplete "purge-complete" "a purge removes every older file that no learner is reading",
+    PurgeWaits "purge-waits" "a purge removes nothing while the disk is damaged or a snapshot is being received",
+    LineageExact "lineage-exact" "a server's lineage is that of its history, in memory, on disk and on the wire",
+    LineageStored "lineage-stored" "the lineage of a snapshot of committed state is stored with it",
+    LineageAnswers "lineage-answers" "a lineage gives the specified answers about positions at and around its epochs' ends",
+    Claim "claim" "a learner claims its last logged transaction, and the last that it knows to be committed",
+    Verdict "verdict" "a leader's verdict on a claim follows from its lineage, its checksums and its branches",
+    Provenance "provenance" "the stored identity and branches are those that recovery or the leader gave",
+}
+
+/// The part that a file has in the rules.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Kind {
+    Log,
+    Snapshot,
+    OwnSnapshot,
+    IncomingSnapshot,
+    State,
+    Watermark,
+    Lineage,
+    Provenance,
+    /// A file whose removal need not be durable.
+    Marker,
+    Other,
+}
+
+impl Kind {
+    /// Classifies a file. A temporary file has the kind of the file that it becomes, except for snapshots.
+    fn of(file: &FileName) -> Self {
+        match (file.dir, &*file.name) {
+            (Dir::Log, _) => Self::Log,
+            (Dir::Side, "watermark") => Self::Watermark,
+            (Dir::Side, "state" | "state.tmp") => Self::State,
+            (Dir::Side, "lineage" | "lineage.tmp") => Self::Lineage,
+            (Dir::Side, "lineage-provenance" | "lineage-provenance.tmp") => Self::Provenance,
+            (Dir::Base, _) | (Dir::Side, "replaced") => Self::Marker,
+            (Dir::Data, "own-snapshot.tmp") => Self::OwnSnapshot,
+            (Dir::Data, "incoming-snapshot.tmp") => Self::IncomingSnapshot,
+            (Dir::Data, name) if name.starts_with("snapshot.") => Self::Snapshot,
+            _ => Self::Other,
+        }
+    }
+}
+
+fn file_of(op: &DiskOp) -> Option<&FileName> {
+    match op {
+        DiskOp::Create(file)
+        | DiskOp::WriteAt(file, ..)
+        | DiskOp::Extend(file, _)
+        | DiskOp::Truncate(file, _)
+        | DiskOp::Fsync(file)
+        | DiskOp::Rename(file, _)
+        | DiskOp::Unlink(file)
+        | DiskOp::ReadRange(file, ..)
+        | DiskOp::Preserve { file, .. } => Some(file),
+        DiskOp::FsyncDir(_) | DiskOp::List(_) => None,
+    }
+}
+
+/// An operation whose result the server has not received yet.
+#[derive(Debug)]
+struct Pending {
+    ticket: DiskOpId,
+    op: DiskOp,
+    /// Whether a failure must stop the server, or must not. The same operation can have purposes of both kinds.
+    is_vital: Option<bool>,
+}
+
+/// What the rules see during one step.
+struct Scene<'a> {
+    node: &'a Node,
+    time: Micros,
+    disk: &'a SimDisk,
+    peer: &'a Peer,
+    judge: &'a mut Judge,
+}
+
+impl<'a> Scene<'a> {
+    fn now(&self) -> Millis {
+        self.node.clock.now(self.time).mono_ms
+    }
+
+    fn is_member(&self) -> bool {
+        self.peer.config().ensemble.is_some()
+    }
+
+    /// Triggers `rule` unless a fault has damaged the file. `holds` judges what a power loss would leave of it.
+    fn require_durable(&mut self, rule: Rule, file: &FileName, holds: impl FnOnce(&[u8]) -> bool, what: &str) {
+        if !self.disk.is_damaged(file) {
+            let holds = holds(self.disk.durable_bytes(file).unwrap_or_default());
+            self.judge.require(rule, holds, || format!("the server {what}, but {} does not say so durably", file.name));
+        }
+    }
+
+    /// Returns the zxids of the log files.
+    fn logs(&self) -> impl Iterator<Item = Zxid> + use<'a> {
+        self.disk.names(Dir::Log).filter_map(formats::log_zxid)
+    }
+
+    /// Returns the zxid and the name of each snapshot.
+    fn snapshots(&self) -> impl Iterator<Item = (Zxid, &'a str)> + use<'a> {
+        self.disk.names(Dir::Data).filter_map(|name| Some((formats::snapshot_zxid(name)?, name)))
+    }
+}
+
+fn log_file(first: Zxid) -> FileName {
+    FileName::new(Dir::Log, &format!("log.{:x}", first.0))
+}
+
+fn state_file() -> FileName {
+    FileName::new(Dir::Side, "state")
+}
+
+/// What the rules remember about one process.
+#[derive(Debug, Default)]
+struct Shadow {
+    /// The operations in flight on the log lane, and on the bulk lane.
+    lanes: [VecDeque<Pending>; 2],
+    /// Whether the operations that have failed in this turn must stop the server, and whether they may.
+    must_halt: bool,
+    may_halt: bool,
+    /// The recovery in progress.
+    recovery: Option<Box<recovery::Recovery>>,
+    health: Option<Health>,
+    /// Whether the corrupt data that recovery has found is still there.
+    has_corrupt_data: bool,
+    /// The zxid of the TRUNC that the server is carrying out.
+    truncation: Option<Zxid>,
+    /// The first operation on the snapshot that the server is receiving or installing.
+    receiving: Option<DiskOpId>,
+    files: files::Files,
+    log: log::Log,
+    mark: watermark::Watermark,
+    snapshots: snapshots::Snapshots,
+    purge: removal::Purge,
+    lineage: lineage::Lineages,
+}
+
+impl Shadow {
+    fn issued(&mut self, scene: &mut Scene<'_>, lane: Lane, ticket: DiskOpId, op: &DiskOp) {
+        let kind = file_of(op).map_or(Kind::Other, Kind::of);
+        let is_vital = self.is_vital(lane, op, kind);
+        if *op == DiskOp::List(Dir::Data) {
+            self.begin_recovery(ticket);
+        }
+        if let Some(recovery) = &mut self.recovery {
+            recovery.issued(op);
+        }
+        self.note_sync(lane, op, kind);
+        match (op, kind) {
+            (DiskOp::Unlink(file), Kind::Log | Kind::Snapshot) if lane == Lane::Bulk => self.purges(scene, file),
+            (DiskOp::FsyncDir(Dir::Log), _) if lane == Lane::Bulk => self.ends_purge(scene),
+            (DiskOp::Unlink(file), Kind::Log | Kind::Snapshot) => self.removes(scene, file, 0),
+            (DiskOp::Truncate(file, at), _) if !self.is_ending_log(op) => self.removes(scene, file, *at as usize),
+            (DiskOp::Preserve { file, .. }, _) if lane == Lane::Log => self.preserves(scene, file),
+            (DiskOp::FsyncDir(Dir::Log), _) | (_, Kind::Log) if self.recovery.is_none() => {
+                self.writes_log(scene, ticket, op);
+            }
+            (DiskOp::Rename(from, to), _) => self.renames(scene, lane, from, to),
+            (_, Kind::Watermark) => self.writes_mark(scene, op),
+            (DiskOp::WriteAt(_, _, bytes), Kind::State) => self.writes_state(scene, bytes),
+            (DiskOp::WriteAt(_, _, bytes), Kind::Lineage) => self.writes_lineage(scene, bytes),
+            (DiskOp::WriteAt(_, _, bytes), Kind::Provenance) => self.writes_provenance(scene, bytes),
+            (DiskOp::Create(_), Kind::OwnSnapshot) => self.begins_snapshot(scene, ticket),
+            (DiskOp::Unlink(_), Kind::OwnSnapshot) => self.snapshots.abandoned(),
+            (DiskOp::Create(_), Kind::IncomingSnapshot) => self.receiving = Some(ticket),
+            (DiskOp::Unlink(_), Kind::IncomingSnapshot) => self.receiving = None,
+            _ => {}
+        }
+        self.lanes[usize::from(lane == Lane::Bulk)].push_back(Pending { ticket, op: op.clone(), is_vital });
+    }
+
+    /// Returns the operation that was issued last on a lane, if it is in flight.
+    fn previous(&self, lane: Lane) -> Option<&DiskOp> {
+        self.lanes[usize::from(lane == Lane::Bulk)].back().map(|pending| &pending.op)
+    }
+
+    fn is_vital(&self, lane: Lane, op: &DiskOp, kind: Kind) -> Option<bool> {
+        match (op, kind) {
+            (DiskOp::List(dir), _) => (*dir != Dir::Log).then_some(true),
+            (DiskOp::Create(_) | DiskOp::WriteAt(..) | DiskOp::Fsync(_), Kind::IncomingSnapshot) => Some(true),
+            _ if lane == Lane::Bulk || self.is_ending_log(op) => Some(false),
+            (DiskOp::Extend(..), _) | (_, Kind::Provenance) => Some(false),
+            (DiskOp::FsyncDir(Dir::Side), _) => {
+                matches!(self.previous(lane), Some(DiskOp::Rename(file, _)) if Kind::of(file) != Kind::Provenance)
+                    .then_some(true)
+            }
+            (_, Kind::Watermark | Kind::Marker) => (!self.may_lower_mark()).then_some(false),
+            _ => Some(true),
+        }
+    }
+
+    fn completed(&mut self, scene: &mut Scene<'_>, ticket: DiskOpId, result: &Result<DiskReply, DiskError>) {
+        let Some(lane) = self.lanes.iter().position(|lane| lane.front().is_some_and(|next| next.ticket == ticket))
+        else {
+            return;
+        };
+        let Some(Pending { op, is_vital, .. }) = self.lanes[lane].pop_front() else { return };
+        if let Some(recovery) = &mut self.recovery {
+            recovery.completed(ticket, &op, result);
+        }
+        match (&op, result) {
+            (DiskOp::ReadRange(file, at, _), Ok(DiskReply::Data(bytes))) => self.purge.read(scene, file, *at, bytes),
+            (_, Ok(_)) => self.log.succeeded(ticket),
+            (DiskOp::Unlink(_) | DiskOp::Preserve { .. } | DiskOp::List(_), Err(DiskError::NotFound)) => {}
+            (_, Err(_)) => {
+                let kind = file_of(&op).map_or(Kind::Other, Kind::of);
+                let is_abandoned =
+                    lane == 1 && kind == Kind::IncomingSnapshot && self.receiving.is_none_or(|first| ticket < first);
+                let is_vital = if is_abandoned { Some(false) } else { is_vital };
+                self.must_halt |= is_vital == Some(true);
+                self.may_halt |= is_vital != Some(false);
+                self.mark.is_broken |= kind == Kind::Watermark || op == DiskOp::FsyncDir(Dir::Side);
+                if lane == 1 {
+                    self.purge.failed(&op);
+                    self.snapshots.failed(scene, ticket, &op, kind);
+                }
+            }
+        }
+    }
+
+    fn on_event(&mut self, scene: &mut Scene<'_>, event: &Event) {
+        self.snapshots.on_event(scene, event);
+        match *event {
+            Event::Recovered { last_logged, applied, accepted_epoch, current_epoch, health } => {
+                self.recovered(scene, [last_logged, applied], [accepted_epoch, current_epoch], health);
+            }
+            Event::TreeReplaced { digest, .. } if self.recovery.is_some() => {
+                self.recovery.iter_mut().for_each(|recovery| recovery.digest = digest);
+            }
+            _ if self.recovery.is_some() => {}
+            Event::Logged { zxid, .. } => {
+                self.log.logged(zxid);
+                self.lineage.logged(zxid);
+            }
+            Event::Durable(zxid) => self.reports_durable(scene, zxid),
+            Event::Applied { zxid, .. } => {
+                self.mark.applied(zxid);
+                self.lineage.applied(zxid);
+            }
+            Event::EpochCurrent(epoch) => {
+                self.log.epoch = self.log.epoch.max(epoch);
+                self.health = self.health.map(|health| if health == Health::Empty { Health::Intact } else { health });
+            }
+            Event::SnapshotTaken { .. } => self.files.has_snapshot = true,
+            _ => {
+                self.on_sync_event(scene, event);
+                self.on_lineage_event(scene, event);
+            }
+        }
+    }
+
+    fn on_sync_event(&mut self, scene: &mut Scene<'_>, event: &Event) {
+        match *event {
+            Event::Truncated(to) => self.truncated(scene, to),
+            Event::ElectionStarted { .. } => self.truncation = None,
+            Event::Established { .. } | Event::NewLeaderAcked { .. } => {
+                if matches!(event, Event::Established { .. }) {
+                    let may_lead = self.health != Some(Health::Damaged);
+                    scene.judge.require(Rule::DamagedAbstains, may_lead, || "a damaged server begins to lead".into());
+                }
+                (self.health, self.files.has_synced) = (Some(Health::Intact), true);
+            }
+            _ => {}
+        }
+    }
+
+    fn halts(&mut self, scene: &mut Scene<'_>, halt: &Halt) {
+        match halt {
+            Halt::Disk(why) => scene.judge.require(Rule::FailureStops, self.may_halt, || format!("it stops: {why}")),
+            Halt::BadData(why) => self.refuses_to_start(scene, why),
+            Halt::Shutdown => {}
+        }
+    }
+
+    fn ends_turn(&mut self, scene: &mut Scene<'_>) {
+        if std::mem::take(&mut self.may_halt) {
+            let has_ignored = std::mem::take(&mut self.must_halt);
+            scene.judge.require(Rule::FailureStops, !has_ignored, || "the server continues after a failure".into());
+        }
+        self.check_syncs(scene);
+        if self.recovery.is_none() {
+            self.check_log(scene);
+            self.check_mark(scene);
+            self.check_state(scene);
+            self.snapshots.check_due(scene);
+        }
+    }
 }
 
 /// What the rules of this area remember.
 #[derive(Debug)]
-pub(super) struct Monitor {}
+pub(super) struct Monitor(Vec<Shadow>);
 
 impl Monitor {
-    pub(super) fn new(_servers: usize) -> Self {
-        Self {}
+    pub(super) fn new(servers: usize) -> Self {
+        Self((0..servers).map(|_| Shadow::default()).collect())
     }
 
-    pub(super) fn observe(&mut self, _world: &World<'_>, _n: usize, _step: &Step<'_>, _judge: &mut Judge) {}
+    pub(super) fn observe(&mut self, world: &World<'_>, n: usize, step: &Step<'_>, judge: &mut Judge) {
+        let (shadow, node) = (&mut self.0[n], &world.nodes[n]);
+        let Some(peer) = node.server() else { return };
+        let scene = &mut Scene { node, time: world.now, disk: &node.disk, peer, judge };
+        match step {
+            Step::Started => *shadow = Shadow::default(),
+            Step::Input(Input::Disk { ticket, result }) => shadow.completed(scene, *ticket, result),
+            Step::Input(Input::Tick) => shadow.mark.has_ticked = true,
+            Step::Input(Input::Admin(_)) => shadow.snapshots.may_be_requested = true,
+            Step::Action(Action::Disk { lane, ticket, op }, _) => shadow.issued(scene, *lane, *ticket, op),
+            Step::Action(Action::Event(event), _) => shadow.on_event(scene, event),
+            Step::Action(Action::Halt(halt), _) => shadow.halts(scene, halt),
+            Step::Received(link, packet) => shadow.received(scene, *link, packet),
+            Step::Sent(link, packet) => shadow.sent(scene, *link, packet),
+            Step::TurnEnded => shadow.ends_turn(scene),
+            _ => {}
+        }
+    }
 }
