@@ -16,6 +16,7 @@ use crate::front::activity::Access;
 use crate::front::conn::Stage;
 use crate::front::{Front, FrontCtx};
 use crate::ids::{LinkId, Millis};
+use crate::mutant::plant;
 use crate::wire::records::op;
 
 /// The number of pending requests at which the server stops reading from a connection.
@@ -147,6 +148,8 @@ impl Front {
     pub(super) fn obstacle(&self, slot: usize, input: &[u8], ctx: &FrontCtx<'_>) -> Option<Wait> {
         let (conn, limits) = (&self.conns[slot], &ctx.cfg.limits);
         let has_pending = !conn.pending.is_empty();
+        let awaits_sync = conn.awaits_sync();
+        plant!(ctx.cfg.mutants, ReplyNamesOlderZxid => let awaits_sync = false);
         if let Some(wait) = conn.next.wait.filter(|wait| wait.lasts() && (*wait != Wait::Replies || has_pending)) {
             Some(wait)
         } else if !input.is_empty() && self.is_throttled(&limits.requests) {
@@ -160,7 +163,7 @@ impl Front {
         } else if conn.pending.len() >= MAX_PENDING_REQUESTS
             || conn.bodies.len() > limits.frame_max
             || conn.reads >= MAX_QUEUED_READS
-            || conn.awaits_sync(ctx.cfg)
+            || awaits_sync
             || conn.login.is_pending()
         {
             Some(Wait::Pending)

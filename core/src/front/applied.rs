@@ -5,34 +5,42 @@ use alloc::vec::Vec;
 
 use crate::error::{CloseReason, ErrorCode};
 use crate::front::audit;
-use crate::front::conn::{HeaderZxid, RequestState, Stage};
-use crate::front::rules::has_moved;
+use crate::front::conn::{Conn, HeaderZxid, PendingRequest, RequestState, Stage};
 use crate::front::{Front, FrontCtx};
 use crate::ids::Zxid;
-use crate::mutant::Planted;
+use crate::mutant::plant;
 use crate::request::finish::AppliedWrite;
 use crate::tree::{Applied, NodeChange, OpResult};
 use crate::wire::client::encode_event;
 use crate::wire::opcode::Opcode;
+use crate::wire::records::perm;
 use crate::wire::txn::{Txn, TxnHeader, is_move_record};
+
+impl Conn {
+    /// Returns the index of the pending request that produced this transaction. Only the oldest write can match, and
+    /// only if the transaction was proposed after the session moved here. Xids may repeat, so any other match is a
+    /// coincidence (docs/protocol/client.md 12).
+    fn matching_request(&self, header: &TxnHeader) -> Option<usize> {
+        let waiting = |(i, p): (usize, &PendingRequest)| Some((i, p.xid, p.state.awaited_opcode()?));
+        let (i, xid, op) = self.pending.iter().enumerate().find_map(waiting)?;
+        (header.zxid > self.since && xid == header.cxid && op.may_become(header.kind)).then_some(i)
+    }
+}
 
 impl Front {
     /// Handles an applied transaction: notifies watchers, replies to the requesting client, and resumes the requests
     /// queued after that one.
     pub fn applied(&mut self, header: &TxnHeader, txn: &Txn<'_>, applied: &Applied, ctx: &mut FrontCtx<'_>) {
+        let changes = applied.changes.as_slice();
+        plant!(ctx.cfg.mutants, EventBehindReply => let changes = &changes[..0]);
         // No client may see the new state before the event that announces it.
-        let events_first = !ctx.cfg.mutants.has(Planted::EventBehindReply);
-        if events_first {
-            self.notify(header.zxid, &applied.changes, ctx);
-        }
+        self.notify(header.zxid, changes, ctx);
         if ctx.cfg.audit && matches!(txn, Txn::CloseSession { .. }) {
             self.audit_session_close(header, applied, ctx);
         }
         self.finish(header, txn, &applied.result, ctx);
         self.namespaces.record_write(txn);
-        if !events_first {
-            self.notify(header.zxid, &applied.changes, ctx);
-        }
+        plant!(ctx.cfg.mutants, EventBehindReply => self.notify(header.zxid, &applied.changes, ctx));
         self.resume_blocked(ctx);
     }
 
@@ -50,7 +58,10 @@ impl Front {
             let mut stored = None;
             for (link, _) in fired.drain(..) {
                 let Some(slot) = self.slot(link) else { continue };
-                if !self.conns[slot].may_be_notified_of(change, ctx.tree, ctx.cfg) {
+                // Without READ permission, the watch is consumed but no event is sent.
+                let may_read = ctx.tree.permits(&change.acl, perm::READ, &self.conns[slot].ids, &ctx.cfg.features.auth);
+                plant!(ctx.cfg.mutants, EventsWithoutReadPermission => let may_read = true);
+                if !may_read {
                     continue;
                 }
                 self.send_event(slot, (change.kind, &frame), &mut stored, ctx);
@@ -91,7 +102,9 @@ impl Front {
             }
             return;
         }
-        let Some(i) = self.conns[slot].matching_request(header, ctx.cfg) else {
+        let request = self.conns[slot].matching_request(header);
+        plant!(ctx.cfg.mutants, TxnAnswersOldestWriteOfSession => let request = self.conns[slot].oldest_write(header));
+        let Some(i) = request else {
             if let Txn::CloseSession { .. } = txn {
                 // The session expired, or was closed through another server. Close the connection without a reply.
                 self.drop_conn(slot, CloseReason::Done, ctx);
@@ -100,7 +113,9 @@ impl Front {
         };
         self.leave_flight(slot, i);
         self.audit(slot, self.conns[slot].pending[i].xid, audit::outcome(result), Some(txn), ctx);
-        if has_moved(txn, ctx.cfg) {
+        let has_moved = matches!(txn, Txn::Error(ErrorCode::SessionMoved));
+        plant!(ctx.cfg.mutants, MovedSessionKeepsItsConnection => let has_moved = false);
+        if has_moved {
             self.conns[slot].pending.remove(i);
             self.drop_conn(slot, CloseReason::Refused("the session has moved to another server"), ctx);
             return;

@@ -11,7 +11,7 @@ use crate::event::Role;
 use crate::front::conn::{Conn, HeaderZxid, RequestState};
 use crate::front::{Front, FrontCtx, identity};
 use crate::ids::LinkId;
-use crate::mutant::Planted;
+use crate::mutant::plant;
 use crate::tree::acl;
 use crate::wire::client::{Create, Request, Undecodable};
 use crate::wire::opcode::{Opcode, WriteOp};
@@ -139,8 +139,8 @@ impl Front {
     /// Returns whether authentication is enforced and the connection has no identity in any required scheme. Such a
     /// connection may send only `auth` and `sasl` requests.
     pub(super) fn lacks_enforced_auth(&self, slot: usize, cfg: &PeerConfig) -> bool {
+        plant!(cfg.mutants, ServedBeforeLogin => return false);
         !identity::meets_enforced(&self.conns[slot].ids, &cfg.features.auth)
-            && !cfg.mutants.has(Planted::ServedBeforeLogin)
     }
 }
 

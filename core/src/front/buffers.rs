@@ -12,7 +12,7 @@ use crate::front::admission::Wait;
 use crate::front::conn::Conn;
 use crate::front::{Front, FrontCtx};
 use crate::ids::LinkId;
-use crate::mutant::Planted;
+use crate::mutant::plant;
 
 /// The largest output window of a connection, in bytes.
 const MAX_WINDOW_BYTES: usize = 256 << 10;
@@ -163,9 +163,8 @@ impl Front {
 
     /// Releases everything that a removed connection held.
     pub(super) fn release_all(&mut self, conn: &Conn, ctx: &mut FrontCtx<'_>) {
-        if !ctx.cfg.mutants.has(Planted::OutputOfClosedConnectionStaysCounted) {
-            self.buffers.output -= conn.backlog();
-        }
+        self.buffers.output -= conn.backlog();
+        plant!(ctx.cfg.mutants, OutputOfClosedConnectionStaysCounted => self.buffers.output += conn.backlog());
         self.events.release_all(&conn.spool);
         self.input.release(conn);
         self.buffers.oversized.take_if(|link| *link == conn.link);

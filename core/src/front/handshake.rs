@@ -10,10 +10,10 @@ use crate::event::Role;
 use crate::front::conn::Stage;
 use crate::front::hold::silence_limit;
 use crate::front::keeper::{Handshake, without_compression_flag};
-use crate::front::rules::is_ahead;
 use crate::front::xids::Xids;
 use crate::front::{Front, FrontCtx, FrontEffect, ServeInfo};
 use crate::ids::{SessionId, Zxid, earlier};
+use crate::mutant::plant;
 use crate::wire::client::{ConnectRequest, ConnectResponse, frame_len, words};
 use crate::wire::opcode::Opcode;
 use crate::wire::password::password;
@@ -126,7 +126,8 @@ impl Front {
             return false;
         }
         let newest = info.min_seen.max(ctx.tree.last_zxid());
-        if is_ahead(request.last_zxid_seen, newest, ctx.cfg) {
+        plant!(ctx.cfg.mutants, ClientAheadOfServerIsAccepted => let newest = Zxid(i64::MAX));
+        if request.last_zxid_seen > newest {
             self.drop_conn(slot, CloseReason::Refused("the client has seen a newer zxid than this server"), ctx);
             return false;
         }
@@ -139,7 +140,7 @@ impl Front {
             return self.create_session(slot, timeout, request.read_only, ctx);
         }
         let session = request.session;
-        self.inject_resumption_bug(slot, session, ctx.cfg);
+        plant!(ctx.cfg.mutants, IdentitySurvivesConnection => self.inherit_identities(slot, session));
         self.end_session(session, CloseReason::Replaced, ctx);
         if read_only && ctx.tree.sessions().contains_key(&session) {
             self.drop_conn(slot, CloseReason::Refused("a read-only server cannot resume a global session"), ctx);

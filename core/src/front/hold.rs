@@ -20,7 +20,7 @@ use crate::front::idle::IdleQueue;
 use crate::front::keeper::Dialect;
 use crate::front::{Front, FrontCtx, ServeInfo, SyncCaller};
 use crate::ids::{LinkId, Millis, SessionId, Zxid};
-use crate::mutant::Planted;
+use crate::mutant::plant;
 use crate::wire::opcode::{Opcode, WriteOp};
 
 /// A leader change in progress.
@@ -118,8 +118,8 @@ impl Front {
     /// Stops serving and holds the connections. `contact` is the last contact with the leader or its quorum, in ms.
     pub(crate) fn suspend(&mut self, contact: Millis, ctx: &mut FrontCtx<'_>) {
         let since = ctx.now.mono_ms;
-        let is_endless = ctx.cfg.mutants.has(Planted::HoldWithoutDeadline);
-        let until = if is_endless { Millis::MAX } else { since + ctx.cfg.timing.failover_hold_ms };
+        let until = since + ctx.cfg.timing.failover_hold_ms;
+        plant!(ctx.cfg.mutants, HoldWithoutDeadline => let until = Millis::MAX);
         let mut deadlines = IdleQueue::new(1);
         self.serving = None;
         for slot in self.slots_where(|_| true) {
@@ -130,7 +130,8 @@ impl Front {
             let conn = &mut self.conns[slot];
             conn.spool.is_held = true;
             let deadline = contact.min(conn.replied_at) + silence_limit(conn.timeout, ctx.cfg);
-            if deadline < until && !is_endless {
+            plant!(ctx.cfg.mutants, HoldWithoutDeadline => let deadline = until);
+            if deadline < until {
                 deadlines.schedule(conn.link, deadline);
             }
             self.update_flow_control(slot, ctx);
@@ -163,7 +164,8 @@ impl Front {
     /// Serves the held connections again. Every transaction of earlier epochs must have been applied.
     pub(crate) fn resume(&mut self, info: ServeInfo, is_same_epoch: bool, ctx: &mut FrontCtx<'_>) {
         let Some(hold) = self.hold.take() else { return };
-        if is_same_epoch && !ctx.cfg.mutants.has(Planted::ResendInSameEpoch) {
+        plant!(ctx.cfg.mutants, ResendInSameEpoch => let is_same_epoch = false);
+        if is_same_epoch {
             self.fall_back_where(Fallback::SameEpoch, Conn::awaits_transaction, ctx);
         }
         if hold.keeper_writes != self.offers_keeper_writes() {
@@ -178,11 +180,8 @@ impl Front {
             self.conns[slot].spool.is_held = false;
             self.send_spooled(slot, ctx);
             self.touch_if(true, self.session_info(slot), ctx);
-            let unanswered = self.conns[slot].pending.len();
-            if ctx.cfg.mutants.has(Planted::InputOvertakesResend) && self.conns[slot].awaits_transaction() {
-                self.rescan(slot, ctx);
-            }
-            resent += self.slot(*link).map_or(0, |slot| self.resend(slot, unanswered, ctx));
+            resent += self.resend(slot, ctx);
+            plant!(ctx.cfg.mutants, InputOvertakesResend => self.submit_input_first(slot, ctx));
         }
         if !links.is_empty() {
             let (stats, pause_ms) = (&mut self.stats.failover, ctx.now.mono_ms - hold.since);
@@ -199,19 +198,20 @@ impl Front {
         self.resume_blocked(ctx);
     }
 
-    /// Submits the writes and syncs among the first `count` pending requests again, and returns their number.
-    fn resend(&mut self, slot: usize, count: usize, ctx: &mut FrontCtx<'_>) -> usize {
+    /// Submits the pending writes and syncs again, and returns their number.
+    fn resend(&mut self, slot: usize, ctx: &mut FrontCtx<'_>) -> usize {
         let (is_learner, conn) = (self.is_learner(), &self.conns[slot]);
         let (mut bodies, before) = (conn.bodies.bytes(), ctx.effects.list.len());
-        for p in conn.pending.iter().take(count) {
+        for p in &conn.pending {
             match &p.state {
                 RequestState::Write { submission, .. } => {
                     let Submission { code, body, ids } = &**submission.as_ref().expect("holds keep every write");
-                    let is_current = *ids == conn.ids.len() || ctx.cfg.mutants.has(Planted::ResendWithLaterIdentities);
-                    let ids = if is_current { conn.ids.clone() } else { conn.ids[..*ids].into() };
+                    let ids = if *ids == conn.ids.len() { conn.ids.clone() } else { conn.ids[..*ids].into() };
+                    plant!(ctx.cfg.mutants, ResendWithLaterIdentities => let ids = conn.ids.clone());
                     conn.submit_as(ids, (p.xid, *code), body, ctx.effects);
                 }
-                RequestState::Sync { len } if !ctx.cfg.mutants.has(Planted::SyncIsNotResent) => {
+                RequestState::Sync { len } => {
+                    plant!(ctx.cfg.mutants, SyncIsNotResent => continue);
                     self.syncs.extend(is_learner.then_some(SyncCaller::Client(conn.link)));
                     // A sync is the last pending request, so no body follows.
                     conn.submit_as(conn.ids.clone(), (p.xid, WriteOp::Sync.code()), &bodies[..*len], ctx.effects);
@@ -241,9 +241,7 @@ impl Front {
     /// writes have no effect, and later transactions with the same xids are not theirs.
     pub(super) fn on_move_record(&mut self, session: SessionId, zxid: Zxid, ctx: &mut FrontCtx<'_>) {
         let Some(slot) = self.by_session.get(&session.0).map(|slot| *slot as usize) else { return };
-        if ctx.cfg.mutants.has(Planted::MoveRecordIsIgnored) {
-            return;
-        }
+        plant!(ctx.cfg.mutants, MoveRecordIsIgnored => return);
         let conn = &mut self.conns[slot];
         conn.last_move = zxid;
         if zxid <= conn.since || matches!(conn.stage, Stage::Revalidating(_)) {

@@ -10,7 +10,7 @@ use crate::error::CloseReason;
 use crate::front::{Front, FrontCtx};
 use crate::ids::Millis;
 use crate::jute::Reader;
-use crate::mutant::Planted;
+use crate::mutant::plant;
 use crate::wire::client::keeper;
 use crate::wire::opcode::{Opcode, WriteOp};
 use crate::wire::txn::TxnHeader;
@@ -62,9 +62,7 @@ impl InFlight {
 /// Every write in flight occupies the send queue of every learner. Without this limit, those queues would grow long on
 /// a slow network and delay session and leadership messages.
 pub(super) fn max_in_flight_bytes(cfg: &PeerConfig) -> usize {
-    if cfg.mutants.has(Planted::SlowNetworkCountsAsSlowLearner) {
-        return usize::MAX;
-    }
+    plant!(cfg.mutants, SlowNetworkCountsAsSlowLearner => return usize::MAX);
     let servers = cfg.ensemble.as_ref().map_or(1, |e| e.members.len().clamp(1, MAX_BUDGET_SHARES));
     (cfg.limits.learner_queue_bytes / LEARNER_QUEUE_DIVISOR / servers).max(1)
 }
@@ -119,10 +117,9 @@ impl Front {
 
     /// Returns whether every limit on requests in flight allows another one.
     pub(super) fn has_room_in_flight(&self, cfg: &PeerConfig) -> bool {
-        let lost = usize::from(cfg.mutants.has(Planted::LastPlaceInFlightIsLost));
-        self.in_flight.requests + lost < self.in_flight_max.requests
-            && !self.is_full()
-            && !self.is_throttled(&cfg.limits.requests)
+        let requests = self.in_flight.requests;
+        plant!(cfg.mutants, LastPlaceInFlightIsLost => let requests = requests + 1);
+        requests < self.in_flight_max.requests && !self.is_full() && !self.is_throttled(&cfg.limits.requests)
     }
 
     /// Returns how long the connection's current request has waited in the throttler, in ms.

@@ -29,11 +29,12 @@ mod local;
 mod namespaces;
 mod operations;
 mod orphans;
+#[cfg(feature = "mutants")]
+mod planted;
 mod queue;
 mod rates;
 mod reads;
 mod requests;
-mod rules;
 mod sasl;
 mod spool;
 mod stalls;
@@ -54,7 +55,7 @@ use crate::event::{Event, Outbox, Role};
 use crate::hash::IdMap;
 use crate::ids::{LinkId, Millis, Now, SessionId, Zxid, earlier};
 use crate::knob::Knobs;
-use crate::mutant::Planted;
+use crate::mutant::plant;
 use crate::request::QueuedRequest;
 use crate::request::lists::ChildListCache;
 use crate::sasl::{AuthFailures, NonceGenerator, Step};
@@ -348,8 +349,8 @@ impl Front {
 
     /// Cleans up after a connection that the client or the network has closed.
     pub fn closed(&mut self, link: LinkId, ctx: &mut FrontCtx<'_>) {
-        let is_overlooked = self.is_holding() && ctx.cfg.mutants.has(Planted::ResendForClosedConnection);
-        if let Some(slot) = self.slot(link).filter(|_| !is_overlooked) {
+        plant!(ctx.cfg.mutants, ResendForClosedConnection => if self.is_holding() { return });
+        if let Some(slot) = self.slot(link) {
             self.remove_conn(slot, ctx);
             self.resume_blocked(ctx);
         }
@@ -510,7 +511,7 @@ impl Front {
         let conn = &mut self.conns[slot];
         conn.meter.total.bytes_received += bytes.len() as u64;
         conn.sending.add(bytes.len());
-        conn.inject_ping_during_hold(ctx);
+        plant!(ctx.cfg.mutants, PingAnsweredDuringHold => conn.ping_if_held(ctx.out));
         if conn.inbox.is_empty() {
             // Parse directly from the input, so that complete frames are not copied.
             if let Some(used) = self.scan(slot, bytes, ctx) {
@@ -550,8 +551,9 @@ impl Front {
     fn extend_idle_deadline(&mut self, slot: usize, ctx: &FrontCtx<'_>) {
         let conn = &mut self.conns[slot];
         if conn.timeout > 0 {
-            let share = if ctx.cfg.mutants.has(Planted::IdleConnectionClosedEarly) { 4 } else { 1 };
-            conn.idle_at = self.idle.deadline(ctx.now.mono_ms, (conn.timeout / share).into());
+            let timeout = Millis::from(conn.timeout);
+            plant!(ctx.cfg.mutants, IdleConnectionClosedEarly => let timeout = timeout / 4);
+            conn.idle_at = self.idle.deadline(ctx.now.mono_ms, timeout);
         }
     }
 

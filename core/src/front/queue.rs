@@ -2,12 +2,14 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::config::PeerConfig;
 use crate::error::{CloseReason, ErrorCode};
-use crate::front::conn::{HeaderZxid, PendingRequest, RequestState, Stage};
+use crate::front::conn::{Conn, HeaderZxid, PendingRequest, RequestState, Stage};
 use crate::front::spool::Sink;
 use crate::front::{Front, FrontCtx};
 use crate::ids::{LinkId, Millis, SessionId, Zxid};
 use crate::jute::{Put, Reader, frame};
+use crate::mutant::plant;
 use crate::wire::client::ReplyHeader;
 
 /// Who waits for a `sync`.
@@ -16,6 +18,24 @@ pub(crate) enum SyncCaller {
     Client(LinkId),
     /// The server itself, with the number of its sync.
     Server(u64),
+}
+
+impl Conn {
+    /// Returns whether queued reads must wait because the client is not consuming its output. If a later write is in
+    /// flight, the read runs at once instead: that write may be applied at any time, and the read must not see it.
+    fn holds_reads(&self, cfg: &PeerConfig) -> bool {
+        plant!(cfg.mutants, HeldReadsRunAfterCatchUp => if self.is_held() { return true });
+        let is_full = self.unsent() > cfg.limits.client_output_bytes;
+        plant!(cfg.mutants, OutputAtItsBoundIsTooMuch => let is_full = self.unsent() >= cfg.limits.client_output_bytes);
+        plant!(cfg.mutants, SlowReadSeesLaterWrite => return is_full);
+        is_full && !self.pending.iter().any(|p| p.state.is_in_flight())
+    }
+
+    /// Returns whether the newest request is a sync that is still in flight. A later write must not be submitted until
+    /// the sync completes, because the sync's reply reflects everything applied when it is sent.
+    pub(super) fn awaits_sync(&self) -> bool {
+        matches!(self.pending.back(), Some(PendingRequest { state: RequestState::Sync { .. }, .. }))
+    }
 }
 
 impl Front {
@@ -78,7 +98,9 @@ impl Front {
             }
             RequestState::Done(mut reply) => {
                 let own = Zxid(i64::from_be_bytes(reply[8..16].try_into().expect("8 bytes")));
-                let zxid = self.conns[slot].zxid_of_reply(own, ctx.cfg);
+                // An earlier read or sync may have been answered with a higher zxid, and reply zxids must not decrease.
+                let zxid = own.max(self.conns[slot].seen);
+                plant!(ctx.cfg.mutants, ReplyNamesOlderZxid => let zxid = own);
                 reply[8..16].copy_from_slice(&zxid.0.to_be_bytes());
                 let bytes = self.conns[slot].send(ctx.out, |out| out.extend_from_slice(&reply));
                 self.record_write_reply(slot, zxid, since, bytes, ctx);

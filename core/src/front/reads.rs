@@ -12,6 +12,7 @@ use crate::front::spool::Sink;
 use crate::front::xids::Xids;
 use crate::front::{Front, FrontCtx};
 use crate::ids::Millis;
+use crate::mutant::plant;
 use crate::request::read::set_watches::{BATCH_BYTES, batches};
 use crate::request::read::{ReadContext, ReadDialect, StagedRead};
 use crate::wire::client::{ReplyHeader, Request};
@@ -25,9 +26,11 @@ impl Front {
     /// Returns the context for a read with the first `ids` identities of a connection.
     fn reading<'a>(&'a mut self, slot: usize, ids: usize, ctx: &'a mut FrontCtx<'_>) -> Reading<'a> {
         let conn = &mut self.conns[slot];
+        let zxid = ctx.tree.last_zxid();
+        plant!(ctx.cfg.mutants, ReadNamesTheZxidThatTheClientKnew => let zxid = conn.seen);
         let context = ReadContext {
             tree: ctx.tree,
-            zxid: conn.zxid_of_read(ctx.tree.last_zxid(), ctx.cfg),
+            zxid,
             lists: &mut self.lists,
             watches: ctx.watches,
             link: conn.link,

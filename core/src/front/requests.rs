@@ -11,7 +11,7 @@ use crate::front::hold::Submission;
 use crate::front::{Front, FrontCtx, FrontEffect, FrontEffects, SyncCaller};
 use crate::ids::{SessionId, Zxid};
 use crate::jute::Reader;
-use crate::mutant::Planted;
+use crate::mutant::plant;
 use crate::request::QueuedRequest;
 use crate::session::Origin;
 use crate::wire::client::{MultiHeader, RequestHeader, check_write};
@@ -153,6 +153,9 @@ impl Front {
         if let Some(is_open) = self.on_keeper_request(slot, (xid, code), body, ctx) {
             return is_open;
         }
+        plant!(ctx.cfg.mutants, LoneCheckBecomesTxn => if self.submit_lone_check(slot, (xid, code), body, ctx) {
+            return true;
+        });
         match Opcode::of(code) {
             Some(Opcode::Read(op)) => self.on_read(slot, xid, ReadKind::ZooKeeper(op), body, ctx),
             Some(Opcode::Write(op)) => self.on_write(slot, xid, op, body, ctx),
@@ -166,16 +169,6 @@ impl Front {
             // No client library sends a check outside a multi, so a read-only server may treat it like any write
             // (docs/protocol/client.md 14).
             Some(Opcode::Check) if self.is_read_only() => self.refuse_write(slot, xid, ctx),
-            Some(Opcode::Check) if ctx.cfg.mutants.has(Planted::LoneCheckBecomesTxn) => {
-                let state = RequestState::Write {
-                    op: Opcode::Check,
-                    len: body.len(),
-                    local_session: false,
-                    keeper: None,
-                    submission: None,
-                };
-                self.submit_and_queue(slot, xid, code, body, state, ctx)
-            }
             // Reject a check outside a multi, server-internal opcodes (docs/protocol/client.md 8.4) and unknown
             // opcodes.
             Some(Opcode::Check | Opcode::CreateSession | Opcode::DeleteContainer | Opcode::Error) | None => {
@@ -248,10 +241,9 @@ impl Front {
         let (session, timeout) = (conn.session, conn.timeout);
         conn.pending.push_back(PendingRequest { xid: 0, since: ctx.now.mono_ms, state: RequestState::Upgrade });
         self.in_flight.add(0);
-        if !ctx.cfg.mutants.has(Planted::UpgradedSessionStaysLocal) {
-            self.local.remove(session);
-        }
         self.submit(slot, 0, Opcode::CreateSession.code(), &timeout.to_be_bytes(), ctx);
+        plant!(ctx.cfg.mutants, UpgradedSessionStaysLocal => return true);
+        self.local.remove(session);
         true
     }
 

@@ -16,7 +16,7 @@ use crate::front::activity::Access;
 use crate::front::admission::{Line, Wait};
 use crate::front::{Front, FrontCtx};
 use crate::ids::{LinkId, Millis};
-use crate::mutant::Planted;
+use crate::mutant::plant;
 use crate::wire::records::op;
 
 /// The work of any request.
@@ -115,8 +115,8 @@ impl Front {
         if was_long && (!turns.is_turn_owed || self.admission.is_empty(Line::Turn)) {
             (turns.paused_until, turns.is_turn_owed) = (Some(now + PAUSE_MS), true);
         }
-        let is_unlimited = cfg.mutants.has(Planted::TurnWithoutBudget);
-        self.turns.budget = Some(if is_unlimited { usize::MAX } else { cfg.limits.fairness.turn_work.max(1) });
+        self.turns.budget = Some(cfg.limits.fairness.turn_work.max(1));
+        plant!(cfg.mutants, TurnWithoutBudget => self.turns.budget = Some(usize::MAX));
         self.turns.spent = 0;
         while let Some(slot) = self.turns.spenders.pop() {
             if self.conns.get(slot).is_some() {
