@@ -14,16 +14,17 @@ use serde::{Deserialize, Serialize};
 use crate::event::Action;
 use crate::front::activity::Access;
 use crate::front::conn::Stage;
+use crate::front::size::Size;
 use crate::front::{Front, FrontCtx};
 use crate::ids::{LinkId, Millis};
 use crate::mutant::plant;
 use crate::wire::records::op;
 
 /// The number of pending requests at which the server stops reading from a connection.
-const MAX_PENDING_REQUESTS: usize = 4096;
+const MAX_PENDING_REQUESTS: Size = Size { usual: 4096, tiny: 6 };
 /// The maximum number of reads queued behind a write. They are answered together with the write, even if the client is
 /// not currently reading its replies.
-const MAX_QUEUED_READS: usize = 16;
+const MAX_QUEUED_READS: Size = Size { usual: 16, tiny: 2 };
 
 /// What a connection's next request waits for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -160,9 +161,9 @@ impl Front {
             Some(Wait::InFlight)
         } else if conn.unsent() > limits.client_output_bytes {
             Some(Wait::Output)
-        } else if conn.pending.len() >= MAX_PENDING_REQUESTS
+        } else if conn.pending.len() >= MAX_PENDING_REQUESTS.get(self.knobs)
             || conn.bodies.len() > limits.frame_max
-            || conn.reads >= MAX_QUEUED_READS
+            || conn.reads >= MAX_QUEUED_READS.get(self.knobs)
             || awaits_sync
             || conn.login.is_pending()
         {
@@ -257,6 +258,10 @@ impl Front {
         if pause != conn.paused {
             conn.paused = pause;
             ctx.out.push(if pause { Action::Pause(conn.link) } else { Action::Resume(conn.link) });
+            if wait == Some(Wait::Pending) {
+                self.report_if_tiny(self.conns[slot].pending.len(), MAX_PENDING_REQUESTS, ctx.out);
+                self.report_if_tiny(self.conns[slot].reads, MAX_QUEUED_READS, ctx.out);
+            }
         }
         self.schedule_keep_alive(slot, ctx);
         self.watch_for_stalls(ctx);
@@ -298,7 +303,7 @@ impl Front {
             let ready = self
                 .take_first(Line::InFlight, |front, _| front.has_room_in_flight(ctx.cfg))
                 .or_else(|| self.take_first(Line::MoveRecord, |front, slot| !front.awaits_move_record(slot)))
-                .or_else(|| self.take_first(Line::Multis, |front, _| front.turns.has_room_for_multis()))
+                .or_else(|| self.take_first(Line::Multis, |front, _| front.has_room_for_multis()))
                 .or_else(|| self.take_first(Line::RequestMemory, Self::try_reserve_input));
             let Some(slot) = ready else { break };
             self.end_wait(slot, ctx);

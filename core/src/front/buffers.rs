@@ -10,18 +10,19 @@ use crate::config::Limits;
 use crate::error::CloseReason;
 use crate::front::admission::Wait;
 use crate::front::conn::Conn;
+use crate::front::size::Size;
 use crate::front::{Front, FrontCtx};
 use crate::ids::LinkId;
 use crate::mutant::plant;
 
 /// The largest output window of a connection, in bytes.
-const MAX_WINDOW_BYTES: usize = 256 << 10;
+const MAX_WINDOW_BYTES: Size = Size { usual: 256 << 10, tiny: 64 };
 /// A connection's output window, kept within this range, is the size in bytes up to which its replies never wait.
 const SMALL_BACKLOG_BYTES: (usize, usize) = (4 << 10, 64 << 10);
 /// Replies above this size in bytes may use only half of the limit, which leaves the rest to ordinary reads.
 const LARGE_REPLY_BYTES: usize = 2 << 20;
 /// The number of a closed connection's watches that are removed in one step.
-const WATCHES_PER_STEP: usize = 4096;
+const WATCHES_PER_STEP: Size = Size { usual: 4096, tiny: 1 };
 
 /// The memory that all connections hold for output, and its limits.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -79,7 +80,7 @@ impl Front {
 
     /// Returns how many bytes of output each connection may have with the driver before its events are spooled.
     pub(super) fn output_window(&self) -> usize {
-        (self.buffers.max_output / 2 / self.conns.len().max(1)).clamp(1, MAX_WINDOW_BYTES)
+        (self.buffers.max_output / 2 / self.conns.len().max(1)).clamp(1, MAX_WINDOW_BYTES.get(self.knobs))
     }
 
     /// Returns whether the events that watchers have not read come near the point at which one is closed.
@@ -169,7 +170,7 @@ impl Front {
         self.input.release(conn);
         self.buffers.oversized.take_if(|link| *link == conn.link);
         if self.turns.budget().is_some() {
-            ctx.watches.retire_link(conn.link, WATCHES_PER_STEP);
+            ctx.watches.retire_link(conn.link, WATCHES_PER_STEP.get(self.knobs));
         } else {
             ctx.watches.remove_link(conn.link);
         }
@@ -225,6 +226,6 @@ impl Front {
 
     /// Removes some of the watches that closed connections have left.
     pub fn remove_retired_watches(ctx: &mut FrontCtx<'_>) {
-        ctx.watches.remove_retired(WATCHES_PER_STEP);
+        ctx.watches.remove_retired(WATCHES_PER_STEP.usual);
     }
 }

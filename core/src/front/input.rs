@@ -10,13 +10,17 @@ use crate::config::Limits;
 use crate::front::Front;
 use crate::front::admission::{Line, Wait};
 use crate::front::conn::Conn;
+use crate::front::size::Size;
 use crate::ids::LinkId;
+use crate::knob::Knobs;
 use crate::wire::client::{frame_len, words};
 
 /// A connection may always buffer this many bytes.
-const SMALL_INPUT_BYTES: usize = 8 << 10;
+const SMALL_INPUT_BYTES: Size = Size { usual: 8 << 10, tiny: 24 };
 /// The most that is read beyond a request that waits, in bytes.
-const READ_AHEAD_BYTES: usize = 1 << 20;
+const READ_AHEAD_BYTES: Size = Size { usual: 1 << 20, tiny: 256 };
+/// The highest limit on the input of all connections, in bytes.
+const MAX_LIMIT_BYTES: Size = Size { usual: usize::MAX, tiny: 128 };
 
 /// The buffered input of all connections.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -31,6 +35,10 @@ pub(super) struct InputMemory {
 impl InputMemory {
     pub(super) fn new(limits: &Limits) -> Self {
         Self { bytes: 0, limit: limits.total_input(), reservations: 0 }
+    }
+
+    pub(super) fn resize(&mut self, knobs: Knobs) {
+        self.limit = self.limit.min(MAX_LIMIT_BYTES.get(knobs));
     }
 
     const fn is_ample(&self) -> bool {
@@ -53,19 +61,19 @@ impl Conn {
     }
 
     /// Returns how many bytes of the next request have yet to arrive, if it is a large one.
-    fn missing_bytes(&self) -> usize {
+    fn missing_bytes(&self, knobs: Knobs) -> usize {
         let bytes = self.first_frame_bytes();
-        if bytes > SMALL_INPUT_BYTES { bytes.saturating_sub(self.inbox.len()) } else { 0 }
+        if bytes > SMALL_INPUT_BYTES.get(knobs) { bytes.saturating_sub(self.inbox.len()) } else { 0 }
     }
 
     /// Returns whether the connection holds more input memory than it may always have.
-    pub(super) const fn holds_input_memory(&self) -> bool {
-        self.input > SMALL_INPUT_BYTES
+    pub(super) const fn holds_input_memory(&self, knobs: Knobs) -> bool {
+        self.input > SMALL_INPUT_BYTES.get(knobs)
     }
 
     /// Returns whether the server is waiting for the client to send the rest of a large request.
-    pub(super) fn owes_input(&self) -> bool {
-        !self.paused && self.missing_bytes() > 0
+    pub(super) fn owes_input(&self, knobs: Knobs) -> bool {
+        !self.paused && self.missing_bytes(knobs) > 0
     }
 }
 
@@ -83,7 +91,9 @@ impl Front {
             return usize::MAX;
         }
         let conn = self.slot(link).map(|slot| &self.conns[slot]);
-        conn.map_or(usize::MAX, |conn| conn.reserved.saturating_sub(conn.inbox.len()) + SMALL_INPUT_BYTES)
+        conn.map_or(usize::MAX, |conn| {
+            conn.reserved.saturating_sub(conn.inbox.len()) + SMALL_INPUT_BYTES.get(self.knobs)
+        })
     }
 
     /// Updates the total after a connection's buffers have changed.
@@ -108,7 +118,7 @@ impl Front {
     #[inline]
     pub(super) fn reserve_input(&mut self, slot: usize) -> Result<(), Wait> {
         let conn = &self.conns[slot];
-        if self.input.is_ample() || conn.reserved > 0 || conn.missing_bytes() == 0 {
+        if self.input.is_ample() || conn.reserved > 0 || conn.missing_bytes(self.knobs) == 0 {
             return Ok(());
         }
         let may_read = self.first_in(Line::RequestMemory).is_none() && self.try_reserve_input(slot);
@@ -118,7 +128,7 @@ impl Front {
     /// Returns whether there is memory for the rest of a connection's next request, and reserves it if it is scarce.
     pub(super) fn try_reserve_input(&mut self, slot: usize) -> bool {
         let (conn, input) = (&mut self.conns[slot], &mut self.input);
-        let missing = conn.missing_bytes();
+        let missing = conn.missing_bytes(self.knobs);
         if input.is_ample() || missing == 0 {
             return true;
         }
@@ -127,7 +137,7 @@ impl Front {
         }
         input.reservations += 1;
         conn.reserved = conn.first_frame_bytes();
-        conn.inbox.reserve(missing + SMALL_INPUT_BYTES);
+        conn.inbox.reserve(missing + SMALL_INPUT_BYTES.get(self.knobs));
         self.count_input(slot);
         true
     }
@@ -137,6 +147,6 @@ impl Front {
         let conn = &self.conns[slot];
         let waiting = if conn.next.is_overtaken { conn.first_frame_bytes() } else { 0 };
         let allowed = if self.input.bytes < self.input.limit / 4 { READ_AHEAD_BYTES } else { SMALL_INPUT_BYTES };
-        conn.inbox.len() < waiting + allowed
+        conn.inbox.len() < waiting + allowed.get(self.knobs)
     }
 }

@@ -36,6 +36,7 @@ mod rates;
 mod reads;
 mod requests;
 mod sasl;
+mod size;
 mod spool;
 mod stalls;
 mod throttle;
@@ -229,8 +230,10 @@ const DEFAULT_TRACE_MASK: i64 = 306;
 const IDLE_GRACE_MS: Millis = 100;
 
 impl Front {
-    pub(crate) const fn with_knobs(mut self, knobs: Knobs) -> Self {
+    pub(crate) fn with_knobs(mut self, knobs: Knobs) -> Self {
         self.knobs = knobs;
+        self.input.resize(knobs);
+        self.events.resize(knobs);
         self
     }
 

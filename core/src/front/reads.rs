@@ -8,6 +8,7 @@ use crate::error::ErrorCode;
 use crate::front::admission::Wait;
 use crate::front::conn::ReadKind;
 use crate::front::keeper::Dialect;
+use crate::front::size::Size;
 use crate::front::spool::Sink;
 use crate::front::xids::Xids;
 use crate::front::{Front, FrontCtx};
@@ -20,7 +21,7 @@ use crate::wire::opcode::{Opcode, ReadOp};
 use crate::wire::records::op;
 
 /// A read is expensive if its work exceeds this amount, or the budget of a turn if that is less.
-const EXPENSIVE_WORK: usize = 64 << 10;
+const EXPENSIVE_WORK: Size = Size { usual: 64 << 10, tiny: 512 };
 
 impl Front {
     /// Returns the context for a read with the first `ids` identities of a connection.
@@ -77,7 +78,7 @@ impl Front {
         let (ids, spent, dialect) = (conn.ids.len(), conn.spent, self.dialect(slot, ctx));
         let estimate = self.reading(slot, ids, ctx).0.estimate(code, body, dialect);
         let cost = estimate.map_or(usize::MAX, |e| e.bytes.saturating_add(e.work).saturating_add(work));
-        let is_expensive = cost > EXPENSIVE_WORK.min(budget);
+        let is_expensive = cost > EXPENSIVE_WORK.get(self.knobs).min(budget);
         if is_expensive {
             self.charge(slot, work);
         }

@@ -12,13 +12,15 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::event::Outbox;
+use crate::front::size::Size;
 use crate::front::{Front, FrontCtx};
 use crate::ids::LinkId;
+use crate::knob::Knobs;
 use crate::slots::Slots;
 use crate::wire::client::{EventKind, next_frame};
 
 /// The largest unit in which the memory of events is allocated and freed, in bytes.
-const CHUNK_BYTES: usize = 32 << 10;
+const CHUNK_BYTES: Size = Size { usual: 32 << 10, tiny: 128 };
 /// The memory of one entry of a spool, in bytes.
 const SEGMENT_BYTES: usize = 16;
 
@@ -61,13 +63,17 @@ impl EventLog {
     pub(super) fn new(limit: usize) -> Self {
         Self {
             chunks: Slots::new(),
-            chunk_bytes: CHUNK_BYTES.min(limit / 16),
+            chunk_bytes: CHUNK_BYTES.usual.min(limit / 16),
             chunks_made: 0,
             open: [None; 2],
             bytes: 0,
             txn_bytes: 0,
             largest_txn_bytes: 0,
         }
+    }
+
+    pub(super) fn resize(&mut self, knobs: Knobs) {
+        self.chunk_bytes = self.chunk_bytes.min(CHUNK_BYTES.get(knobs));
     }
 
     pub(super) const fn bytes(&self) -> usize {

@@ -73,7 +73,7 @@ impl Front {
         let mut timeout = MAX_STALL_MS;
         for (_, conn) in self.conns.iter_mut() {
             conn.reading.check(!conn.is_held() && conn.unsent() > 0);
-            conn.sending.check(!conn.is_held() && conn.owes_input());
+            conn.sending.check(!conn.is_held() && conn.owes_input(self.knobs));
             if matches!(conn.next.wait(), Some(Wait::RequestMemory | Wait::ReplyMemory(_) | Wait::OversizedReply)) {
                 timeout = timeout.min(MIN_STALL_MS.max(Millis::from(conn.timeout) / TIMEOUT_DIVISOR));
             }
@@ -83,7 +83,7 @@ impl Front {
             self.conns.iter().filter(|(_, conn)| has_stalled(conn)).map(|(slot, _)| slot).collect();
         for slot in stalled {
             let conn = &self.conns[slot];
-            let blocks_requests = conn.holds_input_memory() && !self.admission.is_empty(Line::RequestMemory);
+            let blocks_requests = conn.holds_input_memory(self.knobs) && !self.admission.is_empty(Line::RequestMemory);
             let readers = if self.buffers.is_oversized(conn.link) { Line::OversizedReply } else { Line::ReplyMemory };
             if conn.reading.stalled_ms >= timeout && (blocks_requests || !self.admission.is_empty(readers)) {
                 self.evict_reader(slot, ctx);

@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use crate::config::PeerConfig;
 use crate::front::activity::Access;
 use crate::front::admission::{Line, Wait};
+use crate::front::size::Size;
 use crate::front::{Front, FrontCtx};
 use crate::ids::{LinkId, Millis};
 use crate::mutant::plant;
@@ -39,9 +40,9 @@ const LONG_TURN_MS: Millis = 10;
 const PAUSE_MS: Millis = 4;
 /// The size in bytes of the multis in flight at which further multis wait. All transactions of one fsync are applied
 /// together, and every other write waits for them.
-const MAX_MULTI_BYTES: usize = 256 << 10;
+const MAX_MULTI_BYTES: Size = Size { usual: 256 << 10, tiny: 128 };
 /// A multi of at most this many bytes does not wait for other multis, unless its connection has requests pending.
-const SMALL_MULTI_BYTES: usize = 4096;
+const SMALL_MULTI_BYTES: Size = Size { usual: 4096, tiny: 64 };
 
 /// The work spent in the current turn.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -81,13 +82,9 @@ impl Turns {
     /// Records that a multi of this size in bytes is no longer in flight. Applying a very large one fills the turn.
     pub(super) const fn finish_multi(&mut self, bytes: usize) {
         self.multi_bytes -= bytes;
-        if bytes >= MAX_MULTI_BYTES {
+        if bytes >= MAX_MULTI_BYTES.usual {
             self.spent += bytes * LIST_BYTE_WORK;
         }
-    }
-
-    pub(super) const fn has_room_for_multis(&self) -> bool {
-        self.multi_bytes < MAX_MULTI_BYTES
     }
 }
 
@@ -166,9 +163,13 @@ impl Front {
         Ok(work)
     }
 
+    pub(super) const fn has_room_for_multis(&self) -> bool {
+        self.turns.multi_bytes < MAX_MULTI_BYTES.get(self.knobs)
+    }
+
     pub(super) fn admit_multi(&self, slot: usize, body: &[u8]) -> Result<(), Wait> {
-        let is_exempt = body.len() <= SMALL_MULTI_BYTES && self.conns[slot].pending.is_empty();
-        if is_exempt || self.turns.has_room_for_multis() { Ok(()) } else { Err(Wait::Multis) }
+        let is_exempt = body.len() <= SMALL_MULTI_BYTES.get(self.knobs) && self.conns[slot].pending.is_empty();
+        if is_exempt || self.has_room_for_multis() { Ok(()) } else { Err(Wait::Multis) }
     }
 
     /// Charges work to a connection.

@@ -1,0 +1,29 @@
+//! The fixed sizes of buffers and queues, which the knob `tiny-client-buffers` shrinks.
+
+use crate::event::{Event, Outbox};
+use crate::front::Front;
+use crate::knob::{Knob, Knobs};
+
+/// A fixed size, and the one that lets small tests reach it.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Size {
+    pub(super) usual: usize,
+    pub(super) tiny: usize,
+}
+
+impl Size {
+    /// Returns the size for a server with these knobs.
+    pub(super) const fn get(self, knobs: Knobs) -> usize {
+        if knobs.has(Knob::TinyClientBuffers) { self.tiny } else { self.usual }
+    }
+}
+
+impl Front {
+    /// Reports the use of the knob if `amount` has reached `size` only because that is tiny.
+    #[inline]
+    pub(super) fn report_if_tiny(&self, amount: usize, size: Size, out: &mut Outbox) {
+        if (size.get(self.knobs)..size.usual).contains(&amount) {
+            out.event(Event::KnobUsed(Knob::TinyClientBuffers));
+        }
+    }
+}
