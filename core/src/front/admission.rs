@@ -7,6 +7,8 @@
 //! depends on the whole request. When the reason has ended, call [`Front::progress`] or [`Front::end_wait`]
 //! respectively.
 
+mod invariants;
+
 use alloc::collections::VecDeque;
 
 use serde::{Deserialize, Serialize};

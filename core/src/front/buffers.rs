@@ -4,6 +4,8 @@
 //! connection at a time may exceed the limit with an *oversized* reply, so that every reply can be sent eventually.
 //! Watches cannot wait for memory, so the connection that holds most is closed.
 
+mod invariants;
+
 use serde::{Deserialize, Serialize};
 
 use crate::config::Limits;

@@ -5,6 +5,8 @@
 //! leader's history is applied as usual, which answers the writes that survived. The others can never commit, so they
 //! are sent again.
 
+mod invariants;
+
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 

@@ -33,6 +33,10 @@ impl IdleQueue {
     pub(super) fn next_deadline(&self) -> Option<Millis> {
         self.buckets.first_key_value().map(|(at, _)| *at)
     }
+    /// Returns the times at which a connection is scheduled, earliest first.
+    pub(super) fn times_of(&self, link: LinkId) -> impl Iterator<Item = Millis> {
+        self.buckets.iter().flat_map(move |(at, links)| links.iter().filter(move |l| **l == link).map(|_| *at))
+    }
     pub(super) fn clear(&mut self) {
         self.buckets.clear();
     }

@@ -4,6 +4,8 @@
 //! memory has been reserved for all of it, so incomplete requests never wait for each other. One reservation is always
 //! possible, whatever its size, and small requests need none.
 
+mod invariants;
+
 use serde::{Deserialize, Serialize};
 
 use crate::config::Limits;

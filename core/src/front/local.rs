@@ -30,6 +30,13 @@ impl LocalSessions {
     pub(super) fn len(&self) -> usize {
         self.timeouts.len()
     }
+    pub(super) fn timeout_of(&self, session: SessionId) -> Option<i32> {
+        self.timeouts.get(&session).copied()
+    }
+    /// Returns whether there are as many expiry times as sessions.
+    pub(super) fn are_all_timed(&self) -> bool {
+        self.timeouts.len() == self.expiry.len()
+    }
     pub(super) fn buckets(&self) -> Vec<(Millis, Vec<SessionId>)> {
         self.expiry.buckets()
     }

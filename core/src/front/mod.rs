@@ -23,6 +23,7 @@ pub mod identity;
 mod idle;
 mod in_flight;
 mod input;
+mod invariants;
 mod keep_alive;
 mod keeper;
 mod local;

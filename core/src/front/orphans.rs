@@ -56,6 +56,11 @@ impl Orphans {
         sum(self.0.remove(&session).iter().flatten())
     }
 
+    /// Returns the totals of all orphaned writes, or `None` if a session has an entry without any.
+    pub(super) fn recount(&self) -> Option<InFlight> {
+        self.0.values().all(|queue| !queue.is_empty()).then(|| sum(self.0.values().flatten()))
+    }
+
     /// Removes all orphaned writes and returns their totals.
     pub(super) fn clear(&mut self) -> InFlight {
         sum(core::mem::take(&mut self.0).values().flatten())

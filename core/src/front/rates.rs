@@ -4,6 +4,8 @@
 //! away. A request that does not fit joins the bucket's queue, whose members pay for one operation each in turn.
 //! Nothing is paid in advance, so no request waits for the whole of a large multi, or for a client that has left.
 
+mod invariants;
+
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::format;
 use alloc::vec::Vec;

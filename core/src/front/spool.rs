@@ -4,6 +4,8 @@
 //! of events to the driver. The others are encoded once, in the [`EventLog`], and its [`Spool`] refers to them. Replies
 //! queue up behind them, which keeps the order.
 
+mod invariants;
+
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;

@@ -7,6 +7,8 @@
 //! Some steps cannot be divided, and a write takes several turns. The queue is therefore paused after a long turn, so
 //! that a small request waits for one long step and not for several in a row.
 
+mod invariants;
+
 use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
