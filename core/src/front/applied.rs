@@ -31,7 +31,7 @@ impl Front {
     /// Handles an applied transaction: notifies watchers, replies to the requesting client, and resumes the requests
     /// queued after that one.
     pub fn applied(&mut self, header: &TxnHeader, txn: &Txn<'_>, applied: &Applied, ctx: &mut FrontCtx<'_>) {
-        let changes = applied.changes.as_slice();
+        let changes = &applied.changes[..];
         plant!(ctx.cfg.mutants, EventBehindReply => let changes = &changes[..0]);
         // No client may see the new state before the event that announces it.
         self.notify(header.zxid, changes, ctx);

@@ -6,7 +6,7 @@ use alloc::boxed::Box;
 
 use crate::config::{Features, PeerConfig};
 use crate::error::{CloseReason, DecodeError};
-use crate::event::Role;
+use crate::event::{CloseCause, Role};
 use crate::front::conn::Stage;
 use crate::front::hold::silence_limit;
 use crate::front::keeper::{Handshake, without_compression_flag};
@@ -265,7 +265,7 @@ impl Front {
 pub(super) fn invalid_length_reason(buf: &[u8], e: DecodeError, cfg: &PeerConfig) -> CloseReason {
     match buf.first_chunk().map(|head| usize::try_from(i32::from_be_bytes(*head))) {
         Some(Ok(asked)) => CloseReason::Limit {
-            key: "jute.maxbuffer",
+            key: CloseCause::FrameLimit.text(),
             limit: cfg.limits.frame_max,
             asked,
             what: "bytes in one request",

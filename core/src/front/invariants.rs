@@ -73,7 +73,8 @@ impl Conn {
             let requests = self.count_pending(|state| !matches!(state, RequestState::Upgrade));
             invariant!(unanswered.len() == requests, "every pending request has its 64-bit xid");
         }
-        let results = self.count_pending(|state| matches!(state, RequestState::Write { .. } | RequestState::End { .. }));
+        let results =
+            self.count_pending(|state| matches!(state, RequestState::Write { .. } | RequestState::End { .. }));
         invariant!(self.unaudited.len() <= results, "a write is audited when its result is known");
         invariant!(self.head_must_wait(cfg), "a reply that is ready and first in its queue is sent");
         Ok(())
@@ -81,15 +82,18 @@ impl Conn {
 
     fn head_must_wait(&self, cfg: &PeerConfig) -> bool {
         self.pending.front().is_none_or(|head| match head.state {
-            RequestState::Write { .. } | RequestState::Upgrade | RequestState::Sync { .. } | RequestState::Login => true,
+            RequestState::Write { .. } | RequestState::Upgrade | RequestState::Sync { .. } | RequestState::Login => {
+                true
+            }
             RequestState::Read { .. } => {
                 self.unsent() > cfg.limits.client_output_bytes && self.count_pending(RequestState::is_in_flight) == 0
             }
             RequestState::End { reply: None, .. } => !self.spool.is_empty(),
             RequestState::End { .. } | RequestState::LoginRefused(_) => !self.spool.is_empty() || self.is_held(),
-            RequestState::Synced { .. } | RequestState::Done(_) | RequestState::Header { .. } | RequestState::Token(_) => {
-                false
-            }
+            RequestState::Synced { .. }
+            | RequestState::Done(_)
+            | RequestState::Header { .. }
+            | RequestState::Token(_) => false,
         })
     }
 }
@@ -125,7 +129,10 @@ impl Front {
         for (slot, conn) in self.conns.iter() {
             invariant!(self.slot(conn.link) == Some(slot), "a connection is found by its link");
             let indexed = self.by_session.get(&conn.session.0).map(|slot| *slot as usize);
-            invariant!(conn.session == SessionId::NONE || indexed == Some(slot), "a connection is found by its session");
+            invariant!(
+                conn.session == SessionId::NONE || indexed == Some(slot),
+                "a connection is found by its session"
+            );
         }
         invariant!(self.by_link.len() == self.conns.len(), "only open connections are indexed by link");
         let sessions = self.all().filter(|conn| conn.session != SessionId::NONE).count();

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::config::PeerConfig;
 use crate::error::{CloseReason, ErrorCode};
-use crate::event::Event;
+use crate::event::{CloseCause, Event};
 use crate::front::conn::{HeaderZxid, ReadKind, RequestState};
 use crate::front::handshake::invalid_length_reason;
 use crate::front::requests::is_ephemeral;
@@ -162,7 +162,7 @@ impl Front {
             }
             return self.enqueue(slot, xid, state, ctx);
         }
-        let (key, limit, what) = ("jute.maxbuffer", ctx.cfg.limits.frame_max, "bytes in one request");
+        let (key, limit, what) = (CloseCause::FrameLimit.text(), ctx.cfg.limits.frame_max, "bytes in one request");
         self.close_after_pending(slot, 0, None, CloseReason::Limit { key, limit, asked, what }, ctx)
     }
 

@@ -53,7 +53,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::config::PeerConfig;
 use crate::error::CloseReason;
-use crate::event::{Event, Outbox, Role};
+use crate::event::{CloseCause, Event, Outbox, Role};
 use crate::hash::IdMap;
 use crate::ids::{LinkId, Millis, Now, SessionId, Zxid, earlier};
 use crate::knob::Knobs;
@@ -333,8 +333,8 @@ impl Front {
         let ip = remote.ip().to_canonical();
         let of_address = self.by_address.get(&ip).copied().unwrap_or(0);
         let bounds = [
-            ("maxCnxns", limits.max_cnxns, self.conns.len(), "client connections"),
-            ("maxClientCnxns", limits.max_client_cnxns, of_address, "connections from this address"),
+            (CloseCause::ConnectionLimit.text(), limits.max_cnxns, self.conns.len(), "client connections"),
+            (CloseCause::AddressLimit.text(), limits.max_client_cnxns, of_address, "connections from this address"),
         ];
         if let Some((key, limit, open, what)) = bounds.into_iter().find(|(_, max, open, _)| *max > 0 && open >= max) {
             self.stats.rejected += 1;

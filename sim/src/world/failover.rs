@@ -7,11 +7,13 @@ use quorate_core::error::CloseReason;
 use quorate_core::event::{Event, Port, Role, SyncKind};
 use quorate_core::failover::Fallback;
 use quorate_core::ids::{Epoch, LinkId, Millis, SessionId, Zxid};
+use quorate_core::peer::Peer;
 use quorate_core::wire::txn::{decode_record, is_move_record};
 
 use super::World;
 use crate::network::ConnId;
 use crate::observe::Obs;
+use crate::quorum::is_quorum_of;
 use crate::time::Micros;
 
 /// The time in ms that a shutdown waits for the requests of its clients.
@@ -24,6 +26,9 @@ struct Server {
     unserved_since: Option<Millis>,
     /// The epoch in which it last began to serve, and the one before that.
     epochs: [Epoch; 2],
+    /// Its current epoch, and the one with which it last finished an election.
+    current_epoch: Epoch,
+    elected_in: Epoch,
     /// Whether it serves in read-only mode, which promises no contact with a leader.
     is_read_only: bool,
     /// Whether its tree was replaced since it stopped serving.
@@ -39,7 +44,8 @@ struct Server {
 #[derive(Debug)]
 pub(super) struct Failover {
     servers: Vec<Server>,
-    established: BTreeSet<Epoch>,
+    /// Each established epoch, with the epoch that its leader came from.
+    established: BTreeMap<Epoch, Epoch>,
     /// The newest move record of each session.
     moves: BTreeMap<SessionId, Zxid>,
     /// When a transfer was requested in a healthy ensemble, unless something else has happened since.
@@ -53,7 +59,7 @@ impl Failover {
         let servers = vec![Server::default(); servers];
         Self {
             servers,
-            established: BTreeSet::new(),
+            established: BTreeMap::new(),
             moves: BTreeMap::new(),
             planned_at: None,
             orderly: BTreeSet::new(),
@@ -100,7 +106,7 @@ impl World<'_> {
 
     /// Returns whether server `n` may still be waiting for the move record of this session to commit.
     pub(super) fn may_await_move(&self, n: usize, session: SessionId) -> bool {
-        let applied = self.nodes[n].server().map(quorate_core::peer::Peer::applied_zxid);
+        let applied = self.nodes[n].server().map(Peer::applied_zxid);
         self.failover.moves.get(&session).copied() > applied
     }
 
@@ -128,9 +134,13 @@ impl World<'_> {
         }
         match event {
             Event::Established { epoch, .. } | Event::UpToDate { epoch, .. } => {
-                failover.established.insert(*epoch);
+                if matches!(event, Event::Established { .. }) {
+                    failover.established.insert(*epoch, server.elected_in);
+                }
                 server.epochs = [*epoch, server.epochs[0]];
             }
+            Event::Recovered { current_epoch: epoch, .. } | Event::EpochCurrent(epoch) => server.current_epoch = *epoch,
+            Event::Elected { .. } => server.elected_in = server.current_epoch,
             Event::RoleChanged { role, .. } => server.is_read_only = *role == Role::ReadOnly,
             Event::Proposed { zxid, record, .. } if self.spec.limits.failover_hold_ms > 0 => {
                 let moved = decode_record(record).ok().filter(|(header, txn, _)| is_move_record(header, txn));
@@ -151,12 +161,12 @@ impl World<'_> {
     fn check_kept(&mut self, n: usize) {
         let server = &self.failover.servers[n];
         let [epoch, before] = server.epochs;
-        // An epoch that its leader learns of only after the next has begun has committed nothing.
-        let has_missed = self.failover.established.iter().any(|other| (before + 1..epoch).contains(other));
+        // The leader's history has nothing from the epochs after the one that it came from.
+        let has_missed = self.failover.established.get(&epoch).is_some_and(|previous| *previous > before);
         let links: Vec<LinkId> =
             self.nodes[n].server().into_iter().flat_map(|peer| peer.front().connections()).map(|c| c.link).collect();
-        let rule = if has_missed && !self.relaxations.extra_recovery {
-            "another leader was established in between, and may not have logged the moves of sessions"
+        let rule = if has_missed {
+            "its leader has followed another one in between, which may not have logged the moves of sessions"
         } else if server.is_replaced {
             "its tree was replaced, so results and watch events are missing"
         } else if links.into_iter().any(|link| !self.is_open_at(n, link)) {
@@ -176,18 +186,18 @@ impl World<'_> {
         let Some(c) = self.hold_ms(n).and_then(|_| self.attached_client(n, link)) else { return };
         let server = &self.failover.servers[n];
         let silence = self.own_ms(n) - server.heard_at;
-        let has_fixed_voters =
-            !self.spec.topology.reconfig && self.scaling.is_none() && !self.spec.topology.forced_members;
-        let needs_contact = match self.nodes[n].server().map(quorate_core::peer::Peer::role) {
+        let needs_contact = |peer: &Peer| match (peer.role(), &peer.config().ensemble) {
             // The role is the one after the step, which may have ended read-only mode after this frame.
             _ if server.is_read_only => false,
-            Some(Role::Following | Role::Observing) => true,
-            Some(Role::Leading) => has_fixed_voters && !self.operator.voters().is_quorum(|voter| voter == n),
+            (Role::Following | Role::Observing, _) => true,
+            (Role::Leading, Some(members)) => !is_quorum_of(members, |voter| voter == peer.config().sid),
             _ => false,
         };
         let rule = if server.unserved_since.is_some() {
             "it has no leader".to_owned()
-        } else if needs_contact && silence > self.silence_limit(self.clients[c].timeout_ms()) {
+        } else if silence > self.silence_limit(self.clients[c].timeout_ms())
+            && self.nodes[n].server().is_some_and(needs_contact)
+        {
             format!("it has heard from no other server for {silence} ms, over half of the session timeout")
         } else {
             return self.check_session_lives(n, c);
@@ -233,7 +243,7 @@ impl World<'_> {
         let Some(at) = self.failover.planned_at.filter(|_| is_voter && server.drains_until.is_none()) else { return };
         let (elapsed_ms, timeout_ms) = (((self.now - at) / 1000) as Millis, self.clients[c].timeout_ms());
         let is_explained = match why {
-            _ if self.now - at > self.planned_change_time() || self.leadership.disrupted_at >= at => true,
+            _ if self.now - at > self.planned_change_time() => true,
             CloseReason::Failover(Fallback::Deadline | Fallback::NoContact) => {
                 // A client that pings has had a reply within a third of its timeout, which leaves a sixth for the pause.
                 let has_pinged = self.attentive_since(c).is_some_and(|since| since + timeout_ms as Micros * 500 < at);
@@ -245,7 +255,7 @@ impl World<'_> {
             CloseReason::Failover(Fallback::Moved) => self.clients[c].may_have_moved(),
             _ => self.explains_disconnect(n, c, why),
         };
-        if !is_explained && self.is_healthy(self.nodes.len() + c) {
+        if !is_explained {
             let happened = format!("the server closes the connection of client {} ({why})", c + 1);
             self.unjustified(n, "C13", &happened, "a transfer in a healthy ensemble must keep it");
         }

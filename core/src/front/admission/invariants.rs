@@ -101,9 +101,13 @@ impl Front {
             "reading pauses exactly while a request waits"
         );
         let may_answer = !conn.moved && conn.unsent() <= cfg.limits.client_output_bytes;
-        if conn.next.is_overtaken && may_answer && crate::front::identity::meets_enforced(&conn.ids, &cfg.features.auth) {
+        if conn.next.is_overtaken && may_answer && crate::front::identity::meets_enforced(&conn.ids, &cfg.features.auth)
+        {
             let rest = conn.inbox.bytes().get(conn.searched..).unwrap_or_default();
-            invariant!(!matches!(next_frame(rest, usize::MAX), Ok(Some(_))), "the pings behind a long wait are answered");
+            invariant!(
+                !matches!(next_frame(rest, usize::MAX), Ok(Some(_))),
+                "the pings behind a long wait are answered"
+            );
         }
         Ok(())
     }

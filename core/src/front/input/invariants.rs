@@ -9,7 +9,10 @@ impl Front {
         for conn in self.all() {
             let bytes = conn.inbox.len().max(conn.reserved) + conn.bodies.len();
             invariant!(conn.input == bytes, "the input of a connection is counted");
-            invariant!(conn.reserved == 0 || conn.reserved == conn.first_frame_bytes(), "a reservation is for one frame");
+            invariant!(
+                conn.reserved == 0 || conn.reserved == conn.first_frame_bytes(),
+                "a reservation is for one frame"
+            );
             invariant!(conn.searched <= conn.inbox.len(), "only buffered input has been searched for pings");
         }
         let input = &self.input;

@@ -14,7 +14,10 @@ impl Front {
                     Segment::Replies(frames) => replies += frames.len(),
                     Segment::Events(run) => {
                         let stored = log.chunks.get(run.chunk as usize).map_or(0, |chunk| chunk.frames.len());
-                        invariant!(run.start < run.end && run.end as usize <= stored, "a spool refers to stored events");
+                        invariant!(
+                            run.start < run.end && run.end as usize <= stored,
+                            "a spool refers to stored events"
+                        );
                         events += (run.end - run.start) as usize;
                     }
                 }

@@ -1,0 +1,273 @@
+//! The rules of holds and drains (docs/failover.md).
+
+use quorate_core::config::MemberKind;
+use quorate_core::event::{Event, Role};
+use quorate_core::failover::Fallback;
+use quorate_core::ids::{Epoch, Millis, Zxid};
+use quorate_core::jute::Reader;
+
+use super::conn::{Bounds, Conn, Request};
+use super::{Ctx, Packet, Rule, Server};
+
+/// The time in ms that a shutdown waits for the requests of its clients.
+const DRAIN_MS: Millis = 2000;
+/// Quorate's marker in a LEADERINFO, and the flags that follow it (docs/protocol/quorum.md).
+const MARKER: i32 = 0x5152_5431;
+const FLAGS_VERDICT: i32 = 12;
+const FLAG_LOGS_MOVES: i32 = 64;
+const FLAG_CONTACT: i32 = 256;
+
+/// How a server serves its clients.
+#[derive(Debug, Default)]
+pub(super) struct Service {
+    /// The role in which it served before the current input, if it did.
+    pub(super) role: Option<Role>,
+    /// The zxid that it had applied before the current input.
+    applied: Zxid,
+    /// Whether it was holding connections before the current input.
+    was_holding: bool,
+    /// Whether it has got a leader with the current input, and whether it has kept connections then.
+    pub(super) has_begun: bool,
+    has_kept: bool,
+    /// The epoch of its newest leader.
+    pub(super) epoch: Epoch,
+    /// The epoch that this leader comes from, if it logs moves.
+    previous_epoch: Option<Epoch>,
+    /// The flags in that leader's LEADERINFO.
+    flags: i32,
+    /// Its own current epoch.
+    current_epoch: Epoch,
+    /// Whether something has happened since it last began to serve for which it may replace its tree.
+    pub(super) may_replace_tree: bool,
+    pub(super) is_draining: bool,
+    /// When it stops waiting for its clients, if it was told to stop.
+    pub(super) stops_at: Option<Millis>,
+}
+
+/// Returns the flags of a LEADERINFO, and the previous epoch if the leader logs moves.
+fn read_leader_info(packet: Packet<'_>) -> Option<(i32, Option<Epoch>)> {
+    let mut r = Reader::new(packet.data.get(4..)?);
+    let flags = (r.i32() == Ok(MARKER)).then(|| r.i32().ok())??;
+    Some((flags, r.i64().ok().filter(|_| flags & FLAG_LOGS_MOVES != 0)))
+}
+
+impl Service {
+    pub(super) const fn is_learner(&self) -> bool {
+        matches!(self.role, Some(Role::Following | Role::Observing))
+    }
+
+    pub(super) const fn has_leader(&self) -> bool {
+        self.is_learner() || matches!(self.role, Some(Role::Leading))
+    }
+
+    pub(super) const fn leader_confirms_contact(&self) -> bool {
+        self.flags & FLAG_CONTACT != 0
+    }
+
+    pub(super) const fn leader_checks_claims(&self) -> bool {
+        self.flags & FLAGS_VERDICT != 0
+    }
+
+    /// Returns the epoch in which the server serves, if its leader logs moves.
+    pub(super) fn served_epoch(&self) -> Option<Epoch> {
+        self.previous_epoch.filter(|_| self.has_leader() || self.has_begun).map(|_| self.epoch)
+    }
+
+    /// Checks the LEADERINFO that a leader or an observer master sends to a Quorate learner.
+    pub(super) fn check_leader_info(&self, packet: Packet<'_>, ctx: &mut Ctx<'_>) {
+        if let Some((_, announced)) = read_leader_info(packet) {
+            let expected = self.previous_epoch;
+            ctx.judge.require(Rule::PreviousEpoch, announced == expected, || {
+                format!("the server announces the previous epoch {announced:?} and not {expected:?}")
+            });
+        }
+    }
+
+    /// Returns whether the leader's history has every move of a session since a connection was served in `served`.
+    fn has_every_move(&self, served: Option<Epoch>) -> bool {
+        served.is_some()
+            && self.previous_epoch.is_some()
+            && (served == self.previous_epoch || served == Some(self.epoch))
+    }
+}
+
+/// Returns whether a session may have been owned through an observer master.
+fn may_be_relayed(ctx: &Ctx<'_>) -> bool {
+    ctx.cfg.observer_port.is_some() && (ctx.cfg.features.reconfig || ctx.cfg.kind == MemberKind::Observer)
+}
+
+impl Conn {
+    /// Returns how long its session may be served or held without contact, in ms.
+    pub(super) fn silence_limit(&self, ctx: &Ctx<'_>) -> Millis {
+        (self.timeout / 2).max(ctx.cfg.timing.tick_ms)
+    }
+
+    /// Records a move record that may be this connection's own.
+    pub(super) fn note_own_move(&mut self, zxid: Zxid) {
+        let low = if self.own_move.high == Zxid::ZERO { zxid } else { self.own_move.low.min(zxid) };
+        self.own_move = Bounds { low, high: self.own_move.high.max(zxid) };
+    }
+
+    pub(super) fn apply_move(&mut self, zxid: Zxid) {
+        if !self.has_moved() {
+            self.last_move = (zxid, self.received);
+        }
+    }
+
+    /// Returns whether the server has applied a move record that is later than this connection's own.
+    pub(super) fn has_moved(&self) -> bool {
+        self.is_open() && self.served_epoch.is_some() && self.last_move.0 > self.own_move.high
+    }
+
+    fn check_move(&self, ctx: &mut Ctx<'_>) {
+        if self.has_moved() {
+            let awaits_write = || self.requests.iter().any(|request| request.is_forwarded && request.is_write());
+            let is_idle = self.held_until.is_none() && !(self.has_no_output() && awaits_write());
+            ctx.require(Rule::MovedIsClosed, self, is_idle, || format!("stays open after {}", self.last_move.0));
+        }
+    }
+
+    /// Begins to hold the connection. `contact` is the server's last confirmed contact.
+    fn hold(&mut self, contact: Bounds<Millis>, ctx: &mut Ctx<'_>) {
+        let hold_ms = ctx.cfg.timing.failover_hold_ms;
+        let is_complete = self.is_open() && self.own_move.low <= ctx.ensemble.committed;
+        let may_hold = hold_ms > 0 && self.served_epoch.is_some() && is_complete;
+        ctx.require(Rule::HoldBegins, self, may_hold, || format!("is held in the stage {:?}", self.stage));
+        // Replies in the spool are not visible yet.
+        let replied_at = if self.undrained > 0 { ctx.now } else { self.replied_at.high };
+        let until = |heard: Millis| (heard + self.silence_limit(ctx)).min(ctx.now + hold_ms);
+        let (low, high) = (until(contact.low.min(self.replied_at.low)), until(contact.high.min(replied_at)));
+        (self.held_until, self.is_report_due) = (Some(Bounds { low, high }), false);
+        let wakes_at = ctx.peer.next_deadline();
+        let is_timed = wakes_at.is_some_and(|at| at <= high);
+        ctx.require(Rule::HoldEnds, self, is_timed, || format!("is held until {high}, with a timer at {wakes_at:?}"));
+    }
+}
+
+impl Server {
+    pub(super) fn on_leader_info(&mut self, packet: Packet<'_>) {
+        let service = &mut self.service;
+        (service.flags, service.previous_epoch) = read_leader_info(packet).unwrap_or_default();
+        service.epoch = packet.zxid.epoch();
+    }
+
+    pub(super) fn on_service_event(&mut self, event: &Event, ctx: &mut Ctx<'_>) {
+        let service = &mut self.service;
+        match event {
+            Event::Elected { leader, .. } => {
+                let logs_moves = *leader == ctx.cfg.sid && ctx.cfg.timing.failover_hold_ms > 0;
+                service.previous_epoch = logs_moves.then_some(service.current_epoch);
+            }
+            Event::EpochCurrent(epoch) => service.current_epoch = *epoch,
+            Event::Recovered { current_epoch, .. } => {
+                service.current_epoch = *current_epoch;
+                self.conns.iter_mut().for_each(|conn| conn.has_lost_tree = conn.has_session());
+            }
+            Event::TreeReplaced { .. } => {
+                self.conns.iter_mut().for_each(|conn| conn.has_lost_tree = conn.has_session())
+            }
+            Event::DigestMismatch { .. } => service.may_replace_tree = true,
+            Event::Established { epoch, .. } | Event::UpToDate { epoch, .. } => {
+                (service.epoch, service.has_begun) = (*epoch, true);
+            }
+            Event::ConnectionsKept { .. } => self.on_kept(ctx),
+            _ => {}
+        }
+    }
+
+    fn on_kept(&mut self, ctx: &mut Ctx<'_>) {
+        let service = &mut self.service;
+        service.has_kept = true;
+        for conn in &mut self.conns {
+            let Some(until) = conn.held_until.take() else { continue };
+            ctx.require(Rule::HoldEnds, conn, ctx.now < until.high, || format!("is kept after {}", until.high));
+            let (served, epoch) = (conn.served_epoch, service.epoch);
+            let is_relayed = served == Some(epoch) && may_be_relayed(ctx);
+            let has_tree = !conn.has_lost_tree && !conn.has_moved();
+            let is_safe = service.has_begun && service.has_every_move(served) && has_tree && !is_relayed;
+            ctx.require(Rule::KeepIsSafe, conn, is_safe, || format!("is kept from epoch {served:?} with {service:?}"));
+            (conn.served_epoch, conn.idle.output_at) = (service.served_epoch(), ctx.now);
+            conn.requests.iter_mut().for_each(|request| request.is_forwarded = false);
+            conn.is_report_due = matches!(ctx.peer.role(), Role::Following | Role::Observing);
+        }
+    }
+
+    /// Checks the deadlines of contact and of holds after an input, and follows the server into its new role.
+    pub(super) fn end_service_input(&mut self, ctx: &mut Ctx<'_>) {
+        let (service, contact, peer) = (&mut self.service, &mut self.contact, ctx.peer);
+        let role = Some(peer.role())
+            .filter(|role| peer.serving() && (*role != Role::Leading || ctx.cfg.features.leader_serves));
+        if service.has_begun && !service.has_kept && peer.serving() {
+            contact.restart(service.was_holding, ctx.now);
+        }
+        let needs_contact = service.has_leader() && ctx.cfg.timing.failover_hold_ms > 0;
+        for conn in self.conns.iter_mut().filter(|conn| conn.has_session()) {
+            if let Some(until) = conn.held_until {
+                let is_in_time = ctx.now < until.high && !peer.serving();
+                ctx.require(Rule::HoldEnds, conn, is_in_time, || format!("is still held, until {}", until.high));
+            } else {
+                if needs_contact && !conn.is_new {
+                    let limit = conn.silence_limit(ctx);
+                    let is_recent = contact.may_be_after(ctx.now - limit, ctx);
+                    ctx.require(Rule::ContactDeadline, conn, is_recent, || {
+                        format!("has had no contact for {limit} ms")
+                    });
+                }
+                if role.is_none() {
+                    conn.hold(contact.bounds(ctx), ctx);
+                }
+            }
+            conn.check_move(ctx);
+        }
+        service.may_replace_tree &= !(service.has_begun && peer.serving());
+        (service.role, service.applied, service.was_holding) = (role, peer.applied_zxid(), peer.front().is_holding());
+        (service.has_begun, service.has_kept) = (false, false);
+    }
+
+    pub(super) fn explains_fallback(&self, conn: &Conn, reason: Fallback, ctx: &Ctx<'_>) -> bool {
+        let (service, peer, features) = (&self.service, ctx.peer, &ctx.cfg.features);
+        let is_same_epoch = conn.served_epoch == Some(service.epoch);
+        let (has_lost_leader, is_held) = (!peer.serving(), conn.held_until.is_some());
+        match reason {
+            Fallback::Handshake => has_lost_leader && (!conn.is_open() || conn.own_move.high > service.applied),
+            Fallback::Closing => has_lost_leader && conn.may_be_ending(ctx),
+            Fallback::Moved => (has_lost_leader || is_held) && ctx.may_have_moved(conn),
+            Fallback::LocalSession => has_lost_leader && features.local_sessions,
+            Fallback::Deadline => conn.held_until.is_some_and(|until| until.low <= ctx.now),
+            Fallback::NoContact => {
+                service.has_leader() && self.contact.lower_bound(ctx) + conn.silence_limit(ctx) <= ctx.now
+            }
+            Fallback::Snapshot => {
+                let is_behind = peer.applied_zxid() < peer.logged_zxid() && peer.applied_zxid().epoch() < service.epoch;
+                service.may_replace_tree || peer.role() == Role::Recovering || (service.has_begun && is_behind)
+            }
+            Fallback::SameEpoch => {
+                is_held && is_same_epoch && (may_be_relayed(ctx) || conn.requests.iter().any(Request::is_write))
+            }
+            Fallback::LeaderUnsupported => conn.served_epoch.is_none() || (is_held && service.previous_epoch.is_none()),
+            Fallback::MissedEpoch => is_held && !service.has_every_move(conn.served_epoch),
+            Fallback::ReadOnly => peer.role() == Role::ReadOnly,
+            Fallback::Configuration => service.has_begun && (features.reconfig || features.keeper_writes),
+            Fallback::LeaderDoesNotServe => service.has_begun && !features.leader_serves,
+        }
+    }
+
+    /// Records that the server is told to stop. The first time, it drains its connections if it has the feature.
+    pub(super) fn on_shutdown(&mut self, ctx: &Ctx<'_>) {
+        let drains = ctx.cfg.timing.failover_hold_ms > 0 && !self.service.is_draining;
+        self.service.stops_at = Some(ctx.now + if drains { DRAIN_MS } else { 0 });
+        if drains {
+            self.service.is_draining = true;
+            self.begin_drain(ctx);
+        }
+    }
+
+    /// Records how much input the server has parsed when it begins to drain some or all of its connections.
+    pub(super) fn begin_drain(&mut self, ctx: &Ctx<'_>) {
+        for (link, unparsed) in ctx.peer.front().open() {
+            let Some(conn) = self.conn(link) else { continue };
+            let parsed = conn.received.saturating_sub(unparsed.len() as u64);
+            conn.drained_from.get_or_insert(Bounds::exactly(parsed)).high = parsed;
+        }
+    }
+}

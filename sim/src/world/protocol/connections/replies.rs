@@ -1,0 +1,140 @@
+//! The rules for what a server does with a request: its reply, and what a learner tells the leader about it.
+
+use quorate_core::error::ErrorCode;
+use quorate_core::ids::LinkId;
+use quorate_core::jute::Reader;
+use quorate_core::wire::client::xid;
+use quorate_core::wire::packet::ForwardedRequest;
+use quorate_core::wire::records::op;
+
+use super::conn::{Conn, Request, Stage};
+use super::{Ctx, Packet, Rule, Server};
+
+/// The bytes that an echo takes for one session: its id and its timeout.
+const TOUCH_BYTES: usize = 12;
+
+impl Server {
+    /// Checks the frames that begin in bytes sent to a client. The rest of a long one may follow in other buffers.
+    pub(super) fn on_frames(&mut self, link: LinkId, mut bytes: &[u8], ctx: &mut Ctx<'_>) {
+        let Some(at) = self.conns.iter().position(|conn| conn.link == link && conn.has_session()) else { return };
+        let conn = &self.conns[at];
+        if conn.held_until.is_some() {
+            ctx.require(Rule::HoldIsSilent, conn, self.service.has_begun, || "gets a frame".into());
+        }
+        while !bytes.is_empty() {
+            let conn = &mut self.conns[at];
+            if conn.frame_left == 0 {
+                let Some((head, rest)) = bytes.split_first_chunk() else { return };
+                let len = u32::from_be_bytes(*head) as usize;
+                conn.frame_left = head.len() + len;
+                let frame = &rest[..len.min(rest.len())];
+                if matches!(conn.stage, Stage::Handshake(_)) {
+                    self.on_response(at, frame, ctx);
+                } else {
+                    conn.on_frame(frame, self.service.is_draining, ctx);
+                }
+            }
+            let conn = &mut self.conns[at];
+            let sent = conn.frame_left.min(bytes.len());
+            (conn.frame_left, conn.undrained, bytes) = (conn.frame_left - sent, conn.undrained + sent, &bytes[sent..]);
+        }
+    }
+
+    /// Checks a request that a learner forwards for one of its own clients.
+    pub(super) fn on_forward(&mut self, packet: Packet<'_>, ctx: &mut Ctx<'_>) {
+        let Ok(ForwardedRequest { session, cxid, op, body }) = ForwardedRequest::decode(packet.data) else { return };
+        let (epoch, is_draining) = (self.service.epoch, self.service.is_draining);
+        let is_the_clients = !matches!(op, op::CREATE_SESSION | op::PING);
+        let Some(conn) = self.conn_of(session).filter(|conn| conn.is_open() && is_the_clients) else { return };
+        let mask = if conn.has_long_xids { i32::MAX } else { -1 };
+        let later = conn.requests.iter().rposition(|request| request.is_forwarded).map_or(0, |last| last + 1);
+        let is_it = |request: &Request| request.is_ordered() && request.xid as i32 & mask == cxid;
+        let found = conn.requests.iter().skip(later).position(is_it).map(|i| later + i);
+        let is_right = found.map(|i| &conn.requests[i]).is_some_and(|request| {
+            let is_repeated = request.is_write() && request.forwarded_in == Some(epoch);
+            !is_repeated && (request.len == body.len() || op == op::CLOSE_SESSION)
+        });
+        ctx.require(Rule::ForwardOnce, conn, is_right, || format!("has its xid {cxid} forwarded in epoch {epoch}"));
+        let Some(i) = found else { return };
+        conn.check_is_admitted(&conn.requests[i], is_draining, ctx);
+        (conn.requests[i].is_forwarded, conn.requests[i].forwarded_in) = (true, Some(epoch));
+        self.in_flight.has_grown = true;
+    }
+
+    /// Checks that a learner's echo of a PING names the sessions that it must.
+    pub(super) fn on_echo(&mut self, packet: Packet<'_>, ctx: &mut Ctx<'_>) {
+        self.has_echoed = true;
+        for conn in &mut self.conns {
+            let is_named =
+                packet.data.chunks(TOUCH_BYTES).any(|touch| touch.starts_with(&conn.session.0.to_be_bytes()));
+            if std::mem::take(&mut conn.is_report_due) {
+                ctx.require(Rule::ActivityIsReported, conn, is_named, || "is missing from an echo".into());
+            }
+            if is_named {
+                conn.reported_at = ctx.now;
+            }
+        }
+    }
+}
+
+impl Conn {
+    fn on_frame(&mut self, frame: &[u8], is_draining: bool, ctx: &mut Ctx<'_>) {
+        if self.is_finished {
+            ctx.require(Rule::FinalReply, self, false, || "gets a frame after its last reply".into());
+        }
+        let mut r = Reader::new(frame);
+        let (Some(xid), Ok(_), Ok(err)) = (self.read_xid(&mut r), r.i64(), r.i32()) else { return };
+        let (err, is_ping) = (ErrorCode::from_code(err), xid == i64::from(xid::PING));
+        if xid == i64::from(xid::EVENT) {
+            self.sent_only_reads = false;
+            return;
+        }
+        // A frame may have been encoded long ago, and have waited in the spool.
+        self.replied_at.high = ctx.now;
+        if self.held_until.is_none() && !self.idle.may_be_active {
+            self.replied_at.low = ctx.now;
+        }
+        let at = self.requests.iter().position(|request| (request.op == op::PING) == is_ping);
+        let request = at.and_then(|at| self.requests.remove(at));
+        // A ping may overtake a request that has waited for long, whose client may also get a reply unasked.
+        let is_next = if is_ping {
+            at == Some(0) || self.may_be_overtaken(ctx)
+        } else {
+            request.as_ref().is_some_and(|r| r.xid == xid)
+        };
+        ctx.require(Rule::ReplyInOrder, self, is_next, || format!("gets a reply with xid {xid} for {request:?}"));
+        let Some(request) = request else { return };
+        self.check_authentication(&request, err, r.rest(), ctx);
+        self.is_finished = request.op == op::CLOSE_SESSION
+            || matches!(err, ErrorCode::AuthFailed | ErrorCode::SessionClosedRequireSaslAuth);
+        if is_ping {
+            return;
+        }
+        self.check_is_admitted(&request, is_draining, ctx);
+        self.check_limits_at_reply(&request, err, ctx);
+        // The server has read on, so it did not choose this connection to shed.
+        self.drained_from.take_if(|from| request.end > from.high);
+        if !request.authenticates() {
+            self.idle.touched_at = request.arrived;
+        }
+    }
+
+    /// Returns whether a request of this connection has waited long enough for pings to pass it.
+    pub(super) fn may_be_overtaken(&self, ctx: &Ctx<'_>) -> bool {
+        let waiting = self.requests.iter().find(|request| request.end > self.parsed);
+        self.was_delayed || waiting.is_some_and(|request| ctx.now - request.arrived >= self.timeout / 24)
+    }
+
+    /// Checks that a request which is answered or forwarded did not follow a drain or a move of the session.
+    fn check_is_admitted(&self, request: &Request, is_draining: bool, ctx: &mut Ctx<'_>) {
+        let xid = request.xid;
+        if let Some(from) = self.drained_from.filter(|_| is_draining) {
+            ctx.require(Rule::DrainInOrder, self, request.end <= from.high, || format!("gets xid {xid} through"));
+        }
+        if self.has_moved() {
+            let (zxid, received) = self.last_move;
+            let is_earlier = request.end <= received;
+            ctx.require(Rule::MovedIsClosed, self, is_earlier, || format!("gets xid {xid} through after {zxid}"));
+        }
+    }
+}
