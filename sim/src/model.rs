@@ -336,6 +336,11 @@ impl Model {
         &self.settings
     }
 
+    /// Adopts the frame limit of the leader whose transaction comes next, if it is known.
+    pub(crate) fn follow_leader(&mut self, frame_max: Option<usize>) {
+        self.settings.frame_max = frame_max.unwrap_or(self.settings.frame_max);
+    }
+
     fn record_totals(&mut self) {
         self.totals.memory = self.footprint.bytes as u64;
         self.past_totals.push_back((self.last, self.totals));

@@ -17,6 +17,7 @@ use std::rc::Rc;
 
 use quorate_core::error::ErrorCode;
 use quorate_core::ids::{Millis, SessionId, Sid, Zxid};
+use quorate_core::peer::Peer;
 use quorate_core::wire::client::{EventKind, Request, Response};
 use quorate_core::wire::opcode::{Opcode, WriteOp};
 use quorate_core::wire::records::Id;
@@ -127,6 +128,8 @@ pub(super) struct Conn {
     nonce: Option<Vec<u8>>,
     /// Whether xids have 64 bits.
     has_wide_xids: bool,
+    /// The most bytes in a request that the server accepts.
+    frame_max: usize,
     /// What is added to the connection's xids, so that they follow those of the session's earlier connections. It is
     /// chosen at the first request.
     offset: Option<i32>,
@@ -206,8 +209,8 @@ pub(super) struct Clients {
     settings: Settings,
     /// The number of clients, from the first on, that use 64-bit xids.
     wide_clients: usize,
-    /// The client whose handshake has succeeded last.
-    attaching: usize,
+    /// The client whose handshake has succeeded last, and its server.
+    attaching: (usize, usize),
     /// Whether a server has run without an ensemble.
     has_standalone: bool,
     /// Whether a server's clock has run at another rate than virtual time.
@@ -266,11 +269,17 @@ impl Clients {
         match what {
             Obs::Server { node, event } => self.leaders.note(*node, event),
             Obs::Started { node, .. } => self.leaders.started(*node),
-            Obs::Attached { client, .. } => self.attaching = *client,
+            Obs::Attached { client, node, .. } => self.attaching = (*client, *node),
             Obs::Standalone { .. } => self.has_standalone = true,
             Obs::Fault(fault) => self.has_drift |= fault.kind == FaultKind::ClockDrift,
             _ => {}
         }
+    }
+
+    /// Takes the frame limit from a server whose tree has changed, which precedes its first reply. A scenario can give
+    /// each start of a server another one.
+    pub(super) fn inspect(&mut self, node: usize, peer: &Peer) {
+        self.leaders.server(node).frame_max = Some(peer.config().limits.frame_max);
     }
 
     /// Checks and records a successful handshake.
@@ -298,7 +307,8 @@ impl Clients {
         let moves = &mut self.sessions.entry(session.0).or_default().moves;
         let moves_after = moves.attach().filter(|_| self.logs_every_move);
         let place = Place { moves: moves.proposed, previous: None, is_disowned: false };
-        let ids = expected::first_identities(opened.address, self.attaching, &self.settings);
+        let (client, node) = self.attaching;
+        let ids = expected::first_identities(opened.address, client, &self.settings);
         watches.open(conn, ids.clone());
         let conn_state = Conn {
             session,
@@ -312,7 +322,8 @@ impl Clients {
             moves_after,
             sasl_step: 0,
             nonce: None,
-            has_wide_xids: self.attaching < self.wide_clients,
+            has_wide_xids: client < self.wide_clients,
+            frame_max: self.leaders.server(node).frame_max.unwrap_or(self.settings.frame_max),
             offset: None,
             dialect: false,
             keeper_writes: false,
@@ -367,7 +378,7 @@ impl Clients {
         self.body.clear();
         call.encode_body(&mut self.body);
         let is_announced = c.dialect && (c.keeper_writes || !call.needs_writes());
-        let expected = c.expect_keeper_reply((call, self.body.len()), is_announced, rules, &self.settings);
+        let expected = c.expect_keeper_reply((call, self.body.len()), is_announced, rules);
         self.await_reply(conn, (xid, call.op()), expected, call.is_write(), is_announced);
     }
 

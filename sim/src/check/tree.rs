@@ -52,6 +52,7 @@ pub(super) fn committed(
             return broken("Z4", format!("{zxid} was proposed"), format!("its record has zxid {}", header.zxid));
         }
         let proposal = clients.take_proposal(zxid);
+        model.follow_leader(proposal.frame_max);
         clients.check_committed(&header, &txn, &proposal, model)?;
         let before = (proposal.proposer.budget > 0).then(|| (model.estimate().bytes, model.last()));
         let applied = match model.commit(&header, &txn) {

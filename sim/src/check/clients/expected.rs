@@ -46,7 +46,7 @@ impl Conn {
         rules: &Rules,
         settings: &Settings,
     ) -> ExpectedReply {
-        let refusal = self.refusal(op, len, rules, settings);
+        let refusal = self.refusal(op, len, rules);
         let expected;
         (expected, self.ending) = refusal.unwrap_or_else(|| self.classify(op, request, rules, settings));
         expected
@@ -58,10 +58,9 @@ impl Conn {
         (call, len): (&Call<'_>, usize),
         is_announced: bool,
         rules: &Rules,
-        settings: &Settings,
     ) -> ExpectedReply {
         let expected;
-        (expected, self.ending) = self.refusal(call.op(), len, rules, settings).unwrap_or_else(|| match call {
+        (expected, self.ending) = self.refusal(call.op(), len, rules).unwrap_or_else(|| match call {
             Call::Alone(_) if !is_announced => (ExpectedReply::Header(Some(Zxid(-1)), ErrorCode::Unimplemented), true),
             Call::Multi(_) if self.dialect && !is_announced => {
                 (ExpectedReply::Header(None, ErrorCode::MarshallingError), false)
@@ -74,9 +73,9 @@ impl Conn {
     }
 
     /// Returns how a request is refused before its body is looked at, if it is.
-    fn refusal(&self, code: i32, len: usize, rules: &Rules, settings: &Settings) -> Option<Prediction> {
+    fn refusal(&self, code: i32, len: usize, rules: &Rules) -> Option<Prediction> {
         // In Keeper's dialect, the limit does not depend on the width of the xid.
-        let is_long = len + if self.has_wide_xids && !self.dialect { 12 } else { 8 } > settings.frame_max;
+        let is_long = len + if self.has_wide_xids && !self.dialect { 12 } else { 8 } > self.frame_max;
         let enforced = if rules.sasl { "sasl" } else { "digest" };
         let lacks_authentication = rules.enforced_auth && !self.has_scheme(enforced);
         if self.ending || (is_long && !self.dialect) {

@@ -18,12 +18,15 @@ pub(in crate::check) struct Proposal {
     pub(in crate::check) proposer: Proposer,
     /// Whether the leader has logged no warning since it was established, so that no rate limit holds one back.
     pub(super) is_silent: bool,
+    /// The leader's frame limit, which bounds the record too.
+    pub(in crate::check) frame_max: Option<usize>,
     /// The leader's configuration, if reconfiguration is enabled.
     pub(super) members: Option<ActiveMembers>,
 }
 
 #[derive(Clone, Debug, Default)]
-struct Server {
+pub(super) struct Server {
+    pub(super) frame_max: Option<usize>,
     is_silent: bool,
     /// The version and the text of the active configuration.
     members: Option<(i64, Bytes)>,
@@ -66,7 +69,7 @@ impl Leaders {
         }
     }
 
-    fn server(&mut self, node: usize) -> &mut Server {
+    pub(super) fn server(&mut self, node: usize) -> &mut Server {
         self.servers.entry(node).or_default()
     }
 }
@@ -78,7 +81,7 @@ impl Clients {
         let is_changing = server.reconfig > proposer.applied;
         let members = server.members.clone().filter(|_| rules.reconfig);
         let members = members.map(|(version, text)| ActiveMembers { version, text, is_changing });
-        let proposal = Proposal { proposer, is_silent: server.is_silent, members };
+        let proposal = Proposal { proposer, is_silent: server.is_silent, frame_max: server.frame_max, members };
         self.leaders.proposals.insert(zxid, proposal);
     }
 

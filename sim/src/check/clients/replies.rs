@@ -306,9 +306,13 @@ impl ReplyCheck<'_> {
     /// Checks each result of a read in Keeper's dialect, and registers the watches that it has set.
     fn check_keeper_read(&mut self, call: &Call<'_>, results: &[PartResult<'_>]) -> Result<bool, BrokenInvariant> {
         let (reply, model) = (self.reply, self.model);
-        let may_overflow = |part| model.may_overflow(reply.zxid, &self.pending.ids, part);
-        if reply.err == ErrorCode::MarshallingError && call.parts().iter().any(may_overflow) {
+        let sizes = call.parts().iter().map(|part| model.recursive_list_bytes(reply.zxid, &self.pending.ids, part));
+        let [least, most] = sizes.fold([0; 2], |[least, most], size| [least.max(size[0]), most.max(size[1])]);
+        if reply.err == ErrorCode::MarshallingError && most > self.conn.frame_max {
             return Ok(true);
+        }
+        if least > self.conn.frame_max {
+            return self.broken("C3", format!("a list of {least} bytes does not fit into a frame"));
         }
         if results.len() != call.parts().len() {
             return self.broken("C3", "each operation should have a result");

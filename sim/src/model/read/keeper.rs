@@ -64,18 +64,25 @@ impl Model {
         }
     }
 
-    /// Returns whether this is a recursive list whose reply may not fit into a frame, which fails its whole request.
-    pub(crate) fn may_overflow(&self, at: Zxid, ids: &[Id<'_>], part: &Part<'_>) -> bool {
-        let Part::ListRecursive { path, limit } = part else { return false };
-        let (mut level, mut left, mut bytes) = (vec![path.to_string()], *limit as usize, LIST_HEADER_BYTES);
+    /// Returns the least and the most bytes of the reply to a recursive list, or zeros for any other operation. A reply
+    /// that does not fit into a frame fails its whole request.
+    pub(crate) fn recursive_list_bytes(&self, at: Zxid, ids: &[Id<'_>], part: &Part<'_>) -> [usize; 2] {
+        let Part::ListRecursive { path, limit } = part else { return [0; 2] };
+        if self.readable(at.0, path, ids).is_err() {
+            return [0; 2];
+        }
+        let (mut level, mut left, mut bytes) = (vec![path.to_string()], *limit as usize, [LIST_HEADER_BYTES; 2]);
         while left > 0 && !level.is_empty() {
             level = level.iter().flat_map(|parent| self.visible_children(at.0, parent, ids)).collect();
             // The limit may cut the last level anywhere.
-            level.sort_unstable_by_key(|path| std::cmp::Reverse(path.len()));
-            level.truncate(left);
-            (left, bytes) = (left - level.len(), bytes + level.iter().map(|path| 4 + path.len()).sum::<usize>());
+            level.sort_unstable_by_key(String::len);
+            let count = level.len().min(left);
+            for (sum, paths) in bytes.iter_mut().zip([&level[..count], &level[level.len() - count..]]) {
+                *sum += paths.iter().map(|path| 4 + path.len()).sum::<usize>();
+            }
+            left -= count;
         }
-        bytes > self.settings.frame_max && self.readable(at.0, path, ids).is_ok()
+        bytes
     }
 
     /// Returns the paths of the children that these identities may read.
@@ -139,9 +146,6 @@ impl Model {
             Some(Response::Names { names, .. }) => names.as_slice(),
             _ => &[],
         };
-        if LIST_HEADER_BYTES + rest.iter().map(|path| 4 + path.len()).sum::<usize>() > self.settings.frame_max {
-            return Err(ErrorCode::MarshallingError);
-        }
         let (mut level, mut left) = (BTreeSet::from([path.to_owned()]), limit);
         // The order within one level is open, so the limit may cut the last level anywhere.
         while left > 0 && !level.is_empty() {
