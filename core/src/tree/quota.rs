@@ -203,8 +203,8 @@ impl DataTree {
     /// servers that did not restart.
     pub(super) fn load_quotas(&mut self, exact: bool) {
         let Some(top) = self.find(ROOT) else { return };
-        let leaves = self.subtree(top).filter(|(_, node)| node.children == 0 && node.name() == LIMITS);
-        let paths: BTreeSet<String> = leaves.map(|(id, _)| super::node_ref::path_text(&self.nodes, id)).collect();
+        let limits = self.subtree(top).filter(|(_, node)| node.name() == LIMITS);
+        let paths: BTreeSet<String> = limits.map(|(id, _)| super::node_ref::path_text(&self.nodes, id)).collect();
         for path in paths {
             if let Some((prefix, _)) = quota_node(&path) {
                 if !exact {
