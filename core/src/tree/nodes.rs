@@ -14,6 +14,10 @@ impl DataTree {
     /// parent does not exist.
     pub(super) fn parent_and_name<'p>(&self, path: &'p str) -> Option<(NodeId, &'p str)> {
         let (parent, name) = path.rsplit_once('/').filter(|(_, name)| !name.is_empty() && name.len() <= MAX_NAME)?;
+        // "/" finds the root, but no lookup would find a child of it with the path "//name".
+        if parent == "/" {
+            return None;
+        }
         self.find(parent).map(|parent| (parent, name))
     }
 

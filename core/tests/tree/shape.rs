@@ -106,7 +106,7 @@ fn a_parent_with_many_children_and_a_very_deep_path() {
 fn invalid_paths_change_nothing() {
     let mut tree = DataTree::new(2, true);
     let mut applied = Applied::default();
-    for (i, path) in ["", "/", "a", "/a/", "//", "/zookeeper//x", "a/b"].into_iter().enumerate() {
+    for (i, path) in ["", "/", "a", "/a/", "//", "//a", "/zookeeper//x", "a/b"].into_iter().enumerate() {
         let header = |kind| TxnHeader { session: SessionId(1), cxid: 1, zxid: Zxid(i as i64), time: 1, kind };
         let mode = CreateMode::Plain { ephemeral: false };
         let create = Txn::Create { path: path.into(), data: None, acl: open_acl(), mode, parent_cversion: 9 };
