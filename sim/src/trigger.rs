@@ -44,7 +44,6 @@ exceptions! {
     ClockRate "clock-rate" "A server measures time with its own clock, which may drift or stand still.",
     SlowProcess "slow-process" "A process that is paused or slow notices a timeout late.",
     UnsettledSession "unsettled-session" "A handshake or a closeSession can take effect although it gets no reply.",
-    QuotaRecord "quota-record" "The record of a quota's usage grows without a check against the memory budget.",
     UntrustedQuorum "untrusted-quorum" "Servers that cannot trust their disks wait, rather than risk committed writes.",
     PlannedElection "planned-election" "A reconfiguration, the last zxid of an epoch or a knob may cause an election.",
     SlowRecovery "slow-recovery" "No fixed deadline fits disks and links that stay slow after healing.",

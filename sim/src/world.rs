@@ -113,8 +113,7 @@ pub(crate) struct Leadership {
 pub(crate) struct Relaxations {
     /// Whether a fault outside the fault model has occurred.
     pub(crate) outside_fault_model: bool,
-    /// Whether traffic between servers was corrupted. A vote that names its sender may then be a corrupted echo of that
-    /// server's vote.
+    /// Whether traffic between servers was corrupted.
     pub(crate) bytes_corrupted: bool,
     /// Whether the healed quorum needed extra recovery; see [`Outcome::widened`].
     pub(crate) extra_recovery: bool,

@@ -544,7 +544,17 @@ impl Checks {
                 self.disk(*node, *fault, *log, o.time_ms);
                 Ok(())
             }
-            Obs::Voted { node, zxid, epoch } => epochs::vote_sent(&self.proposals, *node, *zxid, *epoch),
+            Obs::Voted { node, zxid, epoch } => {
+                epochs::vote_sent(&self.proposals, *node, *zxid, *epoch).or_else(|wrong| {
+                    // The server may have adopted a corrupted echo of its own vote.
+                    let is_corrupt = self.injected.contains(&FaultKind::Corrupt);
+                    if self.proposals.exceptions.allow(Exception::CorruptVotes, is_corrupt) {
+                        Ok(())
+                    } else {
+                        Err(wrong)
+                    }
+                })
+            }
             Obs::Unkept { invariant, event, lacks, .. } => {
                 broken(invariant, format!("the server reports {event:?}"), (*lacks).to_owned())
             }

@@ -10,7 +10,6 @@ use crate::network::{Chunk, ConnId, End, Sent, address_of};
 use crate::observe::Obs;
 use crate::queue::SimEvent;
 use crate::time::Micros;
-use crate::trigger::Exception;
 
 /// The connect timeout in µs.
 const SYN_TIMEOUT_US: Micros = 5_000_000;
@@ -216,9 +215,7 @@ impl World<'_> {
         }
         if self.nodes[n].port_of(link) == Some(Port::Election) {
             for (zxid, epoch) in own_votes(sent.bytes, Sid(self.nodes[n].identity as i64 + 1)) {
-                if !self.exceptions.allow(Exception::CorruptVotes, self.relaxations.bytes_corrupted) {
-                    self.monitor.observe(Obs::Voted { node: n, zxid, epoch });
-                }
+                self.monitor.observe(Obs::Voted { node: n, zxid, epoch });
             }
         }
         let at = match self.rewrite_for_zookeeper(n, id, side, sent.bytes) {

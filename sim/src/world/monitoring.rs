@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use quorate_core::disk::inspect::snapshot_zxid;
 use quorate_core::event::{AdminCommand, Dir, Input, Port};
 use quorate_core::ids::Zxid;
 use quorate_core::peer::Peer;
@@ -104,8 +105,7 @@ impl World<'_> {
             return;
         }
         self.monitoring.snapshot = None;
-        let zxid = |name: &str| i64::from_str_radix(name.strip_prefix("snapshot.")?, 16).ok();
-        if node.disk.names(Dir::Data).filter_map(zxid).all(|zxid| zxid < applied.0) {
+        if node.disk.names(Dir::Data).filter_map(snapshot_zxid).all(|zxid| zxid < applied) {
             let rule = format!("it was told to take one at {} ms", at / 1000);
             self.unjustified(n, "L12", &format!("the server has no snapshot at {applied} or later"), &rule);
         }

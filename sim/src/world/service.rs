@@ -16,7 +16,10 @@ use crate::spec::{FaultKind, FaultSpec, RunSpec};
 use crate::time::{Micros, NEVER};
 use crate::trigger::Exception;
 
-/// The round trips of an election and a synchronisation.
+/// The time in µs within which all servers have been started and have connected to each other.
+const BOOT_US: Micros = 100_000;
+/// The ticks and the round trips of an election and a synchronisation.
+const RECOVERY_TICKS: u64 = 3;
 const RECOVERY_ROUND_TRIPS: u64 = 10;
 /// The ticks that a client's ping takes to reach the leader through an observer and its master.
 const RELAY_TICKS: i64 = 3;
@@ -48,19 +51,22 @@ impl Service {
     pub(super) fn new(spec: &RunSpec) -> Self {
         let (tick, round_trip) = (spec.timing.tick_ms.unsigned_abs() * 1000, round_trip(spec));
         let is_service = spec.kind() == RunKind::Service;
-        let (recovery_ticks, answer) = match spec.generator() {
+        let start = round_trip.saturating_mul(RECOVERY_ROUND_TRIPS).saturating_add(RECOVERY_TICKS * tick);
+        let (recovery, answer) = match spec.generator() {
             // These files were written for wider bounds.
-            1 => (20, round_trip.saturating_mul(spec.topology.clients.into()).saturating_add(tick)),
-            _ => (3, round_trip.saturating_mul(2).saturating_add(YIELD_US)),
+            1 => {
+                let turns = round_trip.saturating_mul(spec.topology.clients.into());
+                (start.saturating_add(20 * tick), turns.saturating_add(tick))
+            }
+            _ => (start, round_trip.saturating_mul(2).saturating_add(YIELD_US)),
         };
-        let recovery = round_trip.saturating_mul(RECOVERY_ROUND_TRIPS).saturating_add(recovery_ticks * tick);
         Self {
             next_review: if is_service { 0 } else { NEVER },
             round_trip,
             recovery,
             answer,
             is_quiet: spec.generator() > 1 && !may_cause_warnings(spec),
-            steady_from: vec![if is_service { recovery } else { NEVER }; spec.servers()],
+            steady_from: vec![if is_service { BOOT_US + start } else { NEVER }; spec.servers()],
             attentive: vec![None; spec.topology.clients as usize],
         }
     }
@@ -86,11 +92,6 @@ impl World<'_> {
     /// Returns the time from which server `n` must be steady, if that time has come.
     pub(super) fn steady_since(&self, n: usize) -> Option<Micros> {
         Some(self.service.steady_from[n]).filter(|since| *since <= self.now)
-    }
-
-    /// Returns whether a host is a client or a steady server.
-    pub(super) fn is_healthy(&self, host: usize) -> bool {
-        host >= self.nodes.len() || self.steady_since(host).is_some()
     }
 
     /// Returns how long a transfer or a shutdown may take.
