@@ -724,6 +724,7 @@ impl Check for Checks {
     }
 
     fn inspect(&mut self, node: usize, peer: &Peer, disk: &SimDisk) -> Result<(), Violation> {
+        self.clients.inspect(node, peer);
         if self.outside.is_none() && !self.proposals.servers[node].has_diverged() {
             self.backup.visit(&self.proposals, node, peer, disk);
         }
