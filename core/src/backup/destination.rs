@@ -3,6 +3,7 @@
 //! Files are stored and read back first, then the manifest is replaced atomically, and only then are files deleted.
 //! After any error the [`Destination`] is dropped and opened again, so recovery from a failure is recovery from a kill.
 
+mod invariants;
 mod retention;
 
 use alloc::collections::BTreeSet;

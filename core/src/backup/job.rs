@@ -4,6 +4,7 @@
 //! driver, whose result is a later [`Event`]. The job therefore commits on time, which also tells other writers that it
 //! is alive.
 
+mod invariants;
 mod servers;
 mod upkeep;
 

@@ -1,5 +1,7 @@
 //! Decides whether a server continues a backup's history, and collects its transactions into segments.
 
+mod invariants;
+
 use alloc::string::String;
 use alloc::vec;
 use alloc::vec::Vec;

@@ -5,6 +5,8 @@
 //! stream, so it does not change the run. Its processes are killed, paused and run twice, its destination fails and
 //! loses files, and its clock steps.
 
+mod audit;
+mod foreign;
 mod process;
 mod restore;
 mod store;
@@ -14,13 +16,15 @@ use quorate_core::config::TtlForms;
 use quorate_core::ids::{Millis, Now, Zxid};
 use quorate_core::peer::Peer;
 
+use self::audit::{Audit, PRUNE};
 use self::process::{Outcome, Process, Server};
 use self::store::SimStore;
-use super::proposals::ProposalTree;
+use super::proposals::{ProposalTree, ROOT};
 use super::{BrokenInvariant, Checked, broken};
 use crate::clock::WALL_START_MS;
 use crate::disk::SimDisk;
 use crate::rng::{Purpose, Stream};
+use crate::spec::RunSpec;
 
 /// The most snapshots that the servers give out. Each costs time in proportion to the tree.
 const SNAPSHOTS_MAX: u32 = 7;
@@ -29,6 +33,11 @@ const CLOCK_TOLERANCE_MS: Millis = 50;
 /// The longest step of the clock, in ms. A backup believes one that lasts twice as long.
 const STEP_MAX_MS: u64 = 1000;
 const HOUR_MS: u64 = 3_600_000;
+/// The length of a run for which the periods are chosen, in ms. They are up to four times shorter in a shorter run.
+const USUAL_RUN_MS: Millis = 16_000;
+/// The share of audited runs that have a backup, per thousand, and the most turns that it takes in one.
+const AUDITED_PERMILLE: u64 = 350;
+const AUDITED_TURNS_MAX: u32 = 400;
 
 /// The one time that a clock is wrong.
 #[derive(Clone, Copy, Debug)]
@@ -48,7 +57,14 @@ pub(super) struct Backup {
     store: SimStore,
     /// The settings that all processes share.
     settings: Settings,
+    /// Whether the run has the further faults and rules of generator 2.
+    is_audited: bool,
+    /// The factor by which all periods are shortened.
+    pace: Millis,
+    turns_left: u32,
     processes: Vec<Process>,
+    /// Whether a server's lineage has lacked the proof that it has the backup's history.
+    has_lacked_proof: bool,
     /// The true time since the start of the run.
     pub(super) time_ms: Millis,
     clock_fault: Option<ClockFault>,
@@ -72,28 +88,38 @@ fn covers(contents: &Contents, zxid: Zxid) -> bool {
 }
 
 /// Chooses settings under which a run of some seconds reaches every rule.
-fn settings(random: &mut Stream) -> Settings {
+fn settings(random: &mut Stream, pace: Millis) -> Settings {
     let mut settings = Settings::default();
-    settings.interval_ms = random.between(50, 400) as Millis;
-    settings.snapshot_every_ms = Some(random.log_between(300, 5000) as Millis);
+    settings.interval_ms = random.between(50, 400) as Millis / pace;
+    settings.snapshot_every_ms = Some(random.log_between(300, 5000) as Millis / pace);
     settings.keep = random.permille(400).then(|| random.between(1, 3) as usize);
-    settings.keep_for_ms = random.permille(600).then(|| random.log_between(500, 30_000) as Millis);
+    settings.keep_for_ms = random.permille(600).then(|| random.log_between(500, 30_000) as Millis / pace / pace);
     let tuning = &mut settings.tuning;
-    (tuning.retry_timeout_ms, tuning.retry_pause_ms, tuning.gap_interval_ms) = (2000, [20, 100], 500);
-    (tuning.idle_interval_ms, tuning.chore_interval_ms, tuning.read_interval_ms) = (400, 600, 5000);
-    (tuning.lease_ms, tuning.reader_grace_ms) = ([300, 900], 500);
-    (tuning.clock_tolerance_ms, tuning.clock_window_ms) = (CLOCK_TOLERANCE_MS, 2 * STEP_MAX_MS as Millis);
-    (tuning.segment_bytes, tuning.object_bytes, tuning.parts_max, tuning.index_segments) = (8192, 8192, 3, 4);
+    [tuning.retry_timeout_ms, tuning.gap_interval_ms, tuning.reader_grace_ms] = [2000, 500, 500].map(|ms| ms / pace);
+    [tuning.idle_interval_ms, tuning.chore_interval_ms, tuning.read_interval_ms] = [400, 600, 5000].map(|ms| ms / pace);
+    (tuning.retry_pause_ms, tuning.lease_ms) = ([20 / pace, 100 / pace], [300 / pace, 900 / pace]);
+    (tuning.clock_tolerance_ms, tuning.clock_window_ms) = (CLOCK_TOLERANCE_MS, 2 * STEP_MAX_MS as Millis / pace);
+    let bytes = 8192 / pace as usize;
+    (tuning.segment_bytes, tuning.object_bytes, tuning.parts_max, tuning.index_segments) = (bytes, bytes, 3, 4);
     settings
 }
 
 impl Backup {
-    pub(super) fn new(seed: u64, servers: usize) -> Self {
+    pub(super) fn new(spec: &RunSpec) -> Self {
+        let (seed, is_audited) = (spec.seed, spec.generator() > 1);
+        let run_ms = spec.timing.fault_ticks.saturating_mul(spec.timing.tick_ms).max(1);
+        let pace = if is_audited { (USUAL_RUN_MS / run_ms).clamp(1, 4) } else { 1 };
         let mut random = Stream::new(seed, Purpose::Backup, 0);
-        let mut settings = settings(&mut random);
-        settings.servers = (1..=servers).map(|n| format!("s{n}")).collect();
+        let mut settings = settings(&mut random, pace);
+        settings.servers = (1..=spec.servers()).map(|n| format!("s{n}")).collect();
+        let turns_left =
+            if is_audited { u32::from(random.permille(AUDITED_PERMILLE)) * AUDITED_TURNS_MAX } else { u32::MAX };
         Self {
-            store: SimStore::new(Stream::new(seed, Purpose::Backup, 1)),
+            store: SimStore::new(Stream::new(seed, Purpose::Backup, 1), is_audited.then(|| Audit::new(&settings))),
+            is_audited,
+            pace,
+            turns_left,
+            has_lacked_proof: false,
             loses_files: random.permille(200),
             random,
             settings,
@@ -122,31 +148,36 @@ impl Backup {
 
     /// Gives the backup's processes a turn, in which they can read from server `n`.
     pub(super) fn visit(&mut self, proposals: &ProposalTree, n: usize, peer: &Peer, disk: &SimDisk) {
-        if self.violation.is_none() && self.random.permille(250) {
+        if self.turns_left > 0
+            && self.violation.is_none()
+            && self.random.permille(if self.is_audited { 500 } else { 250 })
+        {
+            self.turns_left -= 1;
             (self.ttl_forms, self.settings.mutants) = (peer.tree().ttl_forms(), peer.config().mutants);
             self.inject_fault();
             let (now, wall_ms) = self.clocks();
-            self.violation = self.take_turn(now, &Server { proposals, n, peer, disk, wall_ms }).err();
+            let drops_frame = self.is_audited && self.random.permille(15);
+            self.violation = self.take_turn(now, &Server { proposals, n, peer, disk, wall_ms, drops_frame }).err();
         }
     }
 
     fn inject_fault(&mut self) {
         let (time, victim) = (self.time_ms, self.random.index(self.processes.len().max(1)));
-        match self.random.below(400) {
+        match self.random.below(if self.is_audited { 250 } else { 400 }) {
             0 if victim < self.processes.len() => _ = self.processes.swap_remove(victim),
             1 | 2 if victim < self.processes.len() => {
-                self.processes[victim].paused_until = time + self.random.log_between(100, 3000) as Millis;
+                self.processes[victim].paused_until = time + self.random.log_between(100, 3000) as Millis / self.pace;
             }
             // A directory's lock refuses a second process.
             3 | 4 if self.processes.len() == 1 && !self.store.has_lock() => self.start_process(),
-            5 => self.store.begin_outage(time + self.random.log_between(50, 2000) as Millis),
+            5 => self.store.begin_outage(time + self.random.log_between(50, 2000) as Millis / self.pace),
             // A single run cannot notice what is lost between its last check and its exit.
             6..9 if self.loses_files && self.processes.iter().all(|process| process.follows) => self.store.lose_file(),
             // A step can do the most harm once there is a history to remove.
             9..17 if self.clock_fault.is_none() && !self.reported.is_empty() && self.snapshots > 1 => {
                 let size = self.random.log_between(HOUR_MS, 10_000 * HOUR_MS) as Millis;
                 self.clock_fault = Some(ClockFault {
-                    until: time + self.random.between(100, STEP_MAX_MS) as Millis,
+                    until: time + self.random.between(100, STEP_MAX_MS) as Millis / self.pace,
                     offset: if self.random.permille(700) { size } else { -size },
                     affects_servers: self.random.permille(700),
                     has_started_process: false,
@@ -164,22 +195,28 @@ impl Backup {
         let (mut settings, (now, _)) = (self.settings.clone(), self.clocks());
         settings.writer_id = self.random.any();
         if self.random.permille(80) && (self.processes.is_empty() || !self.store.has_lock()) {
+            settings.writer_name = PRUNE.into();
             // The checks of the store and of the reported points judge its result.
             let _ = prune(&self.store, &settings, now, false, &mut Vec::new());
             return;
         }
         (settings.follow, settings.snapshot) = (self.random.permille(500), self.random.permille(100));
-        self.processes.push(Process::new(settings, now));
+        self.processes.push(Process::new(settings, now, &self.store));
     }
 
     fn take_turn(&mut self, now: Now, server: &Server<'_>) -> Checked {
         server.check_status()?;
         self.store.advance(self.time_ms);
+        self.has_lacked_proof |= !server.can_prove(self.processes.iter().filter_map(Process::position));
+        self.store.audit(|audit, _| audit.may_have_gap |= self.settings.new_history);
         for mut process in std::mem::take(&mut self.processes) {
             let mut is_alive = true;
             while let Some(outcome) = process.run(now, server, &self.store, &mut self.random, &mut self.snapshots)? {
                 match outcome {
-                    Outcome::Reported(point) => self.check_report(point)?,
+                    Outcome::Reported(point) => {
+                        self.check_report(point)?;
+                        self.check_progress(&process, point)?;
+                    }
                     Outcome::Exited(result) => {
                         result.map_or_else(|error| self.check_failure(&error), |_| Ok(()))?;
                         is_alive = false;
@@ -188,6 +225,13 @@ impl Backup {
                 }
             }
             self.processes.extend(is_alive.then_some(process));
+        }
+        for (after, zxid) in self.store.audit(|audit, _| std::mem::take(&mut audit.epoch_changes)).unwrap_or_default() {
+            let parent = server.proposals.find(zxid, ROOT).map(|at| server.proposals.entry(at).parent);
+            // A snapshot from ZooKeeper may be named after the start of an epoch.
+            if after.counter() > 0 && parent.map(|parent| server.proposals.zxid(parent)) != Some(after) {
+                return fails(&format!("lists {zxid} after {after}"), "the committed history has others in between");
+            }
         }
         self.store.check()?.map_or(Ok(()), |contents| self.check_retention(&contents))
     }
@@ -207,6 +251,21 @@ impl Backup {
         }
     }
 
+    /// Checks that a process which reports success has done what it was started for.
+    fn check_progress(&self, process: &Process, point: Point) -> Checked {
+        let is_steady = self.clock_fault.is_none();
+        if let Some(goal) = process.goal.filter(|_| !process.is_stopped)
+            && (point.zxid < goal.zxid || (is_steady && point.time < goal.time))
+        {
+            return fails(&format!("reports {point:?}"), format!("its feed began at {goal:?}"));
+        }
+        if process.follows || self.store.has_lost_file() {
+            return Ok(());
+        }
+        let outdated = process.outdated_snapshot.filter(|_| is_steady);
+        self.store.audit(|audit, view| audit.check_finished(outdated, view)).unwrap_or(Ok(()))
+    }
+
     /// Returns the reported points that retention must keep. A count of snapshots promises no particular point.
     fn promised(&self) -> Vec<Zxid> {
         let since = match (self.settings.keep_for_ms, self.settings.keep) {
@@ -217,10 +276,11 @@ impl Backup {
         self.reported.iter().filter(|(_, at)| *at >= since).map(|(point, _)| point.zxid).collect()
     }
 
-    /// Checks that the backup lists every point that it must keep. After the loss of files, it may list fewer.
+    /// Checks that the backup lists every point that it must keep. Only after the loss of an index does a
+    /// writer rebuild the catalog, which then has just the points that the other files can prove.
     fn check_retention(&self, contents: &Contents) -> Checked {
         match self.promised().into_iter().find(|zxid| !covers(contents, *zxid)) {
-            Some(zxid) if self.store.lost().is_empty() => {
+            Some(zxid) if !self.store.has_lost_index() => {
                 fails(&format!("no longer has {zxid}"), "it reported that point, and retention should keep it")
             }
             _ => Ok(()),
@@ -233,7 +293,12 @@ impl Backup {
                 fails("refuses a server", "committed histories cannot diverge within the fault model")
             }
             ErrorKind::NotABackup => fails("refuses its own destination", &*error.message),
-            ErrorKind::Damaged if !self.loses_files => fails("reports damage where there is none", &*error.message),
+            ErrorKind::Damaged if !self.store.has_lost_file() => {
+                fails("reports damage where there is none", &*error.message)
+            }
+            ErrorKind::Unproved if !self.has_lacked_proof && !self.store.has_lost_index() => {
+                fails("refuses a server", "the lineages prove that it has the backup's history")
+            }
             // A server whose history began with a snapshot of unknown origin may lack the proof. The operator has it.
             ErrorKind::Unproved => {
                 self.settings.new_history = true;

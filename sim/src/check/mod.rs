@@ -189,7 +189,7 @@ impl Checks {
             model: Rc::new(model),
             clients: Clients::default(),
             watches: Watches::default(),
-            backup: backup::Backup::new(spec.seed, spec.servers()),
+            backup: backup::Backup::new(spec),
             commits: 0,
             leaders_established: 0,
             reconfigs: 0,

@@ -20,12 +20,15 @@ use super::{SNAPSHOTS_MAX, fails};
 use crate::check::proposals::{ProposalTree, ROOT};
 use crate::check::{BrokenInvariant, Checked};
 use crate::disk::SimDisk;
+use crate::disk::formats::{LOG_HEADER, records};
 use crate::rng::Stream;
 
 /// The size of a read from a log, in bytes. It is small, so that records often span chunks.
 const CHUNK_BYTES: usize = 2048;
 /// A request to a server fails after this many turns have gone to other servers.
 const MISSED_TURNS_MAX: u32 = 12;
+/// A job checks itself after one in this many steps.
+const STEPS_PER_SELF_CHECK: u32 = 32;
 
 /// The server whose turn it is.
 pub(super) struct Server<'a> {
@@ -34,6 +37,8 @@ pub(super) struct Server<'a> {
     pub(super) peer: &'a Peer,
     pub(super) disk: &'a SimDisk,
     pub(super) wall_ms: Millis,
+    /// Whether the feed of this turn lacks a transaction. No server does that, but the backup must notice.
+    pub(super) drops_frame: bool,
 }
 
 impl LogFiles for &Server<'_> {
@@ -92,6 +97,24 @@ impl Server<'_> {
         Ok(())
     }
 
+    /// Checks that the server's files really lack the transaction after `after`, or that its lineage cannot name it.
+    fn check_unavailable(&self, status: &Status, after: Zxid) -> Checked {
+        let Some(next) = status.lineage.successor(after) else { return Ok(()) };
+        let first = self.disk.names(Dir::Log).filter_map(log_zxid).filter(|first| *first <= next).max();
+        let file = first.and_then(|first| self.disk.bytes(&FileName::new(Dir::Log, &format!("log.{:x}", first.0))));
+        if self.disk.is_intact() && records(file.unwrap_or_default(), LOG_HEADER).any(|record| record.zxid == next) {
+            return fails(&format!("cannot read {next}"), "the server's log has that transaction");
+        }
+        Ok(())
+    }
+
+    /// Returns whether the server's lineage has the checksum by which a backup recognises each epoch that it may end in.
+    pub(super) fn can_prove(&self, ends: impl IntoIterator<Item = Zxid>) -> bool {
+        let Ok(Status { committed, lineage, .. }) = self.status() else { return true };
+        let mut zxids = ends.into_iter().chain([committed]).filter(|zxid| Zxid::ZERO < *zxid && *zxid <= committed);
+        zxids.all(|zxid| lineage.position(zxid).origin.is_some())
+    }
+
     /// Appends what the feed has after `tail`, between two statuses. The last frame is a failure if the feed ends.
     fn feed(mut self: &Self, tail: &mut LogTail, frames: &mut VecDeque<Result<Frame, Failure>>) -> Checked {
         let status = match self.status() {
@@ -103,17 +126,22 @@ impl Server<'_> {
         };
         let evidence = transmit(&Frame::Evidence(self.peer.history_evidence()))?;
         frames.extend([Ok(evidence), Ok(transmit(&Frame::Status(status.clone()))?)]);
+        let mut drops_frame = self.drops_frame;
         while tail.after() < status.committed {
             let mut after = tail.after();
             match tail.read(&status, &mut self) {
                 Ok(records) => {
                     records.first().map(|record| transmit(&Frame::Transaction(record.clone()))).transpose()?;
                     for record in records {
-                        self.check_record(&record, std::mem::replace(&mut after, record.zxid))?;
-                        frames.push_back(Ok(Frame::Transaction(record)));
+                        let before = std::mem::replace(&mut after, record.zxid);
+                        self.check_record(&record, before)?;
+                        if record.zxid == before || !std::mem::take(&mut drops_frame) {
+                            frames.push_back(Ok(Frame::Transaction(record)));
+                        }
                     }
                 }
                 Err(error) => {
+                    self.check_unavailable(&status, after)?;
                     frames.push_back(Err(match error {
                         TailError::Unavailable => Failure::Unavailable("the log was purged".into()),
                         TailError::Io(why) => Failure::Temporary(why),
@@ -155,6 +183,8 @@ pub(super) struct Process {
     job: Job,
     pub(super) follows: bool,
     pub(super) paused_until: Millis,
+    /// Whether the operator has asked the process to stop.
+    pub(super) is_stopped: bool,
     /// The server whose feed is open, the position in it, and the turns that it has missed.
     feed: Option<(usize, LogTail, u32)>,
     frames: VecDeque<Result<Frame, Failure>>,
@@ -163,13 +193,79 @@ pub(super) struct Process {
     /// The other events of this turn, if it has begun.
     events: Option<VecDeque<Event>>,
     exit: Option<Result<Option<Summary>, Error>>,
+    /// The intervals within which an open destination gets a new manifest: with new transactions, and without.
+    intervals_ms: [Millis; 2],
+    /// When the process last stored the manifest, unless it has closed a feed or the destination since.
+    stored_at: Option<Millis>,
+    has_unsaved: bool,
+    /// The first status of the newest feed, as the point that the backup must reach.
+    pub(super) goal: Option<Point>,
+    /// The snapshot that was too old when the process started.
+    pub(super) outdated_snapshot: Option<Zxid>,
+    steps: u32,
 }
 
 impl Process {
-    pub(super) fn new(settings: Settings, now: Now) -> Self {
+    pub(super) fn new(settings: Settings, now: Now, store: &SimStore) -> Self {
+        let (interval, [shortest, longest]) = (settings.interval_ms, settings.tuning.lease_ms);
+        let renewal = if store.is_directory() { Millis::MAX } else { (3 * interval).clamp(shortest, longest) / 3 + 1 };
+        let intervals_ms = [interval, interval.max(settings.tuning.idle_interval_ms).min(renewal)];
+        let outdated_snapshot = store.audit(|audit, _| audit.outdated_snapshot(&settings, now.wall_ms)).flatten();
         let (follows, job) = (settings.follow, Job::new(settings, now));
         let (feed, frames, task, events, exit) = Default::default();
-        Self { job, follows, paused_until: 0, feed, frames, task, events, exit }
+        let (paused_until, is_stopped, stored_at, has_unsaved, goal, steps) = Default::default();
+        Self {
+            job,
+            follows,
+            paused_until,
+            is_stopped,
+            feed,
+            frames,
+            task,
+            events,
+            exit,
+            intervals_ms,
+            stored_at,
+            has_unsaved,
+            goal,
+            outdated_snapshot,
+            steps,
+        }
+    }
+
+    /// Passes an event to the job, and checks that it stores the manifest in time.
+    fn step(&mut self, now: Now, store: &SimStore, event: Event, requests: &mut Vec<Request>) -> Checked {
+        if let Event::Frame(Ok(Frame::Status(status))) = &event {
+            self.goal.get_or_insert(Point { zxid: status.committed, time: status.time });
+            store.audit(|audit, _| audit.offered(status.committed, status.time));
+        }
+        if matches!(event, Event::Frame(Err(Failure::Unavailable(_)))) {
+            store.audit(|audit, _| audit.may_have_gap = true);
+        }
+        self.is_stopped |= matches!(event, Event::Stop);
+        let (version, transactions) = (store.version(), self.job.summary().transactions);
+        self.exit = self.job.step(now, store, event, requests).map(|result| result.map(Some));
+        self.has_unsaved |= self.job.summary().transactions > transactions;
+        if store.version() != version {
+            (self.stored_at, self.has_unsaved) = (Some(now.mono_ms), false);
+        }
+        if self.exit.is_some() || requests.iter().any(|request| matches!(request, Request::Disconnect)) {
+            (self.stored_at, self.has_unsaved) = (None, false);
+        }
+        let interval = self.intervals_ms[usize::from(!self.has_unsaved)];
+        if let Some(at) = self.stored_at.filter(|at| now.mono_ms - at >= interval) {
+            return fails(&format!("has stored no manifest since {at} ms"), format!("it must every {interval} ms"));
+        }
+        self.steps += 1;
+        if self.exit.is_none() && self.steps.is_multiple_of(STEPS_PER_SELF_CHECK) {
+            return self.job.check_invariants().or_else(|broken| fails("is inconsistent", broken.to_string()));
+        }
+        Ok(())
+    }
+
+    /// Returns the last transaction that the open feed has passed.
+    pub(super) fn position(&self) -> Option<Zxid> {
+        self.feed.as_ref().map(|(_, tail, _)| tail.after())
     }
 
     /// Collects the events of a turn.
@@ -231,13 +327,13 @@ impl Process {
                 self.events = None;
                 return Ok(None);
             };
-            let result = self.job.step(now, store, event, &mut requests);
-            let mut has_succeeded = matches!(result, Some(Ok(_)));
-            self.exit = result.map(|result| result.map(Some));
+            self.step(now, store, event, &mut requests)?;
+            let mut has_succeeded = matches!(self.exit, Some(Ok(_)));
             for request in requests.drain(..) {
                 match request {
                     Request::Feed { server, after } => {
                         (self.feed, self.frames) = (Some((server, LogTail::new(after), 0)), VecDeque::new());
+                        self.goal = None;
                     }
                     Request::Disconnect => (self.feed, self.frames) = Default::default(),
                     Request::Snapshot(_) | Request::Inspect(_) if self.task.is_some() => {

@@ -1,15 +1,14 @@
 //! Restores the simulated backup at the end of a run, and compares the result with the model.
 
-use quorate_core::backup::{
-    At, Contents, ErrorKind, Event, Failure, Files, Frame, Job, MANIFEST, Point, Refusal, Request, Restorer, Status,
-    Store as _, repair,
-};
+use std::collections::BTreeSet;
+
+use quorate_core::backup::{At, Contents, Files, MANIFEST, Point, Refusal, Restorer, Store as _, repair};
 use quorate_core::ids::{Millis, Now, Zxid};
 use quorate_core::jute::Reader;
-use quorate_core::lineage::Lineage;
 use quorate_core::wire::txn::{TxnHeader, decode_record};
 use quorate_core::wire::txnlog::Record;
 
+use super::audit::STEPS_MAX;
 use super::store::SimStore;
 use super::{Backup, covers, fails};
 use crate::check::{BrokenInvariant, Checked};
@@ -17,6 +16,9 @@ use crate::model::Model;
 
 /// The share of runs, per thousand, that have each of the expensive checks.
 const EXPENSIVE_PERMILLE: u64 = 150;
+const AUDITED_EXPENSIVE_PERMILLE: u64 = 300;
+/// A step back of the clock by more than this many ms shows that the clock was ahead.
+const AHEAD_MS: Millis = 5000;
 
 fn point_of(record: &Record) -> Point {
     Point { zxid: record.zxid, time: TxnHeader::decode(&mut Reader::new(&record.payload)).map_or(0, |h| h.time) }
@@ -54,7 +56,7 @@ impl Backup {
         let mut kept = self.promised();
         if !self.store.lost().is_empty() {
             let zxid = self.random.pick(&kept).filter(|zxid| covers(&source.contents, *zxid)).unwrap_or(end);
-            return self.restore_damaged(&source, zxid, model);
+            return self.restore_damaged(&source, zxid, &self.store.lost(), model);
         }
         source.contents.damage.as_ref().map_or(Ok(()), |why| fails("has an invalid manifest", &**why))?;
         self.check_retention(&source.contents)?;
@@ -65,10 +67,11 @@ impl Backup {
                 return fails(&format!("is restored at {zxid}"), format!("{refusal:?}"));
             }
         }
-        let mut is_checked = || self.random.permille(EXPENSIVE_PERMILLE);
+        let share = if self.is_audited { AUDITED_EXPENSIVE_PERMILLE } else { EXPENSIVE_PERMILLE };
+        let mut is_checked = || self.random.permille(share);
         let (times, foreign, repairs, damage) = (is_checked(), is_checked(), is_checked(), is_checked());
-        times.then(|| self.check_times(&source)).transpose()?;
-        foreign.then(|| self.check_foreign_ensemble(&source, end)).transpose()?;
+        (times || self.is_audited).then(|| self.check_times(&source)).transpose()?;
+        foreign.then(|| self.check_foreign_ensembles(&source.store, source.contents.recorder.cursor())).transpose()?;
         repairs.then(|| self.check_repair(&source)).transpose()?;
         damage.then(|| self.check_damage(source, zxid, model)).transpose().map(drop)
     }
@@ -91,33 +94,42 @@ impl Backup {
         Ok(None)
     }
 
-    /// Checks the times of some transactions. A time must give the one state that the clock passed it in, and is refused
-    /// only if there is no such state, or if a clock went back.
+    /// Checks some times, at and beside transactions and the ends of ranges. A time must give the one state that it stands
+    /// for, and is refused only if there is none or several.
     fn check_times(&mut self, source: &Source) -> Checked {
-        // Each state, with the time of the next one.
-        let mut states: Vec<(Point, Millis)> = Vec::new();
+        // The states of each range, and then the first time that the range does not cover.
+        let mut ranges: Vec<Vec<Point>> = Vec::new();
         for chain in &source.contents.catalog().chains {
             let mut points = vec![chain.first()];
             let list = |r: &mut Restorer<'_>| {
                 r.transactions(chain.first().zxid, chain.last, &mut |r| points.push(point_of(r)))
             };
             self.read(source, list).or_else(|why| fails("cannot be read", format!("{why:?}")))?;
-            let ends = points.iter().skip(1).map(|next| next.time).chain([chain.complete_at + 1]);
-            states.extend(points.iter().copied().zip(ends));
+            points.push(Point { zxid: chain.last, time: chain.complete_at + 1 });
+            ranges.push(points);
         }
-        let has_stepped_back = states.iter().any(|(point, end)| *end < point.time);
-        for _ in 0..4 {
-            let time = states[self.random.index(states.len())].0.time + self.random.below(2) as Millis;
-            let expected: Vec<Zxid> = states
-                .iter()
-                .filter(|(point, end)| (point.time..*end).contains(&time))
-                .map(|(at, _)| at.zxid)
-                .collect();
-            let resolved = self.read(source, |r| r.resolve_with(At::Time(time), source.contents.clock_steps()));
+        let (all, steps) = (ranges.concat(), source.contents.clock_steps());
+        let ends = [all[0].time - 1, all[all.len() - 1].time - 1, all[all.len() - 1].time];
+        let picked = [(); 4].map(|()| all[self.random.index(all.len())].time + self.random.below(3) as Millis - 1);
+        let stepped = steps.iter().take(2).flat_map(|step| [step.from - 1, step.to]);
+        for time in picked.into_iter().chain(ends).chain(stepped) {
+            let (mut expected, mut doubts) = (Vec::new(), [false; 2]);
+            for points in &ranges {
+                for at in (1..points.len()).filter(|at| (points[at - 1].time..points[*at].time).contains(&time)) {
+                    expected.push(points[at - 1].zxid);
+                    // The backup may have skipped, or forgotten, the steps that show whether the clock was ahead.
+                    let is_far_back = |later: &Point| points[at].time - later.time > AHEAD_MS;
+                    let mut before_return = points[at..].iter().take_while(|later| later.time > time);
+                    doubts[0] |= before_return.any(is_far_back) && steps.len() < STEPS_MAX;
+                    doubts[1] |= points[at..].iter().any(|later| points[at].time - later.time >= AHEAD_MS);
+                }
+            }
+            let [is_in_doubt, may_be_in_doubt] = doubts;
+            let resolved = self.read(source, |r| r.resolve_with(At::Time(time), steps));
             let is_right = match &resolved {
-                Ok(point) => expected == [point.zxid],
+                Ok(point) => expected == [point.zxid] && !is_in_doubt,
                 Err(Refusal::Ambiguous(points)) => {
-                    (has_stepped_back || expected.len() > 1)
+                    (may_be_in_doubt || expected.len() > 1)
                         && expected.iter().all(|zxid| points.iter().any(|point| point.zxid == *zxid))
                 }
                 Err(refusal) => expected.is_empty() && matches!(refusal, Refusal::NotCovered { .. }),
@@ -130,31 +142,6 @@ impl Backup {
             }
         }
         Ok(())
-    }
-
-    /// Runs a backup of an ensemble that came from ZooKeeper and has a higher epoch. It must be refused, and change
-    /// nothing.
-    fn check_foreign_ensemble(&self, source: &Source, end: Zxid) -> Checked {
-        let (store, mut settings) = (source.store.without_faults(), self.settings.clone());
-        (settings.keep, settings.new_history) = (Some(1), false);
-        let committed = Zxid::new(end.epoch() + 3, 7);
-        let status = Status { committed, digest: 1, time: 0, lineage: Lineage::starting_at(committed) };
-        let (mut job, mut events, mut requests) = (Job::new(settings, Now::default()), Vec::new(), Vec::new());
-        let result = (0..10_000).step_by(10).find_map(|mono_ms| {
-            let event = events.pop().unwrap_or(Event::Tick);
-            let result = job.step(Now { mono_ms, wall_ms: mono_ms }, &store, event, &mut requests);
-            if requests.drain(..).any(|request| matches!(request, Request::Feed { .. })) {
-                let frames = [Err(Failure::Unavailable(String::new())), Ok(Frame::Status(status.clone()))];
-                events = frames.map(Event::Frame).into();
-            }
-            result
-        });
-        let is_refused = matches!(&result, Some(Err(e)) if matches!(e.kind, ErrorKind::Unproved | ErrorKind::Diverged));
-        // Every history continues the empty one.
-        if end == Zxid::ZERO || (is_refused && store.files() == source.store.files()) {
-            return Ok(());
-        }
-        fails("is changed by another ensemble's run", format!("that run ends with {result:?}"))
     }
 
     /// Loses the manifest. A repair must bring back every point, and pass verification.
@@ -180,27 +167,60 @@ impl Backup {
         problem.map_or(Ok(()), |problem| fails("does not pass verification after a repair", problem))
     }
 
-    /// Loses one file, which verification must notice.
+    /// Deletes, truncates or corrupts one file, which verification must notice and a repair must leave out.
     fn check_damage(&mut self, source: Source, zxid: Zxid, model: &Model) -> Checked {
         if let Some(problem) = self.read(&source, |restorer| restorer.verify()).pop() {
             return fails("does not pass verification", problem);
         }
-        let names: Vec<&String> = source.contents.catalog().files().map(|file| &file.name).collect();
-        let lost = names[self.random.index(names.len())];
-        source.store.remove(lost).or_else(|error| fails("cannot lose a file", error.message))?;
+        let files: Vec<_> = source.contents.catalog().files().collect();
+        let file = files[self.random.index(files.len())];
+        let (lost, at) = (&file.name, self.random.index(file.bytes as usize));
+        let mut bytes = source.store.files()[lost].to_vec();
+        let damaged = match self.random.below(3) {
+            0 => source.store.remove(lost),
+            1 => source.store.put(lost, &bytes[..at], 0),
+            _ => {
+                bytes[at] ^= 1;
+                source.store.put(lost, &bytes, 0)
+            }
+        };
+        damaged.or_else(|error| fails("cannot lose a file", error.message))?;
         if !self.read(&source, |restorer| restorer.verify()).iter().any(|problem| problem.contains(lost)) {
             return fails(&format!("has lost {lost}"), "verification does not name that file");
         }
-        self.restore_damaged(&source, zxid, model)
+        self.restore_damaged(&source, zxid, &[lost.clone()].into(), model)?;
+        let intact: Vec<Zxid> =
+            source.contents.catalog().snapshots().filter(|s| s.file != *file).map(|s| s.zxid).collect();
+        if intact.is_empty() {
+            return Ok(());
+        }
+        let repaired = repair(&source.store, &self.settings, Now::default(), false);
+        repaired.or_else(|error| fails(&format!("cannot be repaired after the loss of {lost}"), error.message))?;
+        let repaired = Source::open(source.store.without_faults())?;
+        let missing = intact.iter().find(|zxid| !covers(&repaired.contents, **zxid));
+        let problem = missing.map(|zxid| format!("it no longer has {zxid}"));
+        let problem = problem.or_else(|| self.read(&repaired, |restorer| restorer.verify()).pop());
+        problem.map_or(Ok(()), |problem| fails(&format!("is repaired after the loss of {lost}"), problem))
     }
 
-    /// Checks that a restore from damaged files is right, or leads to a point that can be restored, or to none.
-    fn restore_damaged(&mut self, source: &Source, mut zxid: Zxid, model: &Model) -> Checked {
+    /// Checks that a restore is right if it needs no `lost` file. Otherwise it may lead to a point that can be restored,
+    /// or to none.
+    fn restore_damaged(&mut self, source: &Source, mut zxid: Zxid, lost: &BTreeSet<String>, model: &Model) -> Checked {
+        let catalog = source.contents.catalog();
+        let is_restorable = |zxid: Zxid| {
+            let chain = catalog.chains.iter().filter(|chain| zxid <= chain.last).take(1).flat_map(|c| &c.snapshots);
+            chain.filter(|base| base.zxid <= zxid && !lost.contains(&base.file.name)).last().is_some_and(|base| {
+                let mut needed =
+                    catalog.segments.iter().filter(|s| base.zxid < s.last && s.after < zxid && base.zxid < zxid);
+                needed.all(|segment| !lost.contains(&segment.file.name))
+            })
+        };
         // Each lost file can rule out one more suggestion.
         let mut refusal = None;
-        for _ in 0..self.store.lost().len().max(1) + 1 {
+        for _ in 0..=lost.len() {
             refusal = self.restore(source, At::Zxid(zxid), zxid, model)?;
             match refusal {
+                Some(_) if is_restorable(zxid) => break,
                 None | Some(Refusal::Damaged { nearest: None, .. }) => return Ok(()),
                 Some(Refusal::Damaged { nearest: Some(point), .. }) => zxid = point.zxid,
                 Some(_) => break,

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use quorate_core::backup::{Contents, Error, ErrorKind, LOCK, MANIFEST, Store};
 use quorate_core::ids::Millis;
 
+use super::audit::{Audit, View};
 use super::fails;
 use crate::check::BrokenInvariant;
 use crate::rng::Stream;
@@ -45,9 +46,12 @@ struct State {
     is_killed: bool,
     /// The files that a fault has deleted or truncated.
     lost: BTreeSet<String>,
+    has_lost_file: bool,
+    has_lost_index: bool,
     /// The files that have been deleted since the last check.
     removed: Vec<String>,
     overwritten: Option<String>,
+    audit: Option<Box<Audit>>,
 }
 
 #[derive(Clone, Debug)]
@@ -61,6 +65,13 @@ fn unreachable() -> Error {
 }
 
 impl State {
+    /// Passes the audit, if there is one, to `work`.
+    fn audit<T>(&mut self, work: impl FnOnce(&mut Audit, View<'_>) -> T) -> Option<T> {
+        let Self { files, lost, has_lost_index, is_directory, time, audit, .. } = self;
+        let view = View { files, lost, has_lost_index: *has_lost_index, is_directory: *is_directory, time: *time };
+        audit.as_mut().map(|audit| work(audit, view))
+    }
+
     /// Returns whether the write has taken effect.
     fn apply(&mut self, write: Write) -> Result<bool, Error> {
         match write {
@@ -74,13 +85,19 @@ impl State {
                 if stored == 0 {
                     self.lost.remove(&name);
                 }
+                self.audit(|audit, _| audit.put(&name, stored));
                 self.files.insert(name, bytes);
             }
-            Write::Remove(name) => self.removed.extend(self.files.remove(&name).map(|_| name)),
+            Write::Remove(name) => {
+                let Some(bytes) = self.files.remove(&name) else { return Ok(true) };
+                self.audit(|audit, view| audit.removed(&name, &bytes, view));
+                self.removed.push(name);
+            }
             Write::Manifest { expected, .. } if expected != self.files.get(MANIFEST).map(|_| self.version) => {
                 return Ok(false);
             }
             Write::Manifest { bytes, .. } => {
+                self.audit(|audit, view| audit.stored(&bytes, view));
                 self.files.insert(MANIFEST.into(), bytes);
                 self.version += 1;
             }
@@ -102,7 +119,10 @@ impl State {
             return self.apply(write);
         }
         match self.random.below(6) {
-            0 if matches!(write, Write::Put { .. }) => return Err(Error::new(ErrorKind::Full, "no space is left")),
+            0 if matches!(write, Write::Put { .. }) => {
+                self.audit(|audit, _| audit.has_been_full = true);
+                return Err(Error::new(ErrorKind::Full, "no space is left"));
+            }
             1 | 2 if !self.is_directory => {
                 self.late.push((self.time + self.random.log_between(1, 3000) as Millis, write))
             }
@@ -117,7 +137,7 @@ impl State {
 }
 
 impl SimStore {
-    pub(super) fn new(mut random: Stream) -> Self {
+    pub(super) fn new(mut random: Stream, audit: Option<Audit>) -> Self {
         let (is_directory, failure_permille) = (random.permille(400), [0, 3, 15][random.index(3)]);
         let files = is_directory.then(|| (LOCK.to_owned(), Bytes::new())).into_iter().collect();
         let (version, time, outage_until, late, is_killed, lost, removed, overwritten) = Default::default();
@@ -132,15 +152,39 @@ impl SimStore {
             late,
             is_killed,
             lost,
+            has_lost_file: false,
+            has_lost_index: false,
             removed,
             overwritten,
+            audit: audit.map(Box::new),
         }))
     }
 
-    /// Returns a copy of the files in a store that never fails.
+    /// Returns a copy of the files in a store that never fails, and has no audit.
     pub(super) fn without_faults(&self) -> Self {
-        let state = self.0.borrow().clone();
+        let mut original = self.0.borrow_mut();
+        let audit = original.audit.take();
+        let state = original.clone();
+        original.audit = audit;
         Self(RefCell::new(State { failure_permille: 0, outage_until: 0, is_killed: false, ..state }))
+    }
+
+    /// Passes the audit, if there is one, to `work`.
+    pub(super) fn audit<T>(&self, work: impl FnOnce(&mut Audit, View<'_>) -> T) -> Option<T> {
+        self.0.borrow_mut().audit(work)
+    }
+
+    /// Returns the number of times that the manifest has been stored.
+    pub(super) fn version(&self) -> u64 {
+        self.0.borrow().version
+    }
+
+    pub(super) fn has_lost_file(&self) -> bool {
+        self.0.borrow().has_lost_file
+    }
+
+    pub(super) fn has_lost_index(&self) -> bool {
+        self.0.borrow().has_lost_index
     }
 
     pub(super) fn has_lock(&self) -> bool {
@@ -181,6 +225,7 @@ impl SimStore {
             // The start of every file is listed, but its end may not be.
             state.files.insert(name.clone(), bytes.slice(..state.random.index(bytes.len().min(40))));
         }
+        (state.has_lost_file, state.has_lost_index) = (true, state.has_lost_index || name.starts_with("index."));
         state.lost.insert(name);
     }
 
@@ -188,6 +233,7 @@ impl SimStore {
     /// Returns what the backup holds if files have been deleted.
     pub(super) fn check(&mut self) -> Result<Option<Contents>, BrokenInvariant> {
         let state = self.0.get_mut();
+        state.audit(|audit, _| audit.violation.take()).flatten().map_or(Ok(()), Err)?;
         if let Some(name) = state.overwritten.take() {
             return fails(&format!("overwrites {name}"), "an object is written once");
         }
@@ -218,7 +264,13 @@ impl Store for SimStore {
         self.0.borrow_mut().admit()?;
         let bytes = self.0.borrow().files.get(name).cloned().ok_or_else(Error::missing)?;
         let rest = bytes.get(offset as usize..).unwrap_or_default();
-        each(&rest[..rest.len().min(length.try_into().unwrap_or(usize::MAX))]);
+        let read = &rest[..rest.len().min(length.try_into().unwrap_or(usize::MAX))];
+        self.audit(|audit, view| {
+            if !view.lost.contains(name) {
+                audit.read(name, offset, offset + read.len() as u64);
+            }
+        });
+        each(read);
         Ok(())
     }
 
