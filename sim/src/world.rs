@@ -515,8 +515,10 @@ impl<'a> World<'a> {
 
     /// Passes a completed snapshot to the checks.
     fn show_snapshot(&mut self, n: usize, zxid: Zxid) {
-        let name = FileName::new(Dir::Data, &format!("snapshot.{:x}", zxid.0));
-        if let Some(file) = self.nodes[n].disk.bytes(&name) {
+        // The driver compresses a file by its suffix, so the simulated disk has the plain bytes under any name.
+        let disk = &self.nodes[n].disk;
+        let name = disk.names(Dir::Data).find(|name| crate::disk::formats::snapshot_zxid(name) == Some(zxid));
+        if let Some(file) = name.and_then(|name| disk.bytes(&FileName::new(Dir::Data, name))) {
             self.monitor.observe(Obs::Snapshot { node: n, zxid, file });
         }
     }
