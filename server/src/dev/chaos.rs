@@ -57,6 +57,7 @@ pub(super) fn scenario(seed: u64, servers: u16, observers: u16, duration: Durati
     format!(
         r#"{{
   "schema": "quorate-scenario/2",
+  "generator": 2,
   "name": "chaos-{seed}",
   "duration": "{duration_ms}ms",
   "topology": {{"servers": {servers}, "observers": {observers}}},

@@ -23,8 +23,9 @@ pub use service::{OUTAGE_BOUNDS_MS, Service};
 /// The schema version of the summary's JSON. Increment it for any change that could break a reader.
 pub const SCHEMA: u32 = 1;
 
-/// The number of commits that a run needs to count as productive.
-const MIN_COMMITS: u64 = 100;
+/// The number of commits that a run needs to count as productive. The runs of generator 1 are much longer.
+const MIN_COMMITS: u64 = 10;
+const MIN_COMMITS_OF_GENERATOR_1: u64 = 100;
 /// The minimum share of productive runs in a campaign, per thousand.
 const RUNS_PERMILLE: u64 = 950;
 /// The minimum mean number of leader changes per run.
@@ -206,7 +207,7 @@ pub struct Summary {
     /// The number of runs that violated no invariant, but did not meet the expectations of the scenario file.
     #[serde(default)]
     pub unexpected: u64,
-    /// The number of runs that reached 100 commits or were ended by a failure.
+    /// The number of runs that reached 10 commits (100 with generator 1) or were ended by a failure.
     pub worked: u64,
     /// The number of committed transactions.
     pub commits: Amount,
@@ -367,7 +368,8 @@ impl Summary {
         self.widened += u64::from(ran.verdict == "pass" && o.is_some_and(|o| o.widened));
         self.outside_fault_model += u64::from(ran.verdict == "pass" && ran.story.outside_fault_model.is_some());
         let commits = o.map_or(0, |o| o.commits);
-        self.worked += u64::from(commits >= MIN_COMMITS || ran.failed());
+        let enough = if spec.generator() == 1 { MIN_COMMITS_OF_GENERATOR_1 } else { MIN_COMMITS };
+        self.worked += u64::from(commits >= enough || ran.failed());
         self.commits.add(commits, before);
         self.leader_changes.add(o.map_or(0, |o| o.leader_changes), before);
         self.faults_effective.add(o.map_or(0, |o| o.faults_effective), before);
@@ -414,7 +416,7 @@ impl Summary {
         }
         if self.worked * 1000 < self.runs * RUNS_PERMILLE {
             out.push(format!(
-                "too little activity: only {} of {} runs reached {MIN_COMMITS} commits (minimum 95 %)",
+                "too little activity: only {} of {} runs had enough commits (minimum 95 %)",
                 self.worked, self.runs
             ));
         }

@@ -92,7 +92,11 @@ impl DiagramInfo {
             let mut frozen = ran.scenario(name, spec);
             freeze_faults(&mut frozen.spec, outcome);
             frozen.expect.trace_hash = None;
-            serde_json::from_str(&frozen.to_json()).unwrap_or(Value::Null)
+            let mut file = serde_json::from_str(&frozen.to_json()).unwrap_or(Value::Null);
+            // The page removes faults by their ids, which schema 2 leaves out if they are the positions.
+            let steps = file.get_mut("faults").and_then(Value::as_array_mut).into_iter().flatten();
+            steps.zip(&outcome.faults).for_each(|(step, fault)| step["id"] = fault.id.into());
+            file
         });
         Self {
             title: name.into(),
@@ -106,8 +110,7 @@ impl DiagramInfo {
             servers: voters.chain(observers).collect(),
             clients: spec.topology.clients,
             tick_ms: spec.timing.tick_ms,
-            // The page removes faults from this list, which a scenario with steps does not have.
-            scenario: scenario.filter(|scenario: &Value| scenario["faults"]["explicit"].is_array()),
+            scenario: scenario.filter(|scenario: &Value| !scenario["faults"].is_null()),
             rule: ran.violation.as_ref().and_then(|violation| rule_of(violation.invariant)),
             story: outcome.map(|_| ran.story.clone()),
             story_sections: ran.story.sections(),

@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
+use quorate_sim::observe::RunKind;
 use quorate_sim::report::plain_text;
 use quorate_sim::report::story::duration_text;
 use quorate_sim::scenario::{Difference, Locator, Scenario};
@@ -38,7 +39,11 @@ fn notes(scenario: &Scenario, ran: &RunResult) -> impl Iterator<Item = Differenc
     });
     let lost = (ran.story.writes.lost > 0 && scenario.expect.lost_writes.is_none() && !ran.failed())
         .then(|| note("expect".into(), r#"acknowledged writes were lost; "lost_writes": 0 makes that a failure"#));
-    [scenario.other_version(), findings::unreached_rate(ran), loses, lost].into_iter().flatten()
+    let service = (scenario.spec.checks.service && scenario.spec.kind() != RunKind::Service).then(|| {
+        let what = "steady service is checked only in a run with one fault, fast links and disks, and no throttle";
+        note("checks.service".into(), what)
+    });
+    [scenario.other_version(), findings::unreached_rate(ran), loses, lost, service].into_iter().flatten()
 }
 
 impl ScenarioRun {

@@ -86,7 +86,9 @@ Q.panel = function (app) {
 
   function download(name) {
     const scenario = JSON.parse(JSON.stringify(m.about.scenario));
-    scenario.faults.explicit = scenario.faults.explicit.filter((f) => !left.has(f.id));
+    const kept = (faults) => faults.filter((f) => !left.has(f.id));
+    if (Array.isArray(scenario.faults)) scenario.faults = kept(scenario.faults);
+    else scenario.faults.explicit = kept(scenario.faults.explicit);
     scenario.name = name.replace(/\.json$/, '');
     // Whether it still comes out is the question.
     scenario.expect = { verdict: scenario.expect.verdict };

@@ -51,7 +51,7 @@ fn value(setting: Setting, kind: Kind, spec: &RunSpec, s: &mut Stream) -> Option
     let (throttled, tokens) = (limits.connect_tokens > 0, u64::from(limits.connect_tokens));
     let drops = throttled && limits.connect_freeze_ms >= 0;
     let first_wait = spec.get(S::MinNotification).map_or(tick / 5, i64::unsigned_abs);
-    // A script may leave the leader alone, and an operator may.
+    // A leader that may be left alone must serve the clients.
     let has_followers = !top.forced_members && top.scaling.is_empty() && top.voters > 2;
     let (is_possible, permille, draw) = match setting {
         S::ConnectLimit => (faulty, 150, Range(1, 10)),

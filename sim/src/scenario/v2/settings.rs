@@ -282,7 +282,7 @@ pub(super) fn checks() -> Shape {
         flag("twice", "The run is repeated to check that it is deterministic."),
         flag("monitoring", "An operator polls the servers and sends them harmless commands."),
         flag("operator", "An operator steps in if too few servers trust their disks to elect a leader."),
-        flag("service", "Whenever a quorum is healthy, clients must be served promptly and keep their connections."),
+        flag("service", "In a run with one fault, clients must be served promptly and keep their connections."),
         flag("beyond_fault_model", "All invariants stay on after a fault that no ensemble can be expected to survive."),
     ])
 }

@@ -10,7 +10,7 @@ use super::read::{Context, Reader};
 use super::{MAX_FAULTS, MAX_ITEMS, faults, operations, repeat};
 use crate::assertion::Assertion;
 use crate::scenario::{Expect, ExpectedAnswer};
-use crate::spec::{At, FaultKind, FaultSpec, RunSpec};
+use crate::spec::{At, FaultSpec, RunSpec};
 
 /// The shortest default duration in µs.
 const MIN_DURATION_US: u64 = 10_000_000;
@@ -21,9 +21,6 @@ const RECOVERY_TICKS: i64 = 3000;
 
 /// The most bytes that repeats and sizes may add to the operations.
 const MAX_EXPANDED_BYTES: usize = 256 << 20;
-/// The largest `size` that stays below the default `jute.maxbuffer`, with room for the rest of the request.
-const MAX_KEEPER_SIZE: usize = 1_000_000;
-const NO_KEEPER_LIMIT: &str = "the model does not predict how Keeper's dialect refuses a request over jute.maxbuffer";
 
 /// The earliest time in µs of each fault, by id, and whether it is exact. A fault in a cycle has no time.
 pub(in crate::scenario) struct Times {
@@ -135,12 +132,6 @@ impl Lists<'_> {
             if fault.kind.is_on_clients() {
                 self.require_clients()?;
             }
-            if fault.kind == FaultKind::MaxBuffer && self.spec.topology.keeper_clients > 0 {
-                return Err((
-                    "do",
-                    format!("cannot be combined with topology.keeper_clients, because {NO_KEEPER_LIMIT}"),
-                ));
-            }
             self.spec.faults.explicit.push(fault);
         }
         let last = self.spec.faults.explicit.last();
@@ -161,12 +152,6 @@ impl Lists<'_> {
         for step in repeat::expand(entry, self.context)? {
             let op = operations::lower(&step)?;
             self.require_clients()?;
-            if size > MAX_KEEPER_SIZE && op.client <= self.spec.topology.keeper_clients {
-                return Err((
-                    "size",
-                    format!("the maximum for a Keeper client is {MAX_KEEPER_SIZE}, because {NO_KEEPER_LIMIT}"),
-                ));
-            }
             let answer = match Assertion::of(&op) {
                 Some(assertion) => Some(ExpectedAnswer { result: vec![assertion.to_string()], ..Default::default() }),
                 None => expected_answer(&step["expect"])?,
