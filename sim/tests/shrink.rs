@@ -91,3 +91,15 @@ fn shrinking_is_deterministic() {
     assert_eq!(first.1, again.1);
     assert_eq!((first.0.faults, first.1.workload.explicit.len()), (2, 3));
 }
+
+#[test]
+fn only_the_necessary_settings_and_knobs_remain() {
+    let (mut spec, outcome) = failing(1);
+    let named = [("generator", 2), ("needless-snap", 1), ("early-step-down", 1), ("path_depth", 4), ("skip_acl", 1)];
+    for (name, value) in named {
+        spec.set_setting(name, value).expect("a setting");
+    }
+    let fails = |spec: &RunSpec| spec.setting("needless-snap").is_some() && spec.setting("path_depth").is_some();
+    let (small, _) = shrink(&spec, &outcome, &mut FakeTrial { fails, outcome: outcome.clone(), sizes: Vec::new() });
+    assert_eq!(named.map(|(name, _)| small.setting(name)), [Some(2), Some(1), None, Some(4), None]);
+}

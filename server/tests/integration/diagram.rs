@@ -32,9 +32,10 @@ fn diagram_is_self_contained() {
     let file = dir.join("seven.html");
     let name = file.display().to_string();
     let typed = dir.join("typed.html");
-    let out = run_sim(&["run", "--seed", "7", "--connections", "typed", "--html", &typed.display().to_string()]);
+    let run = |options: &[&str]| run_sim(&[&["run", "--seed", "7", "--generator", "1"], options].concat());
+    let out = run(&["--connections", "typed", "--html", &typed.display().to_string()]);
     assert_eq!(out.status.code(), Some(0), "{out:?}");
-    let out = run_sim(&["run", "--seed", "7", "--json", "--html", &name]);
+    let out = run(&["--json", "--html", &name]);
     assert_eq!(out.status.code(), Some(0), "{out:?}");
     let line: Value = serde_json::from_slice(&out.stdout).expect("a line of JSON");
     let page = read(&file);
@@ -47,8 +48,8 @@ fn diagram_is_self_contained() {
     assert!(facts["facts"].as_array().is_some_and(|f| f.len() > 10_000));
     let typed = read(&typed);
     assert_eq!(json_block(&typed, "facts"), facts, "typed connections must not change the run");
-    assert_eq!(about["command"], "quorate sim run --seed 7");
-    assert_eq!(json_block(&typed, "about")["command"], "quorate sim run --seed 7 --connections typed");
+    assert_eq!(about["command"], "quorate sim run --seed 7 --generator 1");
+    assert_eq!(json_block(&typed, "about")["command"], "quorate sim run --seed 7 --generator 1 --connections typed");
     // The embedded scenario lists the same faults, and still replays after some of them are removed.
     let ids = |list: &Value, key: &str| -> Vec<u64> {
         list.as_array().expect("faults").iter().filter_map(|f| f.pointer(key).and_then(Value::as_u64)).collect()
@@ -68,6 +69,21 @@ fn diagram_is_self_contained() {
 }
 
 #[test]
+fn faults_can_be_removed_from_a_run_of_generator_2() {
+    let dir = TempDir::new("steps");
+    let (page, again) = (dir.file("run.html"), dir.file("again.json"));
+    assert_eq!(run_sim(&["run", "--seed", "0", "--html", &page]).status.code(), Some(0));
+    let mut scenario = json_block(&read(page.as_ref()), "about")["scenario"].take();
+    let faults = scenario["faults"].as_array_mut().expect("faults");
+    assert!(faults.len() > 1 && faults.iter().all(|fault| fault["id"].is_u64()), "{faults:?}");
+    faults.remove(0);
+    scenario["expect"] = serde_json::json!({"verdict": "pass"});
+    std::fs::write(&again, scenario.to_string()).expect("writable");
+    let out = run_sim(&["replay", &again]);
+    assert_eq!(out.status.code(), Some(0), "{out:?}");
+}
+
+#[test]
 fn unwritable_output_is_reported() {
     let dir = TempDir::new("unwritable");
     let out = run_sim(&["run", "--seed", "7", "--html", &dir.display().to_string()]);
@@ -77,12 +93,14 @@ fn unwritable_output_is_reported() {
 }
 
 #[cfg(feature = "mutants")]
+const FAILING_SEED: &[&str] = &["fuzz", "--generator", "1", "--seeds", "1000000..1000001", "--mutant", "K01"];
+
+#[cfg(feature = "mutants")]
 #[test]
 fn failing_seed_writes_a_diagram_next_to_its_scenario() {
     let dir = TempDir::new("fuzz");
     let folder = dir.display().to_string();
-    let arguments = ["fuzz", "--seeds", "1000000..1000001", "--mutant", "K01", "--html", "--out", &folder];
-    assert_eq!(run_sim(&arguments).status.code(), Some(1));
+    assert_eq!(run_sim(&[FAILING_SEED, &["--html", "--out", &folder]].concat()).status.code(), Some(1));
     assert!(dir.join("quorate-K01-seed-1000000.json").is_file());
     let page = read(&dir.join("quorate-K01-seed-1000000.html"));
     assert_self_contained(&page);
@@ -97,8 +115,7 @@ fn failing_seed_writes_a_diagram_next_to_its_scenario() {
 fn diagram_of_a_minimised_scenario_shows_its_replay_command() {
     let dir = TempDir::new("small");
     let folder = dir.display().to_string();
-    let seeds = ["fuzz", "--seeds", "1000000..1000001", "--mutant", "K01", "--minimise", "--html", "--out", &folder];
-    assert_eq!(run_sim(&seeds).status.code(), Some(1));
+    assert_eq!(run_sim(&[FAILING_SEED, &["--minimise", "--html", "--out", &folder]].concat()).status.code(), Some(1));
     let page = read(&dir.join("quorate-K01-seed-1000000-min.html"));
     assert_eq!(json_block(&page, "facts")["violation"]["invariant"], "Z13");
     let command = json_block(&page, "about")["command"].as_str().expect("a command").to_owned();

@@ -6,6 +6,7 @@ use std::sync::Once;
 use std::time::Duration;
 
 use quorate_sim::catalogue;
+use quorate_sim::generate::Version;
 use quorate_sim_cli::fuzz::Stop;
 use quorate_sim_cli::minimise::{Bounds, minimise};
 use quorate_sim_cli::mutants::{SearchOptions, replays, search};
@@ -55,7 +56,8 @@ fn every_planted_bug_is_found() {
 fn failing_seeds_are_minimised() {
     record_panics();
     for (seed, id, servers) in [(1_000_000, "K06", 3), (1_000_044, "B52", 3)] {
-        let from = source::seed_or_file(&seed.to_string(), Some(id)).expect("this build can plant bugs");
+        let mut from = source::seed_or_file(&seed.to_string(), Some(id)).expect("this build can plant bugs");
+        from.spec = seed_run::generate(Version::V1, seed, Some(id)).expect("this build can plant bugs");
         let small = |jobs| {
             let bounds = Bounds { budget: Duration::from_secs(600), jobs, tell: false };
             minimise(&from, "small", &bounds, &Stop::default()).expect("the seed fails")

@@ -84,12 +84,48 @@ fn without_faults_the_leader_never_changes() {
 
 #[test]
 fn a_file_with_only_a_seed_is_the_run_of_that_seed() {
-    let digest = json(&output_text(&run_sim(&["run", "--seed", "7", "--json"])))["digest"].clone();
-    assert!(digest.is_string());
-    for text in [r#"{"seed": 7}"#.into(), file(r#""name": "s", "seed": "0x7", "expect": {"verdict": "pass"}"#)] {
-        assert_eq!(json(&replay(&text, &["--json"]).1)["digest"], digest, "{text}");
-        assert_eq!(parse(&text).with_seed(9).spec, RunSpec::seeded(9));
+    let digest = |generator| {
+        json(&output_text(&run_sim(&["run", "--seed", "7", "--generator", generator, "--json"])))["digest"].clone()
+    };
+    assert_ne!(digest("1"), digest("2"));
+    for (text, generator) in [
+        (r#"{"seed": 7}"#.into(), "1"),
+        (file(r#""name": "s", "seed": "0x7", "expect": {"verdict": "pass"}"#), "1"),
+        (r#"{"generator": 2, "seed": 7}"#.into(), "2"),
+    ] {
+        assert_eq!(json(&replay(&text, &["--json"]).1)["digest"], digest(generator), "{text}");
+        assert_eq!(parse(&text).with_seed(9).spec, RunSpec::generated(generator.parse().unwrap(), 9));
     }
+}
+
+#[test]
+fn only_a_file_of_generator_2_has_seamless_failover_by_default() {
+    let hold_ms = |text: &str| parse(text).spec.limits.failover_hold_ms;
+    assert_eq!(
+        [r#""faults": []"#, r#""generator": 1"#, r#""generator": 2"#].map(|keys| hold_ms(&file(keys))),
+        [0, 0, 2000]
+    );
+    assert_eq!(hold_ms(&output_text(&run_sim(&["new"]))), 2000);
+}
+
+#[test]
+fn generator_1_makes_the_runs_that_earlier_builds_saved() {
+    for entry in root().join("server/tests/vectors/releases/generator-1").read_dir().unwrap() {
+        let saved = parse(&std::fs::read_to_string(entry.unwrap().path()).unwrap());
+        let generated = Scenario { spec: RunSpec::seeded(saved.spec.seed), ..saved.clone() };
+        assert_eq!(generated.to_text(), saved.to_text());
+    }
+}
+
+#[test]
+fn settings_and_knobs_take_effect_and_survive_freezing() {
+    let text = std::fs::read_to_string(root().join("server/tests/vectors/releases/generator-2/settings.json")).unwrap();
+    let (code, result) = replay(&text, &[]);
+    assert_eq!(code, 0, "{result}");
+    let frozen = quorate_sim_cli::freeze::Frozen::new(&parse(&text)).unwrap().scenario;
+    let spec = parse(&frozen.to_text()).spec;
+    let values = ["min_notification", "tree_digest", "needless-snap", "skip_acl"].map(|name| spec.setting(name));
+    assert_eq!((spec.generator(), spec.limits.failover_hold_ms, values), (2, 0, [Some(50), Some(0), Some(1), None]));
 }
 
 #[test]
@@ -353,12 +389,16 @@ fn what_cannot_be_honoured_is_refused() {
         (operation(r#""set", "path": "/a", "size": 1000000, "repeat": {"times": 999, "every": "1s"}"#), "256 MiB"),
         (operation(r#""sync", "path": "/", "client": "all", "repeat": {"times": 999999, "every": "0s"}"#), "at most"),
         (operation(r#""expect-events", "events": ["modified /a"]"#), "not a watch event"),
-        (fault(r#""set-maxbuffer", "bytes": 4096"#) + r#", "topology": {"keeper_clients": 1}"#, "Keeper's dialect"),
         (fault(r#""heal", "repeat": {"times": 10001, "every": "1ms"}"#), "at most 10000 faults"),
         (fault(r#""heal", "repeat": {"times": 9, "every": "1s"}"#) + r#", "duration": "5s""#, "9s is after the end"),
         (r#""faults": [{"id": 1, "at": {"after": 1, "delay": "1s"}, "do": "heal"}]"#.into(), "wait for each other"),
         (r#""faults": [{"at": {"after": 5, "delay": "1s"}, "do": "heal"}]"#.into(), "no fault has the id 5"),
         (r#""faults": {"swarm": false}"#.into(), "quorate sim convert"),
+        (r#""generator": 3, "later_key": 1"#.into(), "unknown generator 3"),
+        (r#""knobs": ["needless-snap"]"#.into(), r#"needs "generator": 2"#),
+        (r#""generator": 2, "knobs": ["needles-snap"]"#.into(), r#"did you mean "needless-snap"?"#),
+        (r#""generator": 2, "settings": {"path_dept": 3}"#.into(), r#"did you mean "path_depth"?"#),
+        (r#""generator": 2, "settings": {"max_buffer": 5}"#.into(), "from 1024 to"),
         (r#""servers": 5"#.into(), r#"it belongs in "topology""#),
         (r#""topology": {"groups": [["s1", "s2"]]}"#.into(), "s3 is not in any group"),
         (r#""workload": {"mix": {}}"#.into(), "no operation has a weight"),

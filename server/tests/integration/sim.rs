@@ -21,7 +21,7 @@ fn a_seed_gives_the_same_line_twice() {
     assert_eq!(line["seed"], 7);
     assert_eq!(line["verdict"], "pass");
     assert!(line["digest"].as_str().is_some_and(|d| d.starts_with("0x")), "{line}");
-    assert!(line["commits"].as_u64().is_some_and(|n| n >= 100), "{line}");
+    assert!(line["commits"].as_u64().is_some_and(|n| n >= 10) && line["generator"] == 2, "{line}");
     for key in ["leader_changes", "faults_effective", "messages", "client_messages", "end_ms"] {
         assert!(line[key].is_u64(), "{key} of {line}");
     }
@@ -51,6 +51,9 @@ fn usage_errors_exit_with_2() {
         &["run"][..],
         &["run", "--seed", "x"],
         &["fuzz", "--seeds", "5..5"],
+        &["run", "--seed", "1", "--generator", "3"],
+        &["fuzz", "--corpus", &bad_name],
+        &["freeze", &bad_name, "--generator", "1", "-o", &bad_name],
         &["replay", "/nowhere/x.json"],
         &["run", "--seed", "1", "--mutant", "K99"],
     ] {
@@ -189,6 +192,47 @@ fn shards_merge_to_the_campaign() {
 }
 
 #[test]
+fn a_campaign_names_its_generator_and_what_it_never_triggered() {
+    let dir = TempDir::new("generators");
+    let (new, old, page) = (dir.file("new.json"), dir.file("old.json"), dir.file("page.md"));
+    let out = run_sim(&["fuzz", "--seeds", "0..1", "--json", "--report", &new, "--markdown", &page]);
+    let summary = lines(&out).pop().expect("a summary");
+    assert_eq!(summary["generator"], 2);
+    assert_eq!(summary["kinds"].as_object().map(|kinds| kinds.values().collect::<Vec<_>>()), Some(vec![&1.into()]));
+    let rules = summary["rules"].as_object().expect("counts");
+    assert_eq!(rules.len(), quorate_sim::protocol_rules().count(), "two rules have the same name");
+    let texts = [String::from_utf8_lossy(&out.stderr).into_owned(), std::fs::read_to_string(&page).expect("written")];
+    let (never, _) = rules.iter().find(|(_, count)| **count == 0).expect("one run cannot trigger every rule");
+    assert!(texts.iter().all(|text| text.contains(never)) && rules.values().any(|count| *count != 0), "{texts:?}");
+
+    let out = run_sim(&["fuzz", "--seeds", "1..2", "--json", "--report", &old, "--generator", "1"]);
+    assert!(lines(&out).iter().all(|line| line["generator"] == 1), "{out:?}");
+    let mixed = run_sim(&["merge", &new, &old]);
+    assert_eq!(mixed.status.code(), Some(2));
+    assert!(String::from_utf8_lossy(&mixed.stderr).contains("its seeds are of generator 1"), "{mixed:?}");
+}
+
+#[test]
+fn a_corpus_reaches_what_its_campaign_reached() {
+    let dir = TempDir::new("corpus");
+    let (corpus, reach) = (dir.file("corpus.txt"), dir.file("reach"));
+    let reached = |seeds: &[&str]| {
+        let out = run_sim(&[&["fuzz", "--json", "--reach", &reach], seeds].concat());
+        assert_eq!(out.status.code(), Some(0), "{out:?}");
+        let summary = lines(&out).pop().expect("a summary");
+        let triggered: Vec<bool> = summary["rules"].as_object().expect("counts").values().map(|n| *n != 0).collect();
+        (std::fs::read_to_string(&reach).expect("written").lines().count(), triggered)
+    };
+    let campaign = reached(&["--seeds", "0..12", "--jobs", "2", "--write-corpus", &corpus]);
+    assert_eq!(reached(&["--corpus", &corpus]), campaign);
+
+    let kept = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/releases/generator-2/corpus.txt");
+    let summary = lines(&run_sim(&["fuzz", "--corpus", kept, "--json"])).pop().expect("a summary");
+    assert_eq!(summary["seeds"], serde_json::json!([{"from": 3, "to": 5}, {"from": 9, "to": 10}]));
+    assert_eq!(run_sim(&["fuzz", "--corpus", kept, "--seeds", "0..2"]).status.code(), Some(2));
+}
+
+#[test]
 fn a_campaign_runs_seeds_twice_and_writes_digests() {
     let dir = TempDir::new("digests");
     let file = dir.file("digests");
@@ -196,7 +240,8 @@ fn a_campaign_runs_seeds_twice_and_writes_digests() {
     assert_eq!(out.status.code(), Some(0), "{out:?}");
     assert!(String::from_utf8_lossy(&out.stderr).contains(", 0 nondeterministic"), "{out:?}");
     let text = std::fs::read_to_string(&file).expect("written");
-    let digests: Vec<(&str, &str)> = text.lines().filter_map(|l| l.split_once(' ')).collect();
+    let listed = text.strip_prefix("# generator 2\n").expect("the file names its generator");
+    let digests: Vec<(&str, &str)> = listed.lines().filter_map(|l| l.split_once(' ')).collect();
     assert_eq!(digests.iter().map(|(seed, _)| *seed).collect::<Vec<_>>(), ["5", "6", "7"]);
     let line = &lines(&run_sim(&["run", "--seed", "6", "--json"]))[0];
     assert_eq!(line["digest"], digests[1].1);

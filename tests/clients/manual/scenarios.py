@@ -14,6 +14,9 @@ from .runbook import ROOT
 INVALID = [
     {"topolgy": {}},
     {"seed": -1},
+    {"generator": 3},
+    {"generator": 2, "settings": {"skip_acl": 1}},
+    {"generator": 2, "knobs": ["unknown"]},
     {"topology": {"servers": 0}},
     {"timing": {"tick": 100}},
     {"faults": {"swarm": False}},
@@ -51,7 +54,8 @@ def scenario_schema(context: Context) -> None:
     file = context.directory / "scenario.json"
 
     page = (ROOT / "docs/scenarios.md").read_text()
-    valid = ['{"seed": 7}', sim("new").stdout, *re.findall(r"^```json\n(.*?)^```", page, re.DOTALL | re.MULTILINE)]
+    valid = ['{"seed": 7}', '{"generator": 2, "seed": 7}', sim("new").stdout]
+    valid += re.findall(r"^```json\n(.*?)^```", page, re.DOTALL | re.MULTILINE)
     for folder in ("examples", "disk", "members"):
         valid += [sim("convert", path).stdout for path in sorted((ROOT / "scenarios" / folder).glob("*.json"))]
     equal(sim("freeze", 7, "-o", file).returncode, 0, "the exit code of freeze")

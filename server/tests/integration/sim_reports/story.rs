@@ -125,7 +125,7 @@ fn every_invariant_has_a_rule() {
 
 #[test]
 fn a_trace_has_no_control_characters() {
-    let out = run_sim(&["run", "--seed", "3", "--trace", "--messages"]);
+    let out = run_sim(&["run", "--seed", "3", "--generator", "1", "--trace", "--messages"]);
     let trace = String::from_utf8(out.stdout).expect("UTF-8");
     assert!(trace.contains("\\u{"), "this seed no longer sends a path with a control character");
     assert_eq!(trace.lines().find(|line| line.contains(char::is_control)), None);

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use quorate_sim::RunSpec;
 use quorate_sim::scenario::Scenario;
 use quorate_sim_cli::freeze::Frozen;
 use quorate_sim_cli::source;
@@ -36,12 +37,26 @@ fn frozen(from: &Scenario) -> Frozen {
     frozen
 }
 
+fn of_generator_1(seed: u64) -> Scenario {
+    Scenario { spec: RunSpec::seeded(seed), ..source::seed_or_file(&seed.to_string(), None).expect("a seed") }
+}
+
+#[test]
+fn every_situation_of_generator_2_freezes_to_the_same_run() {
+    for seed in 0..130 {
+        let from = source::seed_or_file(&seed.to_string(), None).expect("a seed");
+        let frozen = Frozen::new(&from).expect("an outcome");
+        let read =
+            Scenario::parse(&from.name, &frozen.scenario.to_text()).unwrap_or_else(|problem| panic!("{problem}"));
+        assert!(frozen.is_same() && read.spec.faults.generate.is_empty() && read.spec.generator() == 2, "{seed}");
+    }
+}
+
 #[test]
 fn fifty_seeds_freeze_to_identical_runs() {
     let (mut faults, mut operations) = (0, 0);
     for seed in 0..50 {
-        let from = source::seed_or_file(&seed.to_string(), None).expect("a seed");
-        let frozen = frozen(&from);
+        let frozen = frozen(&of_generator_1(seed));
         faults += frozen.scenario.spec.faults.explicit.len();
         operations += frozen.scenario.spec.workload.explicit.len();
     }
@@ -85,7 +100,7 @@ fn runs_without_writes_or_with_unfinished_work_are_frozen() {
         assert_eq!(frozen.scenario.spec.workload.unfinished, is_unfinished, "{rest}");
     }
     // This seed generates a partition and then makes the ensemble smaller.
-    frozen(&source::seed_or_file("3000007", None).expect("a seed"));
+    frozen(&of_generator_1(3_000_007));
     // This seed generates a fault without a target, which must not affect the run digest.
-    frozen(&source::seed_or_file("2284", None).expect("a seed"));
+    frozen(&of_generator_1(2284));
 }

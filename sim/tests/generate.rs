@@ -1,0 +1,109 @@
+//! Tests of generator 2: what its first seeds cover, and that its runs are complete and can be saved.
+
+use std::collections::BTreeSet;
+
+use quorate_core::knob::Knob;
+use quorate_sim::generate::Version;
+use quorate_sim::observe::RunKind;
+use quorate_sim::report::exercised::{Exercised, RULES};
+use quorate_sim::scenario::{Expect, Scenario};
+use quorate_sim::spec::Budget;
+use quorate_sim::trigger::{TriggerKind, Triggers};
+use quorate_sim::{Checks, Options, RunSpec, Verdict, run_counted};
+
+/// The seeds that must exercise every feature.
+const FIRST_SEEDS: u64 = 130;
+
+fn specs(count: u64) -> impl Iterator<Item = RunSpec> {
+    (0..count).map(|seed| RunSpec::generated(Version::V2, seed))
+}
+
+type Feature = (&'static str, fn(&RunSpec) -> bool);
+
+const FEATURES: &[Feature] = &[
+    ("a safety run", |s| s.kind() == RunKind::Safety),
+    ("a convergence run", |s| s.kind() == RunKind::Convergence),
+    ("a service run", |s| s.kind() == RunKind::Service),
+    ("no seamless failover", |s| s.limits.failover_hold_ms == 0),
+    ("reconfiguration", |s| s.topology.reconfig),
+    ("proposed configurations in files", |s| s.topology.next_files),
+    ("observer masters", |s| s.topology.observer_masters),
+    ("observers without a log", |s| s.topology.forgetful_observers),
+    ("groups", |s| s.topology.groups.len() > 1),
+    ("weights", |s| (1..=s.servers()).any(|n| s.topology.weights.contains_key(&format!("s{n}")))),
+    ("an impostor", |s| s.topology.impostor),
+    ("optional logins between servers", |s| s.setting("quorum_server_requires") == Some(0)),
+    ("enforced SASL", |s| s.topology.sasl && s.topology.enforced_auth),
+    ("forged tokens", |s| s.topology.forged_tokens),
+    ("hard quotas", |s| s.topology.enforce_quota && s.workload.generate.mix.contains_key("hard-quota")),
+    ("ZooKeeper servers", |s| !s.topology.zookeeper.is_empty()),
+    ("scaling", |s| !s.topology.scaling.is_empty()),
+    ("forced members", |s| s.topology.forced_members),
+    ("initial disks", |s| s.topology.initial.values().any(|disk| !disk.snapshots.is_empty())),
+    ("a diverged tree", |s| s.topology.initial.values().any(|disk| disk.strays)),
+    ("lost disks", |s| s.disk.budget == Budget::Unlimited),
+    ("read-only mode", |s| s.topology.read_only),
+    ("local sessions", |s| s.topology.local_sessions),
+    ("Keeper's writes", |s| s.topology.keeper_writes),
+    ("64-bit xids", |s| s.topology.xid64_clients > 0),
+    ("a memory budget", |s| !s.limits.memory_budget.is_empty()),
+    ("rate limits", |s| !s.limits.rate_limits.is_empty()),
+    ("the request throttler", |s| s.limits.requests > 0),
+    ("the connection throttle", |s| s.limits.connect_tokens > 0),
+    ("short epochs", |s| s.timing.epoch_len < 1000),
+    ("monitoring", |s| s.checks.monitoring),
+];
+
+#[test]
+fn the_first_seeds_draw_every_feature() {
+    let specs: Vec<RunSpec> = specs(FIRST_SEEDS).collect();
+    let missing: Vec<&str> = FEATURES.iter().filter(|(_, has)| !specs.iter().any(has)).map(|(name, _)| *name).collect();
+    assert!(missing.is_empty(), "no seed has {missing:?}");
+}
+
+#[test]
+fn the_first_seeds_exercise_every_invariant_and_knob() {
+    let (mut exercised, mut triggers) = (BTreeSet::new(), Triggers::default());
+    for spec in specs(FIRST_SEEDS) {
+        let mut checks = (Exercised::new(&spec), Checks::new(&spec));
+        let (outcome, counted) = run_counted(&spec, &mut checks, Options::default());
+        assert!(matches!(outcome.verdict, Verdict::Pass | Verdict::Excused), "{}: {:?}", spec.seed, outcome.violation);
+        exercised.extend(checks.0.invariants(&spec));
+        triggers.merge(&counted);
+    }
+    let invariants = RULES.iter().map(|rule| rule.id).filter(|id| !exercised.contains(id));
+    let knobs = Knob::ALL.iter().map(|knob| knob.name()).filter(|name| triggers.count(TriggerKind::Knob, name) == 0);
+    assert_eq!(invariants.chain(knobs).collect::<Vec<_>>(), [""; 0]);
+}
+
+#[test]
+fn most_runs_have_the_default_failover() {
+    let default = quorate_core::config::Timing::default().failover_hold_ms;
+    assert!(specs(1000).filter(|spec| spec.limits.failover_hold_ms == default).count() > 500);
+}
+
+#[test]
+fn a_run_leaves_nothing_to_the_seed_and_can_be_saved() {
+    for spec in specs(5000) {
+        let (seed, timing) = (spec.seed, &spec.timing);
+        assert!(spec.generator() == 2 && !spec.faults.swarm && !spec.workload.generate.mix.is_empty(), "{seed}");
+        assert!(timing.snap_count > 0 && timing.window > 0 && timing.epoch_len > 0, "{seed}");
+        // A knob would make it a convergence run.
+        assert_eq!(spec.checks.service, spec.kind() == RunKind::Service, "{seed}");
+        let expect = Expect { verdict: "pass".into(), ..Expect::default() };
+        let saved = Scenario { name: "a".into(), note: String::new(), version: String::new(), binary: 0, spec, expect };
+        let read = Scenario::parse("a", &saved.to_json()).unwrap_or_else(|problem| panic!("{seed}: {problem}"));
+        assert_eq!(read.spec.topology.weights, saved.spec.topology.weights, "{seed}");
+        assert_eq!(read.to_text(), saved.to_text(), "{seed}");
+    }
+}
+
+#[test]
+fn a_setting_must_be_known_and_in_range() {
+    let mut spec = RunSpec::default();
+    assert_eq!((spec.set_setting("path_depth", 4), spec.setting("path_depth")), (Ok(()), Some(4)));
+    for (name, value) in [("s1", 1), ("path_depth", -1), ("skip_acl", 2), ("needless-snap", 2), ("generator", 3)] {
+        assert!(spec.set_setting(name, value).is_err(), "{name}");
+    }
+    assert_eq!(spec.generator(), 1);
+}
