@@ -1,13 +1,14 @@
 //! Runs seeds and scenario files until one fails, and prints each run's digest. The tools in `tests/simulator` use it,
 //! because it builds much faster than the whole binary.
 //!
-//! `cargo run -p quorate-sim --example campaign -- 6000000..6000010 scenarios/members/*.json`
+//! `cargo run -p quorate-sim --example campaign -- 0..10 scenarios/members/*.json`
 
 // This program reads its arguments and files, which the library must not do.
 #![allow(clippy::disallowed_methods)]
 
 use std::error::Error;
 
+use quorate_sim::generate::Version;
 use quorate_sim::scenario::Scenario;
 use quorate_sim::{Checks, Options, Outcome, RunSpec, Verdict, run};
 
@@ -18,7 +19,7 @@ fn checked_run(name: &str, spec: &RunSpec) -> Outcome {
 }
 
 fn seed(seed: u64) -> Result<(), Box<dyn Error>> {
-    let outcome = checked_run(&seed.to_string(), &RunSpec::seeded(seed));
+    let outcome = checked_run(&seed.to_string(), &RunSpec::generated(Version::default(), seed));
     match outcome.violation.filter(|_| outcome.verdict != Verdict::Excused) {
         Some(violation) => Err(format!("seed {seed} violates {}", violation.invariant).into()),
         None => Ok(()),
