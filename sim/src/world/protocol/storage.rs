@@ -269,7 +269,7 @@ impl Shadow {
         }
         match (&op, result) {
             (DiskOp::ReadRange(file, at, _), Ok(DiskReply::Data(bytes))) => self.purge.read(scene, file, *at, bytes),
-            (_, Ok(_)) => self.log.succeeded(ticket),
+            (_, Ok(_)) => self.mark.is_dirty |= self.log.succeeded(ticket),
             (DiskOp::Unlink(_) | DiskOp::Preserve { .. } | DiskOp::List(_), Err(DiskError::NotFound)) => {}
             (_, Err(_)) => {
                 let kind = file_of(&op).map_or(Kind::Other, Kind::of);

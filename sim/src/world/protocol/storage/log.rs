@@ -30,9 +30,8 @@ struct Group {
 
 #[derive(Debug, Default)]
 pub(super) struct Log {
-    /// The last logged zxid, and the last durable one.
+    /// The last logged zxid.
     pub(super) last: Zxid,
-    pub(super) durable: Zxid,
     /// The end of the last group that has become durable since the log was reset.
     pub(super) end: Option<Place>,
     /// The durable current epoch.
@@ -46,11 +45,11 @@ pub(super) struct Log {
 
 impl Log {
     pub(super) fn reset(&mut self, last: Zxid) {
-        (self.last, self.durable, self.end, self.open) = (last, last, None, None);
+        (self.last, self.end, self.open) = (last, None, None);
     }
 
     pub(super) fn is_idle(&self) -> bool {
-        self.group.is_none() && self.unwritten.is_empty()
+        self.group.as_ref().is_none_or(|group| group.is_done) && self.unwritten.is_empty()
     }
 
     /// Returns the zxid in the name of the open file, which the disk may not have created yet.
@@ -63,10 +62,11 @@ impl Log {
         self.unwritten.push_back(zxid);
     }
 
-    pub(super) fn succeeded(&mut self, ticket: DiskOpId) {
-        if let Some(group) = &mut self.group {
-            group.is_done |= group.ticket == ticket;
-        }
+    /// Returns whether this operation has made a group durable. The server acts on that before it reports it.
+    pub(super) fn succeeded(&mut self, ticket: DiskOpId) -> bool {
+        let Some(group) = self.group.as_mut().filter(|group| group.ticket == ticket) else { return false };
+        (group.is_done, self.end) = (true, Some(group.last));
+        true
     }
 
     fn is_full(&self, scene: &Scene<'_>) -> bool {
@@ -164,8 +164,6 @@ impl Shadow {
     pub(super) fn reports_durable(&mut self, scene: &mut Scene<'_>, zxid: Zxid) {
         let group = self.log.group.take().filter(|group| group.is_done && group.last.zxid == zxid);
         scene.judge.require(Rule::GroupReported, group.is_some(), || format!("the server reports {zxid} as durable"));
-        (self.log.durable, self.log.end) = (zxid, group.map(|group| group.last));
-        self.mark.is_dirty = true;
     }
 
     pub(super) fn check_log(&self, scene: &mut Scene<'_>) {
