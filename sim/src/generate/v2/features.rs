@@ -123,6 +123,10 @@ pub(super) fn reconcile(spec: &mut RunSpec) {
         // Without heartbeats during a sync, only initLimit ends the wait for a leader that has vanished.
         timing.init_limit = Timing::default().init_limit;
     }
+    if topology.read_only {
+        // Nothing proves that ZooKeeper's snapshot is committed, and a read-only server would serve it.
+        topology.initial.values_mut().for_each(|disk| disk.left_by = None);
+    }
     topology.forgetful_observers &= topology.observers > 0;
     // Each resumed session takes a zxid. An epoch that these alone use up would close them all again.
     timing.epoch_len = timing.epoch_len.max(4 * u64::from(topology.clients));
