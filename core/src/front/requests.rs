@@ -5,14 +5,12 @@ use alloc::boxed::Box;
 use alloc::sync::Arc;
 
 use crate::error::{CloseReason, DecodeError, ErrorCode};
-use crate::event::Event;
 use crate::front::conn::{Conn, HeaderZxid, PendingRequest, ReadKind, RequestState, Stage};
 use crate::front::handshake::FirstFrame;
 use crate::front::hold::Submission;
 use crate::front::{Front, FrontCtx, FrontEffect, FrontEffects, SyncCaller};
 use crate::ids::{SessionId, Zxid};
 use crate::jute::Reader;
-use crate::knob::Knob;
 use crate::mutant::plant;
 use crate::request::QueuedRequest;
 use crate::session::Origin;
@@ -207,10 +205,7 @@ impl Front {
         }
         let local_session = self.conns[slot].local && creates_ephemeral(op, body) && !self.try_upgrade(slot, ctx);
         if let Some(err) = self.eager_acl_error(slot, op, body, ctx) {
-            if !self.knobs.has(Knob::NoLocalChecks) {
-                return self.enqueue(slot, xid, RequestState::Header { zxid: HeaderZxid::Fixed(0), err }, ctx);
-            }
-            ctx.out.event(Event::KnobUsed(Knob::NoLocalChecks));
+            return self.enqueue(slot, xid, RequestState::Header { zxid: HeaderZxid::Fixed(0), err }, ctx);
         }
         let state = if op == WriteOp::Sync {
             self.conns[slot].bodies.push(body);

@@ -41,7 +41,7 @@ rules! { P6 Connections;
     TimeoutIsDue "timeout-is-due" "a connection times out only after its client has been silent for its timeout",
     IdleIsClosed "idle-is-closed" "a connection is closed when its client has been silent for its timeout",
     ReplyInOrder "reply-in-order" "a reply answers the oldest unanswered request",
-    FinalReply "final-reply" "a connection is closed with the reply to closeSession or to a failed authentication",
+    FinalReply "final-reply" "a connection is closed with the reply to closeSession, an unknown opcode or failed authentication",
     HeadIsHandled "head-is-handled" "the oldest request that a server has read is answered, or waits for the ensemble",
     ForwardOnce "forward-once" "a learner forwards writes in order, and a write again only in a new epoch",
     ActivityIsReported "activity-is-reported"

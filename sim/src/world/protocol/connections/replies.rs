@@ -1,7 +1,7 @@
 //! The rules for what a server does with a request: its reply, and what a learner tells the leader about it.
 
 use quorate_core::error::ErrorCode;
-use quorate_core::ids::LinkId;
+use quorate_core::ids::{LinkId, Zxid};
 use quorate_core::jute::Reader;
 use quorate_core::wire::client::xid;
 use quorate_core::wire::packet::ForwardedRequest;
@@ -83,7 +83,7 @@ impl Conn {
             ctx.require(Rule::FinalReply, self, false, || "gets a frame after its last reply".into());
         }
         let mut r = Reader::new(frame);
-        let (Some(xid), Ok(_), Ok(err)) = (self.read_xid(&mut r), r.i64(), r.i32()) else { return };
+        let (Some(xid), Ok(zxid), Ok(err)) = (self.read_xid(&mut r), r.i64(), r.i32()) else { return };
         let (err, is_ping) = (ErrorCode::from_code(err), xid == i64::from(xid::PING));
         if xid == i64::from(xid::EVENT) {
             self.sent_only_reads = false;
@@ -106,6 +106,7 @@ impl Conn {
         let Some(request) = request else { return };
         self.check_authentication(&request, err, r.rest(), ctx);
         self.is_finished = request.op == op::CLOSE_SESSION
+            || (err == ErrorCode::Unimplemented && zxid == Zxid::NONE.0)
             || matches!(err, ErrorCode::AuthFailed | ErrorCode::SessionClosedRequireSaslAuth);
         if is_ping {
             return;
