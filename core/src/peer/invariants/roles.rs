@@ -1,7 +1,7 @@
 //! The self-checks of the role, its timers and the sessions.
 
 use crate::event::Role;
-use crate::ids::Millis;
+use crate::ids::{Millis, Now, Zxid};
 use crate::invariant::{Checked, invariant};
 use crate::peer::memory::MemoryWarning;
 use crate::peer::{LeaderState, Peer, State};
@@ -68,6 +68,11 @@ impl Peer {
         let serves_clients = self.serving() && (role != Role::Leading || self.cfg.features.leader_serves);
         let served_as = self.front.serving().map(|info| info.role);
         invariant!(served_as == serves_clients.then_some(role), "clients are served in the server's role");
+        if let Some(info) = self.front.serving() {
+            let epoch_start = if role == Role::Standalone { Zxid::ZERO } else { Zxid::new(self.epoch(), 0) };
+            let seen = epoch_start..=epoch_start.max(self.history.applied());
+            invariant!(seen.contains(&info.min_seen), "a client may have seen the start of the epoch, and no more");
+        }
         if role == Role::ReadOnly {
             invariant!(self.cfg.features.read_only_mode, "read-only mode needs its setting");
             invariant!(self.awaited_server().is_none(), "a tree that is set aside is not served");
@@ -87,11 +92,16 @@ impl Peer {
     fn check_applying(&self) -> Checked {
         let history = &self.history;
         invariant!(history.differs().is_none() || self.digest_mismatches > 0, "every digest mismatch is counted");
+        let learner = if let State::Following(l) = &self.state { Some(l) } else { None };
+        let keeps_log = learner.is_none_or(|l| !l.keeps_no_log());
+        if let Ok(status) = self.backup_status(Now { mono_ms: 0, wall_ms: 0 }) {
+            let is_exact = history.differs().is_none() && self.fuzzy_until <= history.applied();
+            invariant!(self.serves_with_leader() && keeps_log && is_exact, "only a confirmed history is backed up");
+            invariant!(status.committed == history.applied(), "a backup gets the applied transactions");
+        }
         if !self.serves_with_leader() {
             return Ok(());
         }
-        let learner = if let State::Following(l) = &self.state { Some(l) } else { None };
-        let keeps_log = learner.is_none_or(|l| !l.keeps_no_log());
         let next = history.tail().next().map(|record| record.zxid);
         let is_ready = next.is_some_and(|z| z <= history.committed() && (!keeps_log || z <= self.disk.durable()));
         invariant!(!is_ready, "a transaction is applied once it is committed and durable");

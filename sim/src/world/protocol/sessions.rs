@@ -15,7 +15,7 @@ mod tree;
 use std::collections::BTreeMap;
 
 use quorate_core::Peer;
-use quorate_core::event::{Action, Event, Input, LinkEvent, Role};
+use quorate_core::event::{Action, Event, Input, LinkEvent, Port, Role};
 use quorate_core::ids::{LinkId, Millis, Now, SessionId, Sid};
 use quorate_core::jute::Reader;
 use quorate_core::wire::packet::{LearnerInfo, kind};
@@ -35,6 +35,7 @@ rules! { P5 Sessions;
     SessionCreation "session-creation" "a leader creates a session exactly if its id is neither in use nor recently ended",
     SessionOwner "session-owner" "a write fails with SessionMoved exactly if another server owns its session",
     SessionAlive "session-alive" "a live session may write, and one that is closing, has ended or cannot be local may not",
+    MovedAway "moved-away" "a leader does not answer its own client once the session is resumed on another server",
     RequestProposed "request-proposed" "a leader proposes one transaction for each forwarded write, at once and in order",
     MoveRecord "move-record" "a leader that logs moves proposes a move record exactly for each live session that is resumed",
     Resumed "resumed" "a leader lets a session resume only if it was alive when asked, and its close is not proposed yet",
@@ -50,7 +51,6 @@ rules! { P5 Sessions;
     ActivityReal "activity-real" "a learner reports only sessions that were connected since its last echo, with their timeouts",
     RevalidationSent "revalidation-sent" "a learner asks its leader about a resumed session at once, with the negotiated timeout",
     RevalidationObeyed "revalidation-obeyed" "a learner answers a resumed session when its leader's last response arrives, and as that says",
-    Contact "learner-contact" "a learner sends a frame only within half of the session timeout after its last confirmed contact",
     Reaping "reaping" "a leader deletes a batch of the due container and TTL znodes at each check, once the last batch is applied",
     ReaperTimer "reaper-timer" "a leader asks for a timer no later than its next check for container and TTL znodes",
     TimersRun "timers-run" "a tick runs every timer that is due",
@@ -246,7 +246,7 @@ impl Server {
         while let Some((session, timeout)) = self.clients.take_active() {
             self.local.touched(session, timeout, cx);
             match &mut self.leader {
-                Some(leader) => leader.touched(session, timeout, cx),
+                Some(leader) => leader.served(session, timeout, cx),
                 None => self.learner.touched(session, cx),
             }
         }
@@ -310,7 +310,6 @@ impl Server {
 
     fn act(&mut self, cx: &mut Context<'_, '_>, action: &Action, bytes: &[u8]) {
         self.roles.act(action, cx);
-        self.learner.act(action, cx);
         match action {
             Action::Send { link, .. } => match self.clients.sent(*link, bytes, cx) {
                 Some(Answer::Created { session, timeout }) => self.local.created(session, timeout, cx),
@@ -318,9 +317,9 @@ impl Server {
                     Some(leader) => leader.answered(*link, session, is_valid, cx),
                     None => self.learner.answered(session, is_valid, cx),
                 },
-                Some(Answer::Frame { timeout }) => self.learner.check_contact(timeout, cx),
                 None => {}
             },
+            Action::Connect { port: Port::Quorum, .. } => self.learner.dialed(),
             Action::Close { link, .. } | Action::FourLetter { link, .. } => self.closed(cx, *link),
             Action::Event(event @ (Event::Recovered { .. } | Event::ConnectionsKept { .. })) => {
                 self.clients.event(event, cx);

@@ -3,13 +3,15 @@
 use std::collections::BTreeMap;
 
 use quorate_core::event::{Event, LinkEvent, Port};
-use quorate_core::ids::{LinkId, Millis, SessionId};
+use quorate_core::ids::{LinkId, SessionId};
 use quorate_core::wire::records::op;
 
 use super::{Context, Rule, int_at, long_at};
 
-/// The bytes of a connect request up to the end of its session id.
-const HEAD_LEN: usize = 28;
+/// The first bytes of a connect request, which include its session id.
+const HEAD_LEN: usize = 29;
+/// The protocol version that asks for 64-bit xids. One more byte follows it.
+const LONG_XIDS: i32 = 11;
 const PING_XID: i32 = -2;
 /// The bits of a session id below the server's byte.
 const SEQUENCE: i64 = (1 << 56) - 1;
@@ -33,8 +35,6 @@ struct Connection {
     session: Option<SessionId>,
     timeout: i32,
     has_long_xids: bool,
-    /// When the server answered the handshake.
-    live_at: Millis,
 }
 
 /// A client's request to resume a session.
@@ -48,7 +48,7 @@ pub(super) struct Resumption {
     pub(super) is_certain: bool,
 }
 
-/// What a server sends to a client.
+/// The response to a handshake.
 pub(super) enum Answer {
     Created {
         session: SessionId,
@@ -58,10 +58,6 @@ pub(super) enum Answer {
     Resumed {
         session: SessionId,
         is_valid: bool,
-    },
-    /// Bytes on a connection whose handshake was answered earlier.
-    Frame {
-        timeout: i32,
     },
 }
 
@@ -96,8 +92,10 @@ impl Clients {
             self.request = xid.filter(|_| is_activity).map(|xid| (link, xid));
         } else if conn.stage == Stage::Handshake {
             conn.head.extend(bytes.iter().take(HEAD_LEN - conn.head.len()));
-            let session = long_at(&conn.head, 20).map(SessionId).filter(|session| *session != SessionId::NONE);
-            let Some((session, asked)) = session.zip(int_at(&conn.head, 16)) else { return };
+            conn.has_long_xids = int_at(&conn.head, 4) == Some(LONG_XIDS);
+            let head = conn.head.get(usize::from(conn.has_long_xids)..).unwrap_or_default();
+            let session = long_at(head, 20).map(SessionId).filter(|session| *session != SessionId::NONE);
+            let Some((session, asked)) = session.zip(int_at(head, 16)) else { return };
             let timing = &cx.peer.config().timing;
             conn.timeout = i64::from(asked).min(timing.max_session_ms).max(timing.min_session_ms) as i32;
             conn.session = Some(session);
@@ -127,7 +125,7 @@ impl Clients {
             if is_reply && int_at(bytes, 16) == Some(0) && is_parsed() {
                 self.active.extend(conn.session.map(|session| (session, conn.timeout)));
             }
-            return (conn.live_at < cx.input.now).then_some(Answer::Frame { timeout: conn.timeout });
+            return None;
         }
         // A connect response has 36 bytes, and one more for the read-only flag.
         int_at(bytes, 0).filter(|len| matches!(len, 36 | 37))?;
@@ -135,7 +133,6 @@ impl Clients {
         let (asked, stage, is_valid) = (conn.session, conn.stage, granted != SessionId::NONE);
         if is_valid {
             (conn.stage, conn.session, conn.timeout) = (Stage::Live, Some(granted), timeout);
-            (conn.has_long_xids, conn.live_at) = (int_at(bytes, 4) != Some(0), cx.input.now);
         }
         match asked {
             Some(session) => (stage == Stage::Revalidating).then_some(Answer::Resumed { session, is_valid }),

@@ -45,6 +45,14 @@ enum Owner {
 struct Session {
     timer: Timer,
     owner: Owner,
+    /// Whether the session's latest resumption was on another server.
+    has_moved_away: bool,
+}
+
+impl Session {
+    fn new(timeout: i32, owner: Owner, cx: &Context<'_, '_>) -> Self {
+        Self { timer: Timer::new(timeout, cx), owner, has_moved_away: false }
+    }
 }
 
 /// The record of a session that ended recently, which a leader keeps if local sessions are enabled.
@@ -101,7 +109,7 @@ impl Leader {
     /// Creates the shadow of a server that has just been established.
     pub(super) fn new(cx: &Context<'_, '_>) -> Self {
         let tree = cx.peer.tree();
-        let session = |timeout: &i32| Session { timer: Timer::new(*timeout, cx), owner: Owner::Unclaimed };
+        let session = |timeout: &i32| Session::new(*timeout, Owner::Unclaimed, cx);
         // Without extended types, the owner of a TTL znode looks like a session.
         let is_orphan = |owner: &SessionId| !tree.sessions().contains_key(owner) && owner.0 as u64 >> 40 != 0xff_0000;
         Self {
@@ -175,7 +183,16 @@ impl Leader {
         self.inbox.iter().find_map(|message| if let Message::Write(write) = message { Some(*write) } else { None })
     }
 
-    pub(super) fn touched(&mut self, session: SessionId, timeout: i32, cx: &Context<'_, '_>) {
+    /// Records that the leader has handled a request of one of its own clients.
+    pub(super) fn served(&mut self, session: SessionId, timeout: i32, cx: &mut Context<'_, '_>) {
+        if let Some(known) = self.live.get(&session) {
+            cx.judge
+                .require(Rule::MovedAway, !known.has_moved_away, || format!("the server answers session {session}"));
+        }
+        self.touched(session, timeout, cx);
+    }
+
+    fn touched(&mut self, session: SessionId, timeout: i32, cx: &Context<'_, '_>) {
         if let Some(known) = self.live.get_mut(&session) {
             known.timer = Timer::new(timeout, cx);
         }

@@ -2,15 +2,13 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use quorate_core::event::{Action, Event, Port, Role};
+use quorate_core::event::Role;
 use quorate_core::ids::{Millis, SessionId, Zxid};
 use quorate_core::wire::packet::kind;
+use quorate_core::wire::records::op;
 
 use super::clients::{Clients, Resumption};
-use super::{Context, Packet, Rule, int_at, sessions_in, verdict_in};
-
-/// The flag of LEADERINFO with which a leader promises to send CONTACT (docs/protocol/quorum.md).
-const CONFIRMS_CONTACT: i32 = 256;
+use super::{Context, Packet, Rule, int_at, long_at, sessions_in, verdict_in};
 
 #[derive(Debug, Default)]
 pub(super) struct Learner {
@@ -25,11 +23,9 @@ pub(super) struct Learner {
     to_ask: Option<(SessionId, i32)>,
     /// The leader's last responses about sessions, which the current input has delivered.
     verdicts: Vec<(SessionId, bool)>,
-    has_confirming_leader: bool,
-    /// The latest time that the server may count as contact with a quorum.
-    contact: Millis,
-    /// Whether the current input has made the server serve, and not the connections that it held.
-    starts_afresh: bool,
+    /// The local session whose resumption the current input must report.
+    to_report: Option<SessionId>,
+    has_quorate_leader: bool,
 }
 
 fn serves_as_learner(cx: &Context<'_, '_>) -> bool {
@@ -37,29 +33,16 @@ fn serves_as_learner(cx: &Context<'_, '_>) -> bool {
 }
 
 impl Learner {
-    pub(super) fn act(&mut self, action: &Action, cx: &Context<'_, '_>) {
-        match action {
-            Action::Connect { port: Port::Quorum, .. } => {
-                self.active.clear();
-                self.asked.clear();
-            }
-            Action::Event(Event::UpToDate { .. }) => self.starts_afresh = true,
-            Action::Event(Event::Established { .. }) => self.contact = cx.input.now,
-            Action::Event(Event::ConnectionsKept { .. }) => self.starts_afresh = false,
-            _ => {}
-        }
-        // A leader's own contact, and any bytes from a leader that confirms none, are outside this rule.
-        if cx.input.served_as.is_some_and(|role| role == Role::Leading || !self.has_confirming_leader) {
-            self.contact = cx.input.now;
-        }
+    /// Records a new connection to a leader.
+    pub(super) fn dialed(&mut self) {
+        self.active.clear();
+        self.asked.clear();
     }
 
     pub(super) fn received(&mut self, packet: Packet<'_>) {
         match packet.kind {
-            kind::LEADERINFO => {
-                self.has_confirming_leader = int_at(packet.data, 8).is_some_and(|flags| flags & CONFIRMS_CONTACT != 0);
-            }
-            kind::CONTACT => self.contact = self.contact.max(packet.zxid.0),
+            // Quorate's marker follows the protocol version.
+            kind::LEADERINFO => self.has_quorate_leader = int_at(packet.data, 4).is_some_and(|marker| marker != 0),
             kind::REVALIDATE => {
                 let Some((session, is_valid)) = verdict_in(packet.data) else { return };
                 let Some(asked) = self.asked.get_mut(&session) else { return };
@@ -85,6 +68,9 @@ impl Learner {
         match packet.kind {
             // A heartbeat has no zxid.
             kind::PING if packet.zxid != Zxid::NONE => self.check_echo(packet.data, clients, cx),
+            kind::REQUEST if int_at(packet.data, 12) == Some(op::PING) => {
+                self.to_report.take_if(|session| long_at(packet.data, 0) == Some(session.0));
+            }
             kind::REVALIDATE => {
                 let Some(asked) = sessions_in(packet.data).next() else { return };
                 self.asked.entry(asked.0).or_default().push_back(packet.zxid == Zxid::NONE);
@@ -130,7 +116,12 @@ impl Learner {
     }
 
     pub(super) fn resumed(&mut self, resumption: Resumption, cx: &Context<'_, '_>) {
-        if resumption.is_certain && !resumption.is_local && serves_as_learner(cx) {
+        if !(resumption.is_certain && serves_as_learner(cx)) {
+            return;
+        }
+        if resumption.is_local {
+            self.to_report = self.has_quorate_leader.then_some(resumption.session);
+        } else {
             self.to_ask = Some((resumption.session, resumption.timeout));
         }
     }
@@ -145,21 +136,11 @@ impl Learner {
         }
     }
 
-    /// Checks a frame on a connection with this session timeout (docs/failover.md, "Confirmed contact").
-    pub(super) fn check_contact(&self, timeout: i32, cx: &mut Context<'_, '_>) {
-        let is_learner = matches!(cx.input.served_as, Some(Role::Following | Role::Observing));
-        if is_learner && self.has_confirming_leader && cx.peer.config().timing.failover_hold_ms > 0 {
-            let (silence, limit) = (cx.input.now - self.contact, (Millis::from(timeout) / 2).max(cx.tick_ms()));
-            cx.judge.require(Rule::Contact, silence < limit, || {
-                format!("the server sends a frame {silence} ms after its contact, with a timeout of {timeout} ms")
-            });
-        }
-    }
-
     pub(super) fn end_input(&mut self, clients: &Clients, cx: &mut Context<'_, '_>) {
-        // A quorum confirms the handshake of each connection from here on.
-        if std::mem::take(&mut self.starts_afresh) {
-            self.contact = cx.input.now;
+        if let Some(session) = self.to_report.take() {
+            cx.judge.require(Rule::RevalidationSent, false, || {
+                format!("the server does not tell its leader that the local session {session} is resumed")
+            });
         }
         if let Some((session, timeout)) = self.to_ask.take() {
             cx.judge.require(Rule::RevalidationSent, false, || {

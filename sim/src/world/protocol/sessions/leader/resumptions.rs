@@ -91,6 +91,7 @@ impl Leader {
             pending.has_seen_close &= !is_live;
         }
         let Some(known) = self.live.get_mut(&session) else { return self.record_end(session, false, is_certain, cx) };
+        known.has_moved_away = origin != Origin::leader(cx);
         if is_certain {
             (known.owner, known.timer) = (Owner::Known(origin), Timer::new(timeout, cx));
         } else {

@@ -7,7 +7,6 @@ use quorate_core::wire::records::op;
 use quorate_core::wire::txn::TxnHeader;
 
 use super::super::clients::{Clients, is_own};
-use super::super::timer::Timer;
 use super::super::{Context, Rule};
 use super::{Forwarded, Leader, Message, Origin, Owner, Session};
 
@@ -80,7 +79,7 @@ impl Leader {
             format!("the server {} session {session}", if timeout.is_some() { "creates" } else { "refuses to create" })
         });
         if let Some(timeout) = timeout {
-            self.live.insert(session, Session { timer: Timer::new(timeout, cx), owner: Owner::Known(by) });
+            self.live.insert(session, Session::new(timeout, Owner::Known(by), cx));
             self.has_changes = true;
         }
     }
