@@ -46,6 +46,7 @@ pub(super) struct Log {
 impl Log {
     pub(super) fn reset(&mut self, last: Zxid) {
         (self.last, self.end, self.open) = (last, None, None);
+        self.group.take_if(|group| group.is_done);
     }
 
     pub(super) fn is_idle(&self) -> bool {
