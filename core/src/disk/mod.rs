@@ -564,7 +564,10 @@ impl Disk {
             self.tasks.push(task, &mut io);
         }
         let installing = self.incoming.as_ref().is_some_and(incoming::Incoming::is_installing);
-        let held = self.cleaning || installing || self.cut.as_ref().is_some_and(|c| !c.is_waiting());
+        // A standalone server begins an epoch without an intent. If its log got there first, a crash would leave a
+        // directory that a member takes for damaged.
+        let awaits_epoch = self.cfg.ensemble.is_none() && self.epochs.current < self.state.current;
+        let held = self.cleaning || installing || awaits_epoch || self.cut.as_ref().is_some_and(|c| !c.is_waiting());
         if !held {
             plant!(self.cfg.mutants, GatheredAppendsWaitForTheNext =>
                 if !core::mem::take(&mut self.log.planted.has_appended) { return });

@@ -155,7 +155,11 @@ impl Shadow {
 
     /// Checks that recovery would accept the transaction `zxid`, which is about to be stored.
     pub(super) fn stores_epoch(&self, scene: &mut Scene<'_>, zxid: Zxid) {
-        if zxid.epoch() > self.log.epoch && scene.is_member() {
+        if !scene.is_member() {
+            // A standalone server records no intent, and may next start as a member.
+            let happened = || format!("a standalone server logs {zxid} in epoch {}", self.log.epoch);
+            scene.judge.require(Rule::EpochBeforeLog, zxid.epoch() <= self.log.epoch, happened);
+        } else if zxid.epoch() > self.log.epoch {
             let covers = |bytes: &[u8]| formats::epoch(bytes) >= Some(zxid.epoch());
             let intent = FileName::new(Dir::Data, "currentEpoch.tmp");
             scene.require_durable(Rule::EpochBeforeLog, &intent, covers, "stores a transaction of a new epoch");
