@@ -56,6 +56,8 @@ impl Disk {
         self.incoming_abort(out);
         // The tree is about to be replaced, so a local snapshot of it is useless.
         self.fail_local_snapshot(out);
+        // A purge would count snapshots that the installation removes.
+        self.interrupt_purge();
         assert!(self.incoming.is_none(), "an installation must finish before the next snapshot arrives");
         let id = self.files.next_stream();
         let mut io = Io { out, jobs: &mut self.jobs };

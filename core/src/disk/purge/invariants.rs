@@ -9,7 +9,8 @@ impl Disk {
         let listed = self.purge.removing.keys().filter(|ticket| self.jobs.get(**ticket).is_some()).count();
         invariant!(listed == self.jobs.count(|job| job == Job::Removal), "every removal in flight is listed");
         let Some(run) = &self.purge.run else { return Ok(()) };
-        invariant!(matches!(self.phase, Phase::Ready) && self.cut.is_none(), "a reload or a truncation ends a purge");
+        let is_undisturbed = matches!(self.phase, Phase::Ready) && self.cut.is_none() && self.incoming.is_none();
+        invariant!(is_undisturbed, "a reload, a truncation or an incoming snapshot ends a purge");
         let is_reading = run
             .verifying
             .as_ref()
