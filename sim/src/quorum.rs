@@ -3,7 +3,9 @@
 
 use std::sync::Arc;
 
+use quorate_core::Peer;
 use quorate_core::config::{Configuration, Ensemble, Member};
+use quorate_core::election::Election;
 use quorate_core::ids::Sid;
 
 use crate::spec::Topology;
@@ -139,6 +141,13 @@ pub(crate) struct Electorate {
 }
 
 impl Electorate {
+    /// Returns the configurations with which `peer` has started an election in its last input, while `active` was
+    /// active. It may have applied the proposed one later in that input.
+    pub(crate) fn at_election(active: &Arc<Configuration>, peer: &Peer) -> Self {
+        let applied = peer.config().ensemble.as_ref().filter(|newest| newest.version > active.version);
+        Self { active: active.clone(), proposed: applied.or(peer.election().and_then(Election::proposed)).cloned() }
+    }
+
     fn both(&self) -> impl Iterator<Item = &Arc<Configuration>> {
         std::iter::once(&self.active).chain(&self.proposed)
     }

@@ -44,7 +44,8 @@ impl Links {
             self.greeting.keys().all(|link| matches!(state(*link), Some(LinkState::Greeting))),
             "only a connection without a handshake has a deadline for it"
         );
-        invariant!(count == self.links.len(), "every election connection has a server or a deadline");
+        // An attempt to connect may outlast the entry of a server that a reconfiguration has removed.
+        invariant!(count == self.links.len() || self.reconfig, "every election connection has a server or a deadline");
         invariant!(self.greeting.len() <= MAX_PENDING_HANDSHAKES, "the pending handshakes are limited");
         invariant!(
             self.first_deadline().is_none_or(|first| self.next.is_some_and(|next| next <= first)),

@@ -127,6 +127,7 @@ impl Monitor {
             self.0[n] = Model::new(peer.config(), setup::peer_options(world.spec).knobs).map(Server::new);
         }
         let Some(server) = &mut self.0[n] else { return };
+        let had_violation = judge.violation.is_some();
         let result = match *step {
             Step::Input(input) => {
                 let now = node.clock.now(world.now).mono_ms;
@@ -137,7 +138,7 @@ impl Monitor {
             Step::Received(..) => return server.on_packet(),
             Step::Started | Step::Stopped | Step::Sent(..) => return,
         };
-        if result.is_err() || judge.violation.is_some() {
+        if result.is_err() || judge.violation.is_some() != had_violation {
             self.0[n] = None;
         }
     }

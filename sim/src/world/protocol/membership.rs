@@ -169,7 +169,7 @@ impl Server {
                 (term.is_established, self.has_changed) = (true, true);
             }
             (Event::ElectionStarted { .. }, _) => {
-                self.pending = peer.election().and_then(Election::proposed).cloned();
+                self.pending = Electorate::at_election(&self.active, peer).proposed;
                 self.check_applied(history, judge);
                 self.check_pending(peer.logged_zxid(), history, judge);
             }
@@ -225,6 +225,7 @@ impl Server {
             judge.require(Rule::Ports, self.has_moved_client_port, || "the server keeps its client address".into());
         }
         self.term.iter_mut().for_each(|term| term.activate(next.clone()));
+        self.pending.take_if(|pending| pending.version <= new);
         (self.active, self.has_moved_client_port, self.has_changed) = (next, false, true);
     }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use quorate_core::config::{Ensemble, MAX_ADDRESSES, Member, PeerConfig};
+use quorate_core::config::{MAX_ADDRESSES, Member, PeerConfig};
 use quorate_core::election::links::Announcement;
 use quorate_core::event::LinkEvent;
 use quorate_core::ids::{LinkId, Millis, Sid};
@@ -84,17 +84,13 @@ impl Links {
     }
 
     pub(super) fn reconfigure(&mut self, members: Electorate) {
-        self.note_own_address(&members.active);
+        // A server that a configuration lacks keeps its address from the last one that listed it.
+        if let Some(own) = members.active.member(self.me) {
+            self.own_address = own.election_list();
+        }
         let new_voters = members.proposed.iter().flat_map(|next| next.voters()).filter(|m| members.is_new(m.sid));
         self.candidates = new_voters.map(|m| (m.sid, m.quorum_list())).collect();
         self.members = members;
-    }
-
-    /// A server that a configuration lacks keeps its address from the last one that listed it.
-    pub(super) fn note_own_address(&mut self, active: &Ensemble) {
-        if let Some(own) = active.member(self.me) {
-            self.own_address = own.election_list();
-        }
     }
 
     pub(super) fn handshake(&self) -> Vec<u8> {

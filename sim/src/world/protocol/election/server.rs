@@ -125,13 +125,13 @@ impl Server {
     }
 
     /// Passes the server's configurations to the model. P3 checks that they are the right ones.
-    fn take_members(&mut self, peer: &Peer, even_if_equal: bool) {
+    fn take_members(&mut self, peer: &Peer) {
         let cfg = peer.config();
         let Some(active) = cfg.ensemble.as_ref().filter(|_| cfg.features.reconfig) else { return };
         let (known, proposed) = (&self.model.votes.members, peer.election().and_then(Election::proposed));
         let is_equal =
             Arc::ptr_eq(active, &known.active) && proposed.map(Arc::as_ptr) == known.proposed.as_ref().map(Arc::as_ptr);
-        if even_if_equal || !is_equal {
+        if !is_equal {
             self.model.reconfigure(Electorate { active: active.clone(), proposed: proposed.cloned() });
         }
     }
@@ -139,7 +139,7 @@ impl Server {
     /// Applies what the server does without an action before it runs its timers.
     fn catch_up(&mut self, peer: &Peer, current: &Current) {
         if current.role == Role::Recovering {
-            self.take_members(peer, false);
+            self.take_members(peer);
         } else if current.kind == InputKind::Resolve && peer.role() == Role::Recovering {
             let votes = &mut self.model.votes;
             votes.settle(VoterState::Following, votes.announcement().vote);
@@ -162,6 +162,14 @@ impl Server {
         judge: &mut Judge,
     ) -> Result<(), Ambiguous> {
         let Some(mut current) = self.current else { return Ok(()) };
+        // A link whose wait for authentication is over may be passed on, and closed by another part of the server.
+        if let Action::Close { link, .. } = action
+            && link.is_accepted()
+            && self.model.expected.is_empty()
+            && self.model.auth.as_ref().is_some_and(|auth| auth.is_due(*link, self.model.now))
+        {
+            self.run_timers(peer, &mut current);
+        }
         match action {
             Action::Send { link, .. } if self.concerns(node, *link) => {
                 self.on_send(peer, &mut current, (node, *link), bytes, judge);
@@ -188,7 +196,7 @@ impl Server {
                 self.on_step_down(&mut current)?;
             }
             Action::Event(event) => self.on_event(node, peer, &mut current, event, judge)?,
-            _ => return Ok(()),
+            _ => {}
         }
         self.current = Some(current);
         Ok(())
@@ -318,10 +326,7 @@ impl Server {
                     self.take(peer, current, matches, || "activates another configuration".into(), judge);
                 }
                 if let Some(active) = Configuration::read(text.clone()) {
-                    self.model.links.note_own_address(&active);
-                }
-                if !self.model.votes.is_looking() {
-                    self.take_members(peer, false);
+                    self.model.reconfigure(Electorate { active, proposed: None });
                 }
             }
             Event::EpochAccepted(epoch) if self.model.votes.state == VoterState::Leading => {
@@ -368,7 +373,9 @@ impl Server {
             && own.empty == (status.health == Health::Empty)
             && if own.damaged { may_abstain } else { !must_abstain };
         judge.require(Rule::OwnHistory, is_true, || format!("the server votes with {own:?}"));
-        self.take_members(peer, true);
+        if peer.config().features.reconfig {
+            self.model.reconfigure(Electorate::at_election(&self.model.votes.members.active, peer));
+        }
         (current.has_left_role, current.learned, current.is_up_to_date) = (true, None, false);
         (self.model.awaits_result, self.model.is_involved) = (true, true);
         current.skips = !election.looking() && self.model.votes.voters != [me];
@@ -400,7 +407,7 @@ impl Server {
             self.run_timers(peer, &mut current);
         }
         self.require_done(judge);
-        self.take_members(peer, false);
+        self.take_members(peer);
         let (role, is_serving) = (peer.role(), peer.serving() && peer.role() != Role::ReadOnly);
         if is_serving {
             self.model.votes.forget_failures();

@@ -67,7 +67,7 @@ pub(super) struct Term {
     /// The zxid of the reconfiguration that this leader has proposed and not activated yet.
     change_at: Option<Zxid>,
     pub(super) is_established: bool,
-    /// The servers that have sent FOLLOWERINFO.
+    /// The servers that have connected as followers.
     pub(super) connected: Sids,
     /// The servers that have sent ACKEPOCH.
     pub(super) accepted: Sids,
@@ -117,7 +117,9 @@ impl Term {
         if let kind::FOLLOWERINFO | kind::OBSERVERINFO = packet.kind
             && let Some(sid) = named_server(packet)
         {
-            let is_follower = packet.kind == kind::FOLLOWERINFO;
+            // A Quorate server that does not know yet that it is a voter learns it from LEADERINFO.
+            let is_quorate = packet.data.get(20..24) == Some(b"QRT1");
+            let is_follower = packet.kind == kind::FOLLOWERINFO || (is_quorate && self.members.is_voter(sid));
             self.learners.insert(link, Learner { sid, is_follower, is_synced: false, is_up_to_date: false });
             if is_follower {
                 self.connected.add(sid);
