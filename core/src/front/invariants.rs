@@ -168,7 +168,7 @@ impl Front {
     }
 
     fn check_local_sessions(&self) -> Checked {
-        invariant!(self.local.are_all_timed(), "every local session has an expiry time");
+        self.local.check_invariants()?;
         invariant!(self.serving.is_some() || self.local.len() == 0, "local sessions end with the service");
         for conn in self.all().filter(|conn| conn.stage != Stage::Closing) {
             let expected = conn.local.then_some(conn.timeout);

@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use crate::ids::{Millis, SessionId};
+use crate::invariant::{Checked, invariant};
 use crate::session::{ExpiryQueue, PauseDetector};
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -33,9 +34,10 @@ impl LocalSessions {
     pub(super) fn timeout_of(&self, session: SessionId) -> Option<i32> {
         self.timeouts.get(&session).copied()
     }
-    /// Returns whether there are as many expiry times as sessions.
-    pub(super) fn are_all_timed(&self) -> bool {
-        self.timeouts.len() == self.expiry.len()
+    pub(super) fn check_invariants(&self) -> Checked {
+        let are_timed = self.timeouts.keys().all(|session| self.expiry.expiry_of(*session).is_some());
+        invariant!(are_timed && self.timeouts.len() == self.expiry.len(), "exactly the local sessions can expire");
+        self.expiry.check_invariants()
     }
     pub(super) fn buckets(&self) -> Vec<(Millis, Vec<SessionId>)> {
         self.expiry.buckets()

@@ -41,7 +41,8 @@ rules! { P6 Connections;
     TimeoutIsDue "timeout-is-due" "a connection times out only after its client has been silent for its timeout",
     IdleIsClosed "idle-is-closed" "a connection is closed when its client has been silent for its timeout",
     ReplyInOrder "reply-in-order" "a reply answers the oldest unanswered request",
-    FinalReply "final-reply" "a connection is closed with the reply to closeSession, an unknown opcode or failed authentication",
+    FinalReply "final-reply"
+        "a connection is closed with the reply to closeSession, an unknown opcode or failed authentication",
     HeadIsHandled "head-is-handled" "the oldest request that a server has read is answered, or waits for the ensemble",
     ForwardOnce "forward-once" "a learner forwards writes in order, and a write again only in a new epoch",
     ActivityIsReported "activity-is-reported"
@@ -63,7 +64,7 @@ rules! { P6 Connections;
     HoldEnds "hold-ends"
         "a hold ends after quorate.failoverHold, or half of the session timeout after the last reply or contact",
     KeepIsSafe "keep-is-safe"
-        "a connection is kept only with the same tree, under a leader whose history has every move since",
+        "a connection is kept only with the same, complete tree, under a leader whose history has every move since",
     FallbackHasCause "fallback-has-cause" "a connection that is not kept meets the condition that the server names",
     MovedIsClosed "moved-is-closed" "after a later move record, a connection is not held and gets no request through",
     PreviousEpoch "previous-epoch" "a leader that logs moves announces the current epoch that it was elected with",
@@ -201,7 +202,7 @@ impl Server {
         match input {
             Input::Tick => self.has_run_timers = true,
             Input::Admin(AdminCommand::Shutdown) => self.on_shutdown(ctx),
-            Input::Admin(AdminCommand::Shed(1..)) => self.begin_drain(ctx),
+            Input::Admin(AdminCommand::Shed(percent)) => self.on_shed(*percent, ctx),
             Input::Admin(AdminCommand::Resolve(_)) => self.service.may_replace_tree = true,
             Input::Login { link, answer } => self.on_login_result(*link, answer, ctx),
             _ => {}

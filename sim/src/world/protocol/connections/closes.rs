@@ -131,8 +131,8 @@ impl Server {
         is_idle || has_expired || is_stale || has_stalled
     }
 
-    fn explains_orderly_close(&self, conn: &Conn, ctx: &mut Ctx<'_>) -> bool {
-        let (service, is_closing) = (&self.service, ctx.session(conn).is_closing);
+    fn explains_orderly_close(&mut self, conn: &Conn, ctx: &mut Ctx<'_>) -> bool {
+        let (service, is_closing) = (&mut self.service, ctx.session(conn).is_closing);
         if !conn.has_session() {
             return !ctx.peer.serving() || service.role.is_none();
         }
@@ -144,6 +144,11 @@ impl Server {
             });
         }
         let may_hold = ctx.cfg.timing.failover_hold_ms > 0 && service.role != Some(Role::ReadOnly);
-        is_closing || conn.drained_from.is_some() || (!ctx.peer.serving() && (!may_hold || service.stops_at.is_some()))
+        if is_closing || service.is_draining || (!ctx.peer.serving() && (!may_hold || service.stops_at.is_some())) {
+            return true;
+        }
+        let is_shed = conn.drained_from.is_some() && service.may_shed > 0;
+        service.may_shed -= usize::from(is_shed);
+        is_shed
     }
 }

@@ -39,7 +39,13 @@ pub(super) struct Service {
     current_epoch: Epoch,
     /// Whether something has happened since it last began to serve for which it may replace its tree.
     pub(super) may_replace_tree: bool,
+    /// The end of the history with which it last joined or became a leader.
+    initial: Zxid,
+    /// The text of /zookeeper/config before the current input, during a hold and unless a transaction has followed.
+    members: Option<Vec<u8>>,
     pub(super) is_draining: bool,
+    /// The most connections that it may still close because it was told to shed some.
+    pub(super) may_shed: usize,
     /// When it stops waiting for its clients, if it was told to stop.
     pub(super) stops_at: Option<Millis>,
 }
@@ -89,6 +95,11 @@ impl Service {
             && self.previous_epoch.is_some()
             && (served == self.previous_epoch || served == Some(self.epoch))
     }
+}
+
+/// Returns the membership that clients read from the server's tree.
+fn members<'a>(ctx: &Ctx<'a>) -> Option<&'a [u8]> {
+    ctx.peer.tree().node("/zookeeper/config")?.data()
 }
 
 /// Returns whether a session may have been owned through an observer master.
@@ -161,29 +172,43 @@ impl Server {
             Event::EpochCurrent(epoch) => service.current_epoch = *epoch,
             Event::Recovered { current_epoch, .. } => {
                 service.current_epoch = *current_epoch;
-                self.conns.iter_mut().for_each(|conn| conn.has_lost_tree = conn.has_session());
+                self.lose_tree();
             }
-            Event::TreeReplaced { .. } => {
-                self.conns.iter_mut().for_each(|conn| conn.has_lost_tree = conn.has_session())
+            Event::TreeReplaced { .. } => self.lose_tree(),
+            Event::DigestMismatch { .. } => {
+                service.may_replace_tree = true;
+                // The tree of a leader prevails if no other server can lead.
+                if ctx.peer.role() != Role::Leading {
+                    self.lose_tree();
+                }
             }
-            Event::DigestMismatch { .. } => service.may_replace_tree = true,
-            Event::Established { epoch, .. } | Event::UpToDate { epoch, .. } => {
-                (service.epoch, service.has_begun) = (*epoch, true);
+            Event::Applied { .. } => service.members = None,
+            Event::NewLeaderAcked { last_logged, .. } => service.initial = *last_logged,
+            Event::Established { epoch, last_logged } => {
+                (service.epoch, service.initial, service.has_begun) = (*epoch, *last_logged, true);
             }
+            Event::UpToDate { epoch, .. } => (service.epoch, service.has_begun) = (*epoch, true),
             Event::ConnectionsKept { .. } => self.on_kept(ctx),
             _ => {}
         }
     }
 
+    fn lose_tree(&mut self) {
+        self.conns.iter_mut().for_each(|conn| conn.has_lost_tree = conn.has_session());
+    }
+
     fn on_kept(&mut self, ctx: &mut Ctx<'_>) {
         let service = &mut self.service;
         service.has_kept = true;
+        // A write that is resent must not also be in the part of the old history that has yet to be applied.
+        let is_complete = service.initial.epoch() == service.epoch || service.initial <= ctx.peer.applied_zxid();
+        let has_members = service.members.as_deref().is_none_or(|before| Some(before) == members(ctx));
         for conn in &mut self.conns {
             let Some(until) = conn.held_until.take() else { continue };
             ctx.require(Rule::HoldEnds, conn, ctx.now < until.high, || format!("is kept after {}", until.high));
             let (served, epoch) = (conn.served_epoch, service.epoch);
             let is_relayed = served == Some(epoch) && may_be_relayed(ctx);
-            let has_tree = !conn.has_lost_tree && !conn.has_moved();
+            let has_tree = is_complete && has_members && !conn.has_lost_tree && !conn.has_moved();
             let is_safe = service.has_begun && service.has_every_move(served) && has_tree && !is_relayed;
             ctx.require(Rule::KeepIsSafe, conn, is_safe, || format!("is kept from epoch {served:?} with {service:?}"));
             (conn.served_epoch, conn.idle.output_at) = (service.served_epoch(), ctx.now);
@@ -222,6 +247,11 @@ impl Server {
         service.may_replace_tree &= !(service.has_begun && peer.serving());
         (service.role, service.applied, service.was_holding) = (role, peer.applied_zxid(), peer.front().is_holding());
         (service.has_begun, service.has_kept) = (false, false);
+        if !service.was_holding {
+            service.members = None;
+        } else if service.members.as_deref() != members(ctx) {
+            service.members = members(ctx).map(Vec::from);
+        }
     }
 
     pub(super) fn explains_fallback(&self, conn: &Conn, reason: Fallback, ctx: &Ctx<'_>) -> bool {
@@ -262,8 +292,14 @@ impl Server {
         }
     }
 
+    pub(super) fn on_shed(&mut self, percent: u8, ctx: &Ctx<'_>) {
+        let open = self.conns.iter().filter(|conn| conn.is_open()).count();
+        self.service.may_shed += (open * usize::from(percent) + 50) / 100;
+        self.begin_drain(ctx);
+    }
+
     /// Records how much input the server has parsed when it begins to drain some or all of its connections.
-    pub(super) fn begin_drain(&mut self, ctx: &Ctx<'_>) {
+    fn begin_drain(&mut self, ctx: &Ctx<'_>) {
         for (link, unparsed) in ctx.peer.front().open() {
             let Some(conn) = self.conn(link) else { continue };
             let parsed = conn.received.saturating_sub(unparsed.len() as u64);
