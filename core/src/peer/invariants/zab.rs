@@ -1,9 +1,13 @@
 //! The self-checks of the leader, the learner and the history.
 
+use alloc::vec::Vec;
+
+use crate::disk::ReaderId;
 use crate::ids::Zxid;
-use crate::invariant::Checked;
+use crate::invariant::{Checked, invariant};
 use crate::peer::{Peer, State};
 use crate::quorum::Verifier;
+use crate::zab::leader::Leader;
 
 impl Peer {
     pub(super) fn check_zab(&self) -> Checked {
@@ -15,6 +19,14 @@ impl Peer {
             State::Following(learner) => learner.check_invariants(cfg, verifier, disk, history)?,
             State::Recovering | State::Settling | State::Looking { .. } => {}
         }
+        let source = match &self.state {
+            State::Leading(p) => Some(&p.zab),
+            State::Following(learner) => learner.observers(),
+            _ => None,
+        };
+        let mut readers: Vec<ReaderId> = source.into_iter().flat_map(Leader::readers).collect();
+        readers.sort_unstable();
+        invariant!(disk.attended_readers().eq(readers), "each open reader of a file serves exactly one learner");
         history.check_invariants()
     }
 

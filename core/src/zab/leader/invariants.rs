@@ -1,7 +1,7 @@
 //! The self-check of a leader or an observer master.
 
 use crate::config::PeerConfig;
-use crate::disk::Disk;
+use crate::disk::{Disk, ReaderId};
 use crate::event::Health;
 use crate::invariant::{Checked, invariant};
 use crate::quorum::Verifier;
@@ -48,6 +48,11 @@ impl Leader {
         Ok(())
     }
 
+    /// Returns the readers of the files from which learners are served.
+    pub(crate) fn readers(&self) -> impl Iterator<Item = ReaderId> {
+        self.handlers.values().filter_map(|h| h.reader())
+    }
+
     fn check_phase(&self, verifier: &Verifier, disk: &Disk, history: &History) -> Checked {
         let (accepted, current) = (disk.accepted_epoch(), disk.current_epoch());
         let epochs_fit = match self.phase {
@@ -84,6 +89,7 @@ impl Leader {
         );
         for o in &self.outstanding {
             let rules = rules_for(self.change.as_ref(), o.zxid, verifier);
+            o.acks.check_invariants(rules)?;
             invariant!(
                 o.acks.contains(rules, self.me) == (rules.is_voter(self.me) && o.zxid <= disk.durable()),
                 "the leader counts itself for exactly the proposals that are durable in its log"

@@ -28,28 +28,28 @@ use replica::Replica;
 rules! { P4 Broadcast;
     Admission "learner-admission"
         "a leader admits or rejects a learner at once, and rejects it only if it lacks its history or configuration",
-    Verdict "lineage-verdict" "a leader admits no learner whose committed history it lacks, and proves only what it has",
+    Verdict "lineage-verdict" "a leader admits no learner whose commits it lacks, and proves only what it has",
     EpochChoice "epoch-choice"
         "a leader chooses its epoch as soon as a quorum has connected, above every accepted epoch that it knows of",
     LeaderInfo "leaderinfo" "LEADERINFO carries the leader's epoch, and is sent as soon as that is durably accepted",
     LeaderFlags "leaderinfo-flags" "LEADERINFO announces exactly the extensions that both sides support",
     NewerEpoch "newer-accepted-epoch" "a leader steps down for a voter that has accepted a newer epoch",
     NewerHistory "newer-history"
-        "until its epoch starts, a leader refuses exactly the voters with a newer history, and gives up if its own is in doubt",
+        "in discovery, a leader refuses exactly the voters with a newer history, and leaves if its own is in doubt",
     EpochStart "epoch-start"
-        "a leader starts its epoch as soon as a quorum of intact voters, or every voter, has accepted it, and no sooner",
+        "a leader starts its epoch exactly when a quorum of intact voters, or every voter, has accepted it",
     OneLink "one-link-per-learner" "ACKEPOCH closes the other connections of that learner, and nothing else does",
     SyncStart "sync-start" "a sync starts only after ACKEPOCH, and once the leader's current epoch is durable",
     Diff "sync-diff" "DIFF goes to a learner whose last transaction the leader has, and names the leader's last commit",
     Trunc "sync-trunc" "TRUNC names the last common transaction, which is in the learner's newest epoch",
     Snap "sync-snap"
         "SNAP is sent only if the window cannot serve the learner, within the limit for observers, with its lineage",
-    SyncProgress "sync-progress" "a learner that lacks transactions waits only for the leader's disk or for the network",
+    SyncProgress "sync-progress" "a learner that lacks transactions waits only for the leader's disk or the network",
     Announcement "commit-announcement" "a long sync announces only committed transactions as committed",
     NewLeader "newleader" "NEWLEADER carries the epoch, and follows every commit and, for a follower, every proposal",
-    Establishment "establishment" "a leader is established as soon as a quorum has acknowledged NEWLEADER, and no sooner",
+    Establishment "establishment" "a leader is established exactly when a quorum has acknowledged NEWLEADER",
     UpToDate "uptodate" "an established leader sends UPTODATE as soon as a learner has acknowledged NEWLEADER",
-    ProposalOrder "proposal-order" "an established leader proposes consecutive zxids of its epoch, and none in a transfer",
+    ProposalOrder "proposal-order" "a leader proposes consecutive zxids of its epoch, and none in a transfer",
     Stream "transaction-stream" "a learner is sent the leader's transactions unchanged, in order, and once each",
     CommitStream "commit-stream"
         "a learner is sent commits in order, in the form for its kind, and none between NEWLEADER and UPTODATE",
@@ -60,7 +60,9 @@ rules! { P4 Broadcast;
     LogBound "log-backlog-bound" "a server whose log is far behind commits nothing, and reads nothing from its leader",
     SyncResponse "sync-response"
         "the response to a learner's sync follows a quorum's confirmation and the commits of all earlier proposals",
-    Revalidation "revalidation-round" "the response to REVALIDATE follows a quorum's confirmation of the leader",
+    Revalidation "revalidation-round"
+        "the response to REVALIDATE follows a quorum's confirmation and the commits that the learner must know of",
+    SyncDue "prompt-sync-response" "a leader answers a sync once all is committed and a quorum has echoed every PING",
     Pings "leader-pings" "a leader pings each learner at its interval, with the last proposed zxid",
     LearnerKept "learner-kept" "a leader drops no learner that obeys the protocol before its time is up",
     LearnerDropped "silent-learner-dropped" "a leader drops a learner within a tick after its time is up",
@@ -73,7 +75,9 @@ rules! { P4 Broadcast;
     TransferEnd "transfer-end"
         "a transfer ends as soon as all is committed and acknowledged, or at its time limit, and every learner is told",
     MasterService "observer-master-service" "a follower serves observers exactly while it serves clients",
-    MasterForwards "observer-master-forwards" "an observer master forwards each request at once, with its observer's id",
+    MasterForwards "observer-master-forwards" "an observer master forwards each request at once, with its sender's id",
+    MasterRevalidates "observer-master-revalidation"
+        "an observer master passes the leader's response to REVALIDATE on to the observer that has asked",
     MasterSync "observer-master-sync" "an observer master answers a sync as soon as the leader has, and no sooner",
     Connect "leader-connect" "a learner retries its connection on time, until its attempts or its time are used up",
     LearnerInfo "learnerinfo" "a learner introduces itself with its id, accepted epoch, health and extensions",
@@ -85,6 +89,7 @@ rules! { P4 Broadcast;
     LateAcceptance "late-acceptance" "a learner without a vote accepts an epoch only once its sync has begun",
     SyncOrder "sync-persistence-order" "a learner persists its intent, then the history, and then the current epoch",
     Batches "sync-batch-due" "a learner persists a batch of its sync as soon as the batch is full",
+    Reload "reload-after-failed-sync" "a learner reads its disk again if a failed sync has left memory and disk apart",
     AckNewLeader "newleader-ack" "NEWLEADER is acknowledged as soon as the history and the epoch are durable",
     Logging "learner-logging" "a learner truncates and logs exactly what the leader has sent, without delay",
     Ack "proposal-ack" "a follower acknowledges each proposal in order, as soon as it is durable",
@@ -133,6 +138,11 @@ impl Context<'_> {
     /// Returns whether no disk operation is pending. This is exact only at the end of a turn.
     fn is_disk_idle(&self) -> bool {
         self.node.lanes.iter().all(|lane| lane.ops.is_empty() && lane.completions.is_empty())
+    }
+
+    /// Returns whether a file of this server may be unreadable or missing.
+    fn may_lack_files(&self) -> bool {
+        self.replica.has_disk_errors || self.node.ground_truth.corrupt || !self.node.disk.is_intact()
     }
 
     /// Returns whether a log write has been in flight for longer than `limit` ms.

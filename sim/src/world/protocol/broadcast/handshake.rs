@@ -1,8 +1,10 @@
-//! Reads the data of FOLLOWERINFO, OBSERVERINFO and LEADERINFO (docs/protocol/quorum.md 3 and 19).
+//! Reads the data of the handshake and of a leader transfer (docs/protocol/quorum.md 3 and 19).
 
 use quorate_core::ids::{Epoch, Position, Sid, Zxid};
 use quorate_core::jute::Reader;
 use quorate_core::lineage::{Claim, Verdict};
+
+use crate::world::protocol::packets::Packet;
 
 const MARKER: i32 = 0x5152_5431;
 
@@ -32,6 +34,11 @@ pub(super) mod leader_flag {
 /// Returns `flag` if it applies, and otherwise no flag.
 pub(super) const fn flag_if(applies: bool, flag: i32) -> i32 {
     if applies { flag } else { 0 }
+}
+
+/// Returns the server that a TRANSFEREE or a TAKE_OVER names.
+pub(super) fn server_of(packet: Packet<'_>) -> Option<Sid> {
+    Reader::new(packet.data).i64().ok().map(Sid)
 }
 
 /// Reads the flags behind Quorate's marker.

@@ -18,7 +18,7 @@ use quorate_core::knob::Knob;
 use quorate_core::wire::packet::kind;
 
 use super::Context;
-use super::handshake::leader_flag;
+use super::handshake::{leader_flag, server_of};
 use crate::world::protocol::Step;
 use crate::world::protocol::packets::Packet;
 use commit::Quorums;
@@ -58,8 +58,11 @@ struct News {
     has_acks: bool,
     /// Whether the connected or the synced voters have changed, or the quorum rules.
     changes_voters: bool,
-    /// A request for a transfer, with the requested server.
-    transfer_request: Option<Option<Sid>>,
+    /// The requests for a transfer, each with the requested server.
+    transfer_requests: Vec<Option<Sid>>,
+    /// Whether a learner has closed its connection.
+    has_lost_link: bool,
+    has_echo: bool,
     /// Whether the input itself is a reason to step down.
     ends_leadership: bool,
     prefers_snapshot: bool,
@@ -181,11 +184,14 @@ impl Leader {
                         self.links[i].on_drained(bytes, self.phase, cx);
                         self.news.has_drained = true;
                     }
-                    LinkEvent::Closed => self.remove(i),
+                    LinkEvent::Closed => {
+                        self.remove(i);
+                        self.news.has_lost_link = true;
+                    }
                     LinkEvent::Opened { .. } | LinkEvent::Proved { .. } => {}
                 }
             }
-            Input::Admin(AdminCommand::HandOver(to)) => self.news.transfer_request = Some(to),
+            Input::Admin(AdminCommand::HandOver(to)) => self.news.transfer_requests.push(to),
             Input::Admin(AdminCommand::Resolve(_)) => self.news.ends_leadership = true,
             _ => {}
         }
@@ -198,13 +204,12 @@ impl Leader {
         }
         self.links[i].advanced_ms = cx.now;
         match (self.links[i].stage, packet.kind) {
-            (Stage::Offered, kind::ACKEPOCH) => self.on_ack_epoch(i, packet),
+            (Stage::Offered, kind::ACKEPOCH) => self.on_ack_epoch(i, packet, cx),
             (Stage::Forwarding | Stage::Acked | Stage::Up, kind::ACK) => self.on_ack(i, packet.zxid),
             (Stage::Up, kind::PING) => self.on_echo(i, cx),
             (Stage::Up, kind::REQUEST | kind::REVALIDATE) => self.on_request(i, packet, cx),
             (Stage::Up, kind::TAKE_OVER) => {
-                let to = packet.data.first_chunk().map(|sid| Sid(i64::from_be_bytes(*sid)));
-                self.news.transfer_request.get_or_insert(to);
+                self.news.transfer_requests.push(server_of(packet));
             }
             _ => {}
         }
@@ -264,8 +269,11 @@ impl Leader {
             if news.has_acks {
                 self.settle_commits(cx);
             }
-            self.settle_transfer(news.transfer_request, cx);
-            self.settle_leadership(news.changes_voters, cx);
+            if news.has_echo {
+                self.settle_syncs(cx);
+            }
+            self.settle_transfer(&news.transfer_requests, cx);
+            self.settle_leadership(&news, cx);
         }
         self.settle_learner_timers(cx);
     }

@@ -9,11 +9,11 @@ mod timers;
 
 use std::collections::VecDeque;
 
-use quorate_core::event::{Action, AdminCommand, Event, Health, Input, LinkEvent, Port};
+use quorate_core::event::{Action, AdminCommand, Event, Health, Input, LinkEvent, Port, Role};
 use quorate_core::ids::{Epoch, LinkId, Millis, Sid, Zxid};
 use quorate_core::wire::packet::kind;
 
-use super::handshake::{LeaderInfo, leader_flag};
+use super::handshake::{LeaderInfo, leader_flag, server_of};
 use super::leader::Upstream;
 use super::{Context, require};
 use crate::world::protocol::Step;
@@ -56,6 +56,8 @@ struct Connection {
     truncates_to: Option<Zxid>,
     /// Whether a snapshot has arrived that the learner may hold back until it has checked the end of the history.
     has_unchecked_snapshot: bool,
+    /// The zxid in SNAP, and whether the snapshot replaces a longer log.
+    snapshot: Option<(Zxid, bool)>,
     /// The last transaction that the learner has or has received.
     received: Zxid,
     /// The last transaction that has arrived before NEWLEADER.
@@ -91,8 +93,10 @@ struct News {
     /// Whether a packet has arrived that makes the learner check its log.
     checks_log: bool,
     has_begun_serving: bool,
-    /// The server for which the learner must request a transfer.
-    take_over: Option<Sid>,
+    /// The servers for which the learner must request a transfer.
+    take_overs: VecDeque<Sid>,
+    /// Whether a connection has ended and the learner must reload its tree.
+    must_reload: bool,
 }
 
 #[derive(Debug)]
@@ -149,9 +153,10 @@ impl Learner {
                 LinkEvent::Closed => self.on_closed(cx),
                 _ => {}
             },
-            Step::Input(&Input::Admin(AdminCommand::HandOver(to))) => {
-                let can_ask = self.conn.stage == Stage::Up && self.conn.info.flags.is_some();
-                self.news.take_over = can_ask.then_some(to.unwrap_or(cx.cfg.sid));
+            Step::Input(&Input::Admin(AdminCommand::HandOver(to))) => self.ask_for_transfer(to.or(Some(cx.cfg.sid))),
+            // An observer master passes the request of an observer on.
+            Step::Received(link, packet) if link.is_accepted() && packet.kind == kind::TAKE_OVER => {
+                self.ask_for_transfer(server_of(packet));
             }
             Step::Received(link, packet) if Some(link) == own => self.on_received(packet, cx),
             Step::Sent(link, packet) if Some(link) == own => self.on_sent(packet, cx),
@@ -164,6 +169,11 @@ impl Learner {
             Step::TurnEnded if self.conn.stage < Stage::Acked && cx.is_disk_idle() => self.check_idle_disk(cx),
             _ => {}
         }
+    }
+
+    fn ask_for_transfer(&mut self, to: Option<Sid>) {
+        let can_ask = self.conn.stage == Stage::Up && self.conn.info.flags.is_some();
+        self.news.take_overs.extend(to.filter(|_| can_ask));
     }
 
     fn on_received(&mut self, packet: Packet<'_>, cx: &mut Context<'_>) {
@@ -198,8 +208,7 @@ impl Learner {
                 require!(cx, Echo, expected == Some(sent), "it sends the packet {sent:?} in place of {expected:?}");
             }
             kind::TAKE_OVER => {
-                let (named, asked) =
-                    (packet.data.first_chunk().map(|sid| Sid(i64::from_be_bytes(*sid))), self.news.take_over.take());
+                let (named, asked) = (server_of(packet), self.news.take_overs.pop_front());
                 require!(cx, TakeOver, named == asked, "it requests a transfer to {named:?} in place of {asked:?}");
             }
             _ => {}
@@ -216,10 +225,13 @@ impl Learner {
         }
     }
 
-    /// Checks the steps that the last input has made necessary. `serves_observers` is whether the port for them is open.
+    /// Checks the steps that the last input has made necessary. `serves_observers` is whether their port is open.
     pub(super) fn settle(&mut self, serves_observers: bool, cx: &mut Context<'_>) {
         let news = std::mem::take(&mut self.news);
         self.settle_timers(&news, cx);
+        if news.must_reload {
+            require!(cx, Reload, cx.peer.role() == Role::Recovering, "it keeps its tree");
+        }
         let is_master = self.upstream().is_some() && cx.peer.serving();
         if serves_observers {
             require!(cx, MasterService, is_master, "it serves observers but no clients");
@@ -235,7 +247,7 @@ impl Learner {
         if let Some(owed) = self.conn.unanswered.pop_front() {
             require!(cx, Echo, false, "it does not send the packet {owed:?}");
         }
-        if let Some(to) = news.take_over.filter(|_| self.conn.stage == Stage::Up) {
+        if let Some(to) = news.take_overs.front().filter(|_| self.conn.stage == Stage::Up) {
             require!(cx, TakeOver, false, "it does not request a transfer to server {to}");
         }
     }

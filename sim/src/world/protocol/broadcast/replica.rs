@@ -1,5 +1,6 @@
 //! What a server process has in its log and its epoch files, according to its events, whatever its role.
 
+use quorate_core::error::DiskError;
 use quorate_core::event::{AdminCommand, Dir, DiskOp, Event, Input, LinkEvent};
 use quorate_core::ids::{Epoch, Millis, Zxid};
 use quorate_core::peer::Peer;
@@ -44,6 +45,8 @@ pub(super) struct Replica {
     pub(super) has_served: bool,
     /// Whether its present tree has failed a digest check.
     pub(super) has_diverged: bool,
+    /// Whether a disk operation has failed, other than for a missing file.
+    pub(super) has_disk_errors: bool,
     /// Whether it was told to shut down.
     pub(super) is_stopping: bool,
 }
@@ -54,7 +57,10 @@ impl Replica {
         let is_tick = matches!(input, Input::Tick);
         self.input = CurrentInput { number: self.input.number + 1, ms, runs_timers, is_tick, is_open: true };
         match input {
-            Input::Disk { .. } => self.disk_ms = ms,
+            Input::Disk { result, .. } => {
+                self.disk_ms = ms;
+                self.has_disk_errors |= result.as_ref().is_err_and(|error| *error != DiskError::NotFound);
+            }
             Input::Admin(AdminCommand::Shutdown) => self.is_stopping = true,
             _ => {}
         }

@@ -5,13 +5,14 @@ use quorate_core::jute::Reader;
 use quorate_core::wire::opcode::WriteOp;
 use quorate_core::wire::packet::kind;
 
-use super::link::{PendingSync, Stage};
+use super::link::{Link, PendingRevalidation, PendingSync, Stage};
 use super::{Leader, Phase};
+use crate::world::protocol::broadcast::handshake::learner_flag;
 use crate::world::protocol::broadcast::{Context, require};
 use crate::world::protocol::packets::Packet;
 
 /// Returns the session with which the data of a REQUEST or a REVALIDATE starts.
-fn session_of(packet: Packet<'_>) -> SessionId {
+pub(super) fn session_of(packet: Packet<'_>) -> SessionId {
     SessionId(Reader::new(packet.data).i64().unwrap_or_default())
 }
 
@@ -46,7 +47,7 @@ impl Leader {
     pub(super) fn on_echo(&mut self, i: usize, cx: &Context<'_>) {
         let link = &mut self.links[i];
         let Some(sent) = link.pings.pop_front() else { return };
-        link.echoed = sent;
+        (link.echoed, self.news.has_echo) = (sent, true);
         if !link.is_observer {
             self.echoed[link.server] = self.echoed[link.server].max(sent);
             self.confirm_requests(cx);
@@ -82,7 +83,8 @@ impl Leader {
         if is_sync {
             link.syncs.push_back(PendingSync { input, after: self.last, forwarded_as: (0, 0) });
         } else if packet.kind == kind::REVALIDATE {
-            link.revalidations.push_back((session_of(packet), input));
+            let history = (self.last, self.committed);
+            link.revalidations.push_back(PendingRevalidation { session: session_of(packet), input, history });
         } else {
             return;
         }
@@ -105,13 +107,36 @@ impl Leader {
     }
 
     pub(super) fn on_revalidated(&mut self, i: usize, packet: Packet<'_>, cx: &mut Context<'_>) {
-        if self.master.is_some() {
-            return;
+        if let Some(master) = &mut self.master {
+            return master.on_revalidated(&self.links[i], packet, cx);
         }
         let (session, link) = (session_of(packet), &mut self.links[i]);
-        let oldest = link.revalidations.iter().position(|(asked, _)| *asked == session);
+        let oldest = link.revalidations.iter().position(|asked| asked.session == session);
         let (request, sid) = (oldest.and_then(|at| link.revalidations.remove(at)), link.info.sid);
-        let holds = request.is_some_and(|(_, input)| self.was_confirmed(input));
-        require!(cx, Revalidation, holds, "it answers server {sid} about the session {session:?}");
+        // A ZooKeeper learner's commits may wait behind its sync.
+        let known = if link.syncs.is_empty() { link.committed } else { self.committed };
+        let awaits_record = self.discovery.previous_epoch.is_some() && !link.info.has(learner_flag::AWAITS_MOVES);
+        let holds = request.is_some_and(|PendingRevalidation { input, history: (last, committed), .. }| {
+            let needed = match packet.data.last() {
+                Some(1) if awaits_record => packet.zxid,
+                Some(1) => committed,
+                _ => last,
+            };
+            self.was_confirmed(input) && needed <= known
+        });
+        require!(cx, Revalidation, holds, "it answers server {sid} about {session:?} after the commit of {known}");
+    }
+
+    /// Checks that no `sync` is left unanswered if nothing is left to wait for.
+    pub(super) fn settle_syncs(&self, cx: &mut Context<'_>) {
+        // A follower that joins during a round, or that a reconfiguration makes a voter, counts from a later PING on.
+        let has_echoed = |link: &Link| link.stage == Stage::Up && link.fresh_since.is_none() && link.pings.is_empty();
+        let confirms = |n| self.links.iter().any(|link| link.server == n && !link.is_observer && has_echoed(link));
+        if self.committed == self.last && self.reconfigs.is_empty() {
+            let waiting =
+                self.links.iter().find(|link| !link.syncs.is_empty() && !link.may_lag).map(|link| link.info.sid);
+            let holds = waiting.is_none() || !self.quorums.accept(|n| n == cx.n || confirms(n));
+            require!(cx, SyncDue, holds, "it does not answer the sync of {waiting:?}");
+        }
     }
 }

@@ -148,9 +148,10 @@ impl Leader {
         require!(cx, Admission, holds, "its history ends at {last}, and it answers {claim:?} with CONFLICT {data:?}");
     }
 
-    pub(super) fn on_ack_epoch(&mut self, i: usize, packet: Packet<'_>) {
+    pub(super) fn on_ack_epoch(&mut self, i: usize, packet: Packet<'_>, cx: &Context<'_>) {
         let link = &mut self.links[i];
-        (link.stage, link.peer_last, link.pinged_ms) = (Stage::Waiting, packet.zxid, link.heard_ms);
+        link.is_below_window = Zxid::ZERO <= packet.zxid && packet.zxid < cx.peer.window_floor();
+        (link.stage, link.peer_last, link.pinged_ms) = (Stage::Waiting, packet.zxid, cx.now);
         self.news.ack_epoch = packet.data.first_chunk().map(|epoch| i32::from_be_bytes(*epoch).into());
         // The sync may truncate what the learner has acknowledged on an earlier connection.
         self.acked[link.server] = Zxid::ZERO;

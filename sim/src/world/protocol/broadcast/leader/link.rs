@@ -47,6 +47,16 @@ pub(super) struct PendingSync {
     pub(super) forwarded_as: (u64, u64),
 }
 
+/// A REVALIDATE that has no response yet.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct PendingRevalidation {
+    pub(super) session: SessionId,
+    /// The number of the input that brought it.
+    pub(super) input: u64,
+    /// The last proposal and the last commit at that time.
+    pub(super) history: (Zxid, Zxid),
+}
+
 #[derive(Debug)]
 pub(super) struct Link {
     pub(super) id: LinkId,
@@ -65,6 +75,8 @@ pub(super) struct Link {
     pub(super) stage: Stage,
     /// The zxid in ACKEPOCH.
     pub(super) peer_last: Zxid,
+    /// Whether that zxid was older than the transactions in memory when it arrived.
+    pub(super) is_below_window: bool,
     /// The zxid in LINEAGE.
     pub(super) lineage: Option<Zxid>,
     pub(super) is_in_snapshot: bool,
@@ -94,6 +106,8 @@ pub(super) struct Link {
     pub(super) echoed: u64,
     /// The input that sent UPTODATE.
     pub(super) up_since: u64,
+    /// When it was sent, until the learner is sure to have been sent a periodic PING since.
+    pub(super) fresh_since: Option<Millis>,
     /// When the last PING was sent, or when PINGs became due.
     pub(super) pinged_ms: Millis,
     /// When the learner last sent bytes or consumed a backlog.
@@ -103,8 +117,7 @@ pub(super) struct Link {
     /// When the learner last waited for the leader's disk. That time does not count against it.
     pub(super) starved_ms: Millis,
     pub(super) syncs: VecDeque<PendingSync>,
-    /// The sessions of the unanswered REVALIDATE packets, each with the input that brought it.
-    pub(super) revalidations: VecDeque<(SessionId, u64)>,
+    pub(super) revalidations: VecDeque<PendingRevalidation>,
     pub(super) knows_transferee: bool,
 }
 
@@ -122,6 +135,7 @@ impl Link {
             may_be_refused: false,
             stage: Stage::Arrived,
             peer_last: Zxid::ZERO,
+            is_below_window: false,
             lineage: None,
             is_in_snapshot: false,
             proposed: Zxid::ZERO,
@@ -137,6 +151,7 @@ impl Link {
             pings: VecDeque::new(),
             echoed: 0,
             up_since: 0,
+            fresh_since: None,
             pinged_ms: cx.now,
             heard_ms: cx.now,
             advanced_ms: cx.now,

@@ -38,9 +38,12 @@ impl Leader {
         // An observer may have commits that its master has not seen yet.
         let is_due = link.stage == Stage::Waiting && self.phase >= Phase::Syncing;
         require!(cx, SyncStart, is_due && (self.master.is_none() || last <= end), "it syncs server {sid} from {last}");
+        let reads_log = cx.cfg.storage.snapshot_size_factor_permille >= 0;
         match packet.kind {
             kind::DIFF => {
-                let holds = repair.is_none_or(|repair| repair == Repair::Diff) && zxid == end;
+                let holds = repair.is_none_or(|repair| repair == Repair::Diff)
+                    && zxid == end
+                    && (reads_log || !link.is_below_window);
                 require!(cx, Diff, holds, "it has committed {end}, and sends DIFF {zxid} to server {sid} at {last}");
             }
             kind::TRUNC => {
@@ -48,7 +51,10 @@ impl Leader {
                 require!(cx, Trunc, holds, "it sends TRUNC {zxid} to server {sid} at {last}, in place of {repair:?}");
             }
             _ => {
-                let is_needed = matches!(repair, None | Some(Repair::Impossible)) || last < cx.peer.window_floor();
+                // The log after a snapshot is complete, and shorter than the snapshot with that log.
+                let log_is_better = reads_log && repair == Some(Repair::Diff) && zxid <= last && !cx.may_lack_files();
+                let is_too_old = last < cx.peer.window_floor() && !log_is_better;
+                let is_needed = matches!(repair, None | Some(Repair::Impossible)) || is_too_old;
                 let others = self.links.iter().filter(|other| other.is_in_snapshot).count();
                 let holds = (is_needed || self.news.prefers_snapshot)
                     && (!link.is_observer || others < cx.cfg.limits.max_snap_syncs)
@@ -140,6 +146,7 @@ impl Leader {
         let (sid, stage) = (link.info.sid, link.stage);
         let holds = stage == Stage::Acked && self.phase == Phase::Established;
         require!(cx, UpToDate, holds, "it sends UPTODATE to server {sid} in the stage {stage:?}");
+        link.fresh_since = Some(cx.now);
         (link.stage, link.up_since, link.released) = (Stage::Up, cx.replica.input.number, cx.replica.input.number);
     }
 
@@ -156,6 +163,10 @@ impl Leader {
         match link.stage {
             Stage::Admitted => require!(cx, LeaderInfo, self.phase < Phase::Promising, "server {sid} lacks LEADERINFO"),
             Stage::Acked => require!(cx, UpToDate, self.phase < Phase::Established, "server {sid} lacks UPTODATE"),
+            // A server that has held connections needs confirmed contact soon.
+            Stage::Up if link.up_since == cx.replica.input.number && cx.cfg.timing.failover_hold_ms > 0 => {
+                require!(cx, Pings, !link.pings.is_empty(), "no PING follows the UPTODATE for server {sid}");
+            }
             _ => {}
         }
         if link.stage < Stage::Forwarding {

@@ -7,7 +7,7 @@ use quorate_core::error::CloseReason;
 use quorate_core::ids::{Millis, Zxid};
 
 use super::link::{Link, Stage};
-use super::{Leader, Phase, ping_interval};
+use super::{Leader, News, Phase, ping_interval};
 use crate::world::protocol::broadcast::handshake::learner_flag;
 use crate::world::protocol::broadcast::{Context, require};
 
@@ -76,7 +76,8 @@ impl Leader {
             }
             // Too many observers may need the log on disk.
             CloseReason::TooSlow => link.is_observer && link.may_lag,
-            // A file may be unreadable, and a throttle or a conflict may apply.
+            CloseReason::Refused(_) if self.news.ack_epoch.is_some() => self.may_refuse_sync(link, cx),
+            // A file may turn out to be unreadable or purged, or a conflict may be confirmed.
             CloseReason::Refused(_) => stage == Stage::Rejected || link.is_fed(self.phase) || link.may_lag,
             // The limit on the size of a packet may differ between servers.
             CloseReason::Undecodable(_) => return,
@@ -85,13 +86,22 @@ impl Leader {
         require!(cx, LearnerKept, is_justified, "it drops server {sid} in the stage {stage:?}: {why}");
     }
 
+    /// Returns whether the leader may refuse to start this learner's sync.
+    fn may_refuse_sync(&self, link: &Link, cx: &Context<'_>) -> bool {
+        let others = self.links.iter().filter(|other| other.id != link.id && other.is_fed(self.phase)).count();
+        let is_throttled = link.is_observer && others >= cx.cfg.limits.max_snap_syncs.min(cx.cfg.limits.max_diff_syncs);
+        let is_ahead = self.master.is_some() && link.peer_last > self.committed;
+        is_throttled || is_ahead || cx.peer.is_taking_snapshot() || cx.may_lack_files()
+    }
+
     pub(super) fn settle_learner_timers(&mut self, cx: &mut Context<'_>) {
         let (input, interval) = (cx.replica.input, ping_interval(cx));
         if !input.is_tick && (!input.runs_timers || cx.now < self.timers.reviewed_ms + interval) {
             return;
         }
         self.timers.reviewed_ms = cx.now;
-        for link in &self.links {
+        for link in &mut self.links {
+            link.fresh_since.take_if(|since| cx.now >= *since + interval);
             let (sid, stage, silent) = (link.info.sid, link.stage, cx.now - link.heard_ms);
             if !link.is_fed(self.phase) || link.undrained > 0 {
                 let holds = cx.now <= link.deadline(link.starved_ms, cx) + cx.cfg.timing.tick_ms;
@@ -125,8 +135,8 @@ impl Leader {
     }
 
     /// Checks that a server that still leads has no reason to step down.
-    pub(super) fn settle_leadership(&mut self, changes_voters: bool, cx: &mut Context<'_>) {
-        if changes_voters || self.phase < Phase::Promising {
+    pub(super) fn settle_leadership(&mut self, news: &News, cx: &mut Context<'_>) {
+        if news.changes_voters || self.phase < Phase::Promising {
             self.note_quorum(cx);
         }
         if !cx.replica.input.runs_timers {
@@ -137,6 +147,9 @@ impl Leader {
         self.timers.restored_since.take_if(|since| now >= *since + tick);
         let Timers { phase: (began, deadline), unconnected_since, .. } = self.timers;
         if phase == Phase::Established {
+            // A first proposal could not commit, and would stop empty voters from counting in the next election.
+            let is_unused = news.has_lost_link && self.timers.is_short && self.last == Zxid::ZERO;
+            require!(cx, LeaderLeaves, !is_unused, "it has lost its quorum before its first proposal, and stays");
             require!(cx, LeaderLeaves, !has_lasted(unconnected_since, tick), "it leads without a connected quorum");
             require!(cx, LeaderLeaves, !cx.is_log_stalled(cx.sync_ms() + tick), "it leads with a stalled log");
             return;

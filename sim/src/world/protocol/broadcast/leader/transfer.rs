@@ -4,6 +4,7 @@ use quorate_core::ids::{Millis, Sid, Zxid};
 
 use super::link::{Link, Stage};
 use super::{Leader, Phase};
+use crate::world::protocol::broadcast::handshake::server_of;
 use crate::world::protocol::broadcast::{Context, require};
 use crate::world::protocol::packets::Packet;
 
@@ -39,10 +40,10 @@ impl Leader {
         followers.filter(|link| self.quorums.weight(link.server) > Some(0))
     }
 
-    /// `request` is the first request for a transfer in this input.
-    pub(super) fn settle_transfer(&mut self, request: Option<Option<Sid>>, cx: &mut Context<'_>) {
+    /// `requests` are the requests for a transfer that this input has brought.
+    pub(super) fn settle_transfer(&mut self, requests: &[Option<Sid>], cx: &mut Context<'_>) {
         if self.transfer.is_none() {
-            return self.settle_transfer_start(request, cx);
+            return self.settle_transfer_start(requests, cx);
         }
         let is_activating = self.is_activating();
         self.transfer.iter_mut().for_each(|transfer| transfer.may_be_designated |= is_activating);
@@ -58,17 +59,17 @@ impl Leader {
         require!(cx, TransferEnd, !is_ready, "it continues a transfer although every follower is ready");
     }
 
-    fn settle_transfer_start(&mut self, request: Option<Option<Sid>>, cx: &mut Context<'_>) {
+    fn settle_transfer_start(&mut self, requests: &[Option<Sid>], cx: &mut Context<'_>) {
         let is_leaving = cx.peer.is_transferring_leadership();
-        if !is_leaving && request.is_none() {
+        if !is_leaving && requests.is_empty() {
             return;
         }
         let has_match = |to: Option<Sid>| self.candidates().any(|link| to.is_none_or(|to| to == link.info.sid));
-        let honoured = request.filter(|to| self.phase == Phase::Established && has_match(*to));
+        let honoured = requests.iter().copied().find(|to| self.phase == Phase::Established && has_match(*to));
         let may_be_designated = self.is_activating();
         let has_own_reason = may_be_designated || cx.replica.is_stopping || !self.quorums.is_voter(cx.n);
         let holds = if is_leaving { honoured.is_some() || has_own_reason } else { honoured.is_none() };
-        require!(cx, TransferStart, holds, "the request is {request:?}; transfer started: {is_leaving}");
+        require!(cx, TransferStart, holds, "the requests are {requests:?}; transfer started: {is_leaving}");
         let (to, limit) = (honoured.flatten(), cx.cfg.timing.tick_ms.min(MAX_TRANSFER_MS));
         let wait = if to.is_some() { limit / 2 } else { cx.cfg.timing.min_notification_ms.min(limit / 2) };
         self.transfer = is_leaving.then_some(Transfer {
@@ -82,7 +83,7 @@ impl Leader {
     }
 
     pub(super) fn on_transferee(&mut self, i: usize, packet: Packet<'_>, cx: &mut Context<'_>) {
-        let named = packet.data.first_chunk().map(|sid| Sid(i64::from_be_bytes(*sid)));
+        let named = server_of(packet);
         self.links[i].knows_transferee = true;
         let is_right = match self.transfer {
             Some(Transfer { named: earlier @ Some(_), .. }) => named == earlier,

@@ -20,6 +20,7 @@ impl Learner {
         conn.stage = if packet.kind == kind::SNAP { Stage::Snapshot } else { Stage::History };
         conn.truncates_to = (packet.kind == kind::TRUNC).then_some(zxid);
         conn.has_unchecked_snapshot = packet.kind == kind::SNAP && conn.info.verdict().is_none();
+        conn.snapshot = (packet.kind == kind::SNAP).then_some((zxid, zxid < cx.replica.logged));
         if packet.kind != kind::DIFF {
             conn.received = zxid;
         }
@@ -85,6 +86,15 @@ impl Learner {
             }
             _ => {}
         }
+    }
+
+    /// Forgets the connection. A snapshot must not stay in the tree if it is not installed, or if it has replaced
+    /// transactions that have not arrived again.
+    pub(super) fn end_connection(&mut self, cx: &Context<'_>) {
+        let conn = std::mem::take(&mut self.conn);
+        let is_apart =
+            conn.snapshot.is_some_and(|(zxid, replaces_longer_log)| replaces_longer_log || conn.logged == zxid);
+        self.news.must_reload |= is_apart && conn.stage <= Stage::History && !cx.replica.is_stopping;
     }
 
     const fn keeps_no_log(&self, cx: &Context<'_>) -> bool {

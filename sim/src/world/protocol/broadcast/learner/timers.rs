@@ -53,7 +53,7 @@ impl Learner {
             attempts.failed_ms = Some(cx.now);
             self.news.must_retry = attempts.count < ATTEMPTS && cx.now < attempts.deadline && !cx.replica.is_stopping;
         }
-        self.conn = Connection::default();
+        self.end_connection(cx);
     }
 
     /// Returns how long the leader may be silent, or `None` if the learner waits for its own disk.
@@ -105,7 +105,7 @@ impl Learner {
             }
             _ => {}
         }
-        self.conn = Connection::default();
+        self.end_connection(cx);
     }
 
     pub(super) fn on_heartbeat(&mut self, cx: &mut Context<'_>) {
