@@ -209,8 +209,8 @@ impl FastLeaderElection {
     /// Returns the state, vote and round that this server sends in its notifications.
     #[must_use]
     pub fn announcement(&self) -> Announcement {
-        // Send a vote that loses to every other one. Unlike a vote for `NO_CANDIDATE`, it moves the other voters to this
-        // round.
+        // Send a vote that loses to every other one. Unlike a vote for `NO_CANDIDATE`, it moves the other voters to
+        // this round.
         let defers_to_others = self.vote.leader == self.me && (self.holds_back() || self.backs.is_some());
         let vote = if defers_to_others { Vote { leader: self.me, ..NO_VOTE } } else { self.offered_vote() };
         Announcement { state: self.state, vote, round: self.round }
@@ -574,7 +574,8 @@ impl FastLeaderElection {
         plant!(self.mutants(), LateJoinerCountsOwnRoundOnly => let in_epoch = false);
         let has_quorum = in_epoch || (same_round && quorum(self.same_round.get(&(leader, n.round))));
         if ((leads && has_quorum) || self.joins_on_follower_reports(leader, n.round)) && leader != self.me {
-            // After a reconfiguration ZooKeeper reports round 0 or -1. Here round 0 means that the log is still being read.
+            // After a reconfiguration ZooKeeper reports round 0 or -1. Here round 0 means that the log is still being
+            // read.
             self.round = n.round.max(1);
             plant!(self.mutants(), RoundZeroIsAdopted => self.round = n.round.max(0));
             return Reaction::Join(Decision { leader, vote: n.vote, round: n.round, nothing_anywhere: false });

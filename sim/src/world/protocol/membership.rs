@@ -38,7 +38,7 @@ rules! { P3 Membership;
     Discovery "epoch-by-both-quorums"
         "an epoch needs quorums of the active and the proposed configuration at each step",
     Offer "configuration-in-newleader" "NEWLEADER carries the pending configuration at first, and later the active one",
-    Stored "offered-configuration-stored" "a learner has the configuration of NEWLEADER on disk before it acknowledges",
+    Stored "offered-configuration-stored" "a learner acknowledges NEWLEADER with its proposed configuration on disk, and no other",
     Adopted "offered-configuration-adopted"
         "at UPTODATE, a learner has activated the committed configuration of NEWLEADER",
     Committed "only-committed-configurations"
@@ -76,6 +76,8 @@ struct Server {
     is_from_leader: bool,
     /// The version in the latest NEWLEADER.
     offered: i64,
+    /// The version of the proposal that the last synchronisation has stored outside the log.
+    stored: Option<i64>,
     applied: Zxid,
     durable: Zxid,
     is_recovering: bool,
@@ -134,6 +136,7 @@ impl Server {
             inherited: None,
             is_from_leader: false,
             offered: 0,
+            stored: None,
             applied: Zxid::ZERO,
             durable: Zxid::ZERO,
             is_recovering: true,
@@ -254,17 +257,23 @@ impl Server {
     }
 
     /// The first version of the initial configuration needs no record, and one of this epoch arrives as a transaction.
-    fn check_stored(&self, node: &Node, (epoch, last): (Epoch, Zxid), history: &History, judge: &mut Judge) {
-        let version = Zxid(self.offered);
-        if version.0 <= self.active.version || version.counter() == 0 || version.epoch() >= epoch {
+    fn check_stored(&mut self, node: &Node, (epoch, last): (Epoch, Zxid), history: &History, judge: &mut Judge) {
+        let (offered, active) = (self.offered, self.active.version);
+        let is_in_file = |version: i64| {
+            let line = format!("version={version:x}");
+            let file = node.disk.bytes(&FileName::new(Dir::Side, "members")).unwrap_or_default();
+            file.windows(line.len()).any(|window| window == line.as_bytes())
+        };
+        if let Some(dropped) = self.stored.take().filter(|version| *version != offered && *version > active) {
+            judge.require(Rule::Stored, !is_in_file(dropped), || format!("the learner keeps version {dropped:x}"));
+        }
+        if offered <= active || Zxid(offered).counter() == 0 || Zxid(offered).epoch() >= epoch {
             return;
         }
-        let line = format!("version={:x}", version.0);
-        let file = node.disk.bytes(&FileName::new(Dir::Side, "members")).unwrap_or_default();
-        let is_in_file = file.windows(line.len()).any(|window| window == line.as_bytes());
-        let is_logged = history.in_log(last).any(|(_, members)| members.version >= version.0);
-        judge.require(Rule::Stored, is_logged || (self.inherited == Some(version.0) && is_in_file), || {
-            format!("the learner acknowledges NEWLEADER without {line}")
+        let is_logged = history.in_log(last).any(|(_, members)| members.version >= offered);
+        self.stored = (!is_logged).then_some(offered);
+        judge.require(Rule::Stored, is_logged || (self.inherited == Some(offered) && is_in_file(offered)), || {
+            format!("the learner acknowledges NEWLEADER without version {offered:x}")
         });
     }
 
@@ -290,7 +299,7 @@ impl Server {
             let logged = history.in_log(peer.logged_zxid()).next().filter(|(at, _)| *at > self.applied);
             let holds = match self.pending.as_ref().or(logged.map(|(_, next)| next)).filter(|_| is_early) {
                 Some(next) => packet.data == &next.text()[..],
-                None if active == 0 && !self.term.as_ref().is_some_and(|term| term.members.proposed.is_some()) => {
+                None if active == 0 && self.term.as_ref().is_none_or(|term| term.members.proposed.is_none()) => {
                     offered == packet.zxid.0 || (offered == 0 && self.term.is_none())
                 }
                 None => packet.data == &self.active.text()[..],
@@ -319,6 +328,11 @@ impl Server {
             return;
         }
         self.check_applied(history, judge);
+        if let Some(version) = self.inherited {
+            judge.require(Rule::Pending, version > self.active.version, || {
+                format!("the server still inherits {version:x}")
+            });
+        }
         let Some(term) = &self.term else {
             let observes = self.observes(peer.election().and_then(Election::proposed));
             let holds = observes == (peer.role() == Role::Observing);

@@ -297,9 +297,9 @@ impl Links {
     }
 
     fn on_handshake(&mut self, link: LinkId, sid: Sid, addresses: Option<&str>, turn: &mut Turn<'_>) {
-        let is_stranger = |sid: Sid| self.members.member(sid).is_none();
-        let has_no_place = self.remotes.keys().filter(|sid| is_stranger(**sid)).count() >= 16;
-        let is_unknown = is_stranger(sid) && !self.remotes.contains_key(&sid);
+        let is_unlisted = |sid: Sid| self.members.member(sid).is_none();
+        let has_no_place = self.remotes.keys().filter(|sid| is_unlisted(**sid)).count() >= 16;
+        let is_unknown = is_unlisted(sid) && !self.remotes.contains_key(&sid);
         if sid == self.me || (is_unknown && (has_no_place || (sid < self.me && !self.reconfig))) {
             return self.close(link, Rule::BadLink, turn.out);
         }
