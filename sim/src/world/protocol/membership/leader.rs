@@ -236,7 +236,9 @@ impl Term {
             format!("the leader commits {zxid} with the ACKs of servers {:#b}", proposal.acks.0)
         });
         let next = self.members.proposed.clone().filter(|_| self.change_at == Some(zxid))?;
-        let address = |of: &Ensemble| of.voters().find(|m| m.sid == self.me).map(|m| m.quorum_list());
+        let address = |of: &Ensemble| {
+            of.voters().find(|m| m.sid == self.me).map(|m| m.quorum_list().replace("localhost:", "127.0.0.1:"))
+        };
         let stays = address(&next).is_some_and(|new| address(&self.members.active).is_none_or(|old| old == new));
         let mut successors = Sids::default();
         let candidates = || {
