@@ -403,9 +403,11 @@ fn session_is_checked_after_flags_and_before_path() {
     for request in [delete("x", 7), set("x", b"", 7), set_acl("x", vec![], 7), create("x", vec![])] {
         assert_eq!(moved(&request), SessionMoved, "{request:?}");
     }
-    // For reconfig, reconfigEnabled is checked before the session.
+    // It also hides invalid flags, because another error could answer a write of the session's new connection.
+    assert_eq!(moved(&make(op::CREATE, "x", 9, -1, vec![], b"")), SessionMoved);
+    // For reconfig, reconfigEnabled is checked before the session's expiry.
     let reconfig = Request::Reconfig { joining: None, leaving: None, new_members: None, config_id: 9 };
-    assert_eq!((unknown(&reconfig), moved(&reconfig)), (ReconfigDisabled, ReconfigDisabled));
+    assert_eq!((unknown(&reconfig), moved(&reconfig)), (ReconfigDisabled, SessionMoved));
 }
 
 #[test]

@@ -169,7 +169,7 @@ impl Preparer {
         out: &mut Vec<u8>,
     ) -> Outcome {
         self.build_record(incoming, zxid, now, out, |this, header, out| {
-            this.body(incoming, header, now, tree, tracker, out)
+            this.body(incoming, header, now, tree, tracker, out).map_err(|failure| failure.or_moved(incoming, tracker))
         })
     }
 

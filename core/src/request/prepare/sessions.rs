@@ -13,6 +13,19 @@ use crate::session::{Origin, SessionStatus, SessionTracker};
 use crate::tree::DataTree;
 use crate::wire::txn::{Txn, TxnHeader};
 
+impl Failure {
+    /// Replaces an error that is found before the session is checked by SessionMoved, if the session has moved. The new
+    /// connection may have a write with the same xid, and would take any other error for the answer to that write.
+    pub(super) fn or_moved(self, incoming: &ClientRequest<'_>, tracker: &mut SessionTracker) -> Self {
+        use ErrorCode::{BadArguments, MarshallingError, ReconfigDisabled, Unimplemented};
+        let is_early = matches!(self, Self::Logged(BadArguments | MarshallingError | ReconfigDisabled | Unimplemented));
+        if is_early && tracker.check(incoming.session, incoming.origin) == SessionStatus::Moved {
+            return Self::Logged(ErrorCode::SessionMoved);
+        }
+        self
+    }
+}
+
 impl Rules {
     /// Checks that the request's session may write, and returns whether the session is global.
     ///
