@@ -29,7 +29,9 @@ fn znode(top: &str, name: &str) -> String {
 impl OpGenerator {
     pub(super) fn small_quota(&mut self) -> Op {
         if !std::mem::replace(&mut self.has_quota, true) {
-            return self.set_up_quota(TOPS[0]);
+            let first = self.set_up_quota(TOPS[0]);
+            self.grow(TOPS[0]);
+            return first;
         }
         let top = TOPS[usize::from(!self.is_recounted && self.stream.permille(250))];
         match self.stream.below(40) {
@@ -55,8 +57,19 @@ impl OpGenerator {
                 self.burst.push_back(second);
                 self.write_under_quota()
             }
+            21..=28 => {
+                let path = if self.stream.permille(500) { top } else { self.one_of(&PATHS) };
+                self.grow(path);
+                create(Create::PLAIN, path)
+            }
             _ => self.write_under_quota(),
         }
+    }
+
+    /// Queues writes that add one byte each to a znode, so that one of them is likely to meet a limit exactly.
+    fn grow(&mut self, path: &str) {
+        let first = self.stream.index(8);
+        self.burst.extend((first..first + 3).map(|len| Op { data: "x".repeat(len), ..Op::new(Kind::Set, path) }));
     }
 
     fn set_up_quota(&mut self, top: &str) -> Op {
@@ -116,6 +129,6 @@ impl OpGenerator {
             _ => format!("{key}={}", self.stream.between(1, most)),
         };
         let soft = format!("{},{}", limit("count", 6), limit("bytes", 12));
-        format!("{soft}=;{};{}", limit("byteHardLimit", 16), limit("countHardLimit", 8))
+        format!("{soft}=;{};{}", limit("byteHardLimit", 12), limit("countHardLimit", 8))
     }
 }
