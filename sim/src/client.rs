@@ -2,8 +2,8 @@
 //!
 //! Like a real client, it pings after a third of its session timeout and abandons a silent server after two thirds. It
 //! carries its session, last seen zxid and watches to the next server, and starts a new session when the old one has
-//! expired. From generator 2 on, it restarts its xids on each connection, as kazoo does, and gives up a session that has
-//! been disconnected for its timeout, as Curator does.
+//! expired. From generator 2 on, it restarts its xids on each connection, as kazoo does, and gives up a session that
+//! has been disconnected for its timeout, as Curator does.
 
 mod conduct;
 mod handshake;
@@ -67,7 +67,7 @@ struct PendingRequest {
     frame: Vec<u8>,
     xid: i64,
     at: Micros,
-    /// When the client wanted to send it, which is earlier than `at` if it had to wait for a connection or for its turn.
+    /// When the client wanted to send it, which is earlier than `at` if it waited for a connection or for its turn.
     due: Micros,
     /// The unanswered pings that were sent before it. Under a throttler, each of them waits for a turn.
     pings_ahead: u32,

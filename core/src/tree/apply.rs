@@ -35,7 +35,8 @@ impl DataTree {
         self.acls.drop_freed_indexes();
         match txn {
             Txn::Multi(parts) => {
-                plant!(self.mutants, MultiInTwoSteps => if self.apply_other_operations(header, parts, applied) { return });
+                plant!(self.mutants, MultiInTwoSteps =>
+                    if self.apply_other_operations(header, parts, applied) { return });
                 let mut results = match core::mem::take(&mut applied.result) {
                     OpResult::Multi(results) => results,
                     _ => Vec::new(),

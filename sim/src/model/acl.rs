@@ -24,8 +24,8 @@ pub const SUPER: &str = "super:BDYfsKZtexvW+zRgsJ2N0pMNlLY=";
 pub const LOGINS: &[(&str, &str)] =
     &[("ann", "a"), ("bob", "b"), ("guest", ""), ("super", "s"), ("jürgen", "pä"), ("a\"b\\,c", "пароль")];
 
-/// The identities that clients put in ACLs for the schemes that need a provider, each with whether it is valid: an X.500
-/// name (RFC 2253), or a Kerberos principal.
+/// The identities that clients put in ACLs for the schemes that need a provider, each with whether it is valid: an
+/// X.500 name (RFC 2253), or a Kerberos principal.
 pub(crate) const PROVIDER_IDS: &[(&str, &str, bool)] = &[
     ("x509", "CN=ann, OU=Data+L=Oslo; O=Example", true),
     ("x509", r#"CN="Doe, Ann",O=A\+B\2C"#, true),

@@ -41,7 +41,7 @@ pub(super) const MISTAKES: &[&str] = &[
 /// The size in bytes from which a server spreads a setWatches over several turns.
 const LARGE_SET_WATCHES_BYTES: usize = 32 << 10;
 
-/// Generates one request. `register` is the path of a znode that all clients share, and `members` is a valid membership.
+/// Generates one request. `register` is the path of a znode that clients share, and `members` is a valid membership.
 pub(super) fn edge(s: &mut Stream, register: String, members: &str) -> Op {
     let beyond = s.index(2);
     match s.below(40) {

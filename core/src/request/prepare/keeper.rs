@@ -186,7 +186,8 @@ impl PrepareContext<'_> {
     fn collect_descendants(&self, path: &str, subtree: &mut Subtree, progress: &mut Progress) -> Checked {
         progress.visit(self.projection.len() / PATHS_PER_VISIT)?;
         for below in self.projection.changed_below(path) {
-            plant!(self.rules.mutants, RemoveRecursiveMissesInFlight => if self.tree.node(below).is_none() { continue });
+            plant!(self.rules.mutants, RemoveRecursiveMissesInFlight =>
+                if self.tree.node(below).is_none() { continue });
             subtree.add(below)?;
         }
         let mut parents: Vec<_> = self.tree.node(path).map(|top| (String::from(path), top)).into_iter().collect();

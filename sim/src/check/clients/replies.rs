@@ -130,8 +130,8 @@ impl ReplyCheck<'_> {
         self.watches.replied(self.reply.conn, self.reply.zxid, Some(&self.pending.ids))
     }
 
-    /// Checks whether the server has refused a write by the ACLs in its own tree, which it shows by zxid 0. A standalone
-    /// server never does.
+    /// Checks whether the server has refused a write by the ACLs in its own tree, which it shows by zxid 0. A
+    /// standalone server never does.
     fn is_refused_eagerly(&mut self, has_standalone: bool) -> Result<bool, BrokenInvariant> {
         let (reply, pending) = (self.reply, &self.pending);
         let Some(request) = reply.request.filter(|_| pending.expected == ExpectedReply::Served) else {
