@@ -36,7 +36,7 @@ const HOUR_MS: u64 = 3_600_000;
 /// The length of a run for which the periods are chosen, in ms. They are up to four times shorter in a shorter run.
 const USUAL_RUN_MS: Millis = 16_000;
 /// The share of audited runs that have a backup, per thousand, and the most turns that it takes in one.
-const AUDITED_PERMILLE: u64 = 350;
+const AUDITED_PERMILLE: u64 = 600;
 const AUDITED_TURNS_MAX: u32 = 400;
 
 /// The one time that a clock is wrong.
