@@ -170,6 +170,8 @@ impl Destination {
             self.recorder.expire(Retention { count: Some(count - expirable), since: None });
             let start = self.recorder.catalog().chains[0].first().zxid;
             self.manifest.indexes.retain(|index| index.last > start);
+            // A writer that has not claimed the destination stores the manifest before it saves anything.
+            self.manifest.describe(&self.recorder);
             self.manifest.added_at.retain(|zxid, _| *zxid >= start.0);
             self.manifest.obsolete.extend(before.difference(&self.names()).cloned());
             // After a kill, nothing would show any more that these parts have been replaced.
