@@ -11,6 +11,7 @@ mod log;
 mod recovery;
 mod removal;
 mod snapshots;
+mod trial;
 mod watermark;
 
 use std::collections::VecDeque;
@@ -28,7 +29,7 @@ use crate::world::World;
 
 rules! { P7 Storage;
     RecoveryRefuses "recovery-refuses" "recovery fails exactly if an epoch is unknown, or a standalone server is damaged",
-    RecoveryResumes "recovery-resumes" "recovery first completes an installation or a resolution that is on record",
+    RecoveryResumes "recovery-resumes" "recovery completes an installation or a resolution that is on record, and ends",
     RecoveredEnd "recovered-end" "recovery loads the newest valid snapshot, and the records that follow without a gap",
     RecoveredEpochs "recovered-epochs" "recovery reports the epochs that the state record and the epoch files give",
     RecoveredHealth "recovered-health" "recovery reports the health that the files and the watermark give",
@@ -37,6 +38,7 @@ rules! { P7 Storage;
     RecoveryMarks "recovery-marks" "recovery moves the watermark to the end of the log, unless the log is damaged",
     RecoveryCuts "recovery-cuts" "recovery cuts off a torn tail and nothing else, after it has recorded any doubt",
     RecoveryTidies "recovery-tidies" "recovery keeps unreadable files, and removes temporary ones and `initialize`",
+    CrashSurvived "crash-survived" "a crash at any moment leaves the durable records, and no damage",
     HealthKept "health-kept" "a disk's health changes only by recovery, a completed sync or a refused truncation",
     DamagedAbstains "damaged-abstains" "a damaged server offers no history to a leader, and does not lead",
     GroupContents "group-contents" "a write to the log appends exactly the logged records that are not yet written",
@@ -189,6 +191,8 @@ struct Shadow {
     may_halt: bool,
     /// The recovery in progress.
     recovery: Option<Box<recovery::Recovery>>,
+    /// Whether the previous pass of recovery has carried out an operator's resolution.
+    has_resolved: bool,
     health: Option<Health>,
     /// Whether the corrupt data that recovery has found is still there.
     has_corrupt_data: bool,
@@ -205,6 +209,15 @@ struct Shadow {
 }
 
 impl Shadow {
+    fn acts(&mut self, scene: &mut Scene<'_>, action: &Action) {
+        match action {
+            Action::Disk { lane, ticket, op } => self.issued(scene, *lane, *ticket, op),
+            Action::Event(event) => self.on_event(scene, event),
+            Action::Halt(halt) => self.halts(scene, halt),
+            _ => {}
+        }
+    }
+
     fn issued(&mut self, scene: &mut Scene<'_>, lane: Lane, ticket: DiskOpId, op: &DiskOp) {
         let kind = file_of(op).map_or(Kind::Other, Kind::of);
         let is_vital = self.is_vital(lane, op, kind);
@@ -358,25 +371,35 @@ impl Shadow {
 
 /// What the rules of this area remember.
 #[derive(Debug)]
-pub(super) struct Monitor(Vec<Shadow>);
+pub(super) struct Monitor {
+    shadows: Vec<Shadow>,
+    /// Only runs of generator 2 and later have trials.
+    trials: Option<trial::Trials>,
+}
 
 impl Monitor {
     pub(super) fn new(servers: usize) -> Self {
-        Self((0..servers).map(|_| Shadow::default()).collect())
+        Self { shadows: (0..servers).map(|_| Shadow::default()).collect(), trials: None }
     }
 
     pub(super) fn observe(&mut self, world: &World<'_>, n: usize, step: &Step<'_>, judge: &mut Judge) {
-        let (shadow, node) = (&mut self.0[n], &world.nodes[n]);
+        let (shadow, node) = (&mut self.shadows[n], &world.nodes[n]);
         let Some(peer) = node.server() else { return };
         let scene = &mut Scene { node, time: world.now, disk: &node.disk, peer, judge };
         match step {
-            Step::Started => *shadow = Shadow::default(),
-            Step::Input(Input::Disk { ticket, result }) => shadow.completed(scene, *ticket, result),
+            Step::Started => {
+                *shadow = Shadow::default();
+                if self.trials.is_none() && world.spec.generator() > 1 {
+                    self.trials = Some(trial::Trials::new(world.spec.seed));
+                }
+            }
+            Step::Input(Input::Disk { ticket, result }) => {
+                shadow.completed(scene, *ticket, result);
+                self.trials.iter_mut().for_each(|trials| trials.consider(shadow, scene));
+            }
             Step::Input(Input::Tick) => shadow.mark.has_ticked = true,
             Step::Input(Input::Admin(_)) => shadow.snapshots.may_be_requested = true,
-            Step::Action(Action::Disk { lane, ticket, op }, _) => shadow.issued(scene, *lane, *ticket, op),
-            Step::Action(Action::Event(event), _) => shadow.on_event(scene, event),
-            Step::Action(Action::Halt(halt), _) => shadow.halts(scene, halt),
+            Step::Action(action, _) => shadow.acts(scene, action),
             Step::Received(link, packet) => shadow.received(scene, *link, packet),
             Step::Sent(link, packet) => shadow.sent(scene, *link, packet),
             Step::TurnEnded => shadow.ends_turn(scene),

@@ -77,6 +77,7 @@ impl Shadow {
         match self.recovery.as_mut().map(|recovery| recovery.expected(scene)) {
             Some(&Expected::Installs(install)) => self.check_installed(scene, install, state),
             Some(&Expected::Resolves(accepted)) => {
+                self.has_resolved = true;
                 let config = scene.peer.config();
                 let is_voter = config.ensemble.as_ref().is_some_and(|members| members.is_voter(config.sid));
                 let is_right = state.trust == Trust::Trusted && (!is_voter || state.accepted >= accepted);
@@ -133,6 +134,12 @@ impl Shadow {
         scene.judge.require(Rule::RecoveredEpochs, epochs == [state.accepted, state.current], happened);
         let happened = || format!("the server is {health:?}, not {:?}, with the tail {:?}", report.health, scan.tear);
         scene.judge.require(Rule::RecoveredHealth, health == report.health, happened);
+        // A resolution accepts damage to the history, but not to the list of members.
+        if std::mem::take(&mut self.has_resolved) && scene.disk.is_intact() && !recovery.image.has(Dir::Side, "members")
+        {
+            let happened = || format!("the server is {health:?} after a resolution");
+            scene.judge.require(Rule::RecoveryResumes, health == Health::Intact, happened);
+        }
         let base = report.snapshot.as_ref().map_or(Zxid::ZERO, |(zxid, _)| *zxid);
         let committed = report.mark.unwrap_or_default().committed;
         let known = scan.records.iter().map(|(zxid, _)| *zxid).rfind(|zxid| *zxid <= committed).unwrap_or(base);
