@@ -41,6 +41,7 @@ exceptions! {
     ZooKeeperServer "zookeeper-server" "ZooKeeper lacks the extensions of the protocol that the promise needs.",
     CorruptVotes "corrupt-messages" "Messages between servers have no checksum, so changed bytes can state anything.",
     ElectionRace "election-race" "An election can end with outdated votes, which discovery then rejects.",
+    LateLogin "late-login" "A server that does not require logins takes a silent peer for one that has none.",
     ClockRate "clock-rate" "A server measures time with its own clock, which may drift or stand still.",
     SlowProcess "slow-process" "A process that is paused or slow notices a timeout late.",
     UnsettledSession "unsettled-session" "A handshake or a closeSession can take effect although it gets no reply.",

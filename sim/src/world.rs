@@ -167,7 +167,7 @@ pub(crate) struct World<'a> {
     pub(crate) external_conns: BTreeMap<ConnId, ExternalConn>,
     /// Server configurations that override those derived from the spec.
     pub(crate) config_overrides: Vec<PeerConfig>,
-    /// Credentials that override those derived from the spec.
+    /// The credentials of every server. Without them, each derives its own from the spec.
     pub(crate) credentials: Option<CredentialStore>,
     /// The znodes that the scenario asks about, once they have been read.
     znodes: Option<BTreeMap<String, Znode>>,
@@ -257,7 +257,9 @@ impl<'a> World<'a> {
             lost: Vec::new(),
             external_conns: BTreeMap::new(),
             config_overrides: Vec::new(),
-            credentials: None,
+            // Building a store is costly, and only an impostor's differs from the others.
+            credentials: ((spec.topology.sasl || spec.topology.quorum_logins) && setup::impostor(spec).is_none())
+                .then(|| setup::credential_store(spec, 0)),
             znodes: None,
         };
         if world.verifies_claims() {

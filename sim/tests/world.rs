@@ -5,8 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_core::event::{Event, Role};
 use quorate_core::ids::Zxid;
 use quorate_sim::check::Checks;
-use quorate_sim::observe::{Check, Obs, Observation, Violation};
+use quorate_sim::generate::Version;
+use quorate_sim::observe::{Check, Obs, Observation, RunKind, Violation};
+use quorate_sim::report::exercised::Exercised;
 use quorate_sim::spec::{At, Budget, ExplicitOp, FaultKind, FaultSpec, Generator, HealedQuorum, When};
+use quorate_sim::trigger::{Exception, TriggerKind};
 use quorate_sim::{Options, Outcome, RunSpec, Verdict};
 
 fn run(spec: &RunSpec) -> Outcome {
@@ -338,4 +341,55 @@ fn snapshots_are_not_left_over_before_the_next_purge() {
 fn learner_that_is_still_syncing_is_not_late() {
     let outcome = run(&RunSpec::seeded(2_009_225));
     assert_eq!(outcome.verdict, Verdict::Pass, "{:?}", outcome.violation);
+}
+
+fn service_runs() -> impl Iterator<Item = RunSpec> {
+    (0..).map(|seed| RunSpec::generated(Version::V2, seed)).filter(|spec| spec.checks.service)
+}
+
+#[test]
+fn every_seed_that_asks_for_service_has_that_shape() {
+    for spec in service_runs().take(300) {
+        assert_eq!(spec.kind(), RunKind::Service, "seed {}", spec.seed);
+    }
+}
+
+#[test]
+fn service_is_neither_judged_nor_claimed_with_two_faults() {
+    let claims_service = |spec: &RunSpec| {
+        let mut checks = (Exercised::new(spec), Checks::new(spec));
+        let outcome = quorate_sim::run(spec, &mut checks, Options::default());
+        assert_eq!(outcome.verdict, Verdict::Pass, "{:?}", outcome.violation);
+        checks.0.invariants(spec).contains(&"L11")
+    };
+    let mut spec = service_runs().next().expect("some seed is a service run");
+    spec.faults.explicit = vec![fault(1, At::Tick { tick: 8 }, FaultKind::Kill, "s1")];
+    assert!(claims_service(&spec));
+    spec.faults.explicit.push(fault(2, At::Tick { tick: 9 }, FaultKind::Kill, "s2"));
+    assert_eq!(spec.kind(), RunKind::Convergence);
+    assert!(!claims_service(&spec));
+}
+
+#[test]
+fn an_exception_is_counted_when_it_is_made() {
+    let halts = |faults: Vec<FaultSpec>| {
+        let mut spec = fault_free(5);
+        spec.faults.explicit = faults;
+        let (_, triggers) = quorate_sim::run_counted(&spec, &mut Checks::new(&spec), Options::default());
+        triggers.count(TriggerKind::Exception, Exception::FailedDisk.name())
+    };
+    assert_eq!(halts(Vec::new()), 0);
+    let error = fault(1, At::Tick { tick: 10 }, FaultKind::DiskError, "s1");
+    assert!(halts(vec![FaultSpec { effect: Some("append".into()), hold_ms: None, ..error }]) > 0);
+}
+
+#[test]
+fn the_manual_lists_every_exception() {
+    let manual = include_str!("../../docs/guarantees.md");
+    assert!(Exception::ALL.len() <= 15);
+    for exception in Exception::ALL {
+        let row = manual.lines().find(|line| line.starts_with(&format!("| `{}` |", exception.name())));
+        let reason = exception.reason().trim_end_matches('.');
+        assert!(row.is_some_and(|row| row.contains(reason)), "{exception:?}: {row:?}");
+    }
 }

@@ -68,7 +68,7 @@ use std::hash::Hash as _;
 use std::rc::Rc;
 
 use quorate_core::error::CloseReason;
-use quorate_core::event::{Event, Halt, Health, Role, SyncKind};
+use quorate_core::event::{CloseCause, Event, Halt, Health, Role, SyncKind};
 use quorate_core::ids::{Millis, SessionId, Sid, Zxid};
 use quorate_core::knob::Knob;
 use quorate_core::peer::Peer;
@@ -165,6 +165,8 @@ pub struct Checks {
     impostor: Option<usize>,
     /// Whether any server behaves as ZooKeeper's.
     is_mixed: bool,
+    /// Whether servers authenticate to each other, but also accept one that does not.
+    has_optional_logins: bool,
     /// The ids of invariants whose violations are not reported.
     skip: Vec<String>,
     /// Whether one of them has been violated.
@@ -202,6 +204,7 @@ impl Checks {
             injected: BTreeSet::new(),
             impostor: crate::setup::impostor(spec),
             is_mixed: !spec.topology.zookeeper.is_empty(),
+            has_optional_logins: spec.topology.quorum_logins && spec.setting("quorum_server_requires") == Some(0),
             skip: spec.checks.skip.clone(),
             has_skipped: false,
             budgets: (0..spec.servers()).map(|n| spec.limits.memory_budget_of(n)).collect(),
@@ -352,6 +355,13 @@ impl Checks {
                 g.servers[n].writing = None;
                 log::truncated(g, n, *to)?;
                 check_durability(g)
+            }
+            // The rest of the login is then read as a notification.
+            Event::LinkClosed { why, .. }
+                if why.cause() == Some(CloseCause::NotificationLength)
+                    && g.exceptions.allow(Exception::LateLogin, self.has_optional_logins) =>
+            {
+                Ok(())
             }
             Event::LinkClosed { sid: Some(sid), why: why @ CloseReason::Misbehaved(what), .. } => {
                 log::protocol_error(g, *sid, (why.cause(), what), &self.injected)

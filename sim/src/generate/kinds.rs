@@ -1,8 +1,8 @@
 //! Gives a run the shape of its kind: its length, load, latencies, faults and checks (docs/guarantees.md, "Kinds of
 //! run").
 //!
-//! A run costs CPU time in proportion to its operations and servers, while latency is free. So the load is light, and
-//! links and disks are slow enough that a request is in flight when a fault strikes.
+//! A run costs CPU time for each server, tick and operation, while latency is free. So runs are short, the load is
+//! light, and links and disks are slow enough that a request is in flight when a fault strikes.
 
 mod faults;
 mod service;
@@ -17,9 +17,9 @@ const KIND_STREAM: u64 = 300;
 const SHAPE_STREAM: u64 = 301;
 
 /// The ticks after the fault period in which a safety run may finish its work.
-const SAFETY_END_TICKS: i64 = 50;
+const SAFETY_END_TICKS: i64 = 30;
 /// The range of the number of operations in a fault period, with three servers.
-const OPERATIONS: [u64; 2] = [50, 220];
+const OPERATIONS: [u64; 2] = [45, 170];
 
 impl Kind {
     /// Returns the kind of run that `seed` generates.
@@ -39,11 +39,15 @@ pub(super) fn shape(kind: Kind, spec: &mut RunSpec) {
     (spec.faults.swarm, spec.faults.restart_after_healing) = (false, kind == Kind::Convergence);
     let load = &mut spec.workload.generate;
     (load.ops, load.min_commits, load.pipeline) = (Generate::UNTIL_HEALED, 0, s.log_between(1, 32) as u32);
+    shorten_sessions(&mut s, spec);
     if kind == Kind::Service {
         return service::shape(&mut s, spec);
     }
-    spec.timing.fault_ticks = s.between(25, 55) as i64;
-    shorten_timeouts(&mut s, spec);
+    spec.timing.fault_ticks = s.between(20, 40) as i64;
+    if s.permille(750) {
+        // Servers can then time out several times within the fault period.
+        spec.timing.sync_limit = spec.timing.sync_limit.min(s.between(2, 4) as i64);
+    }
     draw_latencies(&mut s, spec, kind);
     let operations = s.log_between(OPERATIONS[0], OPERATIONS[1]);
     spread_load(spec, operations);
@@ -56,15 +60,12 @@ pub(super) fn shape(kind: Kind, spec: &mut RunSpec) {
     }
 }
 
-/// In most runs, lets servers and sessions time out several times within the fault period.
-fn shorten_timeouts(s: &mut Stream, spec: &mut RunSpec) {
+/// In most runs, lets sessions expire soon.
+fn shorten_sessions(s: &mut Stream, spec: &mut RunSpec) {
     let timing = &mut spec.timing;
-    if s.permille(750) {
-        timing.sync_limit = timing.sync_limit.min(s.between(2, 4) as i64);
-    }
-    if s.permille(750) {
-        let longest = timing.tick_ms * s.between(6, 16) as i64;
-        timing.session_ms = [timing.session_ms[0].min(longest / 2), timing.session_ms[1].min(longest)];
+    if s.permille(880) {
+        let ([shortest, longest], ticks) = (timing.session_ms, s.between(5, 12) as i64);
+        timing.session_ms = [shortest.min(4 * timing.tick_ms), longest.min(ticks * timing.tick_ms)];
     }
 }
 

@@ -3,10 +3,30 @@
 use quorate_core::knob::Knob;
 
 use crate::latency::is_within;
-use crate::spec::{FaultKind, FaultSpec, HealedQuorum, Host, Limits, RunSpec};
+use crate::spec::{FaultKind, FaultSpec, HealedQuorum, Host, Limits, RunSpec, Setting};
 
 /// The operations of a mix that may make a server warn: of an exceeded quota, or of a request that is too long.
 pub(crate) const WARNING_OPS: [&str; 5] = ["quota", "hard-quota", "odd", "edge", "long-acl"];
+
+/// The settings that can delay a recovery or refuse a client.
+const DISTURBING_SETTINGS: &[Setting] = &[
+    Setting::ConnectLimit,
+    Setting::CnxTimeout,
+    Setting::MinNotification,
+    Setting::MaxNotification,
+    Setting::LeaderConnectRetry,
+    Setting::ObserverDelay,
+    Setting::Sessionless,
+    Setting::MaxBuffer,
+    Setting::PathDepth,
+    Setting::PathBytes,
+    Setting::AclEntries,
+    Setting::Identities,
+    Setting::InputBytes,
+    Setting::WatchBytes,
+    Setting::DigestAuth,
+    Setting::EnsembleNames,
+];
 
 /// What a run is judged by. Each kind has the checks of those before it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -76,5 +96,6 @@ fn is_undisturbed(spec: &RunSpec) -> bool {
         || limits.outstanding < default.outstanding
         || limits.client_output < default.client_output;
     let has_knob = Knob::ALL.iter().any(|knob| spec.setting(knob.name()) == Some(1));
-    has_fixed_members && are_servers_alike && !is_throttled && !has_knob
+    let has_setting = DISTURBING_SETTINGS.iter().any(|setting| spec.get(*setting).is_some());
+    has_fixed_members && are_servers_alike && !is_throttled && !has_knob && !has_setting
 }

@@ -31,8 +31,9 @@ const STUCK_TICKS: [i64; 2] = [300, 30];
 /// deadline.
 const FREQUENT_WRITES_PERMILLE: u64 = 50;
 
-/// The number of operations with which a workload without an end shows that the healed ensemble serves.
-const OPERATIONS_AFTER_HEALING: u64 = 16;
+/// The number of operations with which a workload without an end shows that the healed ensemble serves, in generator
+/// 1 and later.
+const OPERATIONS_AFTER_HEALING: [u64; 2] = [16, 6];
 
 /// The state of the liveness phase.
 #[derive(Debug, Default)]
@@ -142,7 +143,7 @@ impl World<'_> {
         self.net.end_fault_period();
         let load = &self.spec.workload.generate;
         if load.ops == Generate::UNTIL_HEALED {
-            self.work.left = self.work.left.min(OPERATIONS_AFTER_HEALING);
+            self.work.left = self.work.left.min(OPERATIONS_AFTER_HEALING[usize::from(self.spec.generator() > 1)]);
         }
         for n in 0..self.nodes.len() {
             self.restore_address(n);

@@ -24,7 +24,7 @@ const RECOVERY_ROUND_TRIPS: u64 = 10;
 /// The ticks that a client's ping takes to reach the leader through an observer and its master.
 const RELAY_TICKS: i64 = 3;
 /// The time in µs for which a server may put off a reply, to let other work go first.
-const YIELD_US: Micros = 5000;
+const YIELD_US: Micros = 10_000;
 
 /// The time in µs after which a service manager has restarted a server that exited.
 const RESTART_US: Micros = 500_000;
@@ -35,7 +35,7 @@ pub(super) struct Service {
     /// The time of the next review, or [`NEVER`] in a run of another kind.
     pub(super) next_review: Micros,
     round_trip: Micros,
-    /// The time for a start, an election and a synchronisation.
+    /// The time for a restart, an election and a synchronisation.
     recovery: Micros,
     /// The time for an answer, from when its request is next in line.
     answer: Micros,
@@ -58,7 +58,8 @@ impl Service {
                 let turns = round_trip.saturating_mul(spec.topology.clients.into());
                 (start.saturating_add(20 * tick), turns.saturating_add(tick))
             }
-            _ => (start, round_trip.saturating_mul(2).saturating_add(YIELD_US)),
+            // After a fault, an attempt to connect may have to time out.
+            _ => (start.saturating_add(2 * tick), round_trip.saturating_mul(2).saturating_add(YIELD_US)),
         };
         Self {
             next_review: if is_service { 0 } else { NEVER },
@@ -141,7 +142,9 @@ impl World<'_> {
             let may_depend = !has_quorum || (self.spec.topology.observer_masters && !self.spec.is_voter(n));
             let is_hit = Some(n) == target || may_depend;
             if is_hit || !keeps_leader {
-                let free_at = if is_hit { back_at.max(noticed_at) } else { noticed_at };
+                // A target that returns during the election takes part in it.
+                let waits = is_hit || back_at < noticed_at + self.service.recovery;
+                let free_at = if waits { back_at.max(noticed_at) } else { noticed_at };
                 self.service.steady_from[n] = self.service.steady_from[n].max(free_at + self.service.recovery);
             }
         }

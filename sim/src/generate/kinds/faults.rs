@@ -78,10 +78,10 @@ const STEPS: &[(Effect, u64)] = &[
     (Effect::AckNewLeader, 3),
     (Effect::Established, 2),
     (Effect::UpToDate, 3),
-    (Effect::Propose, 30),
-    (Effect::Decide, 30),
-    (Effect::Ack, 40),
-    (Effect::Apply, 60),
+    (Effect::Propose, 20),
+    (Effect::Decide, 20),
+    (Effect::Ack, 30),
+    (Effect::Apply, 40),
     (Effect::SnapshotWrite, 4),
     (Effect::Snapshot, 4),
     (Effect::Rename, 12),
@@ -197,7 +197,7 @@ impl Plan<'_> {
     fn schedule(&mut self) {
         let schedule = if self.s.permille(400) { self.pick(DIVERGING) } else { self.pick(SCHEDULES).0 };
         if schedule != Schedule::OldDisk {
-            let at = if schedule == Schedule::ClockSkew { At::Us { us: 0 } } else { self.time(12) };
+            let at = if schedule == Schedule::ClockSkew { At::Us { us: 0 } } else { self.time(10) };
             let hold_ms = self.hold_ms();
             self.list(FaultSpec { hold_ms, ..FaultSpec::of(0, at, Fault::Schedule(schedule)) });
         }

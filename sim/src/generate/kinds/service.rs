@@ -7,7 +7,7 @@ use crate::rng::Stream;
 use crate::spec::{At, Dist, Fault, FaultSpec, HealedQuorum, Host, Limits, RunSpec};
 
 /// The range of ticks in which the fault strikes. The ensemble has started by then.
-const FAULT_TICKS: [u64; 2] = [6, 12];
+const FAULT_TICKS: [u64; 2] = [6, 9];
 /// The operations that change the configuration.
 const RECONFIGURATIONS: [&str; 4] = ["members", "weights", "ports", "joins"];
 
@@ -20,11 +20,11 @@ pub(super) fn shape(s: &mut Stream, spec: &mut RunSpec) {
     spec.network.delay = Dist::Const { us: s.log_between(50, 1000) };
     spec.disk.fsync = Dist::Const { us: s.log_between(100, 1500) };
     spec.disk.write = Dist::Const { us: s.log_between(5, 100) };
-    spec.timing.fault_ticks = s.between(22, 32) as i64;
+    spec.timing.fault_ticks = s.between(15, 21) as i64;
     let tick = spec.timing.tick_ms.unsigned_abs();
-    spread_load(spec, s.log_between(20, 150));
+    spread_load(spec, s.log_between(15, 100));
     let at = At::Us { us: s.between(FAULT_TICKS[0] * tick * 1000, FAULT_TICKS[1] * tick * 1000) };
-    let hold_ms = Some(s.log_between(tick / 2, 10 * tick) as i64);
+    let hold_ms = Some(s.log_between(tick / 2, 8 * tick) as i64);
     let command = |fault, host: Host| FaultSpec { node: Some(host.to_string()), ..FaultSpec::of(1, at.clone(), fault) };
     let lasting = |fault, host| FaultSpec { hold_ms, ..command(fault, host) };
     let any = Host::Server(1 + s.index(spec.servers()) as u32);
@@ -71,6 +71,7 @@ fn remove_disturbances(spec: &mut RunSpec) {
 
 /// Writes several times as much as the leader may queue for one learner.
 fn fill_queues(s: &mut Stream, spec: &mut RunSpec) {
+    spec.timing.fault_ticks = 21;
     spec.limits.learner_queue = s.between(20_000, 40_000) as usize;
     spec.limits.memory_budget.clear();
     let load = &mut spec.workload.generate;
@@ -82,5 +83,5 @@ fn add_greedy_client(s: &mut Stream, spec: &mut RunSpec) {
     (spec.topology.clients, spec.topology.greedy_clients) = (spec.topology.clients.max(2), 1);
     spec.limits.turn_work = s.log_between(1000, 8000) as usize;
     spec.workload.generate.mix.insert("flood".into(), s.between(3, 8) as u32);
-    spread_load(spec, 60);
+    spread_load(spec, 45);
 }

@@ -40,7 +40,7 @@ impl Plan<'_> {
     }
 
     fn list_between(&mut self, [from, to]: [&[usize]; 2], fault: Fault, at: &At) {
-        let fault = self.lasting(fault, at, [12, 20]);
+        let fault = self.lasting(fault, at, [10, 16]);
         self.list(FaultSpec { from: Some(names(from)), to: Some(names(to)), ..fault });
     }
 
@@ -60,7 +60,7 @@ impl Plan<'_> {
         let timing = &mut self.spec.timing;
         timing.sync_limit = self.s.between(8, 12) as i64;
         timing.init_limit = timing.init_limit.max(timing.sync_limit);
-        timing.session_ms = [3 * timing.tick_ms, 6 * timing.tick_ms];
+        timing.session_ms = [4 * timing.tick_ms, 6 * timing.tick_ms];
         let others: Vec<usize> = (1..self.spec.servers()).filter(|n| *n != leader).collect();
         self.list_between([&[0, leader], &others], Fault::Partition, at);
         // The majority must elect its own leader before the old one steps down.
@@ -75,7 +75,7 @@ impl Plan<'_> {
         self.spec.timing.snap_count = 1000;
         super::spread_load(self.spec, super::OPERATIONS[1]);
         let follower = self.s.index(leader);
-        self.list_on(follower, Fault::KILL, at, [15, 50]);
+        self.list_on(follower, Fault::KILL, at, [12, 35]);
     }
 
     /// A follower reads so slowly that it is served from the leader's log.
@@ -90,10 +90,10 @@ impl Plan<'_> {
     /// A follower runs standalone until it has expired sessions, and then needs a snapshot.
     fn run_standalone(&mut self, at: &At, leader: usize) {
         let timing = &mut self.spec.timing;
-        (timing.session_ms, timing.window) = ([3 * timing.tick_ms, 6 * timing.tick_ms], 1);
+        (timing.session_ms, timing.window) = ([4 * timing.tick_ms, 6 * timing.tick_ms], 1);
         self.spec.limits.diff_log_permille = -1;
         let follower = self.s.index(leader);
-        self.list_on(follower, Fault::Standalone, at, [8, 14]);
+        self.list_on(follower, Fault::Standalone, at, [8, 12]);
     }
 
     /// One voter is still reading its disk while the others hold their first election.
