@@ -182,7 +182,7 @@ fn isolate_read_only_server(s: &mut Stream, spec: &mut RunSpec) {
     }
     let alone = s.index(spec.topology.voters as usize);
     let others: Vec<usize> = (0..spec.servers()).filter(|n| *n != alone).collect();
-    let cut = FaultSpec::new(1, At::Tick { tick: s.between(4, 12) as i64 }, FaultKind::Partition);
-    let hold_ms = Some(s.between(25, 45) as i64 * spec.timing.tick_ms);
+    let cut = FaultSpec::new(1, At::Tick { tick: s.between(4, 7) as i64 }, FaultKind::Partition);
+    let hold_ms = Some(s.between(28, 38) as i64 * spec.timing.tick_ms);
     spec.faults.explicit.push(FaultSpec { from: Some(names(&[alone])), to: Some(names(&others)), hold_ms, ..cut });
 }

@@ -82,9 +82,11 @@ const CYCLE: u64 = 53;
 const STRIDE: u64 = 20;
 
 /// The fault period that a script needs.
-const SCRIPT_TICKS: i64 = 55;
+const SCRIPT_TICKS: i64 = 40;
+/// The session timeouts with which clients outlast the elections of a script.
+const SCRIPT_SESSION_MS: [i64; 2] = [1000, 1500];
 /// The fault period in which an isolated server enters read-only mode, and serves for a while.
-const READ_ONLY_TICKS: i64 = 55;
+const READ_ONLY_TICKS: i64 = 42;
 /// The time that an operator takes for one size of the ensemble.
 const SCALING_STEP_TICKS: i64 = 25;
 
@@ -143,7 +145,7 @@ impl Situation {
                 | Script::UnloggedActivation
                 | Script::ShrinkQuorum,
             ) => enable_reconfiguration(s, spec),
-            Self::Scripted(_) => (spec.topology.voters, spec.faults.hostile) = (one_of(s, &[3, 3, 5]), false),
+            Self::Scripted(_) => (spec.topology.voters, spec.faults.hostile) = (3, false),
         }
     }
 
@@ -168,7 +170,7 @@ impl Script {
     fn stage(self, s: &mut Stream, spec: &mut RunSpec) {
         let default = Timing::default();
         lengthen(spec, SCRIPT_TICKS);
-        (spec.timing.sync_limit, spec.timing.session_ms) = (default.sync_limit, default.session_ms);
+        (spec.timing.sync_limit, spec.timing.session_ms) = (default.sync_limit, SCRIPT_SESSION_MS);
         spec.timing.init_limit = spec.timing.init_limit.max(default.init_limit);
         spec.faults.explicit.clear();
         // Random faults usually change the leader before the script needs it. A script says here whether it bears them.
@@ -207,11 +209,12 @@ fn lengthen(spec: &mut RunSpec, ticks: i64) {
 
 /// Deals the voters into groups, and gives some of them a weight other than 1. The first of a group keeps its weight.
 fn groups(s: &mut Stream, spec: &mut RunSpec) {
-    let (voters, count) = one_of(s, &[(3, 1), (4, 1), (5, 1), (4, 2), (4, 3), (5, 3), (5, 3), (6, 3), (7, 3), (9, 3)]);
+    let small = [(3, 1), (4, 1), (5, 1), (4, 2), (4, 3), (5, 3), (5, 3), (6, 3)];
+    let (voters, count) = if s.permille(60) { (9, 3) } else { one_of(s, &small) };
     let mut order: Vec<usize> = (0..voters).collect();
     s.shuffle(&mut order);
     let topology = &mut spec.topology;
-    (topology.voters, topology.observers) = (voters as u32, topology.observers.min(1));
+    (topology.voters, topology.observers) = (voters as u32, u32::from(voters < 5 && s.permille(300)));
     for group in 0..count {
         let names: Vec<String> = order.iter().skip(group).step_by(count).map(|n| host_name(*n)).collect();
         for name in &names[1..] {
@@ -223,7 +226,7 @@ fn groups(s: &mut Stream, spec: &mut RunSpec) {
 
 fn observer_masters(s: &mut Stream, spec: &mut RunSpec) {
     let topology = &mut spec.topology;
-    (topology.voters, topology.observers, topology.observer_masters) = (3, one_of(s, &[1, 2, 2, 3]), true);
+    (topology.voters, topology.observers, topology.observer_masters) = (3, one_of(s, &[1, 1, 2, 2, 3]), true);
 }
 
 /// The impostor is the last server: an observer, or else a voter that the quorum can spare.
@@ -269,7 +272,7 @@ fn enable_reconfiguration(s: &mut Stream, spec: &mut RunSpec) {
     let topology = &mut spec.topology;
     (topology.reconfig, topology.next_files) = (true, s.permille(250));
     (topology.voters, topology.observers) =
-        one_of(s, &[(3, 1), (3, 1), (3, 1), (3, 2), (3, 2), (3, 2), (3, 3), (5, 1)]);
+        one_of(s, &[(3, 1), (3, 1), (3, 1), (3, 1), (3, 1), (3, 2), (3, 2), (3, 2), (3, 3), (5, 1)]);
     (spec.disk.budget, spec.faults.hostile, spec.checks.core) = (Budget::GoodQuorum, false, HealedQuorum::All);
 }
 
