@@ -70,6 +70,8 @@ struct Server {
     active: Arc<Configuration>,
     /// The configuration that was pending when the latest election started.
     pending: Option<Arc<Configuration>>,
+    /// Whether the server was an observer when the latest election ended.
+    was_observer: bool,
     /// The version of the inherited configuration.
     inherited: Option<i64>,
     /// Whether the latest NEWLEADER has brought that configuration, so that the log says nothing about it.
@@ -133,6 +135,7 @@ impl Server {
             me,
             active,
             pending: None,
+            was_observer: false,
             inherited: None,
             is_from_leader: false,
             offered: 0,
@@ -179,6 +182,7 @@ impl Server {
             (Event::Elected { leader, .. }, term) => {
                 let members = Electorate { active: self.active.clone(), proposed: self.pending.clone() };
                 *term = (*leader == self.me).then(|| Term::new(self.me, members));
+                self.was_observer = self.observes(self.pending.as_ref());
             }
             (Event::MembersInForce { text, .. }, _) => {
                 Configuration::read(text.clone()).into_iter().for_each(|next| self.activate(next, history, judge));
@@ -199,7 +203,7 @@ impl Server {
                 self.has_changed |= history.proposed.contains_key(zxid);
             }
             (Event::NewLeaderAcked { epoch, last_logged }, _) => {
-                self.check_stored(node, (*epoch, *last_logged), history, judge);
+                self.check_stored((node, peer), (*epoch, *last_logged), history, judge);
             }
             (Event::UpToDate { .. }, _) => {
                 let mut unapplied = history.in_log(peer.logged_zxid()).filter(|(at, _)| *at > self.applied);
@@ -257,7 +261,13 @@ impl Server {
     }
 
     /// The first version of the initial configuration needs no record, and one of this epoch arrives as a transaction.
-    fn check_stored(&mut self, node: &Node, (epoch, last): (Epoch, Zxid), history: &History, judge: &mut Judge) {
+    fn check_stored(
+        &mut self,
+        (node, peer): (&Node, &Peer),
+        (epoch, last): (Epoch, Zxid),
+        history: &History,
+        judge: &mut Judge,
+    ) {
         let (offered, active) = (self.offered, self.active.version);
         let is_in_file = |version: i64| {
             let line = format!("version={version:x}");
@@ -270,7 +280,9 @@ impl Server {
         if offered <= active || Zxid(offered).counter() == 0 || Zxid(offered).epoch() >= epoch {
             return;
         }
-        let is_logged = history.in_log(last).any(|(_, members)| members.version >= offered);
+        // A snapshot can carry a configuration that its sender has activated without a transaction.
+        let in_tree = peer.tree().node("/zookeeper/config").and_then(|node| node.data()).map_or(0, version_of);
+        let is_logged = in_tree >= offered || history.in_log(last).any(|(_, members)| members.version >= offered);
         self.stored = (!is_logged).then_some(offered);
         judge.require(Rule::Stored, is_logged || (self.inherited == Some(offered) && is_in_file(offered)), || {
             format!("the learner acknowledges NEWLEADER without version {offered:x}")
@@ -288,11 +300,9 @@ impl Server {
         if let kind::FOLLOWERINFO | kind::OBSERVERINFO = packet.kind {
             let version = packet.data.get(12..).and_then(<[u8]>::first_chunk).copied().map(i64::from_be_bytes);
             let is_observer = packet.kind == kind::OBSERVERINFO;
-            judge.require(
-                Rule::Introduction,
-                version == Some(active) && is_observer == self.observes(self.pending.as_ref()),
-                || format!("the learner reports version {version:x?} (as an observer: {is_observer})"),
-            );
+            judge.require(Rule::Introduction, version == Some(active) && is_observer == self.was_observer, || {
+                format!("the learner reports version {version:x?} (as an observer: {is_observer})")
+            });
         } else if packet.kind == kind::NEWLEADER {
             let offered = version_of(packet.data);
             let is_early = self.term.as_ref().is_some_and(|term| !term.is_established);

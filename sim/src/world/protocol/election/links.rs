@@ -53,7 +53,7 @@ struct Remote {
 #[derive(Debug)]
 pub(super) struct Links {
     me: Sid,
-    own_address: Arc<str>,
+    pub(super) own_address: Arc<str>,
     members: Electorate,
     /// The quorum address of each candidate that votes must introduce.
     pub(super) candidates: BTreeMap<Sid, Arc<str>>,

@@ -129,27 +129,31 @@ impl Server {
         let cfg = peer.config();
         let Some(active) = cfg.ensemble.as_ref().filter(|_| cfg.features.reconfig) else { return };
         let (known, proposed) = (&self.model.votes.members, peer.election().and_then(Election::proposed));
+        let version = |members: &Arc<Configuration>| members.version;
         let is_equal =
-            Arc::ptr_eq(active, &known.active) && proposed.map(Arc::as_ptr) == known.proposed.as_ref().map(Arc::as_ptr);
+            active.version == known.active.version && proposed.map(version) == known.proposed.as_ref().map(version);
         if !is_equal {
             self.model.reconfigure(Electorate { active: active.clone(), proposed: proposed.cloned() });
         }
     }
 
-    /// Applies what the server does without an action before it runs its timers.
-    fn catch_up(&mut self, peer: &Peer, current: &Current) {
-        if current.role == Role::Recovering {
-            self.take_members(peer);
-        } else if current.kind == InputKind::Resolve && peer.role() == Role::Recovering {
-            let votes = &mut self.model.votes;
-            votes.settle(VoterState::Following, votes.announcement().vote);
-            self.model.awaits_result = false;
-        }
+    /// Recovery activates configurations without an action, either before or after the timers run.
+    fn check_order(&self, peer: &Peer, current: &Current) -> Result<(), Ambiguous> {
+        let cfg = peer.config();
+        let is_new = |active: &Arc<Configuration>| active.version != self.model.votes.members.active.version;
+        let may_matter = current.role == Role::Recovering && cfg.features.reconfig && self.model.is_election_due();
+        if may_matter && cfg.ensemble.as_ref().is_some_and(is_new) { Err(Ambiguous) } else { Ok(()) }
     }
 
     fn run_timers(&mut self, peer: &Peer, current: &mut Current) {
         if !std::mem::replace(&mut current.has_run_timers, true) {
-            self.catch_up(peer, current);
+            if current.kind == InputKind::Resolve && current.role != Role::Recovering && peer.role() == Role::Recovering
+            {
+                // The server reloads its data, and its old vote must not count meanwhile.
+                let votes = &mut self.model.votes;
+                votes.settle(VoterState::Following, votes.announcement().vote);
+                self.model.awaits_result = false;
+            }
             self.model.tick();
         }
     }
@@ -162,6 +166,7 @@ impl Server {
         judge: &mut Judge,
     ) -> Result<(), Ambiguous> {
         let Some(mut current) = self.current else { return Ok(()) };
+        self.check_order(peer, &current)?;
         // A link whose wait for authentication is over may be passed on, and closed by another part of the server.
         if let Action::Close { link, .. } = action
             && link.is_accepted()
@@ -399,6 +404,7 @@ impl Server {
     /// Checks the state in which the last input has left the server.
     pub(super) fn end_input(&mut self, peer: &Peer, judge: &mut Judge) -> Result<(), Ambiguous> {
         let (Some(mut current), Some(election)) = (self.current.take(), peer.election()) else { return Ok(()) };
+        self.check_order(peer, &current)?;
         let now = self.model.now;
         // After the mere completion of a write, a server may leave its timers to the next input.
         let may_put_off =
@@ -408,6 +414,10 @@ impl Server {
         }
         self.require_done(judge);
         self.take_members(peer);
+        if current.role == Role::Recovering && self.model.votes.members.active.member(peer.config().sid).is_none() {
+            // The server's address is from a configuration that recovery has activated and replaced without an action.
+            self.model.links.own_address = election.hello().addresses.join("|").into();
+        }
         let (role, is_serving) = (peer.role(), peer.serving() && peer.role() != Role::ReadOnly);
         if is_serving {
             self.model.votes.forget_failures();
@@ -494,7 +504,7 @@ impl Server {
 
     pub(super) fn end_turn(&mut self, peer: &Peer, judge: &mut Judge) {
         if std::mem::take(&mut self.needs_timer_check)
-            && let Some(due) = self.model.deadline()
+            && let Some(due) = self.model.deadline().filter(|due| *due > self.model.now)
         {
             let set = peer.next_deadline();
             judge.require(Rule::Timer, set.is_some_and(|at| at <= due), || {

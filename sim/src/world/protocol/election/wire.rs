@@ -65,7 +65,9 @@ pub(super) fn handshake(sid: Sid, addresses: &str) -> Vec<u8> {
 
 /// Takes a frame and returns its payload.
 pub(super) fn take_frame<'a>(bytes: &mut &'a [u8]) -> Result<&'a [u8], Unread> {
-    sized(bytes, FRAME_MAX)
+    // A frame of more than 40 bytes must have room for its version.
+    let is_cut = |payload: &[u8]| (41..44).contains(&payload.len()) && matches!(payload, [0, 0, 0, 0..=3, ..]);
+    sized(bytes, FRAME_MAX).and_then(|payload| if is_cut(payload) { Err(Unread::Malformed) } else { Ok(payload) })
 }
 
 /// Returns the notification in a frame's payload and its configuration text, or `None` if the frame must be skipped.

@@ -21,14 +21,20 @@ pub(super) enum Prediction {
 pub(super) fn is_valid(members: &Ensemble, cfg: &PeerConfig) -> bool {
     let grouped = members.voters().filter(|m| m.group.is_some()).count();
     let voters = members.voters().count();
-    voters >= if cfg.features.lone_voter { 1 } else { 2 } && (grouped == 0 || grouped == voters)
+    voters >= if cfg.features.lone_voter { 1 } else { 2 }
+        && (grouped == voters || members.members.iter().all(|m| m.group.is_none()))
 }
 
 /// Parses server lines, if they are in the plain form that a server prints and have client ports.
 fn read_plain(lines: &str) -> Option<Ensemble> {
     let members = Ensemble::read(&lines.replace(',', "\n")).filter(|_| !lines.contains([' ', '\t', '\r', '|']))?;
     let is_plain = |m: &Member| m.client.is_some() && m.quorum != m.election && (0..1 << 32).contains(&m.weight);
-    let has_groups = members.members.iter().any(|m| m.group.is_some());
+    let grouped = members.members.iter().filter(|m| m.group.is_some()).count();
+    let groups = lines.split([',', '\n']).filter(|line| line.starts_with("group."));
+    let has_groups = grouped > 0;
+    if groups.map(|line| line.split(':').count()).sum::<usize>() != grouped {
+        return None;
+    }
     let is_complete =
         lines.matches("server.").count() == members.members.len() && has_groups == lines.contains("weight.");
     (is_complete && members.members.iter().all(is_plain)).then_some(members)
