@@ -447,8 +447,8 @@ impl Peer {
 
 /// Creates the session tracker for a new leader.
 pub(super) fn new_tracker(cfg: &PeerConfig) -> SessionTracker {
-    // With local sessions, a session that the leader does not know may write, so closed sessions must be remembered. The
-    // maximum session timeout is long enough, because a server that lags by more has lost its clients.
+    // With local sessions, a session that the leader does not know may write, so closed sessions must be remembered.
+    // The maximum session timeout is long enough, because a server that lags by more has lost its clients.
     let retention_ms = if cfg.features.local_sessions { cfg.timing.max_session_ms } else { 0 };
     plant!(cfg.mutants, EndedSessionWrites => let retention_ms = 0);
     SessionTracker::new(cfg.timing.tick_ms).planted(cfg.mutants).remembering(retention_ms)

@@ -165,7 +165,8 @@ impl SessionTracker {
     /// Records activity on a session, with the `timeout` in ms negotiated on its connection. Does nothing if the
     /// session is closing or unknown.
     pub fn touch(&mut self, now: Millis, session: SessionId, timeout: i32) {
-        plant!(self.mutants, TouchWakesClosingSession => self.sessions.entry(session).and_modify(|s| s.closing = false));
+        plant!(self.mutants, TouchWakesClosingSession =>
+            self.sessions.entry(session).and_modify(|s| s.closing = false));
         if let Some(known) = self.sessions.get_mut(&session)
             && !known.closing
         {
@@ -179,7 +180,8 @@ impl SessionTracker {
     /// Otherwise the session is recorded as ended, because its client is told that it has expired. That includes a
     /// local session whose upgrade is still in flight, until it is resumed on the server that owns it.
     pub fn revalidate(&mut self, now: Millis, session: SessionId, timeout: i32, origin: Origin) -> bool {
-        plant!(self.mutants, TouchWakesClosingSession => self.sessions.entry(session).and_modify(|s| s.closing = false));
+        plant!(self.mutants, TouchWakesClosingSession =>
+            self.sessions.entry(session).and_modify(|s| s.closing = false));
         let known = self.sessions.get_mut(&session).filter(|s| !s.closing);
         let alive = known.map(|s| s.owner = Some(origin)).is_some();
         if alive {
@@ -193,7 +195,8 @@ impl SessionTracker {
     /// Returns whether a session is still alive after a quorum has confirmed its resumption. Its timeout restarts now,
     /// because the client could not ping while it waited for the response.
     pub fn goes_on(&mut self, now: Millis, session: SessionId) -> bool {
-        plant!(self.mutants, TouchWakesClosingSession => self.sessions.entry(session).and_modify(|s| s.closing = false));
+        plant!(self.mutants, TouchWakesClosingSession =>
+            self.sessions.entry(session).and_modify(|s| s.closing = false));
         let timeout = self.sessions.get(&session).filter(|s| !s.closing).map(|s| s.timeout);
         timeout.inspect(|timeout| self.touch(now, session, *timeout)).is_some()
     }

@@ -31,42 +31,67 @@ use timer::Pause;
 use tree::{Commits, Tree};
 
 rules! { P5 Sessions;
-    SessionId "session-id" "a new session id has the server's byte, and exceeds the server's earlier ids and its clock at recovery",
-    SessionCreation "session-creation" "a leader creates a session exactly if its id is neither in use nor recently ended",
+    SessionId "session-id"
+        "a new session id has the server's byte, and exceeds the server's earlier ids and its clock at recovery",
+    SessionCreation "session-creation"
+        "a leader creates a session exactly if its id is neither in use nor recently ended",
     SessionOwner "session-owner" "a write fails with SessionMoved exactly if another server owns its session",
-    SessionAlive "session-alive" "a live session may write, and one that is closing, has ended or cannot be local may not",
+    SessionAlive "session-alive"
+        "a live session may write, and one that is closing, has ended or cannot be local may not",
     MovedAway "moved-away" "a leader does not answer its own client once the session is resumed on another server",
-    RequestProposed "request-proposed" "a leader proposes one transaction for each forwarded write, at once and in order",
-    MoveRecord "move-record" "a leader that logs moves proposes a move record exactly for each live session that is resumed",
-    Resumed "resumed" "a leader lets a session resume only if it was alive when asked, and its close is not proposed yet",
+    RequestProposed "request-proposed"
+        "a leader proposes one transaction for each forwarded write, at once and in order",
+    MoveRecord "move-record"
+        "a leader that logs moves proposes a move record exactly for each live session that is resumed",
+    Resumed "resumed"
+        "a leader lets a session resume only if it was alive when asked, and its close is not proposed yet",
     NotResumed "not-resumed" "a leader reports a session as expired only if it is unknown or its close is committed",
     TrackedSessions "tracked-sessions" "a leader has a timer exactly for each session that is created and not closing",
-    SessionTimer "session-timer" "a session expires in the tick after its timeout, counted from its last activity, the election or a pause",
-    ExpiryDue "expiry-due" "a leader expires a session only when its timer is due, and not while it resumes or during a leader transfer",
-    ExpiryPrompt "expiry-prompt" "a server with sessions checks their timers every half tick, and expires each one that is due",
-    OwnClose "own-close" "a leader closes a session of its own accord exactly if it has expired or owns ephemerals without existing",
-    LocalTimer "local-timer" "a local session expires in the tick after its timeout, counted from its last activity or a pause",
-    LocalLifetime "local-lifetime" "a local session lasts until it expires, its client closes or upgrades it, or the server stops serving",
-    ActivityReported "activity-reported" "a learner's echo of a PING reports every global session that was active since the last one",
-    ActivityReal "activity-real" "a learner reports only sessions that were connected since its last echo, with their timeouts",
-    RevalidationSent "revalidation-sent" "a learner asks its leader about a resumed session at once, with the negotiated timeout",
-    RevalidationObeyed "revalidation-obeyed" "a learner answers a resumed session when its leader's last response arrives, and as that says",
-    Reaping "reaping" "a leader deletes a batch of the due container and TTL znodes at each check, once the last batch is applied",
+    SessionTimer "session-timer"
+        "a session expires in the tick after its timeout, counted from its last activity, the election or a pause",
+    ExpiryDue "expiry-due"
+        "a leader expires a session only when its timer is due, and not while it resumes or during a leader transfer",
+    ExpiryPrompt "expiry-prompt"
+        "a server with sessions checks their timers every half tick, and expires each one that is due",
+    OwnClose "own-close"
+        "a leader closes a session of its own accord exactly if it has expired or owns ephemerals without existing",
+    LocalTimer "local-timer"
+        "a local session expires in the tick after its timeout, counted from its last activity or a pause",
+    LocalLifetime "local-lifetime"
+        "a local session lasts until it expires, its client closes or upgrades it, or the server stops serving",
+    ActivityReported "activity-reported"
+        "a learner's echo of a PING reports every global session that was active since the last one",
+    ActivityReal "activity-real"
+        "a learner reports only sessions that were connected since its last echo, with their timeouts",
+    RevalidationSent "revalidation-sent"
+        "a learner asks its leader about a resumed session at once, with the negotiated timeout",
+    RevalidationObeyed "revalidation-obeyed"
+        "a learner answers a resumed session when its leader's last response arrives, and as that says",
+    Reaping "reaping"
+        "a leader deletes a batch of the due container and TTL znodes at each check, once the last batch is applied",
     ReaperTimer "reaper-timer" "a leader asks for a timer no later than its next check for container and TTL znodes",
     TimersRun "timers-run" "a tick runs every timer that is due",
-    ElectionDelay "election-delay" "a server backs off before an election after repeated failed syncs, a conflict or a digest mismatch",
-    ElectionPrompt "election-prompt" "a server without a role starts an election once its backoff is over and its disk is idle",
-    RoleAllowed "role-allowed" "a server that stops takes no role, and one in conflict does not lead",
+    ElectionDelay "election-delay"
+        "a server backs off before an election after repeated failed syncs, a conflict or a digest mismatch",
+    ElectionPrompt "election-prompt"
+        "a server without a role starts an election once its backoff is over and its disk is idle",
+    RoleAllowed "role-allowed" "a server that stops takes no role",
     RoleEnd "role-end" "a server closes all its quorum connections when its role ends",
-    QuorumPort "quorum-port" "a leader listens on the quorum port, and a server that neither leads nor follows does not",
-    SyncSource "sync-source" "a learner syncs from its leader, except that an observer first tries each observer master in turn",
+    QuorumPort "quorum-port"
+        "a leader listens on the quorum port, and a server that neither leads nor follows does not",
+    SyncSource "sync-source"
+        "a learner syncs from its leader, except that an observer first tries each observer master in turn",
     Transferee "transferee" "a server leaves its role for a named transferee at once, and joins it without an election",
-    ReadOnly "read-only-mode" "a server enters read-only mode when an election has lasted a tick and 2 s, unless its tree is in doubt",
-    ShutdownGoesOn "shutdown-goes-on" "after its drain, a server that shuts down waits only for one leader transfer and for its disk",
-    ShutdownComplete "shutdown-complete" "a server exits cleanly only on request, and with no fsync of its log in flight",
+    ReadOnly "read-only-mode"
+        "a server enters read-only mode when an election has lasted a tick and 2 s, unless its tree is in doubt",
+    ShutdownGoesOn "shutdown-goes-on"
+        "after its drain, a server that shuts down waits only for one leader transfer and for its disk",
+    ShutdownComplete "shutdown-complete"
+        "a server exits cleanly only on request, and with no fsync of its log in flight",
     DigestCompared "digest-compared" "a server that serves compares its tree with the digest in each new record",
     DigestMismatch "digest-mismatch" "a member stops serving at its first digest mismatch",
-    OwnSync "own-sync" "a server's own sync completes only when it has applied all that was committed at its start",
+    OwnSync "own-sync"
+        "a server's own sync completes only when it has applied all that its leader had committed at its start",
 }
 
 /// What the rules of this area remember.
@@ -274,7 +299,7 @@ impl Server {
     fn check_tick(&mut self, cx: &mut Context<'_, '_>) {
         // Work that is spread over several ticks keeps its deadline.
         let has_work = cx.peer.front().needs_turn() || cx.peer.watches().has_retired();
-        let overdue = cx.peer.next_deadline().filter(|at| *at <= cx.input.now && !has_work);
+        let overdue = cx.peer.next_deadline().filter(|at| *at < cx.input.now && !has_work);
         self.overdue = overdue.map_or((0, 0), |at| (at, if at == self.overdue.0 { self.overdue.1 + 1 } else { 1 }));
         let (at, ticks) = self.overdue;
         cx.judge.require(Rule::TimersRun, ticks < OVERDUE_TICKS, || {

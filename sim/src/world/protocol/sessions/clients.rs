@@ -153,7 +153,9 @@ impl Clients {
 
     pub(super) fn event(&mut self, event: &Event, cx: &Context<'_, '_>) {
         if matches!(event, Event::Recovered { .. }) {
-            let own = cx.peer.tree().sessions().keys().filter(|session| is_own(**session, cx));
+            // A standalone server has applied the rest of its log by now.
+            let is_member = cx.peer.config().ensemble.is_some();
+            let own = cx.peer.tree().sessions().keys().filter(|session| is_member && is_own(**session, cx));
             let by_clock = (cx.input.wall_ms << 16) & SEQUENCE;
             self.next_id = own.map(|session| (session.0 & SEQUENCE) + 1).fold(self.next_id.max(by_clock), i64::max);
         } else {

@@ -21,7 +21,11 @@ pub(super) struct LocalSessions(BTreeMap<SessionId, Session>);
 
 impl LocalSessions {
     pub(super) fn begin_input(&mut self, pause: Pause, cx: &Context<'_, '_>) {
-        if pause != Pause::No {
+        if pause != Pause::No && !self.0.is_empty() {
+            // A pause does not revive a session that has expired since the last check.
+            let buckets = cx.peer.front().local_sessions();
+            let exists = |session: &SessionId| buckets.iter().any(|(_, sessions)| sessions.contains(session));
+            self.0.retain(|session, known| known.timer.earliest > cx.input.now || exists(session));
             self.0.values_mut().for_each(|known| known.timer.pause(pause, cx));
         }
     }

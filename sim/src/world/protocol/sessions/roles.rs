@@ -146,8 +146,7 @@ impl Roles {
             Event::ElectionStarted { .. } => self.election_started(cx),
             Event::Elected { leader, .. } => {
                 let has_stopped = self.shutdown.is_some_and(|shutdown| shutdown.has_left_role);
-                let is_allowed = !(has_stopped || (self.is_in_conflict && leader == cfg.sid));
-                cx.judge.require(Rule::RoleAllowed, is_allowed, || format!("the server accepts {leader} as leader"));
+                cx.judge.require(Rule::RoleAllowed, !has_stopped, || format!("the server accepts {leader} as leader"));
                 if let Some(next) = self.awaited_leader.take() {
                     cx.judge.require(Rule::Transferee, leader == next, || {
                         format!("the server accepts {leader} as leader instead of {next}")

@@ -1,7 +1,7 @@
 //! The rules for what a server applies to its tree: digests, and the syncs on its own behalf.
 
 use quorate_core::event::{AdminCommand, Event, Input, Role};
-use quorate_core::ids::Zxid;
+use quorate_core::ids::{Sid, Zxid};
 use quorate_core::wire::records::op;
 
 use super::{Context, Rule, int_at};
@@ -14,7 +14,8 @@ const TYPE_OFFSET: usize = 28;
 pub(super) struct Commits {
     /// The zxid and hash of the latest proposal that has a tree digest.
     digested: (Zxid, u64),
-    newest: Zxid,
+    /// The newest commit, and its leader.
+    newest: (Zxid, Option<Sid>),
 }
 
 #[derive(Debug, Default)]
@@ -28,11 +29,11 @@ pub(super) struct Tree {
 
 impl Tree {
     pub(super) fn begin_input(&mut self, input: &Input<'_>, commits: &Commits, cx: &Context<'_, '_>) {
-        // A newer leader may have been forced to continue without some commits.
+        // Another leader may have been forced to continue without some commits.
         if matches!(input, Input::Admin(AdminCommand::Sync)) && self.sync.is_none() {
-            let is_member = matches!(cx.input.served_as, Some(Role::Leading | Role::Following | Role::Observing));
-            let is_comparable = is_member && cx.peer.epoch() <= commits.newest.epoch();
-            self.sync = is_comparable.then(|| (cx.peer.own_syncs().started + 1, commits.newest));
+            let (committed, leader) = commits.newest;
+            let is_same_leader = cx.peer.epoch() == committed.epoch() && cx.peer.view(cx.clock()).leader == leader;
+            self.sync = (leader.is_some() && is_same_leader).then(|| (cx.peer.own_syncs().started + 1, committed));
         }
     }
 
@@ -44,7 +45,9 @@ impl Tree {
                     commits.digested = (zxid, hash);
                 }
             }
-            Event::Decided(zxid) if role == Some(Role::Leading) => commits.newest = commits.newest.max(zxid),
+            Event::Decided(zxid) if role == Some(Role::Leading) => {
+                commits.newest = commits.newest.max((zxid, Some(cx.peer.config().sid)));
+            }
             Event::Applied { zxid, hash, compared, .. } => {
                 if commits.digested == (zxid, hash) && role.is_some() && zxid > self.exact_after && !self.has_differed {
                     cx.judge.require(Rule::DigestCompared, compared, || {

@@ -150,6 +150,10 @@ impl Leader {
         is_valid: bool,
         cx: &mut Context<'_, '_>,
     ) {
+        // During a transfer the leader drops writes, so their place among its responses is not visible.
+        if cx.peer.is_transferring_leadership() {
+            self.inbox.retain(|message| !matches!(message, Message::Write(_)));
+        }
         if self.next_write().is_none() {
             while self.handle_message(cx) {}
         }
@@ -164,8 +168,8 @@ impl Leader {
             self.has_changes = true;
         } else {
             let is_final = self.closing.get(&session).is_none_or(|close| *close <= cx.peer.log_status().committed);
-            // With local sessions, a session can be upgraded after a question about it.
-            let was_unknown = pending.was_over && cx.peer.config().features.local_sessions;
+            // A session can be created or upgraded after a question about it.
+            let was_unknown = pending.was_over && (known.is_some() || cx.peer.config().features.local_sessions);
             let is_right = pending.count > 0 && (was_unknown || (known.is_none() && is_final));
             cx.judge.require(Rule::NotResumed, is_right, || format!("the server reports session {session} as expired"));
         }

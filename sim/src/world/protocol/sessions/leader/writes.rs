@@ -94,18 +94,15 @@ impl Leader {
     ) {
         let TxnHeader { session, zxid, .. } = *header;
         let happened = || format!("the server proposes {zxid} with {error:?} for session {session} at {}", by.server);
-        // These errors can take precedence over the state of the session (docs/protocol/client.md 4.1).
-        let hides_session = matches!(
-            error,
-            ErrorCode::Unimplemented
-                | ErrorCode::MarshallingError
-                | ErrorCode::BadArguments
-                | ErrorCode::ReconfigDisabled
-        );
+        // These errors take precedence over the end of a session, and the first two can also hide its owner
+        // (docs/protocol/client.md 4.1).
+        let hides_owner = matches!(error, ErrorCode::Unimplemented | ErrorCode::MarshallingError);
+        let hides_end = hides_owner || matches!(error, ErrorCode::BadArguments | ErrorCode::ReconfigDisabled);
         let (is_moved, is_expired) = (error == ErrorCode::SessionMoved, error == ErrorCode::SessionExpired);
         match self.live.get_mut(&session) {
-            Some(known) if hides_session && known.owner == Owner::Unclaimed => known.owner = Owner::Unknown,
-            _ if hides_session => {}
+            Some(known) if hides_owner && known.owner == Owner::Unclaimed => known.owner = Owner::Unknown,
+            Some(_) if hides_owner => {}
+            None if hides_end => {}
             Some(known) => {
                 cx.judge.require(Rule::SessionAlive, !is_expired, happened);
                 if known.owner != Owner::Unknown {
