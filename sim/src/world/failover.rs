@@ -245,7 +245,7 @@ impl World<'_> {
         let is_explained = match why {
             _ if self.now - at > self.planned_change_time() => true,
             CloseReason::Failover(Fallback::Deadline | Fallback::NoContact) => {
-                // A client that pings has had a reply within a third of its timeout, which leaves a sixth for the pause.
+                // A client that pings has had a reply within a third of its timeout, which leaves a sixth to wait.
                 let has_pinged = self.attentive_since(c).is_some_and(|since| since + timeout_ms as Micros * 500 < at);
                 elapsed_ms >= hold * 3 / 4 || elapsed_ms >= timeout_ms / 8 || !has_pinged
             }

@@ -155,6 +155,14 @@ impl Monitor {
     }
 
     pub(super) fn observe(&mut self, world: &World<'_>, n: usize, step: &Step<'_>, judge: &mut Judge) {
+        let is_ignored = match step {
+            Step::Received(_, packet) | Step::Sent(_, packet) => matches!(packet.kind, kind::ACK | kind::COMMIT),
+            Step::Action(action, _) => matches!(action, Action::Disk { .. }),
+            _ => false,
+        };
+        if is_ignored {
+            return;
+        }
         let (node, server) = (&world.nodes[n], &mut self.servers[n]);
         let Some(peer) = node.server() else { return };
         let now = node.clock.now(world.now).mono_ms;
@@ -320,7 +328,7 @@ impl Server {
         }
         self.end_handshakes(ctx);
         self.end_service_input(ctx);
-        self.contact.end_input();
+        self.contact.end_input(&self.service);
         for conn in &mut self.conns {
             conn.end_input(ctx);
         }

@@ -66,6 +66,8 @@ impl Server {
     pub(super) fn check_admission(&mut self, ctx: &mut Ctx<'_>) {
         let timers_at = self.has_run_timers.then_some(ctx.now);
         let front = ctx.peer.front();
+        // Connections wait in one line for their move records.
+        let awaits_move = self.conns.iter().any(|conn| conn.own_move.high > ctx.peer.applied_zxid());
         let mut with_session = front.open().peekable();
         for view in front.connections() {
             let Some((_, unparsed)) = with_session.next_if(|(link, _)| *link == view.link) else { continue };
@@ -78,7 +80,7 @@ impl Server {
             ctx.require(Rule::OutputTotal, conn, is_counted, || format!("has {unsent} bytes unsent, not {counted}"));
             conn.check_input(before, ctx);
             if conn.has_no_output() {
-                conn.check_head(&self.service, timers_at, ctx);
+                conn.check_head(&self.service, timers_at, awaits_move, ctx);
             }
             if self.service.is_learner() && !view.local && !self.has_echoed {
                 conn.is_report_due |= conn.is_renewed(before, timers_at, ctx) && !ctx.may_have_moved(conn);
@@ -126,7 +128,7 @@ impl Conn {
     }
 
     /// Checks what has become of the oldest request of a connection that has no output.
-    fn check_head(&self, service: &Service, timers_at: Option<Millis>, ctx: &mut Ctx<'_>) {
+    fn check_head(&self, service: &Service, timers_at: Option<Millis>, awaits_move: bool, ctx: &mut Ctx<'_>) {
         let head = self.requests.front();
         if let Some(from) = self.drained_from.filter(|_| service.is_draining) {
             let is_busy = head.is_some_and(|head| head.end <= from.high) || ctx.session(self).is_closing;
@@ -155,7 +157,7 @@ impl Conn {
                     || front.outstanding() > 0
                     || front.buffered_output() > 0
                     || front.buffered_input() as u64 > self.received - self.parsed
-                    || self.own_move.high > ctx.peer.applied_zxid()
+                    || (awaits_move && self.is_resumed)
                     || ctx.cfg.limits.fairness.rate_limits.iter().any(|limit| !limit.count_only);
                 let holds = has_cause || self.may_be_ending(ctx);
                 ctx.require(Rule::WaitHasCause, self, holds, || format!("has {head:?} waiting on an idle server"));

@@ -11,6 +11,8 @@ use super::{Ctx, Rule, Server};
 
 /// The time in ms between finding a connection idle and closing it.
 const IDLE_GRACE_MS: Millis = 100;
+/// The shortest time in ms after which an incomplete request has stalled: two seconds, less the first check.
+const MIN_STALL_MS: Millis = 1750;
 
 /// The idle timer of a connection.
 #[derive(Debug)]
@@ -45,6 +47,13 @@ impl Idle {
 }
 
 impl Conn {
+    /// Returns whether the client may have stalled with unread output, or have most of it at a configured limit.
+    fn may_be_too_slow(&self, ctx: &Ctx<'_>) -> bool {
+        // The driver has not seen the output of a hold, nor the results of a read that takes several turns.
+        let may_have_output = !self.has_no_output() || !self.requests.is_empty() || !ctx.peer.serving();
+        self.undrained > 0 || (may_have_output && ctx.cfg.limits.fairness.output_bytes > 0)
+    }
+
     /// Restarts the idle timer, unless the handshake is missing.
     pub(super) fn note_activity(&mut self, ctx: &Ctx<'_>) {
         if self.has_session() {
@@ -98,25 +107,13 @@ impl Server {
                 let session = ctx.session(&conn);
                 (Rule::CloseHasCause, session.resumes > 0 || session.is_closing || conn.has_provoked_close(ctx))
             }
-            (CloseReason::TooSlow, _) => (Rule::CloseHasCause, self.may_evict_reader(&conn, ctx)),
+            (CloseReason::TooSlow, _) => (Rule::CloseHasCause, conn.may_be_too_slow(ctx)),
             (CloseReason::Limit { .. }, _) if ctx.cfg.limits.fairness.watch_bytes > 0 => return,
             (CloseReason::Limit { .. } | CloseReason::Misbehaved(_) | CloseReason::Undecodable(_), _) => {
                 (Rule::CloseHasCause, conn.has_provoked_close(ctx))
             }
         };
         ctx.require(rule, &conn, has_cause, || format!("is closed ({why}) in the stage {:?}", conn.stage));
-    }
-
-    /// Returns whether another connection may be waiting for memory.
-    fn is_memory_wanted(&self) -> bool {
-        self.conns.iter().any(|other| other.received > other.parsed)
-    }
-
-    fn may_evict_reader(&self, conn: &Conn, ctx: &Ctx<'_>) -> bool {
-        // Output that is produced during one input may not have reached the driver yet.
-        let may_have_output = !conn.has_no_output() || !conn.requests.is_empty() || !ctx.peer.serving();
-        let is_wanted = self.is_memory_wanted() || conn.received > conn.parsed;
-        may_have_output && (ctx.cfg.limits.fairness.output_bytes > 0 || is_wanted)
     }
 
     fn explains_timeout(&self, conn: &Conn, ctx: &Ctx<'_>) -> bool {
@@ -127,13 +124,14 @@ impl Server {
         let throttle = &ctx.cfg.limits.requests;
         let waiting = conn.requests.iter().find(|request| request.end > conn.parsed);
         let is_stale = throttle.drop_late && waiting.is_some_and(|request| request.began + conn.timeout < ctx.now);
-        let has_stalled = !conn.partial.is_empty() && self.is_memory_wanted();
+        let has_stalled = !conn.partial.is_empty() && conn.partial_since + MIN_STALL_MS <= ctx.now;
         is_idle || has_expired || is_stale || has_stalled
     }
 
     fn explains_orderly_close(&mut self, conn: &Conn, ctx: &mut Ctx<'_>) -> bool {
         let (service, is_closing) = (&mut self.service, ctx.session(conn).is_closing);
-        if !conn.has_session() {
+        // The end of a hold closes a connection before its handshake is read.
+        if !conn.has_session() || (conn.is_new && service.role.is_none()) {
             return !ctx.peer.serving() || service.role.is_none();
         }
         let has_time = service.stops_at.map_or(ctx.peer.serving(), |at| ctx.now < at && service.has_leader());
@@ -147,7 +145,7 @@ impl Server {
         if is_closing || service.is_draining || (!ctx.peer.serving() && (!may_hold || service.stops_at.is_some())) {
             return true;
         }
-        let is_shed = conn.drained_from.is_some() && service.may_shed > 0;
+        let is_shed = service.may_shed > 0;
         service.may_shed -= usize::from(is_shed);
         is_shed
     }

@@ -93,7 +93,7 @@ pub(super) struct Conn {
     pub(super) identity: Identity,
     /// The start of an incomplete frame, and when it arrived.
     pub(super) partial: Vec<u8>,
-    partial_since: Millis,
+    pub(super) partial_since: Millis,
     /// Whether a frame was too long or too short.
     has_bad_frame: bool,
     pub(super) requests: VecDeque<Request>,

@@ -100,8 +100,12 @@ impl Contact {
         self.known.high > time || self.bounds(ctx).high > time
     }
 
-    pub(super) fn end_input(&mut self) {
-        self.known.low = self.known.low.max(self.next_low);
+    pub(super) fn end_input(&mut self, service: &Service) {
+        // A learner that has closed its link may have skipped the last packets.
+        let low = std::mem::take(&mut self.next_low);
+        if service.role.is_some() {
+            self.known.low = self.known.low.max(low);
+        }
         if let Some(learner) = self.echoed.take().and_then(|link| self.learners.get_mut(&link)) {
             learner.confirmed = learner.next_confirmed;
         }

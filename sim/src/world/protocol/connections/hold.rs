@@ -277,7 +277,10 @@ impl Server {
             Fallback::LeaderUnsupported => conn.served_epoch.is_none() || (is_held && service.previous_epoch.is_none()),
             Fallback::MissedEpoch => is_held && !service.has_every_move(conn.served_epoch),
             Fallback::ReadOnly => peer.role() == Role::ReadOnly,
-            Fallback::Configuration => service.has_begun && (features.reconfig || features.keeper_writes),
+            Fallback::Configuration => {
+                let own = ctx.cfg.ensemble.as_ref().map(|ensemble| &ensemble.text()[..]);
+                service.has_begun && (features.reconfig || features.keeper_writes || service.members.as_deref() != own)
+            }
             Fallback::LeaderDoesNotServe => service.has_begun && !features.leader_serves,
         }
     }

@@ -94,14 +94,12 @@ impl Conn {
         if self.held_until.is_none() && !self.idle.may_be_active {
             self.replied_at.low = ctx.now;
         }
+        self.was_delayed |= is_ping && self.may_be_overtaken(ctx);
         let at = self.requests.iter().position(|request| (request.op == op::PING) == is_ping);
         let request = at.and_then(|at| self.requests.remove(at));
         // A ping may overtake a request that has waited for long, whose client may also get a reply unasked.
-        let is_next = if is_ping {
-            at == Some(0) || self.may_be_overtaken(ctx)
-        } else {
-            request.as_ref().is_some_and(|r| r.xid == xid)
-        };
+        let is_next =
+            if is_ping { at == Some(0) || self.was_delayed } else { request.as_ref().is_some_and(|r| r.xid == xid) };
         ctx.require(Rule::ReplyInOrder, self, is_next, || format!("gets a reply with xid {xid} for {request:?}"));
         let Some(request) = request else { return };
         self.check_authentication(&request, err, r.rest(), ctx);
