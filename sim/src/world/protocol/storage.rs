@@ -24,6 +24,7 @@ use quorate_core::ids::{DiskOpId, Millis, Zxid};
 use super::{Judge, Step, rules};
 use crate::disk::{SimDisk, formats};
 use crate::node::Node;
+use crate::spec::FaultKind;
 use crate::time::Micros;
 use crate::world::World;
 
@@ -309,6 +310,7 @@ impl Shadow {
             Event::TreeReplaced { digest, .. } if self.recovery.is_some() => {
                 self.recovery.iter_mut().for_each(|recovery| recovery.digest = digest);
             }
+            Event::DigestMismatch { .. } => self.lineage.has_diverged = true,
             _ if self.recovery.is_some() => {}
             Event::Logged { zxid, .. } => {
                 self.log.logged(zxid);
@@ -375,14 +377,27 @@ pub(super) struct Monitor {
     shadows: Vec<Shadow>,
     /// Only runs of generator 2 and later have trials.
     trials: Option<trial::Trials>,
+    /// The number of the run's first faults that leave the bytes on connections as they are.
+    harmless_faults: usize,
 }
 
 impl Monitor {
     pub(super) fn new(servers: usize) -> Self {
-        Self { shadows: (0..servers).map(|_| Shadow::default()).collect(), trials: None }
+        Self { shadows: (0..servers).map(|_| Shadow::default()).collect(), trials: None, harmless_faults: 0 }
+    }
+
+    /// Returns whether a server reads the packets that the monitor does, which changed bytes can prevent.
+    fn trusts_packets(&mut self, world: &World<'_>) -> bool {
+        let changes_bytes = [FaultKind::Lose, FaultKind::Duplicate, FaultKind::Replay, FaultKind::Corrupt];
+        let new = world.faults.injected.iter().skip(self.harmless_faults);
+        self.harmless_faults += new.take_while(|fault| !changes_bytes.contains(&fault.kind)).count();
+        self.harmless_faults == world.faults.injected.len()
     }
 
     pub(super) fn observe(&mut self, world: &World<'_>, n: usize, step: &Step<'_>, judge: &mut Judge) {
+        if world.relaxations.outside_fault_model && !self.trusts_packets(world) {
+            return;
+        }
         let (shadow, node) = (&mut self.shadows[n], &world.nodes[n]);
         let Some(peer) = node.server() else { return };
         let scene = &mut Scene { node, time: world.now, disk: &node.disk, peer, judge };

@@ -1,6 +1,7 @@
 //! Computes what recovery must find in a data directory (docs/protocol/storage.md 8 to 12). It shares no logic with
 //! `core`.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
@@ -61,7 +62,7 @@ impl Image {
             rest[..length].copy_from_slice(&chunk[..length]);
         }
         let is_lasting = |at: &&usize| failures.iter().filter(|other| other == at).count() >= READ_ATTEMPTS;
-        let unreadable = failures.iter().filter(is_lasting).min();
+        let unreadable = failures.iter().filter(is_lasting).min().filter(|at| **at <= bytes.len());
         bytes.truncate(unreadable.copied().unwrap_or(usize::MAX));
         (bytes, unreadable.is_none())
     }
@@ -69,7 +70,8 @@ impl Image {
     fn sorted(&self, dir: Dir, zxid_of: fn(&str) -> Option<Zxid>) -> Vec<(Zxid, &FileName)> {
         let in_dir = self.lengths.keys().filter(|file| file.dir == dir);
         let mut files: Vec<_> = in_dir.filter_map(|file| Some((zxid_of(&file.name)?, file))).collect();
-        files.sort_unstable();
+        // Recovery tries the last one first, and prefers a snapshot without a suffix.
+        files.sort_unstable_by_key(|(zxid, file)| (*zxid, Reverse(*file)));
         files
     }
 }

@@ -163,7 +163,7 @@ pub(super) struct Lineages {
     announced: Option<Epochs>,
     /// Whether the current sync must keep the files that it replaces, or must not.
     pub(super) must_keep: Option<bool>,
-    has_diverged: bool,
+    pub(super) has_diverged: bool,
 }
 
 impl Lineages {
@@ -242,14 +242,16 @@ impl Lineages {
             expected.starts.extend((!scene.is_member()).then_some(Position { zxid: last.next(), origin: None }));
             self.branches.matches(&expected)
         } else {
-            let is_confirmed = |start: &Position| match history.checksum(scene, start.zxid) {
-                Some(actual) => start.origin == Some(actual),
-                None => start.zxid == last.next() && !scene.is_member(),
-            };
+            let is_confirmed =
+                |start: &Position| history.records.contains(start) || (start.zxid == last.next() && !scene.is_member());
             self.branches.recorded_after == last && self.branches.starts.iter().all(is_confirmed)
         };
         scene.judge.require(Rule::Provenance, is_right, || format!("recovery to {last} stores {:?}", self.branches));
-        check_lineage(scene, &history.epochs, &scene.peer.history_status().lineage);
+        // A standalone server may already have proposed.
+        let lineage = scene.peer.history_status().lineage;
+        if scene.is_member() || lineage.last().zxid <= last {
+            check_lineage(scene, &history.epochs, &lineage);
+        }
         self.history = Some(history);
     }
 
@@ -271,7 +273,10 @@ impl Lineages {
                 && sample.branch.map(|start| start.zxid) == self.branches.of(sample.at.zxid).map(|start| start.zxid)
                 && sample.recorded_after == self.branches.recorded_after
         };
-        let zxids = [claim.committed.zxid, claim.logged.zxid].into_iter().filter(|zxid| zxid.counter() > 0);
+        let is_held = |zxid: &Zxid| {
+            zxid.counter() > 0 && history.epochs.end_of(zxid.epoch()).is_some_and(|end| *zxid <= end.zxid)
+        };
+        let zxids = [claim.committed.zxid, claim.logged.zxid].into_iter().filter(is_held);
         let has_samples = info.samples.iter().map(|sample| sample.at.zxid).eq(zxids);
         // After `quorate members resolve`, the server claims a transaction of the history that it awaits.
         let awaits =
@@ -437,7 +442,6 @@ impl Shadow {
                 own.next_branches = Some(own.leader.as_ref().map_or(unrecorded, |leader| leader.branches.clone()));
                 self.mark.committed = self.mark.committed.max(*zxid);
             }
-            Event::DigestMismatch { .. } => own.has_diverged = true,
             Event::Established { epoch, .. } => own.leading = Some(*epoch),
             Event::NewLeaderAcked { .. } => {
                 own.received.take().into_iter().for_each(|snapshot| own.check_stored(scene, snapshot));

@@ -149,10 +149,10 @@ impl Shadow {
             self.check_log_end(scene, report);
         }
         check_leftovers(scene, &recovery, report);
+        self.mark.recovered(report.mark, self.health.is_some(), scene.now());
         (self.health, self.has_corrupt_data) = (Some(health), health == Health::Damaged);
         self.log.reset(last);
         self.log.epoch = epochs[1];
-        self.mark.recovered(report.mark, scene.now());
         self.mark.committed = self.mark.committed.max(applied);
         self.snapshots.recovered(scene, scan.records.len() as u64, report.snapshot.is_some());
         self.lineage.recovered(scene, &recovery, report);

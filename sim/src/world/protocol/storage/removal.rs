@@ -32,7 +32,7 @@ impl Purge {
         let contents = scene.disk.bytes(file).unwrap_or_default();
         if at == 0 {
             self.corrupt.retain(|corrupt| *corrupt != zxid);
-            self.corrupt.extend((scene.disk.is_damaged(file) && !formats::is_snapshot(contents)).then_some(zxid));
+            self.corrupt.extend((!formats::is_snapshot(contents)).then_some(zxid));
         }
         if at as usize + bytes.len() >= contents.len()
             && !self.corrupt.contains(&zxid)
@@ -64,6 +64,7 @@ impl Purge {
         let mut valid: Vec<Zxid> =
             scene.snapshots().map(|(zxid, _)| zxid).filter(|z| self.verified.contains(z)).collect();
         valid.sort_unstable();
+        valid.dedup();
         valid.into_iter().nth_back(scene.peer.config().storage.retain_count.max(RETAIN_MIN) - 1)
     }
 }
@@ -126,10 +127,11 @@ impl Shadow {
             scene.require_durable(Rule::MarkLowered, &FileName::new(Dir::Side, "watermark"), is_below, "cuts its log");
         }
         let holds_history = formats::snapshot_zxid(&file.name) != Some(Zxid::ZERO);
-        if holds_history && (self.has_corrupt_data || self.lineage.must_keep == Some(true)) {
+        let install = self.files.state.and_then(|state| state.install);
+        if holds_history && ((self.has_corrupt_data && install.is_none()) || self.lineage.must_keep == Some(true)) {
             scene.judge.require(Rule::FilesKept, scene.disk.is_kept(file, at > 0), happened);
         }
-        if let Some(install) = self.files.state.and_then(|state| state.install) {
+        if let Some(install) = install {
             return check_superseded(scene, file, install);
         }
         self.check_newest_first(scene, file);
@@ -162,7 +164,6 @@ impl Shadow {
         let last = self.lineage.truncated(to).unwrap_or_default();
         self.log.reset(last.min(to));
         (self.truncation, self.purge.has_other_reads) = (None, true);
-        self.mark.committed = self.mark.committed.min(to);
         if self.health == Some(Health::Damaged) || !scene.disk.is_intact() {
             return;
         }

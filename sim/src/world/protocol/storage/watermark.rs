@@ -32,16 +32,20 @@ pub(super) struct Watermark {
 }
 
 impl Watermark {
-    /// Continues from the slot that recovery has read, unless recovery has written one.
-    pub(super) fn recovered(&mut self, read: Option<Mark>, now: Millis) {
-        let (written, stable) = (self.written.or(read), read.filter(|_| self.written.is_none()).map(|mark| mark.slot));
-        let committed = read.unwrap_or_default().committed;
-        *self = Self { written, stable, committed, written_at: now, synced_at: now, ..Self::default() };
+    /// Continues from the slot that recovery has read, unless recovery has written one. An operation from before a
+    /// reload may have completed in the meantime.
+    pub(super) fn recovered(&mut self, read: Option<Mark>, is_reload: bool, now: Millis) {
+        let stable = read.filter(|_| self.written.is_none() && !is_reload).map(|mark| mark.slot);
+        let (written, committed, is_broken) =
+            (self.written.or(read), read.unwrap_or_default().committed, self.is_broken);
+        *self = Self { written, stable, committed, is_broken, written_at: now, synced_at: now, ..Self::default() };
     }
 
     pub(super) fn applied(&mut self, zxid: Zxid) {
         (self.applied, self.committed) = (zxid, self.committed.max(zxid));
         self.is_dirty |= zxid > self.written.unwrap_or_default().committed;
+        // The timers of this turn have already run.
+        self.has_ticked = false;
     }
 }
 
