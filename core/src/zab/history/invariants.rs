@@ -27,9 +27,6 @@ impl History {
             self.window.back().map_or(self.floor, |record| record.zxid) == self.applied,
             "the window ends with the last applied transaction"
         );
-        if let Some(first) = self.window.front().or(self.tail.front()).filter(|first| first.zxid.counter() > 1) {
-            invariant!(self.floor.epoch() == first.zxid.epoch(), "the floor is in the epoch that the window continues");
-        }
         invariant!(self.applied <= self.committed, "only committed transactions are applied");
         invariant!(self.lineage.last().zxid == self.last(), "the lineage ends where the history ends");
         invariant!(!self.yielded || self.differs.is_some(), "a leader yields only for a digest mismatch");

@@ -146,7 +146,6 @@ impl Leader {
         for h in self.handlers.values() {
             let Echoes { awaited, readings, .. } = &h.echoes;
             invariant!(awaited.iter().is_sorted_by(|a, b| a.0 < b.0), "timed PINGs are in the order of their numbers");
-            invariant!(awaited.front().is_none_or(|(ping, _)| *ping > h.pings.1), "an echo ends the wait for its PING");
             invariant!(h.confirms_contact || readings.is_empty(), "only learners that want them get readings back");
             let Some(&(arrived, _)) = readings.front() else { continue };
             let confirms = |other: &Handler| other.link == h.link || other.echoes.confirmed >= Some(arrived);

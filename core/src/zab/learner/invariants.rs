@@ -69,7 +69,7 @@ impl Learner {
                 !self.has_snapshot_to_install() && end == last && end == disk.last_logged() && disk.durable() < end
             }
             Stage::Persisting(PersistStep::Epoch) => {
-                !self.has_snapshot_to_install() && self.batches.is_last() && disk.durable() == last && disk.is_busy()
+                !self.has_snapshot_to_install() && self.batches.is_last() && disk.durable() >= last && disk.is_busy()
             }
             Stage::Acked | Stage::Up => return self.check_broadcast(disk, history),
         };

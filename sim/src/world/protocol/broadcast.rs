@@ -12,7 +12,7 @@ mod ledger;
 mod replica;
 
 use quorate_core::config::PeerConfig;
-use quorate_core::event::{Action, Event, Port, Role};
+use quorate_core::event::{Action, Event, Input, Port, Role};
 use quorate_core::ids::Millis;
 use quorate_core::peer::Peer;
 
@@ -220,18 +220,26 @@ impl Monitor {
 
     pub(super) fn observe(&mut self, world: &World<'_>, n: usize, step: &Step<'_>, judge: &mut Judge) {
         let (node, servers) = (&world.nodes[n], self.servers.len());
-        let Some(peer) = node.server().filter(|_| !matches!(step, Step::Started | Step::Stopped)) else {
-            self.servers[n] = Default::default();
-            return;
-        };
         let (ledger, (replica, roles)) = (&mut self.ledger, &mut self.servers[n]);
-        let mut with_context = |replica: &Replica, ledger: &Ledger, f: &mut dyn FnMut(&mut Context<'_>)| {
-            let (now, spec, cfg) = (replica.input.ms, world.spec, peer.config());
-            f(&mut Context { n, now, servers, spec, node, peer, cfg, replica, ledger, judge });
+        let is_quorum = |link| node.port_of(link) == Some(Port::Quorum);
+        let is_relevant = match *step {
+            Step::Started | Step::Stopped => return self.servers[n] = Default::default(),
+            Step::Action(Action::Disk { op, .. }, _) => return replica.on_disk_op(op),
+            Step::Action(&(Action::Send { link, .. } | Action::Close { link, .. }), _) if !is_quorum(link) => return,
+            Step::Input(&Input::Link { link, .. }) => is_quorum(link),
+            // What a disk operation has achieved comes as an event.
+            Step::Input(Input::Disk { .. }) => false,
+            Step::TurnEnded => replica.input.is_open || roles.learner.as_ref().is_some_and(|l| l.is_syncing()),
+            _ => true,
         };
-        if matches!(step, Step::Input(_) | Step::TurnEnded) && replica.input.is_open {
-            with_context(replica, ledger, &mut |cx| roles.settle(cx));
-            replica.input.is_open = false;
+        let Some(peer) = node.server() else { return };
+        let (spec, cfg) = (world.spec, peer.config());
+        if matches!(step, Step::Input(_) | Step::TurnEnded) && std::mem::take(&mut replica.input.is_open) {
+            let now = replica.input.ms;
+            roles.settle(&mut Context { n, now, servers, spec, node, peer, cfg, replica, ledger, judge });
+            if let Some(leader) = &roles.leader {
+                replica.highest_reported = leader.highest_reported();
+            }
         }
         match *step {
             Step::Input(input) => replica.on_input(input, node.clock.now(world.now).mono_ms),
@@ -239,12 +247,12 @@ impl Monitor {
                 ledger.on_event(event, replica.logged);
                 replica.on_event(event, peer);
             }
-            Step::Action(Action::Disk { op, .. }, _) => replica.on_disk_op(op),
             _ => {}
         }
-        with_context(replica, ledger, &mut |cx| roles.observe(step, cx));
-        if let Some(epoch) = roles.leader.as_ref().map(|leader| leader.highest_reported()) {
-            replica.highest_reported = epoch;
+        if is_relevant {
+            let now = replica.input.ms;
+            replica.input.is_open = !matches!(step, Step::TurnEnded);
+            roles.observe(step, &mut Context { n, now, servers, spec, node, peer, cfg, replica, ledger, judge });
         }
     }
 }

@@ -82,7 +82,8 @@ pub(super) struct Leader {
     echoed: Vec<u64>,
     /// The inputs that brought requests for which no quorum has confirmed the leader yet, oldest first.
     unconfirmed: VecDeque<u64>,
-    /// The size in bytes of the proposals that are not applied.
+    /// The size in bytes of each proposal that is not applied, and their sum.
+    unapplied: VecDeque<usize>,
     unapplied_bytes: usize,
     /// Whether the log has been too far behind since its last write ended.
     was_log_full: bool,
@@ -108,6 +109,7 @@ impl Leader {
             acked: vec![Zxid::ZERO; cx.servers],
             echoed: vec![0; cx.servers],
             unconfirmed: VecDeque::new(),
+            unapplied: VecDeque::new(),
             unapplied_bytes: 0,
             was_log_full: false,
             reconfigs: Vec::new(),
@@ -272,7 +274,7 @@ impl Leader {
             if news.has_echo {
                 self.settle_syncs(cx);
             }
-            self.settle_transfer(&news.transfer_requests, cx);
+            self.settle_transfer(&news, cx);
             self.settle_leadership(&news, cx);
         }
         self.settle_learner_timers(cx);

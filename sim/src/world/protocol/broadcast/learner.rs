@@ -105,6 +105,8 @@ pub(super) struct Learner {
     attempts: Attempts,
     /// Whether the learner knows that it has a vote.
     is_voter: bool,
+    /// Whether a configuration became active right after the election, which hides whether the learner had a vote.
+    is_vote_unclear: bool,
     /// Whether a leader has told it that it may be counted.
     is_promoted: bool,
     is_observer: bool,
@@ -124,6 +126,7 @@ impl Learner {
             conn: Connection::default(),
             attempts: Attempts::new(election_ms == 0, cx),
             is_voter: !cx.cfg.features.reconfig || cx.peer.verifier().is_voter(cx.cfg.sid),
+            is_vote_unclear: false,
             is_promoted: false,
             is_observer: false,
             health,
@@ -138,6 +141,11 @@ impl Learner {
         let Connection { link, stage, epoch, info, received, committed, .. } = self.conn;
         let link = link.filter(|_| stage == Stage::Up && !self.is_observer)?;
         Some(Upstream { link, epoch, info, received, committed })
+    }
+
+    /// Returns whether the learner has yet to acknowledge NEWLEADER.
+    pub(super) fn is_syncing(&self) -> bool {
+        self.conn.stage < Stage::Acked
     }
 
     /// Returns whether the learner accepts an epoch before a quorum has.
@@ -166,7 +174,7 @@ impl Learner {
                 (self.conn.is_paused, self.conn.heard_ms) = (matches!(action, Action::Pause(_)), cx.now);
             }
             Step::Action(Action::Event(event), _) if own.is_some() => self.on_event(event, cx),
-            Step::TurnEnded if self.conn.stage < Stage::Acked && cx.is_disk_idle() => self.check_idle_disk(cx),
+            Step::TurnEnded if self.is_syncing() && cx.is_disk_idle() => self.check_idle_disk(cx),
             _ => {}
         }
     }
@@ -219,6 +227,9 @@ impl Learner {
         match *event {
             Event::EpochAccepted(epoch) if !self.votes() => {
                 require!(cx, LateAcceptance, self.has_begun_sync, "it accepts epoch {epoch}");
+            }
+            Event::MembersInForce { .. } if self.conn.stage == Stage::Connecting && !self.is_voter => {
+                (self.is_voter, self.is_vote_unclear) = (true, true);
             }
             Event::UpToDate { .. } => self.news.has_begun_serving = true,
             _ => self.on_history_event(event, cx),

@@ -15,7 +15,7 @@ pub(super) struct CurrentInput {
     /// Whether the input is certain to run the timers that are due. Completed writes may skip them.
     pub(super) runs_timers: bool,
     pub(super) is_tick: bool,
-    /// Whether the input has yet to be settled.
+    /// Whether the input concerns replication, and has yet to be settled.
     pub(super) is_open: bool,
 }
 
@@ -55,7 +55,7 @@ impl Replica {
     pub(super) fn on_input(&mut self, input: &Input<'_>, ms: Millis) {
         let runs_timers = !matches!(input, Input::Disk { .. } | Input::Link { event: LinkEvent::Drained(_), .. });
         let is_tick = matches!(input, Input::Tick);
-        self.input = CurrentInput { number: self.input.number + 1, ms, runs_timers, is_tick, is_open: true };
+        self.input = CurrentInput { number: self.input.number + 1, ms, runs_timers, is_tick, is_open: false };
         match input {
             Input::Disk { result, .. } => {
                 self.disk_ms = ms;
@@ -94,7 +94,7 @@ impl Replica {
                 (self.logged, self.durable, self.applied, self.write) = (zxid, zxid, zxid, None);
                 (self.has_served, self.has_diverged) = (false, false);
             }
-            Event::UpToDate { .. } | Event::Established { .. } => self.has_served = true,
+            Event::UpToDate { .. } | Event::Established { .. } => self.has_served |= peer.serving(),
             Event::DigestMismatch { .. } => self.has_diverged = true,
             _ => {}
         }

@@ -24,7 +24,7 @@ impl Quorums {
         match self {
             Self::Elected(verifier) => {
                 let mut tally = Tally::new();
-                for sid in verifier.voters().iter().filter(|sid| includes(sid.0 as usize - 1)) {
+                for sid in verifier.voters().iter().filter(|sid| includes((sid.0 as usize).wrapping_sub(1))) {
                     tally.add(verifier, *sid);
                 }
                 tally.is_quorum(verifier)
@@ -34,11 +34,6 @@ impl Quorums {
                     && proposed.as_ref().is_none_or(|(from, next)| zxid < *from || next.is_quorum(&includes))
             }
         }
-    }
-
-    /// Returns whether the selected servers form a quorum of every configuration.
-    pub(super) fn accept(&self, includes: impl Fn(usize) -> bool) -> bool {
-        self.accept_for(Zxid(i64::MAX), includes)
     }
 
     pub(super) fn is_voter(&self, server: usize) -> bool {
@@ -65,6 +60,11 @@ fn quorum_of(text: &[u8]) -> Quorum {
 }
 
 impl Leader {
+    /// Returns whether the selected servers form a quorum of every configuration. A voter may have no machine.
+    pub(super) fn is_quorum(&self, includes: impl Fn(usize) -> bool) -> bool {
+        self.quorums.accept_for(Zxid(i64::MAX), |n| n < self.acked.len() && includes(n))
+    }
+
     /// Makes the configuration with this text the only one.
     pub(super) fn activate(&mut self, text: &[u8]) {
         self.quorums = Quorums::Established { active: quorum_of(text), proposed: None };
@@ -82,7 +82,7 @@ impl Leader {
     }
 
     fn has_quorum_for(&self, zxid: Zxid) -> bool {
-        zxid <= self.last && self.quorums.accept_for(zxid, |n| self.acked[n] >= zxid)
+        zxid <= self.last && self.quorums.accept_for(zxid, |n| self.acked.get(n) >= Some(&zxid))
     }
 
     pub(super) fn on_broadcast_event(&mut self, event: &Event, cx: &mut Context<'_>) {
@@ -93,6 +93,7 @@ impl Leader {
                 let holds = is_next && self.phase == Phase::Established && self.transfer.is_none();
                 require!(cx, ProposalOrder, holds, "it proposes {zxid} after {previous}");
                 self.last = zxid;
+                self.unapplied.push_back(record.len());
                 self.unapplied_bytes += record.len();
                 self.news.concerns_all = true;
             }
@@ -110,8 +111,7 @@ impl Leader {
                 self.commit(zxid, cx);
             }
             Event::Applied { zxid, .. } if zxid.epoch() == self.epoch => {
-                let bytes = cx.ledger.record(zxid).map_or(self.unapplied_bytes, <[u8]>::len);
-                self.unapplied_bytes = self.unapplied_bytes.saturating_sub(bytes);
+                self.unapplied_bytes -= self.unapplied.pop_front().unwrap_or_default();
             }
             Event::MembersProposed(ref text) => {
                 if let Quorums::Established { proposed, .. } = &mut self.quorums {

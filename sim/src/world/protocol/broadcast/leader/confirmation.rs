@@ -56,7 +56,7 @@ impl Leader {
 
     /// Returns whether a quorum has echoed PINGs that were sent in this input or later.
     pub(super) fn is_confirmed(&self, input: u64, cx: &Context<'_>) -> bool {
-        self.quorums.accept(|n| n == cx.n || self.echoed[n] >= input)
+        self.is_quorum(|n| n == cx.n || self.echoed[n] >= input)
     }
 
     /// Forgets the requests that are confirmed. They stay so if the quorum rules change before the response.
@@ -135,7 +135,7 @@ impl Leader {
         if self.committed == self.last && self.reconfigs.is_empty() {
             let waiting =
                 self.links.iter().find(|link| !link.syncs.is_empty() && !link.may_lag).map(|link| link.info.sid);
-            let holds = waiting.is_none() || !self.quorums.accept(|n| n == cx.n || confirms(n));
+            let holds = waiting.is_none() || !self.is_quorum(|n| n == cx.n || confirms(n));
             require!(cx, SyncDue, holds, "it does not answer the sync of {waiting:?}");
         }
     }

@@ -6,6 +6,7 @@ use quorate_core::lineage::Verdict;
 use quorate_core::mutant::Mutants;
 use quorate_core::wire::packet::kind;
 
+use super::commit::Quorums;
 use super::link::{Link, Stage};
 use super::{Leader, Phase};
 use crate::world::protocol::broadcast::handshake::{LeaderInfo, LearnerInfo, flag_if, leader_flag, learner_flag};
@@ -199,7 +200,7 @@ impl Leader {
         let verifier = cx.peer.verifier();
         // The log of a new voter may end before the reconfiguration, and then its history is irrelevant.
         let may_be_new = verifier.is_joint() && verifier.active().weight(sid) == 0;
-        let holds = !self.is_ahead(link, current) || may_be_new;
+        let holds = !self.is_ahead(link, current) || may_be_new || self.discovery.counts_empty_voters().is_none();
         require!(cx, NewerHistory, holds, "it accepts server {sid} with epoch {current} and zxid {last}");
         let is_empty =
             if link.is_quorate() { link.info.has(learner_flag::EMPTY) } else { (current, last) == (0, Zxid::ZERO) };
@@ -236,7 +237,7 @@ impl Leader {
         let servers = &self.discovery.servers;
         match self.phase {
             Phase::Gathering => {
-                let (epoch, has_quorum) = (cx.peer.epoch(), self.quorums.accept(|n| servers[n].has_connected));
+                let (epoch, has_quorum) = (cx.peer.epoch(), self.is_quorum(|n| servers[n].has_connected));
                 let highest = self.discovery.highest_reported.max(cx.replica.accepted);
                 let holds = cx.node.listens(Port::Quorum) && if has_quorum { epoch > highest } else { epoch == 0 };
                 require!(
@@ -250,14 +251,15 @@ impl Leader {
                 }
             }
             Phase::Promising => {
-                let has_answered = |n: usize| servers[n].has_promised || servers[n].is_empty;
-                let has_everyone = (0..cx.servers).all(|n| has_answered(n) || !self.quorums.is_voter(n));
-                if has_everyone || self.quorums.accept(|n| servers[n].is_sound) {
+                let answered = (0..cx.servers).filter(|n| servers[*n].has_promised || servers[*n].is_empty);
+                let has_everyone =
+                    answered.filter(|n| self.quorums.is_voter(*n)).count() == cx.peer.verifier().voters().len();
+                if has_everyone || self.is_quorum(|n| servers[n].is_sound) {
                     self.phase = Phase::Opening;
                 }
             }
             Phase::Syncing => {
-                let has_quorum = self.quorums.accept(|n| servers[n].has_synced);
+                let has_quorum = self.is_quorum(|n| servers[n].has_synced);
                 require!(cx, Establishment, !has_quorum, "a quorum has acknowledged NEWLEADER without effect");
             }
             Phase::Accepting | Phase::Opening | Phase::Established => {}
@@ -281,9 +283,11 @@ impl Leader {
     }
 
     pub(super) fn on_established(&mut self, epoch: Epoch, last: Zxid, cx: &mut Context<'_>) {
-        let has_quorum = self.phase == Phase::Syncing && self.quorums.accept(|n| self.discovery.servers[n].has_synced);
+        let has_quorum = self.phase == Phase::Syncing && self.is_quorum(|n| self.discovery.servers[n].has_synced);
         let holds = has_quorum && (epoch, last) == (self.epoch, self.last);
         require!(cx, Establishment, holds, "it is established in epoch {epoch} at {last}");
+        // The proposal of an inherited configuration may fail.
+        self.news.ends_leadership |= matches!(&self.quorums, Quorums::Elected(verifier) if verifier.is_joint());
         if let Some(own) = &cx.cfg.ensemble {
             self.activate(own.text());
         }

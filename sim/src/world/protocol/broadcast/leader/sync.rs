@@ -198,7 +198,9 @@ impl Leader {
             require!(cx, EpochStart, !is_writing, "it does not persist its epoch");
         }
         for link in self.links.iter().filter(|link| link.undrained == 0) {
-            let is_behind = link.is_fed(self.phase) || (link.stage == Stage::Up && !self.is_served(link));
+            // The commits that wait for the response to a sync may fill the queue.
+            let lags = link.stage == Stage::Up && link.syncs.is_empty() && !self.is_served(link);
+            let is_behind = link.is_fed(self.phase) || lags;
             let sid = link.info.sid;
             require!(cx, SyncProgress, !is_behind, "it neither reads nor sends anything for server {sid}");
         }

@@ -120,7 +120,7 @@ impl Leader {
         for link in self.links.iter().filter(|link| link.stage >= stage && !link.is_observer) {
             present[link.server] = true;
         }
-        self.quorums.accept(|n| n == cx.n || present[n])
+        self.is_quorum(|n| n == cx.n || present[n])
     }
 
     /// Updates the record of whether the leader has a quorum.

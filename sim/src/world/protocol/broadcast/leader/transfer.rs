@@ -3,7 +3,7 @@
 use quorate_core::ids::{Millis, Sid, Zxid};
 
 use super::link::{Link, Stage};
-use super::{Leader, Phase};
+use super::{Leader, News, Phase};
 use crate::world::protocol::broadcast::handshake::server_of;
 use crate::world::protocol::broadcast::{Context, require};
 use crate::world::protocol::packets::Packet;
@@ -20,7 +20,7 @@ pub(super) struct Transfer {
     /// Until when the leader waits for silent followers.
     waits_until: Millis,
     deadline: Millis,
-    /// Whether a reconfiguration may have designated the next leader, which overrides the request.
+    /// Whether the next leader may be designated by a reconfiguration, or by a request that the monitor missed.
     may_be_designated: bool,
     /// The server that TRANSFEREE has named.
     named: Option<Sid>,
@@ -40,10 +40,9 @@ impl Leader {
         followers.filter(|link| self.quorums.weight(link.server) > Some(0))
     }
 
-    /// `requests` are the requests for a transfer that this input has brought.
-    pub(super) fn settle_transfer(&mut self, requests: &[Option<Sid>], cx: &mut Context<'_>) {
+    pub(super) fn settle_transfer(&mut self, news: &News, cx: &mut Context<'_>) {
         if self.transfer.is_none() {
-            return self.settle_transfer_start(requests, cx);
+            return self.settle_transfer_start(news, cx);
         }
         let is_activating = self.is_activating();
         self.transfer.iter_mut().for_each(|transfer| transfer.may_be_designated |= is_activating);
@@ -59,16 +58,18 @@ impl Leader {
         require!(cx, TransferEnd, !is_ready, "it continues a transfer although every follower is ready");
     }
 
-    fn settle_transfer_start(&mut self, requests: &[Option<Sid>], cx: &mut Context<'_>) {
-        let is_leaving = cx.peer.is_transferring_leadership();
+    fn settle_transfer_start(&mut self, news: &News, cx: &mut Context<'_>) {
+        let (requests, is_leaving) = (&news.transfer_requests, cx.peer.is_transferring_leadership());
         if !is_leaving && requests.is_empty() {
             return;
         }
         let has_match = |to: Option<Sid>| self.candidates().any(|link| to.is_none_or(|to| to == link.info.sid));
         let honoured = requests.iter().copied().find(|to| self.phase == Phase::Established && has_match(*to));
-        let may_be_designated = self.is_activating();
+        // The followers at the time of the request are unknown if the same input has changed them.
+        let may_be_designated = self.is_activating() || news.changes_voters;
         let has_own_reason = may_be_designated || cx.replica.is_stopping || !self.quorums.is_voter(cx.n);
-        let holds = if is_leaving { honoured.is_some() || has_own_reason } else { honoured.is_none() };
+        let holds =
+            if is_leaving { honoured.is_some() || has_own_reason } else { honoured.is_none() || news.changes_voters };
         require!(cx, TransferStart, holds, "the requests are {requests:?}; transfer started: {is_leaving}");
         let (to, limit) = (honoured.flatten(), cx.cfg.timing.tick_ms.min(MAX_TRANSFER_MS));
         let wait = if to.is_some() { limit / 2 } else { cx.cfg.timing.min_notification_ms.min(limit / 2) };
@@ -97,13 +98,14 @@ impl Leader {
 
     fn may_name(&self, named: Sid, transfer: &Transfer, zxid: Zxid, cx: &Context<'_>) -> bool {
         let Some(link) = self.candidates().find(|link| link.info.sid == named) else { return false };
-        let waits = cx.now < transfer.waits_until;
+        let waits = cx.now < transfer.waits_until && !transfer.may_be_designated;
         // ZooKeeper drops the proposals that it has not logged when its leader disconnects.
         let awaits_ack = waits && self.links.iter().any(|other| other.owes_ack && !other.is_quorate());
         let is_done = zxid == self.last && cx.replica.applied == self.last && !awaits_ack;
         let rank = |link: &Link| (link.owes_ack, !link.is_quorate());
         let is_better = |other: &&Link| Some(other.info.sid) == transfer.to || rank(other) < rank(link);
-        let is_best = Some(named) == transfer.to
+        let is_best = transfer.may_be_designated
+            || Some(named) == transfer.to
             || !self.candidates().filter(is_better).any(|other| waits || transfer.has_response_of(other));
         is_done && link.echoed >= transfer.input && self.has_proposals(link) && is_best
     }

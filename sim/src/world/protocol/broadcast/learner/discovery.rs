@@ -55,6 +55,7 @@ impl Learner {
         let (epoch, accepted, is_counted) = (self.conn.epoch, cx.replica.accepted, self.conn.is_counted);
         require!(cx, StaleLeader, epoch >= accepted, "it has accepted epoch {accepted} and follows epoch {epoch}");
         let sent = packet.data.first_chunk().map(|current| Epoch::from(i32::from_be_bytes(*current)));
+        let is_counted = is_counted && !(self.is_vote_unclear && sent == Some(-1));
         let expected = if is_counted { cx.replica.current } else { -1 };
         let holds = self.conn.stage == Stage::Offered && sent == Some(expected) && (!is_counted || accepted == epoch);
         require!(

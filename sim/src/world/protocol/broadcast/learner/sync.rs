@@ -107,7 +107,7 @@ impl Learner {
         let holds = conn.stage >= Stage::History && zxid <= conn.received && cx.ledger.follows(previous, zxid);
         require!(cx, Logging, holds, "it logs {zxid} after {previous}");
         conn.unlogged.1 -= conn.unlogged.0.pop_front().unwrap_or_default();
-        if zxid.epoch() > cx.replica.current.max(conn.intent) && !cx.node.ground_truth.corrupt {
+        if zxid.epoch() > cx.replica.current.max(conn.intent) && !cx.may_lack_files() {
             conn.intent = zxid.epoch();
             let file = cx.node.disk.bytes(&FileName::new(Dir::Data, "currentEpoch.tmp"));
             let intent = file.and_then(|bytes| String::from_utf8_lossy(bytes).parse::<i64>().ok());
