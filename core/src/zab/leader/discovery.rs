@@ -99,6 +99,12 @@ impl Discovery {
         self.sound.is_quorum(verifier) || verifier.voters().iter().all(|sid| heard(*sid))
     }
 
+    /// Converts the connected voters to new quorum rules. A transferee may apply a reconfiguration just after it has
+    /// taken over, before any learner connects.
+    pub(super) fn recount(&mut self, old: &Verifier, new: &Verifier) {
+        self.heard = self.heard.under(old, new);
+    }
+
     /// Clears the tallies at the end of a phase, so that servers that differ only in who responded have equal states.
     fn clear_tallies(&mut self) {
         (self.heard, self.promised) = (Tally::new(), Tally::new());

@@ -60,6 +60,7 @@ impl Leader {
     /// Ends a reconfiguration and recounts all pending ACKs and echoes under the new quorum rules.
     pub fn recount(&mut self, old: &Verifier, new: &Verifier) {
         self.confirm.recount_with_leader(old, new, self.me);
+        self.discovery.recount(old, new);
         let change = self.change.take();
         for o in &mut self.outstanding {
             o.acks = o.acks.under(rules_for(change.as_ref(), o.zxid, old), new);
