@@ -1,8 +1,8 @@
-//! The rules of reconfiguration (docs/protocol/quorum.md 12). They apply to servers with `reconfigEnabled`.
+//! The rules of reconfiguration (docs/protocol/quorum.md 12). They apply to servers with `reconfigEnabled`. The
+//! reference model checks the arguments of a request.
 
 mod history;
 mod leader;
-mod request;
 
 use std::sync::Arc;
 
@@ -23,12 +23,10 @@ use history::History;
 use leader::Term;
 
 rules! { P3 Membership;
-    Result "reconfig-result" "a request gives the members that it asks for, or the first error that applies",
     OneAtATime "one-reconfig-at-a-time"
         "a reconfiguration is refused as concurrent exactly while another is not active",
-    Valid "valid-configuration"
-        "a proposed configuration has its zxid as its version, enough voters and complete groups",
-    SyncedQuorum "synced-new-quorum" "the leader and its synced followers form a quorum of a proposed configuration",
+    SyncedQuorum "synced-new-quorum"
+        "a valid configuration is accepted exactly if the leader and its synced followers are a quorum of it",
     ActiveCommit "commit-by-active-quorum"
         "a commit needs a quorum of the active voters, and a leader not yet replaced",
     JointCommit "commit-by-joint-quorum" "from a reconfiguration until it is active, a commit needs both quorums",
@@ -153,7 +151,7 @@ impl Server {
         match (event, &mut self.term) {
             (Event::Proposed { zxid, record, .. }, Some(term)) => {
                 let next = Record { zxid: *zxid, payload: record.clone() }.members().and_then(Configuration::read);
-                term.propose(peer.config(), (*zxid, record), next.as_ref(), judge);
+                term.propose(*zxid, record, next.as_ref(), judge);
                 history.proposed.extend(next.map(|next| (*zxid, next)));
             }
             (Event::Acked(zxid), Some(term)) => term.acknowledge(self.me, *zxid, true),

@@ -3,15 +3,15 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use quorate_core::config::{Configuration, Ensemble, MemberKind, PeerConfig, RequestBounds};
+use quorate_core::config::{Configuration, Ensemble, MemberKind, RequestBounds};
 use quorate_core::error::ErrorCode;
 use quorate_core::ids::{LinkId, SessionId, Sid, Zxid};
+use quorate_core::wire::client::Request;
 use quorate_core::wire::packet::{ForwardedRequest, kind};
 use quorate_core::wire::records::op;
 use quorate_core::wire::txn::{Txn, decode_record};
 
 use super::Rule;
-use super::request::{self, Prediction};
 use crate::quorum::{Electorate, is_quorum_of, weight_in};
 use crate::world::protocol::Judge;
 use crate::world::protocol::packets::Packet;
@@ -177,20 +177,14 @@ impl Term {
     }
 
     /// Checks a proposal. `next` is its configuration, if it is a reconfiguration.
-    pub(super) fn propose(
-        &mut self,
-        cfg: &PeerConfig,
-        (zxid, record): (Zxid, &[u8]),
-        next: Option<&Arc<Configuration>>,
-        judge: &mut Judge,
-    ) {
+    pub(super) fn propose(&mut self, zxid: Zxid, record: &[u8], next: Option<&Arc<Configuration>>, judge: &mut Judge) {
         self.outstanding.push_back(Proposal { zxid, acks: Sids::default(), counted: Sids::default() });
         let Ok((header, txn, _)) = decode_record(record) else { return };
         let refusal = if let Txn::Error(code) = txn { Some(code) } else { None };
         let is_request = |(session, cxid, _): &(_, _, _)| (*session, *cxid) == (header.session, header.cxid);
-        if let Some(at) = self.requests.iter().position(is_request).filter(|_| next.is_some() || refusal.is_some()) {
-            let (.., body) = self.requests.remove(at);
-            self.check_result(cfg, &body, next.map(|next| &***next).ok_or(refusal.unwrap_or_default()), judge);
+        let request = self.requests.iter().position(is_request).map(|at| self.requests.remove(at));
+        if let Some((code, (.., body))) = refusal.zip(request) {
+            self.check_refusal(code, &body, judge);
         }
         if next.is_some() || refusal == Some(ErrorCode::ReconfigInProgress) {
             judge.require(Rule::OneAtATime, next.is_some() == self.change_at.is_none(), || {
@@ -198,34 +192,24 @@ impl Term {
             });
         }
         let Some(next) = next else { return };
-        let happened = || format!("the leader proposes {zxid} with {:?}", String::from_utf8_lossy(next.text()));
         if header.session != SessionId::NONE {
-            judge.require(Rule::Valid, next.version == zxid.0 && request::is_valid(next, cfg), happened);
-            judge.require(Rule::SyncedQuorum, self.is_synced_with(next), happened);
+            judge.require(Rule::SyncedQuorum, self.is_synced_with(next), || {
+                format!("the leader proposes {zxid} with {:?}", String::from_utf8_lossy(next.text()))
+            });
         }
         (self.change_at, self.members.proposed) = (Some(zxid), Some(next.clone()));
     }
 
-    fn check_result(&self, cfg: &PeerConfig, body: &[u8], result: Result<&Ensemble, ErrorCode>, judge: &mut Judge) {
-        use ErrorCode::{BadArguments, BadVersion, MarshallingError, NewConfigNoQuorum, NoAuth, ReconfigInProgress};
-        let is_about_members = matches!(
-            result,
-            Ok(_) | Err(BadArguments | MarshallingError | BadVersion | ReconfigInProgress | NewConfigNoQuorum)
-        );
-        // The permission is checked last, unless the request is long.
-        if !is_about_members && (result != Err(NoAuth) || body.len() > RequestBounds::UNCHECKED_RECONFIG_BYTES) {
-            return;
+    /// Only the permission for a short request is checked after the quorum.
+    fn check_refusal(&self, code: ErrorCode, body: &[u8], judge: &mut Judge) {
+        let had_quorum = code == ErrorCode::NoAuth && body.len() <= RequestBounds::UNCHECKED_RECONFIG_BYTES;
+        if (had_quorum || code == ErrorCode::NewConfigNoQuorum)
+            && let Some(next) = requested_members(body, &self.members.active)
+        {
+            judge.require(Rule::SyncedQuorum, self.is_synced_with(&next) == had_quorum, || {
+                format!("the leader refuses {:?} with {code:?}", next.text())
+            });
         }
-        let Some(prediction) = request::predict(body, &self.members.active, self.change_at.is_some(), cfg) else {
-            return;
-        };
-        let holds = match &prediction {
-            Prediction::Refused(code) => result == Err(*code),
-            Prediction::Invalid => matches!(result, Err(BadArguments | MarshallingError)),
-            Prediction::Members(next) if !self.is_synced_with(next) => result == Err(NewConfigNoQuorum),
-            Prediction::Members(next) => result.map_or_else(|code| code == NoAuth, |got| got.members == next.members),
-        };
-        judge.require(Rule::Result, holds, || format!("the request gives {result:?} instead of {prediction:?}"));
     }
 
     /// Checks a commit. Returns the version that it makes final, if it is a reconfiguration.
@@ -295,7 +279,26 @@ impl Term {
     }
 }
 
+/// Returns the members that a valid `reconfig` request asks for, if its lines have the form of a configuration file.
+fn requested_members(body: &[u8], active: &Ensemble) -> Option<Ensemble> {
+    let Request::Reconfig { joining, leaving, new_members, .. } = Request::decode(op::RECONFIG, body).ok()? else {
+        return None;
+    };
+    let read = |lines: &str| Ensemble::read(&lines.replace([',', '\r'], "\n"));
+    if let Some(lines) = new_members {
+        return read(&lines);
+    }
+    let mut members: BTreeMap<Sid, _> = active.members.iter().map(|m| (m.sid, m.clone())).collect();
+    for id in leaving.iter().flat_map(|ids| ids.split(',')) {
+        members.remove(&Sid(id.trim().parse().ok()?));
+    }
+    if let Some(lines) = joining {
+        members.extend(read(&lines)?.members.into_iter().map(|m| (m.sid, m)));
+    }
+    Some(Ensemble { members: members.into_values().collect(), version: 0 })
+}
+
 /// Returns the server id at the start of a packet's data.
-pub(super) fn named_server(packet: Packet<'_>) -> Option<Sid> {
+fn named_server(packet: Packet<'_>) -> Option<Sid> {
     Some(Sid(i64::from_be_bytes(*packet.data.first_chunk()?)))
 }
