@@ -58,7 +58,8 @@ impl World<'_> {
     fn expect_effect(&mut self, n: usize, stop: bool, leads: bool) {
         let may_lead = |n: usize| self.operator.voters().group_and_weight(n).is_some_and(|(_, weight)| weight > 0);
         let mut others = (0..self.nodes.len()).filter(|other| *other != n);
-        let transfers = if leads { others.any(may_lead) } else { !stop && may_lead(n) };
+        let has_quorum = !stop || self.operator.voters().is_quorum(|other| other != n);
+        let transfers = has_quorum && if leads { others.any(may_lead) } else { !stop && may_lead(n) };
         let from = self.established_leader().filter(|_| transfers);
         self.commands.transfer = from.map(|from| Transfer { from, to: (!leads).then_some(n), at: self.now });
         self.commands.shutdown = stop.then_some((n, self.now));

@@ -18,7 +18,7 @@ use super::World;
 use crate::client::SentRequest;
 use crate::keeper::Call;
 use crate::network::ConnId;
-use crate::spec::{Limits, RunSpec};
+use crate::spec::{Limits, RunSpec, Setting};
 use crate::time::Micros;
 
 /// The least work that a request costs.
@@ -188,7 +188,8 @@ impl World<'_> {
             why.cause(),
             Some(CloseCause::ConnectionLimit | CloseCause::AddressLimit | CloseCause::FrameLimit)
         );
-        if matches!(why, CloseReason::Limit { .. }) && !is_fixed {
+        // A limit on the memory for watches closes connections too, which P6 checks.
+        if matches!(why, CloseReason::Limit { .. }) && !is_fixed && self.spec.get(Setting::WatchBytes).is_none() {
             let happened = format!("the server closes the connection of client {}: {why}", c + 1);
             self.unjustified(n, "L10", &happened, "a client that sends too much is only delayed");
         }

@@ -2,7 +2,8 @@
 //! (docs/simulator-catalogue.md 3).
 //!
 //! The other servers stay faulty. The checks know which conditions are still unmet, and `recovery` knows the
-//! deadline. This module also winds the run down: the workload finishes, the ensemble becomes idle, and all sessions end.
+//! deadline. This module also winds the run down: the workload finishes, the ensemble becomes idle, and all
+//! sessions end.
 
 use quorate_core::event::{Port, Role};
 

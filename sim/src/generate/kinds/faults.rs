@@ -92,8 +92,13 @@ const STEPS: &[(Effect, u64)] = &[
 pub(super) fn add(s: &mut Stream, spec: &mut RunSpec) {
     let mut plan = Plan { s, spec };
     plan.situation();
+    let has_situation = !plan.spec.faults.explicit.is_empty();
+    if plan.spec.faults.hostile {
+        plan.hostile();
+        plan.hostile();
+    }
     // Other faults often get in the way of a situation.
-    if !plan.spec.faults.explicit.is_empty() && plan.s.permille(500) {
+    if has_situation && plan.s.permille(500) {
         return plan.random();
     }
     for _ in 0..plan.s.between(1, 4) {
@@ -113,9 +118,6 @@ pub(super) fn add(s: &mut Stream, spec: &mut RunSpec) {
     }
     for _ in 0..plan.s.below(3) {
         plan.step();
-    }
-    if plan.spec.faults.hostile {
-        plan.hostile();
     }
 }
 
@@ -269,7 +271,7 @@ impl Plan<'_> {
 
     /// Adds faults of one kind that is outside the fault model.
     fn hostile(&mut self) {
-        let (at, hold_ms) = (self.time(6), self.hold_ms());
+        let (at, hold_ms) = (self.time(15), self.hold_ms());
         let node = Some(host_name(self.s.index(self.spec.servers())));
         match self.s.below(HOSTILE.len() as u64 + 3) {
             0 => {
@@ -281,7 +283,7 @@ impl Plan<'_> {
             2 => _ = self.list(FaultSpec { hold_ms, ..FaultSpec::of(0, at, Fault::Schedule(Schedule::OldDisk)) }),
             _ => {
                 let kind = self.pick(HOSTILE);
-                self.generate(Generator::new(kind, 0), 2);
+                self.generate(Generator::new(kind, 0), 5);
             }
         }
     }

@@ -57,7 +57,7 @@ impl RunningSchedule {
         self.stream.between(low, high) as i64 * self.tick_ms
     }
 
-    /// Returns a random wait in which the ensemble works undisturbed. The short runs of later generators have less time.
+    /// Returns a random wait in which the ensemble works undisturbed. It is shorter from generator 2 on.
     fn pause(&mut self, world: &World<'_>, low: u64, high: u64) -> i64 {
         self.ticks(low, high) / if world.spec.generator() > 1 { 4 } else { 1 }
     }
