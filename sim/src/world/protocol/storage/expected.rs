@@ -278,7 +278,8 @@ pub(super) fn expected(image: &Image, disk: &SimDisk, config: &PeerConfig) -> Ex
     let resolution = image.small(disk, Dir::Side, "resolution").filter(|_| is_member).map(resolution_kind);
     meta.is_untrusted |= resolution == Some(None);
     let can_install = |install: &Install| {
-        image.has(Dir::Data, "incoming-snapshot.tmp") || snapshots.iter().any(|(zxid, _)| *zxid == install.zxid)
+        let name = format!("snapshot.{:x}{}", install.zxid.0, config.storage.compression.suffix());
+        image.has(Dir::Data, "incoming-snapshot.tmp") || image.has(Dir::Data, &name)
     };
     match (resolution.flatten(), meta.state.install.take().filter(|install| meta.is_own() && can_install(install))) {
         (Some(2), _) | (Some(1), None) => return Expected::Resolves(meta.state.accepted),
