@@ -137,7 +137,7 @@ impl Upkeep {
         let newest = turn.destination.recorder.catalog().snapshots().next_back().map(|newest| newest.file.name.clone());
         if turn.destination.recorder.add_snapshot(snapshot.clone(), &status).is_ok() {
             turn.destination.snapshot_added(turn.cx, &snapshot);
-            turn.destination.commit(turn.cx)?;
+            turn.destination.commit(turn.cx).inspect_err(|_| self.wants_snapshot = true)?;
             newest.into_iter().for_each(|replaced| turn.destination.discard(replaced));
             turn.summary.snapshots += 1;
             self.chores_at = turn.now();
