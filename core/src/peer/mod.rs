@@ -313,7 +313,8 @@ impl Peer {
         consider(self.disk.next_deadline());
         consider(self.snapshot_deadline());
         consider(self.standoff.abstains_until);
-        consider(self.election.as_ref().and_then(Election::next_deadline));
+        // A server that stops takes no result of an election, so the timer that ends it would stay due.
+        consider(self.election.as_ref().filter(|e| !(self.stopping && e.looking())).and_then(Election::next_deadline));
         consider(self.quorum_auth.as_ref().and_then(QuorumAuth::next_deadline));
         match &self.state {
             State::Leading(p) | State::Standalone(p) => {

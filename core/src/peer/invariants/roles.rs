@@ -146,7 +146,7 @@ impl Peer {
         let purge = (storage.purge_interval_ms > 0).then_some(self.next_purge);
         invariant!(covers(purge), "the next deadline covers the next purge");
         invariant!(covers(self.standoff.abstains_until), "the next deadline covers the end of an abstention");
-        let election = self.election.as_ref().and_then(|election| election.next_deadline());
+        let election = self.election.as_ref().filter(|_| !self.stopping).and_then(|election| election.next_deadline());
         invariant!(covers(election), "the next deadline covers the timers of the election");
         let auth = self.quorum_auth.as_ref().and_then(|auth| auth.next_deadline());
         invariant!(covers(auth), "the next deadline covers the authentication of other servers");
