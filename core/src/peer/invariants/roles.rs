@@ -183,6 +183,12 @@ impl Peer {
             return Ok(());
         }
         p.tracker.check_invariants(self.cfg.timing.tick_ms, self.tree.sessions().keys().copied())?;
+        let outlasts_writes = p.tracker.retention_ms() >= self.cfg.timing.max_session_ms;
+        invariant!(
+            outlasts_writes || !self.cfg.features.local_sessions,
+            "an ended session is not taken for a local one"
+        );
+        invariant!(!p.zab.is_leaving() || p.next_expiry().is_none(), "no session expires during a transfer");
         let known = self.tree.sessions().len() + self.history.tail_len();
         invariant!(p.tracker.len() <= known, "a tracked session is in the tree or in a proposal");
         invariant!(p.moves.len() <= p.zab.pending_syncs(), "a move record is forgotten when its client is answered");

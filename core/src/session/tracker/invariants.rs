@@ -26,6 +26,11 @@ impl SessionTracker {
         self.check_ended()
     }
 
+    /// Returns for how many ms an ended session is remembered.
+    pub(crate) const fn retention_ms(&self) -> Millis {
+        self.remember
+    }
+
     fn check_ended(&self) -> Checked {
         invariant!(self.forget.iter().is_sorted_by_key(|(until, _)| until), "ended sessions are forgotten in order");
         if let Some(((first, _), (last, _))) = self.forget.front().zip(self.forget.back()) {
