@@ -12,7 +12,7 @@ impl AclTable {
 
     /// Compares the table with `uses`, the number of znodes that have each id.
     pub(in crate::tree) fn check_invariants(&self, uses: &[u32], is_serialising: bool) -> Checked {
-        invariant!(self.unused.is_none() || is_serialising, "ids are kept stable only during a snapshot");
+        invariant!(self.unused.is_some() == is_serialising, "ids are kept stable exactly during a snapshot");
         let (mut stored, mut bytes) = (0, 0);
         for ((id, entry), &uses) in (0_u32..).zip(&self.entries).zip(uses) {
             let Some(entry) = entry else {
