@@ -6,7 +6,7 @@ use quorate_core::wire::records::{Acl, Id, op, perm};
 use super::{OpGenerator, create};
 use crate::model::CERTIFICATES;
 use crate::workload::edge::raw;
-use crate::workload::op::{AclKind, Create, Kind, Op, Part, WatchMode};
+use crate::workload::op::{AclKind, Create, Kind, Op, Part, ReadPart, WatchMode};
 
 /// The credentials that clients use besides their own.
 const CREDENTIALS: [&str; 5] = ["ann:a", "bob:b", "guest", "eve:e:x", "ann:wrong"];
@@ -48,14 +48,18 @@ impl OpGenerator {
 
     fn guarded(&mut self, path: &str) -> Op {
         let (child, watch) = (format!("{path}/b"), self.stream.permille(300));
-        match self.stream.below(14) {
+        match self.stream.below(16) {
             // The child goes with its session, so no ACL keeps the znode from being replaced for long.
             0 | 1 => create(Create::EPHEMERAL, child),
             2 | 3 => Op::new(Kind::Delete, child),
             4 | 5 => Op { data: self.data(), ..Op::new(Kind::Set, path) },
             6 => Op::new(Kind::GetAcl, path),
             7 => Op { version: self.one_of(&[-1, 7]), ..Op::new(Kind::SetAcl(AclKind::All), path) },
-            8 => Op::new(Kind::Multi(vec![Part::Check]), path),
+            8 | 13 => match self.one_of(&[Part::Check, Part::Set, Part::Ephemeral, Part::Delete]) {
+                part @ (Part::Check | Part::Set) => Op::new(Kind::Multi(vec![part]), path),
+                part => Op::new(Kind::Multi(vec![part]), child),
+            },
+            14 => Op { watch, ..Op::new(Kind::MultiRead(vec![ReadPart::Get, ReadPart::List]), [path; 2].join(",")) },
             9 => Op::new(Kind::Count, path),
             10 => Op { watch, ..Op::new(Kind::Children, path) },
             11 => Op { watch, ..Op::new(Kind::Exists, path) },

@@ -69,7 +69,11 @@ impl OpGenerator {
     /// Queues writes that add one byte each to a znode, so that one of them is likely to meet a limit exactly.
     fn grow(&mut self, path: &str) {
         let first = self.stream.index(8);
-        self.burst.extend((first..first + 3).map(|len| Op { data: "x".repeat(len), ..Op::new(Kind::Set, path) }));
+        let write = match self.stream.below(4) {
+            0 => Op::new(Kind::Multi(vec![Part::Set; 2]), [path, TOPS[0]].join(",")),
+            _ => Op::new(Kind::Set, path),
+        };
+        self.burst.extend((first..first + 3).map(|len| Op { data: "x".repeat(len), ..write.clone() }));
     }
 
     fn set_up_quota(&mut self, top: &str) -> Op {
