@@ -43,7 +43,7 @@ fn timing(kind: Kind, spec: &RunSpec) -> Timing {
         snap_count: draw("snap_count", 750, 1, 120).unwrap_or(d.snap_count),
         window: draw("window", 600, 1, 60).unwrap_or(d.window),
         never_used_ticks: signed("never_used", 300, 1, 30).unwrap_or(d.never_used_ticks),
-        epoch_len: draw("epoch_len", 100, 10, 100).unwrap_or(d.epoch_len),
+        epoch_len: draw("epoch_len", 140, 8, 40).unwrap_or(d.epoch_len),
     }
 }
 
