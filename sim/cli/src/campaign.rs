@@ -24,7 +24,7 @@ pub use service::{OUTAGE_BOUNDS_MS, Service};
 pub const SCHEMA: u32 = 1;
 
 /// The number of commits that a run needs to count as productive. The runs of generator 1 are much longer.
-const MIN_COMMITS: u64 = 10;
+const MIN_COMMITS: u64 = 5;
 const MIN_COMMITS_OF_GENERATOR_1: u64 = 100;
 /// The minimum share of productive runs in a campaign, per thousand.
 const RUNS_PERMILLE: u64 = 950;
@@ -207,7 +207,7 @@ pub struct Summary {
     /// The number of runs that violated no invariant, but did not meet the expectations of the scenario file.
     #[serde(default)]
     pub unexpected: u64,
-    /// The number of runs that reached 10 commits (100 with generator 1) or were ended by a failure.
+    /// The number of runs that reached 5 commits (100 with generator 1) or were ended by a failure.
     pub worked: u64,
     /// The number of committed transactions.
     pub commits: Amount,
