@@ -503,7 +503,10 @@ impl Server {
     }
 
     pub(super) fn end_turn(&mut self, peer: &Peer, judge: &mut Judge) {
+        // A server that stops takes no result of an election, and sets no timer for it.
+        let has_given_up = self.is_stopping && self.model.votes.is_looking();
         if std::mem::take(&mut self.needs_timer_check)
+            && !has_given_up
             && let Some(due) = self.model.deadline().filter(|due| *due > self.model.now)
         {
             let set = peer.next_deadline();
