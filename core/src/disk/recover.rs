@@ -288,12 +288,12 @@ impl Disk {
         self.state.behind = install.zxid;
         // The installation may not have kept a copy of these.
         self.files.logs.retain(|f| !f.is_renamed());
-        // The rename of the state record may only be in the page cache. It must be durable before any file is removed.
-        let mut task = Task::new(TaskOutcome::Resumed).step(vec![DiskOp::FsyncDir(Dir::Side)]);
-        if written {
-            let rename = DiskOp::Rename(data(name::INCOMING_TMP), target);
-            task = task.step(vec![rename, DiskOp::FsyncDir(Dir::Data)]);
-        }
+        // The renames of the state record and of the snapshot may only be in the page cache. They must be durable
+        // before any file is removed.
+        let rename = written.then(|| DiskOp::Rename(data(name::INCOMING_TMP), target));
+        let task = Task::new(TaskOutcome::Resumed)
+            .step(vec![DiskOp::FsyncDir(Dir::Side)])
+            .step(rename.into_iter().chain([DiskOp::FsyncDir(Dir::Data)]).collect());
         let [write, rename] = write_state(&self.state);
         self.tasks.push(task.step(self.remove_superseded_ops(install)).step(write).step(rename), io);
         r.step = Step::Resuming;
