@@ -50,8 +50,8 @@ impl Erasure {
         Some(end == record)
     }
 
-    /// Returns whether a kept log has the record, or a kept snapshot includes it. A file that a fault has damaged cannot
-    /// show that, and counts unless it is among the first `earlier` ones.
+    /// Returns whether a kept log has the record, or a kept snapshot includes it. A file that a fault has damaged
+    /// cannot show that, and counts unless it is among the first `earlier` ones.
     fn is_kept(&self, record: Record, earlier: usize, disk: &SimDisk) -> bool {
         disk.kept().enumerate().any(|(i, (name, bytes, is_damaged))| {
             let has_record = match formats::snapshot_zxid(&name.name) {

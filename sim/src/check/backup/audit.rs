@@ -271,7 +271,8 @@ impl Audit {
         Ok(())
     }
 
-    /// Returns the zxid that a run which starts at the wall time `now` must exceed with a snapshot, if it must take one.
+    /// Returns the zxid that a run which starts at the wall time `now` must exceed with a snapshot, if it must take
+    /// one.
     pub(super) fn outdated_snapshot(&self, settings: &Settings, now: Millis) -> Option<Zxid> {
         let manifest = &self.manifest;
         let newest = manifest.snapshots().next_back().filter(|newest| Some(newest.zxid) < manifest.end())?;

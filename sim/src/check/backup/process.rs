@@ -108,7 +108,8 @@ impl Server<'_> {
         Ok(())
     }
 
-    /// Returns whether the server's lineage has the checksum by which a backup recognises each epoch that it may end in.
+    /// Returns whether the server's lineage has the checksum by which a backup recognises each epoch that it may end
+    /// in.
     pub(super) fn can_prove(&self, ends: impl IntoIterator<Item = Zxid>) -> bool {
         let Ok(Status { committed, lineage, .. }) = self.status() else { return true };
         let mut zxids = ends.into_iter().chain([committed]).filter(|zxid| Zxid::ZERO < *zxid && *zxid <= committed);

@@ -94,8 +94,8 @@ impl Backup {
         Ok(None)
     }
 
-    /// Checks some times, at and beside transactions and the ends of ranges. A time must give the one state that it stands
-    /// for, and is refused only if there is none or several.
+    /// Checks some times, at and beside transactions and the ends of ranges. A time must give the one state that it
+    /// stands for, and is refused only if there is none or several.
     fn check_times(&mut self, source: &Source) -> Checked {
         // The states of each range, and then the first time that the range does not cover.
         let mut ranges: Vec<Vec<Point>> = Vec::new();
@@ -203,8 +203,8 @@ impl Backup {
         problem.map_or(Ok(()), |problem| fails(&format!("is repaired after the loss of {lost}"), problem))
     }
 
-    /// Checks that a restore is right if it needs no `lost` file. Otherwise it may lead to a point that can be restored,
-    /// or to none.
+    /// Checks that a restore is right if it needs no `lost` file. Otherwise it may lead to a point that can be
+    /// restored, or to none.
     fn restore_damaged(&mut self, source: &Source, mut zxid: Zxid, lost: &BTreeSet<String>, model: &Model) -> Checked {
         let catalog = source.contents.catalog();
         let is_restorable = |zxid: Zxid| {

@@ -29,7 +29,7 @@ use crate::time::Micros;
 use crate::world::World;
 
 rules! { P7 Storage;
-    RecoveryRefuses "recovery-refuses" "recovery fails exactly if an epoch is unknown, or a standalone server is damaged",
+    RecoveryRefuses "recovery-refuses" "recovery fails exactly if an epoch is unknown or a standalone disk is damaged",
     RecoveryResumes "recovery-resumes" "recovery completes an installation or a resolution that is on record, and ends",
     RecoveredEnd "recovered-end" "recovery loads the newest valid snapshot, and the records that follow without a gap",
     RecoveredEpochs "recovered-epochs" "recovery reports the epochs that the state record and the epoch files give",
@@ -46,7 +46,7 @@ rules! { P7 Storage;
     GroupSynced "group-synced" "a group of records is followed by an fsync, and in a new file by one of the directory",
     GroupReported "group-reported" "a group is reported as durable in the turn in which its last operation succeeds",
     GroupStarted "group-started" "logged records are written as soon as the disk has nothing else to do",
-    LogRolled "log-rolled" "a log file begins, under its first zxid, exactly after a reset, a snapshot or the size limit",
+    LogRolled "log-rolled" "a log begins, under its first zxid, exactly after a reset, a snapshot or the size limit",
     LogAllocated "log-allocated" "a log file is extended before a write passes its end, and is closed without padding",
     EpochBeforeLog "epoch-before-log" "a transaction is stored only once its epoch is durable as current or intended",
     MarkExact "mark-exact" "the watermark names the last durable record, and only committed transactions as committed",
@@ -73,7 +73,7 @@ rules! { P7 Storage;
     PurgeWaits "purge-waits" "a purge removes nothing while the disk is damaged or a snapshot is being received",
     LineageExact "lineage-exact" "a server's lineage is that of its history, in memory, on disk and on the wire",
     LineageStored "lineage-stored" "the lineage of a snapshot of committed state is stored with it",
-    LineageAnswers "lineage-answers" "a lineage gives the specified answers about positions at and around its epochs' ends",
+    LineageAnswers "lineage-answers" "a lineage answers as specified for positions at and around its epochs' ends",
     Claim "claim" "a learner claims its last logged transaction, and the last that it knows to be committed",
     Verdict "verdict" "a leader's verdict on a claim follows from its lineage, its checksums and its branches",
     Provenance "provenance" "the stored identity and branches are those that recovery or the leader gave",

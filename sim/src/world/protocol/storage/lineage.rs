@@ -189,7 +189,8 @@ impl Lineages {
         Some(last)
     }
 
-    /// Returns whether the leader has checked the claim, or a history that ends at `end` has the committed transactions.
+    /// Returns whether the leader has checked the claim, or a history that ends at `end` has the committed
+    /// transactions.
     pub(super) fn may_end_at(&self, end: Zxid) -> bool {
         self.leader.is_some() || end >= self.claim.committed.zxid
     }

@@ -1,6 +1,6 @@
 //! Trial recoveries. A run has few crashes, and its fault budget allows little damage, so most paths of recovery would
-//! be rare. At some moments the monitor therefore copies a disk, crashes the copy, perhaps changes its files, and starts
-//! a second server on it under the same rules. The run itself does not notice.
+//! be rare. At some moments the monitor therefore copies a disk, crashes the copy, perhaps changes its files, and
+//! starts a second server on it under the same rules. The run itself does not notice.
 
 use std::collections::VecDeque;
 
