@@ -47,6 +47,8 @@ knobs! {
     TinyClientBuffers "tiny-client-buffers",
     /// The fixed sizes of the buffers and caches for the disk are very small.
     TinyDiskBuffers "tiny-disk-buffers",
+    /// A leader treats a link with more than 32 queued bytes as busy, and keeps little for a learner that lags.
+    TinyLearnerQueues "tiny-learner-queues",
 }
 
 /// A set of knobs, which is empty by default.

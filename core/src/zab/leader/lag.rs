@@ -10,12 +10,12 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use crate::config::PeerConfig;
 use crate::disk::{LogChunk, LogEnd, ReaderId};
 use crate::error::CloseReason;
-use crate::event::Outbox;
+use crate::event::{Event, Outbox};
 use crate::ids::{LinkId, Sid, Zxid};
 use crate::invariant::{Checked, invariant};
+use crate::knob::Knob;
 use crate::mutant::plant;
 use crate::wire::txnlog::Record;
 use crate::zab::Ctx;
@@ -24,6 +24,8 @@ use crate::zab::leader::handler::{Handler, Stage};
 
 /// A link is busy when it holds 1/N of the limit of a learner's queue.
 const LINK_SHARE_DIVISOR: usize = 16;
+/// The limit in bytes of a learner's queue with [`Knob::TinyLearnerQueues`].
+const TINY_QUEUE_BYTES: usize = 512;
 
 const LOG_IS_INCOMPLETE: CloseReason =
     CloseReason::Refused("the log on disk lacks transactions that the learner needs");
@@ -71,16 +73,24 @@ pub(crate) enum Response {
     Packet(i32, Zxid, Vec<u8>),
 }
 
-const fn link_limit(cfg: &PeerConfig) -> usize {
-    cfg.limits.learner_queue_bytes / LINK_SHARE_DIVISOR
+fn queue_limit(ctx: &Ctx<'_>) -> usize {
+    let limit = ctx.cfg.limits.learner_queue_bytes;
+    if ctx.effects.knobs.has(Knob::TinyLearnerQueues) { limit.min(TINY_QUEUE_BYTES) } else { limit }
+}
+
+fn link_limit(ctx: &Ctx<'_>) -> usize {
+    queue_limit(ctx) / LINK_SHARE_DIVISOR
 }
 
 impl Handler {
     /// Stops queueing transactions if the link is busy with more than the initial sync. Everything up to these zxids is
     /// queued.
-    fn review_link(&mut self, proposed: Zxid, committed: Zxid, cfg: &PeerConfig) {
-        plant!(cfg.mutants, SlowNetworkCountsAsSlowLearner => return);
-        if self.lag.is_none() && self.queued() > link_limit(cfg) + self.handed {
+    fn review_link(&mut self, proposed: Zxid, committed: Zxid, ctx: &mut Ctx<'_>) {
+        plant!(ctx.cfg.mutants, SlowNetworkCountsAsSlowLearner => return);
+        if self.lag.is_none() && self.queued() > link_limit(ctx) + self.handed {
+            if ctx.effects.knobs.has(Knob::TinyLearnerQueues) {
+                ctx.out.event(Event::KnobUsed(Knob::TinyLearnerQueues));
+            }
             self.lag = Some(Lag { proposed, committed, ..Lag::default() });
         }
     }
@@ -88,7 +98,7 @@ impl Handler {
     /// Queues a new proposal, unless the link is busy. The history must not contain it yet.
     pub(super) fn offer_proposal(&mut self, record: &Record, ctx: &mut Ctx<'_>) {
         if !self.observer {
-            self.review_link(ctx.history.last(), ctx.history.committed(), ctx.cfg);
+            self.review_link(ctx.history.last(), ctx.history.committed(), ctx);
         }
         if self.lag.is_none() {
             self.propose(ctx.out, record);
@@ -99,14 +109,14 @@ impl Handler {
     /// `new_leader` is the leader of the new configuration.
     pub(super) fn offer_commit(&mut self, before: Zxid, record: &Record, new_leader: Option<Sid>, ctx: &mut Ctx<'_>) {
         if self.observer {
-            self.review_link(before, before, ctx.cfg);
+            self.review_link(before, before, ctx);
         }
         let Some(lag) = &mut self.lag else { return self.send_commit(ctx.out, record, new_leader) };
         lag.activations.extend(new_leader.map(|leader| (record.zxid, leader)));
         if lag.committed == before && record.zxid <= lag.proposed {
             // A bare COMMIT is small, and a designated leader needs it at once.
             self.send_missed(ctx.out, record);
-        } else if lag.end() == before && lag.kept_bytes < ctx.cfg.limits.learner_queue_bytes {
+        } else if lag.end() == before && lag.kept_bytes < queue_limit(ctx) {
             lag.keep(record);
         }
     }
@@ -156,14 +166,14 @@ impl Handler {
     fn send_from_memory(&mut self, from: Zxid, ctx: &mut Ctx<'_>) -> bool {
         let committed = ctx.history.committed();
         for record in ctx.history.after(from).take_while(|record| record.zxid <= committed) {
-            if self.undrained > link_limit(ctx.cfg) {
+            if self.undrained > link_limit(ctx) {
                 return false;
             }
             self.send_missed(ctx.out, record);
         }
         let Some(proposed) = self.lag.as_ref().map(|lag| lag.proposed).filter(|_| !self.observer) else { return true };
         for record in ctx.history.after(proposed) {
-            if self.undrained > link_limit(ctx.cfg) {
+            if self.undrained > link_limit(ctx) {
                 return false;
             }
             self.propose(ctx.out, record);
@@ -180,13 +190,14 @@ impl Leader {
     }
 
     fn catch_up(&self, h: &mut Handler, ctx: &mut Ctx<'_>) -> Result<(), CloseReason> {
-        let has_room = |h: &Handler, cfg| h.stage == Stage::Up && h.undrained <= link_limit(cfg);
-        while has_room(h, ctx.cfg)
+        let limit = link_limit(ctx);
+        let has_room = |h: &Handler| h.stage == Stage::Up && h.undrained <= limit;
+        while has_room(h)
             && let Some(record) = h.lag.as_mut().and_then(Lag::take_kept)
         {
             h.send_missed(ctx.out, &record);
         }
-        let has_room = has_room(h, ctx.cfg);
+        let has_room = has_room(h);
         let Some(lag) = h.lag.as_mut().filter(|_| has_room) else { return Ok(()) };
         let (from, reader) = (lag.committed, lag.reader);
         if from >= ctx.history.floor() {

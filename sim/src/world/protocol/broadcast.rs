@@ -223,7 +223,10 @@ impl Monitor {
         let (ledger, (replica, roles)) = (&mut self.ledger, &mut self.servers[n]);
         let is_quorum = |link| node.port_of(link) == Some(Port::Quorum);
         let is_relevant = match *step {
-            Step::Started | Step::Stopped => return self.servers[n] = Default::default(),
+            Step::Started | Step::Stopped => {
+                let knobs = crate::setup::peer_options(world.spec).knobs;
+                return self.servers[n] = (Replica { knobs, ..Replica::default() }, Roles::default());
+            }
             Step::Action(Action::Disk { op, .. }, _) => return replica.on_disk_op(op),
             Step::Action(&(Action::Send { link, .. } | Action::Close { link, .. }), _) if !is_quorum(link) => return,
             Step::Input(&Input::Link { link, .. }) => is_quorum(link),

@@ -3,6 +3,7 @@
 use quorate_core::error::DiskError;
 use quorate_core::event::{AdminCommand, Dir, DiskOp, Event, Input, LinkEvent};
 use quorate_core::ids::{Epoch, Millis, Zxid};
+use quorate_core::knob::Knobs;
 use quorate_core::peer::Peer;
 
 /// The input that a server is handling.
@@ -28,6 +29,7 @@ pub(super) struct LogWrite {
 
 #[derive(Debug, Default)]
 pub(super) struct Replica {
+    pub(super) knobs: Knobs,
     pub(super) input: CurrentInput,
     /// The durable accepted epoch.
     pub(super) accepted: Epoch,

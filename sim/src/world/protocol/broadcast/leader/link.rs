@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use quorate_core::ids::{Epoch, LinkId, Millis, SessionId, Zxid};
+use quorate_core::knob::Knob;
 use quorate_core::lineage::Verdict;
 
 use super::Phase;
@@ -13,6 +14,8 @@ use crate::zookeeper::SNAPSHOT_END;
 
 /// The bytes of a packet besides its data.
 pub(super) const PACKET_OVERHEAD: usize = 20;
+/// The bytes above which a link is busy with [`Knob::TinyLearnerQueues`].
+const TINY_LINK_BYTES: usize = 32;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum Stage {
@@ -206,6 +209,7 @@ impl Link {
 }
 
 /// Returns the number of queued bytes above which a link is busy.
-pub(super) const fn link_limit(cx: &Context<'_>) -> usize {
-    cx.cfg.limits.learner_queue_bytes / 16
+pub(super) fn link_limit(cx: &Context<'_>) -> usize {
+    let is_tiny = cx.replica.knobs.has(Knob::TinyLearnerQueues);
+    (cx.cfg.limits.learner_queue_bytes / 16).min(if is_tiny { TINY_LINK_BYTES } else { usize::MAX })
 }

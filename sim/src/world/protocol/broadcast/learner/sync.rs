@@ -159,7 +159,7 @@ impl Learner {
             Stage::Offered => require!(cx, AckEpoch, false, "it does not persist the epoch"),
             Stage::Persisting => require!(cx, AckNewLeader, false, "it neither persists nor acknowledges the sync"),
             Stage::History if !conn.has_unchecked_snapshot => {
-                let is_tiny = cx.spec.setting(Knob::TinySyncBatches.name()) == Some(1);
+                let is_tiny = cx.replica.knobs.has(Knob::TinySyncBatches);
                 let limit =
                     (cx.cfg.limits.learner_queue_bytes / 4).min(if is_tiny { TINY_BATCH_BYTES } else { usize::MAX });
                 let bytes = conn.unlogged.1;
