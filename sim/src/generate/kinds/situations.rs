@@ -1,10 +1,11 @@
 //! Combinations of faults and settings that independent draws rarely produce.
 
+use quorate_core::config::Timing;
 use quorate_core::event::Port;
 
 use super::faults::Plan;
 use crate::names::{host_name, names};
-use crate::spec::{At, Fault, FaultSpec, Host};
+use crate::spec::{At, Choice, Fault, FaultSpec, Host};
 
 impl Plan<'_> {
     /// Adds one of the situations to some runs.
@@ -15,16 +16,17 @@ impl Plan<'_> {
         }
         // The last voter is the first leader, and the one before it is the best candidate after that.
         let leader = topology.voters as usize - 1;
-        let may_stand_alone = topology.zookeeper.is_empty() && !topology.reconfig;
+        let has_plain_members = topology.zookeeper.is_empty() && !topology.reconfig;
         let at = At::Tick { tick: self.s.between(4, 8) as i64 };
         match self.s.below(100) {
             0..6 => self.hide_candidate(&at, leader),
             6..12 if leader >= 4 => self.cut_off_minority(&at, leader),
             12..16 => self.fall_far_behind(&at, leader),
-            16..18 if may_stand_alone => self.run_standalone(&at, leader),
+            16..18 if has_plain_members => self.run_standalone(&at, leader),
             18..20 => self.start_slowly(),
             20..23 => self.stop_twice(&at),
             23..28 => self.lag(&at, leader),
+            28..42 if has_plain_members => self.interrupt_busy_clients(leader),
             _ => {}
         }
     }
@@ -100,6 +102,43 @@ impl Plan<'_> {
     fn start_slowly(&mut self) {
         let (n, factor) = (self.s.index(self.spec.topology.voters as usize), self.s.log_between(100, 10_000));
         self.list_on(n, Fault::SlowDisk { factor }, &At::Us { us: 0 }, [2, 15]);
+    }
+
+    /// Servers lose their leader again and again, and hold connections that have requests in flight.
+    fn interrupt_busy_clients(&mut self, leader: usize) {
+        let spec = &mut *self.spec;
+        let tick_ms = spec.timing.tick_ms;
+        spec.timing.session_ms = [12 * tick_ms, 16 * tick_ms];
+        (spec.topology.local_sessions, spec.topology.local_forever) = (false, false);
+        spec.limits.failover_hold_ms = Timing::default().failover_hold_ms;
+        if self.s.permille(300) {
+            spec.limits.outstanding = self.s.between(1, 3) as usize;
+        }
+        let load = &mut spec.workload.generate;
+        let mix = [("set", 12), ("create", 6), ("get", 8), ("sync", 8), ("watch", 3), ("late-auth", 1), ("move", 1)];
+        load.mix = mix.map(|(op, weight)| (op.into(), weight)).into();
+        (load.pipeline, load.lingering) = (load.pipeline.max(4), 500);
+        super::spread_load(spec, super::OPERATIONS[1] * 3 / 2);
+        let (ticks, everything) = (spec.timing.fault_ticks.unsigned_abs(), Some(Host::Everything.to_string()));
+        // A write then takes about half a tick.
+        let slow = Fault::SlowLink { more_ms: self.s.between(4, 12) };
+        let slow = self.lasting(slow, &At::Tick { tick: 2 }, [ticks; 2]);
+        self.list(FaultSpec { from: everything.clone(), to: everything, ..slow });
+        for tick in (5..ticks as i64).step_by(4) {
+            let (at, current) = (At::Tick { tick }, Some(Host::Leader.to_string()));
+            let fault = |fault| FaultSpec::of(0, at.clone(), fault);
+            match self.s.below(5) {
+                0 => _ = self.list(FaultSpec { node: current, ..fault(Fault::HandOver) }),
+                1 => _ = self.list(FaultSpec { node: current, hold_ms: Some(tick_ms), ..fault(Fault::KILL) }),
+                _ => {
+                    // One of the two connections is the quorum link. The follower then rejoins the same leader.
+                    let to = Some(host_name(self.s.index(leader)));
+                    for choice in [Choice(0), Choice(1)] {
+                        self.list(FaultSpec { from: current.clone(), to: to.clone(), ..fault(Fault::Cut { choice }) });
+                    }
+                }
+            }
+        }
     }
 
     /// The leader is told to stop while it is stopping.
