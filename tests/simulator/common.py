@@ -56,24 +56,14 @@ def descendants(node: Node) -> Iterator[Node]:
         yield from descendants(child)
 
 
-def is_planted_test(node: Node) -> bool:
-    """Returns whether this condition can only hold with a planted bug."""
-    if node.type == "let_chain" or (node.type == "binary_expression" and field(node, "operator") == b"&&"):
-        return any(is_planted_test(child) for child in node.named_children)
-    return node.type == "call_expression" and field(node, "arguments").startswith(b"(Planted::")
-
-
 def planted_code(root: Node) -> Iterator[Node]:
-    """Yields the code that runs only with a planted bug."""
-    for node in descendants(root):
-        if node.type == "if_expression":
-            condition = node.child_by_field_name("condition")
-            if is_planted_test(condition):
-                yield node.child_by_field_name("consequence")
-            elif condition.type == "unary_expression" and is_planted_test(condition.named_children[0]):
-                yield from node.children_by_field_name("alternative")
-        elif node.type == "function_item" and field(node, "name").startswith((b"planted_", b"inject_")):
-            yield node
+    """Yields the statements that plant a bug."""
+    return (node for node in descendants(root) if node.type == "macro_invocation" and field(node, "macro") == b"plant")
+
+
+def is_for_tests(path: Path) -> bool:
+    """Returns whether this file of `core` only plants bugs or checks invariants."""
+    return path.stem in ("mutant", "planted", "invariant", "invariants") or path.parent.name == "invariants"
 
 
 def formatting_code(root: Node) -> Iterator[Node]:

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from common import ROOT, Node, descendants, field, formatting_code, parse, planted_code
+from common import ROOT, Node, descendants, field, formatting_code, is_for_tests, parse, planted_code
 
 PROTOCOL = ["disk", "election", "front", "lineage", "peer", "quorum", "request", "session", "watch", "zab"]
 # These only report to operators, or are tests.
@@ -82,7 +82,7 @@ def mutants_of(path: Path) -> Iterator[Mutant]:
         name = field(function, "name").decode()
         for node in descendants(function):
             for change, span, code in changes(node):
-                if "Planted::" in change or any(start <= span[0] < end for start, end in excluded):
+                if any(start <= span[0] < end for start, end in excluded):
                     continue
                 key = f"{file} {name} {change}"
                 seen[key] += 1
@@ -93,7 +93,8 @@ def mutants_of(path: Path) -> Iterator[Mutant]:
 def all_mutants() -> list[Mutant]:
     source = ROOT / "core/src"
     files = [path for name in PROTOCOL for path in (*source.glob(f"{name}*.rs"), *source.glob(f"{name}/**/*.rs"))]
-    return [m for path in sorted(files) if path.stem not in REPORTING for m in mutants_of(path)]
+    files = [path for path in files if path.stem not in REPORTING and not is_for_tests(path)]
+    return [m for path in sorted(files) for m in mutants_of(path)]
 
 
 def draw(mutants: list[Mutant], seed: int, count: int) -> list[Mutant]:
