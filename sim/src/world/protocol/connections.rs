@@ -50,6 +50,7 @@ rules! { P6 Connections;
     EnforcedAuth "enforced-auth" "with enforced authentication, exactly the clients that have authenticated are served",
     AuthVerdict "auth-verdict" "an auth request succeeds if its scheme is enabled and the connection has room for it",
     SaslStep "sasl-step" "a SASL step has the client's tokens, and one new nonce for the connection's only exchange",
+    SaslBarrier "sasl-barrier" "the requests behind a SASL step wait for its result, even if that is delayed",
     SaslReply "sasl-reply" "a SASL reply has the result of its step, and repeated failures are delayed",
     WaitHasCause "wait-has-cause" "a server stops reading from a connection only while something is in its way",
     ThrottledOp "throttled-op" "a request fails with ThrottledOp only after throttled_op_wait_time in the throttler",

@@ -79,6 +79,7 @@ impl Server {
             let (counted, unsent) = (view.undrained, conn.undrained);
             ctx.require(Rule::OutputTotal, conn, is_counted, || format!("has {unsent} bytes unsent, not {counted}"));
             conn.check_input(before, ctx);
+            conn.check_barrier(ctx);
             if conn.has_no_output() {
                 conn.check_head(&self.service, timers_at, awaits_move, ctx);
             }

@@ -1,7 +1,7 @@
 //! The rules of client authentication (docs/protocol/client.md 9.1, 9.3).
 
 use core::net::IpAddr;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use quorate_core::config::PeerConfig;
 use quorate_core::error::ErrorCode;
@@ -31,8 +31,10 @@ pub(super) struct Identity {
     /// The other schemes, once for each identity.
     schemes: Vec<String>,
     exchange: Exchange,
-    /// The reply that the current SASL step must get, once the driver has decided it.
-    outcome: Option<Outcome>,
+    /// The replies that the driver has decided for the unanswered SASL steps, oldest first.
+    outcomes: VecDeque<Outcome>,
+    /// The end of the newest SASL step in the input, and the time until which nothing behind it may be handled.
+    barrier: Option<(u64, Millis)>,
 }
 
 #[derive(Debug, Default)]
@@ -77,9 +79,9 @@ impl Identity {
     /// Returns whether the reply to a SASL request may still be outstanding. `timers_at` is the time at which the
     /// timers have just run, if they have.
     pub(super) fn may_await_sasl(&self, timers_at: Option<Millis>) -> bool {
-        match self.outcome {
+        match self.outcomes.front() {
             None => matches!(self.exchange, Exchange::Running(..)),
-            Some(Outcome::Failure(due)) => timers_at.is_none_or(|now| now < due),
+            Some(Outcome::Failure(due)) => timers_at.is_none_or(|now| now < *due),
             Some(_) => false,
         }
     }
@@ -99,6 +101,15 @@ impl Identity {
 }
 
 impl Conn {
+    /// Checks that the requests behind a SASL step wait for its result, which a failure may delay.
+    pub(super) fn check_barrier(&self, ctx: &mut Ctx<'_>) {
+        if let Some((end, _)) = self.identity.barrier.filter(|(_, until)| ctx.now < *until) {
+            let is_discarding = || self.drained_from.is_some() || ctx.session(self).is_closing;
+            let waits = self.parsed <= end || is_discarding();
+            ctx.require(Rule::SaslBarrier, self, waits, || "has input parsed behind an unfinished SASL step".into());
+        }
+    }
+
     /// Checks the reply to a request against what the client has proved.
     pub(super) fn check_authentication(&mut self, request: &Request, err: ErrorCode, body: &[u8], ctx: &mut Ctx<'_>) {
         match request.op {
@@ -139,7 +150,7 @@ impl Conn {
     }
 
     fn check_sasl_reply(&mut self, err: ErrorCode, body: &[u8], ctx: &mut Ctx<'_>) {
-        let (auth, outcome) = (&ctx.cfg.features.auth, self.identity.outcome.take());
+        let (auth, outcome) = (&ctx.cfg.features.auth, self.identity.outcomes.pop_front());
         let failure = if auth.enforced.iter().any(|scheme| scheme == "sasl") {
             ErrorCode::SessionClosedRequireSaslAuth
         } else if auth.sasl_may_fail {
@@ -167,7 +178,9 @@ impl Server {
     pub(super) fn on_login_step(&mut self, step: &Step, ctx: &mut Ctx<'_>) {
         let conn = self.conns.iter_mut().find(|conn| conn.link == step.link && conn.is_open());
         let Some(conn) = conn else { return };
-        let is_sent = |request: &Request| request.op == op::SASL && request.body.get(4..) == Some(&*step.token.0);
+        let request = conn.requests.iter().filter(|request| request.op == op::SASL).nth(conn.identity.outcomes.len());
+        let is_sent = request.is_some_and(|request| request.body.get(4..) == Some(&*step.token.0));
+        conn.identity.barrier = request.map(|request| (request.end, Millis::MAX));
         let continues = match &conn.identity.exchange {
             Exchange::NotBegun => {
                 step.before.is_none() && self.logins.last_nonce.replace(step.nonce) != Some(step.nonce)
@@ -175,7 +188,7 @@ impl Server {
             Exchange::Running(nonce, token) => *nonce == step.nonce && step.before.as_ref() == Some(token),
             Exchange::Ended => false,
         };
-        let is_right = step.side == Side::Client && continues && conn.requests.iter().any(is_sent);
+        let is_right = step.side == Side::Client && continues && is_sent;
         let exchange = &conn.identity.exchange;
         ctx.require(Rule::SaslStep, conn, is_right, || format!("takes {step:?} after {exchange:?}"));
         conn.identity.exchange = Exchange::Running(step.nonce, step.token.clone());
@@ -196,6 +209,8 @@ impl Server {
         if !matches!(outcome, Outcome::Token(_)) {
             conn.identity.exchange = Exchange::Ended;
         }
-        conn.identity.outcome = Some(outcome);
+        let until = if let Outcome::Failure(due) = outcome { due } else { ctx.now };
+        conn.identity.barrier = conn.identity.barrier.map(|(end, _)| (end, until));
+        conn.identity.outcomes.push_back(outcome);
     }
 }
