@@ -342,3 +342,67 @@ impl Recorder {
 fn is_committed(snapshot: &Snapshot, status: &Status) -> bool {
     snapshot.zxid <= status.committed && !status.lineage.excludes(snapshot.zxid)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::lineage::{Identity, Provenance};
+
+    fn evidence(ensemble: Millis) -> Evidence {
+        let identity = Identity::of_znode(Zxid::new(1, 1), ensemble);
+        Evidence { provenance: Provenance::unrecorded(Some(identity), Zxid::ZERO), samples: Vec::new() }
+    }
+
+    /// Returns a server with five transactions of a leader, and `count` more from `proposer`.
+    fn server(ensemble: Millis, proposer: &str, count: u32) -> (Status, Evidence) {
+        let (mut lineage, mut evidence) = (Lineage::default(), evidence(ensemble));
+        (1..=5).for_each(|counter| lineage.push(Zxid::new(1, counter), b"leader"));
+        if proposer != "leader" {
+            evidence.provenance.branch_after(Zxid::new(1, 5));
+        }
+        for zxid in (6..6 + count).map(|counter| Zxid::new(1, counter)) {
+            lineage.push(zxid, proposer.as_bytes());
+            evidence.provenance.push(zxid, proposer.as_bytes());
+        }
+        (Status { committed: lineage.last().zxid, digest: u64::from(count), time: 0, lineage }, evidence)
+    }
+
+    /// Returns a backup that ends at 1.8 with the digest 3.
+    fn backup(proposer: &str) -> Recorder {
+        let (status, evidence) = server(1, proposer, 3);
+        let file = File { name: String::new(), bytes: 0, sha256: String::new() };
+        let snapshot = Snapshot { zxid: status.committed, time: 0, digest: status.digest, file };
+        let mut recorder = Recorder::default();
+        assert_eq!(recorder.begin_chain(snapshot, &status, None), Ok(()));
+        recorder.identify(&evidence);
+        recorder
+    }
+
+    #[test]
+    fn neither_an_identity_nor_a_shared_epoch_proves_another_branch() {
+        let proposers = ["leader", "standalone", "copy"];
+        for (ours, theirs) in proposers.into_iter().flat_map(|ours| proposers.map(|theirs| (ours, theirs))) {
+            for ensemble in [1, 2] {
+                let (recorder, (status, evidence)) = (backup(ours), server(ensemble, theirs, 9));
+                assert_eq!(recorder.relation(&status), Relation::Continues);
+                assert_eq!(recorder.is_proved_by(&status, Some(&evidence)), ours == theirs, "{ours} {theirs}");
+                assert!(!recorder.is_foreign(&status, Some(&evidence)));
+            }
+        }
+    }
+
+    #[test]
+    fn only_the_identity_or_the_tree_proves_a_server_without_a_lineage() {
+        let recorder = backup("leader");
+        let status =
+            |committed, digest| Status { committed, digest, time: 0, lineage: Lineage::starting_at(committed) };
+        let later = status(Zxid::new(2, 5), 3);
+        let verdict = |evidence: Option<&Evidence>| {
+            (recorder.is_proved_by(&later, evidence), recorder.is_foreign(&later, evidence))
+        };
+        let (ours, other) = (evidence(1), evidence(2));
+        assert_eq!([Some(&ours), Some(&other), None].map(verdict), [(true, false), (false, true), (false, false)]);
+        assert!(recorder.is_proved_by(&status(Zxid::new(1, 8), 3), None));
+        assert!(!recorder.is_proved_by(&status(Zxid::new(1, 8), 4), None));
+    }
+}
