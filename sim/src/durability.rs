@@ -82,6 +82,8 @@ impl Durability {
         match event {
             Event::Recovered { health, .. } => {
                 self.recovered = true;
+                // A reload starts from the empty tree if the disk has a log but no snapshot.
+                self.loaded.take_if(|loaded| *loaded == Zxid::ZERO && check_snapshot(*loaded, disk).is_some());
                 if *health == Health::Damaged { None } else { disk.unsynced_log() }
             }
             Event::Truncated(to) => {

@@ -34,6 +34,11 @@ impl SimDisk {
         Ok(())
     }
 
+    /// Empties `quorate-kept`.
+    pub(crate) fn clear_kept(&mut self) {
+        self.kept.clear();
+    }
+
     /// Removes a file that has no name left outside `quorate-kept`.
     pub(super) fn release(&mut self, inode: Inode) {
         let (Some(file), is_damaged) = (self.files.remove(&inode), self.has_damage(inode)) else { return };

@@ -215,13 +215,14 @@ impl Backup {
                 needed.all(|segment| !lost.contains(&segment.file.name))
             })
         };
-        // Each lost file can rule out one more suggestion.
         let mut refusal = None;
-        for _ in 0..=lost.len() {
+        for _ in 0..2 {
             refusal = self.restore(source, At::Zxid(zxid), zxid, model)?;
             match refusal {
                 Some(_) if is_restorable(zxid) => break,
                 None | Some(Refusal::Damaged { nearest: None, .. }) => return Ok(()),
+                // A suggestion avoids only the file that was found to be lost.
+                Some(Refusal::Damaged { .. }) if lost.len() > 1 => return Ok(()),
                 Some(Refusal::Damaged { nearest: Some(point), .. }) => zxid = point.zxid,
                 Some(_) => break,
             }

@@ -58,6 +58,8 @@ impl Trials {
         let (disk, config) = (scene.disk.copy(), scene.peer.config().clone());
         let mut trial = Trial { disk, config, random: &mut self.random, changes: Vec::new() };
         (trial.disk.full, trial.disk.lying) = (false, false);
+        // No time passes in a trial, so its server could choose the name of a set that exists.
+        trial.disk.clear_kept();
         let crash =
             if trial.random.permille(700) { trial.disk.power_cut(trial.random).to_string() } else { "a kill".into() };
         for _ in 0..trial.random.below(4) {
