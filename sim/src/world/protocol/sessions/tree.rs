@@ -40,20 +40,23 @@ impl Tree {
     pub(super) fn event(&mut self, event: &Event, commits: &mut Commits, cx: &mut Context<'_, '_>) {
         let role = cx.input.served_as.filter(|role| *role != Role::ReadOnly);
         match *event {
-            Event::Proposed { zxid, hash, ref record } => {
-                if cx.peer.config().features.tree_digest && int_at(record, TYPE_OFFSET) != Some(op::ERROR) {
-                    commits.digested = (zxid, hash);
-                }
+            Event::Proposed { zxid, hash, ref record }
+                if cx.peer.config().features.tree_digest && int_at(record, TYPE_OFFSET) != Some(op::ERROR) =>
+            {
+                commits.digested = (zxid, hash);
             }
             Event::Decided(zxid) if role == Some(Role::Leading) => {
                 commits.newest = commits.newest.max((zxid, Some(cx.peer.config().sid)));
             }
-            Event::Applied { zxid, hash, compared, .. } => {
-                if commits.digested == (zxid, hash) && role.is_some() && zxid > self.exact_after && !self.has_differed {
-                    cx.judge.require(Rule::DigestCompared, compared, || {
-                        format!("the server applies {zxid} and ignores its digest")
-                    });
-                }
+            Event::Applied { zxid, hash, compared, .. }
+                if commits.digested == (zxid, hash)
+                    && role.is_some()
+                    && zxid > self.exact_after
+                    && !self.has_differed =>
+            {
+                cx.judge.require(Rule::DigestCompared, compared, || {
+                    format!("the server applies {zxid} and ignores its digest")
+                });
             }
             Event::DigestMismatch { zxid, .. } => {
                 // A learner with a snapshot from ZooKeeper blames that leader's digests.
