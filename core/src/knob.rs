@@ -39,7 +39,7 @@ knobs! {
     NeedlessSnap "needless-snap",
     /// The leader of an odd epoch steps down early, with proposals in flight.
     EarlyStepDown "early-step-down",
-    /// A learner logs a long synchronisation in batches of about 512 bytes.
+    /// A learner logs a long synchronisation in batches of about 512 bytes, each in two writes.
     TinySyncBatches "tiny-sync-batches",
     /// A server forwards writes that it could refuse itself, so the leader must refuse them.
     NoLocalChecks "no-local-checks",

@@ -90,6 +90,11 @@ impl Leader {
         for o in &self.outstanding {
             let rules = rules_for(self.change.as_ref(), o.zxid, verifier);
             o.acks.check_invariants(rules)?;
+            let syncing = self.handlers.values().filter(|h| matches!(h.stage, Stage::Feeding(_) | Stage::Forwarding));
+            invariant!(
+                syncing.filter_map(|h| h.sid).all(|sid| !o.acks.contains(rules, sid)),
+                "a new sync discards the ACKs of the learner's earlier connections"
+            );
             invariant!(
                 o.acks.contains(rules, self.me) == (rules.is_voter(self.me) && o.zxid <= disk.durable()),
                 "the leader counts itself for exactly the proposals that are durable in its log"

@@ -94,6 +94,10 @@ impl Learner {
     pub(super) fn log_batch(&mut self, ctx: &mut Ctx<'_>) {
         for record in ctx.history.after(ctx.disk.last_logged().max(ctx.history.floor())) {
             log(record, ctx.cfg, ctx.disk, ctx.out);
+            if ctx.effects.knobs.has(Knob::TinySyncBatches) {
+                // The first record gets a write of its own, so the batch becomes durable in two steps.
+                ctx.disk.flush(ctx.now, ctx.out);
+            }
         }
         self.stage = Stage::Persisting(PersistStep::Log(ctx.history.last()));
     }

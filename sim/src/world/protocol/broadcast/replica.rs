@@ -85,11 +85,7 @@ impl Replica {
             }
             Event::Logged { zxid, .. } => (self.logged, self.durable) = (zxid, self.durable.min(self.logged)),
             // A write that was in flight when a snapshot replaced the log makes nothing of the new history durable.
-            Event::Durable(zxid) => {
-                if self.write.take().is_some() {
-                    self.durable = zxid;
-                }
-            }
+            Event::Durable(zxid) if self.write.is_some() => (self.durable, self.write) = (zxid, None),
             Event::Applied { zxid, .. } => self.applied = zxid,
             Event::Truncated(zxid) => (self.logged, self.durable) = (zxid, zxid),
             Event::TreeReplaced { zxid, .. } => {

@@ -78,9 +78,8 @@ impl Learner {
                 // A leader that is not established sends COMMIT for all that it has inherited, and proposes nothing.
                 let is_final = conn.stage == Stage::Up || conn.received.epoch() == conn.epoch;
                 let committed = if is_final { conn.committed } else { conn.committed.min(conn.announced) };
-                while let Some((_, bytes)) = conn.unapplied.0.pop_front_if(|(first, _)| *first <= zxid) {
-                    conn.unapplied.1 -= bytes;
-                }
+                let applied = conn.unapplied.0.partition_point(|(received, _)| *received <= zxid);
+                conn.unapplied.1 -= conn.unapplied.0.drain(..applied).map(|(_, bytes)| bytes).sum::<usize>();
                 let holds = zxid <= committed && (zxid <= cx.replica.durable || self.keeps_no_log(cx));
                 require!(cx, Apply, holds, "it applies {zxid}, and knows {committed} to be committed");
             }
