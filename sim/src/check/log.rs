@@ -219,6 +219,7 @@ pub(super) fn newleader_acked(g: &mut ProposalTree, n: usize, epoch: Epoch, last
     s.newleader = s.newleader.max(epoch);
     s.resync = None;
     // The server still counts as corrupted: bytes that it has not read yet may be corrupt.
+    s.was_repaired |= s.health == Health::Damaged;
     s.health = Health::Intact;
     Ok(())
 }
@@ -313,8 +314,8 @@ pub(super) fn recovered(g: &mut ProposalTree, n: usize, last: Zxid, health: Heal
     // - A snapshot that was being installed replaced a longer log, and the leader has not yet sent the rest.
     // - A read failed since this restart. (A server that cannot write never gets here.) An I/O error before the restart
     //   does not count: the server exits on it, and afterwards rewrites whatever it acknowledges.
-    // - The server's log could not be truncated, so it stays damaged until a leader has synced it.
-    let known = g.servers[n].health == Health::Damaged;
+    // - The server's log could not be truncated, so it stays damaged until it has recorded a sync with a leader.
+    let known = g.servers[n].health == Health::Damaged || g.servers[n].was_repaired;
     if health == Health::Damaged
         && !allow(Exception::CorruptDisk, corrupted)
         && !allow(Exception::InterruptedSync, resync.is_some())
@@ -330,6 +331,6 @@ pub(super) fn recovered(g: &mut ProposalTree, n: usize, last: Zxid, health: Heal
     s.cut |= cut;
     s.resync = None;
     s.snapshot = false;
-    s.health = health;
+    (s.health, s.was_repaired) = (health, false);
     Ok(())
 }

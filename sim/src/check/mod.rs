@@ -376,6 +376,7 @@ impl Checks {
                 if *kind != SyncKind::Diff
                     && let Some(s) = g.servers.iter_mut().find(|s| s.sid == *learner)
                 {
+                    s.was_repaired |= s.resync.is_some();
                     (s.resync, s.resync_tip) = (Some(*to), self.is_mixed.then_some(g.tip));
                 }
                 Ok(())

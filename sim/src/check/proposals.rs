@@ -109,6 +109,9 @@ pub(super) struct Server {
     pub(super) writing: Option<Millis>,
     /// The disk health that recovery reported. Reset when a leader has synced the server.
     pub(super) health: Health,
+    /// Whether a leader has repaired the server since it recovered: it was damaged, or needed a second sync, as after a
+    /// truncation that it refused. The server records the repair only after ACK(NEWLEADER).
+    pub(super) was_repaired: bool,
     /// Whether the server has received UPTODATE in this epoch.
     pub(super) serves: bool,
     /// The zxid at which the tree last matched the model, or `None` if the tree has been replaced since.
@@ -197,6 +200,7 @@ impl ProposalTree {
                 log_failed: None,
                 writing: None,
                 health: Health::Intact,
+                was_repaired: false,
                 serves: false,
                 compared: None,
                 expired: BTreeSet::new(),
