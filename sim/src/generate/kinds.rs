@@ -9,6 +9,7 @@ mod service;
 mod situations;
 
 pub(super) use crate::observe::RunKind as Kind;
+use crate::quorum::Quorum;
 use crate::rng::{Purpose, Stream};
 use crate::spec::{Dist, Generate, HealedQuorum, RunSpec};
 
@@ -19,7 +20,7 @@ const SHAPE_STREAM: u64 = 301;
 /// The ticks after the fault period in which a safety run may finish its work.
 const SAFETY_END_TICKS: i64 = 30;
 /// The range of the number of operations in a fault period, with three servers.
-const OPERATIONS: [u64; 2] = [45, 170];
+const OPERATIONS: [u64; 2] = [40, 135];
 
 impl Kind {
     /// Returns the kind of run that `seed` generates.
@@ -43,7 +44,7 @@ pub(super) fn shape(kind: Kind, spec: &mut RunSpec) {
     if kind == Kind::Service {
         return service::shape(&mut s, spec);
     }
-    spec.timing.fault_ticks = s.between(20, 40) as i64;
+    spec.timing.fault_ticks = s.between(18, 30) as i64;
     if s.permille(750) {
         // Servers can then time out several times within the fault period.
         spec.timing.sync_limit = spec.timing.sync_limit.min(s.between(2, 4) as i64);
@@ -92,7 +93,10 @@ fn spread_load(spec: &mut RunSpec, operations: u64) {
 fn healed_quorum(s: &mut Stream, spec: &RunSpec, kind: Kind) -> HealedQuorum {
     let topology = &spec.topology;
     let is_plain = topology.groups.is_empty() && topology.initial.is_empty() && !topology.impostor;
+    let quorum = Quorum::of(topology);
     match s.below(100) {
+        // A leader that is a quorum by itself may be one that serves no clients.
+        _ if (0..spec.servers()).any(|alone| quorum.is_quorum(|n| n == alone)) => HealedQuorum::All,
         // Every damaged disk is recovered, and the checks at the end of the run get their turn soon.
         _ if kind == Kind::Safety || topology.reconfig => HealedQuorum::All,
         0..25 => HealedQuorum::All,

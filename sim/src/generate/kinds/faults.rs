@@ -98,10 +98,12 @@ pub(super) fn add(s: &mut Stream, spec: &mut RunSpec) {
         plan.hostile();
     }
     // Other faults often get in the way of a situation.
-    if has_situation && plan.s.permille(500) {
+    // A listed wipe has used up the fault budget.
+    let has_wipe = plan.spec.faults.explicit.iter().any(|fault| fault.kind == K::Wipe);
+    if has_wipe || (has_situation && plan.s.permille(600)) {
         return plan.random();
     }
-    for _ in 0..plan.s.between(1, 4) {
+    for _ in 0..plan.s.between(1, 3) {
         plan.random();
     }
     if plan.s.permille(400) {

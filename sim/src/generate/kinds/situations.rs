@@ -5,7 +5,7 @@ use quorate_core::event::Port;
 
 use super::faults::Plan;
 use crate::names::{host_name, names};
-use crate::spec::{At, Choice, Fault, FaultSpec, Host};
+use crate::spec::{At, Budget, Choice, Dist, Fault, FaultSpec, Host, InitialDisk};
 
 impl Plan<'_> {
     /// Adds one of the situations to some runs.
@@ -17,6 +17,7 @@ impl Plan<'_> {
         // The last voter is the first leader, and the one before it is the best candidate after that.
         let leader = topology.voters as usize - 1;
         let has_plain_members = topology.zookeeper.is_empty() && !topology.reconfig;
+        let is_majority = has_plain_members && topology.groups.is_empty() && !topology.impostor;
         let at = At::Tick { tick: self.s.between(4, 8) as i64 };
         match self.s.below(100) {
             0..6 => self.hide_candidate(&at, leader),
@@ -26,7 +27,11 @@ impl Plan<'_> {
             18..20 => self.start_slowly(),
             20..23 => self.stop_twice(&at),
             23..28 => self.lag(&at, leader),
-            28..42 if has_plain_members => self.interrupt_busy_clients(leader),
+            28..38 if has_plain_members => self.interrupt_busy_clients(leader),
+            38..44 => self.sync_on_slow_disk(&at, leader),
+            44..54 if leader == 2 && is_majority => self.accept_unused_epoch(),
+            54..64 if leader == 2 && is_majority => self.reconnect_only_acknowledger(),
+            44..74 if leader == 4 && is_majority => self.reconnect_with_outstanding_proposals(&at),
             _ => {}
         }
     }
@@ -77,7 +82,94 @@ impl Plan<'_> {
         self.spec.timing.snap_count = 1000;
         super::spread_load(self.spec, super::OPERATIONS[1]);
         let follower = self.s.index(leader);
-        self.list_on(follower, Fault::KILL, at, [12, 35]);
+        self.list_on(follower, Fault::KILL, at, [10, 25]);
+    }
+
+    /// A follower returns with a slow disk, and needs several flushes to log what it has missed.
+    fn sync_on_slow_disk(&mut self, at: &At, leader: usize) {
+        let spec = &mut *self.spec;
+        (spec.timing.snap_count, spec.timing.window) = (1000, 500);
+        spec.limits.learner_queue = self.s.log_between(1 << 10, 4 << 10) as usize;
+        spec.workload.generate.data_max = spec.workload.generate.data_max.max(250);
+        super::spread_load(spec, super::OPERATIONS[1]);
+        let (Dist::Exp { mean_us: fsync_us, .. }
+        | Dist::Const { us: fsync_us }
+        | Dist::Uniform { max_us: fsync_us, .. }) = spec.disk.fsync;
+        let (follower, factor) = (self.s.index(leader), (self.s.between(10_000, 40_000) / fsync_us.max(1)).max(2));
+        self.list_on(follower, Fault::KILL, at, [5, 9]);
+        self.list_on(follower, Fault::SlowDisk { factor }, at, [30, 30]);
+    }
+
+    /// One server has accepted an epoch that never began. It meets a leader of that epoch or of a lower one,
+    /// which may be established by then.
+    fn accept_unused_epoch(&mut self) {
+        // No leader steps down for an observer, so that one stays locked out.
+        let may_be_observer = self.spec.topology.observers > 0 && !self.spec.checks.liveness;
+        let ahead = if may_be_observer && self.s.permille(700) { 3 } else { self.s.index(3) };
+        let epoch = self.s.between(2, 6) as i64;
+        for n in 0..=ahead.max(2) {
+            let acc = if n == ahead { epoch } else { 1 };
+            let disk = InitialDisk { log: vec!["1.1".into()], acc, cur: 1, ..InitialDisk::default() };
+            self.spec.topology.initial.insert(host_name(n), disk);
+        }
+        // Every server has started after 20 ms.
+        let hold_ms = Some(self.s.log_between(20, 10 * self.spec.timing.tick_ms.unsigned_abs()) as i64);
+        let late = FaultSpec::of(0, At::Us { us: 20_001 }, Fault::KILL);
+        self.list(FaultSpec { node: Some(host_name(ahead)), hold_ms, ..late });
+    }
+
+    /// Of three voters, only one follower has a disk that responds. It reconnects while the proposals that it has
+    /// acknowledged are outstanding.
+    fn reconnect_only_acknowledger(&mut self) {
+        const LEADER: usize = 2;
+        let timing = &mut self.spec.timing;
+        (timing.sync_limit, timing.init_limit) = (timing.sync_limit.max(5), timing.init_limit.max(5));
+        super::spread_load(self.spec, super::OPERATIONS[1]);
+        for tick in [4, 9, 14] {
+            let fast = self.s.index(LEADER);
+            for slow in [1 - fast, LEADER] {
+                self.list_on(slow, Fault::SlowDisk { factor: 10_000 }, &At::Tick { tick }, [2, 3]);
+            }
+            self.cut_links(fast, LEADER, &At::Tick { tick: tick + 1 });
+        }
+    }
+
+    /// Resets both connections between two servers.
+    fn cut_links(&mut self, from: usize, to: usize, at: &At) {
+        for choice in [Choice(0), Choice(1)] {
+            let cut = FaultSpec::of(0, at.clone(), Fault::Cut { choice });
+            self.list(FaultSpec { from: Some(host_name(from)), to: Some(host_name(to)), ..cut });
+        }
+    }
+
+    /// Of five voters, only the leader and one follower acknowledge proposals. That follower reconnects, perhaps without
+    /// them, and then the acknowledgements of the others arrive one by one.
+    fn reconnect_with_outstanding_proposals(&mut self, at: &At) {
+        const LEADER: usize = 4;
+        let timing = &mut self.spec.timing;
+        (timing.sync_limit, timing.init_limit) = (12, timing.init_limit.max(12));
+        timing.session_ms = [12 * timing.tick_ms, 16 * timing.tick_ms];
+        if self.s.permille(500) {
+            (timing.window, self.spec.limits.diff_log_permille) = (1, -1);
+        }
+        super::spread_load(self.spec, super::OPERATIONS[1]);
+        let mut followers: Vec<usize> = (0..LEADER).collect();
+        self.s.shuffle(&mut followers);
+        let (name, leader, mut after) = (Some(host_name(followers[0])), Some(host_name(LEADER)), 0);
+        for (n, ticks) in followers[1..].iter().zip([[3, 6], [7, 9], [7, 9]]) {
+            let mute = self.lasting(Fault::OneWay, at, ticks);
+            after = self.list(FaultSpec { from: Some(host_name(*n)), to: leader.clone(), ..mute });
+        }
+        let later = At::After { after, ticks: 2 };
+        let may_wipe = self.spec.disk.budget == Budget::GoodQuorum;
+        let fault = match self.s.below(4) {
+            0 if may_wipe => Fault::Wipe,
+            0 | 1 => Fault::POWER_CUT,
+            2 => Fault::KILL,
+            _ => return self.cut_links(followers[0], LEADER, &later),
+        };
+        let hold_ms = Some(self.s.log_between(1, self.spec.timing.tick_ms.unsigned_abs()) as i64);
+        self.list(FaultSpec { node: name, hold_ms, ..FaultSpec::of(0, later, fault) });
     }
 
     /// A follower reads so slowly that it is served from the leader's log.
