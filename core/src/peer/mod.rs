@@ -314,7 +314,8 @@ impl Peer {
         consider(self.snapshot_deadline());
         consider(self.standoff.abstains_until);
         // A server that stops takes no result of an election, so the timer that ends it would stay due.
-        consider(self.election.as_ref().filter(|e| !(self.stopping && e.looking())).and_then(Election::next_deadline));
+        let is_abandoned = |e: &Election| self.stopping && self.past.elections > 0 && e.looking();
+        consider(self.election.as_ref().filter(|e| !is_abandoned(e)).and_then(Election::next_deadline));
         consider(self.quorum_auth.as_ref().and_then(QuorumAuth::next_deadline));
         match &self.state {
             State::Leading(p) | State::Standalone(p) => {
