@@ -178,6 +178,8 @@ struct Agenda {
     recorded_home: Option<usize>,
     /// The server that a scenario has told the client to move to.
     next_server: Option<usize>,
+    /// The server at which the client has just tried a wrong password. It tries the next one there too.
+    guessed_at: Option<usize>,
     /// Whether a fault ends the session at the next opportunity.
     expiring: bool,
 }
@@ -208,6 +210,8 @@ struct ClientBehaviour {
     uses_sasl: bool,
     /// Whether the client sometimes sends a SASL response without a valid proof.
     forges_tokens: bool,
+    /// The number of wrong passwords that the client still tries.
+    guesses: u32,
     /// Whether the client speaks Keeper's dialect.
     keeper: bool,
     /// Whether the client asks for 64-bit xids.
@@ -302,6 +306,7 @@ impl Client {
             auth_required: spec.topology.enforced_auth,
             uses_sasl: spec.topology.sasl,
             forges_tokens: spec.topology.forged_tokens,
+            guesses: login::guesses(spec, number),
             keeper,
             wide_xids,
             address: address_of(host, 0).to_string(),

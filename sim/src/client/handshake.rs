@@ -56,6 +56,7 @@ impl Client {
             .next_server
             .take()
             .or(self.agenda.home)
+            .or(self.agenda.guessed_at.take())
             .filter(|home| ctx.servers.contains(home))
             .unwrap_or(any);
         if self.agenda.recorded_home.replace(node) != Some(node) {

@@ -1,4 +1,4 @@
-//! Client-side SASL authentication. The client sends no other requests until authentication completes.
+//! Client-side SASL authentication. As a rule, the client sends no other requests until authentication completes.
 
 mod response;
 
@@ -9,6 +9,7 @@ use quorate_core::wire::client::Request;
 
 use super::{Client, ClientCtx};
 use crate::model::{LOGINS, sasl};
+use crate::spec::RunSpec;
 use response::Response;
 
 /// The probability, per thousand, that a client authenticates as an unknown user.
@@ -21,6 +22,21 @@ const UNUSUAL_TOKEN_PERMILLE: u64 = 500;
 const USUAL_LOGINS: usize = 3;
 /// What a forger sends in place of its proof: nothing, an empty one, a short one, or a guess.
 const FORGED_PROOFS: [&str; 4] = ["", "response=", "response=0", "response=00000000000000000000000000000000"];
+/// The probability, per thousand, that a client with quirks sends a request right behind its response.
+const PIPELINED_PERMILLE: u64 = 300;
+/// The number of wrong passwords that a client tries in a row. A server delays the last refusals by 100 and 200 ms.
+const GUESSES: u32 = 12;
+/// The shortest session timeout that those delays do not endanger, in µs.
+const GUESSER_TIMEOUT: u64 = 600_000;
+/// The number of ticks at the start of a run in which a client tries wrong passwords.
+const GUESSING_TICKS: u64 = 35;
+
+/// Returns how many wrong passwords a client tries before its own. Runs that check delays have no such client.
+pub(super) fn guesses(spec: &RunSpec, number: usize) -> u32 {
+    let is_timed = spec.checks.service || spec.limits.turn_work > 0 || !spec.limits.rate_limits.is_empty();
+    let may_guess = spec.generator() >= 2 && spec.topology.forged_tokens && spec.faults.client_quirks;
+    if may_guess && !is_timed && number == 1 { GUESSES } else { 0 }
+}
 
 /// The progress of a client's SASL authentication.
 #[derive(Debug, Default)]
@@ -56,6 +72,10 @@ impl Client {
     pub(super) fn on_sasl_token(&mut self, token: Option<&[u8]>, err: ErrorCode, ctx: &mut ClientCtx<'_, '_>) {
         let login = std::mem::take(&mut self.connection.login);
         let (SaslState::Begun(nonce), Some(challenge)) = (&login, token) else {
+            if self.agenda.guessed_at.is_some() {
+                // A connection has only one attempt, even if it stays open.
+                return self.disconnect(ctx);
+            }
             if login.is_in_progress() && err == ErrorCode::Ok {
                 if self.behaviour.generator >= 2 && self.behaviour.credentials.contains(&"super:s") {
                     self.send_digest("super:s", ctx);
@@ -97,15 +117,29 @@ impl Client {
         let (rng, may_be_long) = (&mut behaviour.rng, behaviour.servers.frame_max > 2 * sasl::RESPONSE_MAX);
         let is_unusual = behaviour.quirks && rng.permille(UNUSUAL_TOKEN_PERMILLE);
         let other = rng.pick(&LOGINS[USUAL_LOGINS..]).filter(|_| is_unusual && rng.permille(500));
-        let mut response = Response::new(other.unwrap_or(login), nonce);
+        let is_guess = behaviour.guesses > 0
+            && self.session.timeout >= GUESSER_TIMEOUT
+            && ctx.now < GUESSING_TICKS * behaviour.tick;
+        let mut response = Response::new(if is_guess { (login.0, "wrong") } else { other.unwrap_or(login) }, nonce);
+        if is_guess {
+            // Any further failure would be delayed for longer.
+            (behaviour.guesses, behaviour.forges_tokens) = (behaviour.guesses - 1, false);
+            self.agenda.guessed_at = Some(self.connection.node);
+        }
         if is_unusual {
             response.vary(rng, may_be_long);
         }
         if behaviour.forges_tokens && rng.permille(FORGED_TOKEN_PERMILLE) {
             response.forge(rng, may_be_long);
         }
+        let is_hasty = is_guess || (behaviour.quirks && rng.permille(PIPELINED_PERMILLE));
         self.connection.login = SaslState::Answered;
         self.send_token(&response.token(), ctx);
+        // Nothing may precede the request that restores the watches, or the one that selects Keeper's dialect.
+        if is_hasty && !self.behaviour.keeper && self.session.watches.iter().all(|paths| paths.is_empty()) {
+            let xid = self.take_xid();
+            self.send_request(xid, &Request::WhoAmI, ctx);
+        }
     }
 }
 
