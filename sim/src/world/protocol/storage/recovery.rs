@@ -138,7 +138,9 @@ impl Shadow {
         if std::mem::take(&mut self.has_resolved) && scene.disk.is_intact() && !recovery.image.has(Dir::Side, "members")
         {
             let happened = || format!("the server is {health:?} after a resolution");
-            scene.judge.require(Rule::RecoveryResumes, health == Health::Intact, happened);
+            // If two logs were damaged, the cut in one can leave the other with what looks like a torn tail.
+            let is_accepted = health == Health::Intact || (health == Health::Doubtful && scan.tear.is_some());
+            scene.judge.require(Rule::RecoveryResumes, is_accepted, happened);
         }
         let base = report.snapshot.as_ref().map_or(Zxid::ZERO, |(zxid, _)| *zxid);
         let committed = report.mark.unwrap_or_default().committed;
