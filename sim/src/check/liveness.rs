@@ -172,7 +172,9 @@ impl Checks {
         // A damaged server's former contents are unknown. An empty server waits for a leader if other servers have
         // data.
         let usable = |s: &Server| match s.health {
-            Health::Intact | Health::Doubtful => available(s),
+            Health::Intact => available(s),
+            // A ZooKeeper leader never counts a doubtful server (docs/protocol/storage.md 10).
+            Health::Doubtful => available(s) && !self.is_mixed,
             Health::Empty => !data && available(s),
             Health::Damaged => false,
         };
