@@ -166,9 +166,10 @@ fn auth_applies_immediately_and_is_answered_in_order() {
 fn replies_carry_only_zxids_that_other_servers_reach() {
     // docs/protocol/client.md 1.4: a new leader reports the previous epoch's last zxid until its own epoch has a
     // transaction. A follower still accepts a client that saw the new epoch's initial zxid on a leader of another
-    // implementation.
+    // implementation. A move record would be such a transaction.
     let text = crate::transcript::run(
-        "ensemble 1 2 3
+        "config failover=0
+         ensemble 1 2 3
          quiet start 1 2 3
          quiet time 1000
          hide disk quorum election

@@ -50,7 +50,8 @@ fn pure_crates_use_no_clock_thread_or_io() {
 #[test]
 fn bugs_are_planted_only_by_the_macro() {
     for (path, text) in sources("core") {
-        if !path.ends_with("mutant.rs") && !path.ends_with("planted.rs") {
+        // The exhaustive tests check that they find planted bugs.
+        if !["mutant.rs", "planted.rs", "exhaustive.rs"].iter().any(|name| path.ends_with(name)) {
             for word in ["mutants.has(", "Planted::"] {
                 assert!(!code(&text).contains(word), "{}: {word}: use `plant!`", path.display());
             }

@@ -314,8 +314,8 @@ impl World<'_> {
         }
         if !self.spec.checks.liveness || self.relaxations.outside_fault_model {
             // Outside the fault model, the ensemble may never commit again.
-            let patience = self.ticks(STUCK_TICKS[usize::from(self.spec.generator() > 1)]);
-            let stuck = self.relaxations.outside_fault_model && self.now > self.progress.last_commit_at + patience;
+            let timeout = self.ticks(STUCK_TICKS[usize::from(self.spec.generator() > 1)]);
+            let stuck = self.relaxations.outside_fault_model && self.now > self.progress.last_commit_at + timeout;
             let is_over = !working || stuck || self.disaster.has_begun();
             if is_over && !(self.relaxations.outside_fault_model && self.recover_from_disaster()) {
                 self.finish();

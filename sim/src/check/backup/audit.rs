@@ -102,7 +102,7 @@ pub(super) struct Audit {
     reached: Millis,
     /// Whether a server has lacked the next transaction, or has been allowed another history, since the last gap.
     pub(super) may_have_gap: bool,
-    /// Whether the destination has been full. A writer then applies retention at once, whoever has the lease.
+    /// Whether the destination has been full. A writer then applies retention at once, even without the lease.
     pub(super) has_been_full: bool,
     /// Each first transaction of an epoch that has been listed, after the one that it is said to follow.
     pub(super) epoch_changes: Vec<(Zxid, Zxid)>,

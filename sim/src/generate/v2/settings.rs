@@ -9,7 +9,7 @@ use crate::generate::kinds::Kind;
 use crate::rng::Stream;
 use crate::spec::{RunSpec, Setting};
 
-/// The share of runs, per thousand, that have a given knob, without and with a script. A knob may spoil a script.
+/// The share of runs, per thousand, that have a given knob, without and with a script. A knob may derail a script.
 const KNOB_PERMILLE: [u64; 2] = [250, 80];
 
 pub(super) fn draw(kind: Kind, situation: Situation, spec: &mut RunSpec) {

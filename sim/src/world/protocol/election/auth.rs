@@ -1,7 +1,7 @@
 //! The reference model of authentication between servers (docs/protocol/quorum.md 13).
 
+use core::net::{IpAddr, SocketAddr};
 use std::collections::BTreeMap;
-use std::net::{IpAddr, SocketAddr};
 
 use quorate_core::config::{PeerConfig, QuorumSaslConfig};
 use quorate_core::event::{LinkEvent, Port};

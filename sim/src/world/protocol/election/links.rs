@@ -1,7 +1,7 @@
 //! The reference model of a server's election connections (docs/protocol/quorum.md 2.1, 2.2).
 
+use core::net::SocketAddr;
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::sync::Arc;
 
 use quorate_core::config::{MAX_ADDRESSES, Member, PeerConfig};

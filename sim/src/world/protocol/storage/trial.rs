@@ -109,11 +109,11 @@ impl Trial<'_> {
     fn change(&mut self) {
         let change = match self.random.below(20) {
             0..7 => self.change_log(),
-            7..10 => self.pick(Dir::Data, formats::snapshot_zxid).map(|(_, file)| self.spoil(&file)),
+            7..10 => self.pick(Dir::Data, formats::snapshot_zxid).map(|(_, file)| self.corrupt(&file)),
             10..13 => {
                 let names =
                     ["state", "watermark", "watermark", "lineage", "lineage-provenance", "members", "resolution"];
-                self.random.pick(&names).map(|name| self.spoil(&FileName::new(Dir::Side, name)))
+                self.random.pick(&names).map(|name| self.corrupt(&FileName::new(Dir::Side, name)))
             }
             13..16 => self.change_epochs(),
             16 => {
@@ -143,7 +143,7 @@ impl Trial<'_> {
     }
 
     /// Removes a file, or flips one of its bits. An absent file appears with garbage in it.
-    fn spoil(&mut self, file: &FileName) -> String {
+    fn corrupt(&mut self, file: &FileName) -> String {
         let mut bytes = self.disk.bytes(file).filter(|bytes| !bytes.is_empty()).unwrap_or(b"?").to_vec();
         let at = self.random.index(bytes.len().min(if file.dir == Dir::Side { 60 } else { usize::MAX }));
         bytes[at] ^= 1;
@@ -198,7 +198,7 @@ impl Trial<'_> {
                 self.set(&log_file(last.next()), Some(&header[..length]));
                 return Some(format!("a log of {:?} after {last}", &header[..length]));
             }
-            _ => return Some(self.spoil(&file)),
+            _ => return Some(self.corrupt(&file)),
         };
         self.set(&file, Some(&bytes));
         Some(format!("{} {what} at byte {at}", file.name))
