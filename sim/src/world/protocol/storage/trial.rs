@@ -36,6 +36,8 @@ struct Trial<'a> {
     random: &'a mut Stream,
     /// What has been done to the copy.
     changes: Vec<String>,
+    /// How many of the changes are an operator's resolutions.
+    resolutions: usize,
 }
 
 impl Trials {
@@ -56,7 +58,7 @@ impl Trials {
             return;
         }
         let (disk, config) = (scene.disk.copy(), scene.peer.config().clone());
-        let mut trial = Trial { disk, config, random: &mut self.random, changes: Vec::new() };
+        let mut trial = Trial { disk, config, random: &mut self.random, changes: Vec::new(), resolutions: 0 };
         (trial.disk.full, trial.disk.lying) = (false, false);
         // No time passes in a trial, so its server could choose the name of a set that exists.
         trial.disk.clear_kept();
@@ -129,6 +131,7 @@ impl Trial<'_> {
                 let resolution = if self.random.permille(600) { Resolution::Keep } else { follow };
                 let (name, bytes) = resolution_file(resolution);
                 self.set(&FileName::new(Dir::Side, name), Some(&bytes));
+                self.resolutions += 1;
                 Some(format!("{resolution:?}"))
             }
             18 => self.disk.damage_sector(false, 0, self.random),
@@ -237,6 +240,8 @@ impl Trial<'_> {
                 }
             }
             shadow.ends_turn(scene);
+            // A resolution cuts the log at one place, so the server may still find other damage afterwards.
+            shadow.has_resolved &= self.changes.len() == self.resolutions;
             out.clear();
             let next = queue.pop_front().filter(|_| scene.judge.violation.is_none());
             scene.judge.require(Rule::RecoveryResumes, next.is_some(), || "recovery does not end".into());
