@@ -247,7 +247,7 @@ impl Monitor {
         match *step {
             Step::Input(input) => replica.on_input(input, node.clock.now(world.now).mono_ms),
             Step::Action(Action::Event(event), _) => {
-                ledger.on_event(event, replica.logged);
+                ledger.on_event(event, replica.logged, cfg.ensemble.is_none());
                 replica.on_event(event, peer);
             }
             _ => {}

@@ -24,9 +24,13 @@ pub(super) struct Ledger {
 
 impl Ledger {
     /// Notes an event of a server whose log ends at `logged`.
-    pub(super) fn on_event(&mut self, event: &Event, logged: Zxid) {
+    pub(super) fn on_event(&mut self, event: &Event, logged: Zxid, is_standalone: bool) {
         match *event {
             Event::Proposed { zxid, ref record, .. } => {
+                // A standalone server commits all that reaches its log, even if it crashes first.
+                if is_standalone {
+                    self.committed = self.committed.max(zxid);
+                }
                 let is_first = logged.epoch() < zxid.epoch() || logged == Zxid::ZERO;
                 let start = || is_first.then(|| Proposals { parent: logged, records: Vec::new() });
                 let epoch = self.epochs.entry(zxid.epoch()).or_insert_with(start);
