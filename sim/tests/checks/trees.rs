@@ -100,22 +100,22 @@ fn d3_d9_and_c7_tree_differs_from_model() {
     }
 }
 
-/// A quota count that differs from the model is reported like any other data difference: as D1, or as D2 for a loaded
-/// tree. D6 applies when the server and the model agree on a count that does not match the znodes.
+/// A recorded usage that differs from the model is reported like any other data difference: as D1, or as D2 for a
+/// loaded tree. D6 covers the leader's warning.
 #[test]
-fn d6_wrong_quota_count() {
-    for (stats_data, is_correct) in [(&b"count=1,bytes=1"[..], true), (b"count=2,bytes=1", false)] {
+fn d6_quota_is_exceeded_without_a_warning() {
+    for has_warning in [true, false] {
         let mut h = History::with_leader();
         let r = h.session(z(1));
         h.write(z(1), &r);
         h.attach();
         let mut tree = Tree::new();
-        let stats = "/zookeeper/quota/a/zookeeper_stats";
         let znodes = [
             ("/a", &b"v"[..]),
             ("/zookeeper/quota/a", b""),
-            ("/zookeeper/quota/a/zookeeper_limits", b"count=5,bytes=100"),
-            (stats, b""),
+            ("/zookeeper/quota/a/zookeeper_limits", b"count=2,bytes=100"),
+            ("/zookeeper/quota/a/zookeeper_stats", b""),
+            ("/a/b", b"v"),
         ];
         let mut at = 1;
         for (path, data) in znodes {
@@ -130,20 +130,17 @@ fn d6_wrong_quota_count() {
             h.write(z(at), &r);
             tree.apply(z(at), op, &txn);
         }
+        // The subtree is exactly at its limit, which needs no warning.
         h.observe_tree(&tree, z(at), false);
         h.assert_no_violation();
         at += 1;
-        h.request(at as i32, &Request::SetData { path: Some(stats.into()), data: Some(stats_data), version: -1 });
-        let txn = Txn::SetData { path: stats.into(), data: Some(stats_data), version: 1 };
-        let r = h.record(z(at), SESSION, at as i32, op::SET_DATA, &txn);
-        h.write(z(at), &r);
-        tree.apply(z(at), op::SET_DATA, &txn);
-        h.observe_tree(&tree, z(at), true);
-        if is_correct {
-            h.assert_no_violation();
-        } else {
-            h.assert_violates("D6");
+        h.request(at as i32, &create("/a/c"));
+        if has_warning {
+            h.event(2, Event::Warning("Quota exceeded".into()));
         }
+        let r = h.create(z(at), at as i32, "/a/c");
+        h.write(z(at), &r);
+        assert_eq!(h.violated, (!has_warning).then_some("D6"));
     }
 }
 
