@@ -198,7 +198,7 @@ fn c6_expiry_is_exact_unless_a_clock_drifts() {
         h.violated
     };
     assert_eq!((expire(3990, false), expire(3999, false)), (Some("C6"), None));
-    assert_eq!((expire(2990, true), expire(3010, true)), (Some("C6"), None));
+    assert_eq!(expire(2990, true), None, "the protocol monitor judges this by the leader's own clock");
 
     // A request that the server has answered extends the session from the time at which it was sent.
     let mut h = History::new(|_| {});
