@@ -11,9 +11,9 @@ use quorate_core::disk::resolution_file;
 use quorate_core::event::{Action, Dir, DiskOp, Event, FileName, Health, Input, Outbox, Resolution};
 use quorate_core::ids::{Position, Sid, Zxid};
 
-use super::{Rule, Scene, Shadow, log_file};
+use super::{Rule, Scene, Shadow, log_file, state_file};
 use crate::disk::SimDisk;
-use crate::disk::formats::{self, LOG_HEADER};
+use crate::disk::formats::{self, LOG_HEADER, State, Trust};
 use crate::rng::{Purpose, Stream};
 
 /// The most trials in one run, and the largest disk that is copied, in bytes.
@@ -70,7 +70,11 @@ impl Trials {
         let report = trial.recover(scene);
         let truth = &scene.node.ground_truth;
         let is_sound = shadow.health.is_some_and(|health| health != Health::Damaged) && !truth.corrupt && !truth.wiped;
-        if trial.changes.is_empty() && is_sound && scene.disk.is_intact() {
+        // A server that a leader has repaired records that only after ACK(NEWLEADER).
+        let records = [scene.disk.durable_bytes(&state_file()), scene.disk.bytes(&state_file())];
+        let is_marked =
+            records.into_iter().flatten().filter_map(State::read).any(|state| state.trust == Trust::Damaged);
+        if trial.changes.is_empty() && is_sound && !is_marked && scene.disk.is_intact() {
             let is_resolving = scene.disk.names(Dir::Side).any(|name| name == "resolution");
             let durable =
                 shadow.log.end.filter(|_| !shadow.may_lower_mark() && !is_resolving).map_or(Zxid::ZERO, |end| end.zxid);
