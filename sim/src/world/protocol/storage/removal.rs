@@ -22,6 +22,8 @@ pub(super) struct Purge {
     may_have_unlisted_snapshot: bool,
     /// Whether the server has read snapshots for another purpose than a purge.
     has_other_reads: bool,
+    /// Whether a sync has removed a snapshot. A later one with its zxid is then wrongly listed in `verified`.
+    has_abandoned_snapshot: bool,
     /// The least zxid from which the state record may still promise the log.
     pub(super) log_start: Zxid,
 }
@@ -103,7 +105,9 @@ impl Shadow {
         if !has_no_readers || self.purge.has_failed || self.purge.has_other_reads || !scene.disk.is_intact() {
             return;
         }
-        let Some(oldest) = self.purge.oldest_retained(scene) else { return };
+        let Some(oldest) = self.purge.oldest_retained(scene).filter(|_| !self.purge.has_abandoned_snapshot) else {
+            return;
+        };
         let snapshots = scene.snapshots().filter(|(zxid, _)| *zxid < oldest).map(|(_, n)| FileName::new(Dir::Data, n));
         let logs = scene.logs().filter(|first| self.next_log(scene, *first).is_some_and(|next| next <= oldest.next()));
         let left = snapshots.chain(logs.map(log_file)).find(|file| !self.is_purged(file));
@@ -118,6 +122,7 @@ impl Shadow {
         if self.recovery.is_some() {
             return self.recovery_removes(scene, file, at);
         }
+        self.purge.has_abandoned_snapshot |= formats::snapshot_zxid(&file.name).is_some();
         let happened = || format!("the server removes {} from byte {at}", file.name);
         if let Some(first) = formats::log_zxid(&file.name) {
             let is_below = |bytes: &[u8]| {
