@@ -86,6 +86,11 @@ impl Auth {
         self.links.values().map(|link| link.until).min()
     }
 
+    /// Like [`Self::deadline`], but without the links that the server has closed. It may forget those at any time.
+    pub(super) fn open_deadline(&self) -> Option<Millis> {
+        self.links.values().filter(|link| !link.is_abandoned).map(|link| link.until).min()
+    }
+
     /// Handles an event. Returns `false` if it is not about authentication. `handshake` returns the server's own.
     pub(super) fn on_event(
         &mut self,

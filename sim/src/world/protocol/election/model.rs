@@ -240,7 +240,7 @@ impl Model {
     }
 
     pub(super) fn deadline(&self) -> Option<Millis> {
-        let auth = self.auth.as_ref().and_then(Auth::deadline);
+        let auth = self.auth.as_ref().and_then(Auth::open_deadline);
         [self.votes.deadline(), self.links.deadline(), auth].into_iter().flatten().min()
     }
 }
