@@ -72,9 +72,11 @@ impl World<'_> {
     }
 
     /// Records that server `n` has no more cause for doubt if it has caught up and its disk has nothing left to write.
+    /// A standalone server has no leader to catch up with, so its doubt remains.
     fn review_doubt(&mut self, n: usize) {
         let node = &self.nodes[n];
-        if self.serves(n) && node.lanes.iter().all(|lane| lane.ops.is_empty()) {
+        let is_member = node.server().is_some_and(|peer| peer.role() != Role::Standalone);
+        if is_member && self.serves(n) && node.lanes.iter().all(|lane| lane.ops.is_empty()) {
             self.nodes[n].ground_truth.may_be_incomplete = false;
         }
     }
