@@ -154,8 +154,8 @@ impl Areas {
 }
 
 impl Protocol {
-    /// Returns the monitor for a run. An older run with a planted bug has none, because it names the invariant that
-    /// must catch the bug, and the monitor would be earlier.
+    /// Returns the monitor for a run, unless that skips all its invariants. An older run with a planted bug has none,
+    /// because it names the invariant that must catch the bug, and the monitor would be earlier.
     pub(super) fn new(spec: &RunSpec) -> Option<Box<Self>> {
         let servers = spec.servers();
         let areas = Areas {
@@ -167,7 +167,9 @@ impl Protocol {
             connections: connections::Monitor::new(servers),
             storage: storage::Monitor::new(servers),
         };
-        let is_wanted = spec.mutant.is_none() || spec.generator() > 1;
+        let is_checked = |id: &str| !spec.checks.skip.iter().any(|skipped| skipped == id);
+        let has_work = is_checked(SELF_CHECK) || protocol_rules().any(|rule| is_checked(rule.invariant));
+        let is_wanted = has_work && (spec.mutant.is_none() || spec.generator() > 1);
         is_wanted.then(|| Box::new(Self { areas, packets: Packets::new(servers), turns: 0 }))
     }
 

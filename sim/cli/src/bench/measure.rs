@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use quorate_sim::check::Checks;
+use quorate_sim::scenario::INVARIANTS;
 use quorate_sim::spec::HealedQuorum;
 use quorate_sim::{Check, Obs, Observation, Options, Outcome, RunSpec, Verdict, Violation};
 use quorate_support::process;
@@ -71,6 +72,8 @@ struct Timed {
 
 fn timed(options: &SimBench, name: &str, mut spec: RunSpec) -> Result<Timed, String> {
     spec.network.typed = options.typed;
+    // The thresholds are for the servers and the simulated world. The monitor models each server a second time.
+    spec.checks.skip.extend(INVARIANTS.iter().filter(|id| id.starts_with('P')).map(|id| (*id).to_owned()));
     let spec = &spec;
     let (began, cpu) = (Instant::now(), process::thread_cpu());
     let mut checks = Checks::new(spec);
