@@ -151,16 +151,18 @@ impl Disk {
             self.mark.uncommit(Zxid::ZERO);
         }
         self.described.clear();
+        let target = snapshot_name(zxid, self.cfg.storage.compression);
+        // The rename does not replace a snapshot of the same zxid with another compression, whose tree may differ.
+        let twins = self.files.snaps.iter().filter(|s| s.zxid == zxid && s.name != target);
+        let removals =
+            twins.map(|s| DiskOp::Unlink(s.name.clone())).chain(self.remove_superseded_ops(install)).collect();
         let task = Task::new(TaskOutcome::Installed(zxid))
             .step(keep.unwrap_or_default())
             .step(self.mark.lower(Mark::default()))
             .step(write)
             .step(rename)
-            .step(vec![
-                DiskOp::Rename(tmp, snapshot_name(zxid, self.cfg.storage.compression)),
-                DiskOp::FsyncDir(Dir::Data),
-            ])
-            .step(self.remove_superseded_ops(install))
+            .step(vec![DiskOp::Rename(tmp, target), DiskOp::FsyncDir(Dir::Data)])
+            .step(removals)
             .step(clear_write)
             .step(clear_rename);
         self.tasks.push(task, io);
@@ -181,7 +183,7 @@ impl Disk {
     pub(super) fn on_installed(&mut self, zxid: Zxid, events: &mut Vec<DiskEvent>) {
         let Some(incoming) = self.incoming.take() else { return };
         self.forget_log(zxid);
-        self.files.snaps.retain(|s| s.zxid <= zxid);
+        self.files.snaps.retain(|s| s.zxid < zxid);
         self.files.add_snap(inventory_entry(&incoming.writer, self.cfg.storage.compression));
         self.stale = None;
         self.first_start = false;

@@ -197,8 +197,10 @@ fn follows(scene: &Scene<'_>, file: &FileName, at: usize, to: Zxid) -> bool {
 
 /// Judges the removal of a file during an installation.
 pub(super) fn check_superseded(scene: &mut Scene<'_>, file: &FileName, install: Install) {
+    let has_twin = scene.snapshots().any(|(zxid, name)| zxid == install.zxid && name != &*file.name);
     let is_replaced = has_durable_snapshot(scene, install.zxid)
-        && formats::snapshot_zxid(&file.name).is_none_or(|zxid| zxid > install.zxid);
+        && formats::snapshot_zxid(&file.name)
+            .is_none_or(|zxid| zxid > install.zxid || (zxid == install.zxid && has_twin));
     scene.judge.require(Rule::InstallOrder, is_replaced, || format!("{install:?} removes {}", file.name));
     let is_announced = |bytes: &[u8]| State::read(bytes).is_some_and(|state| state.install == Some(install));
     scene.require_durable(Rule::InstallOrder, &state_file(), is_announced, "replaces its log");
