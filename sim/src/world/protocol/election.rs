@@ -34,7 +34,7 @@ rules! { P2 Election;
     OlderRound "older-round" "a vote from an older round is answered and not counted",
     NewerRound "newer-round" "a server moves to a newer round with the better of that vote and its own",
     BetterVote "better-vote" "a better vote, by epoch, zxid and id, is adopted and sent to every voter",
-    OtherVote "other-vote" "a vote that is no better, cannot win or overstates this server's history is only counted",
+    OtherVote "other-vote" "a vote that is not better, cannot win or overstates this server's history is only counted",
     Ineligible "ineligible-candidate"
         "a vote for a non-voter is ignored, except that this non-voter starts a new round",
     Abstention "abstention"

@@ -14,9 +14,9 @@ use quorate_core::message::VoterState::{self, Following, Leading, Looking, Obser
 use super::Rule;
 use crate::quorum::{Electorate, is_quorum_of, weight_in};
 
-const NOBODY: Sid = Sid(i64::MIN);
+const NO_CANDIDATE: Sid = Sid(i64::MIN);
 /// The vote that loses to every other.
-const NO_VOTE: Vote = Vote { leader: NOBODY, zxid: Zxid(i64::MIN), epoch: i64::MIN };
+const NO_VOTE: Vote = Vote { leader: NO_CANDIDATE, zxid: Zxid(i64::MIN), epoch: i64::MIN };
 
 /// What a server must do about a notification.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -86,7 +86,7 @@ pub(super) struct Votes {
 
 /// Returns whether a LOOKING voter reports that it has no history.
 fn is_blank(n: &Announcement) -> bool {
-    n.vote.zxid <= Zxid::ZERO && n.vote.leader != NOBODY && n.vote.zxid != NO_VOTE.zxid
+    n.vote.zxid <= Zxid::ZERO && n.vote.leader != NO_CANDIDATE && n.vote.zxid != NO_VOTE.zxid
 }
 
 impl Votes {
@@ -97,7 +97,7 @@ impl Votes {
             rule: Rule::Loading,
             state: Looking,
             round: 0,
-            vote: Vote { leader: NOBODY, zxid: Zxid::NONE, epoch: 0 },
+            vote: Vote { leader: NO_CANDIDATE, zxid: Zxid::NONE, epoch: 0 },
             own: OwnHistory { zxid: Zxid::ZERO, epoch: 0, damaged: false, empty: false },
             members,
             voters,
@@ -275,7 +275,7 @@ impl Votes {
             (self.vote, self.quorum_since) = (NO_VOTE, None);
             self.supporters.clear();
         }
-        if self.vote.leader == NOBODY {
+        if self.vote.leader == NO_CANDIDATE {
             self.round = self.round.min(n.round);
         }
     }
@@ -371,10 +371,10 @@ impl Votes {
         self.set_support(sid, n.vote.leader == self.me && (n.state != Looking || n.round == self.round));
     }
 
-    /// Handles a vote for a server that is no voter.
+    /// Handles a vote for a server that is not a voter.
     fn decline(&mut self, now: Millis, n: Announcement) -> Response {
         self.rule = Rule::Ineligible;
-        if n.vote.leader != self.me || n.state != Looking || n.round < self.round || self.vote.leader == NOBODY {
+        if n.vote.leader != self.me || n.state != Looking || n.round < self.round || self.vote.leader == NO_CANDIDATE {
             return Response::Nothing;
         }
         self.round = n.round.saturating_add(1);
@@ -427,7 +427,7 @@ impl Votes {
             None => theirs.leader != self.me || (theirs.zxid, theirs.epoch) == (self.own.zxid, self.own.epoch),
         };
         let loses_ties = own.leader == self.me && self.defers();
-        is_allowed && self.beats(theirs, if loses_ties { Vote { leader: NOBODY, ..own } } else { own })
+        is_allowed && self.beats(theirs, if loses_ties { Vote { leader: NO_CANDIDATE, ..own } } else { own })
     }
 
     /// Handles the notification of a voter that has a leader.
