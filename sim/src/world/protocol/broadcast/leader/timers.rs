@@ -103,7 +103,8 @@ impl Leader {
         for link in &mut self.links {
             link.fresh_since.take_if(|since| cx.now >= *since + interval);
             let (sid, stage, silent) = (link.info.sid, link.stage, cx.now - link.heard_ms);
-            if !link.is_fed(self.phase) || link.undrained > 0 {
+            // UPTODATE shortens a learner's time limit, and the leader applies that only at its next check.
+            if link.fresh_since.is_none() && (!link.is_fed(self.phase) || link.undrained > 0) {
                 let holds = cx.now <= link.deadline(link.starved_ms, cx) + cx.cfg.timing.tick_ms;
                 require!(cx, LearnerDropped, holds, "it keeps server {sid} in the stage {stage:?} after {silent} ms");
             }
