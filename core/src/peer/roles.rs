@@ -448,8 +448,11 @@ impl Peer {
 /// Creates the session tracker for a new leader.
 pub(super) fn new_tracker(cfg: &PeerConfig) -> SessionTracker {
     // With local sessions, a session that the leader does not know may write, so closed sessions must be remembered.
-    // The maximum session timeout is long enough, because a server that lags by more has lost its clients.
-    let retention_ms = if cfg.features.local_sessions { cfg.timing.max_session_ms } else { 0 };
+    // A server that lags by more than the maximum session timeout has lost its clients. The close and the write can each
+    // take up to `syncLimit` more between the servers.
+    let timing = &cfg.timing;
+    let longest_delay_ms = timing.max_session_ms + 2 * timing.tick_ms * timing.sync_limit;
+    let retention_ms = if cfg.features.local_sessions { longest_delay_ms } else { 0 };
     plant!(cfg.mutants, EndedSessionWrites => let retention_ms = 0);
     SessionTracker::new(cfg.timing.tick_ms).planted(cfg.mutants).remembering(retention_ms)
 }

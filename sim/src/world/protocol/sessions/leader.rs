@@ -215,7 +215,8 @@ impl Leader {
         if !cfg.features.local_sessions {
             return;
         }
-        let new = Ended { until: cx.input.now + cfg.timing.max_session_ms, is_closed, is_certain };
+        let until = cx.input.now + cfg.timing.max_session_ms + 2 * cfg.timing.tick_ms * cfg.timing.sync_limit;
+        let new = Ended { until, is_closed, is_certain };
         let known = self.ended.entry(session).or_insert(new);
         if (is_closed && !known.is_closed) || (known.is_certain && known.until <= cx.input.now) {
             *known = new;
