@@ -1,10 +1,11 @@
 //! Checks what a server says about itself against what the simulator knows: its active configuration (Z20) and the
 //! health of its disk (U3).
 
-use quorate_core::event::{Event, Health, Role};
+use quorate_core::event::{Dir, Event, FileName, Health, Role};
 use quorate_core::peer::Peer;
 
 use super::World;
+use crate::disk::formats;
 use crate::names::server;
 use crate::spec::FaultKind;
 use crate::trigger::Exception;
@@ -52,6 +53,17 @@ impl World<'_> {
             let happened = format!("the server's active configuration is {active:?}");
             self.unjustified(n, "Z20", &happened, &format!("it has applied the reconfiguration to {committed:?}"));
         }
+    }
+
+    /// Notes, before server `n` starts, whether its log ends with a partial record whose last byte happens to be the end
+    /// marker. Recovery cannot tell that from an acknowledged record with a corrupt length.
+    pub(super) fn note_ambiguous_tail(&mut self, n: usize) {
+        let node = &mut self.nodes[n];
+        let newest = node.disk.names(Dir::Log).filter_map(|name| Some((formats::log_zxid(name)?, name))).max();
+        let bytes = newest.and_then(|(_, name)| node.disk.bytes(&FileName::new(Dir::Log, name))).unwrap_or_default();
+        let end = formats::records(bytes, formats::LOG_HEADER).last().map_or(formats::LOG_HEADER, |record| record.end);
+        let last = bytes.get(end..).and_then(|tail| tail.iter().rfind(|byte| **byte != 0));
+        node.ground_truth.may_be_incomplete |= last == Some(&b'B');
     }
 
     /// Checks the configuration with which server `n` votes, and that it doubts its disk only with cause. Doubt excuses

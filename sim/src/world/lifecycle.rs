@@ -80,6 +80,7 @@ impl World<'_> {
         if self.spec.network.typed {
             self.nodes[n].out = Outbox::with_messages();
         }
+        self.note_ambiguous_tail(n);
         process.start(now, &mut self.nodes[n].out);
         self.nodes[n].process = Some(process);
         self.running = None;
