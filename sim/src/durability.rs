@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 use quorate_core::event::{Dir, DiskOp, Event, FileName, Health};
 use quorate_core::ids::{Epoch, Zxid};
 
-use crate::disk::SimDisk;
+use crate::disk::{SimDisk, formats};
 
 /// Sizes in bytes: a log file's header, the checksum and length before a payload, and those two plus the end marker.
 const HEADER: usize = 16;
@@ -65,6 +65,9 @@ impl Durability {
     /// Records a disk operation that the process has completed.
     pub(crate) fn done(&mut self, op: &DiskOp) {
         let DiskOp::WriteAt(name, at, bytes) = op else { return };
+        // A log that comes with a snapshot is reported once it has its final name.
+        let installed = formats::incoming_log_zxid(&name.name).map(log_file);
+        let name = installed.as_ref().unwrap_or(name);
         if !self.recovered || name.dir != Dir::Log || !name.name.starts_with("log.") {
             return;
         }

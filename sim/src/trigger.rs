@@ -36,11 +36,12 @@ macro_rules! exceptions {
 exceptions! {
     CorruptDisk "corrupt-disk" "A server cannot keep what a fault has destroyed on its disk.",
     FailedDisk "failed-disk" "A server cannot continue when its disk reports an error.",
-    InterruptedSync "interrupted-sync" "A learner has no complete history while its leader replaces it.",
+    InterruptedSync "interrupted-sync" "A learner has no complete history until its sync ends.",
     ObserverWithoutLog "observer-without-log" "An observer that keeps no log has no durable copy.",
     ZooKeeperServer "zookeeper-server" "ZooKeeper lacks the extensions of the protocol that the promise needs.",
     CorruptVotes "corrupt-messages" "Messages between servers have no checksum, so changed bytes can state anything.",
     ElectionRace "election-race" "An election can end with outdated votes, which discovery then rejects.",
+    UnseenOrder "unseen-order" "The actions of one input do not always show in which order its steps ran.",
     LateLogin "late-login" "A server that does not require logins takes a silent peer for one that has none.",
     ClockRate "clock-rate" "A server measures time with its own clock, which may drift or stand still.",
     SlowProcess "slow-process" "A process that is paused or slow notices a timeout late.",

@@ -7,14 +7,14 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use crate::disk::epochs::{write_epoch, write_state};
-use crate::disk::files::{LogFile, LogPosition, name};
+use crate::disk::files::{LogFile, LogPosition, incoming_log_name, name};
 use crate::disk::io::{Io, Task, TaskOutcome};
 use crate::disk::preserve::keep_unreadable;
 use crate::disk::reconcile::{EpochDifference, EpochFiles, EpochValue, UnknownEpoch, reconcile};
 use crate::disk::recover::{BASE, Recovery, SmallFile, small};
 use crate::disk::resolution::Stored;
 use crate::disk::scan::Verdict;
-use crate::disk::state::{Install, StateRecord, Trust};
+use crate::disk::state::{StateRecord, Trust};
 use crate::disk::watermark::Mark;
 use crate::disk::{Disk, DiskEvent, KEPT_DIR, KeptBecause, Recovered, SESSION_ID_RESERVATION_MS};
 use crate::event::{Dir, DiskOp, Halt, Health, Resolution};
@@ -180,19 +180,6 @@ impl Disk {
             trust: if self.is_standalone() { Trust::Unknown } else { Trust::Doubtful },
             ..kept
         };
-    }
-
-    /// Returns the operations that remove the files superseded by an installed snapshot: the old log, and any later
-    /// snapshots of the abandoned history.
-    pub(super) fn remove_superseded_ops(&self, install: Install) -> Vec<DiskOp> {
-        let logs = self.files.logs.iter().filter(|f| f.first <= install.logs_to).map(|f| f.name.clone());
-        let is_superseded = |z: Zxid| z > install.zxid && z <= install.snaps_to;
-        let snaps = self.files.snaps.iter().filter(|s| is_superseded(s.zxid)).map(|s| s.name.clone());
-        let mut ops: Vec<DiskOp> = logs.chain(snaps).map(DiskOp::Unlink).collect();
-        plant!(self.cfg.mutants, InstalledSnapshotKeepsOlderLog =>
-            ops.retain(|op| !matches!(op, DiskOp::Unlink(file) if file.dir == Dir::Log)));
-        ops.extend([DiskOp::FsyncDir(Dir::Log), DiskOp::FsyncDir(Dir::Data)]);
-        ops
     }
 
     /// Returns the result of the log scan. `problem` is set if the log was not scanned because no usable snapshot
@@ -467,7 +454,9 @@ impl Disk {
             }
             steps.push(sync);
         }
-        steps.push(vec![DiskOp::FsyncDir(Dir::Log), DiskOp::FsyncDir(Dir::Data)]);
+        // No installation is on record, and a later one must not find the log of one that never began.
+        let unused = r.incoming_logs().map(|first| DiskOp::Unlink(incoming_log_name(first)));
+        steps.push(unused.chain([Dir::Log, Dir::Data].map(DiskOp::FsyncDir)).collect());
         steps
     }
 

@@ -56,6 +56,16 @@ pub(super) fn log_name(first: Zxid) -> FileName {
     FileName::new(Dir::Log, &format!("log.{:x}", first.0))
 }
 
+/// Returns the temporary name of the log that is installed with a snapshot. ZooKeeper would read one that starts with
+/// `log.`.
+pub(super) fn incoming_log_name(first: Zxid) -> FileName {
+    FileName::new(Dir::Log, &format!("incoming-log.{:x}.tmp", first.0))
+}
+
+pub(super) fn parse_incoming_log_name(name: &str) -> Option<Zxid> {
+    parse_hex_zxid(name.strip_prefix("incoming-log.")?.strip_suffix(".tmp")?)
+}
+
 pub(super) fn snapshot_name(zxid: Zxid, compression: Compression) -> FileName {
     data(&format!("snapshot.{:x}{}", zxid.0, compression.suffix()))
 }

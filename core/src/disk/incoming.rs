@@ -1,11 +1,12 @@
 //! Persists a snapshot while it streams in from the leader, and then installs it.
 //!
 //! ```text
-//! sync temporary file ─► record installation ─► rename ─► remove superseded files ─► clear record
+//! sync temporary files ─► record installation ─► rename snapshot ─► remove superseded files ─► rename log ─► clear record
 //! ```
 //!
 //! Once the state record announces the installation, recovery completes it after a crash. A crash before that point
-//! leaves the old history in place.
+//! leaves the old history in place. A snapshot that is older than the log comes with the transactions that follow it, so
+//! that the disk has every acknowledged transaction at every moment.
 
 mod invariants;
 
@@ -15,18 +16,19 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::disk::epochs::write_state;
-use crate::disk::files::{name, snapshot_name};
+use crate::disk::epochs::{write_small, write_state};
+use crate::disk::files::{LogFile, incoming_log_name, log_name, name, snapshot_name};
 use crate::disk::io::{Ctx, Io, Job, Task, TaskOutcome};
 use crate::disk::local_snapshot::inventory_entry;
 use crate::disk::snapwriter::{SnapWriter, sync_interval};
-use crate::disk::state::{Install, Trust};
+use crate::disk::state::{Install, StateRecord, Trust};
 use crate::disk::watermark::Mark;
 use crate::disk::{Disk, DiskEvent};
 use crate::error::DiskError;
 use crate::event::{Dir, DiskOp, Halt, Outbox};
 use crate::ids::Zxid;
 use crate::mutant::plant;
+use crate::wire::txnlog::{self, Record};
 
 /// The number of snapshot bytes between fsyncs. Regular fsyncs make a slow disk throttle the leader during the
 /// transfer, instead of causing a long silence at the end.
@@ -36,8 +38,19 @@ const SYNC_INTERVAL_BYTES: usize = 64 << 20;
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Incoming {
     writer: SnapWriter,
+    /// The log that is installed with the snapshot.
+    log: Option<IncomingLog>,
     /// Whether the installation has started, after which it cannot be aborted.
     installing: bool,
+}
+
+/// The transactions that follow an incoming snapshot, as a log file.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct IncomingLog {
+    /// The contents of the file, until the installation takes them.
+    bytes: Vec<u8>,
+    records: u64,
+    end: Mark,
 }
 
 impl Incoming {
@@ -63,7 +76,7 @@ impl Disk {
         let mut io = Io { out, jobs: &mut self.jobs };
         let sync_every = sync_interval(self.knobs, SYNC_INTERVAL_BYTES);
         let writer = SnapWriter::begin(id, zxid, name::INCOMING_TMP, sync_every, Job::Incoming, &mut io);
-        self.incoming = Some(Incoming { writer, installing: false });
+        self.incoming = Some(Incoming { writer, log: None, installing: false });
     }
 
     /// Appends the next bytes of the incoming snapshot's body.
@@ -77,6 +90,19 @@ impl Disk {
     #[must_use]
     pub fn incoming_backlog(&self) -> usize {
         self.incoming.as_ref().map_or(0, |i| i.writer.backlog)
+    }
+
+    /// Adds the next transaction to the log that is installed together with the incoming snapshot.
+    pub(crate) fn incoming_record(&mut self, record: &Record) {
+        let Some(incoming) = &mut self.incoming else { return };
+        let log = incoming.log.get_or_insert_with(|| IncomingLog {
+            bytes: txnlog::file_header().into(),
+            records: 0,
+            end: Mark { file: record.zxid, ..Mark::default() },
+        });
+        let sum = txnlog::encode(&record.payload, &mut log.bytes);
+        log.records += 1;
+        log.end = Mark { zxid: record.zxid, offset: log.bytes.len() as u64, sum, ..log.end };
     }
 
     /// Finishes the incoming snapshot, whose tree digest is `digest`, and installs it. [`DiskEvent::Installed`]
@@ -121,12 +147,19 @@ impl Disk {
 
     /// Starts the installation if the file is fully written and the log is idle.
     pub(super) fn install(&mut self, io: &mut Io<'_>) {
-        let Some(incoming) = &self.incoming else { return };
+        let Some(incoming) = &mut self.incoming else { return };
         let ready = incoming.writer.is_finished() && incoming.writer.pending == 0;
         if incoming.installing || !ready || !self.log.is_idle() || !self.tasks.is_idle() {
             return;
         }
+        incoming.installing = true;
         let (zxid, tmp) = (incoming.writer.zxid, incoming.writer.tmp.clone());
+        let first = incoming.log.as_ref().map(|log| log.end.file);
+        let write_log = incoming.log.as_mut().map(|log| {
+            let mut ops = write_small(&incoming_log_name(log.end.file), core::mem::take(&mut log.bytes));
+            ops.push(DiskOp::FsyncDir(Dir::Log));
+            ops
+        });
         let newest_log = self.files.logs.last().map_or(Zxid::ZERO, |f| f.first);
         plant!(self.cfg.mutants, LogWithGapBelowSnapshotIsRead =>
             let newest_log = if zxid >= self.log.last { Zxid::ZERO } else { newest_log });
@@ -134,8 +167,7 @@ impl Disk {
         let install = Install { zxid, logs_to: newest_log, snaps_to: newest_snap };
         self.state.fresh = false;
         if zxid < self.log.last && self.state.trust != Trust::Damaged {
-            // Acknowledged transactions after the snapshot are missing until the leader resends them. After a crash in
-            // between, the history must not count as complete.
+            // The watermark does not cover the new log yet, so recovery could not tell whether it is complete.
             self.state.trust = Trust::Doubtful;
         }
         let mut begun = self.state;
@@ -145,30 +177,48 @@ impl Disk {
         });
         begun.install = Some(install);
         let [write, rename] = write_state(&begun);
-        let [clear_write, clear_rename] = write_state(&self.state);
         let keep = self.preserve.take().map(|set| self.preserve_ops(&set, None));
         if keep.is_some() {
             self.mark.uncommit(Zxid::ZERO);
         }
         self.described.clear();
         let target = snapshot_name(zxid, self.cfg.storage.compression);
-        // The rename does not replace a snapshot of the same zxid with another compression, whose tree may differ.
-        let twins = self.files.snaps.iter().filter(|s| s.zxid == zxid && s.name != target);
-        let removals =
-            twins.map(|s| DiskOp::Unlink(s.name.clone())).chain(self.remove_superseded_ops(install)).collect();
         let task = Task::new(TaskOutcome::Installed(zxid))
+            .step(write_log.unwrap_or_default())
             .step(keep.unwrap_or_default())
             .step(self.mark.lower(Mark::default()))
             .step(write)
             .step(rename)
-            .step(vec![DiskOp::Rename(tmp, target), DiskOp::FsyncDir(Dir::Data)])
-            .step(removals)
-            .step(clear_write)
-            .step(clear_rename);
+            .step(vec![DiskOp::Rename(tmp, target), DiskOp::FsyncDir(Dir::Data)]);
+        let task = self.complete_installation(task, install, first);
         self.tasks.push(task, io);
-        if let Some(incoming) = &mut self.incoming {
-            incoming.installing = true;
+    }
+
+    /// Appends the steps that follow the rename of the snapshot. `first` is the first zxid of the incoming log, if there
+    /// is one. Recovery can repeat the steps after a crash in any of them.
+    pub(super) fn complete_installation(&self, task: Task, install: Install, first: Option<Zxid>) -> Task {
+        let mut steps = vec![self.remove_superseded_ops(install)];
+        if let Some(first) = first {
+            // The record must no longer name any log, or recovery would take the new one for a superseded one.
+            let install = Some(Install { logs_to: Zxid::NONE, ..install });
+            steps.extend(write_state(&StateRecord { install, ..self.state }));
+            steps.push(vec![DiskOp::Rename(incoming_log_name(first), log_name(first)), DiskOp::FsyncDir(Dir::Log)]);
         }
+        steps.into_iter().chain(write_state(&self.state)).fold(task, Task::step)
+    }
+
+    /// Returns the operations that remove the files superseded by an installed snapshot: the old log, and the other
+    /// snapshots from its zxid on. One with the same zxid has another compression, and its tree may differ.
+    fn remove_superseded_ops(&self, install: Install) -> Vec<DiskOp> {
+        let installed = snapshot_name(install.zxid, self.cfg.storage.compression);
+        let logs = self.files.logs.iter().filter(|f| f.first <= install.logs_to).map(|f| f.name.clone());
+        let snaps = self.files.snaps.iter().filter(|s| (install.zxid..=install.snaps_to).contains(&s.zxid));
+        let snaps = snaps.map(|s| s.name.clone()).filter(|name| *name != installed);
+        let mut ops: Vec<DiskOp> = logs.chain(snaps).map(DiskOp::Unlink).collect();
+        plant!(self.cfg.mutants, InstalledSnapshotKeepsOlderLog =>
+            ops.retain(|op| !matches!(op, DiskOp::Unlink(file) if file.dir == Dir::Log)));
+        ops.extend([DiskOp::FsyncDir(Dir::Log), DiskOp::FsyncDir(Dir::Data)]);
+        ops
     }
 
     /// Removes the log that the snapshot at `zxid` has replaced from the inventory.
@@ -190,6 +240,13 @@ impl Disk {
         self.log.reset(zxid);
         self.log.count = 0;
         self.log.bytes = 0;
+        if let Some(IncomingLog { records, end, .. }) = incoming.log {
+            self.files.logs.push(LogFile { name: log_name(end.file), first: end.file, end: end.offset });
+            self.log.reset(end.zxid);
+            self.log.count = records;
+            self.log.bytes = end.offset - txnlog::HEADER_LEN as u64;
+            self.mark.advance(end.file, end.zxid, end.offset, end.sum);
+        }
         events.push(DiskEvent::Installed(zxid));
     }
 }

@@ -10,8 +10,10 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::disk::epochs::{Epochs, write_state};
-use crate::disk::files::{RENAMED, data, name, renamed_log, renamed_snapshot, side, snapshot_name};
+use crate::disk::epochs::Epochs;
+use crate::disk::files::{
+    RENAMED, data, name, parse_incoming_log_name, renamed_log, renamed_snapshot, side, snapshot_name,
+};
 use crate::disk::io::{Ctx, Io, Job, LogJob, Task, TaskOutcome};
 use crate::disk::preserve::keep_unreadable;
 use crate::disk::scan::{LogScan, ScanParams};
@@ -169,6 +171,11 @@ impl Recovery {
             && self.small[..small::STATE].iter().all(|file| matches!(file, SmallFile::Absent))
     }
 
+    /// Returns the first zxid of each log that an interrupted installation has left.
+    pub(super) fn incoming_logs(&self) -> impl Iterator<Item = Zxid> {
+        self.lists[1].iter().filter_map(|(name, _)| parse_incoming_log_name(name))
+    }
+
     pub(super) fn has(&self, dir: usize, name: &str) -> bool {
         self.lists[dir].iter().any(|(n, _)| n == name)
     }
@@ -294,8 +301,8 @@ impl Disk {
         let task = Task::new(TaskOutcome::Resumed)
             .step(vec![DiskOp::FsyncDir(Dir::Side)])
             .step(rename.into_iter().chain([DiskOp::FsyncDir(Dir::Data)]).collect());
-        let [write, rename] = write_state(&self.state);
-        self.tasks.push(task.step(self.remove_superseded_ops(install)).step(write).step(rename), io);
+        let task = self.complete_installation(task, install, r.incoming_logs().next());
+        self.tasks.push(task, io);
         r.step = Step::Resuming;
         true
     }

@@ -218,6 +218,13 @@ impl Effects {
 /// Appends a record to the transaction log.
 fn log(record: &Record, cfg: &PeerConfig, disk: &mut Disk, out: &mut Outbox) {
     plant!(cfg.mutants, ErrorTxnsAreNotLogged => if planted::is_error(record) { return });
+    report_logged(record, cfg, out);
+    disk.append_slice(record.zxid, &record.payload);
+}
+
+/// Reports that a record has entered the log.
+#[inline]
+fn report_logged(record: &Record, cfg: &PeerConfig, out: &mut Outbox) {
     if cfg.trace {
         out.event(Event::Logged { zxid: record.zxid, hash: payload_hash(&record.payload) });
     }
@@ -226,7 +233,6 @@ fn log(record: &Record, cfg: &PeerConfig, disk: &mut Disk, out: &mut Outbox) {
     {
         out.event(Event::MembersProposed(text));
     }
-    disk.append_slice(record.zxid, &record.payload);
 }
 
 /// Returns whether so much waits for the log that this server must take no more until the current write ends. All that

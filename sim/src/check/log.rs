@@ -287,17 +287,16 @@ pub(super) fn recovered(g: &mut ProposalTree, n: usize, last: Zxid, health: Heal
         let second = format!("{} was committed and durable on this server", g.zxid(g.last_committed(durable)));
         return broken("U2", format!("recovery finds a log that ends at {last} ({health:?})"), second);
     }
-    // A server is `Doubtful` after an interrupted sync. A leader does not treat a history as complete if only such
-    // servers have it.
-    let doubtful = resync.is_some() && health == Health::Doubtful;
     // A partial history on an empty server is not a copy. The server did not count towards any quorum, and still does
     // not.
     let empty = resync.is_some() && s.health == Health::Empty && health == Health::Empty;
+    // A proposal that an observer logged as a follower may commit after its sync. No quorum counts that copy.
+    let observer = resync.is_some() && s.resyncs_as_observer && health == Health::Doubtful;
     let allow = |exception, applies| g.exceptions.allow(exception, applies);
     // `Damaged` needs a cause, which is checked below.
     let is_excused = || {
         allow(Exception::CorruptDisk, corrupted)
-            || allow(Exception::InterruptedSync, doubtful || empty)
+            || allow(Exception::InterruptedSync, empty || observer)
             || health == Health::Damaged
     };
     if resync.is_none() && !g.contains(at, durable) && !is_excused() {

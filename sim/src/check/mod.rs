@@ -377,6 +377,7 @@ impl Checks {
                     && let Some(s) = g.servers.iter_mut().find(|s| s.sid == *learner)
                 {
                     s.was_repaired |= s.resync.is_some();
+                    s.resyncs_as_observer = s.role == Role::Observing;
                     (s.resync, s.resync_tip) = (Some(*to), self.is_mixed.then_some(g.tip));
                 }
                 Ok(())

@@ -75,6 +75,8 @@ pub(super) struct Server {
     /// The newest committed entry when a leader of a mixed ensemble ordered `resync`. Such a leader also truncates its
     /// own outstanding proposals, and then commits them without this server's acknowledgements.
     pub(super) resync_tip: Option<ProposalId>,
+    /// Whether the server was an observer when `resync` was ordered, and therefore gets only what is committed.
+    pub(super) resyncs_as_observer: bool,
     /// Whether a leader has truncated the log since currentEpoch was written. If so, that epoch implies nothing about
     /// the log until the next one is written.
     pub(super) cut: bool,
@@ -183,6 +185,7 @@ impl ProposalTree {
                 leading_since: None,
                 resync: None,
                 resync_tip: None,
+                resyncs_as_observer: false,
                 cut: false,
                 snapshot: false,
                 is_standalone: false,

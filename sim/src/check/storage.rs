@@ -35,13 +35,8 @@ pub(super) fn check_acknowledged_durable(g: &ProposalTree, what: impl Fn() -> St
         return Ok(());
     }
     let copies = g.copies(g.acknowledged);
-    // A server whose state was replaced by an older snapshot is not expected to have the write until its sync
-    // completes.
     let has = |s: &Server| g.contains(s.durable, g.acknowledged);
-    let is_excused = |s: &Server| {
-        g.exceptions.allow(Exception::CorruptDisk, s.corrupted)
-            || g.exceptions.allow(Exception::InterruptedSync, s.health == Health::Doubtful || s.resync.is_some())
-    };
+    let is_excused = |s: &Server| g.exceptions.allow(Exception::CorruptDisk, s.corrupted);
     // A write made while other servers were down may exist only on corrupted disks, after an unreadable record. A
     // quorum then reports itself damaged, and no leader is elected until those disks are repaired.
     let reported_damaged = || g.is_quorum(|s| !has(s) && s.corrupted && s.health == Health::Damaged);

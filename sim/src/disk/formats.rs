@@ -61,6 +61,10 @@ pub(crate) fn log_zxid(name: &str) -> Option<Zxid> {
     zxid_in(name, "log.")
 }
 
+pub(crate) fn incoming_log_zxid(name: &str) -> Option<Zxid> {
+    zxid_in(name.strip_suffix(".tmp")?, "incoming-log.")
+}
+
 pub(crate) fn snapshot_zxid(name: &str) -> Option<Zxid> {
     zxid_in(name, "snapshot.")
 }

@@ -12,7 +12,7 @@ impl Disk {
             self.incoming.as_ref().is_some_and(Incoming::is_installing) == has_task,
             "an installation is a task"
         );
-        let Some(Incoming { writer, installing }) = &self.incoming else { return Ok(()) };
+        let Some(Incoming { writer, installing, .. }) = &self.incoming else { return Ok(()) };
         let is_written = writer.is_finished() && writer.pending == 0;
         let is_blocked = !self.log.is_idle() || !self.tasks.is_idle() || self.cut.is_some() || self.own.is_renaming();
         if *installing {

@@ -41,6 +41,7 @@ impl Leader {
             _ => by_epochs,
         };
         (h.verdict, h.shares_epoch) = (Some(verdict), samples.map(|_| by_epochs == Verdict::Proved));
+        h.claimed = claim.logged.zxid;
         if verdict != Verdict::Missing {
             // A server that lost its copy of the identity may have derived another. No learner has received it yet.
             let is_related = has_history && (by_epochs == Verdict::Proved || contents == Contents::Equal);

@@ -89,6 +89,8 @@ pub struct Handler {
     pub(crate) shares_epoch: Option<bool>,
     /// The learner's id and last zxid, if it was rejected because this leader lacks its committed transactions.
     pub(crate) rejected: Option<(Sid, Zxid)>,
+    /// The end of the learner's log according to its claim, which it sends even if it asks for a snapshot.
+    pub(crate) claimed: Zxid,
     /// The protocol stage of this connection.
     pub stage: Stage,
     /// The learner's last logged zxid, from ACKEPOCH.
@@ -167,6 +169,7 @@ impl Handler {
             verdict: None,
             shares_epoch: None,
             rejected: None,
+            claimed: Zxid::ZERO,
             stage: Stage::Info,
             peer_last: Zxid::ZERO,
             accepted: 0,

@@ -103,6 +103,15 @@ impl Leader {
         self.handlers.values().filter(|h| matches!(&h.stage, Stage::Feeding(source) if filter(source))).count()
     }
 
+    /// Returns whether the newest snapshot is too old for this learner, which holds the transactions from there to the end
+    /// of its old log in memory.
+    fn needs_newer_snapshot(h: &Handler, ctx: &Ctx<'_>) -> bool {
+        ctx.disk.newest_snapshot().is_some_and(|zxid| {
+            zxid < h.claimed.min(ctx.history.applied())
+                && ctx.disk.log_bytes_since(zxid) > ctx.cfg.limits.learner_queue_bytes as u64
+        })
+    }
+
     fn start_snap(&mut self, h: &mut Handler, ctx: &mut Ctx<'_>) {
         if h.observer
             && self.count_disk_syncs(|source| matches!(source, SyncSource::Snapshot(..)))
@@ -110,6 +119,15 @@ impl Leader {
         {
             let why = "too many SNAP syncs are in progress (leader.maxConcurrentSnapSyncs)";
             Self::drop_handler(h, CloseReason::Refused(why), ctx);
+            return;
+        }
+        if Self::needs_newer_snapshot(h, ctx) {
+            ctx.effects.push(Effect::SnapshotWanted);
+            Self::drop_handler(
+                h,
+                CloseReason::Refused("the learner needs a newer snapshot, which is being taken"),
+                ctx,
+            );
             return;
         }
         let Some((reader, zxid)) = ctx.disk.open_snapshot(ctx.out) else {

@@ -29,7 +29,7 @@ pub(super) struct Batches {
     /// Whether NEWLEADER has arrived.
     is_last: bool,
     /// Whether a snapshot has replaced a longer log, and the rest of the history has not arrived.
-    may_lack_acknowledged: bool,
+    is_doubtful: bool,
     /// Whether a part of the sync was handed to the tree before UPTODATE.
     has_applied: bool,
 }
@@ -54,18 +54,17 @@ impl Batches {
         }
     }
 
-    pub(super) const fn on_install(&mut self, replaces_longer_log: bool) {
-        self.may_lack_acknowledged |= replaces_longer_log;
+    pub(super) const fn on_longer_log_replaced(&mut self) {
+        self.is_doubtful = true;
     }
 
     pub(super) const fn on_complete(&mut self) {
-        self.may_lack_acknowledged = false;
+        self.is_doubtful = false;
     }
 
-    /// Returns whether the disk may lack transactions that this server has acknowledged. If the sync ends now, recovery
-    /// must run again, which finds the disk doubtful.
-    pub(super) const fn may_lack_acknowledged(&self) -> bool {
-        self.may_lack_acknowledged
+    /// Returns whether the disk is recorded as doubtful. If the sync ends now, recovery must run again to report that.
+    pub(super) const fn is_doubtful(&self) -> bool {
+        self.is_doubtful
     }
 }
 
@@ -81,14 +80,19 @@ impl Learner {
         let is_full = self.batches.bytes > ctx.cfg.limits.learner_queue_bytes / BATCH_DIVISOR;
         let is_early =
             !is_full && self.batches.bytes > TINY_BATCH_BYTES && ctx.effects.knobs.has(Knob::TinySyncBatches);
-        // A snapshot must not replace the files while the leader may still be refused for a history that is too short.
-        if (is_full || is_early) && (!self.has_snapshot_to_install() || self.accepts_end(ctx.history.last())) {
+        if (is_full || is_early) && (!self.has_snapshot_to_install() || self.may_install(ctx)) {
             if is_early {
                 ctx.out.event(Event::KnobUsed(Knob::TinySyncBatches));
             }
             self.batches.bytes = 0;
             self.persist(ctx);
         }
+    }
+
+    /// Returns whether the snapshot may replace the files before NEWLEADER. The history so far must reach the end of the
+    /// old log, and it must be too late to refuse the leader for a history that is too short.
+    fn may_install(&self, ctx: &Ctx<'_>) -> bool {
+        ctx.history.last() >= ctx.disk.last_logged() && self.accepts_end(ctx.history.last())
     }
 
     pub(super) fn log_batch(&mut self, ctx: &mut Ctx<'_>) {

@@ -83,7 +83,7 @@ impl Learner {
             "a learner that has acknowledged NEWLEADER has both epochs on disk"
         );
         invariant!(
-            disk.health() == Health::Intact && !self.has_snapshot_to_install() && !self.batches.may_lack_acknowledged(),
+            disk.health() == Health::Intact && !self.has_snapshot_to_install() && !self.batches.is_doubtful(),
             "a learner that has acknowledged NEWLEADER has a complete history on disk"
         );
         invariant!(self.keeps_no_log() || disk.last_logged() == history.last(), "a learner logs every transaction");

@@ -671,7 +671,7 @@ impl Learner {
         }
         plant!(ctx.cfg.mutants, LoggedTailCountsAsApplied => ctx.history.reset(logged));
         // Memory is behind the log if the disk refused a truncation, and ahead of it on an observer that does not log.
-        ctx.history.last() < logged || ctx.history.applied() > logged || self.batches.may_lack_acknowledged()
+        ctx.history.last() < logged || ctx.history.applied() > logged || self.batches.is_doubtful()
     }
 
     /// Returns whether this is an observer that logs nothing after its sync (`syncEnabled=false`).

@@ -10,7 +10,7 @@ use crate::ids::Zxid;
 use crate::mutant::plant;
 use crate::wire::packet::kind;
 use crate::zab::learner::{Learner, PersistStep, Stage, SyncBase};
-use crate::zab::{Ctx, Effect};
+use crate::zab::{Ctx, Effect, report_logged};
 
 impl Learner {
     pub(super) fn persist(&mut self, ctx: &mut Ctx<'_>) {
@@ -37,7 +37,11 @@ impl Learner {
         if self.has_snapshot_to_install() {
             self.stage = Stage::Persisting(PersistStep::Install);
             self.keep_files(ctx);
-            self.batches.on_install(ctx.history.applied() < ctx.disk.last_logged());
+            if ctx.history.applied() < ctx.disk.last_logged() {
+                // The old log has acknowledged transactions that the snapshot lacks.
+                ctx.history.tail().for_each(|record| ctx.disk.incoming_record(record));
+                self.batches.on_longer_log_replaced();
+            }
             // A ZooKeeper snapshot is fuzzy and may hold later transactions, so its tree digest corresponds to no zxid.
             ctx.disk.incoming_finish(self.leader_is_quorate().then(|| ctx.tree.digest()), ctx.out);
             plant!(ctx.cfg.mutants, CurrentEpochBeforeSnapshot => ctx.disk.write_current(self.epoch, ctx.out));
@@ -54,6 +58,16 @@ impl Learner {
             if !ctx.history.is_tentative() {
                 // Nothing of a sync is applied before it is logged, so the tree is still that of the snapshot.
                 ctx.disk.write_lineage((ctx.history.applied(), ctx.tree.digest()), ctx.history.lineage(), ctx.out);
+            }
+            if ctx.disk.durable() > ctx.history.applied() {
+                // The transactions were installed with the snapshot.
+                ctx.history.tail().for_each(|record| report_logged(record, ctx.cfg, ctx.out));
+                if ctx.cfg.trace {
+                    ctx.out.event(Event::Durable(ctx.disk.durable()));
+                }
+                if !self.batches.is_last() {
+                    return self.batch_durable(ctx);
+                }
             }
             self.log_history(ctx);
         }

@@ -6,6 +6,7 @@
 mod expected;
 mod files;
 mod history;
+mod incoming_log;
 mod lineage;
 mod log;
 mod recovery;
@@ -61,6 +62,7 @@ rules! { P7 Storage;
     StateChange "state-change" "epochs never fall, and the state record gains trust only through a completed sync",
     StateWritten "state-written" "the state record follows each completed sync, first snapshot and purge",
     InstallBegins "install-begins" "an installation is recorded with a durable snapshot and all files that it replaces",
+    InstallKeeps "install-keeps" "a snapshot replaces a longer log only together with the transactions up to its end",
     InstallOrder "install-order" "an installation records, renames and removes in this order, and leaves no old file",
     TruncationExact "truncation-exact" "a truncation removes what follows its zxid and nothing else",
     NewestFirst "newest-first" "a truncation removes log files newest first, so that a crash leaves no gap",
@@ -86,6 +88,7 @@ enum Kind {
     Snapshot,
     OwnSnapshot,
     IncomingSnapshot,
+    IncomingLog,
     State,
     Watermark,
     Lineage,
@@ -99,6 +102,7 @@ impl Kind {
     /// Classifies a file. A temporary file has the kind of the file that it becomes, except for snapshots.
     fn of(file: &FileName) -> Self {
         match (file.dir, &*file.name) {
+            (Dir::Log, name) if formats::incoming_log_zxid(name).is_some() => Self::IncomingLog,
             (Dir::Log, _) => Self::Log,
             (Dir::Side, "watermark") => Self::Watermark,
             (Dir::Side, "state" | "state.tmp") => Self::State,
@@ -201,6 +205,7 @@ struct Shadow {
     truncation: Option<Zxid>,
     /// The first operation on the snapshot that the server is receiving or installing.
     receiving: Option<DiskOpId>,
+    incoming_log: incoming_log::IncomingLog,
     files: files::Files,
     log: log::Log,
     mark: watermark::Watermark,
@@ -239,6 +244,7 @@ impl Shadow {
                 self.writes_log(scene, ticket, op);
             }
             (DiskOp::Rename(from, to), _) => self.renames(scene, lane, from, to),
+            (DiskOp::WriteAt(file, _, bytes), Kind::IncomingLog) => self.incoming_log.written(file, bytes),
             (_, Kind::Watermark) => self.writes_mark(scene, op),
             (DiskOp::WriteAt(_, _, bytes), Kind::State) => self.writes_state(scene, bytes),
             (DiskOp::WriteAt(_, _, bytes), Kind::Lineage) => self.writes_lineage(scene, bytes),
@@ -312,6 +318,8 @@ impl Shadow {
             }
             Event::DigestMismatch { .. } => self.lineage.has_diverged = true,
             _ if self.recovery.is_some() => {}
+            Event::Logged { zxid, .. } if self.has_unreported_log() => self.reports_installed(scene, zxid),
+            Event::Durable(zxid) if self.has_unreported_log() => self.reports_installed_end(scene, zxid),
             Event::Logged { zxid, .. } => {
                 self.log.logged(zxid);
                 self.lineage.logged(zxid);
@@ -415,7 +423,10 @@ impl Monitor {
             Step::Input(Input::Tick) => shadow.mark.has_ticked = true,
             Step::Input(Input::Admin(_)) => shadow.snapshots.may_be_requested = true,
             Step::Action(action, _) => shadow.acts(scene, action),
-            Step::Received(link, packet) => shadow.received(scene, *link, packet),
+            Step::Received(link, packet) => {
+                shadow.incoming_log.received(*link, packet);
+                shadow.received(scene, *link, packet);
+            }
             Step::Sent(link, packet) => shadow.sent(scene, *link, packet),
             Step::TurnEnded => shadow.ends_turn(scene),
             _ => {}

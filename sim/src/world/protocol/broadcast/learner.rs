@@ -56,8 +56,8 @@ struct Connection {
     truncates_to: Option<Zxid>,
     /// Whether a snapshot has arrived that the learner may hold back until it has checked the end of the history.
     has_unchecked_snapshot: bool,
-    /// The zxid in SNAP, and whether the snapshot replaces a longer log.
-    snapshot: Option<(Zxid, bool)>,
+    /// The zxid in SNAP, and the end of the log that the snapshot replaces.
+    snapshot: Option<(Zxid, Zxid)>,
     /// The last transaction that the learner has or has received.
     received: Zxid,
     /// The last transaction that has arrived before NEWLEADER.

@@ -41,6 +41,8 @@ pub(super) struct Replica {
     pub(super) durable: Zxid,
     pub(super) applied: Zxid,
     pub(super) write: Option<LogWrite>,
+    /// Whether a log was installed with a snapshot, and has yet to be reported as durable.
+    pub(super) has_installed_log: bool,
     /// When the last disk operation completed.
     pub(super) disk_ms: Millis,
     /// Whether the server has served clients with its present tree, which is therefore known to be committed.
@@ -74,6 +76,7 @@ impl Replica {
                 (self.accepted, self.current) = (accepted_epoch, current_epoch);
                 (self.logged, self.durable, self.applied, self.write) = (last_logged, last_logged, applied, None);
                 self.has_served = false;
+                self.has_installed_log = false;
             }
             // A server votes only when its log is idle.
             Event::Elected { .. } => {
@@ -86,6 +89,7 @@ impl Replica {
             Event::Logged { zxid, .. } => (self.logged, self.durable) = (zxid, self.durable.min(self.logged)),
             // A write that was in flight when a snapshot replaced the log makes nothing of the new history durable.
             Event::Durable(zxid) if self.write.is_some() => (self.durable, self.write) = (zxid, None),
+            Event::Durable(zxid) if self.has_installed_log => (self.durable, self.has_installed_log) = (zxid, false),
             Event::Applied { zxid, .. } => self.applied = zxid,
             Event::Truncated(zxid) => (self.logged, self.durable) = (zxid, zxid),
             Event::TreeReplaced { zxid, .. } => {
@@ -99,6 +103,7 @@ impl Replica {
     }
 
     pub(super) fn on_disk_op(&mut self, op: &DiskOp) {
+        self.has_installed_log |= matches!(op, DiskOp::Rename(_, file) if file.dir == Dir::Log);
         if let DiskOp::WriteAt(file, ..) = op
             && self.write.is_none()
             && self.durable < self.logged

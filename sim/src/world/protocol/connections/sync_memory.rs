@@ -21,6 +21,8 @@ struct Transfer {
     link: LinkId,
     /// The learner already has the transactions up to this zxid.
     base: Zxid,
+    /// The end of the log that a snapshot replaces. The transactions up to it are installed with the snapshot.
+    replaced: Zxid,
     /// Whether the learner has yet to truncate its log, or to load the snapshot.
     awaits_base: bool,
     has_new_leader: bool,
@@ -38,8 +40,10 @@ impl SyncMemory {
             {
                 let awaits_base = packet.kind != kind::DIFF;
                 let base = if awaits_base { packet.zxid } else { ctx.peer.logged_zxid() };
+                let replaced = if packet.kind == kind::SNAP { ctx.peer.logged_zxid() } else { Zxid::ZERO };
                 let unlogged = VecDeque::new();
-                self.0 = Some(Transfer { link, base, awaits_base, has_new_leader: false, unlogged, bytes: 0 });
+                self.0 =
+                    Some(Transfer { link, base, replaced, awaits_base, has_new_leader: false, unlogged, bytes: 0 });
             }
             (kind::PROPOSAL | kind::INFORM, Some(sync)) if !sync.has_new_leader && packet.zxid > sync.base => {
                 sync.unlogged.push_back((packet.zxid, sync.bytes));
@@ -69,7 +73,9 @@ impl SyncMemory {
         let limit = ctx.cfg.limits.learner_queue_bytes / BATCH_DIVISOR;
         let Some(sync) = self.0.as_ref().filter(|sync| !sync.awaits_base && sync.bytes > limit) else { return };
         let taken = sync.unlogged.partition_point(|(zxid, _)| *zxid <= ctx.peer.logged_zxid());
-        let bytes = taken.checked_sub(1).map_or(0, |last| sync.unlogged[last].1 - sync.unlogged[0].1);
+        let first = sync.unlogged.partition_point(|(zxid, _)| *zxid < sync.replaced);
+        let last = taken.checked_sub(1).filter(|last| *last > first);
+        let bytes = last.map_or(0, |last| sync.unlogged[last].1 - sync.unlogged[first].1);
         ctx.judge.require(Rule::SyncMemory, bytes <= limit, || {
             format!("the server holds over {bytes} bytes of its sync in memory, and a batch has {limit}")
         });

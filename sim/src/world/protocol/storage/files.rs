@@ -67,6 +67,7 @@ impl Shadow {
         let epoch = || contents.and_then(formats::epoch);
         match (kind, &*to.name) {
             (Kind::OwnSnapshot, _) => self.snapshots.renames(scene, contents, to),
+            (Kind::IncomingLog, _) => Self::renames_incoming_log(scene, from, to),
             (Kind::IncomingSnapshot, _) => {
                 let zxid = formats::snapshot_zxid(&to.name);
                 let is_announced = |bytes: &[u8]| State::read(bytes).and_then(|s| s.install).map(|i| i.zxid) == zxid;
@@ -92,7 +93,7 @@ impl Shadow {
         };
         let old = self.files.state.replace(new).unwrap_or_default();
         if self.recovery.is_some() {
-            return self.recovery_writes_state(scene, new);
+            return self.recovery_writes_state(scene, old.install, new);
         }
         let loses_trust = new.trust > old.trust && new.trust >= Trust::Doubtful;
         let keeps_trust =
@@ -109,10 +110,12 @@ impl Shadow {
         }
         match (old.install, new.install) {
             (None, Some(install)) => self.begins_installation(scene, install, new),
+            (Some(install), Some(rest)) if rest != install => self.check_installed(scene, install, new),
             (Some(install), None) => {
                 self.check_installed(scene, install, new);
                 (self.receiving, self.has_corrupt_data, self.purge.log_start) = (None, false, Zxid::ZERO);
                 self.log.reset(install.zxid);
+                self.log.end = self.incoming_log.end();
                 self.snapshots.installed(scene);
             }
             _ => {}
@@ -141,19 +144,22 @@ impl Shadow {
         let is_stored = disk.is_damaged(&file) || (disk.is_synced(&file) && disk.bytes(&file).is_some_and(is_complete));
         let lists_all = self.live_logs(scene).all(|first| first <= install.logs_to)
             && self.newest_snapshot(scene) <= Some(install.snapshots_to);
-        // The leader has yet to send again what the server acknowledged after the snapshot.
+        // The watermark does not cover what the server acknowledged after the snapshot.
         let admits_loss = install.zxid >= self.log.last || state.trust >= Trust::Doubtful;
         let is_right = is_stored && lists_all && admits_loss && self.log.is_idle() && !state.is_fresh;
         scene.judge.require(Rule::InstallBegins, is_right, || format!("at {}, it records {state:?}", self.log.last));
         self.stores_epoch(scene, install.zxid);
+        self.check_replaces_log(scene, install);
     }
 
-    /// Checks that an installation is complete, now that the server clears its record.
+    /// Checks that an installation has removed what its record names, now that the server replaces that record.
     pub(super) fn check_installed(&self, scene: &mut Scene<'_>, install: Install, state: State) {
         let is_superseded = |(zxid, name): (Zxid, &str)| {
             install.zxid < zxid && zxid <= install.snapshots_to && !self.is_purged(&FileName::new(Dir::Data, name))
         };
+        let has_incoming_log = scene.disk.names(Dir::Log).any(|name| formats::incoming_log_zxid(name).is_some());
         let is_complete = has_durable_snapshot(scene, install.zxid)
+            && (state.install.is_some() || !has_incoming_log)
             && self.live_logs(scene).all(|first| first > install.logs_to)
             && !scene.snapshots().any(is_superseded)
             && state.log_start == install.zxid;

@@ -8,8 +8,8 @@ use quorate_core::ids::{DiskOpId, Epoch, Zxid};
 use super::expected::{Expected, Image, Report, Tear, expected};
 use super::files::has_durable_snapshot;
 use super::removal::check_superseded;
-use super::{Rule, Scene, Shadow, log_file, state_file};
-use crate::disk::formats::{self, LOG_HEADER, Mark, Place, State, Trust};
+use super::{Kind, Rule, Scene, Shadow, log_file, state_file};
+use crate::disk::formats::{self, Install, LOG_HEADER, Mark, Place, State, Trust};
 
 /// One pass of recovery, which begins by listing the directories.
 #[derive(Debug)]
@@ -70,12 +70,14 @@ impl Shadow {
         (self.files.state, self.files.has_synced, self.files.has_snapshot) = (None, false, false);
         self.purge.restart();
         self.lineage = Default::default();
+        self.incoming_log = Default::default();
         self.log.reset(Zxid::ZERO);
     }
 
-    pub(super) fn recovery_writes_state(&mut self, scene: &mut Scene<'_>, state: State) {
+    /// `written` is the installation in the record that this pass of recovery has written before.
+    pub(super) fn recovery_writes_state(&mut self, scene: &mut Scene<'_>, written: Option<Install>, state: State) {
         match self.recovery.as_mut().map(|recovery| recovery.expected(scene)) {
-            Some(&Expected::Installs(install)) => self.check_installed(scene, install, state),
+            Some(&Expected::Installs(install)) => self.check_installed(scene, written.unwrap_or(install), state),
             Some(&Expected::Resolves(accepted)) => {
                 self.has_resolved = true;
                 let config = scene.peer.config();
@@ -204,12 +206,12 @@ fn check_leftovers(scene: &mut Scene<'_>, recovery: &Recovery, report: &Report) 
         let happened = || format!("recovery does not keep the unreadable {}", file.name);
         scene.judge.require(Rule::RecoveryTidies, recovery.kept.contains(file), happened);
     }
-    for (dir, name) in
-        [(Dir::Data, "own-snapshot.tmp"), (Dir::Data, "incoming-snapshot.tmp"), (Dir::Base, "initialize")]
-    {
-        if recovery.image.has(dir, name) {
-            let is_removed = recovery.removed.contains(&FileName::new(dir, name));
-            scene.judge.require(Rule::RecoveryTidies, is_removed, || format!("recovery leaves {name}"));
-        }
+    let is_temporary = |file: &&FileName| {
+        matches!(Kind::of(file), Kind::OwnSnapshot | Kind::IncomingSnapshot | Kind::IncomingLog)
+            || (file.dir, &*file.name) == (Dir::Base, "initialize")
+    };
+    for file in recovery.image.lengths.keys().filter(is_temporary) {
+        let is_removed = recovery.removed.contains(file);
+        scene.judge.require(Rule::RecoveryTidies, is_removed, || format!("recovery leaves {}", file.name));
     }
 }

@@ -4,6 +4,7 @@
 //! has held for a whole tick has therefore been seen.
 
 use quorate_core::error::CloseReason;
+use quorate_core::event::Role;
 use quorate_core::ids::{Millis, Zxid};
 
 use super::link::{Link, Stage};
@@ -91,7 +92,9 @@ impl Leader {
         let others = self.links.iter().filter(|other| other.id != link.id && other.is_fed(self.phase)).count();
         let is_throttled = link.is_observer && others >= cx.cfg.limits.max_snap_syncs.min(cx.cfg.limits.max_diff_syncs);
         let is_ahead = self.master.is_some() && link.peer_last > self.committed;
-        is_throttled || is_ahead || cx.peer.is_taking_snapshot() || cx.may_lack_files()
+        // A leader that steps down in the same input no longer takes the snapshot that the learner waits for.
+        let awaits_snapshot = cx.peer.is_taking_snapshot() || cx.peer.role() == Role::Looking;
+        is_throttled || is_ahead || awaits_snapshot || cx.may_lack_files()
     }
 
     pub(super) fn settle_learner_timers(&mut self, cx: &mut Context<'_>) {

@@ -20,7 +20,7 @@ impl Learner {
         conn.stage = if packet.kind == kind::SNAP { Stage::Snapshot } else { Stage::History };
         conn.truncates_to = (packet.kind == kind::TRUNC).then_some(zxid);
         conn.has_unchecked_snapshot = packet.kind == kind::SNAP && conn.info.verdict().is_none();
-        conn.snapshot = (packet.kind == kind::SNAP).then_some((zxid, zxid < cx.replica.logged));
+        conn.snapshot = (packet.kind == kind::SNAP).then_some((zxid, cx.replica.logged));
         if packet.kind != kind::DIFF {
             conn.received = zxid;
         }
@@ -87,12 +87,11 @@ impl Learner {
         }
     }
 
-    /// Forgets the connection. A snapshot must not stay in the tree if it is not installed, or if it has replaced
-    /// transactions that have not arrived again.
+    /// Forgets the connection. A snapshot must not stay in the tree if it is not installed, or if it has replaced a
+    /// longer log, which leaves the disk doubtful.
     pub(super) fn end_connection(&mut self, cx: &Context<'_>) {
         let conn = std::mem::take(&mut self.conn);
-        let is_apart =
-            conn.snapshot.is_some_and(|(zxid, replaces_longer_log)| replaces_longer_log || conn.logged == zxid);
+        let is_apart = conn.snapshot.is_some_and(|(zxid, replaced)| zxid < replaced || conn.logged == zxid);
         self.news.must_reload |= is_apart && conn.stage <= Stage::History && !cx.replica.is_stopping;
     }
 
@@ -157,6 +156,8 @@ impl Learner {
         match conn.stage {
             Stage::Offered => require!(cx, AckEpoch, false, "it does not persist the epoch"),
             Stage::Persisting => require!(cx, AckNewLeader, false, "it neither persists nor acknowledges the sync"),
+            // A snapshot is not installed before the transactions that follow it reach the end of the old log.
+            Stage::History if conn.snapshot.is_some_and(|(_, replaced)| conn.received < replaced) => {}
             Stage::History if !conn.has_unchecked_snapshot => {
                 let is_tiny = cx.replica.knobs.has(Knob::TinySyncBatches);
                 let limit =
