@@ -18,6 +18,7 @@ use quorate_core::ids::{LinkId, Sid};
 
 use super::{Judge, Step, rules};
 use crate::setup;
+use crate::trigger::Exception;
 use crate::world::World;
 use model::Model;
 use server::Server;
@@ -138,7 +139,8 @@ impl Monitor {
             Step::Received(..) => return server.on_packet(),
             Step::Started | Step::Stopped | Step::Sent(..) => return,
         };
-        if result.is_err() || judge.violation.is_some() != had_violation {
+        if world.exceptions.allow(Exception::UnseenOrder, result.is_err()) || judge.violation.is_some() != had_violation
+        {
             self.0[n] = None;
         }
     }
