@@ -7,10 +7,10 @@ pub(crate) mod root {
     pub use crate::StepCallback as Between;
 
     pub mod draw {
-        pub use crate::generate::swarm;
+        pub use crate::spec::generate::swarm;
     }
 
-    pub use crate::coverage as reach;
+    pub use crate::check::coverage as reach;
 }
 
 pub(crate) mod check {
@@ -22,7 +22,7 @@ pub(crate) mod disk {
 }
 
 pub(crate) mod exhaust {
-    pub use crate::exhaust::{Counterexample as Found, MembershipChange as Change, VisitedStates as Seen};
+    pub use crate::search::exhaust::{Counterexample as Found, MembershipChange as Change, VisitedStates as Seen};
 }
 
 pub(crate) mod model {
@@ -38,5 +38,5 @@ pub(crate) mod spec {
 }
 
 pub(crate) mod workload {
-    pub use crate::workload::USERS as PEOPLE;
+    pub use crate::spec::workload::USERS as PEOPLE;
 }

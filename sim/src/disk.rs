@@ -16,7 +16,7 @@ use bytes::Bytes;
 use quorate_core::error::DiskError;
 use quorate_core::event::{Dir, DiskOp, DiskReply, FileName};
 
-use crate::rng::{Purpose, Stream};
+use crate::base::rng::{Purpose, Stream};
 
 #[doc(hidden)]
 pub use crate::compat::disk::*;

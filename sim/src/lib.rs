@@ -14,69 +14,45 @@
 
 #![forbid(unsafe_code)]
 
-pub mod answer;
-mod assertion;
-mod ballot;
-pub mod catalogue;
+mod base;
 pub mod check;
-mod client;
-mod clock;
 mod compat;
-pub mod conversation;
-pub mod coverage;
-mod digest;
 pub mod disk;
-mod durability;
-pub mod effect;
-mod erasure;
-pub mod exhaust;
-mod fact;
-pub mod freeze;
-pub mod generate;
-pub mod initial;
-pub mod json_position;
-pub mod keeper;
-mod latency;
+#[doc(hidden)]
 pub mod model;
-mod monitor;
-mod names;
-mod network;
-mod node;
-pub mod observe;
-mod past;
-mod process;
-mod queue;
-mod quorum;
 pub mod report;
-pub mod rng;
-mod run;
 pub mod scenario;
-mod setup;
-pub mod shrink;
+mod search;
 pub mod spec;
-mod time;
-pub mod trigger;
-pub mod workload;
 mod world;
-mod zookeeper;
 
 /// Runs custom state machines in place of servers.
+#[doc(hidden)]
 pub mod machine {
-    pub use crate::process::Machine;
-    pub use crate::run::run_machines;
+    pub use crate::world::machines::run_machines;
+    pub use crate::world::process::Machine;
 }
 
 use quorate_core::event::Outbox;
 use quorate_core::peer::Peer;
 
 pub use check::Checks;
-pub use observe::{Check, Obs, Observation, Outcome, Verdict, Violation};
-pub use spec::RunSpec;
-pub use world::protocol::{ProtocolRule, protocol_rules};
+pub use check::observe::{Check, Obs, Observation, Outcome, Verdict, Violation};
+pub use spec::{RunSpec, generate};
 pub use world::{run, run_counted};
 
+// `quorate sim` and the tests use these. They are not supported, but their released paths must stay.
 #[doc(hidden)]
-pub use crate::compat::root::*;
+pub use crate::{
+    base::{keeper, rng},
+    check::{answer, coverage, observe, trigger},
+    compat::root::*,
+    scenario::{freeze, json_position},
+    search::{corpus, exhaust, shrink},
+    spec::{catalogue, effect, initial, workload},
+    world::conversation,
+    world::protocol::{ProtocolRule, protocol_rules},
+};
 
 /// The type of the callback in [`Options::between`].
 pub type StepCallback<'a> = &'a mut dyn FnMut(&mut Peer, &mut Outbox);

@@ -8,7 +8,11 @@ mod bounds;
 mod brief;
 mod expectations;
 mod fault_options;
+#[doc(hidden)]
+pub mod freeze;
 mod invariants;
+#[doc(hidden)]
+pub mod json_position;
 mod problem;
 mod script;
 mod strict;
@@ -30,12 +34,12 @@ pub use problem::{Locator, Problem, Problems, is_schema_2, text};
 pub use script::{Action, Call, Clients, Operation, Script, Step};
 pub use v2::json_schema;
 
-pub use crate::answer::{Answer, Znode, result_name};
+pub use crate::check::answer::{Answer, Znode, result_name};
 pub use crate::spec::Host;
 
-use crate::assertion::Assertion;
-use crate::generate::Version;
-use crate::observe::{Outcome, Verdict};
+use crate::check::assertion::Assertion;
+use crate::check::observe::{Outcome, Verdict};
+use crate::spec::generate::Version;
 use crate::spec::{
     At, Checks, DiskSpec, ExplicitOp, FaultKind, FaultSpec, Faults, Generate, Limits, Network, RunSpec, Timing,
     Topology, Workload,

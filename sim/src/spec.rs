@@ -4,13 +4,26 @@
 //! named `s1`, `s2`, …, clients `c1`, `c2`, …, and `*` means all hosts. Times are virtual; a tick lasts
 //! `timing.tick_ms`.
 
+#[doc(hidden)]
+pub mod catalogue;
+#[doc(hidden)]
+pub mod effect;
 mod fault;
 mod faults;
+pub mod generate;
 mod host;
+#[doc(hidden)]
+pub mod initial;
+pub(crate) mod kind;
+pub(crate) mod latency;
 mod limits;
+pub(crate) mod quorum;
 mod settings;
+pub(crate) mod setup;
+#[doc(hidden)]
+pub mod workload;
 
-use crate::rng::Stream;
+use crate::base::rng::Stream;
 use std::collections::BTreeMap;
 
 pub use fault::{Choice, CrashPoint, Fault};
@@ -385,7 +398,7 @@ pub struct Workload {
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Generate {
-    /// The weight of each operation ([`crate::workload::OPS`]). If empty, the weights are generated from the seed.
+    /// The weight of each operation ([`crate::spec::workload::OPS`]). If empty, the weights are generated from the seed.
     pub mix: BTreeMap<String, u32>,
     /// The number of znodes that clients use as registers.
     pub paths: u32,
@@ -509,7 +522,7 @@ pub struct Checks {
     /// Whether an operator polls the servers and sends them harmless commands (L13). The audit log is on, too.
     #[serde(skip_deserializing, skip_serializing_if = "is_default")]
     pub monitoring: bool,
-    /// The paths of the znodes that the outcome reports ([`crate::answer::Results::znodes`]).
+    /// The paths of the znodes that the outcome reports ([`crate::check::answer::Results::znodes`]).
     #[serde(skip)]
     pub znodes: Vec<String>,
 }

@@ -3,8 +3,10 @@
 
 mod auth;
 mod claims;
+mod client;
 mod clients;
 mod commands;
+pub mod conversation;
 mod disaster;
 mod disks;
 mod expiry;
@@ -16,18 +18,24 @@ mod healing;
 mod leftovers;
 mod lifecycle;
 mod links;
+pub(crate) mod machines;
 mod member_files;
 mod mixed;
+mod monitor;
 mod monitoring;
+mod network;
+mod node;
 mod operator;
+pub(crate) mod process;
 pub(crate) mod protocol;
+mod queue;
 mod recovery;
 mod reports;
 mod scaling;
 mod service;
 mod timeouts;
 
-use crate::setup;
+use crate::spec::setup;
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -39,28 +47,28 @@ use quorate_core::knob::Knob;
 use quorate_core::sasl::CredentialStore;
 
 use crate::Options;
-use crate::answer::Znode;
-use crate::client::Client;
-use crate::coverage::Recorder;
-use crate::durability;
-use crate::effect::Effect;
-use crate::erasure::Erasure;
-use crate::fact::Kind;
-use crate::fact::Origin;
-use crate::monitor::Monitor;
-use crate::network::{ConnId, End, Network, Sent};
-use crate::node::Node;
-use crate::observe::{Check, Down, Obs, Outcome, Verdict, Violation};
-use crate::process::Process;
-use crate::queue::{Queue, SimEvent};
+use crate::base::time::Micros;
+use crate::base::time::NEVER;
+use crate::check::answer::Znode;
+use crate::check::coverage::Recorder;
+use crate::check::durability;
+use crate::check::erasure::Erasure;
+use crate::check::fact::Kind;
+use crate::check::fact::Origin;
+use crate::check::observe::{Check, Down, Obs, Outcome, Verdict, Violation};
+use crate::check::trigger::{Exception, Exceptions, TriggerKind, Triggers};
 use crate::report::{Reporter, Wire};
+use crate::spec::effect::Effect;
 use crate::spec::{At, ExplicitOp, RunSpec, When};
-use crate::time::Micros;
-use crate::time::NEVER;
-use crate::trigger::{Exception, Exceptions, TriggerKind, Triggers};
+use crate::world::client::Client;
 use crate::world::faults::FaultState;
 use crate::world::healing::Progress;
+use crate::world::monitor::Monitor;
+use crate::world::network::{ConnId, End, Network, Sent};
+use crate::world::node::Node;
+use crate::world::process::Process;
 use crate::world::protocol::{Protocol, Step};
+use crate::world::queue::{Queue, SimEvent};
 pub(crate) use external_conns::ExternalConn;
 
 /// Shared buffers above this size in bytes are hashed only once, because a configuration of a thousand servers is sent
@@ -202,7 +210,7 @@ pub fn run_counted<'a>(spec: &'a RunSpec, check: &'a mut dyn Check, options: Opt
 impl<'a> World<'a> {
     pub(crate) fn new(spec: &'a RunSpec, check: &'a mut dyn Check, options: Options<'a>) -> Self {
         let hosts = spec.servers() + spec.topology.clients as usize;
-        let names = |text: &str| crate::names::hosts(text, spec.servers(), hosts);
+        let names = |text: &str| crate::base::names::hosts(text, spec.servers(), hosts);
         let Options { trace, messages, tail, picture, between, .. } = options;
         let reporter = Reporter::new(trace, messages, tail, picture, spec.servers());
         let wire = reporter.as_ref().filter(|r| r.wants_messages()).map(|_| Box::new(Wire::new(spec.servers())));
@@ -221,7 +229,7 @@ impl<'a> World<'a> {
             work: WorkloadState {
                 // Without clients, no operations can be performed.
                 left: if spec.topology.clients == 0 { 0 } else { u64::from(spec.workload.generate.ops) },
-                writes_permille: crate::workload::writes_permille(spec),
+                writes_permille: crate::spec::workload::writes_permille(spec),
                 refilled: (0, 0),
                 recorded: options.record.then(Vec::new),
             },
@@ -272,7 +280,7 @@ impl<'a> World<'a> {
     /// Installs the initial disks and schedules the start of every server.
     pub(crate) fn boot_all(&mut self) {
         for n in 0..self.nodes.len() {
-            crate::initial::install(self.spec, n, &mut self.nodes[n].disk);
+            crate::spec::initial::install(self.spec, n, &mut self.nodes[n].disk);
             self.nodes[n].booting = true;
             // Stagger the starts, because real machines do not boot simultaneously.
             let at = self.nodes[n].crash_stream.below(20_000);

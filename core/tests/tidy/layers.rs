@@ -20,7 +20,8 @@ const PACKAGES: Layers = &[
     "quorate",
 ];
 
-/// The layers of each package's top-level modules.
+/// The layers of each package's top-level modules. A submodule such as `spec/generate` can have a layer of its own, and
+/// then does not count as part of its parent. A package must respect each of its entries.
 const MODULES: &[(&str, Layers)] = &[
     (
         "core",
@@ -54,20 +55,23 @@ const MODULES: &[(&str, Layers)] = &[
             "actions",
         ],
     ),
+    ("sim", &["base", "disk model", "spec", "check", "report scenario search", "world"]),
     (
         "sim",
         &[
-            "answer ballot catalogue digest effect json_position keeper names past process rng time trigger",
-            "clock coverage disk fact model spec",
-            "assertion latency quorum zookeeper",
-            "durability erasure initial observe workload",
-            "generate",
-            "setup",
-            "check report scenario shrink",
-            "monitor network",
-            "client exhaust freeze node queue",
+            "base/digest base/keeper base/names base/past base/rng base/time spec/catalogue spec/effect \
+             check/answer check/ballot check/trigger scenario/json_position world/process",
+            "base base/clock disk model spec check/coverage check/fact",
+            "spec/latency spec/quorum check/assertion check/zookeeper",
+            "spec/kind",
+            "spec/initial spec/workload check/durability check/erasure check/observe",
+            "spec/generate",
+            "spec/setup",
+            "check report scenario search search/corpus search/shrink",
+            "world/monitor world/network",
+            "scenario/freeze search/exhaust world/client world/node world/queue",
             "world",
-            "conversation run",
+            "world/conversation world/machines",
         ],
     ),
     (
@@ -233,29 +237,65 @@ fn imports<'a>(text: &'a str, prefix: &str) -> BTreeSet<&'a str> {
     found
 }
 
+/// Returns the modules of `layers` that the code of the module at `parts` imports.
+fn imported_modules(layers: Layers, parts: &[&str], code: &str) -> Vec<&'static str> {
+    let all = || layers.iter().flat_map(|layer| layer.split(' '));
+    let root = ["crate::".to_owned(), "super::".repeat(parts.len())];
+    let from_root: BTreeSet<_> = root.iter().flat_map(|prefix| imports(code, prefix)).collect();
+    // Whether the code names `top` itself or a member of it that satisfies `wanted`.
+    let names_member = |top: &str, wanted: &dyn Fn(&str) -> bool| {
+        let mut prefixes = root.clone().map(|prefix| format!("{prefix}{top}::")).to_vec();
+        prefixes.extend((parts[0] == top && parts.len() > 1).then(|| "super::".repeat(parts.len() - 1)));
+        prefixes.iter().flat_map(|prefix| imports(code, prefix)).any(wanted)
+    };
+    let is_imported = |module: &&str| match module.split_once('/') {
+        Some((top, sub)) => {
+            let from_parent =
+                parts == [top] && [' ', '(', '<', '&'].iter().any(|c| code.contains(&format!("{c}{sub}::")));
+            // The crate's root re-exports some submodules.
+            from_parent || code.contains(&format!("crate::{sub}::")) || names_member(top, &|name| name == sub)
+        }
+        None if all().any(|other| other.starts_with(&format!("{module}/"))) => {
+            names_member(module, &|name| layer(layers, &format!("{module}/{name}")).is_none())
+        }
+        None => from_root.contains(module),
+    };
+    all().filter(is_imported).collect()
+}
+
 #[test]
 fn modules_import_only_from_layers_below() {
     for package in packages() {
-        let (_, layers) =
-            MODULES.iter().find(|(name, _)| *name == package).unwrap_or_else(|| panic!("add {package} to MODULES"));
-        for (path, text) in sources(&package) {
+        assert!(MODULES.iter().any(|(name, _)| *name == package), "add {package} to MODULES");
+    }
+    for (package, layers) in MODULES {
+        for (path, text) in sources(package) {
             let relative =
                 path.strip_prefix(format!("{package}/src")).expect("the file is below src").with_extension("");
             let parts: Vec<_> =
-                relative.iter().map(|part| part.to_string_lossy()).filter(|part| part != "mod").collect();
-            let module = &*parts[0];
-            if ["lib", "main", "compat"].contains(&module) {
+                relative.iter().filter_map(|part| part.to_str()).filter(|part| *part != "mod").collect();
+            if ["lib", "main", "compat"].contains(&parts[0]) {
                 continue;
             }
+            let submodule = parts[..parts.len().min(2)].join("/");
+            let module = if layer(layers, &submodule).is_some() { &submodule } else { parts[0] };
             let own = layer(layers, module).unwrap_or_else(|| panic!("{package}: add {module} to MODULES"));
-            let text = code(&text);
-            let via_super = imports(&text, &"super::".repeat(parts.len()));
-            for import in imports(&text, "crate::").union(&via_super).filter(|import| **import != module) {
-                let is_below = layer(layers, import).is_none_or(|other| other < own);
+            for import in imported_modules(layers, &parts, &code(&text)) {
+                let is_below = import == module || layer(layers, import) < Some(own);
                 assert!(is_below, "{}: {module} imports {import}, which is not below it", path.display());
             }
         }
     }
+}
+
+#[test]
+fn a_submodule_is_told_from_its_parent() {
+    let found = |parts: &[&str], code| imported_modules(&["a/low b", "a"], parts, code);
+    assert_eq!(found(&["c"], "use crate::a::low::{X, Y};"), ["a/low"]);
+    assert_eq!(found(&["c"], "use crate::a::X; use super::b::Y;"), ["b", "a"]);
+    assert_eq!(found(&["a", "low"], "use super::X;"), ["a"]);
+    assert_eq!(found(&["a"], "use low::X;"), ["a/low"]);
+    assert_eq!(found(&["b"], "use crate::low::X;"), ["a/low"]);
 }
 
 /// `RUST_LOG` filters and the JSON field `target` name modules of `quorate_server`. A log line in a nested package would

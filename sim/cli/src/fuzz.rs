@@ -10,7 +10,8 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
-use quorate_sim::generate::{Corpus, CorpusBuilder, Version};
+use quorate_sim::corpus::{Corpus, CorpusBuilder};
+use quorate_sim::generate::Version;
 use quorate_sim::scenario::{DETERMINISM, Scenario};
 use quorate_sim::trigger::Triggers;
 use quorate_sim::{Options, RunSpec};

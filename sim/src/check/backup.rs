@@ -21,9 +21,9 @@ use self::process::{Outcome, Process, Server};
 use self::store::SimStore;
 use super::proposals::{ProposalTree, ROOT};
 use super::{BrokenInvariant, Checked, broken};
-use crate::clock::WALL_START_MS;
+use crate::base::clock::WALL_START_MS;
+use crate::base::rng::{Purpose, Stream};
 use crate::disk::SimDisk;
-use crate::rng::{Purpose, Stream};
 use crate::spec::RunSpec;
 
 /// The most snapshots that the servers give out. Each costs time in proportion to the tree.

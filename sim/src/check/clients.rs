@@ -25,11 +25,11 @@ use quorate_core::wire::records::Id;
 use super::reply_counts::ReplyCounts;
 use super::watch::Watches;
 use super::{Checked, broken, broken_by};
-use crate::fact::EarlierFact;
-use crate::fact::Kind;
-use crate::keeper::{Call, PartResult, is_extension};
+use crate::base::keeper::{Call, PartResult, is_extension};
+use crate::check::fact::EarlierFact;
+use crate::check::fact::Kind;
+use crate::check::observe::Obs;
 use crate::model::{Model, Outcome, Rules, Settings};
-use crate::observe::Obs;
 use crate::spec::{FaultKind, RunSpec};
 pub(super) use expected::proved;
 use failover::{Moves, Place};
@@ -260,7 +260,7 @@ fn is_write(code: i32) -> bool {
 impl Clients {
     /// Adopts the settings of a run that change what its clients are told.
     pub(super) fn configure(&mut self, spec: &RunSpec) {
-        self.settings = crate::workload::settings(spec);
+        self.settings = crate::spec::workload::settings(spec);
         self.wide_clients = spec.topology.xid64_clients as usize;
     }
 

@@ -9,9 +9,9 @@ use quorate_core::ids::{Epoch, Millis, Zxid};
 
 use super::proposals::{ProposalId, ProposalTree, Server};
 use super::{Checked, broken, broken_by};
-use crate::fact::EarlierFact;
-use crate::fact::Kind;
-use crate::trigger::Exception;
+use crate::check::fact::EarlierFact;
+use crate::check::fact::Kind;
+use crate::check::trigger::Exception;
 
 /// Checks a server's report that its acceptedEpoch is durable.
 pub(super) fn accepted(g: &mut ProposalTree, n: usize, epoch: Epoch) -> Checked {

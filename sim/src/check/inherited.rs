@@ -13,7 +13,7 @@ use quorate_core::wire::txnlog::Record;
 
 use super::proposals::{ProposalTree, Server};
 use super::{Checked, broken};
-use crate::quorum::Quorum;
+use crate::spec::quorum::Quorum;
 
 /// A proposed configuration that a server found on disk at startup.
 #[derive(Clone, Hash, Debug)]

@@ -9,10 +9,10 @@ use quorate_core::ids::SessionId;
 
 use super::proposals::Server;
 use super::{BrokenInvariant, Checks};
-use crate::fact::EarlierFact;
-use crate::fact::Kind;
+use crate::check::fact::EarlierFact;
+use crate::check::fact::Kind;
+use crate::check::trigger::Exception;
 use crate::spec::FaultKind;
-use crate::trigger::Exception;
 
 /// The counters at the time of healing, from which progress is measured.
 #[derive(Clone, Debug, Default)]

@@ -12,10 +12,10 @@ use quorate_core::ids::{Epoch, Sid, Zxid};
 
 use super::proposals::{ProposalId, ProposalTree};
 use super::{Checked, broken, broken_by};
-use crate::fact::EarlierFact;
-use crate::fact::Kind;
+use crate::check::fact::EarlierFact;
+use crate::check::fact::Kind;
+use crate::check::trigger::Exception;
 use crate::spec::FaultKind;
-use crate::trigger::Exception;
 
 /// Checks a server that closes its connection to server `sid` because of the protocol error `what`. `injected` holds
 /// the kinds of faults that have occurred in this run.

@@ -20,10 +20,10 @@
 //! | `crate::world::commands` | L12, in service runs | as often, and at a newly established leader |
 //! | `crate::world::disaster` | L12 | once per tick during an operator's procedure |
 //! | `crate::world::monitoring` | L13 L12 | once per tick |
-//! | `crate::zookeeper` | Z21 | each packet for a ZooKeeper learner |
+//! | `crate::check::zookeeper` | Z21 | each packet for a ZooKeeper learner |
 //! | `crate::world::claims` | Z20 U3 | twice per tick, recovery, the start of an election |
-//! | `crate::durability` | Z13 Z14, against the bytes on disk | each acknowledgement, recovery |
-//! | `crate::erasure` | U7, also beyond the fault model | ACK(NEWLEADER) |
+//! | `crate::check::durability` | Z13 Z14, against the bytes on disk | each acknowledgement, recovery |
+//! | `crate::check::erasure` | U7, also beyond the fault model | ACK(NEWLEADER) |
 //!
 //! Some properties need no check of their own:
 //!
@@ -40,12 +40,22 @@
 //! - D6: quota usage that differs between one server and the model violates D1 (D2 for a loaded tree). D6 covers usage
 //!   that both compute incorrectly.
 
+#[doc(hidden)]
+pub mod answer;
+pub(crate) mod assertion;
 mod backup;
+pub(crate) mod ballot;
 mod clients;
+#[doc(hidden)]
+pub mod coverage;
+pub(crate) mod durability;
 mod epochs;
+pub(crate) mod erasure;
+pub(crate) mod fact;
 mod inherited;
 mod liveness;
 mod log;
+pub mod observe;
 mod order;
 mod outside;
 mod proposals;
@@ -55,6 +65,9 @@ mod session;
 mod start;
 mod state;
 mod storage;
+#[doc(hidden)]
+pub mod trigger;
+pub(crate) mod zookeeper;
 
 #[doc(hidden)]
 pub use crate::compat::check::*;
@@ -73,14 +86,14 @@ use quorate_core::ids::{Millis, SessionId, Sid, Zxid};
 use quorate_core::knob::Knob;
 use quorate_core::peer::Peer;
 
+use crate::check::fact::EarlierFact;
+use crate::check::fact::Kind;
+use crate::check::observe::{Check, DiskFault, Down, Obs, Observation, Violation};
+use crate::check::trigger::{Exception, Triggers};
 use crate::disk::SimDisk;
-use crate::fact::EarlierFact;
-use crate::fact::Kind;
 use crate::model::Model;
-use crate::observe::{Check, DiskFault, Down, Obs, Observation, Violation};
-use crate::quorum::Quorum;
+use crate::spec::quorum::Quorum;
 use crate::spec::{FaultKind, RunSpec};
-use crate::trigger::{Exception, Triggers};
 use clients::{Clients, Opened, Proposer, Reply};
 use proposals::ProposalTree;
 pub use reply_counts::ReplyCounts;
@@ -184,8 +197,9 @@ impl Checks {
     #[must_use]
     pub fn new(spec: &RunSpec) -> Self {
         let servers = (0..spec.servers()).map(|n| (Sid(n as i64 + 1), spec.is_voter(n)));
-        let model =
-            Model::new(false).with_rules(crate::setup::rules(spec)).with_settings(crate::workload::settings(spec));
+        let model = Model::new(false)
+            .with_rules(crate::spec::setup::rules(spec))
+            .with_settings(crate::spec::workload::settings(spec));
         let mut checks = Self {
             proposals: ProposalTree::new(servers, Quorum::of(&spec.topology), model.digest()),
             model: Rc::new(model),
@@ -202,7 +216,7 @@ impl Checks {
             servers: BTreeMap::new(),
             identities: BTreeMap::new(),
             injected: BTreeSet::new(),
-            impostor: crate::setup::impostor(spec),
+            impostor: crate::spec::setup::impostor(spec),
             is_mixed: !spec.topology.zookeeper.is_empty(),
             has_optional_logins: spec.topology.quorum_logins && spec.setting("quorum_server_requires") == Some(0),
             skip: spec.checks.skip.clone(),
@@ -215,7 +229,7 @@ impl Checks {
             spec.limits.failover_hold_ms > 0 && spec.topology.zookeeper.is_empty() && !spec.topology.local_sessions;
         checks.clients.checks_gaps =
             spec.limits.failover_hold_ms > 0 && checks.clients.wait_ms == 0 && !spec.topology.local_sessions;
-        checks.proposals.epoch_len = crate::setup::epoch_len(spec);
+        checks.proposals.epoch_len = crate::spec::setup::epoch_len(spec);
         checks.proposals.reconfig = spec.topology.reconfig;
         checks.proposals.diskless_observers = spec.topology.forgetful_observers;
         checks.start_from(spec);

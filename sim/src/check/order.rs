@@ -9,9 +9,9 @@ use quorate_core::ids::{Epoch, Zxid};
 
 use super::proposals::{ProposalId, ProposalTree, ROOT};
 use super::{BrokenInvariant, Checked, broken, broken_by};
-use crate::fact::EarlierFact;
-use crate::fact::Kind;
-use crate::trigger::Exception;
+use crate::check::fact::EarlierFact;
+use crate::check::fact::Kind;
+use crate::check::trigger::Exception;
 
 /// Checks a newly established leader, whose entire initial history is now committed. Returns the end of that history.
 pub(super) fn established(g: &ProposalTree, n: usize, epoch: Epoch, last: Zxid) -> Result<ProposalId, BrokenInvariant> {

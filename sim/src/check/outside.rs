@@ -16,11 +16,11 @@ use quorate_core::ids::{Epoch, Zxid};
 
 use super::proposals::{ProposalTree, Server};
 use super::{Checked, broken, broken_by};
-use crate::fact::EarlierFact;
-use crate::fact::Kind;
-use crate::observe::Obs;
-use crate::quorum::Quorum;
+use crate::check::fact::EarlierFact;
+use crate::check::fact::Kind;
+use crate::check::observe::Obs;
 use crate::spec::Fault;
+use crate::spec::quorum::Quorum;
 
 /// A server's reported state after the last record that carried a tree digest.
 #[derive(Clone, Copy, Debug, Default)]
@@ -341,7 +341,7 @@ mod tests {
     fn divergence_may_be_reported_after_a_restart() {
         let mut outside = history();
         assert_eq!(apply(&mut outside, 1, 1, 201), None);
-        let how = crate::observe::Down::Kill;
+        let how = crate::check::observe::Down::Kill;
         assert!(outside.observe(&Obs::Stopped { node: 1, how }).is_ok());
         assert!((1..=5).all(|n| apply(&mut outside, 1, n, 200).is_none()), "the server is still recovering");
         let (zxid, health) = (Zxid::new(1, 5), Health::Damaged);

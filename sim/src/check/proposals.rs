@@ -13,9 +13,9 @@ use quorate_core::ids::{Epoch, Millis, SessionId, Sid, Zxid};
 use quorate_core::wire::txnlog::Record;
 
 use super::inherited::{self, InheritedConfig};
-use crate::past::partition_point_from_end;
-use crate::quorum::Quorum;
-use crate::trigger::{Exception, Exceptions};
+use crate::base::past::partition_point_from_end;
+use crate::check::trigger::{Exception, Exceptions};
+use crate::spec::quorum::Quorum;
 
 /// The index of a proposal in [`ProposalTree`]. [`ROOT`] precedes the first proposal.
 pub(super) type ProposalId = u32;

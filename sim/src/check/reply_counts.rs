@@ -7,7 +7,7 @@ use quorate_core::wire::client::{EventKind, MultiResult, Request, Response};
 use quorate_core::wire::opcode::{Opcode, ReadOp, WriteOp};
 
 use super::clients::{ExpectedReply, PendingRequest, Reply};
-use crate::keeper::{Call, Part, PartResult};
+use crate::base::keeper::{Call, Part, PartResult};
 
 /// The number of checked replies by operation name and error code (0 for success).
 #[derive(Clone, PartialEq, Eq, Debug, Default)]

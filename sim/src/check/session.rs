@@ -12,8 +12,8 @@ use quorate_core::wire::txn::TxnHeader;
 use super::clients::Clients;
 use super::proposals::ProposalTree;
 use super::{Checked, broken, broken_by};
-use crate::fact::EarlierFact;
-use crate::fact::Kind;
+use crate::check::fact::EarlierFact;
+use crate::check::fact::Kind;
 use crate::model::Model;
 
 /// Checks a server's report that a session expired after `idle` ms with a timeout of `timeout` ms. `now` is the virtual

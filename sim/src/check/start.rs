@@ -7,8 +7,8 @@ use quorate_core::zab::payload_hash;
 
 use super::proposals::{ProposalId, ProposalTree, ROOT};
 use super::{Checks, order, tree};
-use crate::initial::{Histories, record};
 use crate::spec::RunSpec;
+use crate::spec::initial::{Histories, record};
 
 impl Checks {
     /// Records the contents of the initial disks as proposals made before the run began.
@@ -29,7 +29,7 @@ impl Checks {
         for (n, (name, disk)) in spec.topology.initial.iter().enumerate() {
             add_history(g, &histories.log(name));
             if disk.strays
-                && let Some(server) = (0..g.servers.len()).find(|n| crate::names::host_name(*n) == *name)
+                && let Some(server) = (0..g.servers.len()).find(|n| crate::base::names::host_name(*n) == *name)
             {
                 (g.servers[server].diverged_undetected, g.servers[server].started_diverged) = (true, true);
             }

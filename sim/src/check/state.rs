@@ -15,8 +15,8 @@ use quorate_core::wire::snapshot::{FileDecoder, SnapSink};
 
 use super::proposals::ProposalTree;
 use super::{Checked, broken_by};
-use crate::fact::EarlierFact;
-use crate::fact::Kind;
+use crate::check::fact::EarlierFact;
+use crate::check::fact::Kind;
 use crate::model::{Difference, Model};
 
 /// Quota usage is recounted once per this many transactions.

@@ -9,10 +9,10 @@ use quorate_core::ids::{Millis, Zxid};
 
 use super::proposals::{ProposalTree, ROOT, Server};
 use super::{Checked, broken, broken_by};
+use crate::check::fact::EarlierFact;
+use crate::check::fact::Kind;
+use crate::check::trigger::Exception;
 use crate::disk::{SimDisk, formats};
-use crate::fact::EarlierFact;
-use crate::fact::Kind;
-use crate::trigger::Exception;
 
 /// Checks a write that was acknowledged to a client.
 pub(super) fn acknowledged(g: &mut ProposalTree, zxid: Zxid) -> Checked {

@@ -7,7 +7,7 @@ use quorate_core::ids::{Epoch, Zxid};
 
 use super::Checks;
 use super::proposals::{ProposalId, ROOT};
-use crate::observe::{Check as _, DiskFault, Down, Obs, Observation};
+use crate::check::observe::{Check as _, DiskFault, Down, Obs, Observation};
 use crate::spec::RunSpec;
 
 fn observe(checks: &mut Checks, what: Obs<'_>) -> Option<&'static str> {

@@ -12,8 +12,8 @@ use super::clients::{Clients, Proposer};
 use super::proposals::{ProposalId, ProposalTree};
 use super::watch::Watches;
 use super::{Checked, broken, broken_by};
-use crate::fact::EarlierFact;
-use crate::fact::Kind;
+use crate::check::fact::EarlierFact;
+use crate::check::fact::Kind;
 use crate::model::{Contradiction, Model};
 
 /// Checks that the transaction that the model has just applied does not grow the tree from `before` bytes beyond the

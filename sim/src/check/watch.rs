@@ -12,10 +12,10 @@ use quorate_core::wire::client::EventKind;
 use quorate_core::wire::records::{Acl, Id, perm};
 
 use super::{Checked, broken, broken_by};
-use crate::fact::EarlierFact;
-use crate::fact::Kind;
+use crate::base::past::partition_point_from_end;
+use crate::check::fact::EarlierFact;
+use crate::check::fact::Kind;
 use crate::model::{Change, Model, parent_of, permits};
-use crate::past::partition_point_from_end;
 
 /// The kind of a watch.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

@@ -2,7 +2,7 @@
 //! restored backups.
 
 use super::{File, FileChange, Inode, SimDisk, formats, slot};
-use crate::rng::Stream;
+use crate::base::rng::Stream;
 use quorate_core::error::DiskError;
 use quorate_core::event::{Dir, FileName};
 

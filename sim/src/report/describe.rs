@@ -10,11 +10,11 @@ use quorate_core::wire::client::{Request, Response};
 use quorate_core::wire::txn::{Txn, decode_record};
 
 use super::server_state::ROLES;
-use crate::fact::{Fact, Kind, Origin, epoch_text, zxid_text};
-use crate::keeper::{Call, Part, first_error};
-use crate::observe::{Down, Obs};
+use crate::base::keeper::{Call, Part, first_error};
+use crate::base::time::Micros;
+use crate::check::fact::{Fact, Kind, Origin, epoch_text, zxid_text};
+use crate::check::observe::{Down, Obs};
 use crate::spec::FaultSpec;
-use crate::time::Micros;
 
 const fn role_number(role: Role) -> usize {
     match role {
@@ -187,7 +187,7 @@ pub(super) fn observation(at: Micros, what: &Obs<'_>) -> Option<Fact> {
             Origin::World,
             Kind::Healed,
             [0; 4],
-            format!("fault period ends; liveness check begins with {}", crate::names::names(core)),
+            format!("fault period ends; liveness check begins with {}", crate::base::names::names(core)),
         ),
         Obs::Attached { client: c, node, session, timeout_ms, fresh, .. } => {
             let how = if *fresh { "new" } else { "resumed" };
@@ -266,7 +266,7 @@ pub(super) fn observation(at: Micros, what: &Obs<'_>) -> Option<Fact> {
 
 /// Describes an injected fault.
 pub(super) fn fault(at: Micros, fault: &FaultSpec) -> Fact {
-    let one = fault.node.as_deref().and_then(crate::names::server);
+    let one = fault.node.as_deref().and_then(crate::base::names::server);
     let who = one.map_or(Origin::World, |n| Origin::Server(n as u32));
     let numbers = [i64::from(fault.id), fault.hold_ms.unwrap_or(0), 0, 0];
     Fact { at, who, kind: Kind::Fault, numbers, text: crate::spec::describe(fault) }

@@ -10,7 +10,7 @@ use quorate_core::wire::client::Request;
 use quorate_core::wire::opcode::{Opcode, WriteOp};
 use quorate_core::wire::txn::TxnHeader;
 
-use crate::observe::{Check, DiskFault, Obs, Observation, RunKind, Violation};
+use crate::check::observe::{Check, DiskFault, Obs, Observation, RunKind, Violation};
 use crate::spec::{FaultKind, RunSpec};
 
 /// Defines the kinds of events that exercise invariants, each with its description.
@@ -214,10 +214,10 @@ impl Exercised {
     pub fn new(spec: &RunSpec) -> Self {
         Self {
             seen: 0,
-            epoch_len: crate::setup::epoch_len(spec),
-            impostor: crate::setup::impostor(spec),
+            epoch_len: crate::spec::setup::epoch_len(spec),
+            impostor: crate::spec::setup::impostor(spec),
             is_polled: spec.checks.monitoring,
-            zookeepers: spec.topology.zookeeper.iter().filter_map(|name| crate::names::server(name)).collect(),
+            zookeepers: spec.topology.zookeeper.iter().filter_map(|name| crate::base::names::server(name)).collect(),
             has_budget: !spec.limits.memory_budget.is_empty(),
             greedy: if spec.limits.turn_work > 0 { spec.topology.greedy_clients as usize } else { 0 },
             has_rate_limit: !spec.limits.rate_limits.is_empty(),

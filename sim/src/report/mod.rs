@@ -26,13 +26,13 @@ use std::fmt::Arguments;
 use quorate_core::error::DiskError;
 use quorate_core::event::{DiskOp, Event};
 
-pub use crate::fact::{Class, EarlierFact, Fact, Kind, Origin, zxid_text};
+pub use crate::check::fact::{Class, EarlierFact, Fact, Kind, Origin, zxid_text};
 pub use picture::Picture;
 pub use server_state::{HEADER, ServerState};
 pub use wire::{SendOutcome, Wire};
 
-use crate::observe::{Obs, Violation};
-use crate::time::Micros;
+use crate::base::time::Micros;
+use crate::check::observe::{Obs, Violation};
 
 #[doc(hidden)]
 pub use crate::compat::report::*;

@@ -5,10 +5,10 @@ use std::fmt::Write as _;
 use std::rc::Rc;
 
 use super::server_state::ROLES;
-use crate::fact::{Fact, Kind, Origin};
-use crate::observe::Violation;
+use crate::base::time::Micros;
+use crate::check::fact::{Fact, Kind, Origin};
+use crate::check::observe::Violation;
 use crate::spec::FaultSpec;
-use crate::time::Micros;
 
 /// A fact whose text is stored as an index into the text table.
 #[derive(Clone, Copy, Debug)]

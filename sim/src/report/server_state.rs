@@ -2,7 +2,7 @@
 
 use quorate_core::ids::{Epoch, Zxid};
 
-use crate::fact::{Fact, Kind, Origin, zxid_text};
+use crate::check::fact::{Fact, Kind, Origin, zxid_text};
 
 /// The header line that names the columns of a trace.
 pub const HEADER: &str =

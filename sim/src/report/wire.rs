@@ -17,10 +17,10 @@ use quorate_core::wire::opcode::Opcode;
 use quorate_core::wire::packet::{ForwardedRequest, Packet, kind, kind_name};
 
 use super::describe::{describe_call, describe_request};
-use crate::fact::{Class, Fact, Kind, Origin, zxid_text};
-use crate::keeper::{Call, XID_64_VERSION};
-use crate::time::Micros;
-use crate::zookeeper::SNAPSHOT_END;
+use crate::base::keeper::{Call, XID_64_VERSION};
+use crate::base::time::Micros;
+use crate::check::fact::{Class, Fact, Kind, Origin, zxid_text};
+use crate::check::zookeeper::SNAPSHOT_END;
 
 /// The maximum length of a valid frame, in bytes.
 const FRAME_MAX: usize = 4 << 20;

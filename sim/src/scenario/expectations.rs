@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::v2::{format_duration, shown};
 use super::{Difference, Expect};
-use crate::answer::{Answer, Znode};
+use crate::check::answer::{Answer, Znode};
 
 /// An inclusive range that a figure must be in.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]

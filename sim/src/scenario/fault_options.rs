@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::validate::{FieldError, effect, host_number, invalid, server, side};
-use crate::names::hosts;
+use crate::base::names::hosts;
 use crate::spec::{At, FaultKind, FaultSpec, RunSpec};
 
 /// Returns the required and optional keys of a fault kind. Generators also set `hold_ms` on `start` and `backup`, and

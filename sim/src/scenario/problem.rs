@@ -6,7 +6,7 @@ use std::sync::OnceLock;
 use serde_json::Value;
 
 use super::{SCHEMA_2, v2};
-use crate::json_position::{Index, field_at, offset_of, position, steps};
+use crate::scenario::json_position::{Index, field_at, offset_of, position, steps};
 
 /// An error in a JSON file, with its position and field.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -6,8 +6,8 @@ use serde_json::Value;
 
 use super::v2::{self, Times};
 use super::{ExpectedAnswer, Locator, Problem, Problems, Scenario};
+use crate::spec::workload::{Create, Kind, Op};
 use crate::spec::{At, ExplicitOp, Fault, FaultSpec, Host};
-use crate::workload::{Create, Kind, Op};
 
 /// A parsed scenario file of either schema.
 #[derive(Clone, Debug)]

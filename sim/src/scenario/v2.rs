@@ -34,8 +34,8 @@ pub(super) use shape::MAX_ITEMS;
 pub(super) use steps::Times;
 
 use super::{FEATURES, Problem, Problems, SCHEMA_2, Scenario, strict, validate};
-use crate::generate::Version;
-use crate::json_position::{Step, offset_of};
+use crate::scenario::json_position::{Step, offset_of};
+use crate::spec::generate::Version;
 use crate::spec::{Generate, Limits, RunSpec};
 use read::{Context, Reader};
 use shape::{COMMENT, Key, Shape, Unit, key};

@@ -7,11 +7,11 @@ use quorate_core::ids::Zxid;
 use quorate_core::mutant::Planted;
 
 use super::{Expect, Scenario, fault_options, invariants, is_mutant};
-use crate::effect::Effect;
-use crate::initial::{Histories, parse_zxid};
-use crate::quorum::Quorum;
+use crate::spec::effect::Effect;
+use crate::spec::initial::{Histories, parse_zxid};
+use crate::spec::quorum::Quorum;
+use crate::spec::workload::{OPS, SCHEMA_2_OPS};
 use crate::spec::{At, Dist, FaultKind, Generator, RunSpec, Target, is_setting};
-use crate::workload::{OPS, SCHEMA_2_OPS};
 
 /// The path of an invalid field and the error message.
 pub(super) type FieldError = (String, String);
@@ -255,7 +255,7 @@ fn initial(spec: &RunSpec) -> Result<(), FieldError> {
             );
         }
     }
-    let holds = |n: usize| histories.holds(&crate::names::host_name(n), &tip);
+    let holds = |n: usize| histories.holds(&crate::base::names::host_name(n), &tip);
     if !tip.is_empty() && !Quorum::of(&spec.topology).is_quorum(holds) {
         let holders = (0..spec.topology.voters as usize).filter(|n| holds(*n)).count();
         let newest = tip.last().copied().unwrap_or_default();
@@ -422,8 +422,8 @@ fn workload(spec: &RunSpec, ids: &BTreeSet<u32>) -> Result<(), FieldError> {
                 format!("unknown client; the clients are 1 to {}", spec.topology.clients),
             );
         }
-        let Some(flags) = crate::workload::flags_of(&op.op) else {
-            let known: Vec<&str> = crate::workload::names().collect();
+        let Some(flags) = crate::spec::workload::flags_of(&op.op) else {
+            let known: Vec<&str> = crate::spec::workload::names().collect();
             return invalid(
                 format!("{field}.op"),
                 format!("unknown operation {:?}; expected one of {}", op.op, known.join(", ")),
@@ -433,7 +433,7 @@ fn workload(spec: &RunSpec, ids: &BTreeSet<u32>) -> Result<(), FieldError> {
             let what = format!("invalid flag {flag:?} for operation {:?}; the valid flags are {flags:?}", op.op);
             return invalid(format!("{field}.flags"), what);
         }
-        let takes = crate::workload::keys_of(&op.op);
+        let takes = crate::spec::workload::keys_of(&op.op);
         let given = [("path", !op.path.is_empty()), ("data", !op.data.is_empty()), ("version", op.version != -1)];
         if let Some((key, _)) = given.iter().find(|(key, is_there)| *is_there && !takes.contains(key)) {
             let known = if takes.is_empty() { "no arguments".into() } else { format!("`{}`", takes.join("`, `")) };

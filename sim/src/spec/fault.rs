@@ -4,7 +4,7 @@
 use quorate_core::event::Port;
 
 use super::{At, FaultKind, FaultSpec, Schedule};
-use crate::effect::Effect;
+use crate::spec::effect::Effect;
 
 /// A fault and its parameters; [`FaultKind`] describes each kind. The target, time and duration are stored in
 /// [`FaultSpec`].

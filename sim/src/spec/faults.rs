@@ -453,7 +453,7 @@ pub enum At {
         /// The number of microseconds since the start of the run.
         us: u64,
     },
-    /// The time of a server's n-th effect of one kind (see [`crate::effect::Effect`]).
+    /// The time of a server's n-th effect of one kind (see [`crate::spec::effect::Effect`]).
     Effect {
         /// The name of the server.
         node: String,

@@ -44,7 +44,7 @@ impl Values {
 
 macro_rules! settings {
     ($($variant:ident $name:literal $values:expr, $doc:literal;)*) => {
-        /// A setting that all servers of a run share. A run without it has the value from `crate::setup`.
+        /// A setting that all servers of a run share. A run without it has the value from `crate::spec::setup`.
         #[derive(Clone, Copy, PartialEq, Eq, Debug)]
         pub(crate) enum Setting {
             $(#[doc = $doc] $variant,)*

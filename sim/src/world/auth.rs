@@ -4,8 +4,8 @@ use quorate_core::event::Input;
 use quorate_core::sasl::Step;
 
 use super::World;
-use crate::queue::SimEvent;
-use crate::time::Micros;
+use crate::base::time::Micros;
+use crate::world::queue::SimEvent;
 
 /// The latency of an authentication step in µs. It lets other events happen before the result arrives.
 const AUTH_LATENCY_US: Micros = 200;
@@ -17,7 +17,7 @@ impl World<'_> {
     pub(super) fn start_auth_step(&mut self, n: usize, step: &Step) {
         let answer = match &self.credentials {
             Some(store) => store.answer(step),
-            None => crate::setup::credential_store(self.spec, n).answer(step),
+            None => crate::spec::setup::credential_store(self.spec, n).answer(step),
         };
         let node = &mut self.nodes[n];
         node.auth_results.push_back((step.link, answer));

@@ -5,10 +5,10 @@ use quorate_core::event::{Dir, Event, FileName, Health, Role};
 use quorate_core::peer::Peer;
 
 use super::World;
+use crate::base::names::server;
+use crate::check::trigger::Exception;
 use crate::disk::formats;
-use crate::names::server;
 use crate::spec::FaultKind;
-use crate::trigger::Exception;
 
 /// The znode that holds the text of the last applied reconfiguration.
 const CONFIG: &str = "/zookeeper/config";

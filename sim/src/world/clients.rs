@@ -4,16 +4,16 @@ use quorate_core::event::{Input, LinkEvent};
 use quorate_core::ids::LinkId;
 
 use super::World;
-use crate::answer::{Results, Znode};
-use crate::assertion::Assertion;
-use crate::client::{Client, ClientActions, ClientCtx};
-use crate::network::ConnId;
-use crate::node::Node;
-use crate::queue::SimEvent;
+use crate::base::time::Micros;
+use crate::base::time::NEVER;
+use crate::check::answer::{Results, Znode};
+use crate::check::assertion::Assertion;
+use crate::spec::workload::Op;
 use crate::spec::{At, ExplicitOp};
-use crate::time::Micros;
-use crate::time::NEVER;
-use crate::workload::Op;
+use crate::world::client::{Client, ClientActions, ClientCtx};
+use crate::world::network::ConnId;
+use crate::world::node::Node;
+use crate::world::queue::SimEvent;
 
 impl World<'_> {
     fn with_client(&mut self, c: usize, f: impl FnOnce(&mut Client, &mut ClientCtx<'_, '_>)) {

@@ -3,8 +3,8 @@
 use quorate_core::event::{AdminCommand, Event, Input, Role};
 
 use super::World;
-use crate::observe::Down;
-use crate::time::Micros;
+use crate::base::time::Micros;
+use crate::check::observe::Down;
 
 /// A leader transfer that was requested while every server was healthy and serving.
 #[derive(Clone, Copy, Debug)]

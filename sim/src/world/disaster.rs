@@ -8,10 +8,10 @@ use quorate_core::lineage::FORCED_EPOCH_GAP;
 
 use super::World;
 use super::recovery::SLOWEST_ROUND_TRIP_TICKS;
-use crate::latency::is_within;
-use crate::observe::{Down, Verdict, Violation};
+use crate::base::time::Micros;
+use crate::check::observe::{Down, Verdict, Violation};
 use crate::spec::FaultKind;
-use crate::time::Micros;
+use crate::spec::latency::is_within;
 
 /// The faults after which no procedure is promised to work, because servers may have exchanged anything.
 const BYZANTINE_FAULTS: &[FaultKind] =

@@ -4,14 +4,14 @@ use quorate_core::error::DiskError;
 use quorate_core::event::{DiskOp, Input, Lane as LaneName};
 use quorate_core::ids::DiskOpId;
 
+use crate::base::time::NEVER;
+use crate::check::observe::{DiskFault, Obs};
 use crate::disk::SimDisk;
-use crate::effect::Effect;
-use crate::node::Lane;
-use crate::observe::{DiskFault, Obs};
-use crate::queue::SimEvent;
 use crate::spec::When;
-use crate::time::NEVER;
+use crate::spec::effect::Effect;
 use crate::world::World;
+use crate::world::node::Lane;
+use crate::world::queue::SimEvent;
 
 impl World<'_> {
     pub(super) fn queue_disk(&mut self, n: usize, lane: LaneName, op_id: DiskOpId, op: DiskOp) {

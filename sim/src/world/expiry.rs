@@ -13,9 +13,9 @@ use quorate_core::wire::opcode::Opcode;
 use quorate_core::wire::txn::TxnHeader;
 
 use super::World;
-use crate::network::ConnId;
-use crate::time::Micros;
-use crate::trigger::Exception;
+use crate::base::time::Micros;
+use crate::check::trigger::Exception;
+use crate::world::network::ConnId;
 
 /// How a server has heard from a client on its current connection.
 #[derive(Clone, Copy, Debug)]

@@ -1,7 +1,7 @@
-//! External connections, whose bytes are written and read from outside the simulation by [`crate::conversation`].
+//! External connections, whose bytes are written and read from outside the simulation by [`crate::world::conversation`].
 
 use super::World;
-use crate::network::ConnId;
+use crate::world::network::ConnId;
 
 /// The receiving state of an external connection.
 #[derive(Debug, Default)]

@@ -11,10 +11,10 @@ use quorate_core::peer::Peer;
 use quorate_core::wire::txn::{decode_record, is_move_record};
 
 use super::World;
-use crate::network::ConnId;
-use crate::observe::Obs;
-use crate::quorum::is_quorum_of;
-use crate::time::Micros;
+use crate::base::time::Micros;
+use crate::check::observe::Obs;
+use crate::spec::quorum::is_quorum_of;
+use crate::world::network::ConnId;
 
 /// The time in ms that a shutdown waits for the requests of its clients.
 const DRAIN_MS: Millis = 2000;

@@ -15,11 +15,11 @@ use quorate_core::knob::Knob;
 use quorate_core::wire::records::op;
 
 use super::World;
-use crate::client::SentRequest;
-use crate::keeper::Call;
-use crate::network::ConnId;
+use crate::base::keeper::Call;
+use crate::base::time::Micros;
 use crate::spec::{Limits, RunSpec, Setting};
-use crate::time::Micros;
+use crate::world::client::SentRequest;
+use crate::world::network::ConnId;
 
 /// The least work that a request costs.
 const REQUEST_WORK: usize = 256;
@@ -158,7 +158,7 @@ impl World<'_> {
             }
             let was_executed = matches!(err, ErrorCode::Ok | ErrorCode::NoNode | ErrorCode::NodeExists);
             for (i, limit) in fairness.limits.iter().enumerate() {
-                if !was_executed || counts(limit, &request) != Some(true) || crate::workload::is_super(spec, c) {
+                if !was_executed || counts(limit, &request) != Some(true) || crate::spec::workload::is_super(spec, c) {
                     continue;
                 }
                 let (conn, sent) = fairness.answered.entry((c, i)).or_insert((id, VecDeque::new()));

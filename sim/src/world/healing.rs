@@ -7,16 +7,16 @@
 
 use quorate_core::event::{Port, Role};
 
-use crate::fact::EarlierFact;
-use crate::fact::Kind;
-use crate::network::Block;
-use crate::observe::{Down, Obs, Verdict, Violation};
-use crate::queue::SimEvent;
-use crate::quorum::Quorum;
-use crate::rng::{Purpose, Stream};
+use crate::base::rng::{Purpose, Stream};
+use crate::base::time::Micros;
+use crate::check::fact::EarlierFact;
+use crate::check::fact::Kind;
+use crate::check::observe::{Down, Obs, Verdict, Violation};
+use crate::spec::quorum::Quorum;
 use crate::spec::{Generate, HealedQuorum};
-use crate::time::Micros;
 use crate::world::World;
+use crate::world::network::Block;
+use crate::world::queue::SimEvent;
 
 /// The probability, per thousand, that a server in the healed quorum is restarted within a few ticks of healing.
 const RESTART_PERMILLE: u64 = 300;
@@ -65,7 +65,7 @@ impl World<'_> {
     fn choose_healed_quorum(&self) -> Vec<usize> {
         let mut healed = self.random_healed_quorum();
         // A server with a wrong password is rejected by its peers, so it cannot rejoin.
-        healed.retain(|n| crate::setup::impostor(self.spec) != Some(*n));
+        healed.retain(|n| crate::spec::setup::impostor(self.spec) != Some(*n));
         healed
     }
 
@@ -84,7 +84,7 @@ impl World<'_> {
         }
         let voters = self.spec.topology.voters as usize;
         let mut order: Vec<usize> = (0..voters).collect();
-        order.retain(|n| crate::setup::impostor(self.spec) != Some(*n));
+        order.retain(|n| crate::spec::setup::impostor(self.spec) != Some(*n));
         stream.shuffle(&mut order);
         let partitioned = self.partly_connected();
         order.sort_by_key(|n| Some(*n) == partitioned);
@@ -163,7 +163,7 @@ impl World<'_> {
     pub(super) fn extend_healed_quorum(&mut self) -> bool {
         // With reconfiguration, any server may have become a voter.
         let voters = if self.spec.topology.reconfig { self.nodes.len() } else { self.spec.topology.voters as usize };
-        let impostor = crate::setup::impostor(self.spec);
+        let impostor = crate::spec::setup::impostor(self.spec);
         let away = (0..voters).filter(|n| !self.progress.healed.contains(n) && impostor != Some(*n));
         let away: Vec<usize> = away.filter(|n| self.is_installed(*n)).collect();
         let mut healed: Vec<usize> = away.iter().copied().filter(|n| !self.has_damaged_disk(*n)).collect();
@@ -277,7 +277,7 @@ impl World<'_> {
 
     fn done_working(&self) -> bool {
         let asked = self.work.left == 0 && !self.spec.workload.unfinished;
-        asked && self.clients.iter().all(crate::client::Client::is_idle)
+        asked && self.clients.iter().all(crate::world::client::Client::is_idle)
     }
 
     /// Returns whether a write should complete soon (L3): clients generate writes often, or a listed write is overdue.

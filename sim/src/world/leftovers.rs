@@ -3,10 +3,10 @@
 use quorate_core::event::Dir;
 use quorate_core::ids::Sid;
 
+use crate::base::time::Micros;
+use crate::check::durability;
+use crate::check::observe::Violation;
 use crate::disk::formats;
-use crate::durability;
-use crate::observe::Violation;
-use crate::time::Micros;
 use crate::world::World;
 
 /// The number of snapshots or log files beyond the retention limit that is still tolerated.
@@ -81,7 +81,7 @@ impl World<'_> {
     /// Returns an L6 violation if a healed server takes no snapshot despite a long log since the last one, which every
     /// start would have to replay.
     pub(super) fn find_overdue_snapshot(&self) -> Option<Violation> {
-        let (limits, snap_count) = (&self.spec.limits, crate::setup::snap_count(self.spec));
+        let (limits, snap_count) = (&self.spec.limits, crate::spec::setup::snap_count(self.spec));
         self.progress.healed.iter().filter(|n| !self.has_damaged_disk(**n)).find_map(|n| {
             self.nodes[*n].server()?;
             let behind = durability::log_since_snapshot(&self.nodes[*n].disk)?;

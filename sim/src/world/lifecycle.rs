@@ -6,12 +6,12 @@ use quorate_core::peer::Peer;
 
 use super::World;
 use super::protocol::Step;
-use crate::fact::{Kind, Origin};
-use crate::observe::{Down, Obs};
-use crate::process::Process;
-use crate::queue::SimEvent;
-use crate::setup;
-use crate::time::Micros;
+use crate::base::time::Micros;
+use crate::check::fact::{Kind, Origin};
+use crate::check::observe::{Down, Obs};
+use crate::spec::setup;
+use crate::world::process::Process;
+use crate::world::queue::SimEvent;
 
 /// The delay in µs before a server that exited by itself is restarted.
 const RESTART_DELAY_US: Micros = 500_000;

@@ -5,11 +5,11 @@ use quorate_core::event::{Input, LinkEvent, Port};
 use quorate_core::ids::{LinkId, Sid};
 
 use super::World;
-use crate::ballot::own_votes;
-use crate::network::{Chunk, ConnId, End, Sent, address_of};
-use crate::observe::Obs;
-use crate::queue::SimEvent;
-use crate::time::Micros;
+use crate::base::time::Micros;
+use crate::check::ballot::own_votes;
+use crate::check::observe::Obs;
+use crate::world::network::{Chunk, ConnId, End, Sent, address_of};
+use crate::world::queue::SimEvent;
 
 /// The connect timeout in µs.
 const SYN_TIMEOUT_US: Micros = 5_000_000;
@@ -47,7 +47,7 @@ impl World<'_> {
     pub(super) fn dial(&mut self, n: usize, link: LinkId, port: Port, address: &str) {
         let incarnation = self.nodes[n].incarnation;
         let from = End { host: n as u32, incarnation, link, alive: true, opened: false };
-        let found = crate::names::resolve(address).or_else(|| self.resolve_override(address));
+        let found = crate::base::names::resolve(address).or_else(|| self.resolve_override(address));
         let found = found.map(|(name, port)| (self.net.host_of(name), port));
         // Refuse the connection unless the address is the configured one for this kind of port.
         let target = found.filter(|(node, there)| *node < self.servers() && *there == port);
@@ -571,7 +571,7 @@ impl World<'_> {
         }
         let Some(other) = self.net.get(id).map(|c| c.ends[1]) else { return };
         if !self.is_external(end) && self.nodes[host].incarnation == end.incarnation {
-            let remote = SocketAddr::new(self.address(other.host), crate::names::port_number(port));
+            let remote = SocketAddr::new(self.address(other.host), crate::base::names::port_number(port));
             self.step(host, Input::Link { link: end.link, event: LinkEvent::Opened { port, remote } });
             self.queue_drain(host, id, 0);
             self.schedule_drain(host);

@@ -1,4 +1,4 @@
-//! Runs the servers that stand in for ZooKeeper in a mixed ensemble. `crate::zookeeper` has their behaviour.
+//! Runs the servers that stand in for ZooKeeper in a mixed ensemble. `crate::check::zookeeper` has their behaviour.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,9 +6,9 @@ use quorate_core::event::{Event, Port, Role};
 use quorate_core::ids::Zxid;
 
 use super::World;
-use crate::network::ConnId;
+use crate::check::zookeeper::{QuorumLink, without_rounds};
 use crate::spec::RunSpec;
-use crate::zookeeper::{QuorumLink, without_rounds};
+use crate::world::network::ConnId;
 
 /// The ZooKeeper servers of a run and their connections.
 #[derive(Debug)]
@@ -22,7 +22,7 @@ pub(super) struct Mixed {
 
 impl Mixed {
     pub(super) fn new(spec: &RunSpec) -> Self {
-        let zookeepers = spec.topology.zookeeper.iter().filter_map(|name| crate::names::server(name)).collect();
+        let zookeepers = spec.topology.zookeeper.iter().filter_map(|name| crate::base::names::server(name)).collect();
         Self { zookeepers, links: BTreeMap::new(), reconfigured: BTreeSet::new(), newest_proposal: Zxid::ZERO }
     }
 

@@ -9,10 +9,10 @@ use quorate_core::ids::Zxid;
 use quorate_core::peer::Peer;
 
 use super::World;
-use crate::queue::SimEvent;
-use crate::rng::{Purpose, Stream};
+use crate::base::rng::{Purpose, Stream};
+use crate::base::time::Micros;
 use crate::spec::RunSpec;
-use crate::time::Micros;
+use crate::world::queue::SimEvent;
 
 /// A word that is always allowed, one that is refused, and the one that has an argument.
 const WORDS: [&[u8]; 3] = [b"srvr", b"dump", b"stmk\0\0\0\0\0\0\0\x01"];

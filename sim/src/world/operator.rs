@@ -7,11 +7,11 @@
 use quorate_core::event::{Dir, Event, FileName};
 use quorate_core::ids::Zxid;
 
-use crate::observe::Down;
-use crate::queue::SimEvent;
-use crate::quorum::Quorum;
+use crate::check::observe::Down;
+use crate::spec::quorum::Quorum;
 use crate::spec::{Fault, RunSpec};
 use crate::world::World;
+use crate::world::queue::SimEvent;
 
 /// The simulated operator's knowledge of the run, and the steps already taken.
 #[derive(Debug)]

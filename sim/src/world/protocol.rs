@@ -16,8 +16,8 @@ use quorate_core::event::{Action, Input, LinkEvent, Port};
 use quorate_core::ids::LinkId;
 
 use super::World;
+use crate::check::trigger::{TriggerKind, Triggers};
 use crate::spec::RunSpec;
-use crate::trigger::{TriggerKind, Triggers};
 use packets::{Packet, Packets};
 
 /// The invariant that a failed self-check of a server violates.

@@ -3,11 +3,11 @@
 use quorate_core::event::{DiskOp, Role};
 
 use super::World;
-use crate::latency::is_within;
-use crate::node::Node;
-use crate::observe::{Verdict, Violation};
-use crate::time::Micros;
-use crate::trigger::Exception;
+use crate::base::time::Micros;
+use crate::check::observe::{Verdict, Violation};
+use crate::check::trigger::Exception;
+use crate::spec::latency::is_within;
+use crate::world::node::Node;
 
 /// The number of ticks allowed for an election. It covers two or three rounds of notifications, one connection timeout,
 /// and the timeout of a leader that gets no followers. Most runs need one tick.

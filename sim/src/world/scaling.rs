@@ -7,12 +7,12 @@ use std::sync::Arc;
 use quorate_core::config::{Configuration, Ensemble};
 
 use super::World;
-use crate::fact::Origin;
-use crate::observe::{Down, Obs};
-use crate::queue::SimEvent;
-use crate::quorum::Quorum;
+use crate::base::time::Micros;
+use crate::check::fact::Origin;
+use crate::check::observe::{Down, Obs};
 use crate::spec::RunSpec;
-use crate::time::Micros;
+use crate::spec::quorum::Quorum;
+use crate::world::queue::SimEvent;
 
 /// The ticks that the operator waits between two sizes, and for a restarted server to serve.
 const WAIT_TICKS: i64 = 15;

@@ -8,13 +8,13 @@ use quorate_core::event::{Event, Role};
 use quorate_core::ids::{LinkId, SessionId};
 
 use super::World;
-use crate::latency::round_trip;
-use crate::names::server;
-use crate::network::ConnId;
-use crate::observe::{RunKind, WARNING_OPS};
+use crate::base::names::server;
+use crate::base::time::{Micros, NEVER};
+use crate::check::observe::{RunKind, WARNING_OPS};
+use crate::check::trigger::Exception;
+use crate::spec::latency::round_trip;
 use crate::spec::{FaultKind, FaultSpec, RunSpec};
-use crate::time::{Micros, NEVER};
-use crate::trigger::Exception;
+use crate::world::network::ConnId;
 
 /// The time in µs within which all servers have been started and have connected to each other.
 const BOOT_US: Micros = 100_000;
@@ -79,7 +79,7 @@ impl Service {
 
 /// Returns whether clients may exceed a quota or a limit. Listed operations can do anything.
 fn may_cause_warnings(spec: &RunSpec) -> bool {
-    let mix = crate::workload::mix(spec);
+    let mix = crate::spec::workload::mix(spec);
     WARNING_OPS.iter().any(|op| mix.get(*op).is_some_and(|weight| *weight > 0))
         || !spec.limits.memory_budget.is_empty()
         || !spec.workload.explicit.is_empty()

@@ -8,9 +8,9 @@ use quorate_core::error::CloseReason;
 use quorate_core::event::{CloseCause, Event, Port, Role};
 
 use super::World;
-use crate::network::End;
-use crate::observe::Obs;
-use crate::trigger::Exception;
+use crate::check::observe::Obs;
+use crate::check::trigger::Exception;
+use crate::world::network::End;
 
 /// The length in ticks of a pause that a server is expected to detect when it resumes.
 const DETECTABLE_PAUSE_TICKS: u64 = 2;

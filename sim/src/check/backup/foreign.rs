@@ -17,7 +17,7 @@ fn status(lineage: Lineage) -> Result<Frame, Failure> {
 }
 
 fn transaction(zxid: Zxid) -> Result<Frame, Failure> {
-    Ok(Frame::Transaction(Record { zxid, payload: crate::initial::record(zxid) }))
+    Ok(Frame::Transaction(Record { zxid, payload: crate::spec::initial::record(zxid) }))
 }
 
 /// Returns the lineage that knows only the epochs with these ends.

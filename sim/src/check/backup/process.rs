@@ -17,11 +17,11 @@ use quorate_core::zab::payload_hash;
 
 use super::store::SimStore;
 use super::{SNAPSHOTS_MAX, fails};
+use crate::base::rng::Stream;
 use crate::check::proposals::{ProposalTree, ROOT};
 use crate::check::{BrokenInvariant, Checked};
 use crate::disk::SimDisk;
 use crate::disk::formats::{LOG_HEADER, records};
-use crate::rng::Stream;
 
 /// The size of a read from a log, in bytes. It is small, so that records often span chunks.
 const CHUNK_BYTES: usize = 2048;

@@ -10,8 +10,8 @@ use quorate_core::ids::Millis;
 
 use super::audit::{Audit, View};
 use super::fails;
+use crate::base::rng::Stream;
 use crate::check::BrokenInvariant;
-use crate::rng::Stream;
 
 #[derive(Clone, Debug)]
 enum Write {

@@ -12,9 +12,9 @@ use quorate_core::wire::txn::{Txn, TxnHeader, is_move_record};
 
 use super::leaders::Proposal;
 use super::{Clients, PendingWrite, Proposer, Session, keeper};
+use crate::base::keeper::{Call, Part};
+use crate::check::fact::{EarlierFact, Kind};
 use crate::check::{BrokenInvariant, Checked, broken, broken_by};
-use crate::fact::{EarlierFact, Kind};
-use crate::keeper::{Call, Part};
 use crate::model::{Model, Outcome, SideEffects};
 
 /// Where a transaction stands in the order of its session.

@@ -8,7 +8,7 @@ use quorate_core::wire::opcode::{Opcode, WriteOp};
 use quorate_core::wire::records::{Id, op};
 
 use super::{Conn, ExpectedReply, Identities, is_write, keeper};
-use crate::keeper::{Call, Part, is_extension};
+use crate::base::keeper::{Call, Part, is_extension};
 use crate::model::{self, Rules, SASL_SUPER, Settings, X509_SUPER, sasl};
 
 /// The id of a super user that every connection has with `skipACL`, and that no server knows.

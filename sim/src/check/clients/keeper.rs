@@ -5,7 +5,7 @@ use quorate_core::wire::client::{Request, Response};
 use quorate_core::wire::opcode::WriteOp;
 use quorate_core::wire::txn::Txn;
 
-use crate::keeper::{API_VERSION, Call, FEATURE_FLAGS, Part, PartResult};
+use crate::base::keeper::{API_VERSION, Call, FEATURE_FLAGS, Part, PartResult};
 use crate::model::{Outcome, Rules, makes_ephemeral, part_code};
 
 /// Reduces the outcomes of a record's entries to one for each operation of the request.

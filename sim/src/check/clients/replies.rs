@@ -11,11 +11,11 @@ use quorate_core::wire::client::{EventKind, Response};
 use quorate_core::wire::opcode::{Opcode, ReadOp, WriteOp};
 
 use super::{Clients, Conn, ExpectedReply, PendingRequest, Reply, Session, keeper, unknown};
+use crate::base::keeper::{Call, FEATURE_FLAGS, PartResult, announces_writes};
+use crate::check::fact::{EarlierFact, Kind};
 use crate::check::reply_counts::ReplyCounts;
 use crate::check::watch::Watches;
 use crate::check::{BrokenInvariant, Checked, broken, broken_by, reply_content};
-use crate::fact::{EarlierFact, Kind};
-use crate::keeper::{Call, FEATURE_FLAGS, PartResult, announces_writes};
 use crate::model::{self, Model, sasl};
 
 /// A reply together with the state needed to check it.

@@ -11,7 +11,7 @@ use quorate_core::wire::records::{Id, perm};
 use quorate_core::wire::txn::{Txn, TxnHeader};
 
 use super::{ExpectedTxn, Prediction, Projection, SideEffects, check_permission, is_reserved, malformed, matches};
-use crate::keeper::{Call, Part, stat_fields};
+use crate::base::keeper::{Call, Part, stat_fields};
 use crate::model::path::{parent_of, valid_path};
 use crate::model::{Model, State};
 

@@ -8,7 +8,7 @@ use quorate_core::wire::txn::{Txn, TxnHeader};
 
 use super::Projection;
 use super::keeper::entries_of;
-use crate::keeper::{Call, Part};
+use crate::base::keeper::{Call, Part};
 use crate::model::Model;
 use crate::model::quota::is_usage;
 

@@ -8,7 +8,7 @@ use quorate_core::jute::JStr;
 use quorate_core::wire::client::{Request, Response};
 use quorate_core::wire::records::{Id, perm};
 
-use crate::keeper::{Body, Filter, Part, PartResult};
+use crate::base::keeper::{Body, Filter, Part, PartResult};
 use crate::model::acl::permits;
 use crate::model::explain::keeper::check;
 use crate::model::{Model, State};

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use super::writes::STALL_MS;
 use super::{Disruption, InjectedFault, Outage, OutageReason};
-use crate::quorum::Quorum;
+use crate::spec::quorum::Quorum;
 
 /// Tracks which servers serve and can reach each other.
 #[derive(Clone, Debug)]

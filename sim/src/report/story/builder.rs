@@ -8,7 +8,7 @@ use super::availability::Availability;
 use super::reconnects::Reconnects;
 use super::writes::WriteLog;
 use super::{ExpiredSession, InjectedFault, Leader, Story};
-use crate::quorum::Quorum;
+use crate::spec::quorum::Quorum;
 
 /// How a fault keeps servers from working together while they still believe that they are serving.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -10,10 +10,10 @@ use quorate_core::wire::opcode::{Opcode, WriteOp};
 use quorate_core::wire::txn::{Txn, decode_record};
 
 use super::{Disruption, Story, StoryBuilder, StoryEvent};
-use crate::answer::error_of;
-use crate::names;
-use crate::observe::{Check, Obs, Observation, Violation};
-use crate::quorum::Quorum;
+use crate::base::names;
+use crate::check::answer::error_of;
+use crate::check::observe::{Check, Obs, Observation, Violation};
+use crate::spec::quorum::Quorum;
 use crate::spec::{Fault, FaultKind, FaultSpec, RunSpec};
 
 /// A [`Check`] that collects the [`Story`] of a run. It never reports a violation and never affects the run.
@@ -285,7 +285,7 @@ impl Check for StoryCheck {
                 self.record(StoryEvent::WriteSent { connection: conn });
             }
             Obs::RepliedKeeper { conn, call, zxid, err, results, .. } if call.is_write() => {
-                self.write_answered(conn, zxid, crate::keeper::first_error(err, results));
+                self.write_answered(conn, zxid, crate::base::keeper::first_error(err, results));
             }
             Obs::RepliedKeeper { .. } => self.record(StoryEvent::ReadAnswered),
             Obs::Replied { request, .. } if matches!(Opcode::of(request.op()), Some(Opcode::Read(_))) => {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use super::{InjectedFault, Outage, OutageReason, Story};
-use crate::names;
+use crate::base::names;
 use crate::report::plain_text;
 
 /// The most leaders, faults, outages and sessions that are listed one by one.

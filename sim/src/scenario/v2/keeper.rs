@@ -3,8 +3,8 @@
 use serde_json::{Value, json};
 
 use super::shape::{Key, Shape, key};
-use crate::keeper::STAT_FIELDS;
-use crate::workload::{Extension, options, parse_stat_text, stat_text};
+use crate::base::keeper::STAT_FIELDS;
+use crate::spec::workload::{Extension, options, parse_stat_text, stat_text};
 
 /// Each operation's value of `do`, and its description.
 pub(super) const OPERATIONS: &[(&str, Extension, &str)] = &[

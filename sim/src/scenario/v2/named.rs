@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::read::{Reader, integer};
 use super::shape::{Shape, Unit, key};
-use crate::generate::Version;
+use crate::spec::generate::Version;
 use crate::spec::{RunSpec, Setting, Values};
 
 pub(super) fn generator() -> Shape {

@@ -6,11 +6,13 @@ use super::faults::{KeyError, time};
 use super::read::shown;
 use super::shape::{Hosts, Key, Shape, TAG, Unit, Variant, key};
 use super::{keeper, repeat};
-use crate::answer::RESULTS;
-use crate::assertion::{self, Assertion};
-use crate::names::{host_name, server};
+use crate::base::names::{host_name, server};
+use crate::check::answer::RESULTS;
+use crate::check::assertion::{self, Assertion};
+use crate::spec::workload::{
+    AclKind, Create, Extension, Kind, LEAVING, Lifetime, Op, Part, ReadPart, WatchMode, Watched,
+};
 use crate::spec::{At, ExplicitOp};
-use crate::workload::{AclKind, Create, Extension, Kind, LEAVING, Lifetime, Op, Part, ReadPart, WatchMode, Watched};
 
 const ACLS: &[(&str, AclKind)] = &[
     ("open", AclKind::All),
@@ -72,7 +74,7 @@ const WATCHES: &[(&str, Watched)] = &[
     ("recursive", Watched::Recursive),
 ];
 
-/// The roles in a reconfiguration, with their letters in [`crate::workload`].
+/// The roles in a reconfiguration, with their letters in [`crate::spec::workload`].
 const MEMBERS: &[(&str, &str)] = &[
     ("voter", "v"),
     ("observer", "o"),

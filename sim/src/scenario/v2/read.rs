@@ -5,7 +5,7 @@ use serde_json::{Map, Value, json};
 use super::duration;
 use super::shape::{COMMENT, Hosts, Key, Shape, TAG, Unit, Variant};
 use super::suggest::closest;
-use crate::json_position::Step;
+use crate::scenario::json_position::Step;
 use crate::spec::Host;
 
 /// The number of characters of a value that a message repeats.
@@ -124,7 +124,11 @@ impl Reader {
 
     /// Records an error in the field with this path, such as `faults[2].at`.
     pub(super) fn reject(&mut self, field: &str, what: impl Into<String>) {
-        self.errors.push(Error { path: crate::json_position::steps(field), at_key: false, what: what.into() });
+        self.errors.push(Error {
+            path: crate::scenario::json_position::steps(field),
+            at_key: false,
+            what: what.into(),
+        });
     }
 
     /// Returns whether no error was found in this top-level key so far.

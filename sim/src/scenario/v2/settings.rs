@@ -3,11 +3,11 @@
 use serde_json::{Value, json};
 
 use super::shape::{Hosts, Key, Shape, Unit, key};
-use crate::effect::Effect;
-use crate::generate::Version;
 use crate::scenario::{BOUNDS, INVARIANTS};
+use crate::spec::effect::Effect;
+use crate::spec::generate::Version;
+use crate::spec::workload::OPS;
 use crate::spec::{Generate, HealedQuorum, KINDS, RunSpec, SCHEDULES};
-use crate::workload::OPS;
 
 /// The operations of the default workload, with their weights. None of them affects a session or a connection.
 const PLAIN_MIX: [(&str, u32); 3] = [("set", 6), ("get", 3), ("children", 1)];

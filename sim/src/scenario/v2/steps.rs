@@ -8,7 +8,7 @@ use super::duration::format;
 use super::faults::KeyError;
 use super::read::{Context, Reader};
 use super::{MAX_FAULTS, MAX_ITEMS, faults, operations, repeat};
-use crate::assertion::Assertion;
+use crate::check::assertion::Assertion;
 use crate::scenario::{Expect, ExpectedAnswer};
 use crate::spec::{At, FaultSpec, RunSpec};
 

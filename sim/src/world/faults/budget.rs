@@ -4,13 +4,13 @@
 use quorate_core::event::Role;
 use quorate_core::ids::Zxid;
 
-use crate::fact::Origin;
-use crate::node::Node;
-use crate::observe::{DiskFault, Obs};
-use crate::quorum::Quorum;
-use crate::rng::{Purpose, Stream};
+use crate::base::rng::{Purpose, Stream};
+use crate::check::fact::Origin;
+use crate::check::observe::{DiskFault, Obs};
+use crate::spec::quorum::Quorum;
 use crate::spec::{Budget, RunSpec};
 use crate::world::World;
+use crate::world::node::Node;
 
 /// The servers whose durable data the fault budget allows to be corrupted.
 #[derive(Clone, Debug)]
@@ -36,7 +36,7 @@ impl CorruptionTargets {
             }
             Budget::Unlimited => (voters, None),
         };
-        if crate::setup::impostor(spec).is_some_and(|n| spec.is_voter(n)) {
+        if crate::spec::setup::impostor(spec).is_some_and(|n| spec.is_voter(n)) {
             // One voter already fails authentication, so the quorum cannot spare another one while it resyncs.
             victims.clear();
         }

@@ -3,8 +3,8 @@
 //!
 //! The machine's own server stays down meanwhile. The clone makes and accepts connections at the machine's own address.
 
-use crate::names::server;
-use crate::observe::{Down, Obs};
+use crate::base::names::server;
+use crate::check::observe::{Down, Obs};
 use crate::spec::FaultSpec;
 use crate::world::World;
 

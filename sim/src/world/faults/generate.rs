@@ -3,9 +3,9 @@
 use quorate_core::event::{Port, Role};
 use quorate_core::ids::Millis;
 
-use crate::effect::Effect;
-use crate::names::names;
-use crate::rng::Stream;
+use crate::base::names::names;
+use crate::base::rng::Stream;
+use crate::spec::effect::Effect;
 use crate::spec::{Choice, CrashPoint, Fault, FaultKind, FaultSpec, Generator, PartitionMode, Target};
 use crate::world::World;
 use crate::world::faults::NOW;
@@ -193,7 +193,7 @@ impl World<'_> {
     }
 
     fn generate_partition(&self, mode: Option<PartitionMode>, victim: usize, s: &mut Stream) -> Option<FaultSpec> {
-        let mode = mode.or_else(|| s.pick(crate::generate::MODES))?;
+        let mode = mode.or_else(|| s.pick(crate::spec::generate::MODES))?;
         let n = self.nodes.len();
         let mut rest: Vec<usize> = (0..n).collect();
         s.shuffle(&mut rest);

@@ -2,15 +2,15 @@
 
 use quorate_core::event::{Input, LinkEvent};
 
-use crate::clock::TRUE_RATE;
-use crate::names::server;
-use crate::network::ConnId;
-use crate::node::{DiskErrorFault, FaultValue, Lane};
-use crate::observe::{DiskFault, Down, Obs};
-use crate::queue::SimEvent;
+use crate::base::clock::TRUE_RATE;
+use crate::base::names::server;
+use crate::base::time::NEVER;
+use crate::check::observe::{DiskFault, Down, Obs};
 use crate::spec::{Choice, Fault, FaultKind, FaultSpec};
-use crate::time::NEVER;
 use crate::world::World;
+use crate::world::network::ConnId;
+use crate::world::node::{DiskErrorFault, FaultValue, Lane};
+use crate::world::queue::SimEvent;
 
 /// The rate of a suspended machine's monotonic clock, in parts per million.
 const SUSPENDED_RATE: u64 = 1;

@@ -14,22 +14,22 @@ mod steps;
 mod storage;
 mod wire;
 
-use crate::names::{hosts, server};
+use crate::base::names::{hosts, server};
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_core::error::DiskError;
 use quorate_core::event::DiskOp;
 
-use crate::client::DroppedReplies;
-use crate::coverage::FaultFlags;
-use crate::effect::Effect;
-use crate::node::Node;
-use crate::observe::{DiskFault, FaultLog, Obs};
-use crate::queue::SimEvent;
-use crate::rng::{Purpose, Stream};
+use crate::base::rng::{Purpose, Stream};
+use crate::base::time::Micros;
+use crate::check::coverage::FaultFlags;
+use crate::check::observe::{DiskFault, FaultLog, Obs};
+use crate::spec::effect::Effect;
 use crate::spec::{At, FaultKind, FaultSpec, Generator, RunSpec, When};
-use crate::time::Micros;
 use crate::world::World;
+use crate::world::client::DroppedReplies;
+use crate::world::node::Node;
+use crate::world::queue::SimEvent;
 use budget::CorruptionTargets;
 use schedule::RunningSchedule;
 
@@ -99,15 +99,15 @@ impl FaultState {
     pub(crate) fn new(spec: &RunSpec) -> Self {
         let mut generators = spec.faults.generate.clone();
         if spec.faults.swarm {
-            generators.extend(crate::generate::swarm(spec));
+            generators.extend(crate::spec::generate::swarm(spec));
         }
         // Each generator has its own random stream, so adding or removing one does not affect the others.
         let mut same: BTreeMap<String, u64> = BTreeMap::new();
         let sources = generators
             .into_iter()
             .map(|generator| {
-                let name = crate::generate::generator_name(&generator);
-                let number = crate::rng::hash_name(&name);
+                let name = crate::spec::generate::generator_name(&generator);
+                let number = crate::base::rng::hash_name(&name);
                 let again = same.entry(name).or_default();
                 let stream = Stream::new(spec.seed, Purpose::Faults, number ^ *again);
                 *again += 1;

@@ -1,11 +1,11 @@
 //! Delayed crashes: a power loss or kill that happens a given number of effects after an effect of a given kind.
 
-use crate::effect::Effect;
-use crate::names::{names, server};
-use crate::node::PendingCrash;
-use crate::rng::{Purpose, Stream};
+use crate::base::names::{names, server};
+use crate::base::rng::{Purpose, Stream};
+use crate::spec::effect::Effect;
 use crate::spec::{At, Fault, FaultSpec, When};
 use crate::world::World;
+use crate::world::node::PendingCrash;
 
 impl World<'_> {
     /// Arms a pending crash if `f` is a delayed power loss or kill. Returns whether it is one.

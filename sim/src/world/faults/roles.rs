@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use quorate_core::event::Role;
 use quorate_core::ids::Epoch;
 
-use crate::names::hosts;
-use crate::queue::SimEvent;
+use crate::base::names::hosts;
+use crate::base::time::Micros;
 use crate::spec::{At, FaultKind, FaultSpec, Host};
-use crate::time::Micros;
 use crate::world::World;
+use crate::world::queue::SimEvent;
 
 /// The time in µs for which a step waits until some server has its role.
 const VACANCY_US: Micros = 2_000_000;

@@ -2,14 +2,14 @@
 
 use quorate_core::event::{DiskOp, FileName};
 
-use crate::client::DroppedReplies;
-use crate::names::server;
-use crate::network::{Delay, Slow};
-use crate::observe::Down;
-use crate::queue::SimEvent;
+use crate::base::names::server;
+use crate::base::time::Micros;
+use crate::check::observe::Down;
 use crate::spec::{At, Fault, FaultKind, FaultSpec};
-use crate::time::Micros;
 use crate::world::World;
+use crate::world::client::DroppedReplies;
+use crate::world::network::{Delay, Slow};
+use crate::world::queue::SimEvent;
 
 /// The time in µs for which a torn write waits for the server to write to its log.
 const TEAR_WAIT_US: Micros = 1_000_000;

@@ -3,9 +3,9 @@
 use quorate_core::event::Dir;
 use quorate_core::ids::Zxid;
 
+use crate::base::rng::{Purpose, Stream};
+use crate::check::observe::Down;
 use crate::disk::SimDisk;
-use crate::observe::Down;
-use crate::rng::{Purpose, Stream};
 use crate::spec::{Budget, Choice, Fault};
 use crate::world::World;
 

@@ -2,11 +2,11 @@
 
 use quorate_core::event::Port;
 
-use crate::network::{Block, Delay, Noise, NoiseKind, PacketLimit, Slow, Tap};
-use crate::queue::SimEvent;
-use crate::rng::{Purpose, Stream};
+use crate::base::rng::{Purpose, Stream};
 use crate::spec::{Choice, Fault, FaultSpec};
 use crate::world::World;
+use crate::world::network::{Block, Delay, Noise, NoiseKind, PacketLimit, Slow, Tap};
+use crate::world::queue::SimEvent;
 
 /// The probability, per thousand, that a corruption fault affects a chunk.
 const CORRUPT_PERMILLE: u64 = 60;
@@ -107,7 +107,7 @@ impl World<'_> {
     /// Changes the IP address of server `n`.
     pub(super) fn change_address(&mut self, f: &FaultSpec, n: usize, choice: Choice) -> bool {
         // Either the two servers' names are swapped, or the name stays unresolvable until the fault ends.
-        let other = f.to.as_deref().and_then(crate::names::server).filter(|o| *o < self.nodes.len() && *o != n);
+        let other = f.to.as_deref().and_then(crate::base::names::server).filter(|o| *o < self.nodes.len() && *o != n);
         for moved in std::iter::once(n).chain(other) {
             self.cut_off(moved, choice.number());
         }
@@ -123,7 +123,7 @@ impl World<'_> {
 
     /// Gives a server a new address, and resets all connections to the old one.
     fn cut_off(&mut self, n: usize, value: u64) {
-        let here = |c: &crate::network::Conn| c.ends.iter().any(|e| e.host as usize == n);
+        let here = |c: &crate::world::network::Conn| c.ends.iter().any(|e| e.host as usize == n);
         let held: Vec<_> = self.net.all().filter(|(_, c)| here(c)).map(|(id, c)| (id, c.connecting)).collect();
         for (id, asking) in held {
             if asking {
@@ -147,7 +147,7 @@ impl World<'_> {
     }
 
     /// Resets a connection, and delivers only a prefix of the bytes in flight.
-    pub(crate) fn cut(&mut self, id: crate::network::ConnId, value: u64) {
+    pub(crate) fn cut(&mut self, id: crate::world::network::ConnId, value: u64) {
         for side in 0..2 {
             let in_flight = self.net.bytes_in_flight(id, side);
             let mut keep = value.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 7;

@@ -17,9 +17,9 @@ use quorate_core::ids::Millis;
 use quorate_core::peer::Peer;
 
 use super::{Judge, Step, rules};
-use crate::node::Node;
 use crate::spec::RunSpec;
 use crate::world::World;
+use crate::world::node::Node;
 use leader::Leader;
 use learner::Learner;
 use ledger::Ledger;
@@ -224,7 +224,7 @@ impl Monitor {
         let is_quorum = |link| node.port_of(link) == Some(Port::Quorum);
         let is_relevant = match *step {
             Step::Started | Step::Stopped => {
-                let knobs = crate::setup::peer_options(world.spec).knobs;
+                let knobs = crate::spec::setup::peer_options(world.spec).knobs;
                 return self.servers[n] = (Replica { knobs, ..Replica::default() }, Roles::default());
             }
             Step::Action(Action::Disk { op, .. }, _) => return replica.on_disk_op(op),

@@ -17,8 +17,8 @@ use std::sync::Arc;
 use quorate_core::ids::{LinkId, Sid};
 
 use super::{Judge, Step, rules};
-use crate::setup;
-use crate::trigger::Exception;
+use crate::check::trigger::Exception;
+use crate::spec::setup;
 use crate::world::World;
 use model::Model;
 use server::Server;
@@ -106,7 +106,7 @@ impl fmt::Display for Output {
             Self::Close(link) => write!(f, "close link {}", link.0),
             Self::Verify(link, _, token) => write!(f, "verify a token of {} bytes from link {}", token.len(), link.0),
             Self::Elect(sid) => write!(f, "elect server {sid}"),
-            Self::Activate(text) => write!(f, "activate configuration {:x}", crate::quorum::version_of(text)),
+            Self::Activate(text) => write!(f, "activate configuration {:x}", crate::spec::quorum::version_of(text)),
             Self::Restart => f.write_str("start its election again"),
         }
     }

@@ -16,9 +16,9 @@ use quorate_core::wire::txnlog::Record;
 
 use super::packets::Packet;
 use super::{Judge, Step, rules};
-use crate::node::Node;
-use crate::quorum::{Electorate, version_of};
+use crate::spec::quorum::{Electorate, version_of};
 use crate::world::World;
+use crate::world::node::Node;
 use history::History;
 use leader::Term;
 

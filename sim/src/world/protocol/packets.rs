@@ -6,7 +6,7 @@ use quorate_core::ids::{LinkId, Zxid};
 use quorate_core::wire::packet::kind;
 use quorate_core::wire::quorum_auth::MAGIC;
 
-use crate::zookeeper::SNAPSHOT_END;
+use crate::check::zookeeper::SNAPSHOT_END;
 
 /// A quorum packet, without its authentication ids.
 #[derive(Clone, Copy, Debug)]

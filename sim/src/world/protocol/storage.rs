@@ -23,11 +23,11 @@ use quorate_core::event::{Action, Dir, DiskOp, DiskReply, Event, FileName, Halt,
 use quorate_core::ids::{DiskOpId, Millis, Zxid};
 
 use super::{Judge, Step, rules};
+use crate::base::time::Micros;
 use crate::disk::{SimDisk, formats};
-use crate::node::Node;
 use crate::spec::FaultKind;
-use crate::time::Micros;
 use crate::world::World;
+use crate::world::node::Node;
 
 rules! { P7 Storage;
     RecoveryRefuses "recovery-refuses" "recovery fails exactly if an epoch is unknown or a standalone disk is damaged",

@@ -1,8 +1,8 @@
 //! Fault schedules that wipe, corrupt or restore disks.
 
 use super::{Next, RunningSchedule, next};
-use crate::effect::Effect;
 use crate::spec::Fault;
+use crate::spec::effect::Effect;
 use crate::world::World;
 
 /// Restarts a server with an empty disk.

@@ -1,10 +1,10 @@
 //! Fault schedules that remove the leader.
 
 use super::{Next, RunningSchedule, next};
-use crate::effect::Effect;
-use crate::node::PendingCrash;
+use crate::spec::effect::Effect;
 use crate::spec::{Fault, FaultKind, When};
 use crate::world::World;
+use crate::world::node::PendingCrash;
 
 /// The number of leader changes that [`depose`] causes.
 const CHANGES: u32 = 8;

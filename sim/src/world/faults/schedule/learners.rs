@@ -1,10 +1,10 @@
 //! Fault schedules that disrupt a learner's sync.
 
 use super::{Next, RunningSchedule, next};
-use crate::effect::Effect;
-use crate::node::PendingCrash;
+use crate::spec::effect::Effect;
 use crate::spec::{Fault, FaultKind, When};
 use crate::world::World;
+use crate::world::node::PendingCrash;
 
 /// The effects that mark the steps of a learner's sync.
 const SYNC: &[Effect] = &[

@@ -10,14 +10,14 @@ mod learners;
 mod links;
 mod restarts;
 
-use crate::fact::Origin;
-use crate::names::{hosts, names, server};
-use crate::queue::SimEvent;
-use crate::rng::{Purpose, Stream};
+use crate::base::names::{hosts, names, server};
+use crate::base::rng::{Purpose, Stream};
+use crate::base::time::Micros;
+use crate::check::fact::Origin;
 use crate::spec::{Fault, FaultKind, FaultSpec, Schedule};
-use crate::time::Micros;
 use crate::world::World;
 use crate::world::faults::NOW;
+use crate::world::queue::SimEvent;
 
 /// One stage of a fault schedule.
 type Stage = fn(&mut World<'_>, &mut RunningSchedule) -> Option<Next>;

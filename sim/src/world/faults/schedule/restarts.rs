@@ -1,9 +1,9 @@
 //! Fault schedules that restart servers.
 
 use super::{Next, RunningSchedule, next};
-use crate::node::PendingCrash;
 use crate::spec::{Fault, When};
 use crate::world::World;
+use crate::world::node::PendingCrash;
 
 /// Restarts each server once, one after the other.
 pub(super) fn restart_one(world: &mut World<'_>, r: &mut RunningSchedule) -> Option<Next> {

@@ -11,7 +11,7 @@ use quorate_core::wire::packet::kind;
 use super::conn::Bounds;
 use super::hold::Service;
 use super::{Ctx, Packet, Rule};
-use crate::quorum::Quorum;
+use crate::spec::quorum::Quorum;
 
 /// A server's last confirmed contact.
 #[derive(Debug, Default)]

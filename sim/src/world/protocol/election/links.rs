@@ -12,7 +12,7 @@ use quorate_core::message::VoterState;
 
 use super::wire::{self, Unread};
 use super::{Expected, Output, Rule};
-use crate::quorum::Electorate;
+use crate::spec::quorum::Electorate;
 
 /// Stands for the id of a connection that the server is about to request.
 const REQUESTED: LinkId = LinkId(0);

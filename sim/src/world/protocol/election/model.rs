@@ -13,7 +13,7 @@ use super::auth::{Auth, Passed};
 use super::links::{Links, Turn};
 use super::votes::{Response, Votes};
 use super::{Expected, Output, Rule, wire};
-use crate::quorum::{Electorate, version_of};
+use crate::spec::quorum::{Electorate, version_of};
 
 /// The number of ticks for which an empty server waits for voters that are loading their data.
 const LOADING_TICKS: Millis = 15;

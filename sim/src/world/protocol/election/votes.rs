@@ -12,7 +12,7 @@ use quorate_core::message::Vote;
 use quorate_core::message::VoterState::{self, Following, Leading, Looking, Observing};
 
 use super::Rule;
-use crate::quorum::{Electorate, is_quorum_of, weight_in};
+use crate::spec::quorum::{Electorate, is_quorum_of, weight_in};
 
 const NO_CANDIDATE: Sid = Sid(i64::MIN);
 /// The vote that loses to every other.

@@ -12,7 +12,7 @@ use quorate_core::wire::records::op;
 use quorate_core::wire::txn::{Txn, decode_record};
 
 use super::Rule;
-use crate::quorum::{Electorate, is_quorum_of, weight_in};
+use crate::spec::quorum::{Electorate, is_quorum_of, weight_in};
 use crate::world::protocol::Judge;
 use crate::world::protocol::packets::Packet;
 

@@ -12,9 +12,9 @@ use quorate_core::event::{Action, Dir, DiskOp, Event, FileName, Health, Input, O
 use quorate_core::ids::{Position, Sid, Zxid};
 
 use super::{Rule, Scene, Shadow, log_file, state_file};
+use crate::base::rng::{Purpose, Stream};
 use crate::disk::SimDisk;
 use crate::disk::formats::{self, LOG_HEADER, State, Trust};
-use crate::rng::{Purpose, Stream};
 
 /// The most trials in one run, and the largest disk that is copied, in bytes.
 const TRIALS_MAX: u32 = 10;

@@ -6,7 +6,7 @@ use quorate_core::quorum::{Tally, Verifier};
 
 use super::link::{PACKET_OVERHEAD, Stage};
 use super::{Leader, Phase};
-use crate::quorum::Quorum;
+use crate::spec::quorum::Quorum;
 use crate::world::protocol::broadcast::{Context, require};
 
 /// The quorum rules of a leader.

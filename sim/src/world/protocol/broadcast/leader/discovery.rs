@@ -80,7 +80,7 @@ impl Leader {
         let version = cx.cfg.ensemble.as_ref().map_or(0, |own| own.version);
         link.may_be_refused = info.config_version > version
             || !(leads || link.is_observer)
-            || crate::setup::impostor(cx.spec) == Some(server)
+            || crate::spec::setup::impostor(cx.spec) == Some(server)
             || self.may_lack_history(&link, cx);
         self.news.ends_leadership |= self.is_superseded_by(&link, cx);
         self.links.insert(self.links.partition_point(|other| other.id < id), link);

@@ -7,10 +7,10 @@ use quorate_core::knob::Knob;
 use quorate_core::lineage::Verdict;
 
 use super::Phase;
+use crate::check::zookeeper::SNAPSHOT_END;
 use crate::world::protocol::broadcast::Context;
 use crate::world::protocol::broadcast::handshake::LearnerInfo;
 use crate::world::protocol::packets::Packet;
-use crate::zookeeper::SNAPSHOT_END;
 
 /// The bytes of a packet besides its data.
 pub(super) const PACKET_OVERHEAD: usize = 20;

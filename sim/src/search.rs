@@ -1,0 +1,5 @@
+//! Searches over many runs: for every order of events, for a smaller failing run, and for seeds worth keeping.
+
+pub mod corpus;
+pub mod exhaust;
+pub mod shrink;

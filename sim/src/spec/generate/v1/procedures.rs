@@ -1,0 +1,96 @@
+//! Generates runs with ZooKeeper servers and with an operator's procedures: scaling, and recovery from a disaster.
+
+use super::boost_ops;
+use super::members::{enable_reconfiguration, kill, logs_change, request_reconfigs};
+use crate::base::names::host_name;
+use crate::base::rng::Stream;
+use crate::spec::effect::Effect;
+use crate::spec::{At, Budget, Dist, FaultKind, FaultSpec, Generator, HealedQuorum, RunSpec, Target, Timing, When};
+
+/// Makes some of the servers ZooKeeper.
+pub(super) fn mixed_ensemble(s: &mut Stream, spec: &mut RunSpec) {
+    let (servers, topology) = (spec.servers(), &mut spec.topology);
+    let quorate = s.index(servers);
+    topology.zookeeper = (0..servers).filter(|n| *n != quorate && s.permille(600)).map(host_name).collect();
+    // ZooKeeper has neither Keeper's writes nor a way to tell a leader of a local session that was resumed.
+    (topology.keeper_writes, topology.local_sessions, topology.next_files) = (false, false, false);
+    // Without heartbeats during a sync, only initLimit ends the wait for a leader that has vanished.
+    (spec.timing.init_limit, spec.faults.hostile) = (Timing::default().init_limit, false);
+    spec.faults.generate.push(Generator::new(FaultKind::Kill, s.between(200, 1200)));
+    boost_ops(spec.seed, spec, &[("sync", 10)]);
+}
+
+/// Makes observers behind observer masters ZooKeeper servers.
+pub(super) fn zookeeper_observers(s: &mut Stream, spec: &mut RunSpec) {
+    spec.topology.observer_masters = true;
+    spec.topology.observers = spec.topology.observers.max(2);
+    mixed_ensemble(s, spec);
+    spec.topology.zookeeper = (spec.topology.voters as usize..spec.servers()).map(host_name).collect();
+    super::focus::slow_syncs(s, spec);
+}
+
+/// Reconfigures a mixed ensemble, and restarts servers that must then join it.
+pub(super) fn mixed_reconfiguration(s: &mut Stream, spec: &mut RunSpec) {
+    enable_reconfiguration(spec.seed, s, spec);
+    boost_ops(spec.seed, spec, &[("joins", s.between(1, 4) as u32)]);
+    mixed_ensemble(s, spec);
+    spec.faults.swarm = s.permille(300);
+}
+
+/// A ZooKeeper leader dies with a reconfiguration in its files but in no log. It is elected again, activates it without
+/// a transaction, and dies again. The old voters crash before they learn of the activation.
+pub(in crate::spec::generate) fn unlogged_activation(s: &mut Stream, spec: &mut RunSpec) {
+    const PROPOSES: u32 = 10;
+    enable_reconfiguration(spec.seed, s, spec);
+    let topology = &mut spec.topology;
+    (topology.voters, topology.observers, topology.next_files) = (3, 2, true);
+    (topology.zookeeper, topology.local_sessions, topology.keeper_writes) = (vec![host_name(2)], false, false);
+    (spec.faults.swarm, spec.workload.generate.pipeline) = (false, 1);
+    spec.network.delay = Dist::Const { us: s.log_between(500, 4000) };
+    request_reconfigs(s, spec, &["vvv--", "vvvvv"]);
+    let at = |node, effect: Effect, n| At::Effect { node, effect: effect.name().into(), n, when: When::After };
+    let (soon, hold_ms) = (At::After { after: PROPOSES, ticks: 0 }, s.between(200, 400));
+    let acks = |n: usize| at(host_name(n), Effect::AckNewLeader, 2);
+    let after = |effect: Effect, fault| FaultSpec { effect: Some(effect.name().into()), value: Some(1), ..fault };
+    let split = FaultSpec::new(20, at(host_name(2), Effect::Established, 2), FaultKind::Partition);
+    spec.faults.explicit = vec![
+        kill(PROPOSES, logs_change("s3", 2), "s3", Some(50)),
+        kill(11, soon.clone(), "s1", Some(hold_ms)),
+        kill(12, soon, "s2", Some(hold_ms)),
+        after(Effect::SendQuorum, kill(13, acks(0), "s1", Some(s.between(100, 500)))),
+        after(Effect::SendQuorum, kill(14, acks(1), "s2", Some(s.between(100, 500)))),
+        after(Effect::Propose, kill(15, at(host_name(2), Effect::Established, 2), "s3", Some(s.between(100, 3000)))),
+        FaultSpec { from: Some("s1,s2".into()), to: Some("s3,s4,s5".into()), hold_ms: Some(2000), ..split },
+    ];
+}
+
+/// Makes an operator grow the ensemble, often from a standalone server, and sometimes shrink it again. A clumsy operator
+/// adds several servers at once.
+pub(super) fn scaling(s: &mut Stream, spec: &mut RunSpec) {
+    let (first, largest) = [(1, 3), (1, 3), (1, 5), (3, 5), (2, 4), (3, 7)][s.index(6)];
+    let topology = &mut spec.topology;
+    (topology.voters, topology.observers, topology.observer_masters) = (largest, 0, false);
+    topology.scaling = if s.permille(200) { vec![first, largest] } else { (first..=largest).collect() };
+    if s.permille(400) {
+        topology.scaling.extend((3..largest).rev());
+    }
+    topology.groups.clear();
+    topology.weights.clear();
+    (spec.faults.swarm, spec.faults.hostile, spec.checks.core) = (s.permille(600), false, HealedQuorum::All);
+    spec.faults.explicit.clear();
+}
+
+/// Destroys more disks than the ensemble tolerates, so that an operator must choose a history.
+pub(super) fn lost_disks(s: &mut Stream, spec: &mut RunSpec) {
+    (spec.disk.budget, spec.faults.hostile, spec.faults.swarm) = (Budget::Unlimited, false, s.permille(300));
+    for kind in [FaultKind::Wipe, FaultKind::BitRot, FaultKind::LoseSnapshots, FaultKind::PowerCutAll] {
+        let generator = Generator { on: Target::Voters, ..Generator::new(kind, s.log_between(200, 3000)) };
+        spec.faults.generate.push(generator);
+    }
+}
+
+/// Makes an operator continue from one server with `quorate members force`.
+pub(super) fn forced_members(s: &mut Stream, spec: &mut RunSpec) {
+    enable_reconfiguration(spec.seed, s, spec);
+    (spec.topology.forced_members, spec.topology.next_files) = (true, false);
+}

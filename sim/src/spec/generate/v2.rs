@@ -1,0 +1,54 @@
+//! Generator 2. Every seed can draw every feature and setting, and the spec that results leaves nothing to be drawn
+//! later.
+//!
+//! A run has one [`Situation`], which chooses its servers, and any number of features. Its kind then gives it a length,
+//! a load and faults.
+
+mod features;
+mod initial;
+mod limits;
+mod settings;
+mod situations;
+
+use super::Version;
+use super::kinds::{self, Kind};
+use crate::base::rng::{Purpose, Stream, hash_name};
+use crate::spec::RunSpec;
+use situations::Situation;
+
+/// One in this many runs is repeated to check that it is deterministic.
+const TWICE_ONE_IN: u64 = 32;
+/// The probability, per thousand, that a drawn number is at one end of its range.
+const BOUNDARY_PERMILLE: u64 = 300;
+
+pub(super) fn generate(seed: u64) -> RunSpec {
+    let kind = Kind::of(seed);
+    let situation = Situation::of(seed, kind);
+    let mut spec = RunSpec { seed, ..RunSpec::default() };
+    features::draw_basics(kind, &mut spec);
+    limits::draw(kind, &mut spec);
+    situation.choose_servers(&mut spec);
+    features::draw(kind, situation, &mut spec);
+    kinds::shape(kind, &mut spec);
+    situation.stage(&mut spec);
+    features::reconcile(&mut spec);
+    (spec.faults.swarm, spec.faults.hostile) = (false, false);
+    spec.checks.twice = seed.is_multiple_of(TWICE_ONE_IN);
+    spec.set_generator(Version::V2.into());
+    settings::draw(kind, situation, &mut spec);
+    spec
+}
+
+/// Returns the random stream for one decision, so that a change to one decision does not affect the others.
+fn stream(spec: &RunSpec, decision: &str) -> Stream {
+    Stream::new(spec.seed, Purpose::Sizes, hash_name(decision))
+}
+
+/// Returns a number from `low` to `high`. Every order of magnitude is equally likely, and the two ends are common.
+fn in_range(s: &mut Stream, low: u64, high: u64) -> u64 {
+    if s.permille(BOUNDARY_PERMILLE) { one_of(s, &[low, low, high]) } else { s.log_between(low.max(1), high) }
+}
+
+fn one_of<T: Copy>(s: &mut Stream, values: &[T]) -> T {
+    values[s.index(values.len())]
+}

@@ -1,0 +1,333 @@
+//! Builds the configuration of the servers and of the model from a run's spec.
+
+use std::sync::Arc;
+
+use quorate_core::config::{
+    Auth, BudgetError, Compression, Configuration, ConnectThrottle, DigestAlgorithm, Ensemble, Fairness, Features,
+    Limits, Member, MemberKind, MemoryBudget, PeerConfig, PeerOptions, QuorumSaslConfig, RequestBounds,
+    RequestThrottle, Storage, Timing,
+};
+use quorate_core::event::Port;
+use quorate_core::ids::Sid;
+use quorate_core::mutant::Mutants;
+use quorate_core::sasl::{Account, CredentialStore, Realm, Service};
+use quorate_core::tree::acl::digest_id;
+
+use crate::base::names::{host_name, port_number};
+use crate::base::rng::{Purpose, Stream};
+use crate::model::{LOGINS, Rules, SUPER};
+use crate::spec::quorum::Quorum;
+use crate::spec::{RunSpec, Setting};
+
+/// Returns the initial ensemble configuration.
+pub(crate) fn ensemble(spec: &RunSpec) -> Arc<Configuration> {
+    let quorum = (!spec.topology.groups.is_empty()).then(|| Quorum::of(&spec.topology));
+    let place = |node| quorum.as_ref().and_then(|quorum| quorum.group_and_weight(node));
+    let address = |node, port| format!("{}:{}", host_name(node), port_number(port)).into();
+    let members = (0..spec.servers()).map(|node| Member {
+        kind: if spec.is_voter(node) { MemberKind::Participant } else { MemberKind::Observer },
+        weight: place(node).map_or(1, |(_, weight)| weight as i64),
+        group: place(node).map(|(group, _)| group as i64 + 1),
+        ..Member::new(Sid(node as i64 + 1), address(node, Port::Quorum), address(node, Port::Election))
+    });
+    Configuration::new(Ensemble { members: members.collect(), version: 0 })
+}
+
+/// Returns the configuration for the server `identity` when it starts on machine `node` in the given incarnation.
+/// `switches` has the features that faults and operators change during a run.
+///
+/// This function and its parts name every field, so that a new setting does not compile until runs can vary it, or a
+/// comment says why they cannot.
+pub(crate) fn peer_config(
+    spec: &RunSpec,
+    ensemble: &Arc<Configuration>,
+    node: usize,
+    identity: usize,
+    incarnation: u32,
+    switches: Features,
+) -> PeerConfig {
+    let authenticates =
+        spec.topology.quorum_logins && !(spec.topology.anonymous_impostor && impostor(spec) == Some(node));
+    PeerConfig {
+        sid: Sid(identity as i64 + 1),
+        ensemble: Some(ensemble.clone()),
+        kind: if spec.is_voter(identity) { MemberKind::Participant } else { MemberKind::Observer },
+        timing: timing(spec),
+        limits: limits(spec, identity),
+        storage: storage(spec),
+        features: features(spec, switches),
+        // An observer master listens on its quorum port.
+        observer_port: spec.topology.observer_masters.then(|| port_number(Port::Quorum)),
+        // The world sets this from the server's files.
+        proposed: None,
+        quorum_logins: authenticates.then(|| QuorumSaslConfig {
+            learner_requires: node < number(spec, Setting::QuorumLoginServers, usize::MAX),
+            // Only Kerberos does, which is in the driver.
+            speaks_first: false,
+            server_requires: flag(spec, Setting::QuorumServerRequires, true),
+        }),
+        seed: Stream::new(spec.seed, Purpose::Peer, ((u64::from(incarnation) + 1) << 32) | node as u64).any(),
+        // The checks need these events.
+        trace: true,
+        audit: spec.checks.monitoring,
+        slow_request_ms: number(spec, Setting::SlowRequest, 0),
+        mutants: mutants(spec),
+    }
+}
+
+/// Returns the value of a named setting, or `default` if the run has none.
+fn number<T: TryFrom<i64>>(spec: &RunSpec, setting: Setting, default: T) -> T {
+    spec.get(setting).and_then(|value| value.try_into().ok()).unwrap_or(default)
+}
+
+fn flag(spec: &RunSpec, setting: Setting, default: bool) -> bool {
+    spec.get(setting).map_or(default, |value| value != 0)
+}
+
+/// A simulated tick is short, so the defaults of the other intervals are in proportion to it.
+fn timing(spec: &RunSpec) -> Timing {
+    let (t, default) = (&spec.timing, Timing::default());
+    let tick = t.tick_ms;
+    Timing {
+        tick_ms: tick,
+        init_limit: t.init_limit,
+        sync_limit: t.sync_limit,
+        connect_limit: number(spec, Setting::ConnectLimit, default.connect_limit),
+        min_session_ms: t.session_ms[0],
+        max_session_ms: t.session_ms[1],
+        cnx_timeout_ms: number(spec, Setting::CnxTimeout, tick * 3),
+        min_notification_ms: number(spec, Setting::MinNotification, (tick / 5).max(1)),
+        max_notification_ms: number(spec, Setting::MaxNotification, tick * 300),
+        leader_connect_retry_ms: number(spec, Setting::LeaderConnectRetry, (tick / 10).max(1)),
+        observer_delay_ms: number(spec, Setting::ObserverDelay, (tick / 10).max(1)),
+        sessionless_ms: number(spec, Setting::Sessionless, tick * 20),
+        container_check_ms: number(spec, Setting::ContainerCheck, tick * 20),
+        container_never_used_ms: rules(spec).never_used_ms,
+        container_max_per_minute: number(spec, Setting::ContainerMaxPerMinute, default.container_max_per_minute),
+        // The world sets this, because simulated ZooKeeper servers lack the feature.
+        failover_hold_ms: 0,
+    }
+}
+
+fn limits(spec: &RunSpec, identity: usize) -> Limits {
+    let (l, default) = (&spec.limits, Limits::default());
+    Limits {
+        frame_max: number(spec, Setting::MaxBuffer, default.frame_max),
+        frame_extra: number(spec, Setting::MaxBufferExtra, default.frame_extra),
+        max_client_cnxns: l.connections_of_address,
+        max_cnxns: l.max_connections,
+        connects: ConnectThrottle {
+            tokens: l.connect_tokens,
+            fill_ms: l.connect_fill_ms,
+            fill_count: number(spec, Setting::ConnectFillCount, default.connects.fill_count),
+            freeze_ms: l.connect_freeze_ms,
+            drop_increase_ppm: number(spec, Setting::ConnectDropIncrease, default.connects.drop_increase_ppm),
+            drop_decrease_ppm: number(spec, Setting::ConnectDropDecrease, default.connects.drop_decrease_ppm),
+            decrease_ppm: number(spec, Setting::ConnectDecreaseBelow, default.connects.decrease_ppm),
+            global_weight: number(spec, Setting::GlobalWeight, default.connects.global_weight),
+            local_weight: number(spec, Setting::LocalWeight, default.connects.local_weight),
+            renew_weight: number(spec, Setting::RenewWeight, default.connects.renew_weight),
+        },
+        outstanding: l.outstanding,
+        epoch_len: epoch_len(spec),
+        window_count: window(spec) as usize,
+        window_bytes: l.window_bytes,
+        learner_queue_bytes: l.learner_queue,
+        client_output_bytes: l.client_output,
+        snap_chunk_bytes: l.snap_chunk,
+        max_snap_syncs: l.max_snap_syncs,
+        max_diff_syncs: l.max_diff_syncs,
+        requests: RequestThrottle { max_requests: l.requests, wait_ms: l.request_wait_ms, drop_late: l.drop_late },
+        bounds: RequestBounds {
+            path_depth: number(spec, Setting::PathDepth, default.bounds.path_depth),
+            path_bytes: number(spec, Setting::PathBytes, default.bounds.path_bytes),
+            acl_entries: number(spec, Setting::AclEntries, default.bounds.acl_entries),
+            identities: number(spec, Setting::Identities, default.bounds.identities),
+        },
+        fairness: Fairness {
+            turn_work: if l.turn_work > 0 { l.turn_work } else { default.fairness.turn_work },
+            output_bytes: l.total_output,
+            input_bytes: number(spec, Setting::InputBytes, default.fairness.input_bytes),
+            watch_bytes: number(spec, Setting::WatchBytes, default.fairness.watch_bytes),
+            // The reader of scenario files rejects a limit that cannot be parsed.
+            rate_limits: l.rate_limits.iter().filter_map(|text| text.parse().ok()).collect(),
+        },
+        memory: MemoryBudget {
+            tree_bytes: l.memory_budget_of(identity),
+            process_bytes: number(spec, Setting::ProcessBytes, default.memory.process_bytes),
+        },
+    }
+}
+
+fn storage(spec: &RunSpec) -> Storage {
+    let l = &spec.limits;
+    Storage {
+        snap_count: snap_count(spec),
+        snapshot_log_permille: l.snapshot_log_permille,
+        // Every simulated snapshot is below the server's default.
+        small_snapshot: number(spec, Setting::SmallSnapshot, 0),
+        snapshot_pace: l.snapshot_pace,
+        snap_size_bytes: number(spec, Setting::SnapSize, Storage::default().snap_size_bytes),
+        // Limit preallocation, so that a thousand simulated disks fit in memory.
+        prealloc_bytes: if spec.servers() > 100 { l.prealloc.min(2 << 10) } else { l.prealloc },
+        // Without it, a server loses acknowledged writes by definition.
+        force_sync: true,
+        log_size_limit: l.log_size,
+        retain_count: l.retain,
+        purge_interval_ms: spec.timing.tick_ms * l.purge_ticks,
+        // Initial disks hold logs without snapshots.
+        trust_empty: !spec.topology.initial.is_empty(),
+        // Without it, a server with an empty disk only exits, until an operator creates a file.
+        autocreate: true,
+        compression: match spec.get(Setting::Compression) {
+            Some(1) => Compression::Gzip,
+            Some(2) => Compression::Snappy,
+            _ => Compression::None,
+        },
+        observer_sync: !spec.topology.forgetful_observers,
+        snapshot_size_factor_permille: l.diff_log_permille,
+        chunk_bytes: l.chunk,
+    }
+}
+
+fn features(spec: &RunSpec, switches: Features) -> Features {
+    let top = &spec.topology;
+    Features {
+        extended_types: spec.has_ttl(),
+        emulate_353: flag(spec, Setting::Emulate353, false),
+        enforce_quota: top.enforce_quota,
+        tree_digest: switches.tree_digest,
+        read_only_mode: top.read_only,
+        leader_serves: switches.leader_serves,
+        local_sessions: top.local_sessions,
+        local_sessions_upgrading: rules(spec).upgrading,
+        four_letter_words: if flag(spec, Setting::FourLetterWords, false) {
+            vec!["*".into()]
+        } else {
+            switches.four_letter_words
+        },
+        auth: auth(spec),
+        reconfig: top.reconfig,
+        lone_voter: switches.lone_voter || flag(spec, Setting::LoneVoter, false),
+        keeper_writes: top.keeper_writes,
+        multi_address: flag(spec, Setting::MultiAddress, false),
+        // Only the driver reads these two.
+        reachability_check: switches.reachability_check,
+        reachability_check_ms: switches.reachability_check_ms,
+    }
+}
+
+fn auth(spec: &RunSpec) -> Auth {
+    let top = &spec.topology;
+    let scheme = if top.sasl { "sasl" } else { "digest" };
+    let named = spec.get(Setting::DigestAlgorithm).and_then(|index| DigestAlgorithm::names().nth(index as usize));
+    let algorithm = named.and_then(DigestAlgorithm::named);
+    let super_digest = || algorithm.map_or_else(|| SUPER.to_owned(), |algorithm| digest_id(b"super:s", algorithm));
+    let names = |count| ["east", "west"].into_iter().take(2 * count as usize).map(String::from).collect();
+    Auth {
+        skip_acl: flag(spec, Setting::SkipAcl, false),
+        digest: flag(spec, Setting::DigestAuth, true),
+        digest_algorithm: algorithm.unwrap_or_default(),
+        super_digest: top.super_digest.then(super_digest),
+        x509: top.sasl,
+        x509_super: flag(spec, Setting::X509Super, false).then(|| "CN=admin".into()),
+        sasl: top.sasl,
+        sasl_logins: top.sasl,
+        sasl_may_fail: flag(spec, Setting::SaslMayFail, false),
+        sasl_super: flag(spec, Setting::SaslSuper, false).then(|| "bob".into()).into_iter().collect(),
+        ensemble_names: spec.get(Setting::EnsembleNames).map(names),
+        enforced: top.enforced_auth.then(|| scheme.to_owned()).into_iter().collect(),
+        eager_check: flag(spec, Setting::EagerAclCheck, false),
+    }
+}
+
+/// Returns the settings of every server that are not part of its configuration. Only `core` can name all fields of
+/// this struct, so a test guards against a new one.
+pub(crate) fn peer_options(spec: &RunSpec) -> PeerOptions {
+    let mut options = PeerOptions::default();
+    if flag(spec, Setting::BudgetBadArguments, false) {
+        options.budget_error = BudgetError::BadArguments;
+    }
+    options.keeper_dialect = flag(spec, Setting::KeeperDialect, true);
+    options.knobs = spec.knobs().collect();
+    options
+}
+
+/// Returns the server settings that affect request handling, for use by the model.
+pub(crate) fn rules(spec: &RunSpec) -> Rules {
+    let t = &spec.topology;
+    Rules {
+        extended_types: spec.has_ttl(),
+        enforce_quota: t.enforce_quota,
+        local_sessions: t.local_sessions,
+        upgrading: t.local_sessions && !t.local_forever,
+        never_used_ms: spec.timing.never_used_ticks * spec.timing.tick_ms,
+        super_digest: t.super_digest,
+        enforced_auth: t.enforced_auth,
+        reconfig: t.reconfig,
+        sasl: t.sasl,
+        keeper_writes: t.keeper_writes,
+    }
+}
+
+/// Returns the number of transactions between two snapshots of a server.
+pub(crate) fn snap_count(spec: &RunSpec) -> u64 {
+    if spec.timing.snap_count > 0 { spec.timing.snap_count } else { crate::spec::generate::snap_count(spec.seed) }
+}
+
+/// Returns the number of committed proposals that are kept in memory.
+pub(crate) fn window(spec: &RunSpec) -> u64 {
+    if spec.timing.window > 0 { spec.timing.window } else { crate::spec::generate::window(spec.seed) }
+}
+
+/// Returns the maximum number of transactions per epoch.
+pub(crate) fn epoch_len(spec: &RunSpec) -> u32 {
+    let len =
+        if spec.timing.epoch_len > 0 { spec.timing.epoch_len } else { crate::spec::generate::epoch_len(spec.seed) };
+    u32::try_from(len).unwrap_or(u32::MAX).clamp(1, u32::MAX - 1)
+}
+
+#[cfg(feature = "mutants")]
+fn mutants(spec: &RunSpec) -> Mutants {
+    let planted = spec.mutant.as_deref().and_then(quorate_core::mutant::Planted::by_id);
+    planted.map_or_else(Mutants::default, Mutants::planted)
+}
+
+#[cfg(not(feature = "mutants"))]
+fn mutants(_spec: &RunSpec) -> Mutants {
+    Mutants::default()
+}
+
+/// The user name and password that all servers use for quorum authentication.
+const SERVER: (&str, &str) = ("server", "p");
+
+/// Returns the credential store of server `node`.
+pub(crate) fn credential_store(spec: &RunSpec, node: usize) -> CredentialStore {
+    let clients = LOGINS.iter().fold(Service::new(Realm::CLIENT), |all, (user, password)| all.user(user, password));
+    let (user, password) = SERVER;
+    let own = if impostor(spec) == Some(node) { "wrong" } else { password };
+    CredentialStore {
+        clients: spec.topology.sasl.then_some(clients),
+        servers: Some(Service::new(Realm::QUORUM).user(user, password)),
+        own: Some(Account::new(Realm::QUORUM, user, own)),
+    }
+}
+
+/// Returns the server that has a wrong quorum password or none, if any.
+pub(crate) fn impostor(spec: &RunSpec) -> Option<usize> {
+    let last = spec.servers() - 1;
+    (spec.topology.impostor && spec.topology.quorum_logins).then_some(last)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_field_of_the_options_is_simulated() {
+        let options = serde_json::json!(PeerOptions::default());
+        let mut fields: Vec<&String> = options.as_object().expect("a struct").keys().collect();
+        fields.sort();
+        assert_eq!(fields, ["budget_error", "keeper_dialect", "knobs"]);
+    }
+}
