@@ -443,7 +443,7 @@ fn new_writes_an_example_that_passes_and_overwrites_nothing() {
 fn convert_keeps_the_run_and_leaves_schema_2_alone() {
     let dir = TempDir::new("scenario-convert");
     let (old, new) = (dir.file("old.json"), dir.file("new.json"));
-    let original = std::fs::read_to_string(root().join("scenarios/session/failover-with-ephemerals.json")).unwrap();
+    let original = std::fs::read_to_string(root().join("scenarios/session/ephemerals-survive-failover.json")).unwrap();
     let commented = format!("// Mine.\n{FIRST_FILE}");
     std::fs::write(&old, &original).unwrap();
     std::fs::write(&new, &commented).unwrap();

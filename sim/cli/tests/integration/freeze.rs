@@ -70,8 +70,8 @@ fn fifty_seeds_freeze_to_identical_runs() {
 fn freezing_a_scenario_file_is_idempotent() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scenarios");
     for name in [
-        "session/failover-with-ephemerals",
-        "network/leader-partitioned-with-clients",
+        "session/ephemerals-survive-failover",
+        "network/partitioned-leader-commits-nothing",
         "disk/whole-ensemble-power-loss",
     ] {
         let from = source::file(&root.join(format!("{name}.json")), None).expect("a scenario");
