@@ -1,11 +1,9 @@
 //! Strict parsing and writing of JSON scenario files (docs/scenarios.md).
 //!
 //! A file holds a complete [`RunSpec`], a name and the expected outcome. A setting that a run cannot honour is never
-//! ignored: it is an error that names the file, line, column and field. This module reads schema 1, whose omitted
-//! fields take their values from [`RunSpec::default`], and `v2` reads schema 2.
+//! ignored: it is an error that names the file, line, column and field. Each version of the format has a submodule.
 
 mod bounds;
-mod brief;
 mod expectations;
 mod fault_options;
 #[doc(hidden)]
@@ -16,6 +14,7 @@ pub mod json_position;
 mod problem;
 mod script;
 mod strict;
+mod v1;
 mod v2;
 mod validate;
 
@@ -23,7 +22,6 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use quorate_core::mutant::Planted;
-use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -37,18 +35,14 @@ pub use v2::json_schema;
 pub use crate::check::answer::{Answer, Znode, result_name};
 pub use crate::spec::Host;
 
-use crate::check::assertion::Assertion;
 use crate::check::observe::{Outcome, Verdict};
 use crate::spec::generate::Version;
-use crate::spec::{
-    At, Checks, DiskSpec, ExplicitOp, FaultKind, FaultSpec, Faults, Generate, Limits, Network, RunSpec, Timing,
-    Topology, Workload,
-};
+use crate::spec::{At, FaultKind, FaultSpec, RunSpec};
 
 /// The invariant that is violated when two runs of the same spec differ.
 pub const DETERMINISM: &str = "determinism";
 
-/// The identifier of schema 1, whose keys are the fields of [`RunSpec`].
+/// The identifier of schema 1, the format of the first releases.
 pub const SCHEMA: &str = "quorate-scenario/1";
 
 /// The identifier of schema 2, the format for people.
@@ -118,34 +112,12 @@ pub struct Expect {
     /// The number of leaders after the first one.
     #[serde(skip)]
     pub leader_changes: Option<Range>,
-    /// The znodes at the end of the run, by path. The run reports those in [`Checks::znodes`].
+    /// The znodes at the end of the run, by path. The run reports those in [`crate::spec::Checks::znodes`].
     #[serde(skip)]
     pub znodes: BTreeMap<String, ExpectedZnode>,
     /// The answers to the listed operations, by their index in the list.
     #[serde(skip)]
     pub answers: BTreeMap<usize, ExpectedAnswer>,
-}
-
-/// The build that wrote a scenario file.
-#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-struct Build {
-    #[serde(skip_serializing_if = "String::is_empty")]
-    version: String,
-    /// Informational only: the simulator neither uses nor writes this field.
-    #[serde(skip_serializing_if = "String::is_empty")]
-    commit: String,
-    #[serde(with = "crate::spec::hex", skip_serializing_if = "is_unknown")]
-    binary: u64,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    features: Vec<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    mutant: Option<String>,
-}
-
-#[allow(clippy::trivially_copy_pass_by_ref)]
-const fn is_unknown(binary: &u64) -> bool {
-    *binary == 0
 }
 
 /// The build features that a scenario file may require.
@@ -164,40 +136,6 @@ impl fmt::Display for Difference {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: {}", self.field, self.what)
     }
-}
-
-/// The JSON structure of a scenario file.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct File {
-    schema: String,
-    name: String,
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    note: String,
-    #[serde(default, with = "crate::spec::hex")]
-    seed: u64,
-    #[serde(default)]
-    build: Build,
-    #[serde(default)]
-    topology: Topology,
-    #[serde(default)]
-    timing: Timing,
-    #[serde(default)]
-    network: Network,
-    #[serde(default)]
-    disk: DiskSpec,
-    #[serde(default)]
-    limits: Limits,
-    #[serde(default)]
-    faults: Faults,
-    #[serde(default)]
-    workload: Workload,
-    #[serde(default)]
-    checks: Checks,
-    expect: Expect,
-    /// Lets editors find `schema.json`. The value does not affect the run.
-    #[serde(rename = "$schema", default, skip_serializing)]
-    _editors: IgnoredAny,
 }
 
 impl Scenario {
@@ -231,7 +169,7 @@ impl Scenario {
         if value.is_object() && value["schema"] != SCHEMA {
             strict::version(&value).map_err(|(field, what)| Problem::at(file, text, field, what))?;
         }
-        Self::parse_schema_1(file, text).map_err(|mut problem| {
+        v1::parse(file, text).map_err(|mut problem| {
             if value["faults"].is_array()
                 || value["topology"].get("servers").is_some()
                 || (plain != text && value.is_object())
@@ -242,49 +180,10 @@ impl Scenario {
         })
     }
 
-    fn parse_schema_1(file: &str, text: &str) -> Result<Self, Problem> {
-        let unreadable = |e: serde_json::Error| Problem::unreadable(file, text, &e);
-        let problem = |(field, what): (String, String)| Problem::at(file, text, field, what);
-        let value: Value = serde_json::from_str(text).map_err(unreadable)?;
-        if let Some((byte, field)) = strict::duplicate_keys(text, 1).pop() {
-            return Err(Problem::byte(file, text, byte, field, "duplicate key".into()));
-        }
-        strict::version(&value).map_err(problem)?;
-        strict::check_times(&value).map_err(problem)?;
-        bounds::check(&value).map_err(problem)?;
-        let parsed: File = serde_json::from_str(text).map_err(unreadable)?;
-        if let Some(i) = parsed.build.features.iter().position(|name| !FEATURES.contains(&name.as_str())) {
-            let what =
-                format!("unknown build feature {:?}; the only supported feature is mutants", parsed.build.features[i]);
-            return Err(problem((format!("build.features[{i}]"), what)));
-        }
-        let scenario = Self::from(parsed);
-        validate::validate(&scenario).map_err(problem)?;
-        strict::check_cycles(&scenario).map_err(problem)?;
-        fault_options::check_fault_period(&scenario.spec).map_err(problem)?;
-        Ok(scenario)
-    }
-
     /// Serialises the scenario in schema 2, with only the values that differ from the defaults.
     #[must_use]
     pub fn to_text(&self) -> String {
         v2::text(self)
-    }
-
-    /// Returns whether the scenario has a part that schema 1 cannot express.
-    fn needs_schema_2(&self) -> bool {
-        let RunSpec { faults, workload, checks, .. } = &self.spec;
-        self.expect.needs_schema_2()
-            || self.spec.generator() > 1
-            || checks.beyond_fault_model
-            || checks.service
-            || !(faults.restart_after_healing && faults.client_quirks)
-            || workload.generate.ops == Generate::UNTIL_HEALED
-            || faults.explicit.iter().any(|fault| fault.kind.is_step() || fault.needs_resolving())
-            || workload
-                .explicit
-                .iter()
-                .any(|op| op.op == ExplicitOp::CONNECT || !op.parts.is_empty() || Assertion::of(op).is_some())
     }
 
     /// Returns the same scenario under another seed. A file that holds only a seed becomes the run of that seed.
@@ -306,58 +205,13 @@ impl Scenario {
     /// Serialises the scenario in schema 1 with all default values written out, or in schema 2 if it needs that.
     #[must_use]
     pub fn to_json(&self) -> String {
-        if self.needs_schema_2() {
-            return self.to_text();
-        }
-        let mut text = serde_json::to_string_pretty(&self.to_file()).unwrap_or_default();
-        text.push('\n');
-        text
+        v1::text(self).unwrap_or_else(|| self.to_text())
     }
 
     /// Like [`Scenario::to_json`], but with only the values that differ from the defaults.
     #[must_use]
     pub fn to_brief_json(&self) -> String {
-        if self.needs_schema_2() {
-            return self.to_text();
-        }
-        let defaults = Self {
-            name: String::new(),
-            note: String::new(),
-            version: String::new(),
-            binary: 0,
-            spec: RunSpec::default(),
-            expect: Expect::default(),
-        };
-        let value = |s: &Self| serde_json::to_value(s.to_file()).unwrap_or_default();
-        brief::text(&value(self), &value(&defaults))
-    }
-
-    fn to_file(&self) -> File {
-        let spec = self.spec.clone();
-        let features = if spec.mutant.is_some() { vec!["mutants".to_string()] } else { Vec::new() };
-        File {
-            schema: SCHEMA.into(),
-            name: self.name.clone(),
-            note: self.note.clone(),
-            seed: spec.seed,
-            build: Build {
-                version: self.version.clone(),
-                commit: String::new(),
-                binary: self.binary,
-                features,
-                mutant: spec.mutant,
-            },
-            topology: spec.topology,
-            timing: spec.timing,
-            network: spec.network,
-            disk: spec.disk,
-            limits: spec.limits,
-            faults: spec.faults,
-            workload: spec.workload,
-            checks: spec.checks,
-            expect: self.expect.clone(),
-            _editors: IgnoredAny,
-        }
+        v1::brief_text(self).unwrap_or_else(|| self.to_text())
     }
 
     /// Creates a scenario from a completed run, with the run's outcome as the expectation.
@@ -522,25 +376,6 @@ pub fn verdict_of(outcome: &Outcome) -> &'static str {
     }
 }
 
-impl From<File> for Scenario {
-    fn from(f: File) -> Self {
-        let spec = RunSpec {
-            seed: f.seed,
-            mutant: f.build.mutant,
-            topology: f.topology,
-            timing: f.timing,
-            network: f.network,
-            disk: f.disk,
-            limits: f.limits,
-            faults: f.faults,
-            workload: f.workload,
-            checks: f.checks,
-        };
-        let (version, binary) = (f.build.version, f.build.binary);
-        Self { name: f.name, note: f.note, version, binary, spec, expect: f.expect }
-    }
-}
-
 /// Returns an error message if `id` is not an invariant that a run can violate.
 #[must_use]
 pub fn unknown_invariant(id: &str) -> Option<String> {
@@ -572,6 +407,15 @@ mod tests {
     }
 
     #[test]
+    fn a_key_that_schema_1_lacks_is_written_in_schema_2() {
+        let mut s = Scenario::parse("x.json", MINIMAL).expect("valid");
+        s.spec.topology.keeper_clients = 1;
+        for text in [s.to_json(), s.to_brief_json()] {
+            assert_eq!(Scenario::parse("x.json", &text).expect("valid").spec.topology.keeper_clients, 1);
+        }
+    }
+
+    #[test]
     fn schema_key_is_ignored() {
         let with = MINIMAL.replacen('{', "{\n \"$schema\": \"../schema.json\",", 1);
         assert_eq!(Scenario::parse("x.json", &with), Scenario::parse("x.json", MINIMAL));
@@ -584,6 +428,7 @@ mod tests {
             (MINIMAL.replace("scenario/1", "scenario/3"), 2, "schema", "quorate-scenario/1"),
             (with("\"colour\": 3"), 4, "colour", "unknown field"),
             (with("\"topology\": {\"voters\": \"x\"}"), 4, "topology.voters", "invalid type"),
+            (with("\"limits\": {\"turn_work\": 1}"), 4, "limits.turn_work", "unknown field"),
             (with("\"topology\": {\"voters\": 0}"), 4, "topology.voters", "at least one"),
             (MINIMAL[..60].to_string(), 4, "expect", "EOF"),
             (with("\"seed\": \"0xzz\""), 4, "seed", ""),

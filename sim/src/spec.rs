@@ -1,4 +1,4 @@
-//! The specification of a run, as plain data with the field names of the scenario file (schema 1).
+//! The specification of a run, as plain data.
 //!
 //! All defaults come from [`Default`]; [`crate::scenario`] reads and writes the enclosing file. In strings, servers are
 //! named `s1`, `s2`, …, clients `c1`, `c2`, …, and `*` means all hosts. Times are virtual; a tick lasts
@@ -110,35 +110,33 @@ pub struct Topology {
     /// Whether a starting server finds a proposed configuration as ZooKeeper leaves it: in a file written before the
     /// log record.
     pub next_files: bool,
-    /// The number of clients, from the first on, that speak Keeper's dialect. Schema 1 cannot express this, nor the
-    /// next three fields.
-    #[serde(skip_deserializing, skip_serializing_if = "is_default")]
+    /// The number of clients, from the first on, that speak Keeper's dialect.
+    #[serde(skip_serializing_if = "is_default")]
     pub keeper_clients: u32,
     /// The number of clients, from the first on, that use 64-bit xids.
-    #[serde(skip_deserializing, skip_serializing_if = "is_default")]
+    #[serde(skip_serializing_if = "is_default")]
     pub xid64_clients: u32,
     /// Whether servers offer the writes of Keeper's dialect (`quorate.keeper.writes`).
-    #[serde(skip_deserializing, skip_serializing_if = "is_default")]
+    #[serde(skip_serializing_if = "is_default")]
     pub keeper_writes: bool,
     /// The number of clients, from the first on, that may send many requests without waiting for replies.
-    #[serde(skip_deserializing, skip_serializing_if = "is_default")]
+    #[serde(skip_serializing_if = "is_default")]
     pub greedy_clients: u32,
-    /// Whether the impostor does not authenticate at all, instead of using a wrong password. Schema 1 cannot express
-    /// this, nor the next field.
-    #[serde(skip_deserializing, skip_serializing_if = "is_default")]
+    /// Whether the impostor does not authenticate at all, instead of using a wrong password.
+    #[serde(skip_serializing_if = "is_default")]
     pub anonymous_impostor: bool,
     /// Whether SASL clients sometimes send a response whose proof is missing or wrong.
-    #[serde(skip_deserializing, skip_serializing_if = "is_default")]
+    #[serde(skip_serializing_if = "is_default")]
     pub forged_tokens: bool,
-    /// The names of the servers that behave as ZooKeeper's. Schema 1 cannot express this, nor the next two fields.
-    #[serde(skip_deserializing, skip_serializing_if = "is_default")]
+    /// The names of the servers that behave as ZooKeeper's.
+    #[serde(skip_serializing_if = "is_default")]
     pub zookeeper: Vec<String>,
     /// The sizes that an operator gives the ensemble in turn, by editing the servers' files. The first is the initial
     /// size, and 1 is a standalone server.
-    #[serde(skip_deserializing, skip_serializing_if = "is_default")]
+    #[serde(skip_serializing_if = "is_default")]
     pub scaling: Vec<u32>,
     /// Whether an operator continues from one server with `quorate members force`, halfway through the fault period.
-    #[serde(skip_deserializing, skip_serializing_if = "is_default")]
+    #[serde(skip_serializing_if = "is_default")]
     pub forced_members: bool,
     /// The groups of a hierarchical quorum, each written as `s1,s2,s3`. A quorum needs a majority of the weight in a
     /// majority of the groups. If the list is empty, a quorum is a simple majority of the voters.
@@ -350,8 +348,8 @@ pub struct DiskSpec {
     /// The limit on permanent disk faults, such as bit rot and lost files.
     pub budget: Budget,
     /// Whether a wipe or a restore replaces only `version-2`, as an operator of ZooKeeper would, and leaves the
-    /// directory `quorate`. Schema 1 cannot express this.
-    #[serde(skip_deserializing, skip_serializing_if = "is_default")]
+    /// directory `quorate`.
+    #[serde(skip_serializing_if = "is_default")]
     pub keeps_own_files: bool,
 }
 
@@ -480,9 +478,8 @@ pub struct ExplicitOp {
     /// The expected znode version; -1 matches any version.
     #[serde(default = "any_version")]
     pub version: i32,
-    /// The data and the version of each operation of a multi. If empty, they all use `data` and `version`. Schema 1
-    /// cannot express this.
-    #[serde(skip_deserializing, skip_serializing_if = "Vec::is_empty")]
+    /// The data and the version of each operation of a multi. If empty, they all use `data` and `version`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub parts: Vec<(String, i32)>,
 }
 
@@ -512,15 +509,15 @@ pub struct Checks {
     /// Whether a simulated operator intervenes, without losing data, when too few servers trust their disks to elect a
     /// leader.
     pub operator: bool,
-    /// Whether all invariants are still checked after a fault outside the fault model. Schema 1 cannot express this.
-    #[serde(skip_deserializing, skip_serializing_if = "std::ops::Not::not")]
+    /// Whether all invariants are still checked after a fault outside the fault model.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub beyond_fault_model: bool,
     /// Whether the run is judged from its clients' side throughout, and commands and claims of servers are verified
-    /// (docs/guarantees.md, "Steady service"). Schema 1 cannot express this.
-    #[serde(skip_deserializing, skip_serializing_if = "is_default")]
+    /// (docs/guarantees.md, "Steady service").
+    #[serde(skip_serializing_if = "is_default")]
     pub service: bool,
     /// Whether an operator polls the servers and sends them harmless commands (L13). The audit log is on, too.
-    #[serde(skip_deserializing, skip_serializing_if = "is_default")]
+    #[serde(skip_serializing_if = "is_default")]
     pub monitoring: bool,
     /// The paths of the znodes that the outcome reports ([`crate::check::answer::Results::znodes`]).
     #[serde(skip)]

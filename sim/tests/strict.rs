@@ -45,7 +45,7 @@ const CASES: &[(&str, &str, &str)] = &[
     (
         r#""voters": 3"#,
         r#""votes": 3"#,
-        r#"x.json:6:21: topology.votes: unknown field `votes`, expected one of `voters`, `observers`, `clients`, `attachable`, `read_only`, `local_sessions`, `local_forever`, `enforce_quota`, `plain_types`, `super_digest`, `enforced_auth`, `sasl`, `quorum_logins`, `impostor`, `forgetful_observers`, `observer_masters`, `reconfig`, `next_files`, `groups`, `weights`, `initial`"#,
+        r#"x.json:6:24: topology.votes: unknown field `votes`, expected one of `voters`, `observers`, `clients`, `attachable`, `read_only`, `local_sessions`, `local_forever`, `enforce_quota`, `plain_types`, `super_digest`, `enforced_auth`, `sasl`, `quorum_logins`, `impostor`, `forgetful_observers`, `observer_masters`, `reconfig`, `next_files`, `groups`, `weights`, `initial`"#,
     ),
     (
         r#""voters": 3"#,

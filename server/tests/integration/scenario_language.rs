@@ -438,21 +438,21 @@ fn new_writes_an_example_that_passes_and_overwrites_nothing() {
     assert_eq!(std::fs::read_to_string(&path).unwrap(), "mine");
 }
 
-/// `scenarios::all` compares the runs of every file in `scenarios/` before and after its conversion.
+/// `scenarios::files_of_earlier_releases` compares the runs of many more files before and after their conversion.
 #[test]
 fn convert_keeps_the_run_and_leaves_schema_2_alone() {
     let dir = TempDir::new("scenario-convert");
     let (old, new) = (dir.file("old.json"), dir.file("new.json"));
-    let original = std::fs::read_to_string(root().join("scenarios/session/ephemerals-survive-failover.json")).unwrap();
+    let original = r#"{"schema": "quorate-scenario/1", "name": "old", "seed": 7, "expect": {"verdict": "pass"}}"#;
     let commented = format!("// Mine.\n{FIRST_FILE}");
-    std::fs::write(&old, &original).unwrap();
+    std::fs::write(&old, original).unwrap();
     std::fs::write(&new, &commented).unwrap();
     let printed = output_text(&run_sim(&["convert", &old]));
     assert_eq!(run_sim(&["convert", &old, &new]).status.code(), Some(2));
     assert!(run_sim(&["convert", "--in-place", &old, &new]).status.success());
     assert_eq!([&old, &new].map(|path| std::fs::read_to_string(path).unwrap()), [printed.clone(), commented]);
     assert_eq!(json(&printed)["schema"], "quorate-scenario/2");
-    assert_eq!(run(&parse(&printed)).digest, run(&parse(&original)).digest);
+    assert_eq!(run(&parse(&printed)).digest, run(&parse(original)).digest);
 }
 
 #[test]

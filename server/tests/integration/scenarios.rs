@@ -1,5 +1,5 @@
 //! Every file under `scenarios/` yields its expected result, with the same run digest on typed and encoded connections
-//! and after its conversion to schema 2.
+//! and after it is written again. The files of the releases test schema 1 and its conversion.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -43,7 +43,7 @@ fn all() {
             continue;
         }
         let first = seed_run::run(&scenario.spec, None, false);
-        // One repetition checks both the conversion and the other kind of connection.
+        // One repetition checks both the writer and the other kind of connection.
         let converted = Scenario::parse(&name, &scenario.to_text()).unwrap_or_else(|problem| panic!("{problem}"));
         assert_eq!(converted.expect, scenario.expect, "{name}");
         let mut other = converted.spec;
@@ -55,7 +55,7 @@ fn all() {
         differences.extend(first.outcome.iter().flat_map(|o| scenario.idle(o)).map(|d| d.to_string()));
         if first.outcome.as_ref().map(|o| o.digest) != again.outcome.as_ref().map(|o| o.digest) {
             differences
-                .push("the digest changes with the kind of connection, or with the conversion to schema 2".into());
+                .push("the digest changes with the kind of connection, or when the file is written again".into());
         }
         if !differences.is_empty() {
             let violation = first.violation.map(|v| format!("{} at {} ms: {}", v.invariant, v.at_ms, v.text));
@@ -65,7 +65,8 @@ fn all() {
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
-/// The scenario files and frozen runs of every release still load and keep their verdict (`tests/vectors/releases/README.md`).
+/// The scenario files and frozen runs of every release still load and keep their verdict, and converting them to
+/// schema 2 keeps their run (`tests/vectors/releases/README.md`).
 #[test]
 fn files_of_earlier_releases() {
     let manifest_dir = Path::new(env!("CARGO_MANIFEST_DIR"));
@@ -79,20 +80,23 @@ fn files_of_earlier_releases() {
         files(&root, &mut list);
         assert!(list.len() > 150, "only {} files of {release}", list.len());
         for path in list {
-            let name = path.strip_prefix(&root).expect("below the root");
             let bytes = std::fs::read(&path).expect("readable");
-            // `all` runs the files that have not changed since.
-            if std::fs::read(manifest_dir.join("..").join(name)).is_ok_and(|today| today == bytes)
-                || !seen.insert(bytes)
-            {
+            if !seen.insert(bytes) {
                 continue;
             }
-            let out = quorate().args(["sim", "replay"]).arg(&path).output().expect("the binary runs");
+            let out = quorate().args(["sim", "replay", "--json"]).arg(&path).output().expect("the binary runs");
             let text = String::from_utf8_lossy(&out.stdout) + String::from_utf8_lossy(&out.stderr);
             assert_eq!(out.status.code(), Some(0), "{release}: {text}");
+            let name = path.display().to_string();
+            let parse = |text: &str| Scenario::parse(&name, text).unwrap_or_else(|problem| panic!("{problem}"));
+            let scenario = parse(&std::fs::read_to_string(&path).expect("readable"));
+            let converted = parse(&scenario.to_text());
+            assert_eq!(converted.expect, scenario.expect, "{name}");
+            let digest = seed_run::run(&converted.spec, None, false).outcome.expect("no panic").digest;
+            assert!(text.contains(&format!(r#""digest":"{digest:#018x}""#)), "{name}: conversion changes the run");
         }
     }
-    assert!(seen.len() > 20, "only {} files were run", seen.len());
+    assert!(seen.len() > 150, "only {} files were run", seen.len());
 }
 
 /// Every planted bug in the catalogue has a scenario file. `mutants.rs` checks that the file finds the bug.

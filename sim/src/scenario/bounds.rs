@@ -2,8 +2,7 @@
 
 use serde_json::Value;
 
-/// The path of an invalid field and the error message.
-type FieldError = (String, String);
+use super::validate::FieldError;
 
 /// The maximum duration, in µs (about 11.5 days).
 const MAX_US: i64 = 1_000_000_000_000;
@@ -117,7 +116,7 @@ type Visit<'a> = &'a mut dyn FnMut(&Value, &str) -> Result<(), FieldError>;
 
 /// Visits every value that matches the path `parts`, where `x[]` matches each element of a list and `*` each entry of a
 /// map.
-fn each(value: &Value, parts: &[&str], path: String, visit: Visit<'_>) -> Result<(), FieldError> {
+pub(super) fn each(value: &Value, parts: &[&str], path: String, visit: Visit<'_>) -> Result<(), FieldError> {
     let Some((part, rest)) = parts.split_first() else { return visit(value, &path) };
     let below = |key: &str| if path.is_empty() { key.to_owned() } else { format!("{path}.{key}") };
     if *part == "*" {

@@ -3,11 +3,9 @@
 
 use serde_json::{Map, Value};
 
+use super::validate::{FieldError, invalid};
 use super::{SCHEMA, SCHEMA_2, Scenario};
 use crate::spec::At;
-
-/// The path of an invalid field and the error message.
-type FieldError = (String, String);
 
 /// The required and optional keys of each form of a time.
 const SHAPES: &[(&[&str], &[&str])] = &[
@@ -20,10 +18,6 @@ const SHAPES: &[(&[&str], &[&str])] = &[
 
 /// The valid forms of a time, for error messages.
 const TIME_FORMS: &str = r#"{"tick": N}, {"ms": N}, {"us": N}, {"node": "s1", "effect": "fsync", "n": N, "when": "before" or "after"}, {"after": ID, "ticks": N}"#;
-
-fn invalid<T>(field: impl Into<String>, what: impl Into<String>) -> Result<T, FieldError> {
-    Err((field.into(), what.into()))
-}
 
 /// Checks the schema version. This runs first, because other errors are meaningless in a file of another version.
 pub(super) fn version(value: &Value) -> Result<(), FieldError> {

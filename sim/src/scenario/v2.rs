@@ -22,7 +22,6 @@ mod write;
 use std::sync::LazyLock;
 
 use quorate_core::config::Fairness;
-use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 pub(super) use comments::blank;
@@ -36,7 +35,7 @@ pub(super) use steps::Times;
 use super::{FEATURES, Problem, Problems, SCHEMA_2, Scenario, strict, validate};
 use crate::scenario::json_position::{Step, offset_of};
 use crate::spec::generate::Version;
-use crate::spec::{Generate, Limits, RunSpec};
+use crate::spec::{Generate, RunSpec};
 use read::{Context, Reader};
 use shape::{COMMENT, Key, Shape, Unit, key};
 use write::Writer;
@@ -189,12 +188,6 @@ fn sections(spec: &RunSpec) -> Value {
     file
 }
 
-/// Removes a setting from its section, because the reader of schema 1 does not accept it there.
-fn take<T: DeserializeOwned + Default>(section: &mut Value, key: &str) -> T {
-    let value = section.as_object_mut().and_then(|keys| keys.remove(key));
-    value.and_then(|value| serde_json::from_value(value).ok()).unwrap_or_default()
-}
-
 /// Builds a run's settings from a lowered file. A section with errors keeps its defaults.
 fn lower_settings(file: &Value, version: Version, reader: &Reader) -> Result<RunSpec, serde_json::Error> {
     let mut all = sections(&settings::defaults(version));
@@ -203,44 +196,12 @@ fn lower_settings(file: &Value, version: Version, reader: &Reader) -> Result<Run
             all[name][key] = value.clone();
         }
     }
-    let flags = [
-        take(&mut all["workload"], "unfinished"),
-        take(&mut all["random_faults"], "restart_after_healing"),
-        take(&mut all["random_faults"], "client_quirks"),
-        take(&mut all["checks"], "beyond_fault_model"),
-        take(&mut all["checks"], "service"),
-        take(&mut all["checks"], "monitoring"),
-        take(&mut all["topology"], "keeper_writes"),
-        take(&mut all["topology"], "anonymous_impostor"),
-        take(&mut all["topology"], "forged_tokens"),
-        take(&mut all["topology"], "forced_members"),
-        take(&mut all["disk"], "keeps_own_files"),
-    ];
-    let (zookeeper, scaling) = (take(&mut all["topology"], "zookeeper"), take(&mut all["topology"], "scaling"));
-    let clients = ["keeper_clients", "xid64_clients", "greedy_clients"].map(|key| take(&mut all["topology"], key));
-    let memory_budget = take(&mut all["limits"], "memory_budget");
-    let failover_hold_ms = take(&mut all["limits"], "failover_hold_ms");
-    let total_output = take(&mut all["limits"], "total_output");
-    let (turn_work, rate_limits) = (take(&mut all["limits"], "turn_work"), take(&mut all["limits"], "rate_limits"));
+    let unfinished = all["workload"].as_object_mut().and_then(|keys| keys.remove("unfinished"));
     let mut run: Value = SECTIONS.into_iter().map(|name| (name, all[name].take())).collect();
-    (run["workload"], run["faults"]) = (json!({"generate": all["workload"]}), all["random_faults"].take());
-    let mut spec: RunSpec = serde_json::from_value(run)?;
-    [
-        spec.workload.unfinished,
-        spec.faults.restart_after_healing,
-        spec.faults.client_quirks,
-        spec.checks.beyond_fault_model,
-        spec.checks.service,
-        spec.checks.monitoring,
-        spec.topology.keeper_writes,
-        spec.topology.anonymous_impostor,
-        spec.topology.forged_tokens,
-        spec.topology.forced_members,
-        spec.disk.keeps_own_files,
-    ] = flags;
-    (spec.topology.zookeeper, spec.topology.scaling) = (zookeeper, scaling);
-    [spec.topology.keeper_clients, spec.topology.xid64_clients, spec.topology.greedy_clients] = clients;
-    spec.limits = Limits { memory_budget, turn_work, total_output, failover_hold_ms, rate_limits, ..spec.limits };
+    run["workload"] = json!({"generate": all["workload"], "unfinished": unfinished});
+    run["faults"] = all["random_faults"].take();
+    // Schema 1 is read from text, and a second kind of deserialiser would double the code that serde generates.
+    let mut spec: RunSpec = serde_json::from_str(&run.to_string())?;
     spec.timing.tick_ms = reader.context.tick_ms;
     if file["operations"].get(0).is_some() && file.get("workload").is_none() {
         spec.workload.generate.ops = 0;

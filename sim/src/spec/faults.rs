@@ -51,12 +51,12 @@ pub struct Faults {
     /// Faults that are listed individually, each with an id and a time.
     pub explicit: Vec<FaultSpec>,
     /// Whether the seed may restart one server just after the final healing. Always on in schema 1.
-    #[serde(skip_deserializing, skip_serializing_if = "is_on")]
+    #[serde(skip_serializing_if = "is_on")]
     pub restart_after_healing: bool,
     /// Whether clients sometimes misbehave: they send a wrong password, skip authentication, use the old handshake,
     /// return to the server that has just failed them, or delete what a listed operation created. Always on in
     /// schema 1.
-    #[serde(skip_deserializing, skip_serializing_if = "is_on")]
+    #[serde(skip_serializing_if = "is_on")]
     pub client_quirks: bool,
 }
 
@@ -401,13 +401,13 @@ pub struct FaultSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub schedule: Option<Schedule>,
     /// For a fault on clients, instead of `node`: the ephemeral znode, or its parent, whose owners it hits.
-    #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
     /// For drop-reply: the only operation whose reply is dropped.
-    #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub op: Option<String>,
     /// For drop-reply: the prefix of the paths whose replies are dropped.
-    #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub path: Option<String>,
 }
 

@@ -58,21 +58,20 @@ pub struct Limits {
     /// The interval in ms at which the connection throttle adjusts its drop probability; negative disables random
     /// drops.
     pub connect_freeze_ms: i64,
-    /// The memory budgets for the tree in bytes, which the servers take in turn; none or 0 means no budget. Schema 1
-    /// cannot express this, nor the fields below.
-    #[serde(skip_deserializing, skip_serializing_if = "Vec::is_empty")]
+    /// The memory budgets for the tree in bytes, which the servers take in turn; none or 0 means no budget.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub memory_budget: Vec<u64>,
     /// The work that one connection may cause in one turn of a server; 0 means the server's default.
-    #[serde(skip_deserializing, skip_serializing_if = "super::is_default")]
+    #[serde(skip_serializing_if = "super::is_default")]
     pub turn_work: usize,
     /// The limit on the unsent output of all client connections of a server, in bytes; 0 means the server's default.
-    #[serde(skip_deserializing, skip_serializing_if = "super::is_default")]
+    #[serde(skip_serializing_if = "super::is_default")]
     pub total_output: usize,
     /// The longest time in ms for which servers hold connections through a leader change; 0 turns seamless failover off.
-    #[serde(skip_deserializing, skip_serializing_if = "super::is_default")]
+    #[serde(skip_serializing_if = "super::is_default")]
     pub failover_hold_ms: i64,
     /// The rate limits, written as in a server's configuration: `50 writes/s per address`.
-    #[serde(skip_deserializing, skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub rate_limits: Vec<String>,
 }
 
