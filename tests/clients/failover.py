@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import collections
 import json
 import re
 import shlex
@@ -10,11 +9,11 @@ import signal
 import socket
 import statistics
 import subprocess
-import threading
 import time
 import urllib.error
 import urllib.request
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -23,6 +22,7 @@ from .ensemble import NO_HOLD, Ensemble, Server, four_letter, free_port
 from .harness import Context, check, equal, raises, test, until
 from .manual.hosts import released_binary
 from .subject import CClient, GoClient, JavaClient, Kazoo, Subject
+from .writer import Write, WriteLoop, await_writes, check_none_lost, connect
 
 PROMETHEUS: dict[str, object] = {
     "metricsProvider.className": "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider",
@@ -39,66 +39,43 @@ STORM_SESSIONS = 10_000
 HANDSHAKES_AT_ONCE = 500
 
 
-class Writer:
-    """A client that creates sequential znodes, each with a prefix of its own, and remembers the outcomes."""
+def parent(number: int, attempt: int) -> str:
+    return f"/w{number}-{attempt // WRITES_PER_PARENT}"
 
-    def __init__(self, number: int, client: Subject) -> None:
-        self.number = number
-        self.client = client
-        self.succeeded: list[bool] = []
 
-    def parent(self, write: int) -> str:
-        return f"/w{self.number}-{write // WRITES_PER_PARENT}"
-
-    def run(self, ended: threading.Event) -> None:
-        while not ended.wait(GAP_S):
-            write = len(self.succeeded)
-            self.succeeded.append(self.client.do(f"create {self.parent(write)}/{write}- - s").startswith("0"))
-
-    def executions(self, reader: wire.Client) -> collections.Counter[int]:
-        """Returns how often each write was executed."""
-        parents = {self.parent(write) for write in range(len(self.succeeded))}
-        lists = (reader.call(wire.GET_CHILDREN, wire.read(parent)).children() for parent in parents)
-        return collections.Counter(int(name.split("-")[0]) for names in lists for name in names)
+def create(number: int, client: Subject, attempt: int) -> Write | None:
+    """Creates a sequential znode, so that a write which runs twice leaves two."""
+    code, *rest = client.do(f"create {parent(number, attempt)}/{attempt}- - s").split()
+    return Write(rest[0]) if code == "0" else None
 
 
 class Load:
     """Writers with real clients of several kinds."""
 
     def __init__(self, context: Context, servers: Ensemble, hosts: str, kinds: tuple[Kind, ...], count: int) -> None:
+        self.context = context
         self.servers = servers
-        self.writers = [Writer(n, kinds[n % len(kinds)](context, hosts)) for n in range(count)]
-        with wire.Client(servers.leader().client_port) as client:
-            for writer in self.writers:
-                writer.client.state("connected")
-                for write in range(0, 40 * WRITES_PER_PARENT, WRITES_PER_PARENT):
-                    client.call(wire.CREATE, wire.create(writer.parent(write), b""))
-            client.close()
-        self._ended = threading.Event()
-        self._threads = [threading.Thread(target=w.run, args=(self._ended,), daemon=True) for w in self.writers]
-        context.cleanup(self._ended.set)
-        for thread in self._threads:
-            thread.start()
+        self.clients = [kinds[n % len(kinds)](context, hosts) for n in range(count)]
+        with wire.Client(servers.leader().client_port) as setup:
+            for number, client in enumerate(self.clients):
+                client.state("connected")
+                for attempt in range(0, 40 * WRITES_PER_PARENT, WRITES_PER_PARENT):
+                    setup.call(wire.CREATE, wire.create(parent(number, attempt), b""))
+            setup.close()
+        self.writers = [WriteLoop(context, partial(create, n, client), GAP_S) for n, client in enumerate(self.clients)]
 
     def progress(self) -> None:
-        """Waits until every writer has had more successful writes."""
-        wanted = [sum(writer.succeeded) + 3 for writer in self.writers]
-        until("more writes", lambda: all(sum(w.succeeded) >= n for w, n in zip(self.writers, wanted, strict=True)))
+        await_writes(self.writers)
 
     def finish(self) -> tuple[int, int]:
         """Checks that a write ran once if it succeeded, and otherwise never. Returns how many were sent and failed."""
-        self._ended.set()
-        for thread in self._threads:
-            thread.join()
-        with wire.Client(self.servers.leader().client_port) as reader:
-            reader.call(wire.SYNC, wire.text("/"))
-            for writer in self.writers:
-                executions = writer.executions(reader)
-                wrong = {n: (ok, executions[n]) for n, ok in enumerate(writer.succeeded) if executions[n] != int(ok)}
-                equal(wrong, {}, f"writes of {writer.client} whose outcome and number of executions differ")
-            reader.close()
-        outcomes = [ok for writer in self.writers for ok in writer.succeeded]
-        return len(outcomes), outcomes.count(False)
+        for writer in self.writers:
+            writer.stop()
+        writes = [write for writer in self.writers for write in writer.acknowledged]
+        others = check_none_lost(connect(self.context, self.servers.leader().address), writes)
+        equal(others, set(), "the znodes of writes that failed or ran twice")
+        sent = sum(writer.attempts for writer in self.writers)
+        return sent, sent - len(writes)
 
 
 def transfer_to(servers: Ensemble, server: Server) -> None:
@@ -185,8 +162,8 @@ def unnoticed(context: Context, kinds: tuple[Kind, ...], writers: int, rounds: i
     report_pauses(context, survivor, "kills, and transfers that prepare one", holds)
     resent = metric(port, "resent_requests_total")[""]
     equal(fallbacks(port), {}, "fallbacks")
-    for writer in load.writers:
-        equal(writer.client.states, ["connected"], f"the states of {writer.client}")
+    for client in load.clients:
+        equal(client.states, ["connected"], f"the states of {client}")
     writes, failures = load.finish()
     equal(failures, 0, "failed writes")
     context.say(f"{writes} writes, of which {resent} were resent")
@@ -215,7 +192,7 @@ def rolling(context: Context) -> None:
         server.start()
         servers.wait_serving()
     writes, failures = load.finish()
-    check(any("disconnected" in writer.client.states for writer in load.writers), "no client was disconnected")
+    check(any("disconnected" in client.states for client in load.clients), "no client was disconnected")
     context.say(f"{writes} writes, of which {failures} failed")
 
 

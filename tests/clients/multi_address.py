@@ -18,10 +18,11 @@ from .ensemble import Ensemble, Server, free_port
 from .findings import binary
 from .harness import PATIENCE_S, Context, Options, check, equal, test, until
 from .launcher import ISOLATED
-from .manual.runbook import Writer, blocks, run
+from .manual.runbook import blocks, run
 from .maven import zookeeper_classpath
 from .reconfig.stage import ENABLED, SUPER, agree, lines
 from .tls import client, stores
+from .writer import Writer
 
 # A restart reads the preallocated part of the log too, so it is kept small.
 SMALL_LOG = {"preAllocSize": 1024}

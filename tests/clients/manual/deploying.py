@@ -7,8 +7,9 @@ import subprocess
 
 from ..harness import Context, check, equal, test, until
 from ..reconfig.stage import SUPER, digest
+from ..writer import Writer
 from .hosts import hosts, leader_last, restart
-from .runbook import Writer, blocks
+from .runbook import blocks
 
 PAGE = "deploying.md"
 

@@ -5,19 +5,17 @@ from __future__ import annotations
 import json
 import shutil
 import subprocess
-import threading
 import time
 from pathlib import Path
 
-from kazoo.client import KazooClient, KazooState
-from kazoo.exceptions import KazooException
-from kazoo.handlers.threading import KazooTimeoutError
+from kazoo.client import KazooState
 
 from ..ensemble import Ensemble
 from ..findings import binary
 from ..harness import PATIENCE_S, Context, check, equal, test, until
-from ..subject import CURATOR_JARS, JARS, JAVA, PATIENT, JavaClient, built
-from .restore import Operator, commands, queue
+from ..subject import CURATOR_JARS, JARS, JAVA, JavaClient, built
+from ..writer import Write, Writer, await_writes, check_servers, connect
+from .restore import Operator, commands
 
 # With the Java writer, there are 16.
 KAZOO_WRITERS = 15
@@ -25,39 +23,8 @@ KAZOO_WRITERS = 15
 LAG_MAX_S = 2.0
 
 
-def connect(context: Context, hosts: str) -> KazooClient:
-    """A client that keeps trying to connect."""
-    client = KazooClient(hosts, timeout=60, connection_retry=PATIENT)
-    client.start(PATIENCE_S)
-    context.cleanup(client.stop)
-    return client
-
-
-class KazooWriter:
-    """A session that appends to the queue, and has no code of its own for reconnecting."""
-
-    def __init__(self, context: Context, hosts: str) -> None:
-        self.client = connect(context, hosts)
-        self.states = []
-        # The path, czxid and time of each acknowledged znode.
-        self.items = []
-        self._stop = threading.Event()
-        self.client.add_listener(self.states.append)
-        self.client.ensure_path("/queue")
-        context.cleanup(self._stop.set)
-        threading.Thread(target=self._write, daemon=True).start()
-
-    def _write(self) -> None:
-        while not self._stop.wait(0.02):
-            try:
-                path, stat = self.client.create_async("/queue/item-", sequence=True, include_data=True).get(timeout=5)
-            except (KazooException, KazooTimeoutError):
-                continue
-            self.items.append((path, stat.czxid, time.monotonic()))
-
-
 class JavaWriter:
-    """The same with Curator."""
+    """A Curator client that appends to /queue, and has no code of its own for reconnecting."""
 
     def __init__(self, context: Context, hosts: str) -> None:
         self._output = context.directory / "appended.txt"
@@ -67,24 +34,23 @@ class JavaWriter:
             process = subprocess.Popen([*JAVA, "-cp", jars, "Appender", hosts], stdout=out, stderr=err)
         context.cleanup(lambda: (process.kill(), process.wait()))
 
-    @property
-    def items(self) -> list[tuple[str, int, str]]:
+    def _lines(self) -> list[list[str]]:
         """The path, czxid and session of each acknowledged znode."""
-        lines = self._output.read_text().split("\n")[:-1]
-        return [(path, int(zxid), session) for path, zxid, session in map(str.split, lines)]
+        return [line.split() for line in self._output.read_text().split("\n")[:-1]]
+
+    @property
+    def acknowledged(self) -> list[Write]:
+        return [Write(path, int(zxid)) for path, zxid, _ in self._lines()]
+
+    def sessions(self) -> set[str]:
+        return {session for _, _, session in self._lines()}
 
 
-def await_writes(writers: list[KazooWriter | JavaWriter]) -> None:
-    """Waits until every writer has had more writes acknowledged."""
-    wanted = [len(writer.items) + 10 for writer in writers]
-    until("every writer to write", lambda: all(len(w.items) >= n for w, n in zip(writers, wanted, strict=True)))
-
-
-def lag(operator: Operator, writers: list[KazooWriter]) -> float:
+def lag(operator: Operator, writers: list[Writer]) -> float:
     """The age of the oldest acknowledged write that the backup lacks, in seconds."""
     asked = time.monotonic()
     last = operator.backed_up()
-    return max([0.0, *(asked - at for writer in writers for _, zxid, at in writer.items if zxid > last)])
+    return max([0.0, *(asked - at for writer in writers for _, zxid, at in writer.acknowledged if zxid > last)])
 
 
 @test("manual.restore-after-disaster", limit_s=600, ci=False)
@@ -92,7 +58,8 @@ def disaster(context: Context) -> None:
     """16 writers, killed leaders and a killed backup; then all servers are destroyed and restored under the clients"""
     operator = Operator(context)
     servers = operator.servers
-    kazoos = [KazooWriter(context, servers.hosts) for _ in range(KAZOO_WRITERS)]
+    kazoos = [Writer(context, servers.hosts, f"/writer-{n}", 60) for n in range(KAZOO_WRITERS)]
+    kazoos[0].client.create("/queue")
     java = JavaWriter(context, servers.hosts)
     writers = [*kazoos, java]
     plain = JavaClient(context, servers.hosts, 60_000)
@@ -102,15 +69,15 @@ def disaster(context: Context) -> None:
     until("the first backup", lambda: operator.backed_up() >= 0)
 
     for turn in range(3):
-        await_writes(writers)
+        await_writes(writers, 10)
         leader = servers.leader()
         leader.kill9()
-        await_writes(writers)
+        await_writes(writers, 10)
         check(backup.poll() is None, "the backup has exited")
         if turn == 1:
             backup.kill()
             backup.wait()
-            await_writes(writers)
+            await_writes(writers, 10)
             backup = operator.follow()
         leader.start()
         servers.wait_serving()
@@ -118,7 +85,7 @@ def disaster(context: Context) -> None:
     until("the backup to catch up", lambda: lag(operator, kazoos) < LAG_MAX_S / 2)
     lags = []
     for _ in range(20):
-        await_writes(writers)
+        await_writes(writers, 10)
         lags.append(lag(operator, kazoos))
     context.say(f"the backup was at most {max(lags):.2f} s behind")
     check(max(lags) <= LAG_MAX_S, f"the backup fell {max(lags):.2f} s behind")
@@ -132,8 +99,8 @@ def disaster(context: Context) -> None:
     backup.kill()
     backup.wait()
     last = operator.backed_up()
-    acknowledged = [item[:2] for writer in writers for item in writer.items]
-    lost = [at for writer in kazoos for _, zxid, at in writer.items if zxid > last]
+    acknowledged = [write for writer in writers for write in writer.acknowledged]
+    lost = [at for writer in kazoos for _, zxid, at in writer.acknowledged if zxid > last]
     check(all(destroyed - at <= LAG_MAX_S for at in lost), "the backup lacks a write older than its allowed lag")
     listed = json.loads(operator.run('quorate backup list "$BACKUP" --json'))
     equal(len(listed["ranges"]), 1, "the number of restorable ranges")
@@ -145,21 +112,20 @@ def disaster(context: Context) -> None:
     servers.start()
     until("every kazoo session to expire", lambda: all(KazooState.LOST in writer.states for writer in kazoos))
     plain.state("expired")
-    await_writes(writers)
-    check(java.items[-1][2] != java.items[0][2], "the Java writer has kept its session")
+    await_writes(writers, 10)
+    check(len(java.sessions()) > 1, "the Java writer has kept its session")
 
     reader = kazoos[0].client
     reader.sync("/")
     equal(reader.exists("/lock"), None, "the lock of an old session")
-    expected = {path: zxid for path, zxid in acknowledged if zxid <= last}
-    stats = {path: reader.exists_async(path) for path in expected}
-    wrong = [path for path, stat in stats.items() if getattr(stat.get(PATIENCE_S), "czxid", None) != expected[path]]
-    equal(wrong, [], "the acknowledged znodes that are missing or have another zxid")
-    for server in servers.servers:
-        check(set(expected) <= queue(server), f"{server} lacks an acknowledged write")
-    context.say(f"all {len(expected)} writes up to {last:#x} are restored; {len(lost)} later ones are lost")
+    expected = [write for write in acknowledged if write.zxid <= last]
+    check_servers(context, servers.servers, expected)
+    stats = {write: reader.exists_async(write.path) for write in expected}
+    wrong = [write for write, stat in stats.items() if stat.get(PATIENCE_S).czxid != write.zxid]
+    equal(wrong, [], "the acknowledged znodes that have another zxid")
+    context.say(f"the backup ended at {last:#x}; {len(lost)} later writes are lost")
     for writer in writers:
-        zxids = [item[1] for item in writer.items]
+        zxids = [write.zxid for write in writer.acknowledged]
         check(zxids == sorted(set(zxids)), "a zxid was issued twice or went back")
 
 

@@ -12,7 +12,8 @@ from ..ensemble import Server, free_port
 from ..findings import CARGO_LIMIT_S, binary
 from ..harness import Context, check, equal, test, until
 from ..reconfig.stage import SUPER, digest
-from .runbook import ROOT, Writer, blocks, execute, run, settled
+from ..writer import Writer
+from .runbook import ROOT, blocks, execute, run, settled
 
 RELEASE = "86d3871"
 LATEST_RELEASE = "e6cf843c"

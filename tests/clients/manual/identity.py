@@ -8,9 +8,10 @@ import subprocess
 from ..ensemble import java_command
 from ..findings import CARGO_LIMIT_S, binary
 from ..harness import PATIENCE_S, Context, check, equal, test, until
+from ..writer import Writer
 from .hosts import Host, hosts, leader_last, lines, released_binary, start
 from .resolve import identity, with_client
-from .runbook import Writer, settled
+from .runbook import settled
 
 
 def agreed(site: list[Host]) -> str:

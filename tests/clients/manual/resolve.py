@@ -13,8 +13,9 @@ from kazoo.client import KazooClient
 from ..harness import PATIENCE_S, Context, check, equal, test, until
 from ..reconfig.stage import SUPER
 from ..subject import PATIENT
+from ..writer import Writer
 from .hosts import Host, hosts, lines, start
-from .runbook import Writer, blocks
+from .runbook import blocks
 
 COMMAND = "quorate members resolve"
 

@@ -7,19 +7,18 @@ import os
 import re
 import subprocess
 import textwrap
-import threading
 import time
 from collections.abc import Callable
 from pathlib import Path
 
 from kazoo.client import KazooClient, KazooState
-from kazoo.exceptions import KazooException
-from kazoo.handlers.threading import KazooTimeoutError
+from kazoo.interfaces import IAsyncResult
 from kazoo.security import make_acl, make_digest_acl
 
 from ..ensemble import Ensemble, Server, free_port
 from ..findings import binary
 from ..harness import PATIENCE_S, Context, check, equal, test, until
+from ..writer import Writer, await_writes
 
 PAGES = [Path("docs/backup.md"), Path("docs/restore.md")]
 # The password is "secret".
@@ -103,49 +102,20 @@ class Operator:
             equal(server.stop(), None, f"the shutdown of {server}")
 
 
-class Application:
+class Application(Writer):
     """A client that holds a lock and appends to a queue."""
 
     def __init__(self, context: Context, servers: Ensemble) -> None:
-        self.client = KazooClient(servers.hosts, timeout=60, connection_retry={"max_tries": -1, "max_delay": 0.2})
-        self.states: list[str] = []
-        # The path and czxid of each acknowledged item.
-        self.items: list[tuple[str, int]] = []
-        self._stop = threading.Event()
-        self._thread = threading.Thread()
-        self.client.start(PATIENCE_S)
-        self.client.add_listener(self.states.append)
-        context.cleanup(self.client.stop)
-        context.cleanup(self.pause)
-        self.client.create("/queue")
+        super().__init__(context, servers.hosts, "/queue", 60)
         self.client.create("/lock", ephemeral=True)
-        self.resume()
 
-    def _write(self) -> None:
-        while not self._stop.wait(0.005):
-            try:
-                path, stat = self.client.create_async("/queue/item-", sequence=True, include_data=True).get(timeout=5)
-            except (KazooException, KazooTimeoutError):
-                continue
-            self.items.append((path, stat.czxid))
-
-    def resume(self) -> None:
-        """Starts writing."""
-        self._stop.clear()
-        self._thread = threading.Thread(target=self._write, daemon=True)
-        self._thread.start()
-
-    def pause(self) -> None:
-        """Stops writing; the session stays."""
-        self._stop.set()
-        if self._thread.is_alive():
-            self._thread.join()
+    def _send(self, attempt: int) -> IAsyncResult:
+        return self.client.create_async("/queue/item-", sequence=True, include_data=True)
 
     def await_writes(self) -> list[str]:
         """Waits for more acknowledged writes, and returns the paths of all so far."""
-        wanted = len(self.items) + 20
-        until("the application to write", lambda: len(self.items) >= wanted)
-        return [path for path, _ in self.items]
+        await_writes([self], 20)
+        return [write.path for write in self.acknowledged]
 
 
 def queue(server: Server) -> set[str]:
@@ -223,7 +193,7 @@ def online(context: Context) -> None:
     equal(operator.backed_up(), end, "the end of the repaired backup")
     operator.run(*commands("List and verify"))
     app.await_writes()
-    app.pause()
+    app.stop()
     app.client.delete("/queue", recursive=True)
     app.client.create("/queue")
     app.client.create("/mistake")
@@ -364,5 +334,5 @@ def offline(context: Context) -> None:
         for server in servers.servers:
             check(set(before) <= queue(server), f"{server} lacks an item that was acknowledged before the backup")
         app.client.create("/lock", ephemeral=True)
-    zxids = [zxid for _, zxid in app.items]
+    zxids = [write.zxid for write in app.acknowledged]
     check(zxids == sorted(set(zxids)), "a zxid was issued twice or went back")

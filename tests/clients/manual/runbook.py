@@ -2,21 +2,15 @@
 
 from __future__ import annotations
 
-import contextlib
 import re
 import subprocess
 import textwrap
-import threading
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Mapping
 from pathlib import Path
 
-from kazoo.client import KazooClient
-from kazoo.exceptions import KazooException
-from kazoo.handlers.threading import KazooTimeoutError
-
 from ..ensemble import Server, four_letter
-from ..harness import PATIENCE_S, Context, check, until
-from ..subject import PATIENT
+from ..harness import Context, check, until
+from ..writer import Writer
 
 ROOT = Path(__file__).resolve().parents[3]
 
@@ -68,55 +62,6 @@ def execute(context: Context, command: list[str], environment: Mapping[str, str]
     with context.logs.setdefault("the shell", context.directory / "shell.txt").open("ab") as log:
         done = subprocess.run(command, env=environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log, check=False)
     return done.returncode
-
-
-class Writer:
-    """A client that creates znodes through any of the servers, and remembers those that were acknowledged."""
-
-    def __init__(self, context: Context, servers: Iterable[Server]) -> None:
-        self.context = context
-        self.acknowledged: list[str] = []
-        self.client = KazooClient(",".join(server.address for server in servers), 30, connection_retry=PATIENT)
-        self._done = threading.Event()
-        self._thread = threading.Thread(target=self._write, daemon=True)
-        context.cleanup(self._close)
-        self.client.start(PATIENCE_S)
-        self._thread.start()
-        self.progress()
-
-    def _write(self) -> None:
-        attempt = 0
-        while not self._done.wait(0.02):
-            # A name is never used twice, so a later write cannot hide the loss of an earlier one.
-            attempt += 1
-            with contextlib.suppress(KazooException, KazooTimeoutError):
-                self.acknowledged.append(self.client.create_async(f"/write-{attempt}").get(timeout=5)[1:])
-
-    def _close(self) -> None:
-        self._done.set()
-        self.client.stop()
-        self.client.close()
-
-    def progress(self) -> None:
-        """Waits until more writes have been acknowledged."""
-        target = len(self.acknowledged) + 3
-        until("writes to be acknowledged", lambda: len(self.acknowledged) >= target)
-
-    def verify(self, servers: Iterable[Server]) -> None:
-        """Checks that writes go on, and that each of the servers has every acknowledged one."""
-        self.progress()
-        expected = set(self.acknowledged)
-        for server in servers:
-            reader = KazooClient(server.address, 30, connection_retry=PATIENT, command_retry=PATIENT)
-            reader.start(PATIENCE_S)
-            try:
-                reader.retry(reader.sync, "/")
-                lost = expected - set(reader.retry(reader.get_children, "/"))
-            finally:
-                reader.stop()
-                reader.close()
-            check(not lost, f"{server} lacks {len(lost)} of {len(expected)} acknowledged writes")
-        self.context.say(f"all {len(expected)} acknowledged writes are there")
 
 
 def voters(server: Server) -> list[int]:

@@ -15,7 +15,8 @@ from concurrent.futures import ThreadPoolExecutor
 from ..ensemble import Server, four_letter, free_port
 from ..findings import binary
 from ..harness import Context, check, equal, test, until
-from .runbook import ROOT, Writer, blocks, execute, run, settled
+from ..writer import Writer
+from .runbook import ROOT, blocks, execute, run, settled
 
 MANIFEST = (ROOT / "packaging/kubernetes/quorate.yaml").read_text()
 SECTION = ("installing.md", "Scaling a StatefulSet")

@@ -2,19 +2,17 @@
 
 from __future__ import annotations
 
-import contextlib
 import json
 import re
 import subprocess
-import threading
 from pathlib import Path
 
-from kazoo.client import KazooClient
-from kazoo.exceptions import ConnectionLoss, NodeExistsError
+from kazoo.client import KazooState
 
 from ..ensemble import Server, four_letter, free_port
 from ..findings import binary
-from ..harness import PATIENCE_S, Context, check, equal, test, until
+from ..harness import Context, check, equal, test, until
+from ..writer import Writer, check_none_lost
 
 PAGE = (Path(__file__).resolve().parents[3] / "docs/security.md").read_text()
 
@@ -30,41 +28,12 @@ def steps(table: str) -> list[tuple[str, list[str]]]:
     return [(change.split()[0], re.findall(r"`(.+?)`", change)) for change in (row.split("|")[2] for row in rows)]
 
 
-class Writer:
-    """A client that creates znodes in one session until it is stopped."""
-
-    def __init__(self, context: Context, name: str, ports: list[int], **tls: object) -> None:
-        self.client = KazooClient(",".join(f"127.0.0.1:{port}" for port in ports), timeout=60, **tls)
-        self.client.start(PATIENCE_S)
-        self.path, self.acknowledged = self.client.create(f"/{name}"), 0
-        self._session = self.client.client_id[0]
-        self._stopped = threading.Event()
-        self._thread = threading.Thread(target=self._write, daemon=True)
-        context.cleanup(self.client.stop)
-        context.cleanup(self._stopped.set)
-        self._thread.start()
-
-    def _write(self) -> None:
-        while not self._stopped.wait(0.02):
-            with contextlib.suppress(ConnectionLoss):
-                # The previous attempt may have lost only its response.
-                with contextlib.suppress(NodeExistsError):
-                    self.client.create(f"{self.path}/{self.acknowledged}")
-                self.acknowledged += 1
-
-    def await_progress(self) -> None:
-        goal = self.acknowledged + 5
-        until("more acknowledged writes", lambda: self.acknowledged >= goal)
-
-    def finish(self) -> None:
-        """Stops writing, and checks that neither the session nor a write was lost."""
-        self._stopped.set()
-        self._thread.join(PATIENCE_S)
-        self.client.retry(self.client.sync, self.path)
-        stored = set(self.client.retry(self.client.get_children, self.path))
-        equal({str(number) for number in range(self.acknowledged)} - stored, set(), "lost writes")
-        equal(self.client.client_id[0], self._session, "the session")
-        self.client.stop()
+def finish(writer: Writer) -> None:
+    """Stops writing, and checks that neither the session nor a write was lost."""
+    writer.stop()
+    check_none_lost(writer.client, writer.acknowledged)
+    check(KazooState.LOST not in writer.states, "the session has expired")
+    writer.client.stop()
 
 
 @test("manual.tls", limit_s=600, ci=False)
@@ -117,20 +86,21 @@ def enable_tls(context: Context) -> None:
             equal(server.stop(), None, "the shutdown")
             server.start()
             until(f"{server} to be ready", lambda server=server: run(probe, server).returncode == 0)
-            writer.await_progress()
+            writer.progress()
         until("all servers to be ready", lambda: all(run(probe, server).returncode == 0 for server in servers))
         context.say(f"{verb} {items[0]}: done")
 
     ensemble.start()
-    plain = Writer(context, "plain", [server.client_port for server in servers])
+    plain = Writer(context, servers, "/plain", 60)
     open_secure_port, close_plain_port = steps("clients")
     for step in (*steps("servers"), open_secure_port):
         roll(step, plain)
     files = {"ca": str(keys / "ca.pem"), "certfile": str(keys / "app.pem"), "keyfile": str(keys / "app.key")}
-    encrypted = Writer(context, "encrypted", list(secure.values()), use_ssl=True, **files)
-    plain.finish()
+    secure_hosts = ",".join(f"127.0.0.1:{port}" for port in secure.values())
+    encrypted = Writer(context, secure_hosts, "/encrypted", 60, use_ssl=True, **files)
+    finish(plain)
     roll(close_plain_port, encrypted)
-    encrypted.finish()
+    finish(encrypted)
     for server in servers:
         equal(four_letter(server.client_port, "ruok"), None, "the plain client port")
         command = ["openssl", "s_client", "-connect", f"127.0.0.1:{server.election_port}"]
