@@ -4,12 +4,14 @@
 #![allow(missing_docs)]
 
 pub(crate) mod root {
+    #[doc(hidden)]
     pub use crate::StepCallback as Between;
 
     pub mod draw {
         pub use crate::spec::generate::swarm;
     }
 
+    #[doc(hidden)]
     pub use crate::check::coverage as reach;
 }
 
@@ -30,10 +32,12 @@ pub(crate) mod model {
 }
 
 pub(crate) mod report {
+    #[doc(hidden)]
     pub use crate::report::{EarlierFact as Earlier, Origin as Who, SendOutcome as Fate, ServerState as Standing};
 }
 
 pub(crate) mod spec {
+    #[doc(hidden)]
     pub use crate::spec::{CrashPoint as Aim, FaultSpec as Explicit, HealedQuorum as Core, PartitionMode as Mode};
 }
 

@@ -239,6 +239,7 @@ impl Directory {
 
 /// A summary of the unsynced changes that survived a power loss.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[doc(hidden)]
 pub struct PowerLossSummary {
     /// The number of changes that no fsync had covered.
     pub at_stake: usize,
@@ -303,6 +304,7 @@ fn is_plain(name: &FileName) -> bool {
 impl SimDisk {
     /// Creates an empty disk with a sector size of `sector` bytes.
     #[must_use]
+    #[doc(hidden)]
     pub fn new(sector: usize) -> Self {
         Self {
             directories: Default::default(),
@@ -341,6 +343,7 @@ impl SimDisk {
     ///
     /// # Errors
     /// Fails like a real disk, for example if the file does not exist or the disk is full.
+    #[doc(hidden)]
     pub fn execute(&mut self, op: &DiskOp) -> Result<DiskReply, DiskError> {
         let sector = self.sector;
         match op {
@@ -520,11 +523,13 @@ impl SimDisk {
     }
 
     /// Simulates a power loss in which a random subset of the unsynced changes survives.
+    #[doc(hidden)]
     pub fn power_cut(&mut self, stream: &mut Stream) -> PowerLossSummary {
         self.apply_power_loss(SurvivalRate::random, stream)
     }
 
     /// Simulates a power loss in which either all or none of the unsynced changes survive.
+    #[doc(hidden)]
     pub fn power_cut_whole(&mut self, survives: bool) {
         let survival = if survives { SurvivalRate::Everything } else { SurvivalRate::Nothing };
         // The random stream is unused, because both survival rates are deterministic.
@@ -588,6 +593,7 @@ impl SimDisk {
     ///
     /// A process that restarts without a power loss still reads the data, unless the cache has `evicted` it, and its
     /// own fsync succeeds. The data becomes durable only if it is written again.
+    #[doc(hidden)]
     pub fn lose_writes(&mut self, name: &FileName, evicted: bool) {
         let sector = self.sector as u64;
         if let Ok(file) = self.file(name) {
@@ -668,6 +674,7 @@ impl SimDisk {
 
     /// Flips bits, usually one, in a random durable file in `dirs` that is neither all zeros nor `spared`. Returns a
     /// description of the location, or `None` if there is no such file.
+    #[doc(hidden)]
     pub fn rot(&mut self, dirs: &[Dir], spared: impl Fn(&str) -> bool, stream: &mut Stream) -> Option<String> {
         let (name, inode) = self.durable_file(dirs, spared, stream)?;
         let file = self.files.get_mut(&inode)?;
@@ -689,6 +696,7 @@ impl SimDisk {
     }
 
     /// Creates a file that is already durable.
+    #[doc(hidden)]
     pub fn install(&mut self, name: &FileName, bytes: &[u8]) {
         self.next += 1;
         let file = File { cache: bytes.to_vec(), durable: bytes.to_vec(), ..File::default() };

@@ -11,6 +11,8 @@
 //!
 //! [`Checks`] verifies the guarantees of Quorate. To add your own invariant, implement [`Check`] and pass
 //! `(Checks::new(&spec), rule)`, as `examples/own_check.rs` shows.
+//!
+//! These pages show the supported API. Hidden items serve `quorate sim`; those of earlier releases stay importable.
 
 #![forbid(unsafe_code)]
 
@@ -36,6 +38,7 @@ pub mod machine {
 use quorate_core::event::Outbox;
 use quorate_core::peer::Peer;
 
+pub use base::keeper;
 pub use check::Checks;
 pub use check::observe::{Check, Obs, Observation, Outcome, Verdict, Violation};
 pub use spec::{RunSpec, generate};
@@ -44,7 +47,7 @@ pub use world::{run, run_counted};
 // `quorate sim` and the tests use these. They are not supported, but their released paths must stay.
 #[doc(hidden)]
 pub use crate::{
-    base::{keeper, rng},
+    base::rng,
     check::{answer, coverage, observe, trigger},
     compat::root::*,
     scenario::{freeze, json_position},

@@ -40,15 +40,19 @@ use crate::spec::generate::Version;
 use crate::spec::{At, FaultKind, FaultSpec, RunSpec};
 
 /// The invariant that is violated when two runs of the same spec differ.
+#[doc(hidden)]
 pub const DETERMINISM: &str = "determinism";
 
 /// The identifier of schema 1, the format of the first releases.
+#[doc(hidden)]
 pub const SCHEMA: &str = "quorate-scenario/1";
 
 /// The identifier of schema 2, the format for people.
+#[doc(hidden)]
 pub const SCHEMA_2: &str = "quorate-scenario/2";
 
 /// The version of this build, as written in scenario files.
+#[doc(hidden)]
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// A run together with its expected outcome.
@@ -188,6 +192,7 @@ impl Scenario {
 
     /// Returns the same scenario under another seed. A file that holds only a seed becomes the run of that seed.
     #[must_use]
+    #[doc(hidden)]
     pub fn with_seed(&self, seed: u64) -> Self {
         let generated = |seed| {
             let mut spec =
@@ -204,18 +209,21 @@ impl Scenario {
 
     /// Serialises the scenario in schema 1 with all default values written out, or in schema 2 if it needs that.
     #[must_use]
+    #[doc(hidden)]
     pub fn to_json(&self) -> String {
         v1::text(self).unwrap_or_else(|| self.to_text())
     }
 
     /// Like [`Scenario::to_json`], but with only the values that differ from the defaults.
     #[must_use]
+    #[doc(hidden)]
     pub fn to_brief_json(&self) -> String {
         v1::brief_text(self).unwrap_or_else(|| self.to_text())
     }
 
     /// Creates a scenario from a completed run, with the run's outcome as the expectation.
     #[must_use]
+    #[doc(hidden)]
     pub fn found(name: &str, spec: RunSpec, outcome: &Outcome) -> Self {
         let tick = spec.timing.tick_ms.max(1);
         let expect = Expect {
@@ -233,6 +241,7 @@ impl Scenario {
 
     /// Returns a warning if another version wrote the file.
     #[must_use]
+    #[doc(hidden)]
     pub fn other_version(&self) -> Option<Difference> {
         let other = !self.version.is_empty() && self.version != VERSION;
         let what = || {
@@ -255,6 +264,7 @@ impl Scenario {
     /// Builds differ in the order of their messages and disk operations. That changes the trace hash and can keep a fault from
     /// triggering. It never excuses a violation, a liveness failure or a panic.
     #[must_use]
+    #[doc(hidden)]
     pub fn tolerates(&self, difference: &Difference, outcome: &Outcome, binary: u64) -> bool {
         let other_build = self.is_of_other_build(binary);
         let idle: Vec<_> = self.spec.faults.explicit.iter().filter(|fault| !outcome.took.contains(&fault.id)).collect();
@@ -276,6 +286,7 @@ impl Scenario {
     /// Returns the listed faults that had no effect in this run. The list is empty after a violation, which ends a run
     /// before all faults are due.
     #[must_use]
+    #[doc(hidden)]
     pub fn idle(&self, outcome: &Outcome) -> Vec<Difference> {
         let list = self.spec.faults.explicit.iter().enumerate();
         list.filter(|(_, fault)| outcome.verdict != Verdict::Violation && !outcome.took.contains(&fault.id))
@@ -308,6 +319,7 @@ impl Scenario {
     /// Compares the outcome with the expectation for this planted bug. Returns an empty list if they match, and `None`
     /// if the file has no expectation for the bug.
     #[must_use]
+    #[doc(hidden)]
     pub fn differences_with(&self, mutant: &str, outcome: &Outcome) -> Option<Vec<Difference>> {
         let any_of = self.expect.mutants.get(mutant)?;
         let got = outcome.violation.as_ref().map_or("none", |v| v.invariant);
@@ -369,6 +381,7 @@ fn why_idle(fault: &FaultSpec) -> &'static str {
 
 /// Returns the verdict name of an outcome. A failed assertion has its own name, `panic`.
 #[must_use]
+#[doc(hidden)]
 pub fn verdict_of(outcome: &Outcome) -> &'static str {
     match &outcome.violation {
         Some(v) if v.invariant == "panic" && outcome.verdict == Verdict::Violation => "panic",
@@ -378,6 +391,7 @@ pub fn verdict_of(outcome: &Outcome) -> &'static str {
 
 /// Returns an error message if `id` is not an invariant that a run can violate.
 #[must_use]
+#[doc(hidden)]
 pub fn unknown_invariant(id: &str) -> Option<String> {
     invariants::unknown(id, true)
 }

@@ -578,6 +578,7 @@ impl RunSpec {
     /// Returns whether TTL znodes are enabled. Server id 255 would collide with the TTL marker (docs/protocol/client.md
     /// 2.2).
     #[must_use]
+    #[doc(hidden)]
     pub const fn has_ttl(&self) -> bool {
         self.servers() <= 254 && !self.topology.plain_types
     }

@@ -8,12 +8,16 @@ use quorate_core::wire::client::{Create, MultiHeader, Request, Response};
 use quorate_core::wire::records::{Stat, op};
 
 /// The znode that a connection reads first in order to speak the dialect.
+#[doc(hidden)]
 pub const FEATURE_FLAGS: &str = "/keeper/feature_flags";
 /// The znode from which older clients learn what the server supports.
+#[doc(hidden)]
 pub const API_VERSION: &str = "/keeper/api_version";
 /// The znode that holds the size limit of a request.
+#[doc(hidden)]
 pub const MAX_REQUEST_SIZE: &str = "/keeper/max_request_size";
 /// The protocol version with which a handshake asks for 64-bit xids.
+#[doc(hidden)]
 pub const XID_64_VERSION: i32 = 11;
 
 const FILTERED_LIST: i32 = 500;
@@ -27,12 +31,14 @@ const LIST_RECURSIVE: i32 = 507;
 
 /// Returns whether this opcode exists only in the dialect.
 #[must_use]
+#[doc(hidden)]
 pub const fn is_extension(op: i32) -> bool {
     matches!(op, FILTERED_LIST..=LIST_RECURSIVE)
 }
 
 /// Returns whether the data of [`FEATURE_FLAGS`] announces the opcodes 501 to 505. They come and go together.
 #[must_use]
+#[doc(hidden)]
 pub fn announces_writes(flags: &[u8]) -> bool {
     flags.first().is_some_and(|byte| byte & (0x80 >> 2) != 0)
 }
@@ -117,6 +123,7 @@ pub struct Body<'a> {
 /// The result of one operation. In a failed multi, the operations before the failing one have the error `Ok`.
 pub type PartResult<'a> = Result<Body<'a>, ErrorCode>;
 
+#[doc(hidden)]
 impl<'a> Part<'a> {
     /// Returns the opcode.
     #[must_use]
@@ -260,6 +267,7 @@ impl<'a> Part<'a> {
     }
 }
 
+#[doc(hidden)]
 impl<'a> Call<'a> {
     /// Decodes a request that means something else than in ZooKeeper, or nothing there. Returns `None` for any other
     /// request and for a malformed one. `dialect` says whether the connection speaks the dialect.
@@ -357,6 +365,7 @@ impl<'a> Call<'a> {
 
 /// Returns the error of a reply: that of its first failed operation, or else that of its header.
 #[must_use]
+#[doc(hidden)]
 pub fn first_error(header: ErrorCode, results: &[PartResult<'_>]) -> ErrorCode {
     let mut errors = results.iter().filter_map(|result| result.as_ref().err().copied());
     errors.find(|err| *err != ErrorCode::Ok).unwrap_or(header)

@@ -6,6 +6,7 @@ use crate::base::time::Micros;
 
 /// The place where an event happened.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[doc(hidden)]
 pub enum Origin {
     /// A server, by zero-based index.
     Server(u32),
@@ -84,6 +85,7 @@ pub enum Kind {
     End,
 }
 
+#[doc(hidden)]
 impl Kind {
     /// The names of all kinds, indexed by discriminant.
     pub const NAMES: [&'static str; Self::End as usize + 1] = [
@@ -162,6 +164,7 @@ impl Kind {
 /// The part of the protocol that a message belongs to, in the order used by diagrams.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 #[allow(missing_docs)]
+#[doc(hidden)]
 pub enum Class {
     Election,
     Sync,
@@ -172,6 +175,7 @@ pub enum Class {
 
 /// One event in a trace or diagram.
 #[derive(Clone, PartialEq, Eq, Debug)]
+#[doc(hidden)]
 pub struct Fact {
     /// The virtual time of the event in µs.
     pub at: Micros,
@@ -196,6 +200,7 @@ pub struct EarlierFact {
     pub number: Option<i64>,
 }
 
+#[doc(hidden)]
 impl EarlierFact {
     /// Matches the most recent event of this kind on any host.
     #[must_use]
@@ -222,6 +227,7 @@ impl EarlierFact {
 
 /// Formats a zxid as decimal `epoch.counter`, as scenario files do.
 #[must_use]
+#[doc(hidden)]
 pub fn zxid_text(zxid: Zxid) -> String {
     match zxid {
         z if z.0 < 0 => "-".into(),

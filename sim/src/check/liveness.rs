@@ -53,6 +53,7 @@ impl Healed {
     }
 }
 
+#[doc(hidden)]
 impl Checks {
     /// Records that the fault period is over.
     pub fn healed(&mut self) {

@@ -40,13 +40,11 @@
 //! - D6: quota usage that differs between one server and the model violates D1 (D2 for a loaded tree). D6 covers usage
 //!   that both compute incorrectly.
 
-#[doc(hidden)]
 pub mod answer;
 pub(crate) mod assertion;
 mod backup;
 pub(crate) mod ballot;
 mod clients;
-#[doc(hidden)]
 pub mod coverage;
 pub(crate) mod durability;
 mod epochs;
@@ -65,7 +63,6 @@ mod session;
 mod start;
 mod state;
 mod storage;
-#[doc(hidden)]
 pub mod trigger;
 pub(crate) mod zookeeper;
 
@@ -101,6 +98,7 @@ use watch::Watches;
 
 /// A violated invariant: its id and two facts that contradict each other.
 #[derive(Clone, PartialEq, Eq, Debug)]
+#[doc(hidden)]
 pub struct BrokenInvariant {
     /// The id of the invariant, such as `Z13`.
     pub invariant: &'static str,
@@ -138,6 +136,7 @@ fn broken_by<T>(
 
 /// Counts the activity in a run. A run that did nothing proves nothing.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[doc(hidden)]
 pub struct Tally {
     /// The number of committed transactions.
     pub commits: u64,
@@ -248,6 +247,7 @@ impl Checks {
 
     /// Returns the activity counts so far.
     #[must_use]
+    #[doc(hidden)]
     pub fn tally(&self) -> Tally {
         Tally {
             commits: self.commits,
@@ -258,16 +258,19 @@ impl Checks {
     }
     /// Returns the number of checked replies by operation and result.
     #[must_use]
+    #[doc(hidden)]
     pub fn judged(&self) -> &ReplyCounts {
         &self.clients.reply_counts
     }
     /// Returns the number of trees that were restored from the simulated backup and compared with the model.
     #[must_use]
+    #[doc(hidden)]
     pub const fn restores(&self) -> u64 {
         self.backup.restores
     }
     /// Returns the reference model of the data tree.
     #[must_use]
+    #[doc(hidden)]
     pub fn model(&self) -> &Model {
         &self.model
     }

@@ -487,6 +487,7 @@ impl<A: Check, B: Check> Check for (A, B) {
 
 /// A check that accepts everything, for benchmarking the simulator alone.
 #[derive(Debug, Default)]
+#[doc(hidden)]
 pub struct NoCheck;
 
 impl Check for NoCheck {
@@ -531,6 +532,7 @@ pub struct FaultLog {
 }
 
 /// The former name of [`FaultLog`].
+#[doc(hidden)]
 pub type Struck = FaultLog;
 
 /// The result and statistics of a run.

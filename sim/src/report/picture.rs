@@ -82,6 +82,7 @@ impl Picture {
     }
 
     /// Adds a fact.
+    #[doc(hidden)]
     pub fn add(&mut self, fact: &Fact) {
         // A message's label is stored only with its `Sent` fact.
         let text = if matches!(fact.kind, Kind::Received | Kind::Lost) { "" } else { fact.text.as_str() };

@@ -13,9 +13,11 @@ const MAX_BYTES: i64 = 1 << 30;
 
 /// The name of a definition in `scenarios/schema.json`, the paths at which it occurs in a file, and the maximum
 /// absolute value of each numeric field. For a list or map, the limit applies to each element.
+#[doc(hidden)]
 pub type Bound = (&'static str, &'static [&'static str], &'static [(&'static str, i64)]);
 
 /// The limits for all numeric fields of a scenario.
+#[doc(hidden)]
 pub const BOUNDS: &[Bound] = &[
     (
         "Topology",

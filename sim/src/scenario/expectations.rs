@@ -19,6 +19,7 @@ pub struct Range {
 
 /// The figures of a run's story that a scenario can have expectations about.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[doc(hidden)]
 pub struct Figures {
     /// The length of the longest outage in ms.
     pub longest_outage_ms: u64,
@@ -91,6 +92,7 @@ fn children_differ(expected: Option<&BTreeSet<String>>, got: Option<&Vec<String>
     differs("children", expected.as_ref(), got.map(|names| BTreeSet::from_iter(names).into_iter().collect()))
 }
 
+#[doc(hidden)]
 impl ExpectedAnswer {
     /// Describes how `answer` differs from this expectation. `None` stands for an operation that was never answered.
     #[must_use]
@@ -143,6 +145,7 @@ fn answer_field(operation: usize) -> String {
     format!("operations[{operation}].expect")
 }
 
+#[doc(hidden)]
 impl Expect {
     /// Returns the expectations about the story that these figures do not meet.
     #[must_use]

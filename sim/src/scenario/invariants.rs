@@ -1,6 +1,7 @@
 //! The invariant ids that scenario files may use.
 
 /// The ids of all invariants (docs/guarantees.md). `tests/strict.rs` verifies that they match the checks.
+#[doc(hidden)]
 pub const INVARIANTS: &[&str] = &[
     "C1", "C2", "C3", "C4", "C5", "C6", "C7", "C8", "C9", "C10", "C12", "C13", "C14", "C15", "C16", "C17", "D1", "D2",
     "D3", "D4", "D5", "D6", "D7", "D8", "D9", "D10", "L1", "L2", "L3", "L4", "L5", "L6", "L7", "L8", "L9", "L10",

@@ -52,6 +52,7 @@ impl From<Problem> for Problems {
 
 /// Returns whether the text of a valid scenario file uses schema 2.
 #[must_use]
+#[doc(hidden)]
 pub fn is_schema_2(text: &str) -> bool {
     let plain = v2::blank(text).unwrap_or_default();
     let mut schema =
@@ -64,6 +65,7 @@ pub fn is_schema_2(text: &str) -> bool {
 
 /// Creates errors for the fields of one valid scenario file, and reads the file only once for all of them.
 #[derive(Clone, Debug)]
+#[doc(hidden)]
 pub struct Locator {
     file: String,
     /// The text without its comments.
@@ -135,6 +137,7 @@ pub(super) fn check_list_lengths(file: &str, plain: &str) -> Result<(), Problem>
     Err(Problem::byte(file, plain, byte, field, what))
 }
 
+#[doc(hidden)]
 impl Problem {
     /// Creates an error for a field of a valid JSON text. If the field is absent, the error points to its closest
     /// existing parent. A field of schema 1 is renamed if the text uses schema 2. This reads the whole text; for many errors,
@@ -186,6 +189,7 @@ fn holder<'a>(last: &'a str, missing: &str) -> &'a str {
 ///
 /// # Errors
 /// Returns the position of the first invalid byte.
+#[doc(hidden)]
 pub fn text<'a>(file: &str, bytes: &'a [u8]) -> Result<&'a str, Problem> {
     std::str::from_utf8(bytes).map_err(|e| {
         let valid = bytes.get(..e.valid_up_to()).unwrap_or_default();

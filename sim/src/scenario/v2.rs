@@ -404,6 +404,7 @@ pub(super) fn text(scenario: &Scenario) -> String {
 
 /// Returns the JSON Schema of schema 2.
 #[must_use]
+#[doc(hidden)]
 pub fn json_schema() -> String {
     let defaults = settings::defaults(Version::V1);
     let schema = json_schema::document(&FILE, &sections(&defaults), Writer { tick_ms: defaults.timing.tick_ms });

@@ -9,6 +9,7 @@ use crate::spec::effect::Effect;
 /// A fault and its parameters; [`FaultKind`] describes each kind. The target, time and duration are stored in
 /// [`FaultSpec`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[doc(hidden)]
 pub enum Fault {
     /// One server loses power.
     PowerCut {
@@ -238,6 +239,7 @@ pub enum Fault {
 
 /// The future effect of a server at which a power loss or kill is injected.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[doc(hidden)]
 pub struct CrashPoint {
     /// The kind of effect to wait for first. If `None`, counting starts immediately.
     pub first: Option<Effect>,
@@ -247,6 +249,7 @@ pub struct CrashPoint {
 
 /// A number that determines the random details of a fault, such as the connection or sector affected.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[doc(hidden)]
 pub struct Choice(pub i64);
 
 impl Choice {
@@ -268,6 +271,7 @@ const PORTS: [Port; 3] = [Port::Election, Port::Quorum, Port::Client];
 const TREE_DIGEST: u64 = 1;
 const LEADER_SERVES: u64 = 2;
 
+#[doc(hidden)]
 impl FaultSpec {
     /// Converts `fault` to the form used in scenario files, without a target.
     #[must_use]

@@ -32,8 +32,9 @@ macro_rules! named {
         }
 
         $(#[$table_doc])*
+        #[doc(hidden)]
         pub const $table: &[($enum, &str)] = &[$(($enum::$variant, $name),)*];
-        $($(#[$more_doc])* pub const $more: &[($enum, &str)] = &[$(($enum::$new, $new_name),)*];)?
+        $($(#[$more_doc])* #[doc(hidden)] pub const $more: &[($enum, &str)] = &[$(($enum::$new, $new_name),)*];)?
     };
 }
 
@@ -208,6 +209,7 @@ named! {
     ]
 }
 
+#[doc(hidden)]
 impl FaultKind {
     /// Returns whether `node` names the clients that a fault of this kind affects.
     #[must_use]

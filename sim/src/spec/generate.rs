@@ -27,6 +27,7 @@ pub enum Version {
     V2 = 2,
 }
 
+#[doc(hidden)]
 impl Version {
     /// Returns the version that `spec` comes from, or whose rules it follows.
     #[must_use]

@@ -31,6 +31,7 @@ const DISTURBING_SETTINGS: &[Setting] = &[
 /// What a run is judged by. Each kind has the checks of those before it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
+#[doc(hidden)]
 pub enum RunKind {
     /// There is no deadline.
     Safety,
@@ -52,6 +53,7 @@ impl RunKind {
     }
 }
 
+#[doc(hidden)]
 impl RunSpec {
     /// Returns the kind of this run. One that sets `checks.service` is a service run only if it has that shape.
     #[must_use]

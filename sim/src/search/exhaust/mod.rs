@@ -3,7 +3,7 @@
 //! The search starts with three real Peers, an established leader and one session, and allows a bounded number of
 //! writes, crashes and broken connections. Each of these is a [`Choice`], as is each restart, fsync and delivery
 //! between leader and learner. A crash keeps either all or none of the unsynced data. [`State::choices`] lists the
-//! possible choices, [`State::take`] makes one, and the simulator's checks observe the result. [`search`] tries all
+//! possible choices, [`State::take`] makes one, and the simulator's checks observe the result. `search` tries all
 //! choices and visits each state once. A list of choices can begin with [`Choice::Failover`] for seamless failover, and
 //! with [`Choice::Plan`] for one reconfiguration.
 //!

@@ -59,6 +59,7 @@ impl RunSpec {
     /// Like [`RunSpec::seeded`], but without the features that only seeds from [`EXTENSION_DRAWS`] on generate. This is
     /// the run that such a seed had before those features existed.
     #[must_use]
+    #[doc(hidden)]
     pub fn seeded_without_extensions(seed: u64) -> Self {
         with_valid_faults(seeded(seed))
     }
@@ -473,6 +474,7 @@ const CRASH_EFFECTS: &[&str] = &[
 /// Returns the fault generators for this seed: a random subset of the kinds and schedules, with rates that span orders
 /// of magnitude. Each has its own random stream, so adding a kind does not affect the others.
 #[must_use]
+#[doc(hidden)]
 pub fn swarm(spec: &RunSpec) -> Vec<Generator> {
     let mut s = Stream::new(spec.seed, Purpose::Spec, 4);
     let share = s.between(40, 360);
