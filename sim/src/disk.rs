@@ -143,9 +143,11 @@ impl File {
                         let to = (from + sector - (*at as usize + from) % sector).min(data.len());
                         if survival.keeps(stream) {
                             apply(&mut self.durable, &FileChange::Write(at + from as u64, data.slice(from..to)));
-                            (kept, hole) = (true, any_lost);
+                            kept = true;
+                            hole = any_lost;
                         } else {
-                            (lost, any_lost) = (true, true);
+                            lost = true;
+                            any_lost = true;
                         }
                         from = to;
                     }
@@ -630,7 +632,8 @@ impl SimDisk {
         let (lying, full) = (std::mem::take(&mut self.lying), self.full);
         self.full &= !matches!(op, DiskOp::Preserve { .. });
         let result = self.execute(op);
-        (self.lying, self.full) = (lying, full);
+        self.lying = lying;
+        self.full = full;
         let Directory { unsynced, durable, .. } = &mut self.directories[slot(Dir::Side)];
         for binding in unsynced.extract_if(.., |binding| binding.iter().all(|(name, _)| Self::is_lineage(name))) {
             bind(durable, &binding);
@@ -702,7 +705,8 @@ impl SimDisk {
         let file = File { cache: bytes.to_vec(), durable: bytes.to_vec(), ..File::default() };
         self.files.insert(self.next, file);
         let dir = &mut self.directories[slot(name.dir)];
-        (dir.exists, dir.entry_durable) = (true, true);
+        dir.exists = true;
+        dir.entry_durable = true;
         dir.cache.insert((*name.name).into(), self.next);
         dir.durable.insert((*name.name).into(), self.next);
     }

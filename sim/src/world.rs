@@ -667,7 +667,8 @@ impl<'a> World<'a> {
             Event::SnapshotTaken { zxid, .. } => self.show_snapshot(n, *zxid),
             Event::MembersInForce { version, text } => {
                 if *version > self.leadership.members {
-                    (self.leadership.members, self.leadership.disrupted_at) = (*version, self.now);
+                    self.leadership.members = *version;
+                    self.leadership.disrupted_at = self.now;
                 }
                 self.write_members(n, text);
             }

@@ -29,7 +29,8 @@ impl<F: Fn(&RunSpec) -> bool> Trial for FakeTrial<F> {
 /// Returns the frozen scenario of a seed with many faults, and an outcome that pretends that the run failed at its end.
 fn failing(seed: u64) -> (RunSpec, Outcome) {
     let mut spec = RunSpec::seeded(seed);
-    (spec.topology.voters, spec.topology.observers) = (5, 2);
+    spec.topology.voters = 5;
+    spec.topology.observers = 2;
     let mut outcome = run(&spec, &mut NoCheck, Options { record: true, ..Options::default() });
     let text = "pretended".to_owned();
     outcome.verdict = Verdict::Violation;

@@ -64,7 +64,8 @@ fn last_value(text: &str) -> usize {
         if value.is_err() {
             return text.trim_end().rfind('\n').map_or(0, |at| at + 1);
         }
-        (last, at) = (at, values.byte_offset());
+        last = at;
+        at = values.byte_offset();
     }
     last
 }
@@ -191,7 +192,8 @@ mod tests {
         let mut s = Summary::new(settings, Some(shard));
         let span = shard.part(whole);
         s.seeds = vec![span];
-        (s.runs, s.pass) = (span.to - span.from, span.to - span.from);
+        s.runs = span.to - span.from;
+        s.pass = span.to - span.from;
         (format!("{index}.json"), s)
     }
 

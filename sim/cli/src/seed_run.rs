@@ -124,7 +124,8 @@ fn run_counted(spec: &RunSpec, options: Options<'_>, triggers: &mut Triggers) ->
             outcome.verdict = Verdict::Violation;
             outcome.violation = Some(violation.clone());
         }
-        (ran.verdict, ran.violation) = (Verdict::Violation.name(), Some(violation));
+        ran.verdict = Verdict::Violation.name();
+        ran.violation = Some(violation);
     }
     ran
 }

@@ -6,7 +6,8 @@ use std::collections::VecDeque;
 pub(crate) fn partition_point_from_end<T>(past: &VecDeque<T>, old: impl Fn(&T) -> bool) -> usize {
     let (mut end, mut step) = (past.len(), 1);
     while let Some(i) = end.checked_sub(step).filter(|i| !old(&past[*i])) {
-        (end, step) = (i, step * 2);
+        end = i;
+        step = step * 2;
     }
     let mut start = end.saturating_sub(step);
     while start < end {

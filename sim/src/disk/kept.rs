@@ -43,7 +43,8 @@ impl SimDisk {
     pub(super) fn release(&mut self, inode: Inode) {
         let (Some(file), is_damaged) = (self.files.remove(&inode), self.has_damage(inode)) else { return };
         for link in self.kept.iter_mut().filter(|kept| kept.original == inode && kept.bytes.is_none()) {
-            (link.bytes, link.is_damaged) = (Some(file.cache.clone()), is_damaged);
+            link.bytes = Some(file.cache.clone());
+            link.is_damaged = is_damaged;
         }
     }
 

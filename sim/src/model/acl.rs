@@ -143,7 +143,8 @@ impl Settings {
             if id == new {
                 return true;
             }
-            (count, bytes) = (count + 1, bytes + size(id));
+            count = count + 1;
+            bytes = bytes + size(id);
         }
         (self.identities == 0 || count <= self.identities) && bytes <= self.frame_extra.min(64 << 10)
     }

@@ -144,7 +144,8 @@ impl<'a> Projection<'a> {
             ExpectedTxn::SetData { path, version, data } => self.edit(path, |s| {
                 s.version = *version;
                 s.data = data.clone();
-                (s.mzxid, s.mtime) = (zxid, time);
+                s.mzxid = zxid;
+                s.mtime = time;
             }),
             ExpectedTxn::SetAcl { path, acl, version } => self.edit(path, |s| {
                 s.acl = acl.clone().into();

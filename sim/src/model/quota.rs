@@ -120,7 +120,8 @@ impl Model {
                 self.quotas.all.len() - 1
             });
             if is_stats {
-                (self.quotas.last_edit, self.quotas.all[i].is_plain_count) = (zxid, count > 0);
+                self.quotas.last_edit = zxid;
+                self.quotas.all[i].is_plain_count = count > 0;
             }
             if is_stats && count > 0 {
                 self.write_usage(zxid, i, stats_text(self.usage(top), &BTreeMap::new()));

@@ -49,9 +49,12 @@ impl ServerState {
             Kind::Started => self.role = ROLES[0],
             Kind::Stopped => *self = Self { role: "down", committed: Zxid::ZERO, applied: Zxid::ZERO, ..*self },
             Kind::Recovered => {
-                (self.logged, self.durable) = (Zxid(first), Zxid(first));
-                (self.applied, self.committed) = (Zxid(second), Zxid(second));
-                (self.accepted, self.current) = (third, fourth);
+                self.logged = Zxid(first);
+                self.durable = Zxid(first);
+                self.applied = Zxid(second);
+                self.committed = Zxid(second);
+                self.accepted = third;
+                self.current = fourth;
             }
             Kind::Role => self.role = ROLES.get(first as usize).copied().unwrap_or("?"),
             Kind::Established => {

@@ -384,7 +384,8 @@ pub(super) fn text(scenario: &Scenario) -> String {
     });
     omitted["build"] = json!({"version": null, "binary": null, "features": null, "mutant": null});
     omitted["generator"] = json!(Version::V1);
-    (omitted["operations"], omitted["expect"]) = (json!([]), Value::Null);
+    omitted["operations"] = json!([]);
+    omitted["expect"] = Value::Null;
     for (name, value) in [
         ("schema", SCHEMA_2.into()),
         ("name", filled(&scenario.name)),

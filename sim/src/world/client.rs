@@ -441,8 +441,9 @@ impl Client {
                     return;
                 }
                 if self.connection.silent_until > 0 {
-                    (self.connection.silent_until, self.connection.last_received, self.connection.last_sent) =
-                        (0, now, 0);
+                    self.connection.silent_until = 0;
+                    self.connection.last_received = now;
+                    self.connection.last_sent = 0;
                 }
                 if now >= self.connection.last_received + self.session.timeout * 2 / 3
                     || self.connection.read_only.is_some_and(|until| now >= until)
@@ -653,7 +654,8 @@ impl Client {
             && !(self.behaviour.quirks && self.behaviour.rng.permille(RESUME_READ_ONLY_PERMILLE))
         {
             // The session is known only to a read-only server, so start a new one on the next server.
-            (self.session.id, self.session.password) = (SessionId::NONE, [0; 16]);
+            self.session.id = SessionId::NONE;
+            self.session.password = [0; 16];
         }
         if let Some(experience) = &mut self.experience {
             self.connection.pending.iter().for_each(|request| experience.waited(ctx.now - request.due));

@@ -52,7 +52,8 @@ impl World<'_> {
         let node = &mut self.nodes[n];
         node.disk.install(&FileName::new(Dir::Data, "acceptedEpoch"), epoch.to_string().as_bytes());
         node.members = Some(Configuration::new(Ensemble { members: vec![own], version: Zxid::new(epoch, 0).0 }));
-        (node.proposed, node.features.lone_voter) = (None, true);
+        node.proposed = None;
+        node.features.lone_voter = true;
         self.boot_after(n, 0);
     }
 

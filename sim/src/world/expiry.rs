@@ -71,7 +71,8 @@ impl World<'_> {
         if pinging.conn != id || !self.clients[c].is_attached() {
             *pinging = first;
         } else if now - pinging.last > longest_gap {
-            (pinging.is_regular, pinging.since) = (false, now);
+            pinging.is_regular = false;
+            pinging.since = now;
         }
         pinging.last = now;
     }

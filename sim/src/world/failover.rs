@@ -130,7 +130,8 @@ impl World<'_> {
         let (now, failover) = (self.own_ms(n), &mut self.failover);
         let server = &mut failover.servers[n];
         if event.begins_service() {
-            (server.unserved_since, server.heard_at) = (None, now);
+            server.unserved_since = None;
+            server.heard_at = now;
         }
         match event {
             Event::Established { epoch, .. } | Event::UpToDate { epoch, .. } => {
@@ -211,7 +212,8 @@ impl World<'_> {
         let now = self.own_ms(n);
         let server = &mut self.failover.servers[n];
         if peer.serving() {
-            (server.unserved_since, server.is_replaced) = (None, false);
+            server.unserved_since = None;
+            server.is_replaced = false;
             return;
         }
         let held = now - *server.unserved_since.get_or_insert(now);

@@ -214,7 +214,8 @@ impl World<'_> {
         self.nodes[n].booting = false;
         self.heal_node(n);
         self.monitor.observe(Obs::Healed { core: &self.progress.healed });
-        (self.progress.healed_at, self.progress.started_at) = (self.now, self.now);
+        self.progress.healed_at = self.now;
+        self.progress.started_at = self.now;
     }
 
     /// Kills or partitions every server outside the healed quorum, which must recover without them.

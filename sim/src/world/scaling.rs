@@ -86,7 +86,8 @@ impl World<'_> {
         let Some(scaling) = &mut self.scaling else { return };
         let Some(to) = scaling.later.pop_front() else { return };
         let from = scaling.from;
-        (scaling.to, scaling.acted_at) = (to, self.now);
+        scaling.to = to;
+        scaling.acted_at = self.now;
         scaling.files.iter_mut().take(to).skip(from).for_each(|size| *size = to);
         self.monitor.note(Origin::World, format_args!("an operator scales the ensemble from {from} to {to} servers"));
         self.announce_sizes();
@@ -106,14 +107,16 @@ impl World<'_> {
         if let Some(next) = outdated {
             // A leader that leaves is restarted unchanged first.
             let n = leader.filter(|n| *n >= to && scaling.files[..to].iter().all(|size| *size == from)).unwrap_or(next);
-            (scaling.files[next], scaling.acted_at) = (to, self.now);
+            scaling.files[next] = to;
+            scaling.acted_at = self.now;
             self.command(n, self.nodes[n].incarnation, true);
         } else if scaling.files[to..].iter().any(|size| *size > 0) {
             scaling.files[to..].fill(0);
             scaling.acted_at = self.now;
             (to..from).for_each(|n| self.stop(n, Down::Kill));
         } else if all_serve {
-            (scaling.from, scaling.acted_at) = (to, self.now);
+            scaling.from = to;
+            scaling.acted_at = self.now;
             self.announce_sizes();
         }
     }

@@ -220,7 +220,8 @@ impl World<'_> {
                 if self.exceptions.allow(Exception::PlannedElection, zxid.counter() == self.leadership.epoch_len) =>
             {
                 self.service.steady_from.fill(NEVER);
-                (self.commands, self.failover.planned_at) = Default::default();
+                self.commands = Default::default();
+                self.failover.planned_at = Default::default();
             }
             Event::SessionExpired { session, .. } => self.check_steady_expiry(n, *session),
             Event::RoleChanged { role, .. } if is_steady => {

@@ -60,7 +60,8 @@ impl Service {
     pub(super) fn join(&mut self, other: &Self) {
         let rank = |service: &Self| (service.longest_outage_ms, std::cmp::Reverse(service.longest_outage_seed));
         if rank(other) > rank(self) {
-            (self.longest_outage_ms, self.longest_outage_seed) = (other.longest_outage_ms, other.longest_outage_seed);
+            self.longest_outage_ms = other.longest_outage_ms;
+            self.longest_outage_seed = other.longest_outage_seed;
         }
         let counts = [
             (&mut self.acknowledged_writes, other.acknowledged_writes),

@@ -163,7 +163,9 @@ impl Replayed {
     }
 
     fn record_failure(&mut self, verdict: &'static str, now: Now, text: String) -> End {
-        (self.verdict, self.at_step, self.at_wall_ms) = (verdict, Some(self.steps), Some(now.wall_ms));
+        self.verdict = verdict;
+        self.at_step = Some(self.steps);
+        self.at_wall_ms = Some(now.wall_ms);
         self.text = Some(text);
         End::Failed
     }
@@ -238,7 +240,8 @@ impl<'a> Replayer<'a> {
                         "             this build acts differently from the one that made the recording; only inputs follow",
                     );
                     self.lane.stops_stepping();
-                    (self.server, self.shown) = (None, None);
+                    self.server = None;
+                    self.shown = None;
                     out.diverged_from_other_build(now, text);
                 }
                 Some((verdict, now, text)) => return out.record_failure(verdict, now, text),

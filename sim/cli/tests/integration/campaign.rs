@@ -48,7 +48,8 @@ fn missed_thresholds_fail_the_campaign() {
     few.worked = 0;
     assert_eq!(few.finish(), SimExit::Clean);
     let mut worse = summary(1000);
-    (worse.worked, worse.liveness_failures) = (0, 1);
+    worse.worked = 0;
+    worse.liveness_failures = 1;
     assert_eq!(worse.finish(), SimExit::Liveness);
 }
 

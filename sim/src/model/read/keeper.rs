@@ -156,7 +156,8 @@ impl Model {
             if known.len() != count {
                 return Ok(Err(format!("{count} of {level:?} after the first {} paths", limit - left)));
             }
-            (rest, left) = (after, left - count);
+            rest = after;
+            left = left - count;
         }
         Ok(if rest.is_empty() { Ok(()) } else { Err(format!("only {} paths", limit - left)) })
     }

@@ -161,7 +161,8 @@ impl Availability {
         for part in all {
             let is_no_quorum = part.reason == OutageReason::NoQuorum;
             let Some(last) = merged.last_mut().filter(|last| part.from_ms <= last.until_ms()) else {
-                (heaviest, lost_quorum) = (weight(&part), is_no_quorum);
+                heaviest = weight(&part);
+                lost_quorum = is_no_quorum;
                 merged.push(part);
                 continue;
             };
@@ -174,7 +175,8 @@ impl Availability {
             last.length_ms = until_ms - last.from_ms;
             last.recovered &= part.recovered;
             if weight(&part) > heaviest {
-                (heaviest, last.reason) = (weight(&part), part.reason);
+                heaviest = weight(&part);
+                last.reason = part.reason;
             }
         }
         for outage in &mut merged {

@@ -51,7 +51,9 @@ impl Reconnects {
 
     pub(super) fn connected(&mut self, now: u64, connection: u64) {
         self.ended.extend(self.outage(now, true));
-        (self.since, self.tried_ms, self.heard_ms) = (None, None, now);
+        self.since = None;
+        self.tried_ms = None;
+        self.heard_ms = now;
         self.connections.insert(connection);
     }
 

@@ -20,7 +20,8 @@ pub(super) fn document(keys: &[Key], defaults: &Value, writer: Writer) -> Value 
     schema["anyOf"] =
         json!([{"required": ["schema"]}, {"required": ["seed"], "propertyNames": {"enum": ["seed", "generator"]}}]);
     // These two tell Visual Studio Code to accept what Quorate accepts.
-    (schema["allowComments"], schema["allowTrailingCommas"]) = (true.into(), true.into());
+    schema["allowComments"] = true.into();
+    schema["allowTrailingCommas"] = true.into();
     schema["$defs"] = builder.definitions.into();
     schema
 }

@@ -566,7 +566,8 @@ pub(super) fn raise(explicit: &ExplicitOp) -> Value {
                     _ => when(true),
                 });
             }
-            (step["acl"], step["invalid"]) = (acl(&create.acl_kind), json!(name_in(INVALID_CREATES, &create.life)));
+            step["acl"] = acl(&create.acl_kind);
+            step["invalid"] = json!(name_in(INVALID_CREATES, &create.life));
         }
         Kind::SetAcl(kind) => step["acl"] = acl(kind),
         Kind::AddWatch(WatchMode::Recursive) => step["recursive"] = true.into(),
@@ -575,7 +576,8 @@ pub(super) fn raise(explicit: &ExplicitOp) -> Value {
         Kind::Raw => {
             let mut digits: String = op.data.chars().filter(char::is_ascii_hexdigit).collect();
             digits.truncate(digits.len() / 2 * 2);
-            (step["version"], step["data"]) = (op.version.into(), digits.into());
+            step["version"] = op.version.into();
+            step["data"] = digits.into();
         }
         Kind::Multi(list) => parts = Some(list.iter().enumerate().map(|(i, part)| raise_part(&op, i, *part)).collect()),
         Kind::MultiRead(list) => {

@@ -23,7 +23,9 @@ pub(super) fn defaults(version: Version) -> RunSpec {
     }
     spec.timing.session_ms = [SESSION_MS; 2];
     spec.timing.epoch_len = u64::from(u32::MAX - 1);
-    (spec.faults.swarm, spec.faults.restart_after_healing, spec.faults.client_quirks) = (false, false, false);
+    spec.faults.swarm = false;
+    spec.faults.restart_after_healing = false;
+    spec.faults.client_quirks = false;
     spec.checks.core = HealedQuorum::All;
     let mix = PLAIN_MIX.iter().map(|(name, weight)| ((*name).to_owned(), *weight)).collect();
     spec.workload.generate = Generate { mix, ops: Generate::UNTIL_HEALED, min_commits: 0, ..Generate::default() };

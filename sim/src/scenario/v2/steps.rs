@@ -183,7 +183,8 @@ fn check_times(file: &Value, spec: &mut RunSpec, steps: &[Timed], ids: &BTreeSet
     let default_ticks = default_us.div_ceil(times.tick_us).min(super::settings::limit("fault_ticks") as u64) as i64;
     let fault_ticks = file["duration"].as_i64().unwrap_or(default_ticks);
     let max_ticks = file["timing"]["max_ticks"].as_i64().unwrap_or_else(|| default_max_ticks(fault_ticks));
-    (spec.timing.fault_ticks, spec.timing.max_ticks) = (fault_ticks.min(max_ticks), max_ticks);
+    spec.timing.fault_ticks = fault_ticks.min(max_ticks);
+    spec.timing.max_ticks = max_ticks;
     let [duration_us, max_us] = [fault_ticks, max_ticks].map(|ticks| ticks.unsigned_abs() * times.tick_us);
     if fault_ticks > max_ticks {
         reader.reject("timing.max_duration", format!("must be at least the duration, {}", format(duration_us.into())));

@@ -194,7 +194,9 @@ impl Client {
             return None;
         }
         let fresh = self.session == SessionId::NONE;
-        (self.session, self.password, self.attached) = (response.session, response.password, true);
+        self.session = response.session;
+        self.password = response.password;
+        self.attached = true;
         let (conn, session, timeout_ms, seen) = (self.conn, self.session, i64::from(response.timeout), self.seen);
         let (address, read_only) = (ADDRESS, response.read_only == Some(true));
         tell(Obs::Attached { conn, client: 0, node, session, timeout_ms, fresh, seen, address, read_only });

@@ -110,7 +110,8 @@ impl State {
         change: Option<MembershipChange>,
         trace: bool,
     ) -> Result<Self, Violation> {
-        (spec.topology.reconfig, spec.topology.super_digest) = (change.is_some(), change.is_some());
+        spec.topology.reconfig = change.is_some();
+        spec.topology.super_digest = change.is_some();
         let spec = Rc::new(spec);
         let machines = (0..spec.servers()).map(|_| Rc::new(Machine::new(spec.disk.sector as usize)));
         let mut state = Self {

@@ -37,7 +37,9 @@ impl Shrinker<'_> {
                 let op = &mut spec.workload.explicit[i];
                 if is_write(&op.op) && op.op != "create" {
                     clear_optional(op);
-                    (op.op, op.path, op.flags) = ("create".into(), "/a".into(), String::new());
+                    op.op = "create".into();
+                    op.path = "/a".into();
+                    op.flags = String::new();
                 }
             });
             self.attempt(vec![simple, candidate]);
@@ -66,7 +68,8 @@ impl Shrinker<'_> {
             if fault.from.is_some() && (from.is_some() && to.is_some()) {
                 candidates.push(self.with(|spec| {
                     let fault = &mut spec.faults.explicit[i];
-                    (fault.from, fault.to) = (from, to);
+                    fault.from = from;
+                    fault.to = to;
                 }));
             }
             self.attempt(candidates);

@@ -87,7 +87,8 @@ impl Renumbering {
             let (from, to) = (self.list(&link.from), self.list(&link.to));
             let both = from.zip(to);
             if let Some((from, to)) = &both {
-                (link.from, link.to) = (from.clone(), to.clone());
+                link.from = from.clone();
+                link.to = to.clone();
             }
             both.is_some()
         });

@@ -234,7 +234,8 @@ impl Shrinker<'_> {
         };
         let candidate = self.with(extend);
         if let Some((_, outcome)) = self.trial.first(std::slice::from_ref(&candidate)) {
-            (self.best, self.outcome) = (candidate, outcome);
+            self.best = candidate;
+            self.outcome = outcome;
         }
     }
 }

@@ -36,10 +36,14 @@ impl Kind {
 /// Makes a run of this kind from a spec that has its topology, features and limits.
 pub(super) fn shape(kind: Kind, spec: &mut RunSpec) {
     let mut s = Stream::new(spec.seed, Purpose::Spec, SHAPE_STREAM);
-    (spec.checks.liveness, spec.checks.service) = (kind != Kind::Safety, kind == Kind::Service);
-    (spec.faults.swarm, spec.faults.restart_after_healing) = (false, kind == Kind::Convergence);
+    spec.checks.liveness = kind != Kind::Safety;
+    spec.checks.service = kind == Kind::Service;
+    spec.faults.swarm = false;
+    spec.faults.restart_after_healing = kind == Kind::Convergence;
     let load = &mut spec.workload.generate;
-    (load.ops, load.min_commits, load.pipeline) = (Generate::UNTIL_HEALED, 0, s.log_between(1, 32) as u32);
+    load.ops = Generate::UNTIL_HEALED;
+    load.min_commits = 0;
+    load.pipeline = s.log_between(1, 32) as u32;
     shorten_sessions(&mut s, spec);
     if kind == Kind::Service {
         return service::shape(&mut s, spec);

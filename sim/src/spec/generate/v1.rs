@@ -175,14 +175,16 @@ fn seeded(seed: u64) -> RunSpec {
 /// Keeps two of four voters in one election round for the whole fault period while their votes are corrupted. A third
 /// voter then joins.
 pub(super) fn noisy_election(spec: &mut RunSpec) {
-    (spec.topology.voters, spec.checks.core) = (4, HealedQuorum::AllButOne);
+    spec.topology.voters = 4;
+    spec.checks.core = HealedQuorum::AllButOne;
     let (at, hold_ms) = (At::Tick { tick: 10 }, Some((spec.timing.fault_ticks - 11) * spec.timing.tick_ms));
     let kill =
         |id, node: &str| FaultSpec { node: Some(node.into()), ..FaultSpec::new(id, at.clone(), FaultKind::Kill) };
     let noise = FaultSpec::of(56, at.clone(), Fault::Corrupt { port: Port::Election });
     let noise = FaultSpec { from: Some("*".into()), to: Some("*".into()), hold_ms, ..noise };
     spec.faults.explicit = vec![kill(1, "s3"), FaultSpec { hold_ms, ..kill(2, "s4") }, noise];
-    (spec.faults.swarm, spec.faults.hostile) = (false, false);
+    spec.faults.swarm = false;
+    spec.faults.hostile = false;
 }
 
 /// Enables client or quorum authentication in some runs. Occasionally one server has a wrong password.

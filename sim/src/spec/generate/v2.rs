@@ -32,7 +32,8 @@ pub(super) fn generate(seed: u64) -> RunSpec {
     kinds::shape(kind, &mut spec);
     situation.stage(&mut spec);
     features::reconcile(&mut spec);
-    (spec.faults.swarm, spec.faults.hostile) = (false, false);
+    spec.faults.swarm = false;
+    spec.faults.hostile = false;
     spec.checks.twice = seed.is_multiple_of(TWICE_ONE_IN);
     spec.set_generator(Version::V2.into());
     settings::draw(kind, situation, &mut spec);

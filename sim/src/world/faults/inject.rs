@@ -98,7 +98,8 @@ impl World<'_> {
         let node = &mut self.nodes[n];
         let applies = node.is_up() && !node.paused;
         if applies {
-            (node.paused, node.paused_at) = (true, now);
+            node.paused = true;
+            node.paused_at = now;
             if suspend {
                 node.active_faults.rate_before = Some(node.clock.rate());
                 node.clock.set_rate(now, SUSPENDED_RATE);

@@ -40,7 +40,8 @@ impl World<'_> {
                 self.replace_disk(n, SimDisk::wipe);
                 let node = &mut self.nodes[n];
                 node.ground_truth.durable = Zxid::ZERO;
-                (node.ground_truth.wiped, node.ground_truth.corrupt) = (true, false);
+                node.ground_truth.wiped = true;
+                node.ground_truth.corrupt = false;
                 self.monitor.note_of(n, format_args!("disk: wiped"));
                 self.record_permanent_damage(n);
                 return true;

@@ -55,15 +55,25 @@ pub(super) fn shape(s: &mut Stream, spec: &mut RunSpec) {
 /// Turns off what may delay a request or change the leader without a fault.
 fn remove_disturbances(spec: &mut RunSpec) {
     let topology = &mut spec.topology;
-    (topology.reconfig, topology.next_files, topology.forced_members, topology.impostor) = Default::default();
-    (topology.zookeeper, topology.scaling, topology.initial) = Default::default();
-    (spec.faults.generate, spec.faults.explicit, spec.workload.explicit) = Default::default();
+    topology.reconfig = false;
+    topology.next_files = false;
+    topology.forced_members = false;
+    topology.impostor = false;
+    topology.zookeeper.clear();
+    topology.scaling.clear();
+    topology.initial.clear();
+    spec.faults.generate.clear();
+    spec.faults.explicit.clear();
+    spec.workload.explicit.clear();
     let load = &mut spec.workload.generate;
     if load.mix.is_empty() {
         load.mix = crate::spec::workload::random_mix(spec.seed);
     }
     load.mix.retain(|op, _| !RECONFIGURATIONS.contains(&op.as_str()));
-    (load.hasty, load.lingering, spec.faults.hostile, spec.checks.core) = (0, 0, false, HealedQuorum::All);
+    load.hasty = 0;
+    load.lingering = 0;
+    spec.faults.hostile = false;
+    spec.checks.core = HealedQuorum::All;
     let Limits { memory_budget, turn_work, failover_hold_ms, .. } = std::mem::take(&mut spec.limits);
     spec.limits = Limits { memory_budget, turn_work, failover_hold_ms, ..Limits::default() };
     spec.timing.epoch_len = u64::from(u32::MAX - 1);
@@ -76,11 +86,13 @@ fn fill_queues(s: &mut Stream, spec: &mut RunSpec) {
     spec.limits.memory_budget.clear();
     let load = &mut spec.workload.generate;
     load.mix = [("set", 12), ("create", 3), ("get", 1), ("sync", 1)].map(|(op, weight)| (op.into(), weight)).into();
-    (load.data_max, load.rate) = (4000, s.between(60, 90) as u32);
+    load.data_max = 4000;
+    load.rate = s.between(60, 90) as u32;
 }
 
 fn add_greedy_client(s: &mut Stream, spec: &mut RunSpec) {
-    (spec.topology.clients, spec.topology.greedy_clients) = (spec.topology.clients.max(2), 1);
+    spec.topology.clients = spec.topology.clients.max(2);
+    spec.topology.greedy_clients = 1;
     spec.limits.turn_work = s.log_between(1000, 8000) as usize;
     spec.workload.generate.mix.insert("flood".into(), s.between(3, 8) as u32);
     spread_load(spec, 45);

@@ -88,7 +88,8 @@ impl Plan<'_> {
     /// A follower returns with a slow disk, and needs several flushes to log what it has missed.
     fn sync_on_slow_disk(&mut self, at: &At, leader: usize) {
         let spec = &mut *self.spec;
-        (spec.timing.snap_count, spec.timing.window) = (1000, 500);
+        spec.timing.snap_count = 1000;
+        spec.timing.window = 500;
         spec.limits.learner_queue = self.s.log_between(1 << 10, 4 << 10) as usize;
         spec.workload.generate.data_max = spec.workload.generate.data_max.max(250);
         super::spread_load(spec, super::OPERATIONS[1]);
@@ -123,7 +124,8 @@ impl Plan<'_> {
     fn reconnect_only_acknowledger(&mut self) {
         const LEADER: usize = 2;
         let timing = &mut self.spec.timing;
-        (timing.sync_limit, timing.init_limit) = (timing.sync_limit.max(5), timing.init_limit.max(5));
+        timing.sync_limit = timing.sync_limit.max(5);
+        timing.init_limit = timing.init_limit.max(5);
         super::spread_load(self.spec, super::OPERATIONS[1]);
         for tick in [4, 9, 14] {
             let fast = self.s.index(LEADER);
@@ -147,10 +149,12 @@ impl Plan<'_> {
     fn reconnect_with_outstanding_proposals(&mut self, at: &At) {
         const LEADER: usize = 4;
         let timing = &mut self.spec.timing;
-        (timing.sync_limit, timing.init_limit) = (12, timing.init_limit.max(12));
+        timing.sync_limit = 12;
+        timing.init_limit = timing.init_limit.max(12);
         timing.session_ms = [12 * timing.tick_ms, 16 * timing.tick_ms];
         if self.s.permille(500) {
-            (timing.window, self.spec.limits.diff_log_permille) = (1, -1);
+            timing.window = 1;
+            self.spec.limits.diff_log_permille = -1;
         }
         super::spread_load(self.spec, super::OPERATIONS[1]);
         let mut followers: Vec<usize> = (0..LEADER).collect();
@@ -184,7 +188,8 @@ impl Plan<'_> {
     /// A follower runs standalone until it has expired sessions, and then needs a snapshot.
     fn run_standalone(&mut self, at: &At, leader: usize) {
         let timing = &mut self.spec.timing;
-        (timing.session_ms, timing.window) = ([4 * timing.tick_ms, 6 * timing.tick_ms], 1);
+        timing.session_ms = [4 * timing.tick_ms, 6 * timing.tick_ms];
+        timing.window = 1;
         self.spec.limits.diff_log_permille = -1;
         let follower = self.s.index(leader);
         self.list_on(follower, Fault::Standalone, at, [8, 12]);
@@ -201,7 +206,8 @@ impl Plan<'_> {
         let spec = &mut *self.spec;
         let tick_ms = spec.timing.tick_ms;
         spec.timing.session_ms = [12 * tick_ms, 16 * tick_ms];
-        (spec.topology.local_sessions, spec.topology.local_forever) = (false, false);
+        spec.topology.local_sessions = false;
+        spec.topology.local_forever = false;
         spec.limits.failover_hold_ms = Timing::default().failover_hold_ms;
         if self.s.permille(300) {
             spec.limits.outstanding = self.s.between(1, 3) as usize;
@@ -209,7 +215,8 @@ impl Plan<'_> {
         let load = &mut spec.workload.generate;
         let mix = [("set", 12), ("create", 6), ("get", 8), ("sync", 8), ("watch", 3), ("late-auth", 1), ("move", 1)];
         load.mix = mix.map(|(op, weight)| (op.into(), weight)).into();
-        (load.pipeline, load.lingering) = (load.pipeline.max(4), 500);
+        load.pipeline = load.pipeline.max(4);
+        load.lingering = 500;
         super::spread_load(spec, super::OPERATIONS[1] * 3 / 2);
         let (ticks, everything) = (spec.timing.fault_ticks.unsigned_abs(), Some(Host::Everything.to_string()));
         // A write then takes about half a tick.

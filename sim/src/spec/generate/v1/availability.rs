@@ -46,14 +46,18 @@ pub(in crate::spec::generate) fn transfer_with_paused_follower(s: &mut Stream, s
 /// detected, so it has the lowest id, no other fault is injected, and no observer needs a snapshot.
 pub(in crate::spec::generate) fn diverge_observer_master(s: &mut Stream, spec: &mut RunSpec) {
     let topology = &mut spec.topology;
-    (topology.voters, topology.observers, topology.observer_masters) = (3, 3, true);
+    topology.voters = 3;
+    topology.observers = 3;
+    topology.observer_masters = true;
     topology.forgetful_observers = false;
     for n in 0..spec.servers() {
         let (log, snapshot) = (vec!["1.1".to_owned()], Some("1.1".to_owned()));
         let disk = InitialDisk { log, snapshot, acc: 1, cur: 1, strays: n == 0, ..InitialDisk::default() };
         spec.topology.initial.insert(names(&[n]), disk);
     }
-    (spec.faults.swarm, spec.faults.hostile, spec.checks.core) = (false, false, HealedQuorum::All);
+    spec.faults.swarm = false;
+    spec.faults.hostile = false;
+    spec.checks.core = HealedQuorum::All;
     spec.network.delay = Dist::Const { us: s.log_between(200, 4000) };
     // The first transaction reveals the difference, so the clients wait until the observers have connected.
     let pause = |client: u32| FaultSpec {
@@ -66,8 +70,11 @@ pub(in crate::spec::generate) fn diverge_observer_master(s: &mut Stream, spec: &
 
 /// A reconfiguration makes the leader a quorum by itself while clients sync. The other voter dies right after acknowledging it.
 pub(in crate::spec::generate) fn shrink_quorum_during_sync(s: &mut Stream, spec: &mut RunSpec) {
-    (spec.topology.voters, spec.topology.observers, spec.topology.next_files) = (2, 0, false);
-    (spec.faults.swarm, spec.checks.core) = (false, HealedQuorum::AllButOne);
+    spec.topology.voters = 2;
+    spec.topology.observers = 0;
+    spec.topology.next_files = false;
+    spec.faults.swarm = false;
+    spec.checks.core = HealedQuorum::AllButOne;
     spec.network.delay = Dist::Const { us: s.log_between(2000, 10_000) };
     spec.workload.explicit.clear();
     spec.workload.generate.mix.clear();

@@ -46,7 +46,9 @@ pub(in crate::spec::generate) fn greedy_clients(s: &mut Stream, spec: &mut RunSp
     if s.permille(700) {
         // Where these limits hold requests too, the checks cannot tell why a client waits.
         let (limits, default) = (&mut spec.limits, Limits::default());
-        (limits.requests, limits.outstanding, limits.client_output) = (0, default.outstanding, default.client_output);
+        limits.requests = 0;
+        limits.outstanding = default.outstanding;
+        limits.client_output = default.client_output;
     }
     if s.permille(500) {
         spec.limits.rate_limits = (0..s.between(1, 2)).map(|_| rate_limit(s)).collect();

@@ -55,7 +55,9 @@ const SETTINGS: &[Feature] = &[
     super::diverge_observer,
     |s, spec| {
         // A transfer could make the diverged server the leader.
-        (spec.topology.groups, spec.topology.weights, spec.faults.generate) = Default::default();
+        spec.topology.groups.clear();
+        spec.topology.weights.clear();
+        spec.faults.generate.clear();
         availability::diverge_observer_master(s, spec);
     },
 ];
@@ -100,7 +102,9 @@ pub(super) fn add(spec: &mut RunSpec) {
 /// Removes all faults. Only an operator's commands and the clients' own moves remain, so nothing is tolerated.
 fn calm(s: &mut Stream, spec: &mut RunSpec) {
     let faults = &mut spec.faults;
-    (faults.swarm, faults.hostile, faults.restart_after_healing) = (false, false, false);
+    faults.swarm = false;
+    faults.hostile = false;
+    faults.restart_after_healing = false;
     faults.explicit.clear();
     faults.generate.clear();
     spec.checks.core = HealedQuorum::All;
@@ -127,7 +131,8 @@ fn quorum_authentication(s: &mut Stream, spec: &mut RunSpec) {
     let topology = &mut spec.topology;
     topology.quorum_logins = true;
     if !topology.reconfig && s.permille(700) {
-        (topology.impostor, topology.anonymous_impostor) = (true, s.permille(500));
+        topology.impostor = true;
+        topology.anonymous_impostor = s.permille(500);
         topology.observers += 1;
     }
 }
@@ -136,7 +141,8 @@ fn client_authentication(s: &mut Stream, spec: &mut RunSpec) {
     let topology = &mut spec.topology;
     // Only the super user can reconfigure, and it authenticates with a digest.
     topology.sasl = !topology.reconfig;
-    (topology.enforced_auth, topology.forged_tokens) = (s.permille(500), topology.sasl);
+    topology.enforced_auth = s.permille(500);
+    topology.forged_tokens = topology.sasl;
     boost_ops(spec.seed, spec, &[("acl", 6), ("move", 3), ("edge", 3)]);
 }
 
@@ -155,12 +161,15 @@ fn leader_changes(s: &mut Stream, spec: &mut RunSpec) {
         .generate
         .push(Generator { on: Target::Leader, ..Generator::new(FaultKind::Kill, s.between(300, 1500)) });
     let workload = &mut spec.workload.generate;
-    (workload.pipeline, workload.rate) = (s.between(4, 32) as u32, workload.rate.max(s.log_between(50, 400) as u32));
+    workload.pipeline = s.between(4, 32) as u32;
+    workload.rate = workload.rate.max(s.log_between(50, 400) as u32);
     workload.ops = workload.ops.saturating_mul(2);
     boost_ops(spec.seed, spec, &[("sync", 5), ("late-auth", 2)]);
     if s.permille(300) {
         // A follower that is a little behind needs a snapshot.
-        (spec.timing.window, spec.timing.snap_count, spec.limits.diff_log_permille) = (1, s.between(2, 20), -1);
+        spec.timing.window = 1;
+        spec.timing.snap_count = s.between(2, 20);
+        spec.limits.diff_log_permille = -1;
         spec.faults.generate.push(Generator::new(FaultKind::Cut, s.between(5000, 20_000)));
     }
     if s.permille(300) {
@@ -180,7 +189,8 @@ pub(super) fn slow_syncs(s: &mut Stream, spec: &mut RunSpec) {
     spec.disk.fsync = Dist::Exp { min_us: 50, mean_us: s.log_between(100, 500) };
     spec.disk.write = Dist::Exp { min_us: 5, mean_us: 20 };
     let workload = &mut spec.workload.generate;
-    (workload.pipeline, workload.rate) = (workload.pipeline.max(8), s.log_between(200, 2000) as u32);
+    workload.pipeline = workload.pipeline.max(8);
+    workload.rate = s.log_between(200, 2000) as u32;
     boost_ops(spec.seed, spec, &[("sync", 30), ("set", 20)]);
 }
 

@@ -17,7 +17,9 @@ pub(super) fn reconfigures(seed: u64) -> bool {
 /// Enables reconfiguration, and disables the features that assume a fixed set of voters.
 pub(super) fn enable_reconfiguration(seed: u64, s: &mut Stream, spec: &mut RunSpec) {
     let top = &mut spec.topology;
-    (top.reconfig, top.super_digest, top.forgetful_observers) = (true, true, false);
+    top.reconfig = true;
+    top.super_digest = true;
+    top.forgetful_observers = false;
     top.groups.clear();
     top.weights.clear();
     top.initial.clear();
@@ -87,7 +89,8 @@ pub(in crate::spec::generate) fn replace_one(s: &mut Stream, spec: &mut RunSpec)
     let (was_member, moves) = [(true, false), (false, true), (false, false), (false, false)][shape.index(4)];
     if was_member {
         // The joining server starts as a voter with weight 0, and the leaving server stays as one.
-        (before[voters], after[leaves]) = ('0', if grows { 'v' } else { '0' });
+        before[voters] = '0';
+        after[leaves] = if grows { 'v' } else { '0' };
     } else if moves {
         // Prefer the lowest id, because all other servers connect back to it in an election.
         after.clone_from(&before);
@@ -141,7 +144,8 @@ pub(super) fn request_reconfigs(s: &mut Stream, spec: &mut RunSpec, members: &[&
 /// Requests two reconfigurations back to back, and kills the followers when they receive the second, possibly before
 /// the first is in their files. The followers restart before their leader.
 pub(in crate::spec::generate) fn change_twice(s: &mut Stream, spec: &mut RunSpec) {
-    (spec.topology.voters, spec.topology.observers) = (3, 1);
+    spec.topology.voters = 3;
+    spec.topology.observers = 1;
     spec.faults.swarm = s.permille(250);
     spec.workload.generate.pipeline = 1;
     request_reconfigs(s, spec, &["vvv-", "vvvo", "vvvv"]);
@@ -156,7 +160,8 @@ pub(in crate::spec::generate) fn change_twice(s: &mut Stream, spec: &mut RunSpec
 /// without the new voter. Unconstrained runs rarely reach this state.
 pub(in crate::spec::generate) fn need_new_voter(s: &mut Stream, spec: &mut RunSpec) {
     let with_weightless_voter = s.permille(300);
-    (spec.topology.voters, spec.topology.observers) = (3, if with_weightless_voter { 2 } else { 1 });
+    spec.topology.voters = 3;
+    spec.topology.observers = if with_weightless_voter { 2 } else { 1 };
     spec.checks.core = HealedQuorum::AllButOne;
     spec.faults.swarm = s.permille(250);
     if with_weightless_voter {

@@ -13,9 +13,12 @@ pub(super) fn mixed_ensemble(s: &mut Stream, spec: &mut RunSpec) {
     let quorate = s.index(servers);
     topology.zookeeper = (0..servers).filter(|n| *n != quorate && s.permille(600)).map(host_name).collect();
     // ZooKeeper has neither Keeper's writes nor a way to tell a leader of a local session that was resumed.
-    (topology.keeper_writes, topology.local_sessions, topology.next_files) = (false, false, false);
+    topology.keeper_writes = false;
+    topology.local_sessions = false;
+    topology.next_files = false;
     // Without heartbeats during a sync, only initLimit ends the wait for a leader that has vanished.
-    (spec.timing.init_limit, spec.faults.hostile) = (Timing::default().init_limit, false);
+    spec.timing.init_limit = Timing::default().init_limit;
+    spec.faults.hostile = false;
     spec.faults.generate.push(Generator::new(FaultKind::Kill, s.between(200, 1200)));
     boost_ops(spec.seed, spec, &[("sync", 10)]);
 }
@@ -43,9 +46,14 @@ pub(in crate::spec::generate) fn unlogged_activation(s: &mut Stream, spec: &mut 
     const PROPOSES: u32 = 10;
     enable_reconfiguration(spec.seed, s, spec);
     let topology = &mut spec.topology;
-    (topology.voters, topology.observers, topology.next_files) = (3, 2, true);
-    (topology.zookeeper, topology.local_sessions, topology.keeper_writes) = (vec![host_name(2)], false, false);
-    (spec.faults.swarm, spec.workload.generate.pipeline) = (false, 1);
+    topology.voters = 3;
+    topology.observers = 2;
+    topology.next_files = true;
+    topology.zookeeper = vec![host_name(2)];
+    topology.local_sessions = false;
+    topology.keeper_writes = false;
+    spec.faults.swarm = false;
+    spec.workload.generate.pipeline = 1;
     spec.network.delay = Dist::Const { us: s.log_between(500, 4000) };
     request_reconfigs(s, spec, &["vvv--", "vvvvv"]);
     let at = |node, effect: Effect, n| At::Effect { node, effect: effect.name().into(), n, when: When::After };
@@ -69,20 +77,26 @@ pub(in crate::spec::generate) fn unlogged_activation(s: &mut Stream, spec: &mut 
 pub(super) fn scaling(s: &mut Stream, spec: &mut RunSpec) {
     let (first, largest) = [(1, 3), (1, 3), (1, 5), (3, 5), (2, 4), (3, 7)][s.index(6)];
     let topology = &mut spec.topology;
-    (topology.voters, topology.observers, topology.observer_masters) = (largest, 0, false);
+    topology.voters = largest;
+    topology.observers = 0;
+    topology.observer_masters = false;
     topology.scaling = if s.permille(200) { vec![first, largest] } else { (first..=largest).collect() };
     if s.permille(400) {
         topology.scaling.extend((3..largest).rev());
     }
     topology.groups.clear();
     topology.weights.clear();
-    (spec.faults.swarm, spec.faults.hostile, spec.checks.core) = (s.permille(600), false, HealedQuorum::All);
+    spec.faults.swarm = s.permille(600);
+    spec.faults.hostile = false;
+    spec.checks.core = HealedQuorum::All;
     spec.faults.explicit.clear();
 }
 
 /// Destroys more disks than the ensemble tolerates, so that an operator must choose a history.
 pub(super) fn lost_disks(s: &mut Stream, spec: &mut RunSpec) {
-    (spec.disk.budget, spec.faults.hostile, spec.faults.swarm) = (Budget::Unlimited, false, s.permille(300));
+    spec.disk.budget = Budget::Unlimited;
+    spec.faults.hostile = false;
+    spec.faults.swarm = s.permille(300);
     for kind in [FaultKind::Wipe, FaultKind::BitRot, FaultKind::LoseSnapshots, FaultKind::PowerCutAll] {
         let generator = Generator { on: Target::Voters, ..Generator::new(kind, s.log_between(200, 3000)) };
         spec.faults.generate.push(generator);
@@ -92,5 +106,6 @@ pub(super) fn lost_disks(s: &mut Stream, spec: &mut RunSpec) {
 /// Makes an operator continue from one server with `quorate members force`.
 pub(super) fn forced_members(s: &mut Stream, spec: &mut RunSpec) {
     enable_reconfiguration(spec.seed, s, spec);
-    (spec.topology.forced_members, spec.topology.next_files) = (true, false);
+    spec.topology.forced_members = true;
+    spec.topology.next_files = false;
 }

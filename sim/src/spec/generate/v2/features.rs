@@ -40,7 +40,8 @@ type Feature = fn(&mut Stream, &mut RunSpec);
 const FEATURES: &[(&str, u64, Feature)] = &[
     ("family", 650, |s, spec| boost_ops(spec.seed, spec, one_of(s, FAMILIES))),
     ("local sessions", 150, |s, spec| {
-        (spec.topology.local_sessions, spec.topology.local_forever) = (true, s.permille(300));
+        spec.topology.local_sessions = true;
+        spec.topology.local_forever = s.permille(300);
     }),
     ("quotas", 700, |_, spec| spec.topology.enforce_quota = true),
     ("plain types", 150, |_, spec| spec.topology.plain_types = true),
@@ -114,12 +115,16 @@ pub(super) fn reconcile(spec: &mut RunSpec) {
     let (topology, timing) = (&mut spec.topology, &mut spec.timing);
     if topology.reconfig {
         // Only the super user may reconfigure, and it authenticates with a digest. An observer may become a voter.
-        (topology.super_digest, topology.sasl, topology.forged_tokens) = (true, false, false);
+        topology.super_digest = true;
+        topology.sasl = false;
+        topology.forged_tokens = false;
         topology.forgetful_observers = false;
     }
     if !topology.zookeeper.is_empty() {
         // ZooKeeper has neither Keeper's writes nor a way to tell a leader of a local session that was resumed.
-        (topology.keeper_writes, topology.local_sessions, topology.local_forever) = (false, false, false);
+        topology.keeper_writes = false;
+        topology.local_sessions = false;
+        topology.local_forever = false;
         // Without heartbeats during a sync, only initLimit ends the wait for a leader that has vanished.
         timing.init_limit = Timing::default().init_limit;
     }
@@ -134,20 +139,25 @@ pub(super) fn reconcile(spec: &mut RunSpec) {
 
 fn sasl(s: &mut Stream, spec: &mut RunSpec) {
     let topology = &mut spec.topology;
-    (topology.sasl, topology.enforced_auth, topology.forged_tokens) = (true, s.permille(350), s.permille(700));
+    topology.sasl = true;
+    topology.enforced_auth = s.permille(350);
+    topology.forged_tokens = s.permille(700);
 }
 
 fn moving_clients(s: &mut Stream, spec: &mut RunSpec) {
     let load = &mut spec.workload.generate;
-    (load.hasty, load.lingering) = (s.between(0, 500) as u32, s.between(0, 800) as u32);
+    load.hasty = s.between(0, 500) as u32;
+    load.lingering = s.between(0, 800) as u32;
     boost_ops(spec.seed, spec, &[("move", s.between(3, 10) as u32)]);
 }
 
 /// Many sessions begin and end while snapshots are written in small parts.
 fn many_sessions(s: &mut Stream, spec: &mut RunSpec) {
     spec.topology.clients = s.between(8, 16) as u32;
-    (spec.timing.snap_count, spec.limits.chunk) = (s.between(4, 24), s.between(64, 192) as usize);
-    (spec.limits.max_connections, spec.limits.connect_tokens) = (0, 0);
+    spec.timing.snap_count = s.between(4, 24);
+    spec.limits.chunk = s.between(64, 192) as usize;
+    spec.limits.max_connections = 0;
+    spec.limits.connect_tokens = 0;
     boost_ops(spec.seed, spec, &[("acl", 6), ("renew", 6), ("create-eph", 6)]);
 }
 

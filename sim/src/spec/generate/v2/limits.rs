@@ -9,7 +9,8 @@ use crate::spec::{Limits, RunSpec, Timing};
 pub(super) fn draw(kind: Kind, spec: &mut RunSpec) {
     let limits = server::Limits::default();
     spec.timing.snap_count = server::Storage::default().snap_count;
-    (spec.timing.window, spec.timing.epoch_len) = (limits.window_count as u64, limits.epoch_len.into());
+    spec.timing.window = limits.window_count as u64;
+    spec.timing.epoch_len = limits.epoch_len.into();
     spec.limits.failover_hold_ms = server::Timing::default().failover_hold_ms;
     if kind != Kind::Service {
         spec.timing = timing(kind, spec);

@@ -130,7 +130,8 @@ impl Situation {
             Self::LostDisks => lost_disks(s, spec),
             Self::ForcedMembers => {
                 enable_reconfiguration(s, spec);
-                (spec.topology.forced_members, spec.topology.next_files) = (true, false);
+                spec.topology.forced_members = true;
+                spec.topology.next_files = false;
             }
             Self::Reconfig(op) => reconfigure(s, spec, op),
             Self::MixedReconfig => {
@@ -170,7 +171,8 @@ impl Script {
     fn stage(self, s: &mut Stream, spec: &mut RunSpec) {
         let default = Timing::default();
         lengthen(spec, SCRIPT_TICKS);
-        (spec.timing.sync_limit, spec.timing.session_ms) = (default.sync_limit, SCRIPT_SESSION_MS);
+        spec.timing.sync_limit = default.sync_limit;
+        spec.timing.session_ms = SCRIPT_SESSION_MS;
         spec.timing.init_limit = spec.timing.init_limit.max(default.init_limit);
         spec.faults.explicit.clear();
         // Random faults usually change the leader before the script needs it. A script says here whether it bears them.
@@ -214,7 +216,8 @@ fn groups(s: &mut Stream, spec: &mut RunSpec) {
     let mut order: Vec<usize> = (0..voters).collect();
     s.shuffle(&mut order);
     let topology = &mut spec.topology;
-    (topology.voters, topology.observers) = (voters as u32, u32::from(voters < 5 && s.permille(300)));
+    topology.voters = voters as u32;
+    topology.observers = u32::from(voters < 5 && s.permille(300));
     for group in 0..count {
         let names: Vec<String> = order.iter().skip(group).step_by(count).map(|n| host_name(*n)).collect();
         for name in &names[1..] {
@@ -226,13 +229,17 @@ fn groups(s: &mut Stream, spec: &mut RunSpec) {
 
 fn observer_masters(s: &mut Stream, spec: &mut RunSpec) {
     let topology = &mut spec.topology;
-    (topology.voters, topology.observers, topology.observer_masters) = (3, one_of(s, &[1, 1, 2, 2, 3]), true);
+    topology.voters = 3;
+    topology.observers = one_of(s, &[1, 1, 2, 2, 3]);
+    topology.observer_masters = true;
 }
 
 /// The impostor is the last server: an observer, or else a voter that the quorum can spare.
 fn impostor(s: &mut Stream, spec: &mut RunSpec) {
     let topology = &mut spec.topology;
-    (topology.quorum_logins, topology.impostor, topology.anonymous_impostor) = (true, true, s.permille(500));
+    topology.quorum_logins = true;
+    topology.impostor = true;
+    topology.anonymous_impostor = s.permille(500);
     (topology.voters, topology.observers) = one_of(s, &[(3, 0), (5, 0), (3, 1), (3, 1), (3, 2)]);
     spec.disk.budget = Budget::GoodQuorum;
 }
@@ -244,7 +251,8 @@ fn mixed(s: &mut Stream, spec: &mut RunSpec) {
     order.truncate(s.between(1, order.len() as u64 - 1) as usize);
     order.sort_unstable();
     spec.topology.zookeeper = order.into_iter().map(host_name).collect();
-    (spec.topology.next_files, spec.faults.hostile) = (false, false);
+    spec.topology.next_files = false;
+    spec.faults.hostile = false;
     boost_ops(spec.seed, spec, &[("sync", 10)]);
 }
 
@@ -255,12 +263,15 @@ fn scaling(s: &mut Stream, spec: &mut RunSpec) {
         [&[1, 2, 3], &[1, 2, 3], &[1, 2], &[2, 3, 4], &[3, 4, 5], &[3, 4, 3], &[5, 4, 3], &[1, 3], &[3, 5]];
     let topology = &mut spec.topology;
     topology.scaling = one_of(s, &sizes).to_vec();
-    (topology.voters, topology.observers) = (topology.scaling.iter().copied().fold(0, u32::max), 0);
-    (spec.faults.hostile, spec.checks.core) = (false, HealedQuorum::All);
+    topology.voters = topology.scaling.iter().copied().fold(0, u32::max);
+    topology.observers = 0;
+    spec.faults.hostile = false;
+    spec.checks.core = HealedQuorum::All;
 }
 
 fn lost_disks(s: &mut Stream, spec: &mut RunSpec) {
-    (spec.disk.budget, spec.faults.hostile) = (Budget::Unlimited, false);
+    spec.disk.budget = Budget::Unlimited;
+    spec.faults.hostile = false;
     for kind in [FaultKind::Wipe, FaultKind::BitRot, FaultKind::LoseSnapshots, FaultKind::PowerCutAll] {
         let random = Generator::new(kind, s.log_between(500, 4000));
         spec.faults.generate.push(Generator { on: Target::Voters, hold_ticks: [1, 8], ..random });
@@ -270,10 +281,13 @@ fn lost_disks(s: &mut Stream, spec: &mut RunSpec) {
 /// Every configuration keeps three voters or more, so it tolerates the loss of one disk.
 fn enable_reconfiguration(s: &mut Stream, spec: &mut RunSpec) {
     let topology = &mut spec.topology;
-    (topology.reconfig, topology.next_files) = (true, s.permille(250));
+    topology.reconfig = true;
+    topology.next_files = s.permille(250);
     (topology.voters, topology.observers) =
         one_of(s, &[(3, 1), (3, 1), (3, 1), (3, 1), (3, 1), (3, 2), (3, 2), (3, 2), (3, 3), (5, 1)]);
-    (spec.disk.budget, spec.faults.hostile, spec.checks.core) = (Budget::GoodQuorum, false, HealedQuorum::All);
+    spec.disk.budget = Budget::GoodQuorum;
+    spec.faults.hostile = false;
+    spec.checks.core = HealedQuorum::All;
 }
 
 /// Only one client is the super user, so the weights are high.
