@@ -259,16 +259,18 @@ impl Scenario {
         self.other_version().is_some() || (self.binary != 0 && binary != 0 && self.binary != binary)
     }
 
-    /// Whether one of [`Scenario::differences`] is explained by the file being written for another build, so that it is not a failure.
+    /// Whether one of [`Scenario::differences`] is explained by the file being written for another build, so that it is
+    /// not a failure.
     ///
-    /// Builds differ in the order of their messages and disk operations. That changes the trace hash and can keep a fault from
-    /// triggering. It never excuses a violation, a liveness failure or a panic.
+    /// Builds differ in the order of their messages and disk operations. That changes the trace hash and can keep a
+    /// fault from triggering. It never excuses a violation, a liveness failure or a panic.
     #[must_use]
     #[doc(hidden)]
     pub fn tolerates(&self, difference: &Difference, outcome: &Outcome, binary: u64) -> bool {
         let other_build = self.is_of_other_build(binary);
         let idle: Vec<_> = self.spec.faults.explicit.iter().filter(|fault| !outcome.took.contains(&fault.id)).collect();
-        // A file without `build.binary` may be of any build. Only a trigger that counts a server's effects is tied to one.
+        // A file without `build.binary` may be of any build. Only a trigger that counts a server's effects is tied to
+        // one.
         let counts_effects = self.binary == 0 && idle.iter().any(|fault| matches!(fault.at, At::Effect { .. }));
         let faults_missed = !idle.is_empty() && (other_build || counts_effects);
         let is_safe = |verdict: &str| matches!(verdict, "pass" | "excused");

@@ -396,7 +396,8 @@ pub struct Workload {
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Generate {
-    /// The weight of each operation ([`crate::spec::workload::OPS`]). If empty, the weights are generated from the seed.
+    /// The weight of each operation ([`crate::spec::workload::OPS`]). If empty, the weights are generated from the
+    /// seed.
     pub mix: BTreeMap<String, u32>,
     /// The number of znodes that clients use as registers.
     pub paths: u32,

@@ -154,10 +154,10 @@ fn cached_steps_equal_executed_steps() {
 fn server_recovers_after_losing_its_leader_during_truncation() {
     let bounds = bounds(1, 2);
     let mut state = State::start(&bounds, None, false).expect("starts");
-    let path = "write s3, crash s3 keep, deliver s3 s1, deliver s3 s2, restart s3, deliver s3 s2, disk s2 log, deliver s2 s3, \
-        disk s3 log, deliver s3 s2, deliver s2 s3, time, deliver s1 s2, deliver s2 s1, disk s1 log, deliver s1 s2, disk s2 log, \
-        deliver s2 s1, disk s1 log, deliver s1 s2, deliver s2 s1, deliver s1 s2, time, deliver s3 s2, deliver s2 s3, \
-        deliver s3 s2, deliver s2 s3, crash s2 lose, deliver s2 s1, deliver s2 s3";
+    let path = "write s3, crash s3 keep, deliver s3 s1, deliver s3 s2, restart s3, deliver s3 s2, disk s2 log, \
+        deliver s2 s3, disk s3 log, deliver s3 s2, deliver s2 s3, time, deliver s1 s2, deliver s2 s1, disk s1 log, \
+        deliver s1 s2, disk s2 log, deliver s2 s1, disk s1 log, deliver s1 s2, deliver s2 s1, deliver s1 s2, time, \
+        deliver s3 s2, deliver s2 s3, deliver s3 s2, deliver s2 s3, crash s2 lose, deliver s2 s1, deliver s2 s3";
     for choice in path.split(", ") {
         let choice: Choice = choice.parse().expect("a choice");
         assert!(state.allows(choice), "{choice}");

@@ -342,7 +342,9 @@ pub(crate) fn replay_file(file: &Path, options: &Replay, text: &str) -> SimExit 
     let expected = broken == choices.breaks.as_deref();
     if options.json {
         let text = done.violation.as_ref().map(|v| v.text.as_str());
-        let value = serde_json::json!({"choices": choices.choices.len(), "invariant": broken, "text": text, "as_expected": expected});
+        let value = serde_json::json!({
+            "choices": choices.choices.len(), "invariant": broken, "text": text, "as_expected": expected
+        });
         print(&format!("{value}\n"));
     } else {
         print(&match &done.violation {

@@ -26,7 +26,8 @@ use crate::{exhaust, recording, report};
 /// What a worker made of one file.
 enum Outcome {
     Ran(Box<ScenarioRun>),
-    /// A choice list from `quorate sim exhaust`, with its text. It prints its own result, so the main thread replays it.
+    /// A choice list from `quorate sim exhaust`, with its text. It prints its own result, so the main thread replays
+    /// it.
     Choices(String),
     /// A file in a directory that is known not to be a scenario, with the reason.
     Skipped(&'static str),

@@ -140,8 +140,8 @@ pub(super) fn check_list_lengths(file: &str, plain: &str) -> Result<(), Problem>
 #[doc(hidden)]
 impl Problem {
     /// Creates an error for a field of a valid JSON text. If the field is absent, the error points to its closest
-    /// existing parent. A field of schema 1 is renamed if the text uses schema 2. This reads the whole text; for many errors,
-    /// use a [`Locator`].
+    /// existing parent. A field of schema 1 is renamed if the text uses schema 2. This reads the whole text; for many
+    /// errors, use a [`Locator`].
     #[must_use]
     pub fn at(file: &str, text: &str, field: impl Into<String>, what: impl Into<String>) -> Self {
         Locator::new(file, text).problem(field, what)

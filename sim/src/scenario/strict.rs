@@ -17,7 +17,10 @@ const SHAPES: &[(&[&str], &[&str])] = &[
 ];
 
 /// The valid forms of a time, for error messages.
-const TIME_FORMS: &str = r#"{"tick": N}, {"ms": N}, {"us": N}, {"node": "s1", "effect": "fsync", "n": N, "when": "before" or "after"}, {"after": ID, "ticks": N}"#;
+const TIME_FORMS: &str = concat!(
+    r#"{"tick": N}, {"ms": N}, {"us": N}, "#,
+    r#"{"node": "s1", "effect": "fsync", "n": N, "when": "before" or "after"}, {"after": ID, "ticks": N}"#
+);
 
 /// Checks the schema version. This runs first, because other errors are meaningless in a file of another version.
 pub(super) fn version(value: &Value) -> Result<(), FieldError> {

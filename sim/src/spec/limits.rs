@@ -67,7 +67,8 @@ pub struct Limits {
     /// The limit on the unsent output of all client connections of a server, in bytes; 0 means the server's default.
     #[serde(skip_serializing_if = "super::is_default")]
     pub total_output: usize,
-    /// The longest time in ms for which servers hold connections through a leader change; 0 turns seamless failover off.
+    /// The longest time in ms for which servers hold connections through a leader change; 0 turns seamless failover
+    /// off.
     #[serde(skip_serializing_if = "super::is_default")]
     pub failover_hold_ms: i64,
     /// The rate limits, written as in a server's configuration: `50 writes/s per address`.

@@ -95,8 +95,8 @@ impl World<'_> {
         Some((client, Op { listed: Some(i), ..Op::from_explicit(explicit)? }))
     }
 
-    /// Reads the znodes that the scenario asks about from the newest tree. Only the first call counts, because ephemeral
-    /// znodes disappear when the clients leave at the end of the run.
+    /// Reads the znodes that the scenario asks about from the newest tree. Only the first call counts, because
+    /// ephemeral znodes disappear when the clients leave at the end of the run.
     pub(super) fn read_znodes(&mut self) {
         if self.znodes.is_some() {
             return;

@@ -1,5 +1,6 @@
-//! A simulated operator who gives up data to get the ensemble back: `quorate members force` and `quorate members resolve`
-//! (docs/recovery.md). These runs are outside the fault model, but U7 applies, and the procedures must work (L12).
+//! A simulated operator who gives up data to get the ensemble back: `quorate members force` and `quorate members
+//! resolve` (docs/recovery.md). These runs are outside the fault model, but U7 applies, and the procedures must work
+//! (L12).
 
 use quorate_core::config::{Configuration, Ensemble, Member, MemberKind};
 use quorate_core::event::{AdminCommand, Dir, FileName, Health, Input, Resolution};
@@ -99,7 +100,8 @@ impl World<'_> {
         true
     }
 
-    /// Keeps the leader's history, or else the newest of a voter. Every other server that does not serve sets its own aside.
+    /// Keeps the leader's history, or else the newest of a voter. Every other server that does not serve sets its own
+    /// aside.
     fn run_resolve(&mut self, all: &[usize]) {
         let candidates = all.iter().filter_map(|n| {
             let peer = self.nodes[*n].server()?;

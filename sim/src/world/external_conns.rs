@@ -1,4 +1,5 @@
-//! External connections, whose bytes are written and read from outside the simulation by [`crate::world::conversation`].
+//! External connections, whose bytes are written and read from outside the simulation by
+//! [`crate::world::conversation`].
 
 use super::World;
 use crate::world::network::ConnId;

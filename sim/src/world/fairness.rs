@@ -1,5 +1,5 @@
-//! Checks how a server shares its time among clients, using facts that only the simulator has: where its turns begin and
-//! end, and when it reads a request.
+//! Checks how a server shares its time among clients, using facts that only the simulator has: where its turns begin
+//! and end, and when it reads a request.
 //!
 //! Computing takes no virtual time, so L9 counts work instead. No connection gets more than its budget in one turn, and
 //! a bystander's read is answered in the turn in which it arrives. L10 covers rate limits. The checks run only if the

@@ -1,5 +1,5 @@
-//! A simulated operator who polls the servers and sends them harmless commands. What a server reports must match the run
-//! (L13), and each command must have its effect (L12). One server is polled per tick.
+//! A simulated operator who polls the servers and sends them harmless commands. What a server reports must match the
+//! run (L13), and each command must have its effect (L12). One server is polled per tick.
 
 use std::collections::BTreeSet;
 

@@ -38,7 +38,8 @@ impl Missed {
         Some(missed)
     }
 
-    /// Returns the scenario of a spec that has fewer steps, unless it lacks the operation that the expectation is about.
+    /// Returns the scenario of a spec that has fewer steps, unless it lacks the operation that the expectation is
+    /// about.
     pub(super) fn with(&self, spec: &RunSpec) -> Option<Scenario> {
         let all = &self.scenario.spec.workload.explicit;
         let mut answers = BTreeMap::new();

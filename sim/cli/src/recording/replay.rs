@@ -158,7 +158,8 @@ impl Replayed {
              replayed. To replay them, use quorate {}, build {}",
             self.steps, self.version, self.build
         ));
-        // The digest of an older format also changes when a message is reworded, so a mismatch is not evidence of a bug.
+        // The digest of an older format also changes when a message is reworded, so a mismatch is not evidence of a
+        // bug.
         self.record_failure(if self.format < FORMAT { "read" } else { "diverged" }, now, text);
     }
 
@@ -237,7 +238,8 @@ impl<'a> Replayer<'a> {
                 None => {}
                 Some(("diverged", now, text)) if !out.same_build => {
                     line(
-                        "             this build acts differently from the one that made the recording; only inputs follow",
+                        "             this build acts differently from the one that made the recording; only inputs \
+                         follow",
                     );
                     self.lane.stops_stepping();
                     self.server = None;

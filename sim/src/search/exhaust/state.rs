@@ -336,8 +336,8 @@ impl State {
             if self.now > self.last_disruption + LIVENESS_TIMEOUT_MS {
                 let roles: Vec<String> = self.machines.iter().map(|m| m.role.name().to_owned()).collect();
                 let text = format!(
-                    "a quorum is up and nothing is in flight, but not all servers are serving after {LIVENESS_TIMEOUT_MS} \
-                     ms without a fault (roles: {})",
+                    "a quorum is up and nothing is in flight, but not all servers are serving after \
+                     {LIVENESS_TIMEOUT_MS} ms without a fault (roles: {})",
                     roles.join(", ")
                 );
                 self.violation = Some(Violation { invariant: "L1", at_ms: self.now, node: None, text, earlier: None });

@@ -1,8 +1,9 @@
 //! Shrinks a failing run to a small one that fails in the same way (docs/simulator-catalogue.md 6).
 //!
 //! Each step produces a list of smaller runs in order of preference, and a [`Trial`] returns the first one that still
-//! fails. The result does not depend on how many candidates run in parallel. Runs are frozen ([`crate::scenario::freeze`]), so
-//! removing one part changes little of the rest. If that is not enough, each candidate is also tried with other seeds.
+//! fails. The result does not depend on how many candidates run in parallel. Runs are frozen
+//! ([`crate::scenario::freeze`]), so removing one part changes little of the rest. If that is not enough, each
+//! candidate is also tried with other seeds.
 
 mod arguments;
 mod lists;

@@ -76,8 +76,8 @@ pub(super) const ROWS: &[Row] = &[
     Row {
         id: "K11",
         source: "textbook",
-        mutation: "The leader derives the new epoch from its own accepted epoch instead of the highest in a quorum, and \
-             a repeated ACKEPOCH for the same epoch counts",
+        mutation: "The leader derives the new epoch from its own accepted epoch instead of the highest in a quorum, \
+            and a repeated ACKEPOCH for the same epoch counts",
         applies: Applies::Variant,
         violates: &["Z1", "Z2", "Z13", "Z15"],
     },

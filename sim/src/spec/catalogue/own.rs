@@ -158,8 +158,8 @@ pub(super) const ROWS: &[Row] = &[
     Row {
         id: "Q23",
         source: "boundary condition",
-        mutation: "When replies exactly fill a client's output limit, its next read is delayed and the write after that \
-             read runs first",
+        mutation: "When replies exactly fill a client's output limit, its next read is delayed and the write after \
+            that read runs first",
         applies: Applies::AsIs,
         violates: &["C1"],
     },
@@ -344,8 +344,8 @@ pub(super) const ROWS: &[Row] = &[
     Row {
         id: "Q58",
         source: "ZooKeeper's ReconfigRecoveryTest",
-        mutation: "A configuration that ZooKeeper proposed only in its dynamic configuration file is not required for a \
-             quorum",
+        mutation: "A configuration that ZooKeeper proposed only in its dynamic configuration file is not required for \
+            a quorum",
         applies: Applies::AsIs,
         violates: &["Z11"],
     },
@@ -367,8 +367,8 @@ pub(super) const ROWS: &[Row] = &[
     Row {
         id: "Q61",
         source: "docs/protocol/quorum.md 12",
-        mutation: "A server dials a member back at the address in its own configuration, although the member announced a \
-             different one",
+        mutation: "A server dials a member back at the address in its own configuration, although the member \
+            announced a different one",
         applies: Applies::AsIs,
         violates: &["L1", "L2", "L7"],
     },
@@ -391,8 +391,8 @@ pub(super) const ROWS: &[Row] = &[
     Row {
         id: "Q64",
         source: "found by seeds (3004903)",
-        mutation: "A configuration that ZooKeeper proposed only in its dynamic configuration file is dropped if the log \
-             proposes an earlier one",
+        mutation: "A configuration that ZooKeeper proposed only in its dynamic configuration file is dropped if the \
+            log proposes an earlier one",
         applies: Applies::AsIs,
         violates: &["Z11"],
     },

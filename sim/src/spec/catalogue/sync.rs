@@ -21,8 +21,8 @@ pub(super) const ROWS: &[Row] = &[
     Row {
         id: "B03",
         source: "ZOOKEEPER-1319 (c,d)",
-        mutation: "A new leader does not set its last proposed zxid to (epoch,0), so it continues with zxids of the old \
-             epoch",
+        mutation: "A new leader does not set its last proposed zxid to (epoch,0), so it continues with zxids of the \
+            old epoch",
         applies: Applies::AsIs,
         violates: &["Z1", "Z4", "Z14", "D1"],
     },
@@ -50,8 +50,8 @@ pub(super) const ROWS: &[Row] = &[
     Row {
         id: "B07",
         source: "ZOOKEEPER-2845 with 2678 (c,d)",
-        mutation: "When a server leaves an epoch, logged but unapplied transactions are marked as applied, so they never \
-             reach the tree",
+        mutation: "When a server leaves an epoch, logged but unapplied transactions are marked as applied, so they \
+            never reach the tree",
         applies: Applies::AsIs,
         violates: &["Z6", "D1", "Z8"],
     },
@@ -124,16 +124,16 @@ pub(super) const ROWS: &[Row] = &[
     Row {
         id: "B17",
         source: "ZOOKEEPER-4712 (c,p)",
-        mutation: "An election starts while the previous epoch's log is still being written, so the vote has a zxid that \
-             is not durable",
+        mutation: "An election starts while the previous epoch's log is still being written, so the vote has a zxid \
+            that is not durable",
         applies: Applies::Variant,
         violates: &["Z16", "D1", "Z14"],
     },
     Row {
         id: "B18",
         source: "ZOOKEEPER-4925 (c,p; 3.9.3 only)",
-        mutation: "Transactions applied before serving clients (at the end of a sync or the start of an epoch) are left \
-             out of the in-memory log window",
+        mutation: "Transactions applied before serving clients (at the end of a sync or the start of an epoch) are \
+            left out of the in-memory log window",
         applies: Applies::AsIs,
         violates: &["Z10", "Z14", "U1", "Z13"],
     },
@@ -162,8 +162,8 @@ pub(super) const ROWS: &[Row] = &[
     Row {
         id: "B22",
         source: "ZOOKEEPER-4352 (p, unmerged)",
-        mutation: "A learner that is behind the in-memory log window gets a DIFF of the window only, without the earlier \
-             transactions",
+        mutation: "A learner that is behind the in-memory log window gets a DIFF of the window only, without the \
+            earlier transactions",
         applies: Applies::Variant,
         violates: &["Z14", "D1", "Z18"],
     },
@@ -221,8 +221,8 @@ pub(super) const ROWS: &[Row] = &[
     Row {
         id: "B30",
         source: "ZOOKEEPER-1551 (c,d)",
-        mutation: "An observer is not sent the commits between its initial history and UPTODATE, and does not check for \
-             gaps",
+        mutation: "An observer is not sent the commits between its initial history and UPTODATE, and does not check \
+            for gaps",
         applies: Applies::AsIs,
         violates: &["Z14", "Z6", "D1"],
     },

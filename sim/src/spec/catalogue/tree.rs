@@ -55,8 +55,8 @@ pub(super) const ROWS: &[Row] = &[
     Row {
         id: "B52",
         source: "ZOOKEEPER-1367 (c,d)",
-        mutation: "Sessions in the transactions that a new leader applies at the start of its epoch are missing from its \
-             session tracker",
+        mutation: "Sessions in the transactions that a new leader applies at the start of its epoch are missing from \
+            its session tracker",
         applies: Applies::AsIs,
         violates: &["L5", "C7", "C6"],
     },

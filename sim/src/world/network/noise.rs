@@ -208,7 +208,8 @@ impl Delay {
     }
 }
 
-/// Caps a delay distribution using [`HEALED_MIN_DELAY_US`] and [`HEALED_MEAN_DELAY_US`] (docs/simulator-catalogue.md 3).
+/// Caps a delay distribution using [`HEALED_MIN_DELAY_US`] and [`HEALED_MEAN_DELAY_US`] (docs/simulator-catalogue.md
+/// 3).
 fn cap_delay(delay: Dist) -> Dist {
     const LONGEST: u64 = HEALED_MIN_DELAY_US + HEALED_MEAN_DELAY_US;
     match delay {

@@ -144,8 +144,8 @@ impl Plan<'_> {
         }
     }
 
-    /// Of five voters, only the leader and one follower acknowledge proposals. That follower reconnects, perhaps without
-    /// them, and then the acknowledgements of the others arrive one by one.
+    /// Of five voters, only the leader and one follower acknowledge proposals. That follower reconnects, perhaps
+    /// without them, and then the acknowledgements of the others arrive one by one.
     fn reconnect_with_outstanding_proposals(&mut self, at: &At) {
         const LEADER: usize = 4;
         let timing = &mut self.spec.timing;

@@ -68,7 +68,8 @@ pub(in crate::spec::generate) fn diverge_observer_master(s: &mut Stream, spec: &
     spec.faults.explicit = (1..=spec.topology.clients).map(pause).collect();
 }
 
-/// A reconfiguration makes the leader a quorum by itself while clients sync. The other voter dies right after acknowledging it.
+/// A reconfiguration makes the leader a quorum by itself while clients sync. The other voter dies right after
+/// acknowledging it.
 pub(in crate::spec::generate) fn shrink_quorum_during_sync(s: &mut Stream, spec: &mut RunSpec) {
     spec.topology.voters = 2;
     spec.topology.observers = 0;

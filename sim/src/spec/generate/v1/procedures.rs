@@ -72,8 +72,8 @@ pub(in crate::spec::generate) fn unlogged_activation(s: &mut Stream, spec: &mut 
     ];
 }
 
-/// Makes an operator grow the ensemble, often from a standalone server, and sometimes shrink it again. A clumsy operator
-/// adds several servers at once.
+/// Makes an operator grow the ensemble, often from a standalone server, and sometimes shrink it again. A clumsy
+/// operator adds several servers at once.
 pub(super) fn scaling(s: &mut Stream, spec: &mut RunSpec) {
     let (first, largest) = [(1, 3), (1, 3), (1, 5), (3, 5), (2, 4), (3, 7)][s.index(6)];
     let topology = &mut spec.topology;

@@ -8,8 +8,8 @@ use crate::spec::generate::kinds::Kind;
 use crate::spec::generate::v1::{boost_ops, extensions};
 use crate::spec::{At, Budget, FaultKind, FaultSpec, Generator, RunSpec, Target, Timing};
 
-/// The operations of the mix, each with the share of runs that have it, per thousand, and its highest weight. Those that
-/// end a connection or a session have a low one.
+/// The operations of the mix, each with the share of runs that have it, per thousand, and its highest weight. Those
+/// that end a connection or a session have a low one.
 const OPERATIONS: &[(&[&str], u64, u64)] = &[
     (&["set", "create"], 1000, 8),
     (&["get", "create-seq", "create-eph", "delete", "multi", "sync", "watch"], 650, 6),

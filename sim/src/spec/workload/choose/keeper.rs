@@ -1,4 +1,5 @@
-//! Generates the operations of Keeper's dialect. They work on a small subtree, which clients without the dialect use too.
+//! Generates the operations of Keeper's dialect. They work on a small subtree, which clients without the dialect use
+//! too.
 
 use quorate_core::wire::records::Stat;
 
@@ -193,7 +194,8 @@ impl OpGenerator {
         }
     }
 
-    /// In the dialect, reads a setting, checks a version or sends a malformed request. Otherwise creates a real znode that a setting must hide.
+    /// In the dialect, reads a setting, checks a version or sends a malformed request. Otherwise creates a real znode
+    /// that a setting must hide.
     fn setting_or_check(&mut self, dialect: bool) -> Op {
         let setting = [FEATURE_FLAGS, API_VERSION, MAX_REQUEST_SIZE][self.stream.index(3)];
         match (dialect, self.stream.below(3)) {
