@@ -45,7 +45,7 @@ pub use read::WatchList;
 pub(crate) use settings::{CERTIFICATES, SASL_SUPER, Settings, X509_SUPER};
 use znodes::Znodes;
 
-use crate::base::past::partition_point_from_end;
+use crate::base::bisect::partition_point_from_end;
 
 #[doc(hidden)]
 pub use crate::compat::model::*;

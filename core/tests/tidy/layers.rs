@@ -59,7 +59,7 @@ const MODULES: &[(&str, Layers)] = &[
     (
         "sim",
         &[
-            "base/digest base/keeper base/names base/past base/rng base/time spec/catalogue spec/effect \
+            "base/bisect base/digest base/keeper base/names base/rng base/time spec/catalogue spec/effect \
              check/answer check/ballot check/trigger scenario/json_position world/process",
             "base base/clock disk model spec check/coverage check/fact",
             "spec/latency spec/quorum check/assertion check/zookeeper",

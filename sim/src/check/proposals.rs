@@ -13,7 +13,7 @@ use quorate_core::ids::{Epoch, Millis, SessionId, Sid, Zxid};
 use quorate_core::wire::txnlog::Record;
 
 use super::inherited::{self, InheritedConfig};
-use crate::base::past::partition_point_from_end;
+use crate::base::bisect::partition_point_from_end;
 use crate::check::trigger::{Exception, Exceptions};
 use crate::spec::quorum::Quorum;
 

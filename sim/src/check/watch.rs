@@ -12,7 +12,7 @@ use quorate_core::wire::client::EventKind;
 use quorate_core::wire::records::{Acl, Id, perm};
 
 use super::{Checked, broken, broken_by};
-use crate::base::past::partition_point_from_end;
+use crate::base::bisect::partition_point_from_end;
 use crate::check::fact::EarlierFact;
 use crate::check::fact::Kind;
 use crate::model::{Change, Model, parent_of, permits};

@@ -9,7 +9,7 @@ use quorate_core::tree::{DataTree, NodeRef};
 use quorate_core::wire::records::{Acl, StatPersisted};
 
 use super::{Model, State, Totals};
-use crate::base::past::partition_point_from_end;
+use crate::base::bisect::partition_point_from_end;
 
 /// A difference between a server's tree and the model.
 #[derive(Clone, PartialEq, Eq, Debug)]
