@@ -7,7 +7,7 @@ pub(crate) fn partition_point_from_end<T>(history: &VecDeque<T>, is_old: impl Fn
     let (mut end, mut step) = (history.len(), 1);
     while let Some(i) = end.checked_sub(step).filter(|i| !is_old(&history[*i])) {
         end = i;
-        step = step * 2;
+        step *= 2;
     }
     let mut start = end.saturating_sub(step);
     while start < end {

@@ -143,8 +143,8 @@ impl Settings {
             if id == new {
                 return true;
             }
-            count = count + 1;
-            bytes = bytes + size(id);
+            count += 1;
+            bytes += size(id);
         }
         (self.identities == 0 || count <= self.identities) && bytes <= self.frame_extra.min(64 << 10)
     }

@@ -93,7 +93,7 @@ impl World<'_> {
             return self.fail(Verdict::LivenessFailure, unmet);
         } else if self.progress.extensions < MAX_EXTENSIONS {
             self.progress.started_at = self.now;
-            self.progress.extensions = self.progress.extensions + 1;
+            self.progress.extensions += 1;
         } else if self.progress.history_read_at > self.progress.started_at {
             // As in ZooKeeper, the operator must raise initLimit.
             return self.excuse(unmet, "reading the history for a follower takes longer than initLimit");

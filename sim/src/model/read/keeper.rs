@@ -157,7 +157,7 @@ impl Model {
                 return Ok(Err(format!("{count} of {level:?} after the first {} paths", limit - left)));
             }
             rest = after;
-            left = left - count;
+            left -= count;
         }
         Ok(if rest.is_empty() { Ok(()) } else { Err(format!("only {} paths", limit - left)) })
     }

@@ -123,7 +123,7 @@ impl Client {
         let mut response = Response::new(if is_guess { (login.0, "wrong") } else { other.unwrap_or(login) }, nonce);
         if is_guess {
             // Any further failure would be delayed for longer.
-            behaviour.guesses = behaviour.guesses - 1;
+            behaviour.guesses -= 1;
             behaviour.forges_tokens = false;
             self.agenda.guessed_at = Some(self.connection.node);
         }

@@ -108,7 +108,7 @@ impl Client {
         let Some(rule) = ctx.dropped.iter_mut().find(|rule| rule.matches(self.number, name, paths)) else {
             return false;
         };
-        rule.left = rule.left - 1;
+        rule.left -= 1;
         rule.hit = true;
         true
     }
