@@ -33,7 +33,6 @@ pub(crate) mod model {
 }
 
 pub(crate) mod report {
-    #[doc(hidden)]
     pub use crate::report::{EarlierFact as Earlier, Origin as Who, SendOutcome as Fate, ServerState as Standing};
 }
 

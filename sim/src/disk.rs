@@ -241,7 +241,6 @@ impl Directory {
 
 /// A summary of the unsynced changes that survived a power loss.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-#[doc(hidden)]
 pub struct PowerLossSummary {
     /// The number of changes that no fsync had covered.
     pub at_stake: usize,

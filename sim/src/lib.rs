@@ -17,11 +17,14 @@
 #![forbid(unsafe_code)]
 
 mod base;
+#[doc(hidden)]
 pub mod check;
 mod compat;
+#[doc(hidden)]
 pub mod disk;
 #[doc(hidden)]
 pub mod model;
+#[doc(hidden)]
 pub mod report;
 pub mod scenario;
 mod search;
@@ -39,8 +42,9 @@ use quorate_core::event::Outbox;
 use quorate_core::peer::Peer;
 
 pub use base::keeper;
-pub use check::Checks;
 pub use check::observe::{Check, Obs, Observation, Outcome, Verdict, Violation};
+pub use check::{Checks, observe};
+pub use report::{HEADER, Picture};
 pub use spec::{RunSpec, generate};
 pub use world::{run, run_counted};
 
@@ -48,7 +52,7 @@ pub use world::{run, run_counted};
 #[doc(hidden)]
 pub use crate::{
     base::rng,
-    check::{answer, coverage, observe, trigger},
+    check::{answer, coverage, trigger},
     compat::root::*,
     scenario::{freeze, json_position},
     search::{corpus, exhaust, shrink},
@@ -63,7 +67,7 @@ pub type StepCallback<'a> = &'a mut dyn FnMut(&mut Peer, &mut Outbox);
 /// Options for observing a run. None of them changes what happens in the run.
 #[derive(Default)]
 pub struct Options<'a> {
-    /// A callback for each line of the trace. [`report::HEADER`] names the columns.
+    /// A callback for each line of the trace. [`HEADER`] names the columns.
     pub trace: Option<&'a mut dyn FnMut(&str)>,
     /// Whether to record what is needed to freeze the run: [`Outcome::ops`] and [`Outcome::struck`].
     pub record: bool,
@@ -74,7 +78,7 @@ pub struct Options<'a> {
     /// Whether the trace includes network messages.
     pub messages: bool,
     /// The diagram that collects the events of the run.
-    pub picture: Option<&'a mut report::Picture>,
+    pub picture: Option<&'a mut Picture>,
     /// A callback that runs after each step of a server. It receives the server and the outbox that allocates its link
     /// and disk operation ids.
     pub between: Option<StepCallback<'a>>,

@@ -26,14 +26,20 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 pub use bounds::{BOUNDS, Bound};
-pub use expectations::{ExpectedAnswer, ExpectedZnode, Figures, Range};
+pub use expectations::{ExpectedAnswer, ExpectedZnode, Range};
 pub use invariants::INVARIANTS;
-pub use problem::{Locator, Problem, Problems, is_schema_2, text};
+pub use problem::{Problem, Problems, is_schema_2, text};
+#[doc(hidden)]
 pub use script::{Action, Call, Clients, Operation, Script, Step};
 pub use v2::json_schema;
 
-pub use crate::check::answer::{Answer, Znode, result_name};
-pub use crate::spec::Host;
+#[doc(hidden)]
+pub use crate::{
+    check::answer::{Answer, Znode, result_name},
+    spec::Host,
+};
+#[doc(hidden)]
+pub use {expectations::Figures, problem::Locator};
 
 use crate::check::observe::{Outcome, Verdict};
 use crate::spec::generate::Version;

@@ -26,11 +26,13 @@ pub mod workload;
 use crate::base::rng::Stream;
 use std::collections::BTreeMap;
 
+#[doc(hidden)]
 pub use fault::{Choice, CrashPoint, Fault};
 pub(crate) use faults::describe;
 pub use faults::{
     At, FaultKind, FaultSpec, Faults, Generator, KINDS, PartitionMode, SCHEDULES, STEP_KINDS, Schedule, Target, When,
 };
+#[doc(hidden)]
 pub use host::Host;
 pub use limits::Limits;
 pub(crate) use settings::{Setting, Values, is_setting};

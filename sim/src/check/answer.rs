@@ -41,7 +41,6 @@ pub(crate) const RESULTS: &[(i32, &str)] = &[
 
 /// Returns the name that scenario files use for a ZooKeeper result code, such as `ok` or `no-node`.
 #[must_use]
-#[doc(hidden)]
 pub fn result_name(code: i32) -> String {
     RESULTS.iter().find(|(known, _)| *known == code).map_or_else(|| format!("error {code}"), |(_, name)| (*name).into())
 }
@@ -86,7 +85,6 @@ impl Answer {
 
 /// Returns the error of a reply. A multi reports its error in the body, after `Ok` for the operations before it.
 #[must_use]
-#[doc(hidden)]
 pub fn error_of(header: ErrorCode, response: Option<&Response<'_>>) -> ErrorCode {
     let Some(Response::Multi(results)) = response else { return header };
     let failed = |result: &MultiResult<'_>| match result {

@@ -6,7 +6,6 @@ use crate::base::time::Micros;
 
 /// The place where an event happened.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[doc(hidden)]
 pub enum Origin {
     /// A server, by zero-based index.
     Server(u32),
@@ -164,7 +163,6 @@ impl Kind {
 /// The part of the protocol that a message belongs to, in the order used by diagrams.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 #[allow(missing_docs)]
-#[doc(hidden)]
 pub enum Class {
     Election,
     Sync,
@@ -175,7 +173,6 @@ pub enum Class {
 
 /// One event in a trace or diagram.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[doc(hidden)]
 pub struct Fact {
     /// The virtual time of the event in µs.
     pub at: Micros,
@@ -227,7 +224,6 @@ impl EarlierFact {
 
 /// Formats a zxid as decimal `epoch.counter`, as scenario files do.
 #[must_use]
-#[doc(hidden)]
 pub fn zxid_text(zxid: Zxid) -> String {
     match zxid {
         z if z.0 < 0 => "-".into(),

@@ -98,7 +98,6 @@ use watch::Watches;
 
 /// A violated invariant: its id and two facts that contradict each other.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[doc(hidden)]
 pub struct BrokenInvariant {
     /// The id of the invariant, such as `Z13`.
     pub invariant: &'static str,
@@ -136,7 +135,6 @@ fn broken_by<T>(
 
 /// Counts the activity in a run. A run that did nothing proves nothing.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-#[doc(hidden)]
 pub struct Tally {
     /// The number of committed transactions.
     pub commits: u64,

@@ -10,12 +10,14 @@ use quorate_core::tree::DataTree;
 use quorate_core::wire::client::{EventKind, Request, Response};
 
 use crate::base::keeper::{Call, PartResult};
-use crate::check::coverage::Reached;
-use crate::check::fact::EarlierFact;
-use crate::check::trigger::Triggers;
-use crate::disk::SimDisk;
+pub use crate::check::answer::{Answer, Results, Znode};
+pub use crate::check::coverage::{Reached, Tuple};
+pub use crate::check::fact::{EarlierFact, Kind};
+pub use crate::check::trigger::{TriggerKind, Triggers};
+pub use crate::disk::SimDisk;
 use crate::spec::FaultSpec;
 use crate::spec::effect::Effect;
+#[doc(hidden)]
 pub use crate::spec::kind::RunKind;
 pub(crate) use crate::spec::kind::WARNING_OPS;
 
@@ -487,7 +489,6 @@ impl<A: Check, B: Check> Check for (A, B) {
 
 /// A check that accepts everything, for benchmarking the simulator alone.
 #[derive(Debug, Default)]
-#[doc(hidden)]
 pub struct NoCheck;
 
 impl Check for NoCheck {
@@ -586,7 +587,7 @@ pub struct Outcome {
     /// The state coverage of the run. It is present only if [`crate::Options::reach`] is set.
     pub reached: Option<Reached>,
     /// The answers to the listed operations, and the znodes that the spec asks about.
-    pub results: crate::check::answer::Results,
+    pub results: Results,
     /// The last lines of the trace.
     pub tail: Vec<String>,
 }

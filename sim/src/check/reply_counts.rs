@@ -11,7 +11,6 @@ use crate::base::keeper::{Call, Part, PartResult};
 
 /// The number of checked replies by operation name and error code (0 for success).
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-#[doc(hidden)]
 pub struct ReplyCounts(BTreeMap<(&'static str, i32), u64>);
 
 /// The name of an opcode (docs/protocol/client.md 3).

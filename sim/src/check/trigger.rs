@@ -10,7 +10,6 @@ macro_rules! exceptions {
         /// A circumstance in which a check accepts what it would otherwise report (docs/guarantees.md, "Exceptions").
         #[derive(Clone, Copy, PartialEq, Eq, Debug)]
         #[non_exhaustive]
-        #[doc(hidden)]
         pub enum Exception {
             $(#[doc = $reason] $variant,)*
         }

@@ -13,11 +13,9 @@
 //! Reporting is only active if the run's [`crate::Options`] request it, and it never affects the run.
 
 mod describe;
-#[doc(hidden)]
 pub mod exercised;
 mod picture;
 mod server_state;
-#[doc(hidden)]
 pub mod story;
 mod wire;
 
@@ -42,7 +40,6 @@ pub use crate::compat::report::*;
 /// Escapes the characters that would make text binary for `grep`, split a line, or be interpreted by a terminal.
 /// Simulated clients put them into paths on purpose.
 #[must_use]
-#[doc(hidden)]
 pub fn plain_text(text: &str) -> Cow<'_, str> {
     let is_special = |c: char| {
         c.is_control()
@@ -56,7 +53,6 @@ pub fn plain_text(text: &str) -> Cow<'_, str> {
 }
 
 /// Turns the events of a run into trace lines and diagram facts.
-#[doc(hidden)]
 pub struct Reporter<'a> {
     trace: Option<&'a mut dyn FnMut(&str)>,
     /// Whether the trace includes network messages.

@@ -10,7 +10,6 @@ pub const HEADER: &str =
 
 /// A server's role, epochs and zxids, as derived from its events.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[doc(hidden)]
 pub struct ServerState {
     /// The server's role as a single word.
     pub role: &'static str,

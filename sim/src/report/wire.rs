@@ -29,7 +29,6 @@ const MAX_NAMED_PACKETS: usize = 3;
 
 /// What the network does with bytes when they are sent.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[doc(hidden)]
 pub enum SendOutcome {
     /// The bytes are in flight.
     Queued {
@@ -128,7 +127,6 @@ impl Decoded {
 /// Tracks the messages on all connections and produces facts about them. Hosts are numbered like the diagram's lanes:
 /// servers from 0, then clients.
 #[derive(Debug, Default)]
-#[doc(hidden)]
 pub struct Wire {
     /// The time given to the next facts, in µs.
     pub now: Micros,

@@ -19,7 +19,6 @@ pub struct Range {
 
 /// The figures of a run's story that a scenario can have expectations about.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-#[doc(hidden)]
 pub struct Figures {
     /// The length of the longest outage in ms.
     pub longest_outage_ms: u64,

@@ -65,7 +65,6 @@ pub fn is_schema_2(text: &str) -> bool {
 
 /// Creates errors for the fields of one valid scenario file, and reads the file only once for all of them.
 #[derive(Clone, Debug)]
-#[doc(hidden)]
 pub struct Locator {
     file: String,
     /// The text without its comments.

@@ -11,7 +11,6 @@ use crate::spec::{At, ExplicitOp, Fault, FaultSpec, Host};
 
 /// A parsed scenario file of either schema.
 #[derive(Clone, Debug)]
-#[doc(hidden)]
 pub struct Script {
     /// The scenario, as the simulator runs it.
     pub scenario: Scenario,
@@ -30,7 +29,6 @@ pub struct Script {
 
 /// One fault of a script.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[doc(hidden)]
 pub struct Step {
     /// The step's place in the file, for [`Script::problem`].
     pub field: String,
@@ -46,7 +44,6 @@ pub struct Step {
 
 /// The clients that a step affects.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[doc(hidden)]
 pub enum Clients {
     /// Every client.
     All,
@@ -59,7 +56,6 @@ pub enum Clients {
 /// What a step does. The variants and their fields are named as in docs/scenarios.md.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[allow(missing_docs)]
-#[doc(hidden)]
 pub enum Action {
     Crash {
         nodes: Vec<Host>,
@@ -121,7 +117,6 @@ pub enum Action {
 
 /// One client operation of a script.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[doc(hidden)]
 pub struct Operation {
     /// The operation's place in the file, for [`Script::problem`].
     pub field: String,
@@ -140,7 +135,6 @@ pub struct Operation {
 /// A request. The variants and their fields are named as in docs/scenarios.md.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[allow(missing_docs)]
-#[doc(hidden)]
 pub enum Call {
     Create {
         path: String,

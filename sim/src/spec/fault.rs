@@ -9,7 +9,6 @@ use crate::spec::effect::Effect;
 /// A fault and its parameters; [`FaultKind`] describes each kind. The target, time and duration are stored in
 /// [`FaultSpec`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[doc(hidden)]
 pub enum Fault {
     /// One server loses power.
     PowerCut {
@@ -239,7 +238,6 @@ pub enum Fault {
 
 /// The future effect of a server at which a power loss or kill is injected.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[doc(hidden)]
 pub struct CrashPoint {
     /// The kind of effect to wait for first. If `None`, counting starts immediately.
     pub first: Option<Effect>,
@@ -249,7 +247,6 @@ pub struct CrashPoint {
 
 /// A number that determines the random details of a fault, such as the connection or sector affected.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[doc(hidden)]
 pub struct Choice(pub i64);
 
 impl Choice {

@@ -4,7 +4,6 @@ use std::fmt;
 
 /// One or more hosts. A role is resolved when its fault is injected (docs/scenarios.md).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[doc(hidden)]
 pub enum Host {
     /// The server with this number, counted from 1.
     Server(u32),

@@ -31,7 +31,6 @@ const DISTURBING_SETTINGS: &[Setting] = &[
 /// What a run is judged by. Each kind has the checks of those before it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
-#[doc(hidden)]
 pub enum RunKind {
     /// There is no deadline.
     Safety,

@@ -345,10 +345,9 @@ pub fn markdown(entries: &[Entry], command: &str) -> String {
          of generator {} without knowing which bug is enabled. A bug is killed (detected) by the first seed that \
          fails with it and does not fail without it. CPU seconds and simulated minutes are counted up to that seed. \
          \"Failing seeds\" is measured over a sample. \"Seeds to confirm a fix\" is the number of seeds that a bug \
-         with this \
-         failure rate would pass with a probability of 1 %. Any violation ends a run, so the first one may not be \
-         among the expected invariants; it is then marked as unexpected. The self-checks and the protocol monitor (P1 \
-         to P7) are expected for every bug.\n\n\
+         with this failure rate would pass with a probability of 1 %. Any violation ends a run, so the first one may \
+         not be among the expected invariants; it is then marked as unexpected. The self-checks and the protocol \
+         monitor (P1 to P7) are expected for every bug.\n\n\
          {}.\n\n\
          | id | origin | planted bug, or the original mistake | applies | expected invariants | killed by, or why \
          not tested | seed | CPU s | simulated min | failing seeds | seeds to confirm a fix | also violated |\n\
