@@ -9,10 +9,11 @@ use alloc::vec::Vec;
 use crate::disk::Disk;
 use crate::disk::epochs::write_small;
 use crate::disk::files::{name, side};
+use crate::disk::frame::{frame_versioned, unframe_versioned};
 use crate::disk::io::{Io, Job};
 use crate::event::{DiskOp, Event, Lane, Outbox};
 use crate::ids::Zxid;
-use crate::jute::{Put as _, Reader};
+use crate::jute::Put as _;
 use crate::knob::Knob;
 use crate::lineage::Lineage;
 
@@ -25,26 +26,8 @@ const MAX_SNAPSHOTS: usize = 8;
 /// A snapshot's zxid and tree digest.
 pub(super) type SnapshotId = (Zxid, u64);
 
-/// Frames the body of a file in `quorate/`: magic number, version, body, CRC-32.
-pub(super) fn frame(magic: i32, version: i32, body: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
-    let mut out = Vec::new();
-    out.put_i32(magic);
-    out.put_i32(version);
-    body(&mut out);
-    let crc = crc32fast::hash(&out);
-    out.put_i32(crc as i32);
-    out
-}
-
-/// Returns a reader of the body if the file is intact and has this magic number and version.
-pub(super) fn unframe(magic: i32, version: i32, bytes: &[u8]) -> Option<Reader<'_>> {
-    let (framed, crc) = bytes.split_last_chunk::<4>()?;
-    let mut r = Reader::new(framed);
-    (crc32fast::hash(framed) == u32::from_be_bytes(*crc) && r.i32() == Ok(magic) && r.i32() == Ok(version)).then_some(r)
-}
-
 fn encode(snapshots: &[SnapshotId], lineage: &Lineage) -> Vec<u8> {
-    frame(MAGIC, VERSION, |out| {
+    frame_versioned(MAGIC, VERSION, |out| {
         out.put_len(snapshots.len());
         for (zxid, digest) in snapshots {
             out.put_i64(zxid.0);
@@ -55,7 +38,7 @@ fn encode(snapshots: &[SnapshotId], lineage: &Lineage) -> Vec<u8> {
 }
 
 fn decode(bytes: &[u8]) -> Option<(Vec<SnapshotId>, Lineage)> {
-    let mut r = unframe(MAGIC, VERSION, bytes)?;
+    let mut r = unframe_versioned(MAGIC, VERSION, bytes)?;
     let count = r.i32().ok()?;
     let snapshots = (0..count).map(|_| Some((Zxid(r.i64().ok()?), r.i64().ok()? as u64))).collect::<Option<_>>()?;
     Some((snapshots, Lineage::decode(&mut r)?))

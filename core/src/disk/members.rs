@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 use crate::disk::Disk;
 use crate::disk::epochs::write_small;
 use crate::disk::files::{name, side};
+use crate::disk::frame::{frame_versioned, unframe_versioned};
 use crate::disk::io::{Io, Job, Task, TaskOutcome};
-use crate::disk::lineage::{frame, unframe};
 use crate::disk::recover::{Recovery, SmallFile, small};
 use crate::event::{Dir, DiskOp, Lane, Outbox};
 use crate::jute::Put as _;
@@ -31,14 +31,14 @@ pub(crate) struct UnloggedMembers {
 
 impl UnloggedMembers {
     fn encode(&self) -> Vec<u8> {
-        frame(MAGIC, VERSION, |out| {
+        frame_versioned(MAGIC, VERSION, |out| {
             out.put_buffer(self.active.as_deref());
             out.put_buffer(self.proposed.as_deref());
         })
     }
 
     fn decode(bytes: &[u8]) -> Option<Self> {
-        let mut r = unframe(MAGIC, VERSION, bytes)?;
+        let mut r = unframe_versioned(MAGIC, VERSION, bytes)?;
         let mut text = || r.buffer().ok().map(|text| text.map(Bytes::copy_from_slice));
         Some(Self { active: text()?, proposed: text()? })
     }

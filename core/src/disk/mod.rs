@@ -7,6 +7,7 @@
 mod conclude;
 mod epochs;
 mod files;
+mod frame;
 mod incoming;
 pub mod inspect;
 mod invariants;

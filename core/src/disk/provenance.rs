@@ -11,8 +11,9 @@ use serde::{Deserialize, Serialize};
 use crate::disk::Disk;
 use crate::disk::epochs::write_small;
 use crate::disk::files::{name, side};
+use crate::disk::frame::{frame_versioned, unframe_versioned};
 use crate::disk::io::{Io, Job};
-use crate::disk::lineage::{SnapshotId, frame, unframe};
+use crate::disk::lineage::SnapshotId;
 use crate::disk::recover::{Recovery, SmallFile, small};
 use crate::event::{Dir, DiskOp, Lane, Outbox};
 use crate::ids::{Millis, Position, Zxid};
@@ -39,7 +40,7 @@ struct Stored {
 
 impl Stored {
     fn encode(&self) -> Vec<u8> {
-        frame(MAGIC, VERSION, |out| {
+        frame_versioned(MAGIC, VERSION, |out| {
             self.ids.iter().for_each(|ids| out.put_i64(*ids));
             out.put_i64(self.base.0.0);
             out.put_i64(self.base.1 as i64);
@@ -57,7 +58,7 @@ impl Stored {
     }
 
     fn decode(bytes: &[u8]) -> Option<Self> {
-        let mut r = unframe(MAGIC, VERSION, bytes)?;
+        let mut r = unframe_versioned(MAGIC, VERSION, bytes)?;
         let (ids, base) = ([r.i64().ok()?, r.i64().ok()?], (Zxid(r.i64().ok()?), r.i64().ok()? as u64));
         let (anchor, of_tree) = (read_position(&mut r)?, read_identity(&mut r)?);
         Some(Self { ids, base, anchor, of_tree, provenance: Provenance::decode(&mut r)? })

@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::disk::epochs::{write_epoch, write_small, write_state};
 use crate::disk::files::{LogPosition, data, name, side};
+use crate::disk::frame::{frame_versioned, unframe_versioned};
 use crate::disk::io::{Io, Task, TaskOutcome};
-use crate::disk::lineage::{frame, unframe};
 use crate::disk::preserve::KeptBecause;
 use crate::disk::recover::{Recovery, SmallFile, small};
 use crate::disk::scan::Verdict;
@@ -45,7 +45,7 @@ fn encode(stored: Stored) -> Vec<u8> {
         Stored::Awaiting(server, committed) => (3, server, committed),
         Stored::Unreadable => unreachable!("a corrupt file is never written"),
     };
-    frame(MAGIC, VERSION, |out| {
+    frame_versioned(MAGIC, VERSION, |out| {
         out.put_i32(kind);
         out.put_i64(server.0);
         put_position(out, committed);
@@ -53,7 +53,7 @@ fn encode(stored: Stored) -> Vec<u8> {
 }
 
 fn decode(bytes: &[u8]) -> Option<Stored> {
-    let mut r = unframe(MAGIC, VERSION, bytes)?;
+    let mut r = unframe_versioned(MAGIC, VERSION, bytes)?;
     match (r.i32().ok()?, Sid(r.i64().ok()?), read_position(&mut r)?) {
         (1, ..) => Some(Stored::Pending(Resolution::Keep)),
         (2, server, committed) => Some(Stored::Pending(Resolution::Follow { server, committed })),

@@ -5,8 +5,9 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
+use crate::disk::frame::{frame_versioned, unframe};
 use crate::ids::{Epoch, Millis, Zxid};
-use crate::jute::{Put as _, Reader};
+use crate::jute::Put as _;
 
 /// How far this server trusts its own disk. The level persists across restarts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -56,46 +57,35 @@ const VERSION: i32 = 3;
 
 impl StateRecord {
     pub(super) fn encode(&self) -> Vec<u8> {
-        let mut out = Vec::with_capacity(64);
-        out.put_i32(MAGIC);
-        out.put_i32(VERSION);
-        out.put_i64(self.accepted);
-        out.put_i64(self.current);
-        out.put_i32(match self.trust {
-            Trust::Unknown => 0,
-            Trust::Trusted => 1,
-            Trust::Doubtful => 2,
-            Trust::Damaged => 3,
-        });
-        out.put_bool(self.fresh);
-        out.put_bool(self.install.is_some());
-        let install = self.install.unwrap_or(Install { zxid: Zxid::ZERO, logs_to: Zxid::ZERO, snaps_to: Zxid::ZERO });
-        out.put_i64(install.zxid.0);
-        out.put_i64(install.logs_to.0);
-        out.put_i64(install.snaps_to.0);
-        out.put_i64(self.behind.0);
-        out.put_i64(self.ids);
-        let crc = crc32fast::hash(&out);
-        out.put_i32(crc as i32);
-        out
+        frame_versioned(MAGIC, VERSION, |out| {
+            out.put_i64(self.accepted);
+            out.put_i64(self.current);
+            out.put_i32(match self.trust {
+                Trust::Unknown => 0,
+                Trust::Trusted => 1,
+                Trust::Doubtful => 2,
+                Trust::Damaged => 3,
+            });
+            out.put_bool(self.fresh);
+            out.put_bool(self.install.is_some());
+            let install =
+                self.install.unwrap_or(Install { zxid: Zxid::ZERO, logs_to: Zxid::ZERO, snaps_to: Zxid::ZERO });
+            out.put_i64(install.zxid.0);
+            out.put_i64(install.logs_to.0);
+            out.put_i64(install.snaps_to.0);
+            out.put_i64(self.behind.0);
+            out.put_i64(self.ids);
+        })
     }
 
     /// Returns whether `bytes` is an intact record in a newer format version.
     pub(super) fn is_newer(bytes: &[u8]) -> bool {
-        let mut r = Reader::new(bytes);
-        let head = r.i32().ok() == Some(MAGIC) && r.i32().is_ok_and(|version| version > VERSION);
-        head && bytes
-            .split_last_chunk::<4>()
-            .is_some_and(|(body, crc)| crc32fast::hash(body) == u32::from_be_bytes(*crc))
+        unframe(MAGIC, bytes).is_some_and(|mut r| r.i32().is_ok_and(|version| version > VERSION))
     }
 
     /// Decodes a record. Returns `None` if it is truncated, corrupt or of an unknown version.
     pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
-        let body = bytes.len().checked_sub(4)?;
-        let mut r = Reader::new(bytes);
-        if r.i32().ok()? != MAGIC {
-            return None;
-        }
+        let mut r = unframe(MAGIC, bytes)?;
         let version = r.i32().ok()?;
         if !(1..=VERSION).contains(&version) {
             return None;
@@ -114,16 +104,8 @@ impl StateRecord {
             Install { zxid: Zxid(r.i64().ok()?), logs_to: Zxid(r.i64().ok()?), snaps_to: Zxid(r.i64().ok()?) };
         let behind = if version > 1 { Zxid(r.i64().ok()?) } else { Zxid::ZERO };
         let ids = if version > 2 { r.i64().ok()? } else { 0 };
-        let is_intact = r.position() == body && r.i32().ok()? as u32 == crc32fast::hash(&bytes[..body]);
-        is_intact.then_some(Self {
-            accepted,
-            current,
-            trust,
-            fresh,
-            install: installing.then_some(install),
-            behind,
-            ids,
-        })
+        let install = installing.then_some(install);
+        (r.remaining() == 0).then_some(Self { accepted, current, trust, fresh, install, behind, ids })
     }
 }
 

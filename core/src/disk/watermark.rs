@@ -12,10 +12,11 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::disk::files::{name, side};
+use crate::disk::frame::{frame, unframe};
 use crate::disk::io::{Io, Job, MarkJob};
 use crate::event::{Dir, DiskOp, Lane};
 use crate::ids::{Millis, Zxid, earlier};
-use crate::jute::{Put as _, Reader};
+use crate::jute::Put as _;
 
 /// The minimum interval between two writes of a slot, in ms.
 const WRITE_INTERVAL_MS: Millis = 50;
@@ -42,18 +43,15 @@ pub(super) struct Mark {
 }
 
 fn encode(seq: i64, mark: &Mark) -> Vec<u8> {
-    let mut out = Vec::with_capacity(LEN);
-    out.put_i32(MAGIC);
-    out.put_i64(seq);
-    out.put_i64(mark.file.0);
-    out.put_i64(mark.zxid.0);
-    out.put_i64(mark.offset as i64);
-    out.put_i64(i64::from(mark.sum));
-    out.put_i64(mark.committed.0);
-    out.put_i32(0);
-    let crc = crc32fast::hash(&out);
-    out.put_i32(crc as i32);
-    out
+    frame(MAGIC, |out| {
+        out.put_i64(seq);
+        out.put_i64(mark.file.0);
+        out.put_i64(mark.zxid.0);
+        out.put_i64(mark.offset as i64);
+        out.put_i64(i64::from(mark.sum));
+        out.put_i64(mark.committed.0);
+        out.put_i32(0);
+    })
 }
 
 /// A valid slot read from the watermark file.
@@ -67,11 +65,7 @@ pub(super) struct Slot {
 }
 
 fn decode(place: usize, slot: &[u8]) -> Option<Slot> {
-    let slot = slot.get(..LEN)?;
-    let mut r = Reader::new(slot);
-    if r.i32().ok()? != MAGIC {
-        return None;
-    }
+    let mut r = unframe(MAGIC, slot.get(..LEN)?)?;
     let seq = r.i64().ok()?;
     let mark = Mark {
         file: Zxid(r.i64().ok()?),
@@ -80,8 +74,7 @@ fn decode(place: usize, slot: &[u8]) -> Option<Slot> {
         sum: u32::try_from(r.i64().ok()?).ok()?,
         committed: Zxid(r.i64().ok()?),
     };
-    r.i32().ok()?;
-    (r.i32().ok()? as u32 == crc32fast::hash(&slot[..LEN - 4])).then_some(Slot { seq, place, mark })
+    Some(Slot { seq, place, mark })
 }
 
 /// Returns the newest valid slot in the file.
