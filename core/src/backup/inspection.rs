@@ -5,7 +5,6 @@ use alloc::vec::Vec;
 
 use super::name::{Kind, Name};
 use super::rebuild::{read_log, read_snapshot};
-use super::restorer::tree_digest;
 use super::store::split_damage;
 use super::{Catalog, Checksum, Error, File, Files, Refusal, Restorer, Store, read_verified};
 use crate::config::TtlForms;
@@ -96,7 +95,7 @@ impl Inspection {
         let Some(base) = self.catalog.snapshots().rfind(|base| base.zxid <= zxid) else { return Ok(false) };
         let mut digest = Some(base.digest);
         self.transactions(store, base.zxid, zxid, &mut |record| {
-            digest = decode_record(&record.payload).ok().and_then(|(_, _, digest)| tree_digest(digest));
+            digest = decode_record(&record.payload).ok().and_then(|(_, _, digest)| digest?.comparable());
         })?;
         read_verified(store, &base.file, Checksum::default(), &mut |_| {})?;
         Ok(digest == Some(read_snapshot(store, name, zxid)?.digest))

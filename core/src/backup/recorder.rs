@@ -8,12 +8,11 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use super::restorer::tree_digest;
 use super::time::CLOCK_TOLERANCE_MS;
 use super::{Catalog, Chain, ClockStep, File, Point, Retention, Segment, Snapshot, Status};
 use crate::ids::{Millis, Zxid};
 use crate::lineage::{Contents, EnsembleId, Evidence, Lineage, Sample};
-use crate::wire::txn::decode_record;
+use crate::wire::txn::{TxnDigest, decode_record};
 use crate::wire::txnlog::{self, Record};
 
 /// The end of a backup, with what is needed to recognise the history that it belongs to.
@@ -184,7 +183,7 @@ impl Recorder {
 
     /// Returns whether a record is the backup's last transaction, by its zxid and its tree digest.
     pub(super) fn ends_with(&self, record: &Record) -> bool {
-        let digest = decode_record(&record.payload).ok().and_then(|(_, _, digest)| tree_digest(digest));
+        let digest = decode_record(&record.payload).ok().and_then(|(_, _, digest)| digest?.comparable());
         self.cursor.as_ref().is_some_and(|end| end.zxid == record.zxid && digest.is_some() && digest == end.digest)
     }
 
@@ -229,7 +228,7 @@ impl Recorder {
     pub fn push(&mut self, record: &Record, status: &Status) -> Result<(), Rejection> {
         let cursor = self.cursor.as_mut().ok_or(Rejection::OutOfPlace)?;
         let (header, _, digest) = decode_record(&record.payload).map_err(|_| Rejection::OutOfPlace)?;
-        let digest = tree_digest(digest);
+        let digest = digest.and_then(TxnDigest::comparable);
         if record.zxid == cursor.zxid {
             let differs = digest.zip(cursor.digest).is_some_and(|(theirs, ours)| theirs != ours);
             return if differs { Err(Rejection::Diverged) } else { Ok(()) };

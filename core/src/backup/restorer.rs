@@ -11,9 +11,9 @@ use super::{Candidates, Catalog, Chain, ClockStep, Error, ErrorKind, File, Point
 use crate::config::TtlForms;
 use crate::ids::{Millis, Zxid};
 use crate::jute::Reader;
-use crate::tree::{Applied, DataTree};
+use crate::tree::{Applied, DataTree, DigestCheck};
 use crate::wire::snapshot::FileDecoder;
-use crate::wire::txn::{TxnDigest, TxnHeader, decode_record};
+use crate::wire::txn::{TxnHeader, decode_record};
 use crate::wire::txnlog::{PAYLOAD_MAX, Record, ScanResult, Scanner};
 
 /// The files of a backup.
@@ -74,27 +74,23 @@ fn point_of(record: &Record) -> Point {
     Point { zxid: record.zxid, time }
 }
 
-/// Returns the tree digest of a transaction, unless it has none or one of another version.
-pub(super) fn tree_digest(logged: Option<TxnDigest>) -> Option<u64> {
-    logged.filter(|logged| logged.version == TxnDigest::VERSION).map(|logged| logged.digest)
-}
-
 /// Returns whether `zxid` can be the transaction after `last`.
 pub(super) fn follows(zxid: Zxid, last: Zxid) -> bool {
     (zxid.epoch() > last.epoch() && zxid.counter() == 1) || zxid.0.checked_sub(1) == Some(last.0)
 }
 
-/// Applies a transaction, and compares the tree with the transaction's digest, which it also returns.
+/// Applies a transaction and returns its digest, if it has one. In a backup, every mismatch is damage.
 pub(super) fn apply(
     tree: &mut DataTree,
     record: &Record,
     applied: &mut Applied,
 ) -> Result<(Point, Option<u64>), &'static str> {
-    let (header, txn, digest) = decode_record(&record.payload).map_err(|_| "cannot be decoded")?;
-    tree.apply(&header, &txn, applied);
-    match tree_digest(digest) {
-        Some(digest) if digest != tree.digest() => Err("gives a tree digest that differs from the ensemble's"),
-        digest => Ok((Point { zxid: record.zxid, time: header.time }, digest)),
+    let (header, check) = tree.replay(&record.payload, applied).map_err(|_| "cannot be decoded")?;
+    let point = Point { zxid: record.zxid, time: header.time };
+    match check {
+        DigestCheck::Absent => Ok((point, None)),
+        DigestCheck::Matches => Ok((point, Some(tree.digest()))),
+        DigestCheck::Differs => Err("gives a tree digest that differs from the ensemble's"),
     }
 }
 

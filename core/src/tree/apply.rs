@@ -7,20 +7,43 @@ use super::applied::{Applied, Changes, OpResult};
 use super::arena::NodeId;
 use super::node_ref::wire_stat;
 use super::{DataTree, KnownSet, KnownSets, content_crc, node_ref};
-use crate::error::ErrorCode;
+use crate::error::{DecodeError, ErrorCode};
 use crate::ids::{SessionId, Zxid};
 use crate::jute::Reader;
 use crate::mutant::plant;
 use crate::wire::client::EventKind;
 use crate::wire::opcode::Opcode;
 use crate::wire::records::{Acl, Owner, Stat, StatPersisted};
-use crate::wire::txn::{CreateMode, SubTxn, Txn, TxnHeader};
+use crate::wire::txn::{CreateMode, SubTxn, Txn, TxnDigest, TxnHeader, decode_record};
+
+/// How the tree compares with the digest in the log record that was just applied.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum DigestCheck {
+    /// The record has no digest, or one of another version.
+    Absent,
+    /// The tree has the record's digest.
+    Matches,
+    /// The tree has another digest.
+    Differs,
+}
 
 impl DataTree {
     /// Applies a transaction. The tree stays consistent for any input: an operation that cannot be applied yields the
     /// same [`OpResult::Error`] on every server.
     pub fn apply(&mut self, header: &TxnHeader, txn: &Txn<'_>, applied: &mut Applied) {
         self.apply_prepared(header, txn, &mut KnownSets::default(), applied);
+    }
+
+    /// Applies the payload of a log record, and compares the tree with its digest. An error leaves the tree unchanged.
+    pub fn replay(&mut self, payload: &[u8], applied: &mut Applied) -> Result<(TxnHeader, DigestCheck), DecodeError> {
+        let (header, txn, logged) = decode_record(payload)?;
+        self.apply(&header, &txn, applied);
+        let check = match logged.and_then(TxnDigest::comparable) {
+            None => DigestCheck::Absent,
+            Some(digest) if digest == self.digest() => DigestCheck::Matches,
+            Some(_) => DigestCheck::Differs,
+        };
+        Ok((header, check))
     }
 
     /// Like [`DataTree::apply`], on the server that has prepared the transaction.

@@ -34,6 +34,7 @@ use serde::{Deserialize, Serialize};
 
 pub use crate::wire::client::{NodeChange, SharedAcl};
 pub use applied::{Applied, Changes, OpResult};
+pub use apply::DigestCheck;
 pub(crate) use digest::changed_stat_digest;
 pub use digest::{content_crc, is_counted, node_digest, stat_digest};
 pub(crate) use known::{KnownSet, KnownSets};

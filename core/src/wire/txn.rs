@@ -311,6 +311,11 @@ impl TxnDigest {
     /// The digest of the tree before the first transaction, as recorded from ZooKeeper. Snapshots of that tree omit the
     /// digest.
     pub const INITIAL: u64 = 0x51c6_d660;
+
+    /// Returns the digest, unless another version of the algorithm has computed it.
+    pub(crate) fn comparable(self) -> Option<u64> {
+        (self.version == Self::VERSION).then_some(self.digest)
+    }
 }
 
 /// Decodes the payload of a log record into its header, its body and, if present, its tree digest.

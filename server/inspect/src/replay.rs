@@ -9,9 +9,9 @@ use std::time::Duration;
 use quorate_core::config::TtlForms;
 use quorate_core::disk::inspect::{Finding, LogCheck};
 use quorate_core::ids::{Millis, Zxid};
-use quorate_core::tree::{Applied, DataTree};
+use quorate_core::tree::{Applied, DataTree, DigestCheck};
 use quorate_core::wire::snapshot::{SnapSink, StreamDecoder, Trailer};
-use quorate_core::wire::txn::{TxnDigest, decode_record};
+use quorate_core::wire::txn::TxnDigest;
 use quorate_support::text;
 
 use crate::out::Out;
@@ -318,13 +318,6 @@ impl Replay {
             self.failure = Some((format!("the backup has no transaction {to}: {zxid} follows {last}"), last));
             return;
         }
-        let (header, txn, digest) = match decode_record(payload) {
-            Ok(record) => record,
-            Err(e) => {
-                self.failure = Some((format!("transaction {zxid} cannot be decoded: {e}"), last));
-                return;
-            }
-        };
         // Each epoch counts from 1, so the zxids cannot show that transactions are missing here.
         if zxid.epoch() != last.epoch() {
             if let Some(snapshot) = self.unreadable.iter().find(|snapshot| last < **snapshot && **snapshot < zxid) {
@@ -336,13 +329,20 @@ impl Replay {
             }
             self.unconfirmed.get_or_insert(last);
         }
-        self.tree.apply(&header, &txn, &mut self.applied);
+        let (header, check) = match self.tree.replay(payload, &mut self.applied) {
+            Ok(replayed) => replayed,
+            Err(e) => {
+                self.failure = Some((format!("transaction {zxid} cannot be decoded: {e}"), last));
+                return;
+            }
+        };
         self.transactions += 1;
         self.time = Some(header.time);
-        let comparable = zxid > self.snapshot_end && self.mismatch.is_none();
-        let Some(logged) = digest.filter(|digest| comparable && digest.version == TxnDigest::VERSION) else { return };
+        if check == DigestCheck::Absent || zxid <= self.snapshot_end || self.mismatch.is_some() {
+            return;
+        }
         match self.unconfirmed.take() {
-            _ if logged.digest == self.tree.digest() => {}
+            _ if check == DigestCheck::Matches => {}
             Some(good) => {
                 let what = format!(
                     "the digest of transaction {zxid} does not match: a log is missing after {good}, or is another ensemble's"
