@@ -16,7 +16,7 @@ use crate::Result;
 use crate::args::log::Cut;
 use crate::changes::DecodedTxn;
 use crate::out::Out;
-use crate::reader::{self, Damage, LogItem};
+use crate::reader::{self, Damage, LogItem, OnDamage};
 use crate::sources::{self, DataFile};
 
 /// The result of the command in JSON.
@@ -58,7 +58,7 @@ pub(super) fn run(options: &Cut) -> Result<bool> {
     let shown = log.shown();
     let _lock = if options.in_place { lock_data_dir(log, options.data_dir.as_deref())? } else { None };
     let mut out = Out::new();
-    let parts = plan_cut(log, options.after, &mut out).map_err(|e| format!("{shown}: {e}"))?;
+    let parts = plan_cut(log, options.after, &mut out)?;
     if parts.end < HEADER_LEN as u64 || (options.in_place && parts.lost == 0 && sources::is_foreign(log)) {
         return Err(format!("{shown}: not a transaction log, or its header is damaged"));
     }
@@ -165,15 +165,15 @@ fn process_using(dir: &Path) -> Option<u32> {
     })
 }
 
-fn plan_cut(log: &DataFile, after: Zxid, out: &mut Out) -> io::Result<CutPlan> {
+fn plan_cut(log: &DataFile, after: Zxid, out: &mut Out) -> Result<CutPlan> {
     let mut parts = CutPlan::default();
     let mut header = [0; HEADER_LEN];
-    match File::open(&log.path)?.read_exact(&mut header) {
+    match File::open(&log.path).and_then(|mut file| file.read_exact(&mut header)) {
         Ok(()) if header.starts_with(b"ZKLG") => parts.end = HEADER_LEN as u64,
-        Err(e) if e.kind() != io::ErrorKind::UnexpectedEof => return Err(e),
+        Err(e) if e.kind() != io::ErrorKind::UnexpectedEof => return Err(format!("{}: {e}", log.shown())),
         _ => {}
     }
-    reader::read(&log.path, &mut |piece| {
+    reader::read(log, OnDamage::Skip, &mut |piece| {
         match piece {
             LogItem::Record(record, end) if record.zxid <= after && parts.damage.is_none() && parts.lost == 0 => {
                 parts.kept += 1;

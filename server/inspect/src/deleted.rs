@@ -14,7 +14,7 @@ use quorate_core::wire::records::op;
 use quorate_core::wire::txn::{CreateMode, Txn, TxnHeader};
 
 use crate::changes::{DecodedTxn, is_within};
-use crate::reader::{self, LogItem};
+use crate::reader::{self, LogItem, OnDamage};
 use crate::sources::DataFile;
 use crate::{Result, sources};
 
@@ -130,7 +130,7 @@ impl Scan<'_> {
     fn read(&mut self, logs: &[DataFile], to: Zxid, deadline: Instant) -> Result<bool> {
         let mut late = false;
         for log in logs {
-            let read = reader::read(&log.path, &mut |item| {
+            reader::read(log, OnDamage::Skip, &mut |item| {
                 match item {
                     LogItem::Record(record, _) if record.zxid > to => return ControlFlow::Break(()),
                     LogItem::Record(record, _) => {
@@ -142,8 +142,7 @@ impl Scan<'_> {
                     LogItem::Progress(_) => late = Instant::now() > deadline,
                 }
                 if late { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-            });
-            read.map_err(|e| format!("{}: {e}", log.shown()))?;
+            })?;
         }
         Ok(!late)
     }

@@ -9,7 +9,7 @@ use crate::Result;
 use crate::args::Log;
 use crate::changes::DecodedTxn;
 use crate::out::Out;
-use crate::reader::{self, Damage, LogItem};
+use crate::reader::{self, Damage, LogItem, OnDamage};
 use crate::sources::{self, DataFile};
 
 pub(super) fn run(options: &Log) -> Result<bool> {
@@ -57,7 +57,7 @@ pub(super) fn read(
     sources::refuse_snapshot(log)?;
     let size = std::fs::metadata(&log.path).map_or(0, |meta| meta.len());
     let (mut intact, mut last) = (true, Zxid::ZERO);
-    let read = reader::read(&log.path, &mut |item| {
+    reader::read(log, OnDamage::Skip, &mut |item| {
         match item {
             LogItem::Record(record, _) => {
                 last = record.zxid;
@@ -74,8 +74,7 @@ pub(super) fn read(
             }
         }
         if out.is_closed() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-    });
-    read.map_err(|e| format!("{shown}: {e}"))?;
+    })?;
     Ok(intact)
 }
 

@@ -11,7 +11,7 @@ use quorate_core::wire::txn::TxnHeader;
 
 use crate::node::NodeFinder;
 use crate::out::Out;
-use crate::reader::{self, LogItem};
+use crate::reader::{self, LogItem, OnDamage};
 use crate::replay::{Backup, Incomplete};
 use crate::sources::{self, DataFile};
 use crate::{restore, snapshot_file};
@@ -111,7 +111,7 @@ impl Search<'_> {
     fn scan(&mut self, first: usize, mut visit: impl FnMut(backup::Point) -> ControlFlow<()>) -> Result<(), String> {
         let (mut last, mut flow) = (None, ControlFlow::Continue(()));
         for log in self.logs.iter().skip(first) {
-            let read = reader::read(&log.path, &mut |item| {
+            reader::read(log, OnDamage::Skip, &mut |item| {
                 match item {
                     // Logs may overlap.
                     LogItem::Record(record, _) if Some(record.zxid) > last => {
@@ -124,8 +124,7 @@ impl Search<'_> {
                     LogItem::Progress(_) => self.out.progress(|| format!("{}: searching", log.shown())),
                 }
                 flow
-            });
-            read.map_err(|e| format!("{}: {e}", log.shown()))?;
+            })?;
             if flow.is_break() {
                 break;
             }

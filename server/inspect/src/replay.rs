@@ -15,7 +15,7 @@ use quorate_core::wire::txn::TxnDigest;
 use quorate_support::text;
 
 use crate::out::Out;
-use crate::reader::{self, CHUNK_BYTES, LogItem};
+use crate::reader::{self, CHUNK_BYTES, LogItem, OnDamage};
 use crate::sources::{self, DataFile};
 use crate::{Result, snapshot_file};
 
@@ -288,16 +288,14 @@ impl Replay {
         let base = self.tree.last_zxid();
         let mut check = LogCheck::new(base, watermark);
         for (index, log) in logs.iter().enumerate().skip(sources::first_after(logs, base)) {
-            let unreadable = |e: std::io::Error| format!("{}: {e}", log.shown());
-            let file = log.begin_check(&mut check, index + 1 == logs.len()).map_err(unreadable)?;
-            reader::check(file, &mut check, &mut |item| {
+            let on_damage = OnDamage::Check { check: &mut check, is_newest: index + 1 == logs.len() };
+            reader::read(log, on_damage, &mut |item| {
                 match item {
                     LogItem::Record(record, _) => self.apply(record.zxid, &record.payload),
                     _ => out.progress(|| format!("{}: replayed up to {}", log.shown(), self.tree.last_zxid())),
                 }
                 if self.is_over() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-            })
-            .map_err(unreadable)?;
+            })?;
             if self.is_over() || check.is_over() {
                 break;
             }

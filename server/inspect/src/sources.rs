@@ -4,7 +4,7 @@ use std::fs;
 use std::io::{ErrorKind, Read as _};
 use std::path::{Path, PathBuf};
 
-use quorate_core::disk::inspect::{self, LogCheck, renamed_log, renamed_snapshot};
+use quorate_core::disk::inspect::{self, renamed_log, renamed_snapshot};
 use quorate_core::ids::Zxid;
 use quorate_core::wire::txnlog;
 use quorate_net::DataDirs;
@@ -39,15 +39,6 @@ impl DataFile {
     /// Returns whether the file was found in a directory in place of a missing original, with a suffix in its name.
     pub(super) fn is_renamed(&self) -> bool {
         self.zxid.is_some() && has_unknown_suffix(&self.name())
-    }
-    /// Opens this log, and makes it the current file of `check`.
-    pub(super) fn begin_check(&self, check: &mut LogCheck, is_newest: bool) -> std::io::Result<fs::File> {
-        let file = fs::File::open(&self.path)?;
-        check.begin_file(&self.name(), file.metadata()?.len(), is_newest);
-        if self.is_renamed() {
-            check.mark_renamed();
-        }
-        Ok(file)
     }
     pub(super) fn shown(&self) -> String {
         quorate_support::text::path(&self.path.to_string_lossy())

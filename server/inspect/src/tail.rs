@@ -1,16 +1,14 @@
 //! Reads a server's recent transactions, and on each later poll those that it has logged since.
 
-use std::fs::File;
-use std::io::{Seek as _, SeekFrom};
+use std::ops::ControlFlow;
 use std::path::Path;
 use std::time::{Duration, Instant, SystemTime};
 
 use quorate_core::ids::Zxid;
 use quorate_core::wire::txn::{Txn, TxnHeader};
-use quorate_core::wire::txnlog::ScanResult;
 
 use crate::changes::DecodedTxn;
-use crate::reader::{self, CHUNK_BYTES, read_chunk};
+use crate::reader::{self, LogItem, OnDamage};
 use crate::sources::DataFile;
 use crate::{Result, sources};
 
@@ -74,7 +72,7 @@ impl Tail {
         };
         for log in &logs[at..] {
             let Some(zxid) = log.zxid else { continue };
-            let ended = read(log, &mut offset, to, until, each).map_err(|e| format!("{}: {e}", log.shown()))?;
+            let ended = read(log, &mut offset, to, until, each)?;
             self.0 = Some((zxid, offset));
             if let Some(reached) = ended {
                 return Ok(reached);
@@ -93,21 +91,13 @@ fn read(
     to: Zxid,
     until: Instant,
     each: &mut dyn FnMut(&TxnHeader, &Txn<'_>),
-) -> std::io::Result<Option<Reached>> {
-    let mut file = File::open(&log.path)?;
-    file.seek(SeekFrom::Start(*offset))?;
-    let mut scanner = reader::scanner(&file, *offset)?;
-    let mut eof = false;
-    loop {
-        match scanner.next(eof) {
-            ScanResult::More if Instant::now() > until => return Ok(Some(Reached::TimedOut)),
-            ScanResult::More => {
-                let bytes = read_chunk(&mut file)?;
-                eof = bytes.len() < CHUNK_BYTES;
-                scanner.feed(bytes);
-            }
-            ScanResult::Record { record, .. } if record.zxid > to => return Ok(Some(Reached::End)),
-            ScanResult::Record { record, end, .. } => {
+) -> Result<Option<Reached>> {
+    let mut reached = None;
+    // Reporting damage is left to `quorate log --verify`. The next poll reads a record that is still being written.
+    reader::read_from(log, *offset, OnDamage::Stop, &mut |item| {
+        match item {
+            LogItem::Record(record, _) if record.zxid > to => reached = Some(Reached::End),
+            LogItem::Record(record, end) => {
                 if let Some(DecodedTxn { header, txn: Some(txn), .. }) = DecodedTxn::new(&record.payload) {
                     match &txn {
                         Txn::Multi(_) => txn.changes().for_each(|change| each(&header, &change.op)),
@@ -116,9 +106,9 @@ fn read(
                 }
                 *offset = end;
             }
-            // Reporting damage is left to `quorate log --verify`. A record that is still being written is read by the
-            // next poll.
-            ScanResult::End { .. } | ScanResult::Broken { .. } => return Ok(None),
+            _ => reached = (Instant::now() > until).then_some(Reached::TimedOut),
         }
-    }
+        if reached.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    })?;
+    Ok(reached)
 }

@@ -12,7 +12,7 @@ use quorate_support::text;
 use serde::Serialize;
 
 use crate::out::Out;
-use crate::reader::{self, LogItem};
+use crate::reader::{self, LogItem, OnDamage};
 use crate::sources::{self, DataFile};
 use crate::{Result, snapshot_file};
 
@@ -218,15 +218,14 @@ fn consequence(recovery: Option<&Recovery>, last: Zxid) -> String {
 /// Returns the zxid of the log's first record, or the zxid in its name if that record is unreadable.
 fn first_zxid(log: &DataFile) -> Result<Zxid> {
     let mut first = log.zxid.unwrap_or(Zxid(1));
-    let read = reader::read(&log.path, &mut |item| match item {
+    reader::read(log, OnDamage::Stop, &mut |item| match item {
         LogItem::Record(record, _) => {
             first = record.zxid;
             ControlFlow::Break(())
         }
-        LogItem::Damage(_) => ControlFlow::Break(()),
-        LogItem::Progress(_) => ControlFlow::Continue(()),
-    });
-    read.map(|()| first).map_err(|e| format!("{}: {e}", log.shown()))
+        _ => ControlFlow::Continue(()),
+    })?;
+    Ok(first)
 }
 
 /// The state from which logs are checked.
@@ -297,11 +296,9 @@ fn shifted(finding: Finding, from: usize) -> Finding {
     }
 }
 
-fn feed(log: &DataFile, newest: bool, check: &mut LogCheck, content: &mut Content, out: &mut Out) -> Result<()> {
+fn feed(log: &DataFile, is_newest: bool, check: &mut LogCheck, content: &mut Content, out: &mut Out) -> Result<()> {
     let length = log.path.metadata().map_or(0, |meta| meta.len());
-    let unreadable = |e: std::io::Error| format!("{}: {e}", log.shown());
-    let file = log.begin_check(check, newest).map_err(unreadable)?;
-    reader::check(file, check, &mut |item| {
+    reader::read(log, OnDamage::Check { check, is_newest }, &mut |item| {
         match item {
             LogItem::Record(record, _) => {
                 content.transactions += 1;
@@ -315,5 +312,4 @@ fn feed(log: &DataFile, newest: bool, check: &mut LogCheck, content: &mut Conten
         }
         ControlFlow::Continue(())
     })
-    .map_err(unreadable)
 }

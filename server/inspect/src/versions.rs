@@ -8,7 +8,7 @@ use quorate_core::ids::{Millis, SessionId, Zxid};
 use quorate_core::wire::txn::Txn;
 
 use crate::changes::DecodedTxn;
-use crate::reader::{self, LogItem};
+use crate::reader::{self, LogItem, OnDamage};
 use crate::{Result, sources};
 
 /// One value that a znode has held.
@@ -100,7 +100,7 @@ pub fn versions(log_dir: &Path, path: &str, to: Zxid, limits: &Limits) -> Result
         let mut seen = FileVersions::default();
         let mut late = false;
         let mut range: Option<(Zxid, Zxid)> = None;
-        let read = reader::read(&log.path, &mut |item| {
+        reader::read(log, OnDamage::Skip, &mut |item| {
             match item {
                 LogItem::Record(record, _) if record.zxid > to => return ControlFlow::Break(()),
                 LogItem::Record(record, _) => {
@@ -126,8 +126,7 @@ pub fn versions(log_dir: &Path, path: &str, to: Zxid, limits: &Limits) -> Result
                 LogItem::Progress(_) => late = Instant::now() > until,
             }
             if late { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-        });
-        read.map_err(|e| format!("{}: {e}", log.shown()))?;
+        })?;
         // Discard a partly read file, because its unread end may hold newer values or an ACL change.
         if late {
             break;
