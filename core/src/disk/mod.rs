@@ -256,7 +256,6 @@ pub struct Disk {
     /// The set under `quorate-kept` in which the next installation or truncation preserves the old files.
     preserve: Option<Arc<str>>,
     /// The content of `quorate/members`, if that file exists.
-    #[serde(default)]
     members: Option<UnloggedMembers>,
     /// The content of `quorate/resolution`.
     resolution: Option<resolution::Stored>,

@@ -38,7 +38,6 @@ struct LogReader {
     /// Whether the previous file had data after its last valid record.
     torn: bool,
     /// The value of `Files::chain` when the reader was opened. A purge raises that, but keeps the files being read.
-    #[serde(default)]
     chain: Zxid,
 }
 

@@ -208,7 +208,6 @@ pub struct Front {
     sampler: Sampler,
     stats: FrontStats,
     namespaces: Namespaces,
-    #[serde(default)]
     ensemble_auth: EnsembleAuthCounts,
     nonces: NonceGenerator,
     failures: AuthFailures,

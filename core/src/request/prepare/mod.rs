@@ -95,7 +95,6 @@ pub struct Preparer {
     long_acls: Cache<AclIndexes>,
     bound_warnings: BoundWarnings,
     exceeded: QuotaViolations,
-    #[serde(default)]
     budget: Budget,
 }
 
