@@ -734,7 +734,8 @@ fn delayed_apply_produces_the_same_transactions() {
 
 fn small() -> PeerConfig {
     let mut cfg = PeerConfig::default();
-    (cfg.limits.frame_max, cfg.limits.frame_extra) = (4000, 4000);
+    cfg.limits.frame_max = 4000;
+    cfg.limits.frame_extra = 4000;
     cfg
 }
 

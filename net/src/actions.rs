@@ -387,7 +387,9 @@ impl Io {
         keys.retain(|key| self.listeners.get(*key).wanted);
         for key in &keys {
             let listener = self.listeners.get(*key);
-            (listener.moving, listener.failed, listener.socket) = (true, 0, None);
+            listener.moving = true;
+            listener.failed = 0;
+            listener.socket = None;
             self.timers.cancel(Timer::Bind(*key));
         }
         keys

@@ -384,7 +384,8 @@ impl Link {
 
     /// Handles a socket error.
     pub(crate) fn fail(&mut self) -> ReadOutcome {
-        (self.broken, self.eof) = (true, true);
+        self.broken = true;
+        self.eof = true;
         match std::mem::replace(&mut self.phase, Phase::Closing) {
             Phase::Open => ReadOutcome::Closed,
             Phase::Securing => self.refuse("the connection failed".to_owned()),

@@ -122,7 +122,8 @@ impl OutQueue {
     }
 
     pub(crate) fn clear(&mut self, pool: &mut BufferPool) {
-        (self.sent, self.rest) = (0, None);
+        self.sent = 0;
+        self.rest = None;
         for chunk in self.chunks.drain(..) {
             if let Chunk::Own(buffer) = chunk {
                 pool.put(buffer);

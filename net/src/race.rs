@@ -67,7 +67,8 @@ impl Races {
             return Vec::new();
         };
         let (rivals, addresses): (Vec<_>, _) = race.attempts.extract_if(.., |(other, _)| *other != attempt).unzip();
-        (race.displaced, race.deadline) = (addresses, None);
+        race.displaced = addresses;
+        race.deadline = None;
         for rival in &rivals {
             self.owners.remove(rival);
         }

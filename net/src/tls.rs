@@ -268,7 +268,8 @@ impl Session {
     /// Discards the records that have not been sent.
     pub(crate) fn clear(&mut self) {
         self.ciphertext = Vec::new();
-        (self.sent, self.plaintext_len) = (0, 0);
+        self.sent = 0;
+        self.plaintext_len = 0;
     }
 
     /// Returns whether encrypted records are waiting to be sent.
@@ -291,7 +292,8 @@ impl Session {
             // The records that are already encrypted are still sent, followed by close_notify.
             out.clear(pool);
             self.send_close_notify();
-            (self.broken, self.failure) = (true, Some(failure));
+            self.broken = true;
+            self.failure = Some(failure);
         }
         if self.ciphertext.is_empty() {
             return Ok(0);

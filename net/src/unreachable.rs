@@ -30,7 +30,8 @@ impl Failures {
     /// Counts a failure. Returns the level at which to log it, if it is due.
     fn add(&mut self, now: Millis, refused: bool) -> Option<Level> {
         let since = *self.since.get_or_insert(now);
-        (self.latest, self.count) = (now, self.count + 1);
+        self.latest = now;
+        self.count = self.count + 1;
         let (level, logged_at) = if refused && now - since < GRACE_MS {
             (Level::INFO, &mut self.informed_at)
         } else {

@@ -103,7 +103,8 @@ impl Segment {
     }
 
     pub(super) fn extend(&mut self, transaction: Point) {
-        (self.last, self.last_time) = (transaction.zxid, transaction.time);
+        self.last = transaction.zxid;
+        self.last_time = transaction.time;
         self.max_time = self.max_time.max(transaction.time);
         self.transactions += 1;
     }

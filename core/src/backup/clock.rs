@@ -66,9 +66,11 @@ impl Clock {
     pub(super) fn read(&mut self, now: Now, tuning: &Tuning) -> Option<Millis> {
         let (before, offsets) = (Offsets::of(self.now), Offsets::of(now));
         if now.mono_ms - self.window_began_at >= tuning.clock_window_ms {
-            (self.windows, self.window_began_at) = ([offsets, self.windows[0]], now.mono_ms);
+            self.windows = [offsets, self.windows[0]];
+            self.window_began_at = now.mono_ms;
         }
-        (self.now, self.windows[0]) = (now, self.windows[0].join(offsets));
+        self.now = now;
+        self.windows[0] = self.windows[0].join(offsets);
         Some(offsets.lowest.saturating_sub(before.lowest)).filter(|step| step.abs() > tuning.clock_tolerance_ms)
     }
 

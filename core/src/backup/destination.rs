@@ -79,7 +79,8 @@ pub(super) fn read_usable(store: &dyn Store) -> Result<Option<Stored>, Error> {
     let (mut stored, mut files) = (Stored::read(store)?, Vec::new());
     if stored.is_none() {
         // Listing first means that another writer's first files cannot look like foreign ones.
-        (files, stored) = (list(store)?, Stored::read(store)?);
+        files = list(store)?;
+        stored = Stored::read(store)?;
     }
     let is_harmless = |name: &str| name.starts_with('.') || [LOCK, "part.manifest", "lost+found"].contains(&name);
     match (&stored, files.iter().find(|(name, _)| !is_harmless(name))) {
@@ -300,7 +301,8 @@ impl Destination {
         manifest.writer = is_claimed.then_some(Writer { name, lease_ms, id: Some(settings.writer_id) });
         manifest.generation = manifest.generation.saturating_add(1);
         manifest.sequence = manifest.sequence.wrapping_add(1);
-        (manifest.written_at, manifest.written_at_latest) = (Some(cx.time.steady), Some(cx.time.peak));
+        manifest.written_at = Some(cx.time.steady);
+        manifest.written_at_latest = Some(cx.time.peak);
         let replaced = cx.store.replace_manifest(&manifest.encode(), self.tag.as_deref());
         self.tag = Some(replaced.map_err(|e| e.about("cannot write the manifest"))?.ok_or_else(|| busy(None))?);
         self.written_at = Some(cx.time.now.mono_ms);

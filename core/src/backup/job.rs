@@ -412,7 +412,9 @@ impl Job {
         if let Some(previous) = destination.previous_time().filter(|_| !self.was_open) {
             self.clock.continue_after(previous, tuning);
         }
-        (self.state, self.was_open, self.committed_at) = (State::Open(Box::new(destination)), true, now);
+        self.state = State::Open(Box::new(destination));
+        self.was_open = true;
+        self.committed_at = now;
         self.servers.restart(now);
         Ok(())
     }

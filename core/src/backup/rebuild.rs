@@ -271,7 +271,8 @@ impl Rebuild<'_> {
             if let Some(before) = state.cursor.advance(record, point.time, digest) {
                 ClockStep::record(&mut self.steps, before, point);
             }
-            (chain.last, chain.complete_at) = (point.zxid, point.time);
+            chain.last = point.zxid;
+            chain.complete_at = point.time;
             let entry = entry.get_or_insert_with(|| Segment::empty(end));
             entry.extend(point);
             entry.file.bytes = *length;

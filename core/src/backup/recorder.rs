@@ -49,7 +49,9 @@ impl Cursor {
     /// Moves on to the next transaction, and returns the one before it, if its time is known.
     pub(super) fn advance(&mut self, record: &Record, time: Millis, digest: Option<u64>) -> Option<Point> {
         let before = self.time.map(|time| Point { zxid: self.zxid, time });
-        (self.zxid, self.digest, self.time) = (record.zxid, digest, Some(time));
+        self.zxid = record.zxid;
+        self.digest = digest;
+        self.time = Some(time);
         self.lineage.push(record.zxid, &record.payload);
         before
     }
@@ -302,7 +304,8 @@ impl Recorder {
         let Snapshot { zxid, time, .. } = snapshot;
         self.cursor = Some(Cursor::at(&snapshot, &status.lineage));
         self.catalog.chains.push(Chain { gap_before: gap, snapshots: vec![snapshot], last: zxid, complete_at: time });
-        (self.open, self.targets) = (None, [None; 2]);
+        self.open = None;
+        self.targets = [None; 2];
         Ok(())
     }
 

@@ -75,7 +75,8 @@ impl LogTail {
                 ScanResult::More if self.place != Some((file, start)) => return Ok(records),
                 ScanResult::More => {
                     let chunk = files.read(file, fed).map_err(TailError::Io)?;
-                    (fed, eof) = (fed + chunk.len() as u64, chunk.is_empty());
+                    fed = fed + chunk.len() as u64;
+                    eof = chunk.is_empty();
                     scanner.feed(chunk);
                 }
                 ScanResult::Record { record, end, .. } if record.zxid <= next => {

@@ -88,7 +88,8 @@ impl Disk {
                 return;
             };
             plant!(self.cfg.mutants, PurgeCountsUnreadableSnapshots => {
-                (purge.done_from, purge.good) = (snap.zxid, purge.good + 1);
+                purge.done_from = snap.zxid;
+                purge.good = purge.good + 1;
                 continue
             });
             if !snap.read {

@@ -151,7 +151,8 @@ impl Disk {
         steps.push(vec![DiskOp::FsyncDir(Dir::Data)]);
         let base = r.base.map(|i| self.files.snaps[i].zxid);
         let state = &mut self.state;
-        (state.trust, state.fresh) = (Trust::Trusted, base.is_none());
+        state.trust = Trust::Trusted;
+        state.fresh = base.is_none();
         state.behind = state.behind.min(base.unwrap_or_default());
         state.current = r.current.unwrap_or_default().max(last.epoch());
         state.accepted = state.accepted.max(state.current);

@@ -197,7 +197,10 @@ impl Front {
             }
         }
         let next = &mut self.conns[slot].next;
-        (next.wait, next.unpaid_rates, next.delayed_since, next.is_overtaken) = (None, None, None, false);
+        next.wait = None;
+        next.unpaid_rates = None;
+        next.delayed_since = None;
+        next.is_overtaken = false;
         self.charge(slot, work);
         Ok(())
     }
@@ -216,7 +219,8 @@ impl Front {
         if wait.is_some_and(Wait::lets_pings_pass) {
             next.delayed_since.get_or_insert(now);
         } else {
-            (next.delayed_since, next.is_overtaken) = (None, false);
+            next.delayed_since = None;
+            next.is_overtaken = false;
         }
         if let Some(line) = wait.and_then(Wait::line)
             && !core::mem::replace(&mut next.is_in_line[line as usize], true)

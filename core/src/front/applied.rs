@@ -73,7 +73,8 @@ impl Front {
                 self.events.release(run);
             }
         }
-        (self.fired, self.event_frame) = (fired, frame);
+        self.fired = fired;
+        self.event_frame = frame;
     }
 
     fn finish(&mut self, header: &TxnHeader, txn: &Txn<'_>, result: &OpResult, ctx: &mut FrontCtx<'_>) {

@@ -229,7 +229,9 @@ impl Front {
     pub(super) fn session_created(&mut self, slot: usize, zxid: Zxid, ctx: &mut FrontCtx<'_>) {
         let Stage::Creating(read_only) = self.conns[slot].stage else { return };
         let stats = &mut self.conns[slot].stats;
-        (stats.last_op, stats.last_cxid, stats.last_zxid) = (Some(Opcode::CreateSession.code()), 0, zxid);
+        stats.last_op = Some(Opcode::CreateSession.code());
+        stats.last_cxid = 0;
+        stats.last_zxid = zxid;
         self.serve(slot, read_only, ctx);
         self.rescan(slot, ctx);
     }
@@ -238,7 +240,8 @@ impl Front {
     fn serve(&mut self, slot: usize, read_only: Option<bool>, ctx: &mut FrontCtx<'_>) {
         let conn = &mut self.conns[slot];
         conn.stage = Stage::Live;
-        (conn.seen, conn.replied_at) = (ctx.tree.last_zxid(), ctx.now.mono_ms);
+        conn.seen = ctx.tree.last_zxid();
+        conn.replied_at = ctx.now.mono_ms;
         let response = ConnectResponse {
             timeout: conn.timeout,
             session: conn.session,

@@ -47,11 +47,13 @@ impl Conn {
                     invariant!(copy == keeps_writes.then_some(*len), "a write is kept if it may have to be resent");
                     let ids = submission.as_ref().map_or(identities, |submission| submission.ids);
                     invariant!((identities..=self.ids.len()).contains(&ids), "a write has the identities of its time");
-                    (identities, is_blocked) = (ids, *op == Opcode::CloseSession);
+                    identities = ids;
+                    is_blocked = *op == Opcode::CloseSession;
                 }
                 RequestState::Read { len, ids, .. } => {
                     invariant!((identities..=self.ids.len()).contains(ids), "a read has the identities of its time");
-                    (bodies, identities) = (bodies + len, *ids);
+                    bodies = bodies + len;
+                    identities = *ids;
                 }
                 RequestState::Sync { len } => (bodies, is_blocked) = (bodies + len, true),
                 RequestState::Synced { len } => bodies += len,

@@ -404,7 +404,9 @@ impl Front {
 
     /// Stops serving after this server has lost its role, and closes every client connection without a reply.
     pub fn stop_serving(&mut self, ctx: &mut FrontCtx<'_>) {
-        (self.serving, self.hold, self.shortest_silence_limit) = (None, None, None);
+        self.serving = None;
+        self.hold = None;
+        self.shortest_silence_limit = None;
         let slots: Vec<usize> = self.conns.iter().map(|(slot, _)| slot).collect();
         for slot in slots {
             self.drop_conn(slot, CloseReason::Done, ctx);

@@ -282,7 +282,8 @@ impl Front {
         self.stats.latency.add(latency);
         self.stats.record_response_size(bytes);
         let conn = &mut self.conns[slot];
-        (conn.seen, conn.replied_at) = (conn.seen.max(zxid), ctx.now.mono_ms);
+        conn.seen = conn.seen.max(zxid);
+        conn.replied_at = ctx.now.mono_ms;
         let stats = &mut conn.stats;
         stats.last_zxid = zxid;
         stats.last_response = ctx.now.mono_ms;

@@ -112,7 +112,8 @@ impl Front {
         let turns = &mut self.turns;
         let was_long = turns.began.take().is_some_and(|began| now - began >= LONG_TURN_MS);
         if was_long && (!turns.is_turn_owed || self.admission.is_empty(Line::Turn)) {
-            (turns.paused_until, turns.is_turn_owed) = (Some(now + PAUSE_MS), true);
+            turns.paused_until = Some(now + PAUSE_MS);
+            turns.is_turn_owed = true;
         }
         self.turns.budget = Some(cfg.limits.fairness.turn_work.max(1));
         plant!(cfg.mutants, TurnWithoutBudget => self.turns.budget = Some(usize::MAX));
@@ -144,7 +145,8 @@ impl Front {
         {
             self.leave(Line::Turn);
             self.conns[slot].spent = 0;
-            (self.turns.current, self.turns.is_turn_owed) = (Some(self.conns[slot].link), false);
+            self.turns.current = Some(self.conns[slot].link);
+            self.turns.is_turn_owed = false;
             self.end_wait(slot, ctx);
             self.turns.current = None;
             self.resume_blocked(ctx);

@@ -267,8 +267,14 @@ impl Front {
     pub fn reset_connection_stats(&mut self) {
         for (_, conn) in self.conns.iter_mut() {
             let s = &mut conn.stats;
-            (s.received, s.sent, s.latency, s.last_latency) = (0, 0, Latency::default(), 0);
-            (s.last_op, s.last_cxid, s.last_zxid, s.last_response) = (None, -1, Zxid::NONE, 0);
+            s.received = 0;
+            s.sent = 0;
+            s.latency = Latency::default();
+            s.last_latency = 0;
+            s.last_op = None;
+            s.last_cxid = -1;
+            s.last_zxid = Zxid::NONE;
+            s.last_response = 0;
         }
     }
 }

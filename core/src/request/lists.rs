@@ -48,7 +48,8 @@ impl ChildListCache {
         if known && out.len() - start <= MAX_CACHED_BYTES {
             self.names.extend_from_slice(&out[start..]);
         } else {
-            (self.path, self.state) = (path.into(), state);
+            self.path = path.into();
+            self.state = state;
         }
     }
 }

@@ -59,7 +59,8 @@ impl AuthFailures {
         failure.unlogged += 1;
         let log_count = (now - failure.logged_at >= MINUTE).then_some(failure.unlogged);
         if log_count.is_some() {
-            (failure.logged_at, failure.unlogged) = (now, 0);
+            failure.logged_at = now;
+            failure.unlogged = 0;
         }
         let wait = match failure.in_a_row.checked_sub(UNDELAYED_FAILURES + 1) {
             None => 0,

@@ -134,7 +134,9 @@ impl ExpiryQueue {
             self.entries[prev as usize].next = slot;
         }
         let entry = &mut self.entries[slot as usize];
-        (entry.bucket, entry.prev, entry.next) = (at, prev, NIL);
+        entry.bucket = at;
+        entry.prev = prev;
+        entry.next = NIL;
     }
 
     fn unlink(&mut self, slot: u32) {

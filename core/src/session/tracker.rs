@@ -170,7 +170,8 @@ impl SessionTracker {
         if let Some(known) = self.sessions.get_mut(&session)
             && !known.closing
         {
-            (known.last_active, known.timeout) = (now, timeout);
+            known.last_active = now;
+            known.timeout = timeout;
             self.expiry.touch(now, session, timeout.into());
         }
     }

@@ -54,7 +54,7 @@ impl DataTree {
             let recount: usize = self.subtree(*top).map(|(_, node)| node.data_len()).sum();
             invariant!(recount as i64 == *total, "the remembered total of a subtree equals a recount");
         }
-        self.acls.check_invariants(&acl_uses, self.walk.is_some())
+        self.acls.check_invariants(&acl_uses, self.serialiser.is_some())
     }
 
     /// Checks the list of a znode's children, and the counts that follow from it.
@@ -64,7 +64,10 @@ impl DataTree {
             let child = self.nodes.get(at);
             invariant!(!child.is_vacant() && child.parent == id, "a child points to its parent");
             invariant!(older.is_none() || child.prev == older, "a child points to its next older sibling");
-            (older, at, children, below) = (at, child.next, children + 1, below + 1 + child.below);
+            older = at;
+            at = child.next;
+            children = children + 1;
+            below = below + 1 + child.below;
         }
         invariant!(children == node.children, "the number of children equals a recount");
         invariant!(below == node.below, "the number of descendants equals a recount");

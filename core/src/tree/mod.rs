@@ -95,7 +95,7 @@ pub struct DataTree {
     digest: u64,
     /// The total size of all paths and data in bytes.
     bytes: usize,
-    walk: Option<Serialiser>,
+    serialiser: Option<Serialiser>,
     loading: Option<Loading>,
     #[cfg(feature = "mutants")]
     #[serde(skip)]
@@ -119,7 +119,7 @@ impl fmt::Debug for DataTree {
             .field("nodes", &self.nodes.len())
             .field("sessions", &self.sessions)
             .field("digest", &self.digest)
-            .field("walked", &self.walk.is_some())
+            .field("is_serialising", &self.serialiser.is_some())
             .field("loading", &self.loading.is_some())
             .finish_non_exhaustive()
     }
@@ -151,7 +151,7 @@ impl DataTree {
             last_zxid: Zxid::ZERO,
             digest: 0,
             bytes: 0,
-            walk: None,
+            serialiser: None,
             loading: None,
             #[cfg(feature = "mutants")]
             bug_state: planted::BugState::default(),
@@ -192,7 +192,7 @@ impl DataTree {
         self.subtree_totals.clear();
         self.last_zxid = Zxid::ZERO;
         self.bytes = 0;
-        self.walk = None;
+        self.serialiser = None;
         self.loading = None;
         plant!(self.mutants, MultiInTwoSteps => self.bug_state.begun = None);
         self.acls.retain(acls::OPEN);

@@ -59,8 +59,8 @@ impl DataTree {
         self.adjust_subtree_totals(parent, node.data_len() as i64);
         let key = reap::candidate(&node, self.ttl_forms);
         let id = self.nodes.insert(node);
-        if let Some(walk) = &mut self.walk {
-            walk.skip_created(id);
+        if let Some(serialiser) = &mut self.serialiser {
+            serialiser.skip_created(id);
         }
         self.link(parent, id);
         if let Some(session) = self.ephemeral_owner(id) {

@@ -156,7 +156,7 @@ impl DataTree {
         let slots = self.nodes.slot_count();
         let mut ready = Vec::new();
         ready.put_len(self.sessions.len());
-        self.walk = Some(Serialiser {
+        self.serialiser = Some(Serialiser {
             stage: Stage::Sessions(None),
             old_sessions: BTreeMap::new(),
             acl_numbers,
@@ -172,12 +172,12 @@ impl DataTree {
     /// Returns whether a snapshot serialisation is in progress.
     #[must_use]
     pub const fn is_walking(&self) -> bool {
-        self.walk.is_some()
+        self.serialiser.is_some()
     }
 
     /// Cancels the snapshot serialisation in progress, if there is one.
     pub fn cancel_walk(&mut self) {
-        if self.walk.take().is_some() {
+        if self.serialiser.take().is_some() {
             self.acls.thaw();
         }
     }
@@ -185,58 +185,58 @@ impl DataTree {
     /// Appends at most `chunk` further bytes of the snapshot body, which runs from the session count to the closing "/"
     /// (docs/protocol/storage.md 4). Returns true if the body is complete or no serialisation is in progress.
     pub fn walk(&mut self, chunk: usize, out: &mut Vec<u8>) -> bool {
-        let Some(mut walk) = self.walk.take() else { return true };
+        let Some(mut serialiser) = self.serialiser.take() else { return true };
         let end = out.len() + chunk.max(1);
         loop {
-            walk.drain_ready(end - out.len(), out);
-            if walk.is_finished() {
+            serialiser.drain_ready(end - out.len(), out);
+            if serialiser.is_finished() {
                 self.acls.thaw();
                 return true;
             }
             if out.len() == end {
-                self.walk = Some(walk);
+                self.serialiser = Some(serialiser);
                 return false;
             }
-            self.step(&mut walk);
+            self.step(&mut serialiser);
         }
     }
 
     /// Serialises the next session, ACL or znode, or advances to the next stage.
-    fn step(&self, walk: &mut Serialiser) {
-        match walk.stage {
-            Stage::Sessions(after) => match walk.next_session(after, &self.sessions) {
+    fn step(&self, serialiser: &mut Serialiser) {
+        match serialiser.stage {
+            Stage::Sessions(after) => match serialiser.next_session(after, &self.sessions) {
                 Some((id, timeout)) => {
-                    walk.stage = Stage::Sessions(Some(id));
+                    serialiser.stage = Stage::Sessions(Some(id));
                     if let Some(timeout) = timeout {
-                        walk.ready.put_i64(id.0);
-                        walk.ready.put_i32(timeout);
+                        serialiser.ready.put_i64(id.0);
+                        serialiser.ready.put_i32(timeout);
                     }
                 }
                 None => {
-                    walk.ready.put_len(walk.acl_count);
-                    walk.stage = Stage::Acls(acls::OPEN + 1);
+                    serialiser.ready.put_len(serialiser.acl_count);
+                    serialiser.stage = Stage::Acls(acls::OPEN + 1);
                 }
             },
-            Stage::Acls(number) if number < walk.acl_numbers => {
+            Stage::Acls(number) if number < serialiser.acl_numbers => {
                 if let Some(list) = self.acls.entry(number) {
-                    walk.ready.put_i64(number.into());
-                    Acl::encode_list(list, &mut walk.ready);
+                    serialiser.ready.put_i64(number.into());
+                    Acl::encode_list(list, &mut serialiser.ready);
                 }
-                walk.stage = Stage::Acls(number + 1);
+                serialiser.stage = Stage::Acls(number + 1);
             }
             Stage::Acls(_) => {
-                walk.ready.append(&mut walk.early);
-                walk.stage = Stage::Nodes(0);
+                serialiser.ready.append(&mut serialiser.early);
+                serialiser.stage = Stage::Nodes(0);
             }
             Stage::Nodes(from) => {
-                if let Some(id) = walk.next_unwritten(from, &self.nodes) {
-                    let mut ready = core::mem::take(&mut walk.ready);
-                    walk.write(id, &self.nodes, &mut ready);
-                    walk.ready = ready;
-                    walk.stage = Stage::Nodes(id.0);
+                if let Some(id) = serialiser.next_unwritten(from, &self.nodes) {
+                    let mut ready = core::mem::take(&mut serialiser.ready);
+                    serialiser.write(id, &self.nodes, &mut ready);
+                    serialiser.ready = ready;
+                    serialiser.stage = Stage::Nodes(id.0);
                 } else {
-                    walk.ready.put_string("/");
-                    walk.stage = Stage::End;
+                    serialiser.ready.put_string("/");
+                    serialiser.stage = Stage::End;
                 }
             }
             Stage::End => {}
@@ -247,7 +247,7 @@ impl DataTree {
     /// or deleted.
     #[inline]
     pub(super) fn preserve_for_snapshot(&mut self, id: NodeId) {
-        if self.walk.is_some() {
+        if self.serialiser.is_some() {
             self.write_early(id);
         }
     }
@@ -256,29 +256,29 @@ impl DataTree {
         plant!(self.mutants, SnapshotHasNewerData => if self.bug_state.hides_change { return });
         plant!(self.mutants, SnapshotSeesPartOfMulti => if self.bug_state.hides_change { return });
         plant!(self.mutants, SnapshotMissesEphemeralsOfClosingSession => if self.bug_state.hides_change { return });
-        let Some(walk) = &mut self.walk else { return };
-        if walk.is_done(id) {
+        let Some(serialiser) = &mut self.serialiser else { return };
+        if serialiser.is_done(id) {
             return;
         }
-        let in_node_stage = matches!(walk.stage, Stage::Nodes(_));
-        let mut to = core::mem::take(if in_node_stage { &mut walk.ready } else { &mut walk.early });
+        let in_node_stage = matches!(serialiser.stage, Stage::Nodes(_));
+        let mut to = core::mem::take(if in_node_stage { &mut serialiser.ready } else { &mut serialiser.early });
         // The buffer can reach the size of the tree, so doubling it would take more than the memory budget leaves.
         let needed = self.nodes.get(id).data_len() + BUFFER_MARGIN;
         if to.len() > BUFFER_MARGIN && to.capacity() - to.len() < needed {
             to.reserve_exact(needed + to.len() / 8);
         }
-        walk.write(id, &self.nodes, &mut to);
-        *(if in_node_stage { &mut walk.ready } else { &mut walk.early }) = to;
+        serialiser.write(id, &self.nodes, &mut to);
+        *(if in_node_stage { &mut serialiser.ready } else { &mut serialiser.early }) = to;
     }
 
     /// Saves the state of a session for the snapshot in progress. Call this before the session is created or closed.
     pub(super) fn preserve_session_for_snapshot(&mut self, id: SessionId) {
         plant!(self.mutants, SnapshotHasSessionsAsTheyAreNow => return);
-        if let Some(walk) = &mut self.walk
-            && let Stage::Sessions(after) = walk.stage
+        if let Some(serialiser) = &mut self.serialiser
+            && let Stage::Sessions(after) = serialiser.stage
             && after.is_none_or(|after| after < id)
         {
-            walk.old_sessions.entry(id).or_insert_with(|| self.sessions.get(&id).copied());
+            serialiser.old_sessions.entry(id).or_insert_with(|| self.sessions.get(&id).copied());
         }
     }
 }

@@ -71,7 +71,8 @@ fn frame_limit_applies_to_requests_but_not_replies() {
 #[test]
 fn small_frame_limit_applies_only_to_requests() {
     let mut cfg = PeerConfig::default();
-    (cfg.limits.frame_max, cfg.limits.frame_extra) = (200, 1024);
+    cfg.limits.frame_max = 200;
+    cfg.limits.frame_extra = 1024;
     let (mut s, mut c) = server(cfg);
     for i in 0..50 {
         assert_eq!(c.err(&mut s, &create(&format!("/a-znode-{i}"))), ErrorCode::Ok);
@@ -91,7 +92,8 @@ fn small_frame_limit_applies_only_to_requests() {
 #[test]
 fn repeated_auth_does_not_count_towards_the_identity_limit() {
     let mut cfg = PeerConfig::default();
-    (cfg.limits.frame_max, cfg.limits.frame_extra) = (2000, 1024);
+    cfg.limits.frame_max = 2000;
+    cfg.limits.frame_extra = 1024;
     let (mut s, mut c) = server(cfg);
     let name = |byte: u8| [&[byte; 600][..], b":secret"].concat();
     for _ in 0..3 {

@@ -22,7 +22,8 @@ fn get(path: &str) -> Request<'_> {
 /// Returns a configuration that allows two requests in flight in total. Further requests fail if they wait over 100 ms.
 fn throttled() -> PeerConfig {
     let mut cfg = PeerConfig::default();
-    (cfg.limits.requests.max_requests, cfg.limits.requests.wait_ms) = (2, 100);
+    cfg.limits.requests.max_requests = 2;
+    cfg.limits.requests.wait_ms = 100;
     cfg
 }
 
@@ -109,7 +110,8 @@ fn close_session_is_delayed_but_never_rejected() {
 fn a_request_that_outlives_its_session_may_be_dropped_with_its_connection() {
     for drop_late in [false, true] {
         let mut cfg = throttled();
-        (cfg.limits.requests.drop_late, cfg.limits.requests.wait_ms) = (drop_late, 0);
+        cfg.limits.requests.drop_late = drop_late;
+        cfg.limits.requests.wait_ms = 0;
         let (mut s, mut a) = server(cfg);
         let mut b = Client::connect(&mut s);
         s.hold();

@@ -208,7 +208,8 @@ fn the_longest_request_with_all_identities_passes_between_servers() {
     let _serial = crate::run_serially();
     for extra in [1024, 20_000, 70_000] {
         let mut cfg = Profile::new(0).config();
-        (cfg.limits.frame_max, cfg.limits.frame_extra) = (100_000, extra);
+        cfg.limits.frame_max = 100_000;
+        cfg.limits.frame_extra = extra;
         let mut clients = Clients::of_ensemble(&cfg);
         // Find the maximum number of identities on a separate connection, because exceeding it closes the connection.
         let probe = clients.connect();

@@ -81,7 +81,8 @@ impl OpenFile {
     }
 
     fn mark_resized(&mut self) {
-        (self.resized, self.unsynced) = (true, true);
+        self.resized = true;
+        self.unsynced = true;
     }
 
     /// Returns whether `path` still refers to this open file.
@@ -264,7 +265,8 @@ impl Files {
             } else {
                 open.file.sync_data()?
             }
-            (open.resized, open.unsynced) = (false, false);
+            open.resized = false;
+            open.unsynced = false;
             open.evict_synced_pages();
             Ok(DiskReply::Done)
         })

@@ -116,7 +116,8 @@ impl Search<'_> {
                     // Logs may overlap.
                     LogItem::Record(record, _) if Some(record.zxid) > last => {
                         if let Ok(TxnHeader { zxid, time, .. }) = TxnHeader::decode(&mut Reader::new(&record.payload)) {
-                            (last, flow) = (Some(zxid), visit(backup::Point { zxid, time }));
+                            last = Some(zxid);
+                            flow = visit(backup::Point { zxid, time });
                         }
                     }
                     // The replay reports the damage if it matters.
@@ -148,7 +149,8 @@ impl Search<'_> {
         let (mut candidates, mut first, mut next, mut last) = (Candidates::new(time), None, None, None);
         self.scan(0, |point| {
             candidates.push(point);
-            (first, last) = (first.or(Some(point)), Some(point));
+            first = first.or(Some(point));
+            last = Some(point);
             next = next.or(last.filter(|_| !candidates.found().is_empty()));
             ControlFlow::Continue(())
         })?;

@@ -266,7 +266,8 @@ fn check_logs(logs: &[DataFile], start: Start<'_>, snapshots: &[Zxid], out: &mut
             && let Some(first) = logs[*file].zxid
             && let Some(sent) = snapshots.iter().rev().find(|sent| **sent > last && **sent < first)
         {
-            (from, base) = (*file, *sent);
+            from = *file;
+            base = *sent;
             continue;
         }
         return Ok(CheckResult { finding, last, contents });

@@ -91,8 +91,12 @@ impl Servers {
 
     /// Begins again with a destination that another process may have changed.
     pub(super) fn restart(&mut self, now: Millis) {
-        (self.feed, self.start, self.round) = (None, None, Round::default());
-        (self.resume_at, self.served_at, self.is_proved) = (now, now, false);
+        self.feed = None;
+        self.start = None;
+        self.round = Round::default();
+        self.resume_at = now;
+        self.served_at = now;
+        self.is_proved = false;
     }
 
     pub(super) const fn is_proved(&self) -> bool {
@@ -115,7 +119,8 @@ impl Servers {
     }
 
     fn served(&mut self, now: Millis) {
-        (self.served_at, self.round.is_served) = (now, true);
+        self.served_at = now;
+        self.round.is_served = true;
         self.reported.clear();
     }
 
@@ -184,7 +189,8 @@ impl Servers {
         match failure {
             Failure::Destination(error) => return Err(error.into()),
             Failure::Unavailable(_) if !is_proved => {
-                (self.round.foreign, self.round.is_foreign_behind) = (Some((server, Mismatch::Unproved)), false);
+                self.round.foreign = Some((server, Mismatch::Unproved));
+                self.round.is_foreign_behind = false;
             }
             Failure::Unavailable(_) if turn.now() >= self.gap_allowed_at => self.round.purged = Some(server),
             Failure::Unavailable(why) | Failure::Temporary(why) => {
@@ -221,7 +227,8 @@ impl Servers {
         }
         if let Some(start) = self.start.as_mut().filter(|start| !start.is_requested && turn.task.is_none()) {
             let from = turn.destination.end().map_or(Zxid::ZERO, |end| Zxid(end.zxid.0.saturating_add(1)));
-            (start.is_requested, self.is_proved) = (true, true);
+            start.is_requested = true;
+            self.is_proved = true;
             turn.download(Task::FirstSnapshot { began_at: turn.cx.time.now.wall_ms }, start.server, from)?;
         }
         Ok(())
@@ -233,7 +240,8 @@ impl Servers {
         let end = turn.destination.end().map(|end| end.zxid).unwrap_or_default();
         if self.round.is_served {
             // What the earlier servers said is out of date.
-            (self.round, self.resume_at) = (Round::default(), now + tuning.retry_pause_ms[0] / 10);
+            self.round = Round::default();
+            self.resume_at = now + tuning.retry_pause_ms[0] / 10;
             return Ok(());
         }
         let start = |server, gap, is_new_history| Start { server, gap: Some(gap), is_new_history, is_requested: false };
@@ -309,7 +317,8 @@ impl Servers {
         if let Some(why) = gap {
             turn.summary.gaps += 1;
             turn.notes.push(format!("warning: {why}; recorded a gap and took a new snapshot"));
-            (self.may_change_history, self.gap_allowed_at) = (false, turn.now() + tuning.gap_interval_ms);
+            self.may_change_history = false;
+            self.gap_allowed_at = turn.now() + tuning.gap_interval_ms;
         }
         self.served(turn.now());
         self.open_feed(turn, server, snapshot.zxid);

@@ -42,7 +42,8 @@ impl Upkeep {
     /// Forgets the work for a destination that has been closed while `task` was in flight.
     pub(super) fn restart(&mut self, now: Millis, has_damage: bool, task: Option<&Task>) {
         self.wants_snapshot |= self.waiting.take().is_some() || matches!(task, Some(Task::Snapshot));
-        (self.chores_at, self.is_finishing) = (now, false);
+        self.chores_at = now;
+        self.is_finishing = false;
         if has_damage {
             self.read_at = now;
         }
@@ -71,7 +72,8 @@ impl Upkeep {
             return Err(Exit::servers(format!("cannot take a snapshot: {why}")));
         }
         turn.notes.push(format!("warning: cannot take a snapshot: {why}; trying again in {} s", pause / 1000));
-        (self.wants_snapshot, self.snapshot_allowed_at) = (true, turn.now() + pause);
+        self.wants_snapshot = true;
+        self.snapshot_allowed_at = turn.now() + pause;
         Ok(())
     }
 

@@ -146,7 +146,8 @@ impl PrepareContext<'_> {
     fn add_child(&mut self, place: Lookup, path: &str, mut parent: Node) -> i32 {
         let counter = parent.stat.cversion.wrapping_add(1);
         if counter > parent.stat.cversion {
-            (parent.stat.cversion, parent.stat.pzxid) = (counter, self.zxid);
+            parent.stat.cversion = counter;
+            parent.stat.pzxid = self.zxid;
         }
         parent.children += 1;
         self.projection.put(place, path, self.zxid, Some(parent));

@@ -236,7 +236,8 @@ impl Preparer {
         self.projection.applied(zxid, tree);
         if !self.long_acls.is_empty() && self.projection.len() == 0 {
             // The next use of the last ACL must index it again.
-            (self.long_acls, self.last_acl) = (Cache::default(), SharedAcl::from([]));
+            self.long_acls = Cache::default();
+            self.last_acl = SharedAcl::from([]);
         }
         self.budget.applied(zxid);
     }

@@ -107,7 +107,9 @@ impl PrepareContext<'_> {
         expect_version(stat.version, version)?;
         self.budget_set_data(path, growth)?;
         let version = next_version(stat.version);
-        (stat.version, stat.mzxid, stat.mtime) = (version, self.zxid, self.time);
+        stat.version = version;
+        stat.mzxid = self.zxid;
+        stat.mtime = self.time;
         let data_len = data.map_or(0, <[u8]>::len);
         let content_crc = if is_counted(path) { content_crc(path, data) } else { 0 };
         let new = Content { stat, data_len, content_crc };

@@ -117,7 +117,9 @@ impl Entry {
     /// Replaces the content of an entry whose znode exists.
     fn set_content(&mut self, new: Content) {
         let node = self.node.as_mut().expect("only an existing znode has content");
-        (node.stat, node.data_len, node.content_crc) = (new.stat, new.data_len, new.content_crc);
+        node.stat = new.stat;
+        node.data_len = new.data_len;
+        node.content_crc = new.content_crc;
     }
 }
 
@@ -229,7 +231,8 @@ impl Projection {
                 let entry = &mut self.entries[at as usize];
                 let before = (entry.zxid, core::mem::replace(&mut entry.node, node), entry.digest);
                 let repeated = entry.zxid == zxid;
-                (entry.zxid, entry.digest) = (zxid, digest);
+                entry.zxid = zxid;
+                entry.digest = digest;
                 let old_owner = self.owner(before.1.as_ref());
                 if old_owner != owner
                     && let Some(session) = old_owner
@@ -287,7 +290,8 @@ impl Projection {
         if self.begun.is_some() {
             self.undo.push((at, UndoState::Content(entry.zxid, *old, entry.digest)));
         }
-        (entry.zxid, entry.digest) = (zxid, digest);
+        entry.zxid = zxid;
+        entry.digest = digest;
     }
 
     fn add(&mut self, entry: Entry) -> u32 {
@@ -360,7 +364,9 @@ impl Projection {
             }
             self.digest = tree.digest();
             if self.queue.capacity() > MAX_RETAINED_CHANGES {
-                (self.entries, self.by_path, self.queue) = (Slots::new(), IndexTable::new(), VecDeque::new());
+                self.entries = Slots::new();
+                self.by_path = IndexTable::new();
+                self.queue = VecDeque::new();
             }
         }
     }
@@ -392,7 +398,8 @@ impl Projection {
                 UndoState::Content(zxid, content, digest) => {
                     let entry = &mut self.entries[at as usize];
                     entry.set_content(content);
-                    (entry.zxid, entry.digest) = (zxid, digest);
+                    entry.zxid = zxid;
+                    entry.digest = digest;
                     continue;
                 }
                 UndoState::Node(zxid, node, digest) => (zxid, node, digest),
@@ -405,7 +412,9 @@ impl Projection {
                 self.ephemerals.insert((session, at));
             }
             let entry = &mut self.entries[at as usize];
-            (entry.zxid, entry.node, entry.digest) = (zxid, node, digest);
+            entry.zxid = zxid;
+            entry.node = node;
+            entry.digest = digest;
         }
         self.digest = digest;
         self.undo.shrink_to(MAX_SPARE);

@@ -134,7 +134,9 @@ impl PrepareContext<'_> {
     fn write_config(&mut self, text: &[u8], out: &mut Vec<u8>) -> Result<(), ErrorCode> {
         let (place, node) = self.get(CONFIG_NODE);
         let mut node = node.ok_or(ErrorCode::NoNode)?.node();
-        (node.stat.version, node.stat.mzxid, node.stat.mtime) = (-1, self.zxid, self.time);
+        node.stat.version = -1;
+        node.stat.mzxid = self.zxid;
+        node.stat.mtime = self.time;
         node.data_len = text.len();
         self.projection.put(place, CONFIG_NODE, self.zxid, Some(node));
         let txn = Txn::SetData { path: Cow::Borrowed(CONFIG_NODE), data: Some(text), version: -1 };

@@ -202,10 +202,10 @@ impl<'a> KeeperRead<'_, 'a> {
         out.put_len(0);
         let mut count = 0;
         let mut parents = VecDeque::from([(String::from(path.trim_end_matches('/')), top)]);
-        'walk: while let Some((prefix, parent)) = parents.pop_front() {
+        'search: while let Some((prefix, parent)) = parents.pop_front() {
             for child in children(parent) {
                 if count == limit {
-                    break 'walk;
+                    break 'search;
                 }
                 self.visit()?;
                 if !self.ctx.allowed(&child, perm::READ) {

@@ -18,7 +18,8 @@ impl ExpiryQueue {
                 let entry = &self.entries[at as usize];
                 invariant!(entry.bucket == *time, "an entry names the bucket that lists it");
                 invariant!(self.by_session.get(&entry.session) == Some(&at), "the index leads to each entry");
-                (prev, at) = (at, entry.next);
+                prev = at;
+                at = entry.next;
                 count += 1;
             }
             invariant!(bucket.last == prev, "a bucket names its last entry");

@@ -56,7 +56,8 @@ impl Table {
             invariant!(of as usize == owner, "a list has only its owner's watches");
             invariant!(next != first && (before == NIL || prev == before), "a watch points to the one before it");
             visit(watch);
-            (before, at) = (at, next);
+            before = at;
+            at = next;
         }
         invariant!(at == NIL, "a list has no removed watch");
         invariant!(links(&self.watches[first as usize]).1 == before, "the first watch points to the last");

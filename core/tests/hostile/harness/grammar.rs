@@ -66,7 +66,8 @@ impl<'a> Fields<'a> {
                 'z' => _ = self.boolean()?,
                 'b' => {
                     let buffer = self.buffer()?;
-                    (values.null_buffer, values.buffer) = (buffer.is_none(), buffer.unwrap_or_default().to_vec());
+                    values.null_buffer = buffer.is_none();
+                    values.buffer = buffer.unwrap_or_default().to_vec();
                 }
                 's' => {
                     let string = self.buffer()?;

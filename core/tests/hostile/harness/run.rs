@@ -97,7 +97,8 @@ struct Run {
 pub fn run(program: &Program) {
     let cfg = program.profile.config();
     let mut cluster = started(program.profile);
-    (cluster.allocated, cluster.steps) = (0, 0);
+    cluster.allocated = 0;
+    cluster.steps = 0;
     let mut run = Run {
         cfg,
         ensemble: program.profile.is_ensemble(),
