@@ -142,7 +142,8 @@ impl Lineage {
     pub(crate) fn claim(&self, committed: Zxid) -> Claim {
         let logged = self.last();
         let known = self.position(committed);
-        // A leader commits the history that it inherited before it proposes, and a standalone server (epoch 0) commits all it logs.
+        // A leader commits the history that it inherited before it proposes, and a standalone server (epoch 0) commits
+        // all it logs.
         let implied = self.ends.iter().filter(|end| end.zxid.epoch() == 0 || end.zxid < logged.zxid).copied();
         let committed = implied.chain([known]).filter(|at| at.is_transaction()).max_by_key(|at| at.zxid);
         Claim { committed: committed.unwrap_or_default(), logged }
@@ -200,7 +201,8 @@ impl Lineage {
         before.zip(after).is_some_and(|(before, after)| after - before >= FORCED_EPOCH_GAP)
     }
 
-    /// Checks a learner's claim against this history. `leading` is the epoch of this server if it is an established leader.
+    /// Checks a learner's claim against this history. `leading` is the epoch of this server if it is an established
+    /// leader.
     ///
     /// This compares epochs only. A fork within an epoch passes, and [`Evidence`] finds it.
     #[must_use]

@@ -299,8 +299,8 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
     /// Closes a TLS 1.2 link whose key is used up. Both sides see a normal close and reconnect at once.
     pub(crate) fn key_expired(&mut self, slot: usize, id: LinkId) {
         info!(
-            "Closing the TLS 1.2 connection with {} so that it reconnects with a new key: the key has reached its usage limit \
-             (TLS 1.3 replaces keys without reconnecting)",
+            "Closing the TLS 1.2 connection with {} so that it reconnects with a new key: the key has reached its \
+             usage limit (TLS 1.3 replaces keys without reconnecting)",
             self.io.peer_name(id)
         );
         self.link_event(id, LinkEvent::Closed);
@@ -462,7 +462,8 @@ impl Io {
         }
     }
 
-    /// Handles the linger timeout of a closing link: extends it for a client that is still reading, and drops the link otherwise.
+    /// Handles the linger timeout of a closing link: extends it for a client that is still reading, and drops the link
+    /// otherwise.
     fn on_linger_timeout(&mut self, id: LinkId, slot: usize, now: Millis) {
         let limits = self.settings.limits;
         self.draining.retain(|(other, _)| self.links.slot(*other).is_some());
@@ -477,7 +478,8 @@ impl Io {
         }
         if admitted && stalled_ms < limits.drain_stall_ms {
             link.stalled_ms = Some(stalled_ms + limits.linger_ms);
-            // The poller reports a socket as writable only when much of its buffer is free. A write detects slower progress.
+            // The poller reports a socket as writable only when much of its buffer is free. A write detects slower
+            // progress.
             link.on_writable();
             return self.linger(slot, now);
         }

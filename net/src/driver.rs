@@ -34,8 +34,8 @@ const WAKER: Token = Token(FIRST_TOKEN - 1);
 const READ_BYTES_PER_TURN: usize = 128 << 10;
 /// The maximum number of write rounds in one loop iteration. Draining a queue may make the state machine send more.
 const WRITE_ROUNDS: usize = 4;
-/// How long one loop iteration reads from clients, and how long it starts further write rounds, in ms. The rest waits for the
-/// next iteration, which serves other servers, timers and health checks first.
+/// How long one loop iteration reads from clients, and how long it starts further write rounds, in ms. The rest waits
+/// for the next iteration, which serves other servers, timers and health checks first.
 const TIME_SLICE_MS: Millis = 4;
 /// The number of client links that are read between two looks at the clock.
 const LINKS_PER_CLOCK_CHECK: usize = 8;
@@ -80,7 +80,8 @@ pub(crate) struct Io {
     pub(crate) links_at_suspend: Option<usize>,
     pub(crate) remote: Remote,
     pub(crate) unreachable: Unreachable,
-    /// Closed links that outlived `linger_ms` because a client is still reading, and the bytes that each had queued then.
+    /// Closed links that outlived `linger_ms` because a client is still reading, and the bytes that each had queued
+    /// then.
     pub(crate) draining: Vec<(LinkId, usize)>,
     /// The earliest time for the next warning about a truncated response.
     pub(crate) next_drain_warning: Millis,

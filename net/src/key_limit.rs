@@ -1,7 +1,8 @@
 //! Limits how much data a TLS 1.2 connection encrypts. TLS 1.3 replaces its keys instead.
 //!
-//! AES-GCM is safe for a bounded number of 16-byte blocks per key (RFC 8446, section 5.5). rustls enforces that bound by counting every
-//! record as a full one of 16 KiB. Most records between servers are a hundred times shorter, so this module counts the blocks.
+//! AES-GCM is safe for a bounded number of 16-byte blocks per key (RFC 8446, section 5.5). rustls enforces that bound
+//! by counting every record as a full one of 16 KiB. Most records between servers are a hundred times shorter, so this
+//! module counts the blocks.
 
 use std::hash::{BuildHasher, RandomState};
 use std::sync::{Mutex, PoisonError};
@@ -43,7 +44,8 @@ pub fn limit_by_bytes(suite: SupportedCipherSuite) -> SupportedCipherSuite {
 #[derive(Debug)]
 pub(crate) struct KeyBudget {
     blocks: u64,
-    /// Whether a record costs its real length. Otherwise rustls applies its own limit, and every record costs as much as a full one.
+    /// Whether a record costs its real length. Otherwise rustls applies its own limit, and every record costs as much
+    /// as a full one.
     by_bytes: bool,
 }
 
@@ -55,7 +57,8 @@ impl KeyBudget {
         let original = replaced.iter().find(|(new, _)| std::ptr::eq(*new, suite)).map(|(_, old)| *old);
         let records = original.unwrap_or(suite).common.confidentiality_limit.saturating_sub(RESERVED_RECORDS);
         let blocks = records.saturating_mul(RECORD_BLOCKS);
-        // A leader sends the same data to all followers. Without jitter their links would expire together and cause an election.
+        // A leader sends the same data to all followers. Without jitter their links would expire together and cause an
+        // election.
         let jitter = RandomState::new().hash_one(0) % (blocks / 8 + 1);
         Self { blocks: blocks - jitter, by_bytes: original.is_some() }
     }

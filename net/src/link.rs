@@ -124,7 +124,8 @@ pub(crate) struct Link {
     pub(crate) paused: bool,
     /// The deadline of the current phase. A timer that fires earlier belongs to a previous phase and is ignored.
     pub(crate) deadline: Millis,
-    /// The link is closing, and stays open while the client keeps reading: the time since a write last succeeded, in ms.
+    /// The link is closing, and stays open while the client keeps reading: the time since a write last succeeded, in
+    /// ms.
     pub(crate) stalled_ms: Option<Millis>,
     /// Whether the link is in the table's list of links to flush.
     pub(crate) dirty: bool,

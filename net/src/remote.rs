@@ -57,8 +57,8 @@ impl Remote {
         self.wake();
     }
 
-    /// Opens a client connection that the server treats as coming from `remote`, authenticated as `identities` (scheme and id). It
-    /// does not use a client port.
+    /// Opens a client connection that the server treats as coming from `remote`, authenticated as `identities` (scheme
+    /// and id). It does not use a client port.
     ///
     /// # Errors
     /// The system cannot make a loopback connection.

@@ -186,7 +186,8 @@ impl Session {
         remote: SocketAddr,
         host: Option<&str>,
     ) -> Result<Self, rustls::Error> {
-        // rustls sends a DNS name as SNI. Java aborts the handshake if that name has an underscore, as container names often do.
+        // rustls sends a DNS name as SNI. Java aborts the handshake if that name has an underscore, as container names
+        // often do.
         let name = host.filter(|host| !host.contains('_')).and_then(|host| ServerName::try_from(host.to_owned()).ok());
         let name = name.unwrap_or_else(|| ServerName::IpAddress(remote.ip().into()));
         let conn = UnbufferedClientConnection::new(credentials.dials(), name)?;

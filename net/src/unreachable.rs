@@ -9,7 +9,8 @@ use tracing::{Level, info, warn};
 
 /// The shortest time between two lines of one level about an address, in ms.
 const REPEAT_MS: Millis = 60_000;
-/// Refused connections are normal for this long, in ms: servers start one after another, and a leader opens its port after the election.
+/// Refused connections are normal for this long, in ms: servers start one after another, and a leader opens its port
+/// after the election.
 const GRACE_MS: Millis = 2000;
 /// The state of an address is dropped after this time without a failure, in ms.
 const FORGET_MS: Millis = 10 * REPEAT_MS;
@@ -60,7 +61,8 @@ impl Unreachable {
             info!("{text}");
         } else {
             warn!(
-                "{text} (attempt {}); check that the server is running and that its server.N line, DNS and firewall are correct",
+                "{text} (attempt {}); check that the server is running and that its server.N line, DNS and firewall \
+                 are correct",
                 failures.count
             );
         }

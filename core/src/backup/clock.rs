@@ -74,8 +74,8 @@ impl Clock {
         Some(offsets.lowest.saturating_sub(before.lowest)).filter(|step| step.abs() > tuning.clock_tolerance_ms)
     }
 
-    /// Allows for a step since the previous writer's last `steady` and `peak` times. Time without a writer looks like a step forward, so
-    /// only the next writer believes it.
+    /// Allows for a step since the previous writer's last `steady` and `peak` times. Time without a writer looks like a
+    /// step forward, so only the next writer believes it.
     pub(super) fn continue_after(&mut self, [steady, peak]: [Millis; 2], tuning: &Tuning) {
         let window = &mut self.windows[0];
         let offset = steady.saturating_sub(self.now.mono_ms);

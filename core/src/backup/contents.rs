@@ -142,8 +142,8 @@ impl Contents {
         self.recorder.clock_steps()
     }
 
-    /// Returns the snapshots and segments that begin after the end of the backup. A killed writer can leave one of each,
-    /// and an older copy of the manifest any number.
+    /// Returns the snapshots and segments that begin after the end of the backup. A killed writer can leave one of
+    /// each, and an older copy of the manifest any number.
     pub fn files_after_end(&self, store: &dyn Store) -> Result<Vec<String>, Error> {
         let files = list(store)?;
         // A running writer has listed most of its new files by now.

@@ -1,8 +1,8 @@
 //! The file `quorate/lineage`: the lineage of the newest snapshots. Recovery rebuilds the rest from the log.
 //!
-//! The file names each snapshot that it describes by zxid and tree digest, and is ignored for any other. It therefore stays
-//! correct when ZooKeeper or an older version has run since, or `version-2` was replaced. Losing it only makes verdicts unknown,
-//! so a failure to write it stops nothing.
+//! The file names each snapshot that it describes by zxid and tree digest, and is ignored for any other. It therefore
+//! stays correct when ZooKeeper or an older version has run since, or `version-2` was replaced. Losing it only makes
+//! verdicts unknown, so a failure to write it stops nothing.
 
 use alloc::vec::Vec;
 

@@ -395,8 +395,8 @@ impl Disk {
             }
             Job::Watermark(job) => {
                 if self.mark.on_op_done(job, result.is_ok()) {
-                    let text = "cannot write quorate/watermark: after a crash, recovery may be unable to tell a torn log \
-                         tail from corruption";
+                    let text = "cannot write quorate/watermark: after a crash, recovery may be unable to tell a torn \
+                                log tail from corruption";
                     ctx.events.push(DiskEvent::Warning(text.into()));
                 }
             }

@@ -1,4 +1,5 @@
-//! Keeps logs and snapshots in `quorate-kept` before they are deleted, where they may be the only copy of a committed transaction.
+//! Keeps logs and snapshots in `quorate-kept` before they are deleted, where they may be the only copy of a committed
+//! transaction.
 
 use alloc::format;
 use alloc::sync::Arc;

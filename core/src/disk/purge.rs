@@ -120,7 +120,8 @@ impl Disk {
         let old: Vec<FileName> = self.files.snaps.iter().filter(|s| s.zxid < zxid).map(|s| s.name.clone()).collect();
         let old: Vec<FileName> = old.into_iter().filter(|name| !self.readers.reads(name)).collect();
         self.files.snaps.retain(|s| !old.contains(&s.name));
-        // Repeating the removals in flight would keep a disk busy forever once they take longer than the purge interval.
+        // Repeating the removals in flight would keep a disk busy forever once they take longer than the purge
+        // interval.
         let (in_flight, failed): (BTreeMap<_, _>, BTreeMap<_, _>) = core::mem::take(&mut self.purge.removing)
             .into_iter()
             .partition(|(ticket, _)| io.jobs.get(*ticket).is_some());

@@ -1,7 +1,7 @@
 //! The file `quorate/resolution`: an operator's decision from `quorate members resolve`, which recovery carries out.
 //!
-//! The file changes only after all other steps are durable, and each step can be repeated, so a crash at any point is harmless.
-//! A running server writes the file and recovers again; the offline command writes the same file.
+//! The file changes only after all other steps are durable, and each step can be repeated, so a crash at any point is
+//! harmless. A running server writes the file and recovers again; the offline command writes the same file.
 
 use alloc::format;
 use alloc::vec;
@@ -62,7 +62,8 @@ fn decode(bytes: &[u8]) -> Option<Stored> {
     }
 }
 
-/// Returns the name and content of the file in `quorate/` that makes a stopped server carry out `resolution` at its next start.
+/// Returns the name and content of the file in `quorate/` that makes a stopped server carry out `resolution` at its
+/// next start.
 #[must_use]
 pub fn resolution_file(resolution: Resolution) -> (&'static str, Vec<u8>) {
     (name::RESOLUTION, encode(Stored::Pending(resolution)))

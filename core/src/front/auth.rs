@@ -174,8 +174,8 @@ fn authenticate(conn: &mut Conn, scheme: &str, data: Option<&[u8]>, cfg: &PeerCo
     }
 }
 
-/// Returns whether this identity fits within the connection's limits on size and number. An identity that the connection already has
-/// always fits.
+/// Returns whether this identity fits within the connection's limits on size and number. An identity that the
+/// connection already has always fits.
 fn identity_fits(conn: &Conn, scheme: &str, id: &str, cfg: &PeerConfig) -> bool {
     let used_bytes: usize = conn.ids.iter().map(|id| id.scheme().len() + id.id().len() + 8).sum();
     conn.ids.iter().any(|existing| existing.scheme() == scheme && existing.id() == id)

@@ -23,7 +23,8 @@ impl Conn {
         offset < self.searched && self.is_ping(frame)
     }
 
-    /// Returns when a client that does not ping needs a frame. The C and Java clients give up after 2/3 of their timeout.
+    /// Returns when a client that does not ping needs a frame. The C and Java clients give up after 2/3 of their
+    /// timeout.
     fn needs_frame_at(&self) -> Millis {
         self.replied_at + Millis::from(self.timeout) * 11 / 20
     }

@@ -57,10 +57,10 @@ mod version {
     pub(super) const TRACING: i32 = 12;
 }
 
-const NO_COMPRESSION: &str = "a ClickHouse client asks for compression, which Quorate does not support; turn off use_compression in its \
-     <zookeeper> section";
-const NO_LONG_XIDS: &str = "a ClickHouse client asks for 64-bit xids, which quorate.keeper.enabled=false turns off; turn off use_xid_64 in \
-     its <zookeeper> section";
+const NO_COMPRESSION: &str = "a ClickHouse client asks for compression, which Quorate does not support; turn off \
+                              use_compression in its <zookeeper> section";
+const NO_LONG_XIDS: &str = "a ClickHouse client asks for 64-bit xids, which quorate.keeper.enabled=false turns off; \
+                              turn off use_xid_64 in its <zookeeper> section";
 const NO_TRACING: &str = "a ClickHouse client asks to send tracing contexts, which Quorate does not support; turn off \
      pass_opentelemetry_tracing_context in its <zookeeper> section";
 
@@ -150,7 +150,8 @@ impl Front {
     ) -> bool {
         self.take_staged(slot);
         if keeper::is_write(code) || matches!(Opcode::of(code), Some(Opcode::Write(_))) {
-            // ClickHouse compares its writes with the announced limit too, and would lose its session with the connection.
+            // ClickHouse compares its writes with the announced limit too, and would lose its session with the
+            // connection.
             let state = RequestState::Header { zxid: HeaderZxid::Last, err: ErrorCode::BadArguments };
             let limit = ctx.cfg.limits.frame_max;
             if !core::mem::replace(&mut self.keeper.warned_of_long_write, true) {

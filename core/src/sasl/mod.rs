@@ -3,8 +3,8 @@
 //!
 //! A `Peer` holds no passwords. It emits [`Event::Login`](crate::event::Event::Login), and its driver, which has the
 //! credentials, responds with [`Input::Login`](crate::event::Input::Login). As a result, no recording or copy of a
-//! `Peer` contains a password, and a slow system Kerberos library does not block it. [`CredentialStore`] computes that response
-//! for DIGEST-MD5 and keeps no state between steps; `quorate_sim` uses it too.
+//! `Peer` contains a password, and a slow system Kerberos library does not block it. [`CredentialStore`] computes that
+//! response for DIGEST-MD5 and keeps no state between steps; `quorate_sim` uses it too.
 
 mod credentials;
 mod digest;

@@ -19,8 +19,9 @@ const CLOCK_MASK: i64 = (1 << 40) - 1;
 /// may carry into the clock bits.
 ///
 /// The clock bits never go backwards. They start at the wall clock, but always above the range that this server
-/// reserved on disk before a restart, and above this server's newest id in the tree ([`SessionIdGenerator::raise`]). The counter
-/// starts at a random value, which is the only protection against duplicates if the reservation on disk was lost.
+/// reserved on disk before a restart, and above this server's newest id in the tree ([`SessionIdGenerator::raise`]).
+/// The counter starts at a random value, which is the only protection against duplicates if the reservation on disk was
+/// lost.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SessionIdGenerator {
     /// The low byte of the server id, shifted into the top byte.

@@ -111,8 +111,8 @@ pub enum ScanResult {
         /// The checksum of the record.
         sum: u32,
     },
-    /// The records end here, because the file ends or zero padding starts. [`TailSearch`] checks whether the rest is really
-    /// all zeros.
+    /// The records end here, because the file ends or zero padding starts. [`TailSearch`] checks whether the rest is
+    /// really all zeros.
     End {
         /// The file offset at which the records end.
         at: u64,

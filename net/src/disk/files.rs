@@ -160,8 +160,8 @@ impl Files {
         }
     }
 
-    /// Closes the files that another lane may have renamed or removed. An unsynced file stays open unless it is known to have lost its
-    /// name, because closing it would discard a pending write error.
+    /// Closes the files that another lane may have renamed or removed. An unsynced file stays open unless it is known
+    /// to have lost its name, because closing it would discard a pending write error.
     fn close_stale(&mut self) -> Result<()> {
         self.open.retain(|o| o.unsynced);
         for i in (0..self.open.len()).rev() {
@@ -375,7 +375,8 @@ impl Files {
                 Err(e) if e.kind() == ErrorKind::NotFound && !is_link() => {}
                 // Operators keep their own links in dataDir, and it holds no history.
                 Err(_) if dir == Dir::Base && is_link() => {}
-                // The file may hold data, even behind a broken link to an unmounted volume. Omitting it would let the core overwrite it.
+                // The file may hold data, even behind a broken link to an unmounted volume. Omitting it would let the
+                // core overwrite it.
                 Err(e) => {
                     let what = if is_link() { "follow the symbolic link" } else { "stat" };
                     return Err(DiskError::Io(format!("cannot {what} {}: {e}", entry.path().display())));

@@ -118,11 +118,13 @@ fn refuse_unintended_loss(parts: &CutPlan, after: Zxid) -> Result<()> {
         (Some(Damage { at, what, .. }), last) if first_lost <= after => {
             let way_out = last.map_or("move the file away".to_owned(), |last| format!("pass --after {last}"));
             Err(format!(
-                "the log is damaged at byte {at} ({what}), before {after}; to lose everything after the damage, {way_out}"
+                "the log is damaged at byte {at} ({what}), before {after}; to lose everything after the damage, \
+                 {way_out}"
             ))
         }
         (None, None) if first_lost.0 - 1 != after.0 => Err(format!(
-            "the log begins with {first_lost}, so --after {after} would remove all of it; check the zxid, or move the file away"
+            "the log begins with {first_lost}, so --after {after} would remove all of it; check the zxid, or move the \
+             file away"
         )),
         _ => Ok(()),
     }
@@ -219,7 +221,10 @@ fn files_after_cut(log: &DataFile, after: Zxid, data_dir: Option<&Path>, out: &m
     if let Some(dir) = data_dir {
         snapshots = sources::snapshots(dir)?;
     } else if snapshots.is_empty() {
-        out.note("warning: no snapshots next to this log; if it is in a dataLogDir, pass --data-dir to list those that are newer");
+        out.note(
+            "warning: no snapshots next to this log; if it is in a dataLogDir, pass --data-dir to list those \
+             that are newer",
+        );
     }
     let later = logs.into_iter().filter(|other| other.zxid > log.zxid);
     let later = later.chain(snapshots.into_iter().filter(|snapshot| snapshot.zxid > Some(after)));

@@ -111,7 +111,8 @@ impl ForcedReconfig {
         &self.plan
     }
 
-    /// Backs up and rewrites the server's accepted epoch and configuration, and checks that the new members take effect.
+    /// Backs up and rewrites the server's accepted epoch and configuration, and checks that the new members take
+    /// effect.
     pub fn apply(self) -> Result<(), ForceError> {
         let Self { plan, file, config, current, next, epoch, .. } = &self;
         let failed = |e: io::Error| {
@@ -165,13 +166,13 @@ fn last_zxid(config: &ServerConfig) -> Result<Zxid, ForceError> {
                  later writes would be lost ({what}). Nothing was changed"
             ),
             hint: Some(
-                "run this command on another surviving server, or restore a backup (quorate restore --help). To give up \
-                 the later writes instead, cut the log (quorate log cut --help) and run this command again",
+                "run this command on another surviving server, or restore a backup (quorate restore --help). To give \
+                 up the later writes instead, cut the log (quorate log cut --help) and run this command again",
             ),
         }),
         None if newest == Zxid::ZERO => Err(ForceError::failed(format!(
-            "cannot continue from this server: it has no history, because {} holds no transactions. Run this command on \
-             a server that still has its data, or restore a backup (quorate restore --help)",
+            "cannot continue from this server: it has no history, because {} holds no transactions. Run this command \
+             on a server that still has its data, or restore a backup (quorate restore --help)",
             config.data_dir.display()
         ))),
         None => Ok(newest),

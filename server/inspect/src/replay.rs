@@ -103,8 +103,8 @@ impl<'a> Backup<'a> {
         let snapshots = sources::snapshots(self.path)?;
         let Some(newest) = snapshots.last().filter(|_| sources::are_in_data_dir(&snapshots)) else { return Ok(None) };
         Ok(Some(format!(
-            "{}: no transaction logs found, so everything written after the newest snapshot is missing; if the server has a \
-             dataLogDir, pass it with --log-dir; to use the snapshot alone, name the file {}",
+            "{}: no transaction logs found, so everything written after the newest snapshot is missing; if the server \
+             has a dataLogDir, pass it with --log-dir; to use the snapshot alone, name the file {}",
             self.path.display(),
             newest.shown()
         )))
@@ -115,7 +115,8 @@ impl<'a> Backup<'a> {
         sources::refuse_nested_copy(self.log_dir.unwrap_or(self.path))
     }
 
-    /// Like [`Backup::replay`], but refuses a data directory whose logs are elsewhere, and warns about what a lone file lacks.
+    /// Like [`Backup::replay`], but refuses a data directory whose logs are elsewhere, and warns about what a lone file
+    /// lacks.
     pub(super) fn replay_for_restore(&self, out: &mut Out) -> Checked<Replayed> {
         self.refuse_nested_copy()?;
         if let Some(missing) = self.missing_logs()? {
@@ -223,7 +224,8 @@ struct Replay {
     applied: Applied,
     transactions: u64,
     time: Option<Millis>,
-    /// The last transaction before an epoch change, or the snapshot's, until a digest confirms that nothing is missing after it.
+    /// The last transaction before an epoch change, or the snapshot's, until a digest confirms that nothing is missing
+    /// after it.
     unconfirmed: Option<Zxid>,
     /// The first transaction whose digest differs from the tree's although no transaction can be missing before it.
     mismatch: Option<Zxid>,
@@ -343,7 +345,8 @@ impl Replay {
             _ if check == DigestCheck::Matches => {}
             Some(good) => {
                 let what = format!(
-                    "the digest of transaction {zxid} does not match: a log is missing after {good}, or is another ensemble's"
+                    "the digest of transaction {zxid} does not match: a log is missing after {good}, or is another \
+                     ensemble's"
                 );
                 self.failure = Some((what, good.max(self.snapshot_end)));
             }

@@ -1,9 +1,9 @@
 //! Writes the tree of a backup into an empty data directory, for `quorate restore --data-dir` and
 //! `quorate snapshot restore`.
 //!
-//! Clients of the old ensemble may still be running. They must not resume their sessions on a tree that went back in time, and a server
-//! refuses a client that has seen a newer zxid than its own. So the restored snapshot has no sessions and a much higher epoch. Both depend
-//! only on the backup, so every member writes the same file.
+//! Clients of the old ensemble may still be running. They must not resume their sessions on a tree that went back in
+//! time, and a server refuses a client that has seen a newer zxid than its own. So the restored snapshot has no
+//! sessions and a much higher epoch. Both depend only on the backup, so every member writes the same file.
 
 use std::fs;
 use std::io::Write as _;
@@ -28,8 +28,8 @@ use crate::replay::{self, Backup, Replayed};
 use crate::target;
 pub use crate::target::{Target, check_empty, is_unfinished};
 
-/// How many elections the old ensemble may have held since the backup. Zxids stay below 2^53, which JSON readers keep exact, for 31
-/// restores in a row.
+/// How many elections the old ensemble may have held since the backup. Zxids stay below 2^53, which JSON readers keep
+/// exact, for 31 restores in a row.
 const EPOCH_JUMP: Epoch = 0x1_0000;
 
 /// The result of the command in JSON.
@@ -179,8 +179,8 @@ pub fn new_epoch(backup: Epoch, chosen: Option<Epoch>, data_dir: &Path) -> Resul
     }
     match highest_epoch_below(data_dir, 2) {
         Some((seen, file)) if seen >= epoch => Err(format!(
-            "{} shows that the old ensemble reached epoch {seen}, and a server at epoch {epoch} would refuse its clients; pass \
-             --epoch {} on every member",
+            "{} shows that the old ensemble reached epoch {seen}, and a server at epoch {epoch} would refuse its \
+             clients; pass --epoch {} on every member",
             text::path(&file.to_string_lossy()),
             (seen / EPOCH_JUMP + 1) * EPOCH_JUMP
         )),

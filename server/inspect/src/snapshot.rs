@@ -239,7 +239,10 @@ fn verify(given: &Path, json: bool, out: &mut Out) -> Result<bool> {
     }
     if !intact && !json {
         out.line(&match newest_intact {
-            Some(newest_intact) => format!("quorate serve: would start from {newest_intact}, provided that the logs continue from there without a gap"),
+            Some(newest_intact) => format!(
+                "quorate serve: would start from {newest_intact}, provided that the logs \
+                 continue from there without a gap"
+            ),
             None => "quorate serve: an ensemble member would fetch a snapshot from the leader; a standalone server \
                  would refuse to start, so restore a backup"
                 .to_owned(),

@@ -222,8 +222,8 @@ impl PrepareContext<'_> {
         let session = self.session.0;
         self.exceeded.warn(self.mono_ms, || {
             format!(
-                "Memory budget exceeded: refused {what:.PATH_SHOWN$} from session 0x{session:x} [needed bytes={needed}, \
-                 quorate.memory.budget={limit}]"
+                "Memory budget exceeded: refused {what:.PATH_SHOWN$} from session 0x{session:x} [needed \
+                 bytes={needed}, quorate.memory.budget={limit}]"
             )
         });
         Err(self.rules.budget_error.into())

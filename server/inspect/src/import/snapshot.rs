@@ -99,8 +99,8 @@ impl Snapshot {
         snapshot.load(znodes, zxid, out)?;
         if let Some(first) = snapshot.orphans.first().filter(|_| !drop_orphans) {
             return Err(Error::Refused(format!(
-                "the parent of {} is missing or ephemeral; unless the file is damaged, pass --drop-orphans to leave out \
-                 {} that no path from the root leads to",
+                "the parent of {} is missing or ephemeral; unless the file is damaged, pass --drop-orphans to leave \
+                 out {} that no path from the root leads to",
                 text::path(first),
                 text::count(snapshot.orphans.len() as u64, "znode")
             )));
@@ -157,7 +157,9 @@ fn read_version(input: &mut Input) -> Result<u8> {
     let why = match input.peek()? {
         [] => "the file is empty".to_owned(),
         [b'Z', b'K', b'S', b'N', ..] | [0x1f, 0x8b, ..] => {
-            "this is not a snapshot of ClickHouse Keeper; for one of ZooKeeper or Quorate, use `quorate snapshot restore`".to_owned()
+            "this is not a snapshot of ClickHouse Keeper; for one of ZooKeeper or Quorate, use `quorate snapshot \
+             restore`"
+                .to_owned()
         }
         // ClickHouse's own blocks start with a checksum of 16 bytes, the method and two lengths of at most 1 MiB or so.
         start if !is_compressed && matches!(start.get(16..25), Some([0x82, _, _, 0..=0x20, 0, _, _, 0..=0x20, 0])) => {
@@ -239,15 +241,16 @@ fn read_znode(input: &mut Input, version: u8, acls: &BTreeMap<u64, i64>) -> Resu
     }
     if !is_dropped && !is_valid_path(&path) {
         return Err(Error::Refused(format!(
-            "ZooKeeper's clients cannot use the path {}; unless the file is damaged, delete that znode in Keeper and take a new snapshot",
+            "ZooKeeper's clients cannot use the path {}; unless the file is damaged, delete that znode in Keeper and \
+             take a new snapshot",
             shown()
         )));
     }
     let acl = *acls.get(&acl).ok_or_else(|| damaged(format!("{} has the undefined ACL {acl}", shown())))?;
     let Some(cversion) = i32::try_from(counter).ok().filter(|counter| *counter >= 0).or(is_dropped.then_some(0)) else {
         return Err(Error::Refused(format!(
-            "the sequence counter of {} is {counter}, but ZooKeeper's counters have 31 bits; recreate the table or other \
-             object that owns this znode, and take a new snapshot",
+            "the sequence counter of {} is {counter}, but ZooKeeper's counters have 31 bits; recreate the table or \
+             other object that owns this znode, and take a new snapshot",
             shown()
         )));
     };

@@ -1,9 +1,9 @@
 //! Names every public path of the released commits 33ea2f6 and 86d3871: modules, items, fields, variants and methods.
 //!
-//! The check is that this module compiles; nothing in it runs. The lists come from rustdoc's JSON output for those commits.
-//! Left out are `Leader::has_waited` and the named fields of three enum variants, which 86d3871 had already removed.
-//! `tests/api/check` compares the whole API with e6cf843c.
-//! Never remove an entry. If one stops compiling, add an alias to the crate's `compat` module.
+//! The check is that this module compiles; nothing in it runs. The lists come from rustdoc's JSON output for those
+//! commits. Left out are `Leader::has_waited` and the named fields of three enum variants, which 86d3871 had already
+//! removed. `tests/api/check` compares the whole API with e6cf843c. Never remove an entry. If one stops compiling, add
+//! an alias to the crate's `compat` module.
 #![allow(dead_code, deprecated, unused_imports, clippy::let_unit_value)]
 
 macro_rules! items {
