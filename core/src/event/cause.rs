@@ -49,6 +49,8 @@ causes! {
 
 impl CloseReason {
     /// Returns the specific cause, if [`CloseCause`] has a variant for it.
+    // The released variants hold only a text, and programs match on them. A typed variant would silently bypass their
+    // arms, so the text identifies the cause. Both sides take it from the table above.
     #[must_use]
     pub fn cause(&self) -> Option<CloseCause> {
         let (Self::Misbehaved(text) | Self::Timeout(text) | Self::Limit { key: text, .. }) = self else { return None };
