@@ -4,10 +4,11 @@
 //! something shared stand in a [`Line`], and are resumed in order of arrival.
 //!
 //! To add a reason for waiting, add a [`Wait`] and return it from [`Front::obstacle`], or from [`Front::admit`] if it
-//! depends on the whole request. When the reason has ended, call [`Front::progress`] or [`Front::end_wait`]
-//! respectively.
+//! depends on the whole request. `wake` serves the lines. When a wait without a line is over, call
+//! [`Front::progress`] or [`Front::end_wait`] respectively.
 
 mod invariants;
+mod wake;
 
 use alloc::collections::VecDeque;
 
@@ -289,39 +290,5 @@ impl Front {
         if let Some(slot) = self.admission.lines[line as usize].pop_front().and_then(|link| self.slot(link)) {
             self.conns[slot].next.is_in_line[line as usize] = false;
         }
-    }
-
-    /// Removes the first connection from a line and returns its slot, if `may_go` allows that.
-    #[inline]
-    fn take_first(&mut self, line: Line, may_go: impl FnOnce(&mut Self, usize) -> bool) -> Option<usize> {
-        let slot = self.first_in(line)?;
-        may_go(self, slot).then(|| {
-            self.leave(line);
-            slot
-        })
-    }
-
-    /// Enforces the limits on memory, and resumes the waiting connections as far as their limits allow. Every input
-    /// that can free something ends with this.
-    pub(super) fn resume_blocked(&mut self, ctx: &mut FrontCtx<'_>) {
-        loop {
-            self.enforce_totals(ctx);
-            let ready = self
-                .take_first(Line::InFlight, |front, _| front.has_room_in_flight(ctx.cfg))
-                .or_else(|| self.take_first(Line::MoveRecord, |front, slot| !front.awaits_move_record(slot)))
-                .or_else(|| self.take_first(Line::Multis, |front, _| front.has_room_for_multis()))
-                .or_else(|| self.take_first(Line::RequestMemory, Self::try_reserve_input));
-            let Some(slot) = ready else { break };
-            self.end_wait(slot, ctx);
-        }
-        // Large replies are much work, so their requests continue in turns.
-        let mut promised = 0;
-        while let Some(slot) = self
-            .take_first(Line::OversizedReply, Self::try_become_oversized)
-            .or_else(|| self.take_first(Line::ReplyMemory, |front, slot| front.promise_output(slot, &mut promised)))
-        {
-            self.set_wait(slot, Some(Wait::Turn), ctx.now.mono_ms);
-        }
-        self.watch_for_stalls(ctx);
     }
 }

@@ -30,7 +30,8 @@ impl Conn {
 impl Front {
     /// Handles an applied transaction: notifies watchers, replies to the requesting client, and resumes the requests
     /// queued after that one.
-    pub fn applied(&mut self, header: &TxnHeader, txn: &Txn<'_>, applied: &Applied, ctx: &mut FrontCtx<'_>) {
+    #[inline]
+    pub(super) fn on_applied(&mut self, header: &TxnHeader, txn: &Txn<'_>, applied: &Applied, ctx: &mut FrontCtx<'_>) {
         let changes = &applied.changes[..];
         plant!(ctx.cfg.mutants, EventBehindReply => let changes = &changes[..0]);
         // No client may see the new state before the event that announces it.
@@ -41,7 +42,6 @@ impl Front {
         self.finish(header, txn, &applied.result, ctx);
         self.namespaces.record_write(txn);
         plant!(ctx.cfg.mutants, EventBehindReply => self.notify(header.zxid, &applied.changes, ctx));
-        self.resume_blocked(ctx);
     }
 
     fn notify(&mut self, zxid: Zxid, changes: &[NodeChange], ctx: &mut FrontCtx<'_>) {

@@ -79,7 +79,7 @@ impl Front {
     }
 
     /// Adds an identity that the transport has authenticated, such as the subject of a TLS client certificate.
-    pub fn proved(&mut self, link: LinkId, scheme: &str, id: &str, ctx: &mut FrontCtx<'_>) {
+    pub(super) fn on_proved(&mut self, link: LinkId, scheme: &str, id: &str, ctx: &mut FrontCtx<'_>) {
         let Some(slot) = self.slot(link) else { return };
         let conn = &mut self.conns[slot];
         if !identity_fits(conn, scheme, id, ctx.cfg) {

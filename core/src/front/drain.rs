@@ -18,7 +18,7 @@ impl Front {
     }
 
     /// Refuses new sessions, and closes every connection once its pending requests are answered.
-    pub(crate) fn drain_all(&mut self, ctx: &mut FrontCtx<'_>) {
+    pub(super) fn on_drain_all(&mut self, ctx: &mut FrontCtx<'_>) {
         self.is_draining = true;
         self.slots_where(|_| true).into_iter().for_each(|slot| self.drain(slot, ctx));
     }
@@ -31,13 +31,12 @@ impl Front {
     }
 
     /// Drains a random share of the connections, so that their clients spread over the ensemble.
-    pub(crate) fn shed(&mut self, percent: u8, ctx: &mut FrontCtx<'_>) {
+    pub(super) fn on_shed(&mut self, percent: u8, ctx: &mut FrontCtx<'_>) {
         let mut slots = self.slots_where(|conn| conn.stage == Stage::Live);
         let seed = ctx.cfg.seed ^ ctx.now.mono_ms.cast_unsigned();
         slots.sort_by_cached_key(|slot| nth_random(seed, self.conns[*slot].link.0));
         slots.truncate(self.shed_count(percent));
         slots.into_iter().for_each(|slot| self.drain(slot, ctx));
-        self.resume_blocked(ctx);
     }
 
     fn drain(&mut self, slot: usize, ctx: &mut FrontCtx<'_>) {

@@ -203,7 +203,7 @@ impl Front {
     ///
     /// `before` is `None` if the session has expired. Otherwise it is the last zxid proposed before the session moved
     /// here; transactions up to it were requested on other connections.
-    pub fn revalidated(&mut self, session: SessionId, before: Option<Zxid>, ctx: &mut FrontCtx<'_>) {
+    pub(super) fn on_revalidated(&mut self, session: SessionId, before: Option<Zxid>, ctx: &mut FrontCtx<'_>) {
         let Some(slot) = self.by_session.get(&session.0).map(|slot| *slot as usize) else { return };
         let Stage::Revalidating(read_only) = self.conns[slot].stage else { return };
         if let Some(before) = before {
@@ -218,7 +218,7 @@ impl Front {
     }
 
     /// Completes the handshake of a resumed local session after the leader has acknowledged the resumption.
-    pub fn returned(&mut self, session: SessionId, ctx: &mut FrontCtx<'_>) {
+    pub(super) fn on_returned(&mut self, session: SessionId, ctx: &mut FrontCtx<'_>) {
         let Some(slot) = self.by_session.get(&session.0).map(|slot| *slot as usize) else { return };
         let Stage::ResumingLocal(read_only) = self.conns[slot].stage else { return };
         self.serve(slot, read_only, ctx);

@@ -16,7 +16,6 @@ use crate::config::PeerConfig;
 use crate::error::CloseReason;
 use crate::event::Event;
 use crate::failover::Fallback;
-use crate::front::admission::Line;
 use crate::front::conn::{Conn, PendingRequest, RequestState, Stage};
 use crate::front::idle::IdleQueue;
 use crate::front::keeper::Dialect;
@@ -112,13 +111,13 @@ impl Front {
     }
 
     /// Closes every connection for this reason and stops serving.
-    pub(crate) fn abandon_connections(&mut self, reason: Fallback, ctx: &mut FrontCtx<'_>) {
+    pub(super) fn on_abandon_connections(&mut self, reason: Fallback, ctx: &mut FrontCtx<'_>) {
         self.fall_back_where(reason, |_| true, ctx);
-        self.stop_serving(ctx);
+        self.on_stop_serving(ctx);
     }
 
     /// Stops serving and holds the connections. `contact` is the last contact with the leader or its quorum, in ms.
-    pub(crate) fn suspend(&mut self, contact: Millis, ctx: &mut FrontCtx<'_>) {
+    pub(super) fn on_suspend(&mut self, contact: Millis, ctx: &mut FrontCtx<'_>) {
         let since = ctx.now.mono_ms;
         let until = since + ctx.cfg.timing.failover_hold_ms;
         plant!(ctx.cfg.mutants, HoldWithoutDeadline => let until = Millis::MAX);
@@ -149,10 +148,10 @@ impl Front {
     }
 
     /// Closes the held connections whose time is up.
-    pub(crate) fn expire_hold(&mut self, ctx: &mut FrontCtx<'_>) {
+    pub(super) fn on_expire_hold(&mut self, ctx: &mut FrontCtx<'_>) {
         let now = ctx.now.mono_ms;
         if self.hold.as_ref().is_some_and(|hold| hold.until <= now) {
-            return self.abandon_connections(Fallback::Deadline, ctx);
+            return self.on_abandon_connections(Fallback::Deadline, ctx);
         }
         while let Some(links) = self.hold.as_mut().and_then(|hold| hold.deadlines.pop_due(now)) {
             for link in links {
@@ -164,7 +163,7 @@ impl Front {
     }
 
     /// Serves the held connections again. Every transaction of earlier epochs must have been applied.
-    pub(crate) fn resume(&mut self, info: ServeInfo, is_same_epoch: bool, ctx: &mut FrontCtx<'_>) {
+    pub(super) fn on_resume(&mut self, info: ServeInfo, is_same_epoch: bool, ctx: &mut FrontCtx<'_>) {
         let Some(hold) = self.hold.take() else { return };
         plant!(ctx.cfg.mutants, ResendInSameEpoch => let is_same_epoch = false);
         if is_same_epoch {
@@ -198,7 +197,6 @@ impl Front {
                 self.progress(slot, ctx);
             }
         }
-        self.resume_blocked(ctx);
     }
 
     /// Submits the pending writes and syncs again, and returns their number.
@@ -231,15 +229,6 @@ impl Front {
         self.moves_committed.is_some_and(|committed| committed < self.conns[slot].since)
     }
 
-    /// Records how far the history is committed, or `None` if the leader logs no moves, and serves the connections that
-    /// have waited for that.
-    pub(crate) fn commit_moves(&mut self, committed: Option<Zxid>, ctx: &mut FrontCtx<'_>) {
-        self.moves_committed = committed;
-        if !self.admission.is_empty(Line::MoveRecord) {
-            self.resume_blocked(ctx);
-        }
-    }
-
     /// Handles a move record. If it is newer than the connection's own, the session has left this connection: its
     /// writes have no effect, and later transactions with the same xids are not theirs.
     pub(super) fn on_move_record(&mut self, session: SessionId, zxid: Zxid, ctx: &mut FrontCtx<'_>) {
@@ -264,11 +253,10 @@ impl Front {
     }
 
     /// Closes the connections whose sessions might expire elsewhere, because the last contact was `silence` ms ago.
-    pub(crate) fn close_without_contact(&mut self, silence: Millis, ctx: &mut FrontCtx<'_>) {
+    pub(super) fn on_close_without_contact(&mut self, silence: Millis, ctx: &mut FrontCtx<'_>) {
         let cfg = ctx.cfg;
         let limit = |conn: &Conn| (conn.timeout > 0).then(|| silence_limit(conn.timeout, cfg));
         self.fall_back_where(Fallback::NoContact, |conn| limit(conn).is_some_and(|limit| limit <= silence), ctx);
         self.shortest_silence_limit = self.conns.iter().filter_map(|(_, conn)| limit(conn)).min();
-        self.resume_blocked(ctx);
     }
 }

@@ -102,10 +102,9 @@ impl Front {
         if all < cfg.limits.slow_log_bytes() { own } else { 0 }
     }
 
-    /// Exempts this many bytes of proposed writes from the limit on bytes in flight, and resumes the waiting writes.
-    pub(crate) fn exempt_proposals(&mut self, bytes: usize, ctx: &mut FrontCtx<'_>) {
+    /// Exempts this many bytes of proposed writes from the limit on bytes in flight.
+    pub(super) const fn on_exempt_proposals(&mut self, bytes: usize, _: &mut FrontCtx<'_>) {
         self.slow_log.exempt_bytes = bytes;
-        self.resume_blocked(ctx);
     }
 
     /// Returns whether `buf` starts with a write that the limit on bytes in flight blocks. Only the header is needed,

@@ -327,7 +327,7 @@ impl Front {
     // ----- opening and closing connections -----
 
     /// Registers a new client connection, or closes it if a connection limit is reached.
-    pub fn opened(&mut self, link: LinkId, remote: SocketAddr, ctx: &mut FrontCtx<'_>) {
+    pub(super) fn on_opened(&mut self, link: LinkId, remote: SocketAddr, ctx: &mut FrontCtx<'_>) {
         let limits = &ctx.cfg.limits;
         let ip = remote.ip().to_canonical();
         let of_address = self.by_address.get(&ip).copied().unwrap_or(0);
@@ -351,11 +351,10 @@ impl Front {
     }
 
     /// Cleans up after a connection that the client or the network has closed.
-    pub fn closed(&mut self, link: LinkId, ctx: &mut FrontCtx<'_>) {
+    pub(super) fn on_closed(&mut self, link: LinkId, ctx: &mut FrontCtx<'_>) {
         plant!(ctx.cfg.mutants, ResendForClosedConnection => if self.is_holding() { return });
         if let Some(slot) = self.slot(link) {
             self.remove_conn(slot, ctx);
-            self.resume_blocked(ctx);
         }
     }
 
@@ -395,15 +394,15 @@ impl Front {
     }
 
     /// Starts accepting client sessions.
-    pub fn start_serving(&mut self, info: ServeInfo, ctx: &mut FrontCtx<'_>) {
+    pub(super) fn on_start_serving(&mut self, info: ServeInfo, ctx: &mut FrontCtx<'_>) {
         if self.serving.is_some() {
-            self.stop_serving(ctx);
+            self.on_stop_serving(ctx);
         }
         self.serving = Some(info);
     }
 
     /// Stops serving after this server has lost its role, and closes every client connection without a reply.
-    pub fn stop_serving(&mut self, ctx: &mut FrontCtx<'_>) {
+    pub(super) fn on_stop_serving(&mut self, ctx: &mut FrontCtx<'_>) {
         self.serving = None;
         self.hold = None;
         self.shortest_silence_limit = None;
@@ -424,7 +423,7 @@ impl Front {
 
     /// Runs the timers that are due: keep-alives, delayed requests and authentication failures, stalled and idle
     /// connections, and local session expiry.
-    pub fn tick(&mut self, ctx: &mut FrontCtx<'_>) {
+    pub(super) fn on_tick(&mut self, ctx: &mut FrontCtx<'_>) {
         let now = ctx.now.mono_ms;
         self.keep_alive(ctx);
         self.resume_delayed(ctx);
@@ -458,7 +457,6 @@ impl Front {
         for session in self.local.expire(now) {
             self.end_session(session, CloseReason::Timeout("the local session expired"), ctx);
         }
-        self.resume_blocked(ctx);
     }
 
     /// Returns whether `link` is the connection of `session` on this server.
@@ -508,7 +506,8 @@ impl Front {
     // ----- input and output -----
 
     /// Processes bytes received from a client.
-    pub fn bytes(&mut self, link: LinkId, bytes: &[u8], ctx: &mut FrontCtx<'_>) {
+    #[inline]
+    pub(super) fn on_bytes(&mut self, link: LinkId, bytes: &[u8], ctx: &mut FrontCtx<'_>) {
         let Some(slot) = self.slot(link) else { return };
         self.stats.bytes_received += bytes.len() as u64;
         self.advance_window(ctx.now.mono_ms);
@@ -527,12 +526,11 @@ impl Front {
             conn.inbox.push(bytes);
             self.rescan(slot, ctx);
         }
-        // A connection closed above may have had a sync in flight, which frees capacity for others.
-        self.resume_blocked(ctx);
     }
 
     /// Records that the driver has written `bytes` bytes of a connection's output to the socket.
-    pub fn drained(&mut self, link: LinkId, bytes: usize, ctx: &mut FrontCtx<'_>) {
+    #[inline]
+    pub(super) fn on_drained(&mut self, link: LinkId, bytes: usize, ctx: &mut FrontCtx<'_>) {
         let Some(slot) = self.slot(link) else { return };
         let conn = &self.conns[slot];
         let (was_full, has_spooled) = (conn.unsent() > ctx.cfg.limits.client_output_bytes, !conn.spool.is_empty());
@@ -549,7 +547,6 @@ impl Front {
         if was_full || has_spooled {
             self.progress(slot, ctx);
         }
-        self.resume_blocked(ctx);
     }
 
     /// Extends the idle deadline of a connection that was active. Before the handshake, the deadline is not extended.

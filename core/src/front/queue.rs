@@ -145,7 +145,7 @@ impl Front {
     }
 
     /// Completes the oldest pending sync of a connection, which the leader has now ordered.
-    pub fn synced(&mut self, link: LinkId, ctx: &mut FrontCtx<'_>) {
+    pub(super) fn on_synced(&mut self, link: LinkId, ctx: &mut FrontCtx<'_>) {
         let Some(slot) = self.slot(link) else { return };
         let waiting = |p: &&mut PendingRequest| matches!(p.state, RequestState::Sync { .. });
         let Some(p) = self.conns[slot].pending.iter_mut().find(waiting) else { return };
@@ -153,13 +153,12 @@ impl Front {
         p.state = RequestState::Synced { len };
         self.in_flight.sub(len);
         self.progress(slot, ctx);
-        self.resume_blocked(ctx);
     }
 
     /// Completes this learner's oldest pending sync, which the leader has now answered.
-    pub fn synced_oldest(&mut self, ctx: &mut FrontCtx<'_>) {
+    pub(super) fn on_synced_oldest(&mut self, ctx: &mut FrontCtx<'_>) {
         if let Some(SyncCaller::Client(link)) = self.syncs.pop_front() {
-            self.synced(link, ctx);
+            self.on_synced(link, ctx);
         }
     }
 
@@ -176,7 +175,14 @@ impl Front {
     }
 
     /// Fails a request that the leader rejected without a transaction. The error is sent in request order.
-    pub fn refused(&mut self, link: LinkId, session: SessionId, cxid: i32, err: ErrorCode, ctx: &mut FrontCtx<'_>) {
+    pub(super) fn on_refused(
+        &mut self,
+        link: LinkId,
+        session: SessionId,
+        cxid: i32,
+        err: ErrorCode,
+        ctx: &mut FrontCtx<'_>,
+    ) {
         let Some(slot) = self.slot(link).filter(|slot| self.conns[*slot].session == session) else {
             self.forget_orphan(session, cxid);
             return;
@@ -199,12 +205,11 @@ impl Front {
             self.conns[slot].pending[i].state = RequestState::Header { zxid: HeaderZxid::Last, err };
         }
         self.progress(slot, ctx);
-        self.resume_blocked(ctx);
     }
 
     /// Drops a request whose session has ended. The request gets no reply, and the connection is closed after the
     /// earlier requests are answered (docs/protocol/client.md 2.3).
-    pub fn dropped(&mut self, link: LinkId, session: SessionId, cxid: i32, ctx: &mut FrontCtx<'_>) {
+    pub(super) fn on_dropped(&mut self, link: LinkId, session: SessionId, cxid: i32, ctx: &mut FrontCtx<'_>) {
         let is_target = |p: &PendingRequest| p.xid == cxid && p.state.awaited_opcode().is_some();
         let slot = self.slot(link).filter(|slot| self.conns[*slot].session == session);
         let Some((slot, i)) = slot.and_then(|slot| Some((slot, self.conns[slot].pending.iter().position(is_target)?)))
@@ -216,7 +221,6 @@ impl Front {
         self.leave_flight(slot, i);
         self.conns[slot].pending[i].state = RequestState::End { reply: None, why };
         self.progress(slot, ctx);
-        self.resume_blocked(ctx);
     }
 
     fn forget_orphan(&mut self, session: SessionId, cxid: i32) {

@@ -105,7 +105,7 @@ impl Front {
     }
 
     /// Handles the driver's result for one step of a client's SASL authentication.
-    pub fn login(&mut self, link: LinkId, answer: Answer, ctx: &mut FrontCtx<'_>) {
+    pub(super) fn on_login(&mut self, link: LinkId, answer: Answer, ctx: &mut FrontCtx<'_>) {
         let Some(slot) = self.slot(link) else { return };
         let conn = &mut self.conns[slot];
         let SaslState::AwaitingDriver { nonce, last_token } = core::mem::take(&mut conn.login) else {
@@ -166,7 +166,6 @@ impl Front {
         let request = self.conns[slot].pending.iter_mut().find(|p| matches!(p.state, RequestState::Login));
         request.expect("a SASL step in progress must have a pending request").state = state;
         self.progress(slot, ctx);
-        self.resume_blocked(ctx);
     }
 
     pub(super) fn reply_token(

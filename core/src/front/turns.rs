@@ -138,7 +138,7 @@ impl Front {
     }
 
     /// Gives a new budget to the connection that has waited longest for one, and serves it.
-    pub fn give_turn(&mut self, ctx: &mut FrontCtx<'_>) {
+    pub(super) fn on_give_turn(&mut self, ctx: &mut FrontCtx<'_>) {
         self.turns.paused_until.take_if(|until| *until <= ctx.now.mono_ms);
         if self.turns.paused_until.is_none()
             && let Some(slot) = self.first_in(Line::Turn)
@@ -149,7 +149,6 @@ impl Front {
             self.turns.is_turn_owed = false;
             self.end_wait(slot, ctx);
             self.turns.current = None;
-            self.resume_blocked(ctx);
         }
     }
 

@@ -33,6 +33,20 @@ fn replies(client: &Client, server: &mut Standalone) -> Vec<(i32, ErrorCode, i64
 }
 
 #[test]
+fn refusing_the_write_of_a_closed_connection_lets_the_next_request_in() {
+    let (mut s, mut a) = server(throttled());
+    let mut b = Client::connect(&mut s);
+    s.hold();
+    a.send(&mut s, &set("/"));
+    a.send(&mut s, &set("/"));
+    b.send(&mut s, &set("/"));
+    s.disconnect(a.link);
+    s.refuse_oldest(ErrorCode::SessionMoved);
+    assert_eq!(s.stats().waited, 1);
+    assert_eq!(s.held(), 2, "the waiting write must be submitted without a further input");
+}
+
+#[test]
 fn request_that_waits_too_long_fails_in_order() {
     let (mut s, mut a) = server(throttled());
     let (mut b, mut c) = (Client::connect(&mut s), Client::connect(&mut s));

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{Ipv4Addr, SocketAddr};
 
 use quorate_core::config::PeerConfig;
+use quorate_core::error::ErrorCode;
 use quorate_core::event::{Action, Outbox, Role};
 use quorate_core::front::{Front, FrontCtx, FrontEffect, FrontEffects, FrontStats, ServeInfo};
 use quorate_core::ids::{LinkId, Millis, Now, SessionId, Zxid};
@@ -96,6 +97,18 @@ impl Standalone {
             self.settle();
         }
         n
+    }
+
+    /// Returns the number of held requests.
+    pub(crate) fn held(&self) -> usize {
+        self.waiting.len()
+    }
+
+    /// Rejects the oldest held request without a transaction, as the leader may.
+    pub(crate) fn refuse_oldest(&mut self, err: ErrorCode) {
+        let Some(FrontEffect::Submit { link, request }) = self.waiting.pop_front() else { panic!("nothing is held") };
+        self.with_front(|front, ctx| front.refused(link, request.session, request.cxid, err, ctx));
+        self.settle();
     }
 
     /// Returns the zxid of the last transaction.
