@@ -20,7 +20,9 @@ use crate::knob::Knob;
 use crate::message::Framed;
 use crate::sasl;
 pub use cause::CloseCause;
-pub use outbox::{Messages, Outbox};
+#[doc(hidden)]
+pub use outbox::Messages;
+pub use outbox::Outbox;
 
 #[doc(hidden)]
 pub use crate::compat::event::*;
@@ -89,6 +91,7 @@ pub enum LinkEvent<'a> {
     /// Bytes have arrived together with the already decoded messages in them, which the driver took from the sender's
     /// [`Outbox::messages`]. The effect is the same as for `Bytes`, but decoding is skipped. This only works if the
     /// sender runs in the same process.
+    #[doc(hidden)]
     Messages {
         /// The received bytes, as in `Bytes`.
         bytes: &'a [u8],

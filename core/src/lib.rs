@@ -33,43 +33,64 @@
 //!
 //! `examples/one_server.rs` extends this example with a client. `docs/embedding.md` in the repository lists what a
 //! driver must do.
+//!
+//! This documentation shows the supported API. The hidden modules are public for Quorate's own packages and tests.
 #![no_std]
 #![forbid(unsafe_code)]
 
 extern crate alloc;
 
 mod address;
+#[doc(hidden)]
 pub mod backup;
 mod cache;
 mod compat;
 pub mod config;
+#[doc(hidden)]
 pub mod disk;
+#[doc(hidden)]
 pub mod election;
 pub mod error;
 pub mod event;
+#[doc(hidden)]
 pub mod failover;
+#[doc(hidden)]
 pub mod front;
 mod hash;
+#[doc(hidden)]
 pub mod histogram;
 pub mod ids;
 mod invariant;
 pub mod jute;
 pub mod knob;
+#[doc(hidden)]
 pub mod lineage;
+#[doc(hidden)]
 pub mod machine;
+#[doc(hidden)]
 pub mod memory;
+#[doc(hidden)]
 pub mod message;
+#[doc(hidden)]
 pub mod mutant;
+#[doc(hidden)]
 pub mod peer;
+#[doc(hidden)]
 pub mod quorum;
+#[doc(hidden)]
 pub mod quorum_auth;
+#[doc(hidden)]
 pub mod request;
 pub mod sasl;
+#[doc(hidden)]
 pub mod session;
 mod slots;
+#[doc(hidden)]
 pub mod tree;
+#[doc(hidden)]
 pub mod watch;
 pub mod wire;
+#[doc(hidden)]
 pub mod zab;
 
 pub use config::{BudgetError, Configuration, Ensemble, Member, MemberKind, PeerConfig, PeerOptions};
@@ -78,7 +99,9 @@ pub use event::{
     Action, AdminCommand, Dir, DiskOp, DiskReply, Event, FileName, Halt, Input, Lane, LinkEvent, Outbox, Payload, Port,
     Role,
 };
+pub use failover::Fallback;
 pub use ids::{DiskOpId, Epoch, LinkId, Millis, Now, SessionId, Sid, Zxid};
+#[doc(hidden)]
 pub use invariant::BrokenInvariant;
 pub use machine::Machine;
 pub use memory::MemoryDisk;

@@ -1,7 +1,7 @@
 //! Connects one [`Machine`] to real sockets, disks and clocks.
 //!
 //! [`Driver`] is the event loop. One thread owns the state machine. In each iteration it waits for I/O, passes
-//! everything that is ready to the state machine as inputs, submits disk operations to the two disk threads ([`disk`]),
+//! everything that is ready to the state machine as inputs, submits disk operations to the two disk threads,
 //! and flushes each link (connection). This crate contains no protocol logic: it passes bytes on as they arrive and
 //! does no framing.
 //!
@@ -41,6 +41,7 @@
 mod actions;
 mod clock;
 mod compat;
+#[doc(hidden)]
 pub mod disk;
 mod driver;
 mod files;
@@ -60,15 +61,21 @@ mod timers;
 mod tls;
 mod unreachable;
 
-pub use disk::DataDirs;
+pub use disk::{DataDirs, DirLock};
 pub use driver::Driver;
-pub use files::raise_limit as raise_file_limit;
-pub use key_limit::limit_by_bytes;
 pub use machine::{ExitReason, FourLetterReply, Host, Machine};
 pub use remote::Remote;
-pub use settings::{Bind, Limits, Ports, Settings, TlsModes, is_any, without_zone};
-pub use thread::join_until;
+pub use settings::{Bind, Limits, Ports, Settings, TlsModes};
 pub use tls::{Credentials, TlsMode, TlsPeer};
+
+// These are public for Quorate's own packages.
+#[doc(hidden)]
+pub use {
+    files::raise_limit as raise_file_limit,
+    key_limit::limit_by_bytes,
+    settings::{is_any, without_zone},
+    thread::join_until,
+};
 
 #[doc(hidden)]
 pub use crate::compat::root::*;

@@ -62,6 +62,7 @@ impl Remote {
     ///
     /// # Errors
     /// The system cannot make a loopback connection.
+    #[doc(hidden)]
     pub fn connect_as(&self, remote: SocketAddr, identities: Vec<(String, String)>) -> io::Result<TcpStream> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
         let near = TcpStream::connect_timeout(&listener.local_addr()?, Duration::from_secs(1))?;
@@ -86,6 +87,7 @@ impl Remote {
 
     /// Blocks outgoing connections to these addresses and closes the existing ones. Replaces the previous list of
     /// blocked addresses.
+    #[doc(hidden)]
     pub fn cut_off(&self, addresses: Vec<SocketAddr>) {
         *self.blocked.lock().unwrap_or_else(PoisonError::into_inner) = addresses;
         self.blocked_changed.store(true, Ordering::SeqCst);

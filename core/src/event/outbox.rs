@@ -57,11 +57,13 @@ impl Outbox {
     /// Creates an outbox that keeps the decoded messages as well as their bytes, for
     /// [`LinkEvent::Messages`](super::LinkEvent::Messages).
     #[must_use]
+    #[doc(hidden)]
     pub fn with_messages() -> Self {
         Self { messages: Some(Vec::new()), ..Self::default() }
     }
     /// Creates an empty outbox that continues this one's sequences of connection ids and disk operation ids.
     #[must_use]
+    #[doc(hidden)]
     pub fn successor(&self) -> Self {
         Self { next_ticket: self.next_ticket, next_link: self.next_link, ..Self::default() }
     }
@@ -80,6 +82,7 @@ impl Outbox {
     }
     /// Returns a cursor over the sent messages, for use during one pass over the actions.
     #[must_use]
+    #[doc(hidden)]
     pub fn messages(&self) -> Messages<'_> {
         Messages(self.messages.as_deref().unwrap_or_default())
     }
@@ -127,6 +130,7 @@ impl Outbox {
         end - start
     }
     /// Like [`Outbox::send_with`], but also records the message that `fill` encodes, if this outbox keeps messages.
+    #[doc(hidden)]
     pub fn send_message(
         &mut self,
         link: LinkId,

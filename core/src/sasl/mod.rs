@@ -22,7 +22,9 @@ use crate::ids::LinkId;
 pub use credentials::{CredentialStore, Service};
 pub use digest::{Account, Realm};
 pub(crate) use failures::AuthFailures;
-pub use nonce::{Nonce, NonceGenerator};
+pub use nonce::Nonce;
+#[doc(hidden)]
+pub use nonce::NonceGenerator;
 
 #[doc(hidden)]
 pub use crate::compat::sasl::*;

@@ -1,10 +1,13 @@
 //! The client protocol: frames, the handshake, headers and watch events (docs/protocol/client.md 1 to 3).
 
 mod change;
+#[doc(hidden)]
 pub mod keeper;
 mod reply;
 mod request;
+#[doc(hidden)]
 pub mod virtual_znodes;
+#[doc(hidden)]
 pub mod words;
 
 use alloc::vec::Vec;
@@ -15,9 +18,12 @@ use crate::error::{DecodeError, ErrorCode};
 use crate::ids::{SessionId, Zxid};
 use crate::jute::{JStr, Put, Reader, frame};
 
+#[doc(hidden)]
 pub use change::{NodeChange, SharedAcl};
 pub use reply::{MultiResult, Response};
-pub use request::{Create, MultiHeader, Request, Undecodable, check_body, check_write};
+pub use request::{Create, Request, Undecodable};
+#[doc(hidden)]
+pub use request::{MultiHeader, check_body, check_write};
 
 #[doc(hidden)]
 pub use crate::compat::wire_client::*;
@@ -227,6 +233,7 @@ impl<'a> WatcherEvent<'a> {
 
 /// Appends a watch event as a complete frame. `zxid` is the zxid of the change, or -1 for an event that setWatches
 /// triggers (docs/protocol/client.md 7.2).
+#[doc(hidden)]
 pub fn encode_event(kind: EventKind, path: &str, zxid: Zxid, out: &mut Vec<u8>) {
     frame(out, |out| {
         ReplyHeader { xid: xid::EVENT, zxid, err: ErrorCode::Ok }.encode(out);
@@ -241,6 +248,7 @@ pub fn encode_event(kind: EventKind, path: &str, zxid: Zxid, out: &mut Vec<u8>) 
 ///
 /// A length that is negative or above `max` is rejected without waiting for the frame's body (docs/protocol/client.md
 /// 8.1).
+#[doc(hidden)]
 pub fn frame_len(buf: &[u8], max: usize) -> Result<Option<usize>, DecodeError> {
     let Some(head) = buf.first_chunk::<4>() else { return Ok(None) };
     match usize::try_from(i32::from_be_bytes(*head)) {

@@ -232,6 +232,7 @@ impl<'a> Request<'a> {
     }
 
     /// Like [`Request::decode`], but takes an opcode that is already parsed.
+    #[doc(hidden)]
     pub fn decode_as(op: Opcode, body: &'a [u8]) -> Result<Self, Undecodable> {
         Self::read(op, &mut Reader::new(body))
     }
