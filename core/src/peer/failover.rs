@@ -31,10 +31,10 @@ impl Peer {
     }
 
     /// Returns the epoch that the leader was in before its election, if that leader logs session moves.
-    const fn leaders_previous_epoch(&self) -> Option<Epoch> {
+    fn leaders_previous_epoch(&self) -> Option<Epoch> {
         match &self.state {
             State::Leading(p) => p.zab.logs_moves_since,
-            State::Following(l) => l.leader_logs_moves_since,
+            State::Following(l) => l.leader_logs_moves_since(),
             _ => None,
         }
     }

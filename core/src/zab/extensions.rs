@@ -1,8 +1,12 @@
 //! The encodings of Quorate's protocol extensions, which the leader and the learner share: the marker and flags in the
 //! handshake, and an observer's id in a forwarded request. They occupy bytes that ZooKeeper ignores.
 
+use alloc::vec::Vec;
+
+use serde::{Deserialize, Serialize};
+
 use crate::ids::{Epoch, Sid, Zxid};
-use crate::jute::Reader;
+use crate::jute::{Put, Reader};
 use crate::lineage::{Provenance, Verdict};
 
 /// Identifies a Quorate server. It follows a `LearnerInfo` or LEADERINFO, where ZooKeeper ignores it, and precedes
@@ -24,66 +28,90 @@ pub(crate) const FLAG_CLAIM: i32 = 8;
 /// Learner flag: [`Samples`](crate::lineage::Samples) follow the claim.
 pub(crate) const FLAG_SAMPLES: i32 = 16;
 
-/// Learner flag: the learner wants confirmed contact. LEADERINFO flag: the leader gives it, so the zxid of each echo is
-/// the learner's clock reading, which comes back in CONTACT.
+/// Learner flag: the learner wants confirmed contact.
 pub(crate) const FLAG_CONTACT: i32 = 256;
 
 /// Learner flag: the learner delays the requests of a resumed session until its move record is committed, so the
 /// response to REVALIDATE need not wait for that.
 pub(crate) const FLAG_AWAITS_MOVES: i32 = 512;
 
-/// LEADERINFO flag: after ACKEPOCH, the leader sends heartbeat PINGs and accepts those of the learner.
-pub(crate) const FLAG_PINGS: i32 = 1;
+/// What a Quorate leader tells a Quorate learner in LEADERINFO, after the protocol version.
+///
+/// The encoding is the marker, the flags, and then the optional fields that the flags announce.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct LeaderExtension {
+    /// Whether both sides send heartbeat PINGs from ACKEPOCH until UPTODATE.
+    pub(crate) pings: bool,
+    /// Whether the leader counts the learner as a voter, even if the learner does not know yet that it is one.
+    pub(crate) votes: bool,
+    /// Whether the leader prepares the writes of Keeper's dialect (docs/protocol/keeper.md).
+    pub(crate) keeper_writes: bool,
+    /// Whether the leader has inherited a configuration, and will propose it as its first transaction.
+    pub(crate) inherits: bool,
+    /// Whether the leader confirms contact. The zxid of each echo is then the learner's clock reading, which comes back
+    /// in CONTACT.
+    pub(crate) confirms_contact: bool,
+    /// The verdict on the learner's claim, if the leader checks claims.
+    pub(crate) verdict: Option<Verdict>,
+    /// The leader's current epoch at its election, if it logs a move record for every resumed session
+    /// (docs/failover.md).
+    pub(crate) logs_moves_since: Option<Epoch>,
+    /// If the verdict covers the contents of the history: whether the epochs alone would have given a proof, and the
+    /// leader's provenance.
+    pub(crate) provenance: Option<(bool, Provenance)>,
+}
 
-/// LEADERINFO flag: the leader counts the learner as a voter, even if the learner does not know yet that it is one.
-pub(crate) const FLAG_VOTES: i32 = 2;
+impl LeaderExtension {
+    const PINGS: i32 = 1;
+    const VOTES: i32 = 2;
+    const VERDICT_MASK: i32 = 12;
+    const VERDICTS: [(i32, Verdict); 3] = [(4, Verdict::Unknown), (8, Verdict::Proved), (12, Verdict::LossAccepted)];
+    const KEEPER_WRITES: i32 = 16;
+    const INHERITS: i32 = 32;
+    const LOGS_MOVES: i32 = 64;
+    const PROVENANCE: i32 = 128;
+    const CONTACT: i32 = 256;
 
-/// LEADERINFO flag: the leader prepares the writes of Keeper's dialect (docs/protocol/keeper.md).
-pub(crate) const FLAG_KEEPER_WRITES: i32 = 16;
-
-/// LEADERINFO flag: the leader has inherited a configuration, and will propose it as its first transaction.
-pub(crate) const FLAG_INHERITS: i32 = 32;
-
-/// LEADERINFO flag: the leader logs a move record for every resumed session (docs/failover.md). The flags are followed
-/// by the leader's current epoch at its election.
-pub(crate) const FLAG_LOGS_MOVES: i32 = 64;
-
-/// LEADERINFO flag: the verdict covers the contents of the history. After the previous epoch, if any, follow a bool
-/// (whether the epochs alone would have given a proof) and the leader's [`Provenance`].
-pub(crate) const FLAG_PROVENANCE: i32 = 128;
-
-/// Returns what [`FLAG_PROVENANCE`] announces from the data of a LEADERINFO.
-pub(crate) fn read_provenance(data: &[u8]) -> Option<(bool, Provenance)> {
-    let mut r = Reader::new(data.get(4..)?);
-    let flags = (r.i32() == Ok(QUORATE_MARKER)).then(|| r.i32().ok())?.filter(|flags| flags & FLAG_PROVENANCE != 0)?;
-    if flags & FLAG_LOGS_MOVES != 0 {
-        r.i64().ok()?;
+    pub(crate) fn encode(&self, out: &mut Vec<u8>) {
+        let flags = [
+            (Self::PINGS, self.pings),
+            (Self::VOTES, self.votes),
+            (Self::KEEPER_WRITES, self.keeper_writes),
+            (Self::INHERITS, self.inherits),
+            (Self::LOGS_MOVES, self.logs_moves_since.is_some()),
+            (Self::PROVENANCE, self.provenance.is_some()),
+            (Self::CONTACT, self.confirms_contact),
+        ];
+        let verdicts = Self::VERDICTS.map(|(bits, verdict)| (bits, self.verdict == Some(verdict)));
+        out.put_i32(QUORATE_MARKER);
+        out.put_i32(flags.iter().chain(&verdicts).filter(|(_, is_set)| *is_set).map(|(bits, _)| bits).sum());
+        if let Some(epoch) = self.logs_moves_since {
+            out.put_i64(epoch);
+        }
+        if let Some((shares_epoch, provenance)) = &self.provenance {
+            out.put_bool(*shares_epoch);
+            provenance.encode(out);
+        }
     }
-    Some((r.bool().ok()?, Provenance::decode(&mut r)?))
-}
 
-/// Returns the leader's previous epoch from the data of a LEADERINFO, if the leader logs moves.
-pub(crate) fn read_previous_epoch(data: &[u8]) -> Option<Epoch> {
-    let mut r = Reader::new(data.get(4..)?);
-    let logs_moves = r.i32() == Ok(QUORATE_MARKER) && r.i32().ok()? & FLAG_LOGS_MOVES != 0;
-    r.i64().ok().filter(|_| logs_moves)
-}
-
-/// Two bits of the flags of a LEADERINFO hold the verdict on the learner's claim. Zero means that the leader does not
-/// check claims.
-const VERDICTS: [(i32, Verdict); 3] = [(4, Verdict::Unknown), (8, Verdict::Proved), (12, Verdict::LossAccepted)];
-const VERDICT_MASK: i32 = 12;
-
-/// Returns the flags of a LEADERINFO for this verdict.
-pub(crate) fn verdict_flags(verdict: Option<Verdict>) -> i32 {
-    VERDICTS.iter().find(|(_, known)| Some(*known) == verdict).map_or(0, |(flags, _)| *flags)
-}
-
-/// Returns the verdict in the data of a LEADERINFO.
-pub(crate) fn read_verdict(data: &[u8]) -> Option<Verdict> {
-    let mut r = Reader::new(data.get(4..)?);
-    let flags = (r.i32() == Ok(QUORATE_MARKER)).then(|| r.i32().ok()).flatten()?;
-    VERDICTS.iter().find(|(known, _)| *known == flags & VERDICT_MASK).map(|(_, verdict)| *verdict)
+    /// Returns `None` if `data` does not come from a Quorate leader. A field that is cut short counts as absent.
+    pub(crate) fn decode(data: &[u8]) -> Option<Self> {
+        let mut r = Reader::new(data);
+        r.i32().ok().filter(|marker| *marker == QUORATE_MARKER)?;
+        let flags = r.i32().unwrap_or_default();
+        let has = |flag: i32| flags & flag != 0;
+        let verdict = Self::VERDICTS.iter().find(|(bits, _)| *bits == flags & Self::VERDICT_MASK);
+        Some(Self {
+            pings: has(Self::PINGS),
+            votes: has(Self::VOTES),
+            keeper_writes: has(Self::KEEPER_WRITES),
+            inherits: has(Self::INHERITS),
+            confirms_contact: has(Self::CONTACT),
+            verdict: verdict.map(|(_, verdict)| *verdict),
+            logs_moves_since: if has(Self::LOGS_MOVES) { r.i64().ok() } else { None },
+            provenance: if has(Self::PROVENANCE) { r.bool().ok().zip(Provenance::decode(&mut r)) } else { None },
+        })
+    }
 }
 
 /// Encodes an observer's id for the zxid field of a forwarded request, which is otherwise unused.

@@ -19,10 +19,7 @@ use crate::jute::Put;
 use crate::mutant::plant;
 use crate::quorum::{Tally, Verifier};
 use crate::wire::packet::kind;
-use crate::zab::extensions::{
-    FLAG_CONTACT, FLAG_INHERITS, FLAG_KEEPER_WRITES, FLAG_LOGS_MOVES, FLAG_PINGS, FLAG_PROVENANCE, FLAG_VOTES,
-    QUORATE_MARKER, verdict_flags,
-};
+use crate::zab::extensions::LeaderExtension;
 use crate::zab::leader::handler::{Handler, Stage};
 use crate::zab::leader::{Leader, Phase};
 use crate::zab::{Ctx, Effect};
@@ -157,39 +154,38 @@ impl Leader {
         self.discovery.promise(self.me, intact, ctx.verifier);
         ctx.effects.push(Effect::EpochKnown(self.epoch));
         let epoch = self.epoch;
-        let flags = self.flags();
+        let extension = self.extension();
         for h in self.handlers.values_mut().filter(|h| h.stage == Stage::EpochPending) {
-            Self::send_leader_info(h, epoch, flags, ctx);
+            Self::send_leader_info(h, epoch, &extension, ctx);
         }
         self.try_start_epoch(ctx);
     }
 
-    /// Returns the flags of LEADERINFO that are the same for every learner, and the epoch that follows them.
-    fn flags(&self) -> (i32, Option<Epoch>) {
-        let keeper_writes = if self.keeper_writes { FLAG_KEEPER_WRITES } else { 0 };
-        let inherits = if self.inherited.is_some() && !self.established() { FLAG_INHERITS } else { 0 };
-        let logs_moves = if self.logs_moves_since.is_some() { FLAG_LOGS_MOVES } else { 0 };
-        (FLAG_PINGS | keeper_writes | inherits | logs_moves, self.logs_moves_since)
+    /// Returns the part of LEADERINFO's extension that is the same for every learner.
+    fn extension(&self) -> LeaderExtension {
+        LeaderExtension {
+            pings: true,
+            keeper_writes: self.keeper_writes,
+            inherits: self.inherited.is_some() && !self.established(),
+            logs_moves_since: self.logs_moves_since,
+            ..LeaderExtension::default()
+        }
     }
 
-    fn send_leader_info(h: &mut Handler, epoch: Epoch, (flags, previous): (i32, Option<Epoch>), ctx: &mut Ctx<'_>) {
+    fn send_leader_info(h: &mut Handler, epoch: Epoch, common: &LeaderExtension, ctx: &mut Ctx<'_>) {
         h.stage = Stage::AckEpoch;
         let mut data = Vec::with_capacity(8);
         data.put_i32(crate::wire::packet::LearnerInfo::PROTOCOL);
         if h.ours {
-            // The marker tells the learner that this leader understands its flags. ZooKeeper reads only the first four
-            // bytes.
-            data.put_i32(QUORATE_MARKER);
             let votes = !h.observer && h.sid.is_some_and(|sid| ctx.verifier.is_voter(sid));
-            let votes = if votes && ctx.cfg.features.reconfig { FLAG_VOTES } else { 0 };
-            let contact = if h.confirms_contact { FLAG_CONTACT } else { 0 };
-            let provenance = if h.shares_epoch.is_some() { FLAG_PROVENANCE } else { 0 };
-            data.put_i32(flags | votes | contact | provenance | verdict_flags(h.verdict));
-            previous.into_iter().for_each(|epoch| data.put_i64(epoch));
-            if let Some(shares_epoch) = h.shares_epoch {
-                data.put_bool(shares_epoch);
-                ctx.history.provenance().encode(&mut data);
-            }
+            let extension = LeaderExtension {
+                votes: votes && ctx.cfg.features.reconfig,
+                confirms_contact: h.confirms_contact,
+                verdict: h.verdict,
+                provenance: h.shares_epoch.map(|shares_epoch| (shares_epoch, ctx.history.provenance().clone())),
+                ..*common
+            };
+            extension.encode(&mut data);
         }
         h.send(ctx.out, kind::LEADERINFO, Zxid::new(epoch, 0), Some(&data));
     }
@@ -214,7 +210,7 @@ impl Leader {
         }
         self.choose_epoch(ctx);
         if !matches!(self.phase, Phase::Gathering | Phase::Fixing) {
-            Self::send_leader_info(h, self.epoch, self.flags(), ctx);
+            Self::send_leader_info(h, self.epoch, &self.extension(), ctx);
         }
     }
 

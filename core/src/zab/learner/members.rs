@@ -9,7 +9,7 @@ use crate::config::{Ensemble, Member, PeerConfig};
 use crate::disk::UnloggedMembers;
 use crate::ids::Zxid;
 use crate::mutant::plant;
-use crate::zab::learner::{Implementation, Learner};
+use crate::zab::learner::Learner;
 use crate::zab::{Ctx, Effect};
 
 impl Learner {
@@ -34,7 +34,7 @@ impl Learner {
         let is_inherited = offered > own.version && Zxid(offered).epoch() < self.epoch && is_unlogged(offered);
         let proposed = is_inherited.then(|| self.configuration.clone());
         let active = if is_unlogged(own.version) { Some(own.text().clone()) } else { stored.active.clone() };
-        if is_inherited && matches!(self.implementation, Implementation::Quorate { inherits: true, .. }) {
+        if is_inherited && self.extension.as_ref().is_some_and(|extension| extension.inherits) {
             // This leader activates it with a transaction, not with UPTODATE.
             self.configuration = Bytes::new();
         }
@@ -51,6 +51,6 @@ impl Learner {
         let changed = cfg.ensemble.as_ref().filter(|own| cfg.features.reconfig && Zxid(own.version).counter() > 0);
         let is_leader =
             |m: &Member| m.sid == self.leader && (m.quorum_list() == self.address || self.master != self.leader);
-        self.implementation == Implementation::Other && changed.is_some_and(|own| !own.voters().any(is_leader))
+        !self.leader_is_quorate() && changed.is_some_and(|own| !own.voters().any(is_leader))
     }
 }

@@ -37,13 +37,13 @@ use crate::wire::txn::decode_record;
 use crate::wire::txnlog::Record;
 use crate::zab::extensions::{
     FLAG_AWAITS_MOVES, FLAG_CLAIM, FLAG_CONTACT, FLAG_DOUBTFUL, FLAG_EMPTY, FLAG_HEARTBEATS, FLAG_SAMPLES,
-    QUORATE_MARKER, read_previous_epoch,
+    LeaderExtension, QUORATE_MARKER,
 };
 use crate::zab::{Ctx, Effect, log, log_is_full, packet_max, send_packet};
 use batches::Batches;
 use observer_master::ObserverMaster;
 use protect::Protection;
-use state::{Connection, Implementation, LearnerKind, PersistStep, Stage, SyncBase};
+use state::{Connection, LearnerKind, PersistStep, Stage, SyncBase};
 
 /// The number of attempts to connect to the leader before a new election starts (docs/protocol/quorum.md 1).
 const CONNECT_TRIES: u32 = 5;
@@ -81,10 +81,8 @@ pub struct Learner {
     /// The latest time as of which a quorum has confirmed the leader; `None` if the leader does not report that.
     confirmed_ms: Option<Millis>,
     pub(crate) epoch: Epoch,
-    /// Whether the leader runs Quorate, and which extensions it supports.
-    implementation: Implementation,
-    /// If the leader logs session moves, its current epoch at the time of its election.
-    pub(crate) leader_logs_moves_since: Option<Epoch>,
+    /// What the leader has announced in LEADERINFO, if it runs Quorate.
+    extension: Option<LeaderExtension>,
     /// When the next heartbeat PING is due.
     beat_at: Millis,
     /// Whether to request a full snapshot, because the local history is unusable.
@@ -157,8 +155,7 @@ impl Learner {
             heard_ms: ctx.now.mono_ms,
             confirmed_ms: None,
             epoch: 0,
-            implementation: Implementation::Other,
-            leader_logs_moves_since: None,
+            extension: None,
             beat_at: Millis::MAX,
             clean: matches!(ctx.disk.health(), Health::Damaged),
             leader_empty,
@@ -400,15 +397,15 @@ impl Learner {
     fn on_leader_info(&mut self, p: &Packet<'_>, ctx: &mut Ctx<'_>) -> Result<(), CloseReason> {
         let epoch = p.zxid.epoch();
         let accepted = ctx.disk.accepted_epoch();
-        self.on_verdict(p.data.unwrap_or_default());
+        // ZooKeeper reads only the protocol version, which has four bytes.
+        self.extension = p.data.and_then(|data| data.get(4..)).and_then(LeaderExtension::decode);
+        self.on_verdict();
         if epoch < accepted {
             self.check_old_epoch(p.zxid, ctx);
             return Err(CloseReason::Misbehaved(CloseCause::StaleEpoch.text()));
         }
-        self.implementation = Implementation::read(p.data.unwrap_or_default());
-        self.leader_logs_moves_since = read_previous_epoch(p.data.unwrap_or_default());
         self.confirmed_ms = self.leader_confirms_contact().then_some(Millis::MIN);
-        if self.implementation.may_count(self.duty) {
+        if self.may_be_counted() {
             self.duty = LearnerKind::Follower;
         }
         self.beat_at = if self.leader_pings() { ctx.now.mono_ms + ctx.cfg.timing.tick_ms / 2 } else { Millis::MAX };
@@ -540,7 +537,7 @@ impl Learner {
                 // A follower already has all earlier proposals. An observer may not, so a Quorate leader sends the
                 // zxid. If it logs moves, that is the zxid of this connection's record, and must stay exact.
                 let before =
-                    if self.leader_logs_moves_since.is_some() { p.zxid } else { ctx.history.last().max(p.zxid) };
+                    if self.leader_logs_moves_since().is_some() { p.zxid } else { ctx.history.last().max(p.zxid) };
                 if self.relay_revalidation(session, (valid, before), ctx) {
                     return Ok(());
                 }
@@ -695,18 +692,28 @@ impl Learner {
         self.base == SyncBase::Snapshot { installed: false }
     }
 
-    const fn leader_is_quorate(&self) -> bool {
-        matches!(self.implementation, Implementation::Quorate { .. })
+    /// Returns whether the leader may count this learner as a voter, even if the learner believes that it has no vote.
+    /// A proposed configuration also needs a quorum, and the learner may not have seen it. A ZooKeeper leader sends no
+    /// such flag: it may count any follower, but never an observer.
+    fn may_be_counted(&self) -> bool {
+        self.extension.as_ref().map_or(self.duty == LearnerKind::Guest, |extension| extension.votes)
     }
 
-    fn leader_pings(&self) -> bool {
-        matches!(self.implementation, Implementation::Quorate { pings: true, .. })
+    const fn leader_is_quorate(&self) -> bool {
+        self.extension.is_some()
+    }
+    const fn leader_pings(&self) -> bool {
+        matches!(self.extension, Some(LeaderExtension { pings: true, .. }))
     }
     const fn leader_confirms_contact(&self) -> bool {
-        matches!(self.implementation, Implementation::Quorate { confirms_contact: true, .. })
+        matches!(self.extension, Some(LeaderExtension { confirms_contact: true, .. }))
     }
     /// Returns whether the leader has announced that it prepares the writes of Keeper's dialect.
     pub(crate) const fn leader_prepares_keeper_writes(&self) -> bool {
-        matches!(self.implementation, Implementation::Quorate { keeper_writes: true, .. })
+        matches!(self.extension, Some(LeaderExtension { keeper_writes: true, .. }))
+    }
+    /// Returns the leader's current epoch at the time of its election, if it logs session moves.
+    pub(crate) fn leader_logs_moves_since(&self) -> Option<Epoch> {
+        self.extension.as_ref()?.logs_moves_since
     }
 }

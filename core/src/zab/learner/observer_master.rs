@@ -46,7 +46,7 @@ impl Learner {
             ctx.out.push(Action::Event(Event::PortMoves { port: Port::Quorum, address }));
             ctx.out.push(Action::Listen(Port::Quorum));
             let mut zab = Leader::observer_master(self.epoch, self.leader_prepares_keeper_writes(), ctx);
-            zab.logs_moves_since = self.leader_logs_moves_since;
+            zab.logs_moves_since = self.leader_logs_moves_since();
             self.relay = Some(Box::new(ObserverMaster {
                 zab,
                 syncs: VecDeque::new(),

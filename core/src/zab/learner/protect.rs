@@ -18,7 +18,6 @@ use crate::lineage::{Claim, Lineage, Provenance, Verdict};
 use crate::mutant::plant;
 use crate::tree::DataTree;
 use crate::wire::packet::Packet;
-use crate::zab::extensions::{read_provenance, read_verdict};
 use crate::zab::history::top_level;
 use crate::zab::learner::Learner;
 use crate::zab::{Conflict, Ctx, Effect};
@@ -64,10 +63,11 @@ impl Learner {
         samples.encode(data);
     }
 
-    /// Reads the leader's response to the claim from the data of a LEADERINFO.
-    pub(super) fn on_verdict(&mut self, data: &[u8]) {
+    /// Reads the leader's response to the claim from the extension of its LEADERINFO.
+    pub(super) fn on_verdict(&mut self) {
         let protection = &mut self.protection;
-        let (verdict, (shares_epoch, provenance)) = (read_verdict(data), read_provenance(data).unzip());
+        let verdict = self.extension.as_ref().and_then(|extension| extension.verdict);
+        let (shares_epoch, provenance) = self.extension.as_mut().and_then(|e| e.provenance.take()).unzip();
         protection.shares_epoch = shares_epoch.unwrap_or(verdict == Some(Verdict::Proved));
         // Earlier versions compare epochs only, which proves nothing about a fork within one.
         let is_unproved = provenance.is_none() && protection.shares_epoch && protection.claim.logged.zxid > Zxid::ZERO;

@@ -3,10 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use crate::ids::{LinkId, Millis, Zxid};
-use crate::jute::Reader;
 use crate::wire::inbuf::InBuf;
 use crate::wire::snapshot::StreamDecoder;
-use crate::zab::extensions::{FLAG_CONTACT, FLAG_INHERITS, FLAG_KEEPER_WRITES, FLAG_PINGS, FLAG_VOTES, QUORATE_MARKER};
 
 /// The protocol stage of a learner.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -61,26 +59,6 @@ pub(super) enum LearnerKind {
     ObserverWithoutLog,
 }
 
-/// The software that the leader runs, according to its LEADERINFO.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub(super) enum Implementation {
-    /// The leader does not run Quorate, or has not sent LEADERINFO yet.
-    Other,
-    /// The leader runs Quorate. `pings` is whether both sides send heartbeats until UPTODATE. `votes` is whether the
-    /// leader's active or proposed configuration lists this learner as a voter. `keeper_writes` is whether it prepares
-    /// the writes of Keeper's dialect.
-    Quorate {
-        pings: bool,
-        #[serde(default)]
-        votes: bool,
-        keeper_writes: bool,
-        /// Whether the configuration in NEWLEADER may be one that the leader has inherited and not yet activated.
-        #[serde(default)]
-        inherits: bool,
-        confirms_contact: bool,
-    },
-}
-
 /// The state on top of which the sync appends transactions.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(super) enum SyncBase {
@@ -99,29 +77,4 @@ pub(super) struct Connection {
     pub(super) undrained: usize,
     /// Whether the driver was told to stop reading from the link.
     pub(super) paused: bool,
-}
-
-impl Implementation {
-    /// Parses the data of a LEADERINFO. A Quorate leader appends its marker and flags to the protocol version.
-    pub(super) fn read(data: &[u8]) -> Self {
-        let word = |at: usize| Reader::new(data.get(at..).unwrap_or_default()).i32();
-        if word(4) != Ok(QUORATE_MARKER) {
-            return Self::Other;
-        }
-        let flags = word(8).unwrap_or_default();
-        Self::Quorate {
-            pings: flags & FLAG_PINGS != 0,
-            votes: flags & FLAG_VOTES != 0,
-            keeper_writes: flags & FLAG_KEEPER_WRITES != 0,
-            inherits: flags & FLAG_INHERITS != 0,
-            confirms_contact: flags & FLAG_CONTACT != 0,
-        }
-    }
-
-    /// Returns whether the leader may count this learner as a voter, even if the learner believes that it has no vote.
-    /// A proposed configuration also needs a quorum, and the learner may not have seen it. A ZooKeeper leader sends no
-    /// such flag: it may count any follower, but never an observer.
-    pub(super) fn may_count(self, duty: LearnerKind) -> bool {
-        matches!(self, Self::Quorate { votes: true, .. }) || (self == Self::Other && duty == LearnerKind::Guest)
-    }
 }
