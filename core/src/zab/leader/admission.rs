@@ -14,7 +14,7 @@ use crate::mutant::plant;
 use crate::wire::packet::kind;
 use crate::zab::leader::confirm::SyncOrigin;
 use crate::zab::leader::handler::{Handler, Stage};
-use crate::zab::leader::{Leader, Phase};
+use crate::zab::leader::{Leader, Mode, Phase};
 use crate::zab::{Conflict, Ctx, Effect};
 
 impl Leader {
@@ -27,7 +27,7 @@ impl Leader {
         samples: Option<&Samples>,
         ctx: &mut Ctx<'_>,
     ) -> Result<bool, CloseReason> {
-        let leading = (self.established() && !self.relays).then_some(self.epoch);
+        let leading = (self.established() && self.mode == Mode::Ensemble).then_some(self.epoch);
         let by_epochs = ctx.history.lineage().check(&claim, leading, ctx.cfg.mutants);
         let contents = samples.map_or(Contents::Unknown, |samples| ctx.history.compare(samples));
         let has_history = claim.logged.zxid > Zxid::ZERO;
@@ -51,7 +51,7 @@ impl Leader {
             }
             return Ok(true);
         }
-        if self.relays {
+        if self.mode == Mode::ObserverMaster {
             return Err(CloseReason::Refused(
                 "the observer has committed transactions that this observer master lacks",
             ));

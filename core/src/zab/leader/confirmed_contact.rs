@@ -19,8 +19,8 @@ use crate::mutant::plant;
 use crate::quorum::{Tally, Verifier};
 use crate::wire::packet::kind;
 use crate::zab::Ctx;
-use crate::zab::leader::Leader;
 use crate::zab::leader::handler::{Handler, Stage};
+use crate::zab::leader::{Leader, Mode};
 
 /// The number of a learner's first echoes that are followed by another PING at once. Connections that it has held
 /// through a leader change cannot wait for the periodic ones.
@@ -103,14 +103,14 @@ impl Leader {
 
     /// Records the contact with the quorum, before a follower is forgotten.
     pub(super) fn remember_contact(&mut self, ctx: &Ctx<'_>) {
-        if ctx.cfg.timing.failover_hold_ms > 0 && !self.relays {
+        if ctx.cfg.timing.failover_hold_ms > 0 && self.mode == Mode::Ensemble {
             self.contact.quorum_ms = self.quorum_contact(ctx.now.mono_ms, ctx.verifier);
         }
     }
 
     /// Sends back the clock readings that the latest echoes have confirmed.
     pub(super) fn confirm_contacts(&mut self, ctx: &mut Ctx<'_>) {
-        if !core::mem::take(&mut self.contact.has_news) || self.relays {
+        if !core::mem::take(&mut self.contact.has_news) || self.mode == Mode::ObserverMaster {
             return;
         }
         let (me, now, confirmations) = (self.me, ctx.now.mono_ms, self.confirmations());

@@ -11,7 +11,7 @@ use crate::quorum::{Tally, Verifier};
 use crate::wire::packet::kind;
 
 use crate::zab::leader::handler::{Handler, Stage, SyncSource};
-use crate::zab::leader::{Leader, Phase};
+use crate::zab::leader::{Leader, Mode, Phase};
 use crate::zab::{Ctx, Effect};
 
 /// The leader's record of its contact with the voters.
@@ -41,7 +41,7 @@ impl Leader {
     /// Returns whether this leader cannot commit anything until more voters join it.
     #[must_use]
     pub fn lacks_quorum(&self) -> bool {
-        !self.alone && (self.contact.short || !self.established())
+        self.mode == Mode::Ensemble && (self.contact.short || !self.established())
     }
 
     /// Returns whether the leader and the followers that match `filter` form a quorum.
@@ -121,7 +121,7 @@ impl Leader {
         for (link, why) in to_drop {
             self.with_handler(link, ctx, |_, _, _| Err(why));
         }
-        if self.relays {
+        if self.mode == Mode::ObserverMaster {
             return;
         }
         self.contact.short = self.established() && !self.has_quorum(ctx.verifier, Handler::synced);

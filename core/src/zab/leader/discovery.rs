@@ -21,7 +21,7 @@ use crate::quorum::{Tally, Verifier};
 use crate::wire::packet::kind;
 use crate::zab::extensions::LeaderExtension;
 use crate::zab::leader::handler::{Handler, Stage};
-use crate::zab::leader::{Leader, Phase};
+use crate::zab::leader::{Leader, Mode, Phase};
 use crate::zab::{Ctx, Effect};
 
 /// Why a leader is not established although a quorum of voters has responded.
@@ -201,7 +201,11 @@ impl Leader {
         }
         h.stage = Stage::EpochPending;
         let late = !matches!(self.phase, Phase::Gathering);
-        if late && !self.relays && h.accepted > self.epoch && h.sid.is_some_and(|sid| Self::may_have_voted(sid, ctx)) {
+        if late
+            && self.mode == Mode::Ensemble
+            && h.accepted > self.epoch
+            && h.sid.is_some_and(|sid| Self::may_have_voted(sid, ctx))
+        {
             // The learner can never follow this epoch. Only a new epoch lets it rejoin (docs/protocol/quorum.md 4, step
             // 2).
             self.record_accepted_epoch(h.accepted);

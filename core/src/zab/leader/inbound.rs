@@ -19,7 +19,7 @@ use crate::zab::extensions::{
     QUORATE_MARKER, decode_observer_id,
 };
 use crate::zab::leader::handler::{Handler, Stage};
-use crate::zab::leader::{Leader, Response};
+use crate::zab::leader::{Leader, Mode, Response};
 use crate::zab::{Ctx, Effect, packet_max};
 
 impl Leader {
@@ -106,7 +106,7 @@ impl Leader {
         if info.protocol < LearnerInfo::PROTOCOL {
             return Err(CloseReason::Misbehaved("the learner uses a protocol older than ZAB 1.0"));
         }
-        if self.relays && p.kind != kind::OBSERVERINFO {
+        if self.mode == Mode::ObserverMaster && p.kind != kind::OBSERVERINFO {
             return Err(CloseReason::Refused(
                 "this server is an observer master, not the leader, and accepts only observers",
             ));
@@ -132,7 +132,8 @@ impl Leader {
         h.sid = Some(info.sid);
         // The learner may not know yet that it has become a voter, and the new configuration may need its vote.
         // LEADERINFO tells it.
-        let is_voter = is_quorate && ctx.cfg.features.reconfig && !self.relays && ctx.verifier.is_voter(info.sid);
+        let is_voter =
+            is_quorate && ctx.cfg.features.reconfig && self.mode == Mode::Ensemble && ctx.verifier.is_voter(info.sid);
         plant!(ctx.cfg.mutants, NewVoterIsNotAsked => let is_voter = false);
         h.observer = p.kind == kind::OBSERVERINFO && !is_voter;
         h.ours = is_quorate;

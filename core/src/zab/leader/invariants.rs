@@ -9,7 +9,7 @@ use crate::zab::history::History;
 use crate::zab::leader::confirm::SyncOrigin;
 use crate::zab::leader::handler::{Handler, Stage};
 use crate::zab::leader::reconfig::rules_for;
-use crate::zab::leader::{Leader, Phase};
+use crate::zab::leader::{Leader, Mode, Phase};
 
 impl Leader {
     pub(crate) fn check_invariants(
@@ -24,7 +24,7 @@ impl Leader {
             h.check_invariants()?;
             self.check_handler(h)?;
         }
-        if self.relays {
+        if self.mode == Mode::ObserverMaster {
             invariant!(
                 self.established() && self.outstanding.is_empty() && self.confirm.waiting() == 0,
                 "an observer master neither proposes nor confirms"
@@ -32,7 +32,7 @@ impl Leader {
             invariant!(self.last_proposed == history.committed(), "an observer master has relayed every commit");
             return Ok(());
         }
-        if !self.alone {
+        if self.mode == Mode::Ensemble {
             self.check_phase(verifier, disk, history)?;
         }
         self.check_outstanding(verifier, disk, history)?;
@@ -114,13 +114,17 @@ impl Leader {
             Stage::Up => self.established(),
         };
         invariant!(stage_fits, "no learner is ahead of the leader's phase, or left behind in an earlier one");
-        invariant!(!self.relays || h.observer || h.sid.is_none(), "an observer master serves only observers");
+        invariant!(
+            self.mode != Mode::ObserverMaster || h.observer || h.sid.is_none(),
+            "an observer master serves only observers"
+        );
         invariant!(
             self.confirm.count(SyncOrigin::Rejected(h.link)) == usize::from(h.rejected.is_some()),
             "a rejected learner waits for a confirmation round"
         );
         invariant!(
-            self.relays || h.pending_syncs() == self.confirm.count(SyncOrigin::Learner(h.link)) + h.delayed_syncs(),
+            self.mode == Mode::ObserverMaster
+                || h.pending_syncs() == self.confirm.count(SyncOrigin::Learner(h.link)) + h.delayed_syncs(),
             "each pending sync of a learner waits in exactly one queue"
         );
         Ok(())

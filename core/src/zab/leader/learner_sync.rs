@@ -12,7 +12,7 @@ use crate::mutant::plant;
 use crate::quorum::Tally;
 use crate::wire::packet::kind;
 use crate::zab::leader::handler::{Handler, Stage, SyncSource};
-use crate::zab::leader::{Leader, Phase, reconfig};
+use crate::zab::leader::{Leader, Mode, Phase, reconfig};
 use crate::zab::sync::{SyncPlan, plan};
 use crate::zab::{Ctx, Effect};
 
@@ -27,7 +27,7 @@ impl Leader {
             return;
         }
         let end = self.history_end(ctx);
-        if self.relays && h.peer_last > end {
+        if self.mode == Mode::ObserverMaster && h.peer_last > end {
             // The observer may have commits that this follower has not seen yet. They must not be truncated.
             let why = "the observer is ahead of this observer master and should connect to another server";
             Self::drop_handler(h, CloseReason::Refused(why), ctx);

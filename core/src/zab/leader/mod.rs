@@ -62,6 +62,17 @@ pub enum Phase {
     Broadcast,
 }
 
+/// What a [`Leader`] leads.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(crate) enum Mode {
+    /// An ensemble has elected this server.
+    Ensemble,
+    /// The server has no learners and no timers.
+    Standalone,
+    /// A follower acts as the leader towards observers. It proposes nothing and needs no quorum.
+    ObserverMaster,
+}
+
 /// The sizes of one leader's proposals (header and body) in bytes. All are -1 before the first proposal.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ProposalSizes {
@@ -99,11 +110,7 @@ struct Outstanding {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Leader {
     me: Sid,
-    /// Whether this is a standalone server.
-    alone: bool,
-    /// Whether this is an observer master: a follower that acts as the leader towards observers.
-    #[serde(default)]
-    pub(crate) relays: bool,
+    pub(crate) mode: Mode,
     /// Whether learners may forward the writes of Keeper's dialect.
     pub(crate) keeper_writes: bool,
     /// If this leader logs session moves, its current epoch at the time of its election.
@@ -176,7 +183,9 @@ impl Leader {
     #[must_use]
     pub(crate) fn observer_master(epoch: Epoch, keeper_writes: bool, ctx: &Ctx<'_>) -> Self {
         let mut leader = Self::new(ctx, Phase::Broadcast, Discovery::new(0, false, ctx));
-        (leader.relays, leader.epoch, leader.last_proposed) = (true, epoch, ctx.history.committed());
+        leader.mode = Mode::ObserverMaster;
+        leader.epoch = epoch;
+        leader.last_proposed = ctx.history.committed();
         leader.keeper_writes &= keeper_writes;
         leader
     }
@@ -185,8 +194,7 @@ impl Leader {
         let initial = ctx.history.last();
         Self {
             me: ctx.cfg.sid,
-            alone: ctx.cfg.ensemble.is_none(),
-            relays: false,
+            mode: if ctx.cfg.ensemble.is_some() { Mode::Ensemble } else { Mode::Standalone },
             keeper_writes: ctx.cfg.features.keeper_writes,
             logs_moves_since: None,
             phase,
@@ -246,7 +254,7 @@ impl Leader {
         if self.last_proposed.counter() < epoch_len {
             return Some(self.last_proposed.next());
         }
-        self.alone.then(|| Zxid::new(self.last_proposed.epoch() + 1, 1))
+        (self.mode == Mode::Standalone).then(|| Zxid::new(self.last_proposed.epoch() + 1, 1))
     }
 
     /// Logs and broadcasts a transaction, which must have the zxid returned by [`Leader::next_zxid`].
@@ -284,7 +292,7 @@ impl Leader {
     /// that the ensemble still settles.
     fn is_early_end(&self, cfg: &PeerConfig) -> bool {
         let last = 1 + nth_random(cfg.seed, self.epoch.unsigned_abs()) % EARLY_STEP_DOWN_PROPOSALS;
-        !self.alone && self.epoch % 2 == 1 && u64::from(self.last_proposed.counter()) == last
+        self.mode == Mode::Ensemble && self.epoch % 2 == 1 && u64::from(self.last_proposed.counter()) == last
     }
 
     /// Sends a proposal to the learners in link order, so that equal inputs produce equal actions.
@@ -359,7 +367,7 @@ impl Leader {
     /// Sends the commit of `zxid` to the learners. `before` is the previously committed zxid. For a reconfiguration,
     /// `new_leader` is the leader of the new configuration.
     pub(crate) fn broadcast_commit(&mut self, before: Zxid, zxid: Zxid, new_leader: Option<Sid>, ctx: &mut Ctx<'_>) {
-        if self.relays {
+        if self.mode == Mode::ObserverMaster {
             self.last_proposed = zxid;
         }
         let record = ctx.history.after(before.max(ctx.history.floor())).find(|r| r.zxid == zxid).cloned();
@@ -515,7 +523,7 @@ impl Leader {
                 self.contact.short = self.established() && !self.has_quorum(ctx.verifier, Handler::synced);
                 // A first proposal could not commit now, and would stop empty voters from counting in the next
                 // election.
-                let is_unused = !self.relays && ctx.history.last() == Zxid::ZERO;
+                let is_unused = self.mode == Mode::Ensemble && ctx.history.last() == Zxid::ZERO;
                 let gives_up = self.contact.short && is_unused;
                 plant!(ctx.cfg.mutants, LeaderServesWithoutQuorum => return);
                 plant!(ctx.cfg.mutants, LeaderLeavesWithAnyLearner => let gives_up = self.established());
@@ -572,7 +580,7 @@ impl Leader {
     pub fn tick(&mut self, ctx: &mut Ctx<'_>) {
         let now = ctx.now.mono_ms;
         let timing = &ctx.cfg.timing;
-        if ctx.cfg.ensemble.is_none() {
+        if self.mode == Mode::Standalone {
             return;
         }
         if self.phase != Phase::Broadcast && now >= self.deadline {
@@ -606,7 +614,7 @@ impl Leader {
         }
         if now >= self.next_check {
             self.next_check = now + timing.tick_ms;
-            if !self.relays {
+            if self.mode == Mode::Ensemble {
                 self.transfer_if_not_voter(ctx);
             }
             self.check_liveness(ctx);
@@ -625,7 +633,7 @@ impl Leader {
         for (_, mut h) in core::mem::take(&mut self.handlers) {
             Self::drop_handler(&mut h, CloseReason::Done, ctx);
         }
-        if ctx.cfg.ensemble.is_some() {
+        if self.mode != Mode::Standalone {
             ctx.out.push(Action::Unlisten(Port::Quorum));
         }
     }

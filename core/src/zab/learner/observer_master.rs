@@ -19,7 +19,7 @@ use crate::session::Origin;
 use crate::wire::opcode::WriteOp;
 use crate::wire::packet::ForwardedRequest;
 use crate::zab::extensions::encode_observer_id;
-use crate::zab::leader::{Leader, Response};
+use crate::zab::leader::{Leader, Mode, Response};
 use crate::zab::learner::Learner;
 use crate::zab::{Ctx, Effect};
 
@@ -234,7 +234,7 @@ pub(crate) const fn is_observer_master_effect(effect: &Effect) -> bool {
 impl ObserverMaster {
     /// `own` is the number of pending revalidations of this server's clients, by session.
     pub(super) fn check_invariants(&self, own: &BTreeMap<SessionId, u32>) -> Checked {
-        invariant!(self.zab.relays, "an observer master does not lead");
+        invariant!(self.zab.mode == Mode::ObserverMaster, "an observer master does not lead");
         invariant!(self.asked.values().all(|waiting| !waiting.is_empty()), "an answered revalidation is forgotten");
         let local =
             self.asked.iter().map(|(session, waiting)| (session, waiting.iter().filter(|l| l.is_none()).count()));
