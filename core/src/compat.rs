@@ -153,6 +153,12 @@ mod methods {
         pub const fn newest_promise(&self) -> Epoch {
             self.highest_accepted_epoch()
         }
+        #[deprecated = "a `Peer` changes the quorum rules itself"]
+        pub fn change_members(&mut self, at: Zxid, members: Ensemble, ctx: &mut Ctx<'_>) {
+            let joint = ctx.verifier.active().joined_with(&members);
+            let before = core::mem::replace(ctx.verifier, joint);
+            self.begin_reconfig(at, members, before, ctx.verifier);
+        }
         #[deprecated = "renamed to `is_synced_with`"]
         pub fn is_in_step_with(&self, members: &Ensemble, ctx: &Ctx<'_>) -> bool {
             self.is_synced_with(members, ctx)

@@ -3,6 +3,7 @@
 
 use alloc::vec::Vec;
 
+use crate::election::Election;
 use crate::event::{LinkEvent, Outbox, Port};
 use crate::ids::{LinkId, Now};
 use crate::peer::{Peer, State};
@@ -13,7 +14,7 @@ impl Peer {
     /// Returns the number of failed authentication attempts by clients and other servers.
     #[must_use]
     pub fn auth_failed(&self) -> u64 {
-        self.front.stats().auth_failed + self.quorum_auth.as_ref().map_or(0, QuorumAuth::refused)
+        self.clients.front.stats().auth_failed + self.quorum_auth.as_ref().map_or(0, QuorumAuth::refused)
     }
 
     /// Handles a link event. A link to another server must authenticate before its events are passed on.
@@ -45,19 +46,14 @@ impl Peer {
         if self.quorum_auth.as_ref().is_some_and(|auth| auth.holds(link)) {
             self.with_quorum_auth(now, out, |auth, ctx| auth.login(link, answer, ctx));
         } else {
-            let (front, mut ctx) = self.front_ctx(now, out);
-            front.login(link, answer, &mut ctx);
+            self.clients.with(&mut self.replica.ctx(now, out), |front, ctx| front.login(link, answer, ctx));
         }
     }
 
     /// Fails server-to-server authentication attempts that have timed out.
     pub(super) fn expire_auth_attempts(&mut self, now: Now, out: &mut Outbox) {
-        if self.quorum_auth.as_ref().and_then(QuorumAuth::next_deadline).is_none_or(|at| at > now.mono_ms) {
-            return;
-        }
-        if let Some(mut auth) = self.quorum_auth.take() {
-            auth.retain(|link| self.needs_link(link));
-            self.quorum_auth = Some(auth);
+        if let Some(auth) = &mut self.quorum_auth {
+            auth.retain(|link| needs_link(link, &self.state, self.election.as_ref()));
         }
         self.with_quorum_auth(now, out, QuorumAuth::tick);
     }
@@ -79,15 +75,14 @@ impl Peer {
                 AuthenticatedEvent::Bytes(link, bytes) => (*link, LinkEvent::Bytes(bytes)),
                 AuthenticatedEvent::Closed(link) => (*link, LinkEvent::Closed),
             };
-            if link.is_accepted() || self.needs_link(link) {
+            if link.is_accepted() || needs_link(link, &self.state, self.election.as_ref()) {
                 self.on_link(now, link, event, out);
             }
         }
     }
+}
 
-    /// Returns whether the election or the learner still needs this outgoing connection.
-    fn needs_link(&self, link: LinkId) -> bool {
-        self.election.as_ref().is_some_and(|election| election.owns(link))
-            || matches!(&self.state, State::Following(learner) if learner.owns(link))
-    }
+/// Returns whether the election or the learner still needs this outgoing connection.
+fn needs_link(link: LinkId, state: &State, election: Option<&Election>) -> bool {
+    election.is_some_and(|election| election.owns(link)) || state.learner().is_some_and(|learner| learner.owns(link))
 }

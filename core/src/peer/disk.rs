@@ -5,7 +5,8 @@ use crate::error::DiskError;
 use crate::event::{DiskReply, Event, Outbox};
 use crate::ids::{DiskOpId, Now, Zxid};
 use crate::peer::apply::Loader;
-use crate::peer::{Peer, State};
+use crate::peer::{Peer, Replica, State};
+use crate::zab::Ctx;
 
 impl Peer {
     /// Handles a completed disk operation. Returns `false` if the completion needs no further processing.
@@ -16,90 +17,104 @@ impl Peer {
         result: Result<DiskReply, DiskError>,
         out: &mut Outbox,
     ) -> bool {
-        if result.is_ok() && self.disk.was_minor(ticket) {
+        if result.is_ok() && self.replica.disk.was_minor(ticket) {
             return false;
         }
         let mut events = core::mem::take(&mut self.buffers.disk_events);
-        let mut loader = Loader { tree: &mut self.tree, history: &mut self.history, mutants: self.cfg.mutants };
-        self.disk.on_disk(now, ticket, result, &mut loader, out, &mut events);
+        let Replica { cfg, disk, tree, history, .. } = &mut self.replica;
+        disk.on_disk(now, ticket, result, &mut Loader { tree, history, mutants: cfg.mutants }, out, &mut events);
         for event in events.drain(..) {
             self.on_disk_event(now, event, out);
-            if matches!(self.state, State::Stopped) {
+            if self.state.is_stopped() {
                 break;
             }
         }
         events.clear();
         self.buffers.disk_events = events;
-        if matches!(self.state, State::Recovering) {
+        if self.state.is_recovering() {
             self.replay(now, out);
         }
-        if matches!(self.state, State::Settling) {
+        if self.state.is_settling() {
             self.start_election_when_idle(now, out);
         }
         true
     }
 
     fn on_disk_event(&mut self, now: Now, event: DiskEvent, out: &mut Outbox) {
+        let Self { state, replica, .. } = self;
         match event {
             DiskEvent::TreeLoaded { exact } => {
-                self.fuzzy_until = if exact { Zxid::ZERO } else { Zxid(i64::MAX) };
-                out.event(Event::TreeReplaced { zxid: self.history.applied(), digest: self.tree.digest() });
+                replica.fuzzy_until = if exact { Zxid::ZERO } else { Zxid(i64::MAX) };
+                out.event(Event::TreeReplaced { zxid: replica.history.applied(), digest: replica.tree.digest() });
             }
             DiskEvent::Recovered(r) => self.on_recovered(now, &r, out),
-            DiskEvent::Durable(zxid) => {
-                if self.cfg.trace {
-                    out.event(Event::Durable(zxid));
-                }
-                self.with_leader(now, out, |p, ctx| p.zab.durable(zxid, ctx));
-                self.with_learner(now, out, |l, ctx| l.durable(ctx));
-            }
-            DiskEvent::AcceptedDurable(epoch) => {
-                out.event(Event::EpochAccepted(epoch));
-                self.with_leader(now, out, |p, ctx| p.zab.epoch_accepted(ctx));
-                self.with_learner(now, out, |l, ctx| l.epoch_accepted(ctx));
-            }
-            DiskEvent::IntentDurable(_) => self.with_learner(now, out, |l, ctx| l.intent_durable(ctx)),
-            DiskEvent::CurrentDurable(epoch) => {
-                out.event(Event::EpochCurrent(epoch));
-                self.with_leader(now, out, |p, ctx| p.zab.epoch_current(ctx));
-                self.with_learner(now, out, |l, ctx| l.epoch_current(ctx));
-            }
-            DiskEvent::Truncated { ok } => match &self.state {
-                // A learner that shuts down does not reload, so its truncation ends between roles.
-                State::Settling => {
-                    let to = self.disk.last_logged();
-                    out.event(Event::Truncated(to));
-                    self.history.truncate(to);
-                }
-                _ => self.with_learner(now, out, |l, ctx| l.truncated(ok, ctx)),
-            },
-            DiskEvent::IncomingProgress => self.with_learner(now, out, |l, ctx| l.incoming_drained(ctx)),
-            DiskEvent::Installed(_) => self.with_learner(now, out, |l, ctx| l.installed(ctx)),
             DiskEvent::SnapshotDone { zxid, bytes } => {
-                let took_ms = self.walk.take().map_or(0, |w| now.mono_ms - w.since);
+                let took_ms = replica.snapshot.take().map_or(0, |job| now.mono_ms - job.since);
                 out.event(Event::SnapshotTaken { zxid, bytes, took_ms });
             }
             // `gather` continues the snapshot at the end of this step.
             DiskEvent::SnapshotProgress => {}
-            DiskEvent::SnapshotFailed => {
-                self.walk = None;
-                self.tree.cancel_walk();
-            }
-            DiskEvent::LogRecords { reader, chunk } => {
-                self.with_sync_source(now, out, |zab, ctx| zab.log_records(reader, &chunk, ctx));
-            }
-            DiskEvent::SnapData { reader, bytes, end } => {
-                self.with_sync_source(now, out, |zab, ctx| zab.snapshot_data(reader, bytes, end, ctx));
-            }
-            DiskEvent::ReaderFailed { reader } => {
-                self.with_sync_source(now, out, |zab, ctx| zab.reader_failed(reader, ctx));
-            }
+            DiskEvent::SnapshotFailed => replica.forget_snapshot(),
             DiskEvent::FsyncTook(ms) => {
-                self.front.note_fsync(ms);
+                self.clients.front.note_fsync(ms);
                 out.event(Event::FsyncTook(ms));
             }
             DiskEvent::Warning(text) => out.event(Event::Warning(text)),
             DiskEvent::Fatal(halt) => self.halt(halt, out),
+            DiskEvent::Durable(_)
+            | DiskEvent::AcceptedDurable(_)
+            | DiskEvent::IntentDurable(_)
+            | DiskEvent::CurrentDurable(_)
+            | DiskEvent::Truncated { .. }
+            | DiskEvent::IncomingProgress
+            | DiskEvent::Installed(_) => state.on_written(&event, &mut replica.ctx(now, out)),
+            DiskEvent::LogRecords { reader, chunk } => {
+                if let Some(zab) = state.sync_source_mut() {
+                    zab.log_records(reader, &chunk, &mut replica.ctx(now, out));
+                }
+            }
+            DiskEvent::SnapData { reader, bytes, end } => {
+                if let Some(zab) = state.sync_source_mut() {
+                    zab.snapshot_data(reader, bytes, end, &mut replica.ctx(now, out));
+                }
+            }
+            DiskEvent::ReaderFailed { reader } => {
+                if let Some(zab) = state.sync_source_mut() {
+                    zab.reader_failed(reader, &mut replica.ctx(now, out));
+                }
+            }
+        }
+    }
+}
+
+impl State {
+    /// Reports a completed write, and passes it to the role that waits for it.
+    #[inline]
+    fn on_written(&mut self, event: &DiskEvent, ctx: &mut Ctx<'_>) {
+        match *event {
+            DiskEvent::Durable(zxid) if ctx.cfg.trace => ctx.out.event(Event::Durable(zxid)),
+            DiskEvent::AcceptedDurable(epoch) => ctx.out.event(Event::EpochAccepted(epoch)),
+            DiskEvent::CurrentDurable(epoch) => ctx.out.event(Event::EpochCurrent(epoch)),
+            _ => {}
+        }
+        match (self, event) {
+            (Self::Leading(leader), DiskEvent::Durable(zxid)) => leader.zab.durable(*zxid, ctx),
+            (Self::Leading(leader), DiskEvent::AcceptedDurable(_)) => leader.zab.epoch_accepted(ctx),
+            (Self::Leading(leader), DiskEvent::CurrentDurable(_)) => leader.zab.epoch_current(ctx),
+            (Self::Following(learner), DiskEvent::Durable(_)) => learner.durable(ctx),
+            (Self::Following(learner), DiskEvent::AcceptedDurable(_)) => learner.epoch_accepted(ctx),
+            (Self::Following(learner), DiskEvent::IntentDurable(_)) => learner.intent_durable(ctx),
+            (Self::Following(learner), DiskEvent::CurrentDurable(_)) => learner.epoch_current(ctx),
+            (Self::Following(learner), DiskEvent::Truncated { ok }) => learner.truncated(*ok, ctx),
+            (Self::Following(learner), DiskEvent::IncomingProgress) => learner.incoming_drained(ctx),
+            (Self::Following(learner), DiskEvent::Installed(_)) => learner.installed(ctx),
+            // A learner that shuts down does not reload, so its truncation ends between roles.
+            (Self::Settling, DiskEvent::Truncated { .. }) => {
+                let to = ctx.disk.last_logged();
+                ctx.out.event(Event::Truncated(to));
+                ctx.history.truncate(to);
+            }
+            _ => {}
         }
     }
 }

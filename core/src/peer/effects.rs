@@ -2,49 +2,109 @@
 
 use crate::event::{Action, Event, Outbox};
 use crate::front::{FrontEffect, SyncCaller};
-use crate::ids::{Now, Zxid};
+use crate::ids::{LinkId, Now};
 use crate::mutant::plant;
+use crate::peer::clients::Clients;
+use crate::peer::membership::Fact;
+use crate::peer::timers::Timer;
 use crate::peer::{Peer, State};
-use crate::session;
-use crate::zab::Effect;
+use crate::request::ClientRequest;
+use crate::wire::opcode::WriteOp;
+use crate::wire::packet::ForwardedRequest;
 use crate::zab::leader::confirm::SyncOrigin;
-use crate::zab::learner::observer_master::is_observer_master_effect;
+use crate::zab::{Ctx, Effect};
 
 impl Peer {
-    pub(super) fn handle_front_effects(&mut self, now: Now, out: &mut Outbox) {
-        let mut effects = core::mem::take(&mut self.front_effects);
+    /// Processes effects and applies committed, durable transactions until no work remains.
+    pub(super) fn drain_effects(&mut self, now: Now, out: &mut Outbox) {
+        loop {
+            if !self.clients.effects.list.is_empty() {
+                self.handle_front_effects(now, out);
+                continue;
+            }
+            if !self.replica.effects.list.is_empty() {
+                self.handle_zab_effects(now, out);
+                continue;
+            }
+            if !self.apply_ready(now, out)
+                && !self.clients.report_committed_moves(&self.state, &mut self.replica.ctx(now, out))
+                && !Timer::Drain.run(self, now, out)
+                && !self.complete_leader_transfer(now, out)
+                && !self.clients.admit_behind_slow_log(&mut self.replica.ctx(now, out))
+            {
+                break;
+            }
+            self.clients.answer_syncs(&mut self.replica.ctx(now, out));
+        }
+        self.halt_if_flushed(out);
+    }
+
+    fn handle_front_effects(&mut self, now: Now, out: &mut Outbox) {
+        let mut effects = core::mem::take(&mut self.clients.effects);
         for effect in effects.list.drain(..) {
+            let Self { state, replica, clients, .. } = self;
             match effect {
                 FrontEffect::Submit { link, request } => self.submit(now, link, &request.read(&effects.arena), out),
-                FrontEffect::Revalidate { link, session, timeout } => {
-                    self.revalidate(now, (link, session), timeout, out)
+                FrontEffect::Revalidate { link, session, timeout } => match state {
+                    State::Following(learner) => learner.revalidate(session, timeout, &mut replica.ctx(now, out)),
+                    State::Leading(p) => {
+                        p.revalidate((link, None), session, timeout, clients, &mut replica.ctx(now, out))
+                    }
+                    // Without a leader the session cannot be validated. The connection is about to be closed anyway.
+                    _ => {}
+                },
+                FrontEffect::ResumedAtHome(session) => {
+                    let ctx = &mut replica.ctx(now, out);
+                    match state {
+                        State::Leading(leader) => leader.tracker.resumed_at_home(session),
+                        State::Following(learner) => {
+                            if learner.resumed_at_home(session, ctx) {
+                                // The leader's response follows.
+                                continue;
+                            }
+                        }
+                        _ => continue,
+                    }
+                    clients.with(ctx, |front, ctx| front.returned(session, ctx));
                 }
-                FrontEffect::ResumedAtHome(session) => self.on_resumed_on_owner(now, session, out),
-                FrontEffect::Touch { session, timeout } => self.touch(now, session, timeout),
+                FrontEffect::Touch { session, timeout } => {
+                    match state {
+                        State::Leading(leader) => leader.touch(session, timeout, &replica.ctx(now, out)),
+                        State::Following(learner) => learner.touch(session, timeout),
+                        _ => {}
+                    }
+                    plant!(replica.cfg.mutants, LearnerExpiresSessions =>
+                        self.bugs.expiry.touch(now.mono_ms, session, timeout.into()));
+                }
                 FrontEffect::Login(step) => out.push(Action::Event(Event::Login(step))),
                 FrontEffect::FourLetter { link, word } => out.push(Action::FourLetter { link, word }),
             }
         }
         effects.arena.clear();
         // Reuse the drained buffer, unless new effects were queued in its replacement.
-        if self.front_effects.list.is_empty() {
-            self.front_effects = effects;
+        if self.clients.effects.list.is_empty() {
+            self.clients.effects = effects;
         }
     }
 
-    /// Admits more writes if those in flight only wait for a slow log. Returns whether that has caused effects.
-    pub(super) fn admit_behind_slow_log(&mut self, now: Now, out: &mut Outbox) -> bool {
-        if self.front.waits_for_slow_log() {
-            let bytes = self.front.own_bytes(self.history.tail(), &self.cfg);
-            let (front, mut ctx) = self.front_ctx(now, out);
-            front.exempt_proposals(bytes, &mut ctx);
+    fn submit(&mut self, now: Now, link: LinkId, request: &ClientRequest<'_>, out: &mut Outbox) {
+        let ClientRequest { session, cxid, op, body, ids, .. } = *request;
+        let ctx = &mut self.replica.ctx(now, out);
+        match &mut self.state {
+            State::Leading(leader) if op == WriteOp::Sync.code() => leader.zab.sync(SyncOrigin::Client(link), ctx),
+            State::Leading(leader) => {
+                if let Some(next) = leader.propose(Some(link), request, &mut self.clients, ctx) {
+                    self.observe(Fact::Proposed(next), out);
+                }
+            }
+            State::Following(learner) => learner.forward(&ForwardedRequest { session, cxid, op, body }, ids, ctx),
+            _ => {}
         }
-        !self.front_effects.list.is_empty()
     }
 
-    pub(super) fn handle_zab_effects(&mut self, now: Now, out: &mut Outbox) {
-        let mut list = core::mem::take(&mut self.effects.list);
-        let mut arena = core::mem::take(&mut self.effects.arena);
+    fn handle_zab_effects(&mut self, now: Now, out: &mut Outbox) {
+        let mut list = core::mem::take(&mut self.replica.effects.list);
+        let mut arena = core::mem::take(&mut self.replica.effects.arena);
         for effect in list.drain(..) {
             let ends_role = matches!(effect, Effect::StepDown(_));
             self.handle_zab_effect(now, effect, &arena, out);
@@ -53,117 +113,84 @@ impl Peer {
                 break;
             }
         }
-        if self.effects.list.is_empty() {
+        if self.replica.effects.list.is_empty() {
             arena.clear();
-            self.effects.list = list;
-            self.effects.arena = arena;
+            self.replica.effects.list = list;
+            self.replica.effects.arena = arena;
         }
-    }
-
-    /// Forwards a request from an observer to the leader. This server is the observer's master.
-    fn forward_for_observer(&mut self, now: Now, effect: Effect, arena: &[u8], out: &mut Outbox) {
-        self.with_learner(now, out, |l, ctx| match effect {
-            Effect::Request(request) => l.pass_on(&request.read(arena), ctx),
-            Effect::Revalidate { from, link, session, timeout } => {
-                l.pass_question_on((link, from), session, timeout, ctx);
-            }
-            Effect::ResumedAtHome(link, session) => l.pass_return_on(link, session, ctx),
-            Effect::Touch(session, timeout) => l.touch(session, timeout),
-            Effect::LearnerSync(link) => l.pass_sync_on(link, ctx),
-            _ => unreachable!("the effect must come from an observer"),
-        });
     }
 
     fn handle_zab_effect(&mut self, now: Now, effect: Effect, arena: &[u8], out: &mut Outbox) {
-        if matches!(self.state, State::Following(_)) && is_observer_master_effect(&effect) {
-            return self.forward_for_observer(now, effect, arena, out);
-        }
+        let Self { state, replica, clients, .. } = self;
         match effect {
             Effect::StepDown(reason) => self.step_down(now, reason, out),
             Effect::Established => self.on_established(now, out),
+            Effect::UpToDate => self.on_up_to_date(now, out),
             Effect::EpochKnown(epoch) => self.on_epoch_known(epoch),
-            Effect::Conflict(conflict) => self.on_conflict(now, conflict, out),
-            Effect::SnapshotWanted => self.request_snapshot(),
-            Effect::ConfigurationOffered(text) => self.inherit_from_leader(text, out),
-            Effect::Configuration(text) => {
-                self.learn_from_leader(text, out);
-                // The sync may have removed a proposed reconfiguration from the log.
-                self.update_quorums_from_log(out);
+            Effect::Conflict(conflict) => {
+                self.standoff.on_conflict(conflict, &mut self.backoff, &mut replica.ctx(now, out))
             }
-            Effect::UpToDate => {
-                // The history now includes every transaction whose effects the leader's fuzzy snapshot may contain.
-                let fuzzy = matches!(&self.state, State::Following(l) if l.took_snapshot());
-                let until = if fuzzy { Zxid(i64::MAX) } else { self.fuzzy_until };
-                self.fuzzy_until = until.min(self.history.last());
-                self.check_history_for_hold(now, out);
-                self.apply_ready(now, out);
-                if !self.serving() {
-                    // Applying the history revealed a tree digest mismatch with the leader.
-                    return;
-                }
-                out.event(Event::UpToDate { epoch: self.epoch(), applied: self.history.applied() });
-                if matches!(&self.state, State::Following(l) if l.has_deposed_leader(&self.cfg)) {
-                    return self.step_down(
-                        now,
-                        "reconfiguration removed or moved the leader; starting an election",
-                        out,
-                    );
-                }
-                self.begin_serving(now, out);
-                self.with_learner(now, out, |l, ctx| l.serve_observers(ctx));
-            }
-            Effect::HandOver(to) => self.transfer_leadership(now, Some(to), out),
-            Effect::Request(request) => self.propose_request(now, None, &request.read(arena), out),
-            Effect::Revalidate { from, link, session, timeout } => {
-                self.with_leader(now, out, |p, ctx| {
-                    let valid = p.tracker.revalidate(
-                        session::clock(ctx.now, ctx.cfg.mutants),
-                        session,
-                        timeout,
-                        p.zab.origin(from, link),
-                    );
-                    plant!(ctx.cfg.mutants, DeposedLeaderResumesSession => if valid {
-                        p.zab.revalidated(link, session, Some(p.zab.last_proposed()), ctx);
-                        return valid;
-                    });
-                    plant!(ctx.cfg.mutants, DeposedLeaderEndsSession => if !valid {
-                        p.zab.revalidated(link, session, None, ctx);
-                        return valid;
-                    });
-                    if !valid || p.log_move(link, session, ctx) {
-                        p.zab.sync(SyncOrigin::ResumedAt(link, session, valid), ctx);
-                    }
-                    valid
-                })
-                .filter(|valid| *valid)
-                .inspect(|_| self.front.session_moved(session));
-            }
-            Effect::ResumedAtHome(link, session) => {
-                self.with_leader(now, out, |p, ctx| {
-                    p.tracker.resumed_at_home(session);
-                    p.zab.returned(link, session, ctx);
-                });
-            }
-            Effect::Returned(session) => {
-                let (front, mut ctx) = self.front_ctx(now, out);
-                front.returned(session, &mut ctx);
-            }
-            Effect::Touch(session, timeout) => {
-                self.with_leader(now, out, |p, ctx| {
-                    p.tracker.touch(session::clock(ctx.now, ctx.cfg.mutants), session, timeout)
-                });
-            }
-            Effect::LearnerSync(link) => {
-                self.with_leader(now, out, |p, ctx| p.zab.sync(SyncOrigin::Learner(link), ctx));
-            }
+            Effect::SnapshotWanted => replica.request_snapshot(),
+            Effect::ConfigurationOffered(text) => self.observe(Fact::Offered(text), out),
+            Effect::Configuration(text) => self.observe(Fact::Synced(text), out),
+            Effect::HandOver(to) => state.transfer_leadership(Some(to), &mut replica.ctx(now, out)),
             Effect::SyncDone(link) => self.sync_confirmed(now, Some(SyncCaller::Client(link)), out),
             Effect::OwnSyncDone(number) => self.sync_confirmed(now, Some(SyncCaller::Server(number)), out),
             Effect::SyncReply => self.sync_confirmed(now, None, out),
-            Effect::Resumed(origin) => self.on_revalidation_confirmed(now, origin, out),
-            Effect::Revalidated(session, before) => {
-                let (front, mut ctx) = self.front_ctx(now, out);
-                front.revalidated(session, before, &mut ctx);
+            Effect::Returned(session) => {
+                clients.with(&mut replica.ctx(now, out), |front, ctx| front.returned(session, ctx))
             }
+            Effect::Revalidated(session, before) => {
+                clients.with(&mut replica.ctx(now, out), |front, ctx| front.revalidated(session, before, ctx));
+            }
+            Effect::Request(request) => {
+                let (request, ctx) = (&request.read(arena), &mut replica.ctx(now, out));
+                if let State::Following(learner) = state {
+                    learner.pass_on(request, ctx);
+                } else if let Some(next) = state.leader_mut().and_then(|p| p.propose(None, request, clients, ctx)) {
+                    self.observe(Fact::Proposed(next), out);
+                }
+            }
+            Effect::Revalidate { .. }
+            | Effect::ResumedAtHome(..)
+            | Effect::Touch(..)
+            | Effect::LearnerSync(_)
+            | Effect::Resumed(_) => state.serve_learner(effect, clients, &mut replica.ctx(now, out)),
+        }
+    }
+
+    /// Queues the reply to a confirmed `sync` until every committed transaction is applied, which may have to wait for
+    /// the local disk.
+    fn sync_confirmed(&mut self, now: Now, caller: Option<SyncCaller>, out: &mut Outbox) {
+        self.apply_ready(now, out);
+        self.clients.syncs.push_back((self.replica.history.committed(), caller));
+        self.clients.answer_syncs(&mut self.replica.ctx(now, out));
+    }
+}
+
+impl State {
+    /// Handles an effect that concerns a session or a learner's `sync`. An observer master forwards it to the leader.
+    fn serve_learner(&mut self, effect: Effect, clients: &mut Clients, ctx: &mut Ctx<'_>) {
+        match (self, effect) {
+            (Self::Leading(leader), Effect::Revalidate { from, link, session, timeout }) => {
+                leader.revalidate((link, Some(from)), session, timeout, clients, ctx);
+            }
+            (Self::Leading(leader), Effect::Resumed(origin)) => leader.on_revalidation_confirmed(origin, clients, ctx),
+            (Self::Leading(leader), Effect::ResumedAtHome(link, session)) => {
+                leader.tracker.resumed_at_home(session);
+                leader.zab.returned(link, session, ctx);
+            }
+            (Self::Leading(leader), Effect::Touch(session, timeout)) => leader.touch(session, timeout, ctx),
+            (Self::Leading(leader), Effect::LearnerSync(link)) => leader.zab.sync(SyncOrigin::Learner(link), ctx),
+            (Self::Following(master), Effect::Revalidate { from, link, session, timeout }) => {
+                master.pass_question_on((link, from), session, timeout, ctx);
+            }
+            (Self::Following(master), Effect::ResumedAtHome(link, session)) => {
+                master.pass_return_on(link, session, ctx)
+            }
+            (Self::Following(master), Effect::Touch(session, timeout)) => master.touch(session, timeout),
+            (Self::Following(master), Effect::LearnerSync(link)) => master.pass_sync_on(link, ctx),
+            _ => {}
         }
     }
 }

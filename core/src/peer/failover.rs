@@ -1,216 +1,168 @@
-//! Decides whether client connections outlive a leader, and drains them before a shutdown (docs/failover.md).
-//! `front/hold.rs` does the holding.
+//! Decides whether client connections outlive a leader (docs/failover.md). `front/hold.rs` does the holding.
 
 mod invariants;
 
-use serde::{Deserialize, Serialize};
-
-use crate::event::{Outbox, Role};
+use crate::config::{MemberKind, PeerConfig};
+use crate::event::Role;
 use crate::failover::Fallback;
-use crate::front::{FrontEffect, ServeInfo};
-use crate::ids::{Epoch, Millis, Now};
+use crate::front::{Front, FrontEffect, ServeInfo};
+use crate::ids::{Millis, earlier};
 use crate::mutant::plant;
-use crate::peer::{Peer, State};
+use crate::peer::clients::Clients;
+use crate::peer::replica::member_kind;
+use crate::peer::state::State;
+use crate::zab::Ctx;
+use crate::zab::leader::Mode;
 
-/// How long a shutdown waits for the pending requests of its clients, in ms.
-const MAX_DRAIN_MS: Millis = 2000;
-
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-pub(super) struct Failover {
-    /// The epoch in which this server last served clients, if that leader logs session moves.
-    served_epoch: Option<Epoch>,
-    /// A lower bound on the last contact with the leader or its quorum. It is refreshed only when it looks too old.
-    contact: Millis,
-    /// When a shutdown stops waiting for the clients.
-    drain_until: Option<Millis>,
+pub(super) const fn holds_connections(cfg: &PeerConfig) -> bool {
+    cfg.timing.failover_hold_ms > 0
 }
 
-impl Peer {
-    const fn holds_connections(&self) -> bool {
-        self.cfg.timing.failover_hold_ms > 0
-    }
-
-    /// Returns the epoch that the leader was in before its election, if that leader logs session moves.
-    fn leaders_previous_epoch(&self) -> Option<Epoch> {
-        match &self.state {
-            State::Leading(p) => p.zab.logs_moves_since,
-            State::Following(l) => l.leader_logs_moves_since(),
-            _ => None,
-        }
-    }
-
+impl Clients {
     /// Returns the last contact with the leader that a quorum has confirmed. A contact under an earlier leader stays
     /// valid, because each new leader grants every session a full timeout.
-    fn last_contact(&self, now: Now) -> Millis {
-        let in_role = match &self.state {
-            State::Leading(p) => p.zab.quorum_contact(now.mono_ms, &self.verifier),
-            State::Following(l) => l.last_contact(),
-            _ => now.mono_ms,
+    fn last_contact(&self, state: &State, ctx: &Ctx<'_>) -> Millis {
+        let in_role = match state {
+            State::Leading(p) if p.zab.mode == Mode::Ensemble => p.zab.quorum_contact(ctx.now.mono_ms, ctx.verifier),
+            State::Following(learner) => learner.last_contact(),
+            _ => ctx.now.mono_ms,
         };
-        in_role.max(self.failover.contact)
+        in_role.max(self.contact)
     }
 
-    fn contact_deadline(&self) -> Option<Millis> {
+    #[inline]
+    fn contact_deadline(&self, cfg: &PeerConfig) -> Option<Millis> {
         let silence_limit = self.front.shortest_silence_limit()?;
         let has_leader = !matches!(self.front.serving()?.role, Role::Standalone | Role::ReadOnly);
-        plant!(self.cfg.mutants, SessionServedWithoutContact => return None);
-        has_leader.then_some(self.failover.contact + silence_limit)
+        plant!(cfg.mutants, SessionServedWithoutContact => return None);
+        has_leader.then_some(self.contact + silence_limit)
     }
 
-    /// Returns when [`Peer::close_overdue_connections`] must next be called.
-    pub(super) fn failover_deadline(&self) -> Option<Millis> {
-        if !self.holds_connections() {
-            return None;
-        }
-        [self.front.hold_deadline(), self.contact_deadline(), self.failover.drain_until].into_iter().flatten().min()
+    /// Returns when [`Clients::close_overdue_connections`] must next be called.
+    #[inline]
+    pub(super) fn failover_deadline(&self, cfg: &PeerConfig) -> Option<Millis> {
+        holds_connections(cfg).then(|| earlier(self.front.hold_deadline(), self.contact_deadline(cfg)))?
     }
 
-    /// Closes the connections whose sessions might expire elsewhere. This runs before each input, so that a late timer
-    /// cannot let a reply through.
-    pub(super) fn close_overdue_connections(&mut self, now: Now, out: &mut Outbox) {
-        let is_due = |peer: &Self| peer.contact_deadline().is_some_and(|at| at <= now.mono_ms);
+    /// Closes the connections whose sessions might expire elsewhere.
+    pub(super) fn close_overdue_connections(&mut self, state: &State, ctx: &mut Ctx<'_>) {
+        let is_due = |clients: &Self| clients.contact_deadline(ctx.cfg).is_some_and(|at| at <= ctx.now.mono_ms);
         if is_due(self) {
-            self.failover.contact = self.last_contact(now);
+            self.contact = self.last_contact(state, ctx);
         }
-        let silence = is_due(self).then_some(now.mono_ms - self.failover.contact);
-        let (front, mut ctx) = self.front_ctx(now, out);
-        front.expire_hold(&mut ctx);
+        let silence = is_due(self).then_some(ctx.now.mono_ms - self.contact);
+        self.with(ctx, Front::expire_hold);
         if let Some(silence) = silence {
-            front.close_without_contact(silence, &mut ctx);
+            self.with(ctx, |front, ctx| front.close_without_contact(silence, ctx));
         }
     }
 
     /// Closes all connections and stops serving. With the feature on, they are counted under this reason.
-    pub(super) fn close_connections(&mut self, reason: Fallback, now: Now, out: &mut Outbox) {
-        let is_counted = self.holds_connections();
-        let (front, mut ctx) = self.front_ctx(now, out);
-        if is_counted { front.abandon_connections(reason, &mut ctx) } else { front.stop_serving(&mut ctx) }
+    pub(super) fn close_connections(&mut self, reason: Fallback, ctx: &mut Ctx<'_>) {
+        if holds_connections(ctx.cfg) {
+            self.with(ctx, |front, ctx| front.abandon_connections(reason, ctx));
+        } else {
+            self.with(ctx, Front::stop_serving);
+        }
     }
 
     /// Ends a hold if a snapshot is replacing the tree.
-    pub(super) fn end_hold_at_snapshot(&mut self, now: Now, out: &mut Outbox) {
-        plant!(self.cfg.mutants, ConnectionKeptThroughSnapshot => return);
-        if self.front.is_holding() && matches!(&self.state, State::Following(l) if l.took_snapshot()) {
-            self.close_connections(Fallback::Snapshot, now, out);
+    #[inline]
+    pub(super) fn end_hold_at_snapshot(&mut self, state: &State, ctx: &mut Ctx<'_>) {
+        plant!(ctx.cfg.mutants, ConnectionKeptThroughSnapshot => return);
+        if self.front.is_holding() && state.learner().is_some_and(|learner| learner.took_snapshot()) {
+            self.close_connections(Fallback::Snapshot, ctx);
         }
     }
 
     /// Returns the time of the last contact in the role that is about to end.
-    pub(super) fn before_leaving_role(&mut self, now: Now, out: &mut Outbox) -> Millis {
-        self.end_hold_at_snapshot(now, out);
-        if self.holds_connections() { self.last_contact(now) } else { now.mono_ms }
+    pub(super) fn before_leaving_role(&mut self, state: &State, ctx: &mut Ctx<'_>) -> Millis {
+        self.end_hold_at_snapshot(state, ctx);
+        if holds_connections(ctx.cfg) { self.last_contact(state, ctx) } else { ctx.now.mono_ms }
     }
 
     /// Holds or closes the connections after a role has ended. `reloads` is whether the tree is about to be reloaded.
-    pub(super) fn hold_or_close(&mut self, contact: Millis, reloads: bool, now: Now, out: &mut Outbox) {
+    pub(super) fn hold_or_close(&mut self, contact: Millis, reloads: bool, ctx: &mut Ctx<'_>) {
         let role = self.front.serving().map(|info| info.role);
         let may_hold = self.front.is_holding() || role.is_some_and(|role| role != Role::ReadOnly);
-        if !self.holds_connections() || self.stopping || !may_hold {
-            let (front, mut ctx) = self.front_ctx(now, out);
-            front.stop_serving(&mut ctx);
+        if !holds_connections(ctx.cfg) || !may_hold {
+            self.with(ctx, Front::stop_serving);
         } else if reloads {
-            self.close_connections(Fallback::Snapshot, now, out);
-        } else if self.failover.served_epoch.is_none() {
-            self.close_connections(Fallback::LeaderUnsupported, now, out);
+            self.close_connections(Fallback::Snapshot, ctx);
+        } else if self.served_epoch.is_none() {
+            self.close_connections(Fallback::LeaderUnsupported, ctx);
         } else if !self.front.is_holding() {
             // These requests are still pending, and would otherwise be submitted twice.
-            self.front_effects.list.retain(|effect| !matches!(effect, FrontEffect::Submit { .. }));
-            self.failover.contact = contact;
-            let (front, mut ctx) = self.front_ctx(now, out);
-            front.suspend(contact, &mut ctx);
+            self.effects.list.retain(|effect| !matches!(effect, FrontEffect::Submit { .. }));
+            self.contact = contact;
+            self.with(ctx, |front, ctx| front.suspend(contact, ctx));
         }
     }
 
     /// Ends a hold unless the new leader's history shows every move of a session since the hold began. Without that, a
     /// transaction could be taken for the result of another connection's request with the same xid.
-    pub(super) fn check_history_for_hold(&mut self, now: Now, out: &mut Outbox) {
+    pub(super) fn check_history_for_hold(&mut self, state: &State, ctx: &mut Ctx<'_>) {
         if !self.front.is_holding() {
             return;
         }
-        let (served, previous) = (self.failover.served_epoch, self.leaders_previous_epoch());
-        let is_next = served == previous || served == Some(self.epoch());
-        plant!(self.cfg.mutants, MissedEpochIsIgnored => let is_next = true);
+        let (served, previous) = (self.served_epoch, state.leader_logs_moves_since());
+        let is_next = served == previous || served == Some(state.epoch());
+        plant!(ctx.cfg.mutants, MissedEpochIsIgnored => let is_next = true);
         if previous.is_none() {
-            self.close_connections(Fallback::LeaderUnsupported, now, out);
+            self.close_connections(Fallback::LeaderUnsupported, ctx);
         } else if !is_next {
-            self.close_connections(Fallback::MissedEpoch, now, out);
+            self.close_connections(Fallback::MissedEpoch, ctx);
         }
-        plant!(self.cfg.mutants, ResendBeforeCatchUp => if self.front.is_holding() && self.role() != Role::Leading {
-            self.serve_clients(ServeInfo { role: self.role(), min_seen: self.history.applied() }, now, out);
+        plant!(ctx.cfg.mutants, ResendBeforeCatchUp => if self.front.is_holding() && state.role() != Role::Leading {
+            self.serve(ServeInfo { role: state.role(), min_seen: ctx.history.applied() }, state, ctx);
         });
     }
 
     /// Ends a hold if the clients would miss something that has happened to the tree.
-    pub(super) fn check_tree_for_hold(&mut self, now: Now, out: &mut Outbox) {
+    pub(super) fn check_tree_for_hold(&mut self, state: &State, ctx: &mut Ctx<'_>) {
         if !self.front.is_holding() {
             return;
         }
-        let epoch = self.epoch();
-        let is_behind = self.history.tail().next().is_some_and(|record| record.zxid.epoch() < epoch);
-        let reason = if is_behind || self.history.differs().is_some() {
+        let is_behind = ctx.history.tail().next().is_some_and(|record| record.zxid.epoch() < state.epoch());
+        let reason = if is_behind || ctx.history.differs().is_some() {
             Fallback::Snapshot
-        } else if self.cfg.ensemble.as_ref().map(|e| &e.text()[..]) != self.tree.committed_config() {
+        } else if ctx.cfg.ensemble.as_ref().map(|e| &e.text()[..]) != ctx.tree.committed_config() {
             Fallback::Configuration
-        } else if self.role() == Role::Leading && !self.cfg.features.leader_serves {
+        } else if state.role() == Role::Leading && !ctx.cfg.features.leader_serves {
             Fallback::LeaderDoesNotServe
         } else {
             return;
         };
-        self.close_connections(reason, now, out);
+        self.close_connections(reason, ctx);
     }
 
     /// Tells the front end which move records are committed. Returns whether that has let requests through.
-    pub(super) fn report_committed_moves(&mut self, now: Now, out: &mut Outbox) -> bool {
-        let committed = self.leaders_previous_epoch().map(|_| self.history.committed());
-        plant!(self.cfg.mutants, ResumeAnsweredBeforeMoveCommits => let committed = None);
-        let (front, mut ctx) = self.front_ctx(now, out);
-        front.commit_moves(committed, &mut ctx);
-        !self.front_effects.list.is_empty()
+    #[inline]
+    pub(super) fn report_committed_moves(&mut self, state: &State, ctx: &mut Ctx<'_>) -> bool {
+        let committed = state.leader_logs_moves_since().map(|_| ctx.history.committed());
+        plant!(ctx.cfg.mutants, ResumeAnsweredBeforeMoveCommits => let committed = None);
+        self.with(ctx, |front, ctx| front.commit_moves(committed, ctx));
+        !self.effects.list.is_empty()
     }
 
     /// Starts serving clients under a leader, beginning with the held ones.
-    pub(super) fn serve_clients(&mut self, info: ServeInfo, now: Now, out: &mut Outbox) {
-        let is_same_epoch = self.failover.served_epoch == Some(self.epoch());
-        self.failover.served_epoch = self.leaders_previous_epoch().map(|_| self.epoch());
+    pub(super) fn serve(&mut self, info: ServeInfo, state: &State, ctx: &mut Ctx<'_>) {
+        let is_same_epoch = self.served_epoch == Some(state.epoch());
+        self.served_epoch = state.leader_logs_moves_since().map(|_| state.epoch());
         // Under the same leader, sessions are still owned through the previous observer master.
-        let may_be_relayed = self.cfg.observer_port.is_some() && (self.is_observer() || self.cfg.features.reconfig);
+        let is_observer = member_kind(ctx.cfg, ctx.verifier) == MemberKind::Observer;
+        let may_be_relayed = ctx.cfg.observer_port.is_some() && (is_observer || ctx.cfg.features.reconfig);
         if self.front.is_holding() && is_same_epoch && may_be_relayed {
-            self.close_connections(Fallback::SameEpoch, now, out);
+            self.close_connections(Fallback::SameEpoch, ctx);
         }
         if self.front.is_holding() {
             self.syncs.clear();
+            self.with(ctx, |front, ctx| front.resume(info, is_same_epoch, ctx));
         } else {
             // A quorum confirms the handshake of each connection from here on.
-            self.failover.contact = now.mono_ms;
+            self.contact = ctx.now.mono_ms;
+            plant!(ctx.cfg.mutants, ResendBeforeCatchUp => if self.front.serving().is_some() { return });
+            self.with(ctx, |front, ctx| front.start_serving(info, ctx));
         }
-        let (front, mut ctx) = self.front_ctx(now, out);
-        if front.is_holding() {
-            front.resume(info, is_same_epoch, &mut ctx);
-        } else {
-            plant!(ctx.cfg.mutants, ResendBeforeCatchUp => if front.serving().is_some() { return });
-            front.start_serving(info, &mut ctx);
-        }
-    }
-
-    /// Handles a request to shut down. The first one drains the clients, and a second one does not wait for that.
-    pub(super) fn drain_and_shut_down(&mut self, now: Now, out: &mut Outbox) {
-        plant!(self.cfg.mutants, ShutdownDoesNotDrain => return self.begin_shutdown(now, out));
-        if !self.holds_connections() || self.front.is_draining() {
-            self.failover.drain_until = None;
-            return self.begin_shutdown(now, out);
-        }
-        self.failover.drain_until = Some(now.mono_ms + MAX_DRAIN_MS);
-        let (front, mut ctx) = self.front_ctx(now, out);
-        front.drain_all(&mut ctx);
-    }
-
-    /// Continues a shutdown whose clients are drained or out of time. Returns whether it did.
-    pub(super) fn complete_drain(&mut self, now: Now, out: &mut Outbox) -> bool {
-        let is_over = |until: &mut Millis| *until <= now.mono_ms || self.front.is_drained();
-        let is_complete = self.failover.drain_until.take_if(is_over).is_some();
-        if is_complete {
-            self.begin_shutdown(now, out);
-        }
-        is_complete
     }
 }

@@ -22,7 +22,7 @@ impl Peer {
     /// Returns the state of the newest part of the log.
     #[must_use]
     pub fn log_status(&self) -> LogStatus {
-        let history = &self.history;
+        let history = &self.replica.history;
         LogStatus {
             committed: history.committed(),
             tail_entries: history.tail_len(),

@@ -6,7 +6,7 @@ use alloc::format;
 use serde::{Deserialize, Serialize};
 
 use crate::event::{Event, Outbox};
-use crate::peer::Peer;
+use crate::peer::replica::Replica;
 
 /// The share of the budget at which the first warning is logged, in percent.
 const WARNING_PERCENT: u64 = 80;
@@ -14,15 +14,14 @@ const WARNING_PERCENT: u64 = 80;
 const RESET_PERCENT: u64 = 70;
 
 /// The most severe warning that has been logged since the tree was last well below the budget.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 pub(super) enum MemoryWarning {
-    #[default]
     None,
     Near,
     Above,
 }
 
-impl Peer {
+impl Replica {
     /// Logs a warning if the tree has crossed a threshold since the last call.
     pub(super) fn warn_about_memory(&mut self, out: &mut Outbox) {
         let (used, budget) = (self.tree.memory_estimate(), self.cfg.limits.memory.tree_bytes);

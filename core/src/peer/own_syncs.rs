@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::event::Outbox;
 use crate::ids::{Now, SessionId};
-use crate::peer::Peer;
+use crate::peer::{Peer, State};
 use crate::wire::opcode::WriteOp;
 use crate::wire::packet::ForwardedRequest;
 use crate::zab::leader::confirm::SyncOrigin;
@@ -28,19 +28,20 @@ impl Peer {
     /// Returns the progress of the syncs that the server performs on its own behalf.
     #[must_use]
     pub const fn own_syncs(&self) -> OwnSyncs {
-        self.own_syncs
+        self.clients.own_syncs
     }
 
     pub(super) fn start_own_sync(&mut self, now: Now, out: &mut Outbox) {
         // A learner matches responses to syncs by their order, so those that the front end has queued go first.
         self.drain_effects(now, out);
-        self.own_syncs.started += 1;
-        let number = self.own_syncs.started;
-        if self.front.expect_own_sync(number) {
-            let request = ForwardedRequest { session: SessionId::NONE, cxid: 0, op: WriteOp::Sync.code(), body: &[] };
-            self.with_learner(now, out, |l, ctx| l.forward(&request, &[], ctx));
-        } else if self.serving() {
-            self.with_leader(now, out, |p, ctx| p.zab.sync(SyncOrigin::Own(number), ctx));
+        self.clients.own_syncs.started += 1;
+        let number = self.clients.own_syncs.started;
+        let (is_forwarded, ctx) = (self.clients.front.expect_own_sync(number), &mut self.replica.ctx(now, out));
+        let request = ForwardedRequest { session: SessionId::NONE, cxid: 0, op: WriteOp::Sync.code(), body: &[] };
+        match &mut self.state {
+            State::Following(learner) if is_forwarded => learner.forward(&request, &[], ctx),
+            State::Leading(p) if p.zab.established() => p.zab.sync(SyncOrigin::Own(number), ctx),
+            _ => {}
         }
     }
 }

@@ -16,10 +16,11 @@ use crate::event::{Event, Health, Outbox, Resolution};
 use crate::failover::Fallback;
 use crate::ids::{Epoch, Millis, Now, Sid};
 use crate::lineage::{Claim, EnsembleId, Evidence, Lineage};
-use crate::peer::{Peer, State};
+use crate::peer::backoff::{Backoff, Delay};
+use crate::peer::{Peer, Replica, Shutdown, State};
 use crate::wire::notification::VoterState;
-use crate::zab::Conflict;
 use crate::zab::leader::{Leader, UNTRUSTED};
+use crate::zab::{Conflict, Ctx};
 
 /// The minimum interval between two log messages about a conflict, in ms.
 const LOG_INTERVAL_MS: Millis = 60_000;
@@ -66,6 +67,50 @@ impl Standoff {
         *self = Self::default();
     }
 
+    /// Handles a history conflict in which this server rejected a learner or was rejected by a leader.
+    pub(super) fn on_conflict(&mut self, conflict: Conflict, backoff: &mut Backoff, ctx: &mut Ctx<'_>) {
+        let (at, timing) = (ctx.now.mono_ms, &ctx.cfg.timing);
+        let is_leader = conflict.leader == ctx.cfg.sid;
+        match (is_leader, conflict.confirmed) {
+            (true, true) => {
+                self.learners.retain(|_, seen| at - *seen < REPORT_TICKS * timing.tick_ms);
+                if self.learners.len() < MAX_LEARNERS && self.learners.insert(conflict.learner, at).is_none() {
+                    self.quiet_until = [None; 2];
+                }
+            }
+            (true, false) => self.rejected_voter |= ctx.verifier.is_voter(conflict.learner),
+            (false, true) => {
+                self.conflict = Some(conflict);
+                backoff.delay(Delay::Conflict(self.next_delay(timing.tick_ms)), ctx.now, ctx.cfg);
+            }
+            // The first retry is prompt: in a healthy ensemble this was a race between two elections.
+            (false, false) if self.suspicion.is_none() => {}
+            (false, false) => backoff.delay(Delay::SuspectedConflict, ctx.now, ctx.cfg),
+        }
+        let text = describe(&conflict);
+        if conflict.confirmed {
+            ctx.out.event(Event::Conflict { leader: conflict.leader, learner: conflict.learner });
+        } else {
+            self.suspicion = Some((text.clone(), at));
+        }
+        let quiet_until = &mut self.quiet_until[usize::from(conflict.confirmed)];
+        if quiet_until.is_none_or(|until| until <= at) {
+            *quiet_until = Some(at + LOG_INTERVAL_MS);
+            ctx.out.event(if conflict.confirmed { Event::Error(text) } else { Event::Warning(text) });
+        }
+    }
+
+    /// Updates the conflict state when this server stops leading or gives up its attempt to lead.
+    pub(super) fn leadership_ended(&mut self, leader: &Leader, ctx: &Ctx<'_>) {
+        self.learners.clear();
+        if core::mem::take(&mut self.rejected_voter) && !leader.established() {
+            self.abstains_until = Some(ctx.now.mono_ms + self.next_delay(ctx.cfg.timing.tick_ms));
+        }
+        if leader.waits_for_trusted_disks(ctx.verifier) {
+            self.suspicion = Some((UNTRUSTED.to_string(), ctx.now.mono_ms));
+        }
+    }
+
     fn next_delay(&mut self, tick_ms: Millis) -> Millis {
         self.failures = self.failures.saturating_add(1);
         (2 * tick_ms) << (self.failures - 1).min(MAX_DOUBLINGS)
@@ -108,62 +153,10 @@ fn describe(conflict: &Conflict) -> String {
 }
 
 impl Peer {
-    /// Handles a history conflict in which this server rejected a learner or was rejected by a leader.
-    pub(super) fn on_conflict(&mut self, now: Now, conflict: Conflict, out: &mut Outbox) {
-        let (at, timing, standoff) = (now.mono_ms, &self.cfg.timing, &mut self.standoff);
-        let is_leader = conflict.leader == self.cfg.sid;
-        match (is_leader, conflict.confirmed) {
-            (true, true) => {
-                standoff.learners.retain(|_, seen| at - *seen < REPORT_TICKS * timing.tick_ms);
-                if standoff.learners.len() < MAX_LEARNERS && standoff.learners.insert(conflict.learner, at).is_none() {
-                    standoff.quiet_until = [None; 2];
-                }
-            }
-            (true, false) => standoff.rejected_voter |= self.verifier.is_voter(conflict.learner),
-            (false, true) => {
-                standoff.conflict = Some(conflict);
-                self.past.next_election_at = Some(at + standoff.next_delay(timing.tick_ms));
-            }
-            // The first retry is prompt: in a healthy ensemble this was a race between two elections.
-            (false, false) if standoff.suspicion.is_none() => {}
-            (false, false) => self.past.next_election_at = Some(at + timing.tick_ms / 2),
-        }
-        let text = describe(&conflict);
-        if conflict.confirmed {
-            out.event(Event::Conflict { leader: conflict.leader, learner: conflict.learner });
-        } else {
-            standoff.suspicion = Some((text.clone(), at));
-        }
-        let quiet_until = &mut standoff.quiet_until[usize::from(conflict.confirmed)];
-        if quiet_until.is_none_or(|until| until <= at) {
-            *quiet_until = Some(at + LOG_INTERVAL_MS);
-            out.event(if conflict.confirmed { Event::Error(text) } else { Event::Warning(text) });
-        }
-    }
-
-    /// Updates the conflict state when this server stops leading or gives up its attempt to lead.
-    pub(super) fn leadership_ended(&mut self, now: Now, leader: &Leader) {
-        self.standoff.learners.clear();
-        if core::mem::take(&mut self.standoff.rejected_voter) && !leader.established() {
-            self.standoff.abstains_until = Some(now.mono_ms + self.standoff.next_delay(self.cfg.timing.tick_ms));
-        }
-        if leader.waits_for_trusted_disks(&self.verifier) {
-            self.standoff.suspicion = Some((UNTRUSTED.to_string(), now.mono_ms));
-        }
-    }
-
-    /// Resumes voting once the abstention period is over.
-    pub(super) fn end_abstention(&mut self, now: Now, out: &mut Outbox) {
-        let is_over = self.standoff.abstains_until.take_if(|until| *until <= now.mono_ms).is_some();
-        if is_over && matches!(self.state, State::Looking { .. }) {
-            self.restart_election(now, out);
-        }
-    }
-
     /// Carries out the decision that an operator made with `quorate members resolve`.
     pub(super) fn resolve(&mut self, now: Now, resolution: Resolution, out: &mut Outbox) {
-        let is_busy = self.stopping || self.retires || matches!(self.state, State::Recovering);
-        if is_busy || self.cfg.ensemble.is_none() {
+        let is_busy = self.shutdown >= Shutdown::Transferring || self.state.is_recovering();
+        if is_busy || self.replica.cfg.ensemble.is_none() {
             out.event(Event::Warning(
                 "members resolve is ignored: this server is standalone, starting or stopping".into(),
             ));
@@ -174,8 +167,11 @@ impl Peer {
             Resolution::Follow { server, .. } => format!("members resolve: taking the history of server {server}"),
         }));
         self.standoff.end();
-        self.past.next_election_at = None;
-        if resolution == Resolution::Keep && self.disk.health() == Health::Intact && self.awaited_server().is_none() {
+        self.backoff.clear();
+        if resolution == Resolution::Keep
+            && self.replica.disk.health() == Health::Intact
+            && self.replica.awaited_server().is_none()
+        {
             match self.state {
                 State::Looking { .. } => self.restart_election(now, out),
                 State::Settling => self.start_election_when_idle(now, out),
@@ -183,20 +179,16 @@ impl Peer {
             }
             return;
         }
-        self.disk.resolve(resolution, out);
+        self.replica.disk.resolve(resolution, out);
         self.leave_role(now, out);
-        self.close_connections(Fallback::Snapshot, now, out);
+        self.clients.close_connections(Fallback::Snapshot, &mut self.replica.ctx(now, out));
         if let Some(election) = &mut self.election {
             // The vote for the old history must not count while the disk is being read.
             election.settle(VoterState::Following, election.current());
         }
-        if !matches!(self.state, State::Recovering) {
+        if !self.state.is_recovering() {
             self.reload(out);
         }
-    }
-
-    pub(super) fn awaited_server(&self) -> Option<Sid> {
-        self.disk.awaited_history().map(|(server, _)| server)
     }
 
     /// Explains why this server cannot serve until an operator acts or another server returns, and what to do about it.
@@ -206,32 +198,24 @@ impl Peer {
             return Some(describe(conflict));
         }
         match &self.state {
-            State::Leading(p) if p.zab.waits_for_trusted_disks(&self.verifier) => return Some(UNTRUSTED.to_string()),
+            State::Leading(p) if p.zab.waits_for_trusted_disks(&self.replica.verifier) => {
+                return Some(UNTRUSTED.to_string());
+            }
             State::Looking { .. } | State::Settling => {}
             State::Leading(_) | State::Following(_) if !self.serving() => {}
             _ => return None,
         }
-        let is_recent = |(_, at): &&(String, Millis)| now.mono_ms - at < REPORT_TICKS * self.cfg.timing.tick_ms;
+        let is_recent = |(_, at): &&(String, Millis)| now.mono_ms - at < REPORT_TICKS * self.replica.cfg.timing.tick_ms;
         let suspicion = self.standoff.suspicion.as_ref().filter(is_recent).map(|(text, _)| text.clone());
         let election = || self.election.as_ref().filter(|e| e.looking()).and_then(Election::stall_reason);
-        suspicion.or_else(election).or_else(|| self.own_obstacle())
-    }
-
-    fn own_obstacle(&self) -> Option<String> {
-        let state = match (self.awaited_server(), self.disk.health()) {
-            (Some(server), _) => format!("this server waits for the history of server {server}"),
-            (None, Health::Damaged) => "this server's data is damaged, so it waits for a leader".into(),
-            (None, Health::Doubtful) => "this server's data is doubtful, so it waits for a leader or all voters".into(),
-            (None, Health::Intact | Health::Empty) => return None,
-        };
-        Some(format!("{state}. If no leader is elected, start all voters or run `quorate members resolve`"))
+        suspicion.or_else(election).or_else(|| self.replica.own_obstacle())
     }
 
     /// Returns the servers whose histories are known to conflict with the leader's: this server itself, or the learners
     /// that it rejected.
     #[must_use]
     pub fn conflicts(&self, now: Now) -> Vec<Sid> {
-        let is_recent = |seen: Millis| now.mono_ms - seen < REPORT_TICKS * self.cfg.timing.tick_ms;
+        let is_recent = |seen: Millis| now.mono_ms - seen < REPORT_TICKS * self.replica.cfg.timing.tick_ms;
         let has_joined =
             |sid: Sid| matches!(&self.state, State::Leading(p) if p.zab.handlers.values().any(|h| h.sid == Some(sid)));
         let learners = self.standoff.learners.iter().filter(|(sid, seen)| is_recent(**seen) && !has_joined(**sid));
@@ -242,26 +226,38 @@ impl Peer {
     #[must_use]
     pub fn history_status(&self) -> HistoryStatus {
         HistoryStatus {
-            health: self.disk.health(),
-            current_epoch: self.disk.current_epoch(),
-            claim: self.history.claim(),
-            lineage: self.history.lineage().clone(),
-            last_write_ms: self.history.last_write_ms(),
-            awaits: self.awaited_server(),
+            health: self.replica.disk.health(),
+            current_epoch: self.replica.disk.current_epoch(),
+            claim: self.replica.history.claim(),
+            lineage: self.replica.history.lineage().clone(),
+            last_write_ms: self.replica.history.last_write_ms(),
+            awaits: self.replica.awaited_server(),
         }
     }
 
     /// Describes the contents of this server's history, by which `quorate members resolve` finds a fork within an epoch.
     #[must_use]
     pub fn history_evidence(&self) -> Evidence {
-        self.history.evidence()
+        self.replica.history.evidence()
     }
 
     /// Returns the identity of the ensemble whose history this server has. There is none during recovery, and before
     /// the first znode is created.
     #[must_use]
     pub fn ensemble_id(&self) -> Option<EnsembleId> {
-        let identity = self.history.provenance().identity.filter(|_| !matches!(self.state, State::Recovering));
+        let identity = self.replica.history.provenance().identity.filter(|_| !self.state.is_recovering());
         identity.map(|identity| identity.id)
+    }
+}
+
+impl Replica {
+    fn own_obstacle(&self) -> Option<String> {
+        let state = match (self.awaited_server(), self.disk.health()) {
+            (Some(server), _) => format!("this server waits for the history of server {server}"),
+            (None, Health::Damaged) => "this server's data is damaged, so it waits for a leader".into(),
+            (None, Health::Doubtful) => "this server's data is doubtful, so it waits for a leader or all voters".into(),
+            (None, Health::Intact | Health::Empty) => return None,
+        };
+        Some(format!("{state}. If no leader is elected, start all voters or run `quorate members resolve`"))
     }
 }

@@ -14,6 +14,7 @@ use crate::mutant::plant;
 use crate::peer::{Peer, State};
 use crate::tree::DataTree;
 use crate::watch::WatchManager;
+use crate::wire::client::keeper;
 use crate::zab::leader::handler::Handler;
 use crate::zab::leader::{Leader, ProposalSizes};
 use crate::zab::{BroadcastStats, PacketCounts};
@@ -88,37 +89,20 @@ impl Peer {
     /// Returns the server's current role.
     #[must_use]
     pub fn role(&self) -> Role {
-        match &self.state {
-            State::Recovering | State::Stopped => Role::Recovering,
-            State::Looking { read_only: true, .. } => Role::ReadOnly,
-            State::Settling | State::Looking { .. } => Role::Looking,
-            State::Leading(_) => Role::Leading,
-            State::Following(l) if l.kind() == crate::config::MemberKind::Observer => Role::Observing,
-            State::Following(_) => Role::Following,
-            State::Standalone(_) => Role::Standalone,
-        }
+        self.state.role()
     }
 
     /// Returns the current leader's epoch, or 0 if there is no leader.
     #[must_use]
     pub fn epoch(&self) -> Epoch {
-        match &self.state {
-            State::Leading(p) | State::Standalone(p) => p.zab.epoch,
-            State::Following(l) => l.epoch,
-            _ => 0,
-        }
+        self.state.epoch()
     }
 
     /// Returns whether the server can serve clients: it is an established leader, standalone, in sync with a leader, or
     /// in read-only mode.
     #[must_use]
     pub fn serving(&self) -> bool {
-        match &self.state {
-            State::Leading(p) | State::Standalone(p) => p.zab.established(),
-            State::Following(l) => l.is_up(),
-            State::Looking { read_only, .. } => *read_only,
-            _ => false,
-        }
+        self.state.serving()
     }
 
     /// Returns the committed history that a backup may copy from this server, or the reason why there is none.
@@ -129,49 +113,62 @@ impl Peer {
         if matches!(&self.state, State::Following(l) if l.keeps_no_log()) {
             return Err("the server is an observer that keeps no transaction log (syncEnabled=false)");
         }
-        let committed = self.history.applied();
-        if self.history.differs().is_some() || committed < self.fuzzy_until || committed != self.tree.last_zxid() {
+        let committed = self.replica.history.applied();
+        if self.replica.history.differs().is_some()
+            || committed < self.replica.fuzzy_until
+            || committed != self.replica.tree.last_zxid()
+        {
             return Err("the server cannot confirm that its tree matches the digests in its log");
         }
-        plant!(self.cfg.mutants, FeedIncludesUncommitted => let committed = self.history.last());
-        let lineage = self.history.lineage().up_to(committed);
-        Ok(Status { committed, digest: self.tree.digest(), time: now.wall_ms, lineage })
+        plant!(self.replica.cfg.mutants, FeedIncludesUncommitted => let committed = self.replica.history.last());
+        let lineage = self.replica.history.lineage().up_to(committed);
+        Ok(Status { committed, digest: self.replica.tree.digest(), time: now.wall_ms, lineage })
     }
 
     /// Returns size statistics for the proposals of this epoch, or `None` if this server is not the leader.
     #[must_use]
     pub fn proposal_sizes(&self) -> Option<ProposalSizes> {
-        if let State::Leading(p) = &self.state { Some(p.zab.sizes) } else { None }
+        self.state.elected_leader().map(|zab| zab.sizes)
+    }
+    /// Returns the features that this server announces to clients of Keeper's dialect.
+    #[must_use]
+    pub fn keeper_flags(&self) -> keeper::Flags {
+        self.clients.front.keeper_flags(&self.replica.cfg)
+    }
+    /// Returns the zxid of the last applied transaction, which is the state that clients read.
+    #[must_use]
+    pub fn applied_zxid(&self) -> Zxid {
+        self.replica.history.applied()
     }
     /// Returns the data tree.
     #[must_use]
     pub fn tree(&self) -> &DataTree {
-        &self.tree
+        &self.replica.tree
     }
     /// Returns the progress of recovery: the file being read, the bytes read so far, and the file's length if known.
     #[must_use]
     pub fn recovering(&self) -> Option<(&str, u64, Option<u64>)> {
-        self.disk.recovering()
+        self.replica.disk.recovering()
     }
     /// Returns whether a snapshot has been requested or is being written.
     #[must_use]
     pub const fn is_taking_snapshot(&self) -> bool {
-        self.walk.is_some() || self.walk_wanted
+        self.replica.snapshot.is_some() || self.replica.is_snapshot_wanted
     }
     /// Returns the watch manager, for statistics.
     #[must_use]
     pub fn watches(&self) -> &WatchManager {
-        &self.watches
+        &self.clients.watches
     }
     /// Returns the client connections, for `cons` and statistics.
     #[must_use]
     pub fn front(&self) -> &Front {
-        &self.front
+        &self.clients.front
     }
     /// Returns the server's configuration.
     #[must_use]
     pub fn config(&self) -> &crate::config::PeerConfig {
-        &self.cfg
+        &self.replica.cfg
     }
     /// Returns the open connections, each with the bytes that it has received but not yet parsed. A tool that starts
     /// decoding traffic mid-stream needs those bytes.
@@ -179,39 +176,31 @@ impl Peer {
     pub fn open_links(&self) -> Vec<(LinkId, Port, &[u8])> {
         let mut all: Vec<(LinkId, Port, &[u8])> = Vec::new();
         all.extend(self.election.iter().flat_map(Election::open).map(|(link, held)| (link, Port::Election, held)));
-        match &self.state {
-            State::Leading(p) => {
-                all.extend(p.zab.handlers.values().map(|h| (h.link, Port::Quorum, h.inbuf.held())));
-            }
-            State::Following(l) => {
-                all.extend(l.open().map(|(link, held)| (link, Port::Quorum, held)));
-                let observers = l.observers().into_iter().flat_map(|zab| zab.handlers.values());
-                all.extend(observers.map(|h| (h.link, Port::Quorum, h.inbuf.held())));
-            }
-            _ => {}
-        }
-        all.extend(self.front.open().map(|(link, held)| (link, Port::Client, held)));
+        all.extend(self.state.learner().and_then(|l| l.open()).map(|(link, held)| (link, Port::Quorum, held)));
+        let learners = self.state.sync_source().into_iter().flat_map(|zab| zab.handlers.values());
+        all.extend(learners.map(|h| (h.link, Port::Quorum, h.inbuf.held())));
+        all.extend(self.clients.front.open().map(|(link, held)| (link, Port::Client, held)));
         all
     }
     /// Returns the approximate serialised size of this server's state in bytes, excluding connections and watches.
     #[must_use]
     pub const fn weight(&self) -> usize {
-        self.tree.weight() + self.history.weight()
+        self.replica.tree.weight() + self.replica.history.weight()
     }
     /// Turns on events for individual transactions, like `trace` in the configuration.
     pub fn tell_all(&mut self) {
-        self.cfg.trace = true;
+        self.replica.cfg.trace = true;
     }
     /// Returns the events that describe the current state, as if the server had just recovered and taken its role.
     #[must_use]
     pub fn standing(&self) -> Vec<Event> {
-        let (epoch, last_logged) = (self.epoch(), self.history.last());
+        let (epoch, last_logged) = (self.epoch(), self.replica.history.last());
         let recovered = Event::Recovered {
             last_logged,
-            applied: self.history.applied(),
-            accepted_epoch: self.disk.accepted_epoch(),
-            current_epoch: self.disk.current_epoch(),
-            health: self.disk.health(),
+            applied: self.replica.history.applied(),
+            accepted_epoch: self.replica.disk.accepted_epoch(),
+            current_epoch: self.replica.disk.current_epoch(),
+            health: self.replica.disk.health(),
         };
         let mut all = alloc::vec![recovered, Event::RoleChanged { role: self.role(), epoch }];
         if self.serving() && self.role() == Role::Leading {
@@ -222,27 +211,27 @@ impl Peer {
     /// Returns the zxid of the last logged transaction, which may not be durable yet.
     #[must_use]
     pub fn logged_zxid(&self) -> Zxid {
-        self.history.last()
+        self.replica.history.last()
     }
 
     /// Returns the number of quorum packets (PROPOSAL, ACK, COMMIT, PING, …) received since this `Peer` was created.
     /// Snapshot data is not counted.
     #[must_use]
     pub fn quorum_packets(&self) -> u64 {
-        self.effects.packets
+        self.replica.effects.packets
     }
 
     /// Returns this server's atomic broadcast statistics.
     #[must_use]
     pub const fn broadcast(&self) -> &BroadcastStats {
-        &self.effects.broadcast
+        &self.replica.effects.broadcast
     }
 
     /// Resets the packet and latency counters, so that two `Peer`s can be compared. No behaviour depends on these
     /// counters.
     pub fn reset_counters(&mut self) {
-        self.front.reset_stats();
-        self.effects.packets = 0;
+        self.clients.front.reset_stats();
+        self.replica.effects.packets = 0;
     }
 
     /// Returns the server's current state, for status reports.
@@ -261,42 +250,28 @@ impl Peer {
             };
             zab.handlers.values().map(|h| learner(h)).collect()
         };
-        let (outstanding_proposals, pending_syncs, learners, expiry) = match &self.state {
-            State::Leading(p) | State::Standalone(p) => {
-                (p.zab.outstanding(), p.zab.pending_syncs(), learners(&p.zab), p.tracker.buckets())
-            }
-            State::Following(l) => (0, 0, l.observers().map(learners).unwrap_or_default(), Vec::new()),
-            _ => (0, 0, Vec::new(), Vec::new()),
-        };
-        let (quota_refusals, memory_refusals) = match &self.state {
-            State::Leading(p) | State::Standalone(p) => (p.prepare.quota_refusals(), p.prepare.memory_refusals()),
-            _ => (Vec::new(), 0),
-        };
+        let (leader, learner) = (self.state.leader(), self.state.learner());
         View {
-            quota_refusals,
-            memory_refusals,
+            quota_refusals: leader.map(|p| p.prepare.quota_refusals()).unwrap_or_default(),
+            memory_refusals: leader.map_or(0, |p| p.prepare.memory_refusals()),
             role: self.role(),
             epoch: self.epoch(),
-            leader: match &self.state {
-                State::Leading(_) => Some(self.cfg.sid),
-                State::Following(l) => Some(l.leader),
-                _ => None,
-            },
-            master: if let State::Following(l) = &self.state { Some(l.master) } else { None },
-            applied: self.history.applied(),
-            logged: self.history.last(),
+            leader: self.state.elected_leader().map(|_| self.replica.cfg.sid).or(learner.map(|l| l.leader)),
+            master: learner.map(|l| l.master),
+            applied: self.replica.history.applied(),
+            logged: self.replica.history.last(),
             serving: self.serving(),
-            health: self.disk.health(),
-            global_sessions: self.tree.sessions().len(),
-            outstanding_proposals,
-            pending_syncs,
-            learners,
-            voters: self.verifier.voters().len(),
-            elections: self.past.elections,
-            last_election_ms: self.past.last_election_ms,
+            health: self.replica.disk.health(),
+            global_sessions: self.replica.tree.sessions().len(),
+            outstanding_proposals: leader.map_or(0, |p| p.zab.outstanding()),
+            pending_syncs: leader.map_or(0, |p| p.zab.pending_syncs()),
+            learners: self.state.sync_source().map(learners).unwrap_or_default(),
+            voters: self.replica.verifier.voters().len(),
+            elections: self.role_history.elections,
+            last_election_ms: self.role_history.last_election_ms,
             uptime_ms: now.mono_ms - self.started_ms,
-            digest_mismatches: self.digest_mismatches,
-            expiry,
+            digest_mismatches: self.replica.digest_mismatches,
+            expiry: leader.map(|p| p.tracker.buckets()).unwrap_or_default(),
         }
     }
 }

@@ -162,7 +162,7 @@ pub struct Effects {
     /// The identities of the last forwarded request. The next request often has the same ones.
     #[serde(skip)]
     last_ids: Cache<Arc<[Id<'static>]>>,
-    knobs: Knobs,
+    pub(crate) knobs: Knobs,
 }
 
 /// Statistics of the broadcast phase. They are used only for metrics.

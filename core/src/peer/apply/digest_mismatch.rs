@@ -14,19 +14,28 @@ use crate::event::{Event, Outbox};
 use crate::failover::Fallback;
 use crate::ids::{Now, Zxid};
 use crate::mutant::plant;
-use crate::peer::{Peer, State};
-use crate::zab::Effect;
+use crate::peer::backoff::{Backoff, Delay};
+use crate::peer::{Clients, Replica, State};
+use crate::zab::leader::Mode;
+use crate::zab::{Ctx, Effect};
 
-impl Peer {
+impl Replica {
     /// Handles a mismatch between the tree digest after applying `zxid` and the digest in that transaction's record.
-    pub(super) fn on_digest_mismatch(&mut self, now: Now, zxid: Zxid, theirs: u64, out: &mut Outbox) {
+    pub(super) fn on_digest_mismatch(
+        &mut self,
+        (zxid, theirs): (Zxid, u64),
+        state: &State,
+        clients: &mut Clients,
+        now: Now,
+        out: &mut Outbox,
+    ) {
         self.digest_mismatches += 1;
         if self.history.differs().is_some() {
             return;
         }
         out.event(Event::DigestMismatch { zxid, ours: self.tree.digest(), theirs });
         plant!(self.cfg.mutants, FollowerServesAnotherTree => return);
-        if let State::Following(l) = &self.state
+        if let State::Following(l) = state
             && l.has_tree_of_another_implementation()
         {
             // The tree is the leader's own snapshot plus the commits since, so the leader's digest must be the one that
@@ -39,31 +48,31 @@ impl Peer {
             return;
         }
         self.history.found_different(zxid);
-        if matches!(&self.state, State::Following(l) if l.is_up()) {
+        if matches!(state, State::Following(l) if l.is_up()) {
             // Stop serving before any client sees the result of this transaction.
-            self.close_connections(Fallback::Snapshot, now, out);
-            self.syncs.clear();
+            clients.close_connections(Fallback::Snapshot, &mut self.ctx(now, out));
+            clients.syncs.clear();
         }
     }
+}
 
+impl State {
     /// Starts to repair a diverged tree. A learner requests a snapshot, and a leader steps down once.
-    pub(super) fn repair_tree(&mut self, now: Now, out: &mut Outbox) {
-        match &self.state {
-            State::Following(l) if l.is_up() => self.with_learner(now, out, |l, ctx| l.replace_tree(ctx)),
-            State::Leading(p) if p.zab.established() => {
-                if self.history.has_yielded() {
-                    self.history.is_right();
-                    let text = "this server is leading although its tree does not match the digests in its log, because \
-                         no other server could lead. All other servers will adopt its tree; compare it with a \
+    pub(super) fn repair_tree(&mut self, backoff: &mut Backoff, ctx: &mut Ctx<'_>) {
+        match self {
+            Self::Following(l) if l.is_up() => l.replace_tree(ctx),
+            Self::Leading(p) if p.zab.mode == Mode::Ensemble && p.zab.established() => {
+                if ctx.history.has_yielded() {
+                    ctx.history.is_right();
+                    let text = "this server is leading although its tree does not match the digests in its log, \
+                         because no other server could lead. All other servers will adopt its tree; compare it with a \
                          backup";
-                    out.event(Event::Warning(text.into()));
+                    ctx.out.event(Event::Warning(text.into()));
                 } else {
-                    // Wait longer than an election takes, so that another server can win it.
-                    let delay = self.cfg.timing.tick_ms + 2 * self.cfg.timing.min_notification_ms;
-                    self.past.next_election_at = Some(now.mono_ms + delay);
-                    let reason = "the tree does not match the digests in the log; stepping down so that another server can \
-                         be elected";
-                    self.effects.push(Effect::StepDown(reason));
+                    backoff.delay(Delay::DigestMismatch, ctx.now, ctx.cfg);
+                    let reason = "the tree does not match the digests in the log; stepping down so that another \
+                         server can be elected";
+                    ctx.effects.push(Effect::StepDown(reason));
                 }
             }
             _ => {}

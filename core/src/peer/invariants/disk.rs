@@ -1,25 +1,26 @@
 //! The self-checks of the log, the snapshots and the lineage.
 
 use crate::invariant::{Checked, invariant};
-use crate::peer::{Peer, State};
+use crate::peer::Peer;
 
 impl Peer {
     pub(super) fn check_disk(&self) -> Checked {
-        if matches!(self.state, State::Stopped) {
+        if self.state.is_stopped() {
             return Ok(());
         }
-        self.disk.check_invariants()?;
-        self.history.lineage().check_invariants()?;
-        self.history.provenance().check_invariants()?;
-        invariant!(self.history.lineage().last().zxid == self.history.last(), "the lineage ends with the history");
-        invariant!(self.walk.is_some() || !self.disk.is_writing_snapshot(), "an open snapshot is being serialised");
-        let syncs_learners = match &self.state {
-            State::Leading(_) => true,
-            State::Following(learner) => learner.observers().is_some(),
-            _ => false,
-        };
+        self.replica.disk.check_invariants()?;
+        self.replica.history.lineage().check_invariants()?;
+        self.replica.history.provenance().check_invariants()?;
         invariant!(
-            syncs_learners || self.disk.attended_readers().next().is_none(),
+            self.replica.history.lineage().last().zxid == self.replica.history.last(),
+            "the lineage ends with the history"
+        );
+        invariant!(
+            self.replica.snapshot.is_some() || !self.replica.disk.is_writing_snapshot(),
+            "an open snapshot is being serialised"
+        );
+        invariant!(
+            self.state.sync_source().is_some() || self.replica.disk.attended_readers().next().is_none(),
             "a reader is closed when its learner is gone"
         );
         Ok(())

@@ -13,10 +13,15 @@ impl Peer {
     }
 
     pub(super) fn check_election(&self) -> Checked {
-        invariant!(self.election.is_some() == self.cfg.ensemble.is_some(), "only a member of an ensemble elects");
-        let (Some(election), Some(members)) = (&self.election, &self.cfg.ensemble) else { return Ok(()) };
+        invariant!(
+            self.election.is_some() == self.replica.cfg.ensemble.is_some(),
+            "only a member of an ensemble elects"
+        );
+        let (Some(election), Some(members)) = (&self.election, &self.replica.cfg.ensemble) else { return Ok(()) };
+        let is_copy = self.membership.active().is_some_and(|active| active.text() == members.text());
+        invariant!(is_copy, "the configuration holds the active members");
         election.check_invariants(members)?;
-        self.verifier.check_invariants(members)?;
+        self.replica.verifier.check_invariants(members)?;
         if let Some(auth) = &self.quorum_auth {
             auth.check_invariants()?;
         }
@@ -25,12 +30,15 @@ impl Peer {
             State::Looking { .. } => {
                 invariant!(state == VoterState::Looking, "a server in an election announces LOOKING");
                 invariant!(
-                    self.verifier.is_joint() == election.proposed().is_some(),
+                    self.replica.verifier.is_joint() == election.proposed().is_some(),
                     "a server needs two quorums exactly if its election does"
                 );
             }
             State::Leading(_) => {
-                invariant!(state == VoterState::Leading && leader == self.cfg.sid, "a leader announces LEADING");
+                invariant!(
+                    state == VoterState::Leading && leader == self.replica.cfg.sid,
+                    "a leader announces LEADING"
+                );
             }
             State::Following(learner) => {
                 let follows = matches!(state, VoterState::Following | VoterState::Observing);
@@ -39,7 +47,7 @@ impl Peer {
             State::Recovering | State::Settling => {
                 invariant!(state != VoterState::Leading, "a server without a role does not announce LEADING");
             }
-            State::Standalone(_) | State::Stopped => {}
+            State::Stopped => {}
         }
         Ok(())
     }

@@ -2,21 +2,24 @@
 
 use crate::event::Role;
 use crate::invariant::{Checked, invariant};
-use crate::peer::{Peer, State};
+use crate::peer::Peer;
 
 impl Peer {
     pub(super) fn check_front(&self) -> Checked {
         // A server can halt in the middle of an input.
-        if matches!(self.state, State::Stopped) {
+        if self.state.is_stopped() {
             return Ok(());
         }
-        self.front.check_invariants(&self.cfg, self.tree.last_zxid())?;
-        let takes_clients = self.serving() && (self.role() != Role::Leading || self.cfg.features.leader_serves);
-        invariant!(self.front.serving().is_some() == takes_clients, "clients are served exactly while the role allows");
-        invariant!(!self.front.is_holding() || !self.serving(), "a hold ends when the server has a leader");
-        let limits = &self.cfg.limits;
+        self.clients.front.check_invariants(&self.replica.cfg, self.replica.tree.last_zxid())?;
+        let takes_clients = self.serving() && (self.role() != Role::Leading || self.replica.cfg.features.leader_serves);
+        invariant!(
+            self.clients.front.serving().is_some() == takes_clients,
+            "clients are served exactly while the role allows"
+        );
+        invariant!(!self.clients.front.is_holding() || !self.serving(), "a hold ends when the server has a leader");
+        let limits = &self.replica.cfg.limits;
         let watches = (limits.total_watches() as u64).saturating_add(limits.memory.tree_bytes);
-        invariant!(self.watches.bytes() as u64 <= watches, "the watches stay within their limit");
+        invariant!(self.clients.watches.bytes() as u64 <= watches, "the watches stay within their limit");
         Ok(())
     }
 }

@@ -5,11 +5,11 @@ use crate::peer::{Peer, State};
 
 impl Peer {
     pub(super) fn check_tree(&self) -> Checked {
-        self.tree.check_invariants()?;
-        self.watches.check_invariants(|link| self.front.owns(link))?;
+        self.replica.tree.check_invariants()?;
+        self.clients.watches.check_invariants(|link| self.clients.front.owns(link))?;
         match &self.state {
             // A leader gets a new preparer once its initial history is applied.
-            State::Leading(p) | State::Standalone(p) if p.zab.established() => p.prepare.check_invariants(&self.tree),
+            State::Leading(p) if p.zab.established() => p.prepare.check_invariants(&self.replica.tree),
             _ => Ok(()),
         }
     }

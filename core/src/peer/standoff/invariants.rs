@@ -17,7 +17,7 @@ impl Peer {
         }
         invariant!(standoff.learners.len() <= MAX_LEARNERS, "a leader remembers a limited number of conflicts");
         // An observer master rejects learners too, and forgets them only when it serves again.
-        if !matches!(self.state, State::Leading(_)) && self.cfg.observer_port.is_none() {
+        if !matches!(self.state, State::Leading(_)) && self.replica.cfg.observer_port.is_none() {
             invariant!(standoff.learners.is_empty(), "only a leader remembers the learners that it has rejected");
             invariant!(!standoff.rejected_voter, "a rejected voter counts for one attempt to lead");
         }

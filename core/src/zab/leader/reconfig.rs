@@ -49,11 +49,10 @@ impl Leader {
         self.has_quorum(&Verifier::new(members, ctx.cfg.mutants), votes)
     }
 
-    /// Starts a reconfiguration to `members`. `at` is the zxid of the next proposal, which carries the change.
-    pub fn change_members(&mut self, at: Zxid, members: Ensemble, ctx: &mut Ctx<'_>) {
-        let joint = ctx.verifier.active().joined_with(&members);
-        let before = core::mem::replace(ctx.verifier, joint);
-        self.confirm.recount_with_leader(&before, ctx.verifier, self.me);
+    /// Starts a reconfiguration to `members`, which proposal `at` carries. The quorum rules have changed from `before` to
+    /// `joint`.
+    pub(crate) fn begin_reconfig(&mut self, at: Zxid, members: Ensemble, before: Verifier, joint: &Verifier) {
+        self.confirm.recount_with_leader(&before, joint, self.me);
         self.change = Some(PendingReconfig { at, members, before });
     }
 

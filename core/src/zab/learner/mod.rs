@@ -6,7 +6,7 @@ mod batches;
 mod clients;
 mod invariants;
 mod members;
-pub(crate) mod observer_master;
+mod observer_master;
 mod persist;
 #[cfg(feature = "mutants")]
 mod planted;

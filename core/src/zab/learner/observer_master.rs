@@ -18,10 +18,10 @@ use crate::request::ClientRequest;
 use crate::session::Origin;
 use crate::wire::opcode::WriteOp;
 use crate::wire::packet::ForwardedRequest;
+use crate::zab::Ctx;
 use crate::zab::extensions::encode_observer_id;
 use crate::zab::leader::{Leader, Mode, Response};
 use crate::zab::learner::Learner;
-use crate::zab::{Ctx, Effect};
 
 /// The state that a follower keeps in order to serve observers.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -187,7 +187,7 @@ impl Learner {
     }
 
     /// Relays a REVALIDATE response to its observer. Returns false if it is for a client of this server.
-    /// [`Effect::Revalidated`] explains the zxid `before`.
+    /// [`Effect::Revalidated`](crate::zab::Effect::Revalidated) explains the zxid `before`.
     pub(super) fn relay_revalidation(
         &mut self,
         session: SessionId,
@@ -216,18 +216,6 @@ impl Learner {
         let Some(relay) = &mut self.relay else { return false };
         relay.returning.remove(&session).inspect(|link| relay.zab.returned(*link, session, ctx)).is_some()
     }
-}
-
-/// Returns whether an effect on a follower comes from its observer master side.
-pub(crate) const fn is_observer_master_effect(effect: &Effect) -> bool {
-    matches!(
-        effect,
-        Effect::Request(_)
-            | Effect::Revalidate { .. }
-            | Effect::ResumedAtHome(..)
-            | Effect::Touch(..)
-            | Effect::LearnerSync(_)
-    )
 }
 
 /// The self-check.

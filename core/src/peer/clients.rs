@@ -1,0 +1,74 @@
+//! The client connections and what they wait for. They can outlive a role (`peer/failover.rs`).
+
+use alloc::collections::VecDeque;
+
+use serde::{Deserialize, Serialize};
+
+use crate::config::{PeerConfig, PeerOptions};
+use crate::front::{Front, FrontCtx, FrontEffects, SyncCaller};
+use crate::ids::{Epoch, Millis, Now, Zxid};
+use crate::peer::OwnSyncs;
+use crate::watch::WatchManager;
+use crate::zab::Ctx;
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Clients {
+    pub(super) front: Front,
+    pub(super) watches: WatchManager,
+    #[serde(skip)]
+    pub(super) effects: FrontEffects,
+    /// Confirmed `sync` requests of this server and its clients, oldest first. Each is answered once its zxid has been
+    /// applied. A caller of `None` stands for the oldest `sync` that was forwarded to the leader.
+    pub(super) syncs: VecDeque<(Zxid, Option<SyncCaller>)>,
+    pub(super) own_syncs: OwnSyncs,
+    /// The epoch in which this server last served clients, if that leader logs session moves.
+    pub(super) served_epoch: Option<Epoch>,
+    /// A lower bound on the last contact with the leader or its quorum. It is refreshed only when it looks too old.
+    pub(super) contact: Millis,
+}
+
+impl Clients {
+    pub(super) fn new(cfg: &PeerConfig, options: &PeerOptions, now: Now) -> Self {
+        Self {
+            front: Front::new(cfg, now).with_keeper_dialect(options.keeper_dialect).with_knobs(options.knobs),
+            watches: WatchManager::new(cfg.seed).planted(cfg.mutants),
+            effects: FrontEffects::default(),
+            syncs: VecDeque::new(),
+            own_syncs: OwnSyncs::default(),
+            served_epoch: None,
+            contact: 0,
+        }
+    }
+
+    /// Calls `f` with the front end and its context.
+    #[inline]
+    pub(super) fn with<R>(&mut self, ctx: &mut Ctx<'_>, f: impl FnOnce(&mut Front, &mut FrontCtx<'_>) -> R) -> R {
+        let Self { front, watches, effects, .. } = self;
+        f(front, &mut FrontCtx { now: ctx.now, tree: ctx.tree, watches, out: ctx.out, effects, cfg: ctx.cfg })
+    }
+
+    /// Replies to every queued `sync` whose transactions have been applied.
+    #[inline]
+    pub(super) fn answer_syncs(&mut self, ctx: &mut Ctx<'_>) {
+        while let Some((after, caller)) = self.syncs.front().copied()
+            && after <= ctx.history.applied()
+        {
+            self.syncs.pop_front();
+            match caller.or_else(|| self.front.take_own_sync()) {
+                Some(SyncCaller::Client(link)) => self.with(ctx, |front, ctx| front.synced(link, ctx)),
+                Some(SyncCaller::Server(number)) => self.own_syncs.completed = self.own_syncs.completed.max(number),
+                None => self.with(ctx, Front::synced_oldest),
+            }
+        }
+    }
+
+    /// Admits more writes if those in flight only wait for a slow log. Returns whether that has caused effects.
+    #[inline]
+    pub(super) fn admit_behind_slow_log(&mut self, ctx: &mut Ctx<'_>) -> bool {
+        if self.front.waits_for_slow_log() {
+            let bytes = self.front.own_bytes(ctx.history.tail(), ctx.cfg);
+            self.with(ctx, |front, ctx| front.exempt_proposals(bytes, ctx));
+        }
+        !self.effects.list.is_empty()
+    }
+}

@@ -1,0 +1,108 @@
+//! Serialises the local tree into snapshots, a bounded amount at a time.
+
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::event::Outbox;
+use crate::ids::{Millis, Now, Zxid};
+use crate::mutant::plant;
+use crate::peer::replica::Replica;
+use crate::peer::state::State;
+
+/// The interval between two chunks of a rate-limited snapshot, in ms.
+const CHUNK_INTERVAL_MS: Millis = 4;
+
+/// A snapshot of the local tree that is being written to disk.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(super) struct SnapshotJob {
+    pub(super) zxid: Zxid,
+    pub(super) since: Millis,
+    /// When the next chunk is due, in monotonic ms.
+    pub(super) next: Millis,
+    /// Whether the whole tree has been serialised, so that only finishing the file remains.
+    pub(super) complete: bool,
+}
+
+impl Replica {
+    /// Returns whether a snapshot must start. It must contain only committed state, and must not start while the tree
+    /// is being replaced.
+    pub(super) fn needs_snapshot(&self, state: &State) -> bool {
+        let may_start = || match state {
+            State::Following(learner) => learner.is_up(),
+            State::Leading(_) => true,
+            State::Looking { .. } => self.disk.is_first_start(),
+            State::Recovering | State::Settling | State::Stopped => false,
+        };
+        self.snapshot.is_none() && (self.is_snapshot_wanted || self.disk.snapshot_due()) && may_start()
+    }
+
+    pub(super) fn start_snapshot(&mut self, now: Now, out: &mut Outbox) {
+        self.is_snapshot_wanted = false;
+        let zxid = self.tree.last_zxid();
+        plant!(self.cfg.mutants, SnapshotNamedByNewestLogged => let zxid = self.history.last());
+        self.tree.begin_walk();
+        if !self.history.is_tentative() {
+            self.disk.write_lineage((zxid, self.tree.digest()), self.history.lineage(), out);
+        }
+        let last_logged = self.disk.last_logged();
+        let later = self.history.after(zxid.max(self.history.floor()));
+        let sizes = later.take_while(|record| record.zxid <= last_logged).map(|record| record.payload.len());
+        self.disk.snapshot_begin_with_unapplied(sizes, zxid, self.tree.digest(), out);
+        self.snapshot = Some(SnapshotJob { zxid, since: now.mono_ms, next: now.mono_ms, complete: false });
+    }
+
+    /// Serialises as much of the snapshot in progress as its pace and the disk allow.
+    pub(super) fn continue_snapshot(&mut self, now: Now, out: &mut Outbox) {
+        let Some(job) = &mut self.snapshot else { return };
+        if !job.complete && !self.tree.is_walking() {
+            // The tree was replaced while it was being serialised.
+            self.snapshot = None;
+            self.disk.snapshot_abort(out);
+            return;
+        }
+        let storage = &self.cfg.storage;
+        // The first snapshot is not rate-limited, because a learner cannot be synced until a snapshot exists.
+        let paced = storage.snapshot_pace > 0 && self.disk.newest_snapshot().is_some();
+        let chunk = if paced {
+            storage.chunk_bytes.min(storage.snapshot_pace.saturating_mul(CHUNK_INTERVAL_MS as usize))
+        } else {
+            storage.chunk_bytes
+        };
+        while !job.complete && self.disk.snapshot_backlog() < storage.chunk_bytes * 2 {
+            if paced {
+                if now.mono_ms < job.next {
+                    break;
+                }
+                job.next = now.mono_ms + CHUNK_INTERVAL_MS;
+            }
+            let mut bytes = Vec::with_capacity(chunk.min(64 << 10));
+            job.complete = self.tree.walk(chunk, &mut bytes);
+            self.disk.snapshot_bytes(Bytes::from(bytes), out);
+            if job.complete {
+                self.disk.snapshot_finish(out);
+                plant!(self.cfg.mutants, SnapshotNamedByNewestLogged => return);
+                debug_assert!(job.zxid <= self.history.applied());
+            }
+        }
+    }
+
+    /// Returns when the next chunk of a rate-limited snapshot is due. Returns `None` while the disk has a backlog,
+    /// because a write completion then resumes the snapshot.
+    pub(super) fn snapshot_deadline(&self) -> Option<Millis> {
+        let storage = &self.cfg.storage;
+        let job = self.snapshot.as_ref().filter(|job| !job.complete && storage.snapshot_pace > 0)?;
+        (self.disk.snapshot_backlog() < storage.chunk_bytes * 2).then_some(job.next)
+    }
+
+    /// Requests a snapshot, unless one is in progress or the newest one already matches the tree.
+    pub(super) fn request_snapshot(&mut self) {
+        self.is_snapshot_wanted |= self.snapshot.is_none() && self.disk.newest_snapshot() < Some(self.tree.last_zxid());
+    }
+
+    pub(super) fn forget_snapshot(&mut self) {
+        self.snapshot = None;
+        self.tree.cancel_walk();
+    }
+}
