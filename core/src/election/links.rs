@@ -95,7 +95,6 @@ struct Remote {
     silences: u32,
     /// The address from the server's handshake, if the configuration has a different one or none. It is used for one
     /// connection.
-    #[serde(default)]
     address: Option<Arc<str>>,
 }
 
@@ -219,11 +218,9 @@ pub struct Links {
     voters: Vec<Sid>,
     ensemble: Arc<Configuration>,
     /// The proposed configuration, during a reconfiguration.
-    #[serde(default)]
     proposed: Option<Arc<Configuration>>,
     /// Whether `reconfigEnabled` is set. If so, this server connects back to joining servers that no configuration
     /// lists yet.
-    #[serde(default)]
     reconfig: bool,
     mutants: Mutants,
     /// The state per server, created on demand: in an ensemble of thousands, most members never talk to each other.

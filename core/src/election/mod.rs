@@ -59,7 +59,6 @@ pub struct Election {
     /// When to next log why no leader can be elected.
     next_report_at: Millis,
     /// Whether `reconfigEnabled` is set, so that other servers may know a newer configuration.
-    #[serde(default)]
     reconfig: bool,
     /// The newer configurations that other servers have sent.
     #[serde(skip)]

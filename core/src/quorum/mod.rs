@@ -26,7 +26,6 @@ pub struct Verifier {
     voters: Arc<[Sid]>,
     groups: Option<Groups>,
     /// During a reconfiguration, the rules of the active and the proposed configuration. A quorum must satisfy both.
-    #[serde(default)]
     joint: Option<Arc<[Self; 2]>>,
     mutants: Mutants,
 }

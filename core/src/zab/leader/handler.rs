@@ -134,7 +134,6 @@ pub struct Handler {
     /// The sequence number of the PING that the learner was sent when a leader transfer began.
     pub(crate) transfer_ping: Option<u64>,
     /// The newest proposal that a non-Quorate learner has not acknowledged; zero if there is none.
-    #[serde(default)]
     pub owes: Zxid,
     /// ACKs of proposals that arrived before the ACK of NEWLEADER (ZOOKEEPER-4685).
     pub early_acks: Vec<Zxid>,

@@ -134,13 +134,10 @@ pub struct Leader {
     next_check: Millis,
     contact: Contact,
     /// The reconfiguration in progress.
-    #[serde(default)]
     change: Option<PendingReconfig>,
     /// The text of the inherited configuration that this leader was elected with.
-    #[serde(default)]
     pub(crate) inherited: Option<bytes::Bytes>,
     /// The leader transfer in progress.
-    #[serde(default)]
     successor: Option<Transferee>,
 }
 

@@ -69,7 +69,6 @@ pub struct Learner {
     /// The id of the leader.
     pub leader: Sid,
     /// The server that this learner syncs from: the leader or, for an observer, an observer master.
-    #[serde(default)]
     pub master: Sid,
     address: alloc::sync::Arc<str>,
     duty: LearnerKind,
@@ -106,17 +105,13 @@ pub struct Learner {
     /// The number of pending REVALIDATE requests per session. A client may reconnect before a response arrives.
     asked: BTreeMap<SessionId, u32>,
     /// Whether the leader was named in a leader transfer, and so may not be listening yet.
-    #[serde(default)]
     named: bool,
     /// The next leader, as named by the current one, and the zxid to apply before following it.
-    #[serde(default)]
     successor: Option<(Zxid, Sid)>,
     /// The observer master state, if this follower serves observers.
-    #[serde(default)]
     relay: Option<Box<ObserverMaster>>,
     protection: Protection,
     #[cfg(feature = "mutants")]
-    #[serde(default)]
     planted: planted::State,
 }
 
