@@ -133,11 +133,50 @@ pub(crate) mod zab_sync {
 /// Methods under their former names.
 mod methods {
     use crate::config::Ensemble;
-    use crate::ids::{Epoch, Sid, Zxid};
+    use crate::election::Election;
+    use crate::election::fle::FastLeaderElection;
+    use crate::election::links::Links;
+    use crate::event::Outbox;
+    use crate::ids::{Epoch, LinkId, Millis, Now, SessionId, Sid, Zxid};
     use crate::quorum::Verifier;
+    use crate::request::ClientRequest;
+    use crate::wire::notification::ElectionHandshake;
+    use crate::wire::txnlog::Record;
     use crate::zab::Ctx;
     use crate::zab::leader::Leader;
     use crate::zab::learner::Learner;
+
+    #[doc(hidden)]
+    impl Election {
+        #[deprecated = "renamed to `handshake`"]
+        pub fn hello(&self) -> ElectionHandshake {
+            self.handshake()
+        }
+        #[deprecated = "renamed to `others_are_looking`"]
+        pub fn others_look(&self, now: Now, connected: impl Iterator<Item = (Sid, Millis)>) -> bool {
+            self.others_are_looking(now, connected)
+        }
+        #[deprecated = "renamed to `take_newer_configuration`"]
+        pub fn take_news(&mut self) -> Option<bytes::Bytes> {
+            self.take_newer_configuration()
+        }
+    }
+
+    #[doc(hidden)]
+    impl FastLeaderElection {
+        #[deprecated = "renamed to `others_are_looking`"]
+        pub fn others_look(&self, now: Millis, connected: impl Iterator<Item = (Sid, Millis)>) -> bool {
+            self.others_are_looking(now, connected)
+        }
+    }
+
+    #[doc(hidden)]
+    impl Links {
+        #[deprecated = "renamed to `handshake`"]
+        pub fn hello(&self) -> ElectionHandshake {
+            self.handshake()
+        }
+    }
 
     #[doc(hidden)]
     impl Verifier {
@@ -171,18 +210,42 @@ mod methods {
 
     #[doc(hidden)]
     impl crate::zab::leader::handler::Handler {
+        #[deprecated = "renamed to `queue_commit`"]
+        pub fn decide(&mut self, out: &mut Outbox, record: &Record) {
+            self.queue_commit(out, record);
+        }
         #[deprecated = "a learner that lags is served from the log"]
-        pub const fn is_too_slow(&self, _now: crate::ids::Millis, _cfg: &crate::config::PeerConfig) -> bool {
+        pub const fn is_too_slow(&self, _now: Millis, _cfg: &crate::config::PeerConfig) -> bool {
             false
         }
         #[deprecated = "no learner delays commits that a quorum has acknowledged"]
-        pub const fn holds_back(&self, _now: crate::ids::Millis, _cfg: &crate::config::PeerConfig) -> bool {
+        pub const fn holds_back(&self, _now: Millis, _cfg: &crate::config::PeerConfig) -> bool {
             false
         }
     }
 
     #[doc(hidden)]
     impl Learner {
+        #[deprecated = "renamed to `forward_observer_request`"]
+        pub fn pass_on(&mut self, request: &ClientRequest<'_>, ctx: &mut Ctx<'_>) {
+            self.forward_observer_request(request, ctx);
+        }
+        #[deprecated = "renamed to `forward_observer_sync`"]
+        pub fn pass_sync_on(&mut self, link: LinkId, ctx: &mut Ctx<'_>) {
+            self.forward_observer_sync(link, ctx);
+        }
+        #[deprecated = "renamed to `forward_observer_revalidation`"]
+        pub fn pass_question_on(&mut self, from: (LinkId, Sid), session: SessionId, timeout: i32, ctx: &mut Ctx<'_>) {
+            self.forward_observer_revalidation(from, session, timeout, ctx);
+        }
+        #[deprecated = "renamed to `forward_observer_resume`"]
+        pub fn pass_return_on(&mut self, link: LinkId, session: SessionId, ctx: &mut Ctx<'_>) {
+            self.forward_observer_resume(link, session, ctx);
+        }
+        #[deprecated = "renamed to `tick_observers`"]
+        pub fn tend_observers(&mut self, ctx: &mut Ctx<'_>) {
+            self.tick_observers(ctx);
+        }
         #[deprecated = "renamed to `expect_transferee`"]
         pub const fn expects_successor(&mut self) {
             self.expect_transferee();

@@ -110,9 +110,9 @@ pub struct FastLeaderElection {
     /// equal, because its followers learn the new epoch at different times (docs/protocol/quorum.md 2.6).
     same_round: BTreeMap<(Sid, i64), Tally>,
     /// The latest notification from each other voter that is LOOKING and has no history.
-    blank: BySid<ReceivedNotification>,
+    without_history: BySid<ReceivedNotification>,
     /// The latest notification from each other voter that is LOOKING and has a history or votes for a server with one.
-    stocked: BySid<ReceivedNotification>,
+    with_history: BySid<ReceivedNotification>,
     /// Whether every voter has reported LOOKING in this election, so that no absent server can have a newer history.
     all_voted: bool,
     /// Whether any server has ever reported data. If so, an empty server abstains.
@@ -123,10 +123,10 @@ pub struct FastLeaderElection {
     resend_at: Millis,
     candidacy: Candidacy,
     /// The last round in which this server joined a leader without a notification from that leader.
-    hearsay: Option<i64>,
+    joined_on_reports_in: Option<i64>,
     withdrawal: Withdrawal,
     /// After `quorate members resolve`, this server votes only for the given server or for that server's candidate.
-    backs: Option<Sid>,
+    restricted_to: Option<Sid>,
     pub(super) knobs: Knobs,
 }
 
@@ -168,17 +168,17 @@ impl FastLeaderElection {
             looking: BySid::default(),
             settled: BTreeMap::new(),
             same_round: BTreeMap::new(),
-            blank: BySid::default(),
-            stocked: BySid::default(),
+            without_history: BySid::default(),
+            with_history: BySid::default(),
             all_voted: false,
             saw_history: false,
             quorum_since: None,
             interval: timing.min_notification_ms,
             resend_at: 0,
             candidacy: Candidacy::HoldsBack,
-            hearsay: None,
+            joined_on_reports_in: None,
             withdrawal: Withdrawal::new(timing),
-            backs: None,
+            restricted_to: None,
             knobs: Knobs::default(),
         }
     }
@@ -211,7 +211,7 @@ impl FastLeaderElection {
     pub fn announcement(&self) -> Announcement {
         // Send a vote that loses to every other one. Unlike a vote for `NO_CANDIDATE`, it moves the other voters to
         // this round.
-        let defers_to_others = self.vote.leader == self.me && (self.holds_back() || self.backs.is_some());
+        let defers_to_others = self.vote.leader == self.me && (self.holds_back() || self.restricted_to.is_some());
         let vote = if defers_to_others { Vote { leader: self.me, ..NO_VOTE } } else { self.offered_vote() };
         Announcement { state: self.state, vote, round: self.round }
     }
@@ -224,11 +224,13 @@ impl FastLeaderElection {
     /// Returns whether every voter, including this one, is LOOKING without a history, as after an interrupted first
     /// start. An epoch without transactions holds nothing that could be lost.
     fn nothing_anywhere(&self) -> bool {
-        !self.own.damaged && self.own.zxid <= Zxid::ZERO && self.blank.len() + 1 == self.verifier.voters().len()
+        !self.own.damaged
+            && self.own.zxid <= Zxid::ZERO
+            && self.without_history.len() + 1 == self.verifier.voters().len()
     }
 
     fn all_voters_looking(&self) -> bool {
-        self.blank.len() + self.stocked.len() + 1 == self.verifier.voters().len()
+        self.without_history.len() + self.with_history.len() + 1 == self.verifier.voters().len()
     }
 
     fn initial_vote(&self) -> Vote {
@@ -244,8 +246,8 @@ impl FastLeaderElection {
     pub fn look(&mut self, now: Millis, own: OwnHistory) -> Reaction {
         self.state = VoterState::Looking;
         if self.round > 0 {
-            self.blank.clear();
-            self.stocked.clear();
+            self.without_history.clear();
+            self.with_history.clear();
         }
         self.all_voted = self.all_voters_looking();
         self.round = self.round.saturating_add(1);
@@ -315,7 +317,7 @@ impl FastLeaderElection {
     /// While LEADING, returns whether some voters are LOOKING and would form a quorum with this server and its
     /// `connected` followers. Such voters never join a leader that has no quorum.
     #[must_use]
-    pub fn others_look(&self, now: Millis, connected: impl Iterator<Item = (Sid, Millis)>) -> bool {
+    pub fn others_are_looking(&self, now: Millis, connected: impl Iterator<Item = (Sid, Millis)>) -> bool {
         let mut present = Tally::new();
         present.add(&self.verifier, self.me);
         for sid in self.still_following(connected) {
@@ -385,7 +387,7 @@ impl FastLeaderElection {
         let change = self.record_data_state(now, n);
         if change == EligibilityChange::MayVote {
             // Replay the votes that arrived while this server was abstaining.
-            for (_, earlier) in self.stocked.clone().iter().chain(self.blank.clone().iter()) {
+            for (_, earlier) in self.with_history.clone().iter().chain(self.without_history.clone().iter()) {
                 self.on_looking(now, earlier, false);
             }
             return Reaction::Broadcast;
@@ -452,14 +454,14 @@ impl FastLeaderElection {
             && n.vote.leader != NO_CANDIDATE
             && n.vote.zxid != NO_VOTE.zxid
         {
-            self.blank.insert(n.sid, *n);
-            self.stocked.remove(n.sid);
+            self.without_history.insert(n.sid, *n);
+            self.with_history.remove(n.sid);
         } else {
-            self.blank.remove(n.sid);
+            self.without_history.remove(n.sid);
             if n.state == VoterState::Looking {
-                self.stocked.insert(n.sid, *n);
+                self.with_history.insert(n.sid, *n);
             } else {
-                self.stocked.remove(n.sid);
+                self.with_history.remove(n.sid);
             }
         }
         self.all_voted |= self.all_voters_looking();
@@ -475,11 +477,14 @@ impl FastLeaderElection {
     /// that it has since lost, so it adopts a vote for itself only if that vote matches its actual history.
     fn prefers(&self, n: &ReceivedNotification, to: &Vote, introduced: bool) -> bool {
         let theirs = &n.vote;
-        if self.backs.is_some_and(|backed| theirs.leader == self.me || (n.sid != backed && theirs.leader != backed)) {
+        if self
+            .restricted_to
+            .is_some_and(|server| theirs.leader == self.me || (n.sid != server && theirs.leader != server))
+        {
             return false;
         }
         let matches_own_history = (theirs.zxid, theirs.epoch) == (self.own.zxid, self.own.epoch);
-        let to = if to.leader == self.me && (self.holds_back() || self.backs.is_some()) {
+        let to = if to.leader == self.me && (self.holds_back() || self.restricted_to.is_some()) {
             Vote { leader: NO_CANDIDATE, ..*to }
         } else {
             *to
@@ -612,14 +617,15 @@ impl FastLeaderElection {
     /// A server whose vote is restricted to another server never leads.
     pub(super) fn postpones(&mut self, now: Millis, decision: &Decision, is_listening: impl Fn(Sid) -> bool) -> bool {
         let may_have_data = |sid: &Sid| {
-            let has_voted =
-                self.blank.get(*sid).is_some() || self.stocked.get(*sid).is_some() || self.seen.get(*sid).is_some();
+            let has_voted = self.without_history.get(*sid).is_some()
+                || self.with_history.get(*sid).is_some()
+                || self.seen.get(*sid).is_some();
             let is_in_epoch = self.seen.get(*sid).is_some_and(|s| s.state != VoterState::Looking && s.vote.epoch > 0);
             *sid != self.me && (!has_voted || is_in_epoch) && is_listening(*sid)
         };
         let starts_history = self.own.empty && decision.vote.zxid <= Zxid::ZERO;
         let waits = (starts_history && self.verifier.voters().iter().any(may_have_data))
-            || (self.backs.is_some() && decision.leader == self.me);
+            || (self.restricted_to.is_some() && decision.leader == self.me);
         if waits {
             self.quorum_since = Some(now);
         }
@@ -627,7 +633,7 @@ impl FastLeaderElection {
     }
 
     pub(super) const fn restrict_vote(&mut self, server: Option<Sid>) {
-        self.backs = server;
+        self.restricted_to = server;
     }
 
     /// Returns a message for the operator if no leader can be elected because some voters may have lost data and others
@@ -635,8 +641,11 @@ impl FastLeaderElection {
     #[must_use]
     pub fn obstacle(&self) -> Option<String> {
         let voters = self.verifier.voters();
-        let lacks_data = |sid: &Sid| if *sid == self.me { !self.can_vote() } else { self.blank.get(*sid).is_some() };
-        let heard = |sid: &Sid| *sid == self.me || self.blank.get(*sid).is_some() || self.stocked.get(*sid).is_some();
+        let lacks_data =
+            |sid: &Sid| if *sid == self.me { !self.can_vote() } else { self.without_history.get(*sid).is_some() };
+        let heard = |sid: &Sid| {
+            *sid == self.me || self.without_history.get(*sid).is_some() || self.with_history.get(*sid).is_some()
+        };
         let list = |sids: Vec<Sid>| sids.iter().map(|sid| format!("{sid}")).collect::<Vec<_>>().join(", ");
         let empty: Vec<Sid> = voters.iter().copied().filter(lacks_data).collect();
         let absent: Vec<Sid> = voters.iter().copied().filter(|sid| !heard(sid)).collect();

@@ -214,7 +214,7 @@ pub struct Links {
     own_address: Arc<str>,
     /// Whether this server authenticates on the connections that it opens.
     logs_in: bool,
-    hello_ms: Millis,
+    handshake_timeout_ms: Millis,
     voters: Vec<Sid>,
     ensemble: Arc<Configuration>,
     /// The proposed configuration, during a reconfiguration.
@@ -241,7 +241,7 @@ impl Links {
             me: cfg.sid,
             own_address: ensemble.member(cfg.sid).map_or_else(|| "".into(), Member::election_list),
             logs_in: cfg.quorum_logins.is_some_and(|logins| logins.learner_requires),
-            hello_ms: cfg.timing.tick_ms * cfg.timing.sync_limit,
+            handshake_timeout_ms: cfg.timing.tick_ms * cfg.timing.sync_limit,
             voters: ensemble.voters().map(|m| m.sid).filter(|s| *s != cfg.sid).collect(),
             remotes: BySid::default(),
             links: IdMap::default(),
@@ -291,7 +291,7 @@ impl Links {
     }
     /// Returns the handshake that this server sends on the connections that it opens.
     #[must_use]
-    pub fn hello(&self) -> ElectionHandshake {
+    pub fn handshake(&self) -> ElectionHandshake {
         ElectionHandshake { sid: self.me, addresses: self.own_address.split('|').map(Into::into).collect() }
     }
 
@@ -450,7 +450,7 @@ impl Links {
                         .close(link, CloseReason::Refused("too many election connections have not sent a handshake"));
                     return;
                 }
-                let until = ctx.now.mono_ms + self.hello_ms;
+                let until = ctx.now.mono_ms + self.handshake_timeout_ms;
                 self.greeting.insert(link, until);
                 self.links.insert(link, Link { kind: LinkState::Greeting, inbuf: InBuf::default() });
                 self.next = Some(self.next.map_or(until, |at| at.min(until)));
@@ -508,7 +508,7 @@ impl Links {
             return;
         }
         // With authentication, the handshake has already been sent ahead of the SASL exchange.
-        let sent = if self.logs_in { 0 } else { ctx.out.send_with(link, |buf| self.hello().encode(buf)) };
+        let sent = if self.logs_in { 0 } else { ctx.out.send_with(link, |buf| self.handshake().encode(buf)) };
         if sid > self.me {
             self.drop_link(link, CloseReason::Done, ctx.out);
             if let Some(remote) = self.remotes.get_mut(sid) {
@@ -594,10 +594,10 @@ impl Links {
                 Err(CloseReason::Misbehaved("received data before the connection was established"))
             }
             LinkState::Greeting => {
-                let Some((hello, n)) = ElectionHandshake::decode(buf).map_err(CloseReason::Undecodable)? else {
+                let Some((handshake, n)) = ElectionHandshake::decode(buf).map_err(CloseReason::Undecodable)? else {
                     return Ok(0);
                 };
-                self.on_handshake(link, &hello, ctx)?;
+                self.on_handshake(link, &handshake, ctx)?;
                 Ok(n)
             }
             LinkState::Channel(sid) => {
@@ -616,8 +616,13 @@ impl Links {
         }
     }
 
-    fn on_handshake(&mut self, link: LinkId, hello: &ElectionHandshake, ctx: &mut Ctx<'_>) -> Result<(), CloseReason> {
-        let sid = hello.sid;
+    fn on_handshake(
+        &mut self,
+        link: LinkId,
+        handshake: &ElectionHandshake,
+        ctx: &mut Ctx<'_>,
+    ) -> Result<(), CloseReason> {
+        let sid = handshake.sid;
         if sid == self.me {
             return Err(CloseReason::Misbehaved(CloseCause::DuplicateId.text()));
         }
@@ -634,7 +639,7 @@ impl Links {
                 self.drop_link(old, CloseReason::Replaced, ctx.out);
             }
             self.drop_link(link, CloseReason::Done, ctx.out);
-            self.note_address(hello, ctx);
+            self.note_address(handshake, ctx);
             self.remotes.or_default(sid).dirty = true;
             self.dial(sid, ctx);
             return Ok(());
@@ -649,25 +654,30 @@ impl Links {
 
     /// Records the addresses in a handshake as the ones to connect back to, if the sender is not a member or has moved.
     /// This server may have missed the reconfiguration that moved the member, and learns of it over that connection.
-    fn note_address(&mut self, hello: &ElectionHandshake, ctx: &mut Ctx<'_>) {
-        let Some(first) = hello.addresses.first() else { return };
-        let advertised: Vec<&str> =
-            hello.addresses.iter().map(|address| &**address).filter(|a| !is_wildcard(a)).take(MAX_ADDRESSES).collect();
+    fn note_address(&mut self, handshake: &ElectionHandshake, ctx: &mut Ctx<'_>) {
+        let Some(first) = handshake.addresses.first() else { return };
+        let advertised: Vec<&str> = handshake
+            .addresses
+            .iter()
+            .map(|address| &**address)
+            .filter(|a| !is_wildcard(a))
+            .take(MAX_ADDRESSES)
+            .collect();
         let has_moved = |member: &Member| {
             self.reconfig && advertised.iter().any(|address| member.election_addresses().all(|known| known != *address))
         };
-        let is_known = self.member(hello.sid).is_some_and(|member| !has_moved(member));
-        plant!(self.mutants, MovedMemberIsCalledWhereItWas => let is_known = self.member(hello.sid).is_some());
+        let is_known = self.member(handshake.sid).is_some_and(|member| !has_moved(member));
+        plant!(self.mutants, MovedMemberIsCalledWhereItWas => let is_known = self.member(handshake.sid).is_some());
         if is_known {
             return;
         }
-        let remote = self.remotes.or_default(hello.sid);
+        let remote = self.remotes.or_default(handshake.sid);
         if let Some(attempt) = remote.dialing.filter(|_| remote.address.is_none()) {
             // A connection attempt to the old address may hang, because a machine that is gone does not refuse it.
             self.drop_link(attempt, CloseReason::Replaced, ctx.out);
         }
         let address = if advertised.is_empty() { first.as_str().into() } else { advertised.join("|").into() };
-        self.remotes.or_default(hello.sid).address = Some(address);
+        self.remotes.or_default(handshake.sid).address = Some(address);
     }
 
     /// Reconnects to servers that have not connected back, and closes connections whose handshake has timed out.

@@ -110,8 +110,8 @@ impl Election {
 
     /// Returns the handshake that this server sends when it opens an election connection.
     #[must_use]
-    pub fn hello(&self) -> ElectionHandshake {
-        self.links.hello()
+    pub fn handshake(&self) -> ElectionHandshake {
+        self.links.handshake()
     }
 
     /// Returns whether `link` is an election connection.
@@ -174,8 +174,8 @@ impl Election {
     /// Returns whether some voters are LOOKING and could elect a leader together with this server and its `connected`
     /// followers.
     #[must_use]
-    pub fn others_look(&self, now: Now, connected: impl Iterator<Item = (Sid, Millis)>) -> bool {
-        self.fle.others_look(now.mono_ms, connected)
+    pub fn others_are_looking(&self, now: Now, connected: impl Iterator<Item = (Sid, Millis)>) -> bool {
+        self.fle.others_are_looking(now.mono_ms, connected)
     }
 
     /// Closes all election connections after this server has received nothing for too long.

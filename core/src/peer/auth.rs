@@ -25,7 +25,7 @@ impl Peer {
         let held = match event {
             LinkEvent::Opened { port, remote } if port != Port::Client => {
                 let handshake =
-                    self.election.as_ref().expect("quorum authentication is only enabled in an ensemble").hello();
+                    self.election.as_ref().expect("quorum authentication is only enabled in an ensemble").handshake();
                 auth.opened(link, port, remote, &handshake, &mut ctx)
             }
             ref event if auth.holds(link) => {

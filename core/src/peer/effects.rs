@@ -146,7 +146,7 @@ impl Peer {
             Effect::Request(request) => {
                 let (request, ctx) = (&request.read(arena), &mut replica.ctx(now, out));
                 if let State::Following(learner) = state {
-                    learner.pass_on(request, ctx);
+                    learner.forward_observer_request(request, ctx);
                 } else if let Some(next) = state.leader_mut().and_then(|p| p.propose(None, request, clients, ctx)) {
                     self.observe(Fact::Proposed(next), out);
                 }
@@ -183,13 +183,13 @@ impl State {
             (Self::Leading(leader), Effect::Touch(session, timeout)) => leader.touch(session, timeout, ctx),
             (Self::Leading(leader), Effect::LearnerSync(link)) => leader.zab.sync(SyncOrigin::Learner(link), ctx),
             (Self::Following(master), Effect::Revalidate { from, link, session, timeout }) => {
-                master.pass_question_on((link, from), session, timeout, ctx);
+                master.forward_observer_revalidation((link, from), session, timeout, ctx);
             }
             (Self::Following(master), Effect::ResumedAtHome(link, session)) => {
-                master.pass_return_on(link, session, ctx)
+                master.forward_observer_resume(link, session, ctx)
             }
             (Self::Following(master), Effect::Touch(session, timeout)) => master.touch(session, timeout),
-            (Self::Following(master), Effect::LearnerSync(link)) => master.pass_sync_on(link, ctx),
+            (Self::Following(master), Effect::LearnerSync(link)) => master.forward_observer_sync(link, ctx),
             _ => {}
         }
     }

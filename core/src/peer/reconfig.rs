@@ -76,7 +76,7 @@ impl Peer {
     /// Adopts a newer configuration that another server announced during an election, because it is already active
     /// there. Returns whether the configuration changed.
     pub(super) fn adopt_announced_configuration(&mut self, out: &mut Outbox) -> bool {
-        let Some(text) = self.election.as_mut().and_then(|e| e.take_news()) else { return false };
+        let Some(text) = self.election.as_mut().and_then(|e| e.take_newer_configuration()) else { return false };
         let version = |peer: &Self| peer.membership.active().map(|own| own.version);
         let before = version(self);
         if self.replica.cfg.features.reconfig && self.state.is_looking() {

@@ -360,7 +360,7 @@ impl Peer {
         // During the first tick, other voters may be LOOKING only because they have not yet learned the election
         // result.
         let abandoned = (waited_ticks >= backoff_ticks && !p.zab.established() && election.outvoted(p.zab.connected()))
-            || (waited_ticks >= backoff_ticks.max(1) && election.others_look(now, p.zab.connected()));
+            || (waited_ticks >= backoff_ticks.max(1) && election.others_are_looking(now, p.zab.connected()));
         if abandoned {
             self.backoff.step_downs += 1;
             self.step_down(

@@ -120,7 +120,7 @@ impl Timer {
                     peer.restart_election(now, out);
                 }
             }
-            (Self::ObserverMaster, State::Following(learner)) => learner.tend_observers(&mut replica.ctx(now, out)),
+            (Self::ObserverMaster, State::Following(learner)) => learner.tick_observers(&mut replica.ctx(now, out)),
             (Self::Leader, State::Leading(leader)) => leader.zab.tick(&mut replica.ctx(now, out)),
             (Self::Sessions, State::Leading(leader)) => leader.expire_sessions(clients, &mut replica.ctx(now, out)),
             (Self::Reaper, State::Leading(leader)) => leader.reap(clients, &mut replica.ctx(now, out)),

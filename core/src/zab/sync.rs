@@ -33,13 +33,13 @@ pub enum SyncPlan {
 }
 
 /// Chooses the sync method for a learner whose last logged zxid is `learner_last`. `end` is the leader's last committed
-/// zxid, and `is_quorate` is whether the learner is a Quorate server.
+/// zxid, and `runs_quorate` is whether the learner is a Quorate server.
 ///
 /// A zxid counts as common only if the history *contains* it; lying within its range is not enough (ZOOKEEPER-4352).
 /// TRUNC is used only within the epoch of `learner_last`. Both servers hold a gapless prefix of that epoch's proposals,
 /// so the learner's log also contains the leader's last transaction of that epoch. All other cases need a snapshot.
 #[must_use]
-pub fn plan(history: &History, end: Zxid, learner_last: Zxid, is_quorate: bool, mutants: Mutants) -> SyncPlan {
+pub fn plan(history: &History, end: Zxid, learner_last: Zxid, runs_quorate: bool, mutants: Mutants) -> SyncPlan {
     if learner_last == Zxid::NONE {
         return SyncPlan::Snap;
     }
@@ -64,7 +64,7 @@ pub fn plan(history: &History, end: Zxid, learner_last: Zxid, is_quorate: bool, 
         // The learner's last zxid is an uncommitted proposal of this leader, which the learner may have acknowledged. A
         // Quorate learner keeps it, because it treats only the zxid in DIFF as committed. Other learners expect a TRUNC
         // to the last committed zxid.
-        ZxidLookup::Held if is_quorate => SyncPlan::Diff { from: learner_last },
+        ZxidLookup::Held if runs_quorate => SyncPlan::Diff { from: learner_last },
         ZxidLookup::Held => SyncPlan::Trunc { to: end },
         ZxidLookup::Below => SyncPlan::LogThenSnap { from: learner_last },
         // A learner reports (e, 0) only after it has synced with an established leader of epoch e. That leader's

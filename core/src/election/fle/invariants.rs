@@ -17,20 +17,20 @@ impl FastLeaderElection {
     pub(in crate::election) fn check_invariants(&self) -> Checked {
         self.seen.check_invariants()?;
         self.looking.check_invariants()?;
-        self.blank.check_invariants()?;
-        self.stocked.check_invariants()?;
+        self.without_history.check_invariants()?;
+        self.with_history.check_invariants()?;
         self.agree.check_invariants(&self.verifier)?;
         invariant!(self.round > 0 || (self.round == 0 && self.looking()), "only a loading server is in round 0");
         invariant!(
             self.interval == self.min_interval || self.interval <= self.max_interval,
             "the interval between notifications stays within its limit"
         );
-        for (sid, n) in self.blank.iter().chain(self.stocked.iter()) {
+        for (sid, n) in self.without_history.iter().chain(self.with_history.iter()) {
             let is_other = sid == n.sid && sid != self.me;
             invariant!(is_other && n.state == VoterState::Looking, "only other LOOKING voters count as present");
         }
         invariant!(
-            self.blank.iter().all(|(sid, n)| n.vote.zxid.0 <= 0 && self.stocked.get(sid).is_none()),
+            self.without_history.iter().all(|(sid, n)| n.vote.zxid.0 <= 0 && self.with_history.get(sid).is_none()),
             "a voter is either with or without a history"
         );
         if self.looking() {

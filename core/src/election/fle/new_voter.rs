@@ -70,7 +70,7 @@ impl FastLeaderElection {
     /// forever. It joins only once per round, or two servers that follow a dead leader would keep convincing each
     /// other.
     pub(super) fn joins_on_follower_reports(&mut self, leader: Sid, round: i64) -> bool {
-        if self.verifier.is_electable(leader) || self.hearsay == Some(round) {
+        if self.verifier.is_electable(leader) || self.joined_on_reports_in == Some(round) {
             return false;
         }
         let follows = |seen: &LatestVote| seen.state == VoterState::Following && seen.vote.leader == leader;
@@ -80,7 +80,7 @@ impl FastLeaderElection {
         }
         let joins = supporters.is_quorum_of_either(&self.verifier);
         if joins {
-            self.hearsay = Some(round);
+            self.joined_on_reports_in = Some(round);
         }
         joins
     }

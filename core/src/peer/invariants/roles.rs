@@ -115,7 +115,7 @@ impl Peer {
         let keeps_log = learner.is_none_or(|l| !l.keeps_no_log());
         if let Ok(status) = self.backup_status(Now { mono_ms: 0, wall_ms: 0 }) {
             let is_exact = history.differs().is_none() && self.replica.fuzzy_until <= history.applied();
-            invariant!(self.serves_with_leader() && keeps_log && is_exact, "only a confirmed history is backed up");
+            invariant!(self.serves_with_leader() && keeps_log && is_exact, "only a confirmed history is server up");
             invariant!(status.committed == history.applied(), "a backup gets the applied transactions");
         }
         if !self.serves_with_leader() {

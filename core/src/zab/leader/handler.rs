@@ -329,7 +329,7 @@ impl Handler {
 
     /// Queues the COMMIT or INFORM for a transaction, or holds it back until UPTODATE or an earlier `sync` response is
     /// sent.
-    pub fn decide(&mut self, out: &mut Outbox, record: &Record) {
+    pub fn queue_commit(&mut self, out: &mut Outbox, record: &Record) {
         let (packet_kind, data) =
             if self.observer { (kind::INFORM, Some(&record.payload[..])) } else { (kind::COMMIT, None) };
         self.packets.sent += 1;

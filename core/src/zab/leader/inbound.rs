@@ -115,9 +115,9 @@ impl Leader {
             return Err(CloseReason::Misbehaved(CloseCause::DuplicateId.text()));
         }
         let mut extra = Reader::new(p.data.unwrap_or_default().get(20..).unwrap_or_default());
-        let is_quorate = extra.i32() == Ok(QUORATE_MARKER);
+        let runs_quorate = extra.i32() == Ok(QUORATE_MARKER);
         let flags = extra.i32().unwrap_or_default();
-        if let Some(claim) = Claim::decode(&mut extra).filter(|_| is_quorate && flags & FLAG_CLAIM != 0)
+        if let Some(claim) = Claim::decode(&mut extra).filter(|_| runs_quorate && flags & FLAG_CLAIM != 0)
             && let samples = (flags & FLAG_SAMPLES != 0).then(|| Samples::decode(&mut extra)).flatten()
             && !self.admit(h, info.sid, claim, samples.as_ref(), ctx)?
         {
@@ -133,15 +133,15 @@ impl Leader {
         // The learner may not know yet that it has become a voter, and the new configuration may need its vote.
         // LEADERINFO tells it.
         let is_voter =
-            is_quorate && ctx.cfg.features.reconfig && self.mode == Mode::Ensemble && ctx.verifier.is_voter(info.sid);
+            runs_quorate && ctx.cfg.features.reconfig && self.mode == Mode::Ensemble && ctx.verifier.is_voter(info.sid);
         plant!(ctx.cfg.mutants, NewVoterIsNotAsked => let is_voter = false);
         h.observer = p.kind == kind::OBSERVERINFO && !is_voter;
-        h.ours = is_quorate;
-        h.beats = is_quorate && flags & FLAG_HEARTBEATS != 0;
-        h.confirms_contact = is_quorate && flags & FLAG_CONTACT != 0 && ctx.cfg.timing.failover_hold_ms > 0;
-        h.awaits_moves = is_quorate && flags & FLAG_AWAITS_MOVES != 0;
-        h.doubtful = is_quorate && flags & FLAG_DOUBTFUL != 0;
-        h.empty = is_quorate && flags & FLAG_EMPTY != 0;
+        h.ours = runs_quorate;
+        h.beats = runs_quorate && flags & FLAG_HEARTBEATS != 0;
+        h.confirms_contact = runs_quorate && flags & FLAG_CONTACT != 0 && ctx.cfg.timing.failover_hold_ms > 0;
+        h.awaits_moves = runs_quorate && flags & FLAG_AWAITS_MOVES != 0;
+        h.doubtful = runs_quorate && flags & FLAG_DOUBTFUL != 0;
+        h.empty = runs_quorate && flags & FLAG_EMPTY != 0;
         h.accepted = p.zxid.epoch();
         self.learner_info(h, ctx);
         Ok(())

@@ -123,7 +123,7 @@ impl Handler {
 
     fn send_commit(&mut self, out: &mut Outbox, record: &Record, new_leader: Option<Sid>) {
         match new_leader {
-            None => self.decide(out, record),
+            None => self.queue_commit(out, record),
             Some(leader) => self.activate(out, record, leader),
         }
     }

@@ -438,7 +438,7 @@ impl Leader {
         }
     }
 
-    fn is_quorate(&self, link: LinkId) -> bool {
+    fn runs_quorate(&self, link: LinkId) -> bool {
         self.handlers.get(&link).is_some_and(|h| h.ours)
     }
 
@@ -455,7 +455,7 @@ impl Leader {
                 // A ZooKeeper learner acts on the first response, but the local session may have been upgraded since.
                 SyncOrigin::ResumedAt(link, session, false)
                     if ctx.cfg.features.local_sessions
-                        && !self.is_quorate(link)
+                        && !self.runs_quorate(link)
                         && self.confirm.awaits(SyncOrigin::ResumedAt(link, session, true)) => {}
                 SyncOrigin::Resumed(..) | SyncOrigin::ResumedAt(..) => ctx.effects.push(Effect::Resumed(origin)),
                 SyncOrigin::Rejected(link) => self.conflict_confirmed(link, ctx),

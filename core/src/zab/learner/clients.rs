@@ -92,10 +92,10 @@ impl Learner {
     /// such record. The message is a forwarded client ping, which learners otherwise answer themselves. The leader
     /// echoes it.
     pub fn resumed_at_home(&mut self, session: SessionId, ctx: &mut Ctx<'_>) -> bool {
-        if self.leader_is_quorate() {
+        if self.leader_runs_quorate() {
             self.forward(&ForwardedRequest { session, cxid: 0, op: Opcode::Ping.code(), body: &[] }, &[], ctx);
         }
-        self.leader_is_quorate()
+        self.leader_runs_quorate()
     }
 
     /// Records activity on a session, which the reply to the leader's next PING reports.

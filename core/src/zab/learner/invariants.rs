@@ -62,7 +62,7 @@ impl Learner {
             Stage::Connecting { .. } | Stage::LeaderInfo => true,
             Stage::Accepting => disk.accepted_epoch() < self.epoch && disk.is_busy(),
             Stage::Start => disk.accepted_epoch() <= self.epoch,
-            Stage::Cutting(_) | Stage::Persisting(PersistStep::Intent) => disk.is_busy(),
+            Stage::Truncating(_) | Stage::Persisting(PersistStep::Intent) => disk.is_busy(),
             Stage::Snapshot(..) | Stage::Persisting(PersistStep::Install) => self.has_snapshot_to_install(),
             Stage::History => !self.batches.is_last() && self.sync_committed <= last,
             Stage::Persisting(PersistStep::Log(end)) => {

@@ -51,6 +51,6 @@ impl Learner {
         let changed = cfg.ensemble.as_ref().filter(|own| cfg.features.reconfig && Zxid(own.version).counter() > 0);
         let is_leader =
             |m: &Member| m.sid == self.leader && (m.quorum_list() == self.address || self.master != self.leader);
-        !self.leader_is_quorate() && changed.is_some_and(|own| !own.voters().any(is_leader))
+        !self.leader_runs_quorate() && changed.is_some_and(|own| !own.voters().any(is_leader))
     }
 }

@@ -71,7 +71,7 @@ pub struct Learner {
     /// The server that this learner syncs from: the leader or, for an observer, an observer master.
     pub master: Sid,
     address: alloc::sync::Arc<str>,
-    duty: LearnerKind,
+    learner_kind: LearnerKind,
     conn: Option<Connection>,
     stage: Stage,
     tries: u32,
@@ -132,7 +132,7 @@ impl Learner {
         ctx: &mut Ctx<'_>,
     ) -> Self {
         let is_non_voter = ctx.cfg.features.reconfig && !ctx.verifier.is_voter(ctx.cfg.sid);
-        let duty = match (observer, ctx.cfg.storage.observer_sync) {
+        let learner_kind = match (observer, ctx.cfg.storage.observer_sync) {
             (false, _) if is_non_voter => LearnerKind::Guest,
             (false, _) => LearnerKind::Follower,
             (true, true) => LearnerKind::Observer,
@@ -142,7 +142,7 @@ impl Learner {
             leader,
             master: leader,
             address,
-            duty,
+            learner_kind,
             conn: None,
             stage: Stage::Connecting { retry_at: None },
             tries: 0,
@@ -300,7 +300,7 @@ impl Learner {
 
     /// Returns whether packets must not be processed now, because a disk write or a reconnect is in progress.
     fn blocked(&self) -> bool {
-        matches!(self.stage, Stage::Connecting { .. } | Stage::Accepting | Stage::Cutting(_) | Stage::Persisting(_))
+        matches!(self.stage, Stage::Connecting { .. } | Stage::Accepting | Stage::Truncating(_) | Stage::Persisting(_))
     }
 
     fn on_bytes(&mut self, bytes: &[u8], known: DecodedMessages<'_>, ctx: &mut Ctx<'_>) {
@@ -383,7 +383,7 @@ impl Learner {
             Stage::Acked | Stage::Up => self.on_broadcast_packet(p, ctx),
             Stage::Connecting { .. }
             | Stage::Accepting
-            | Stage::Cutting(_)
+            | Stage::Truncating(_)
             | Stage::Snapshot(..)
             | Stage::Persisting(_) => unreachable!("no packet is decoded in this stage"),
         }
@@ -401,13 +401,13 @@ impl Learner {
         }
         self.confirmed_ms = self.leader_confirms_contact().then_some(Millis::MIN);
         if self.may_be_counted() {
-            self.duty = LearnerKind::Follower;
+            self.learner_kind = LearnerKind::Follower;
         }
         self.beat_at = if self.leader_pings() { ctx.now.mono_ms + ctx.cfg.timing.tick_ms / 2 } else { Millis::MAX };
-        self.clean |= ctx.disk.health() == Health::Doubtful && !self.leader_is_quorate();
+        self.clean |= ctx.disk.health() == Health::Doubtful && !self.leader_runs_quorate();
         self.clean |= ctx.disk.health() == Health::Empty && !self.leader_empty;
         self.epoch = epoch;
-        let votes = self.duty == LearnerKind::Follower;
+        let votes = self.learner_kind == LearnerKind::Follower;
         plant!(ctx.cfg.mutants, ObserverPromisesBeforeQuorum => let votes = true);
         if epoch > accepted && votes {
             self.stage = Stage::Accepting;
@@ -438,7 +438,7 @@ impl Learner {
         self.stage = Stage::Start;
         let last = if self.clean { Zxid::NONE } else { ctx.history.last() };
         let current = i32::try_from(current).expect("epochs have 31 bits");
-        if self.duty != LearnerKind::Guest {
+        if self.learner_kind != LearnerKind::Guest {
             // A guest has not accepted the epoch yet.
             ctx.out.event(Event::EpochAcked(self.epoch));
         }
@@ -651,7 +651,7 @@ impl Learner {
             return true;
         }
         // The truncation is still running on the disk, or the tree is ahead of it. Either way, memory must be reloaded.
-        if matches!(self.stage, Stage::Cutting(_)) {
+        if matches!(self.stage, Stage::Truncating(_)) {
             return true;
         }
         let logged = ctx.disk.last_logged();
@@ -669,7 +669,7 @@ impl Learner {
     /// Returns whether this is an observer that logs nothing after its sync (`syncEnabled=false`).
     #[must_use]
     pub fn keeps_no_log(&self) -> bool {
-        self.duty == LearnerKind::ObserverWithoutLog
+        self.learner_kind == LearnerKind::ObserverWithoutLog
     }
 
     /// Returns whether this learner acts as a participant or as an observer.
@@ -679,7 +679,7 @@ impl Learner {
     }
 
     fn is_observer(&self) -> bool {
-        matches!(self.duty, LearnerKind::Observer | LearnerKind::ObserverWithoutLog)
+        matches!(self.learner_kind, LearnerKind::Observer | LearnerKind::ObserverWithoutLog)
     }
 
     /// Returns whether a received snapshot has yet to be installed on disk.
@@ -691,10 +691,10 @@ impl Learner {
     /// A proposed configuration also needs a quorum, and the learner may not have seen it. A ZooKeeper leader sends no
     /// such flag: it may count any follower, but never an observer.
     fn may_be_counted(&self) -> bool {
-        self.extension.as_ref().map_or(self.duty == LearnerKind::Guest, |extension| extension.votes)
+        self.extension.as_ref().map_or(self.learner_kind == LearnerKind::Guest, |extension| extension.votes)
     }
 
-    const fn leader_is_quorate(&self) -> bool {
+    const fn leader_runs_quorate(&self) -> bool {
         self.extension.is_some()
     }
     const fn leader_pings(&self) -> bool {

@@ -78,14 +78,14 @@ impl Learner {
         }
     }
 
-    /// Returns when [`Learner::tend_observers`] must next be called.
+    /// Returns when [`Learner::tick_observers`] must next be called.
     #[must_use]
     pub fn observers_deadline(&self) -> Option<Millis> {
         self.observers().map(Leader::next_deadline)
     }
 
     /// Runs the timers of the observer connections that are due.
-    pub fn tend_observers(&mut self, ctx: &mut Ctx<'_>) {
+    pub fn tick_observers(&mut self, ctx: &mut Ctx<'_>) {
         if let Some(zab) = self.observers_mut() {
             zab.tick(ctx);
         }
@@ -116,7 +116,7 @@ impl Learner {
     // ----- requests from observers -------------------------------------------------------------------------------
 
     /// Forwards a request from an observer's client to the leader.
-    pub fn pass_on(&mut self, request: &ClientRequest<'_>, ctx: &mut Ctx<'_>) {
+    pub fn forward_observer_request(&mut self, request: &ClientRequest<'_>, ctx: &mut Ctx<'_>) {
         let ClientRequest { session, cxid, op, body, ids, origin, .. } = *request;
         let from = if let Origin::Learner(sid) = origin { encode_observer_id(sid) } else { Zxid::NONE };
         self.forward_from(from, &ForwardedRequest { session, cxid, op, body }, ids, ctx);
@@ -124,7 +124,7 @@ impl Learner {
 
     /// Forwards a `sync` from an observer's client. For a ZooKeeper observer it carries the observer's id, and the
     /// leader then lets no commit of a later request overtake the response (see `Handler::sync_arrived`).
-    pub fn pass_sync_on(&mut self, link: LinkId, ctx: &mut Ctx<'_>) {
+    pub fn forward_observer_sync(&mut self, link: LinkId, ctx: &mut Ctx<'_>) {
         plant!(ctx.cfg.mutants, FollowerAnswersSyncsOfObservers => return self.answer_sync(link, ctx));
         if let Some(relay) = &mut self.relay {
             relay.syncs.push_back(Some(link));
@@ -137,7 +137,7 @@ impl Learner {
     }
 
     /// Forwards an observer's REVALIDATE to the leader.
-    pub fn pass_question_on(
+    pub fn forward_observer_revalidation(
         &mut self,
         (link, from): (LinkId, Sid),
         session: SessionId,
@@ -149,7 +149,7 @@ impl Learner {
     }
 
     /// Tells the leader that a local session was resumed on the observer that owns it.
-    pub fn pass_return_on(&mut self, link: LinkId, session: SessionId, ctx: &mut Ctx<'_>) {
+    pub fn forward_observer_resume(&mut self, link: LinkId, session: SessionId, ctx: &mut Ctx<'_>) {
         if let Some(relay) = &mut self.relay {
             relay.returning.insert(session, link);
         }

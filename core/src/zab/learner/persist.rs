@@ -43,7 +43,7 @@ impl Learner {
                 self.batches.on_longer_log_replaced();
             }
             // A ZooKeeper snapshot is fuzzy and may hold later transactions, so its tree digest corresponds to no zxid.
-            ctx.disk.incoming_finish(self.leader_is_quorate().then(|| ctx.tree.digest()), ctx.out);
+            ctx.disk.incoming_finish(self.leader_runs_quorate().then(|| ctx.tree.digest()), ctx.out);
             plant!(ctx.cfg.mutants, CurrentEpochBeforeSnapshot => ctx.disk.write_current(self.epoch, ctx.out));
         } else {
             self.log_history(ctx);

@@ -17,7 +17,7 @@ impl Learner {
     /// Returns whether the sync used a full snapshot from a non-Quorate server.
     #[must_use]
     pub fn has_tree_of_another_implementation(&self) -> bool {
-        self.took_snapshot() && !self.leader_is_quorate()
+        self.took_snapshot() && !self.leader_runs_quorate()
     }
 
     /// Reconnects to the same leader and requests a full snapshot (docs/protocol/quorum.md 4).

@@ -18,7 +18,7 @@ pub(super) enum Stage {
     /// The learner is waiting for DIFF, TRUNC or SNAP.
     Start,
     /// The learner is truncating its log after this zxid.
-    Cutting(Zxid),
+    Truncating(Zxid),
     /// The learner is receiving the snapshot with this zxid.
     Snapshot(StreamDecoder, Zxid),
     /// The learner is receiving transactions until NEWLEADER.

@@ -38,7 +38,7 @@ impl Learner {
                 self.check_end(p.zxid, ctx)?;
                 self.assess_files(ctx);
                 self.keep_files(ctx);
-                self.stage = Stage::Cutting(p.zxid);
+                self.stage = Stage::Truncating(p.zxid);
                 ctx.disk.truncate(p.zxid, ctx.out);
             }
             kind::LINEAGE => self.on_lineage(p),
@@ -60,7 +60,7 @@ impl Learner {
 
     /// Continues the sync after the log was truncated. `ok` is whether the log now ends exactly at the requested zxid.
     pub fn truncated(&mut self, ok: bool, ctx: &mut Ctx<'_>) {
-        let Stage::Cutting(to) = self.stage else { return };
+        let Stage::Truncating(to) = self.stage else { return };
         // The disk refuses a truncation that would leave no state to recover from.
         if ctx.disk.last_logged() <= to {
             ctx.out.event(Event::Truncated(to));
@@ -88,7 +88,7 @@ impl Learner {
         ctx.disk.incoming_bytes(Bytes::copy_from_slice(&bytes[..body]), ctx.out);
         if done {
             // Only a Quorate leader's snapshots are exact. ZooKeeper's are fuzzy.
-            ctx.tree.finish_load(zxid, self.leader_is_quorate());
+            ctx.tree.finish_load(zxid, self.leader_runs_quorate());
             ctx.history.reset(zxid);
             self.snapshot_received(zxid, ctx);
             ctx.out.event(Event::TreeReplaced { zxid, digest: ctx.tree.digest() });

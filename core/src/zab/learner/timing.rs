@@ -63,7 +63,7 @@ impl Learner {
                 silent.min(self.replace_at.unwrap_or(i64::MAX))
             }
             // The learner is waiting for its own disk. If the leader times out, it closes the link.
-            Stage::Accepting | Stage::Cutting(_) | Stage::Persisting(_) => i64::MAX,
+            Stage::Accepting | Stage::Truncating(_) | Stage::Persisting(_) => i64::MAX,
             Stage::Snapshot(..) if self.is_paused() => i64::MAX,
             // A leader either gathers its quorum within this time or steps down.
             Stage::LeaderInfo => self.heard_ms + timing.tick_ms * timing.sync_limit.min(timing.init_limit),

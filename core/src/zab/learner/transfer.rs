@@ -40,7 +40,7 @@ impl Learner {
         if !self.is_synced() {
             return Err("this server is not in sync with the leader");
         }
-        if !self.leader_is_quorate() {
+        if !self.leader_runs_quorate() {
             return Err("the leader is not a Quorate server and does not support leader transfer");
         }
         Ok(())

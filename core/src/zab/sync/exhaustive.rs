@@ -94,8 +94,8 @@ fn learner_ends_with_leader_history_for_all_short_histories() {
                 let history = in_memory(leader, committed, window);
                 for learner in &learners {
                     let learner_last = learner.last().copied().unwrap_or_default();
-                    for is_quorate in [false, true] {
-                        let plan = plan(&history, end, learner_last, is_quorate, Mutants::default());
+                    for runs_quorate in [false, true] {
+                        let plan = plan(&history, end, learner_last, runs_quorate, Mutants::default());
                         pairs += 1;
                         let Some(log) = apply_plan(plan, leader, learner) else {
                             snaps += 1;
