@@ -227,7 +227,8 @@ impl QuorumAuth {
             match ElectionHandshake::decode(&link.held) {
                 Ok(None) => return,
                 Ok(Some((_, len))) => {
-                    (link.hello, link.stage) = (len, Stage::First);
+                    link.hello = len;
+                    link.stage = Stage::First;
                     if !self.rules.server_requires {
                         link.until = link.until.min(ctx.now.mono_ms + SILENT_MS);
                     }
@@ -322,7 +323,8 @@ impl QuorumAuth {
         if link.side == Side::Initiator {
             return self.close(id, CloseReason::Refused("could not authenticate with the other server"), ctx);
         }
-        (link.stage, link.until) = (Stage::Refused, now + consequence.wait);
+        link.stage = Stage::Refused;
+        link.until = now + consequence.wait;
         if consequence.wait == 0 {
             self.send_rejection(id, ctx);
         }

@@ -70,8 +70,8 @@ impl Limits {
         self.share(8).min(MAX_RESULTS_BYTES)
     }
 
-    /// Returns the limit on the length of a multiRead in Keeper's dialect, in bytes. ClickHouse puts any number of paths
-    /// into one, where it would send ZooKeeper a request for each.
+    /// Returns the limit on the length of a multiRead in Keeper's dialect, in bytes. ClickHouse puts any number of
+    /// paths into one, where it would send ZooKeeper a request for each.
     #[must_use]
     pub fn max_keeper_request(&self) -> usize {
         (self.total_input() / 2).min(MAX_KEEPER_REQUEST_BYTES).max(self.frame_max)

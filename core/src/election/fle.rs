@@ -724,7 +724,9 @@ impl FastLeaderElection {
         let is_voting = n.state == VoterState::Looking && self.verifier.is_voter(n.sid) && n.round > 0;
         let is_hopeless = self.looking() && self.can_vote() && self.vote.leader == self.me && !self.may_win(self.me);
         if is_hopeless && is_voting && n.vote.zxid > Zxid::ZERO && self.may_win(n.vote.leader) {
-            (self.vote, self.agree, self.quorum_since) = (NO_VOTE, Tally::new(), None);
+            self.vote = NO_VOTE;
+            self.agree = Tally::new();
+            self.quorum_since = None;
         }
         let has_no_candidate = self.looking() && self.vote.leader == NO_CANDIDATE;
         plant!(self.mutants(), NewVoterStaysInItsRound => return);

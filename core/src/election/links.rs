@@ -267,7 +267,8 @@ impl Links {
         }
         self.voters = quorums.voters().iter().copied().filter(|sid| *sid != self.me).collect();
         self.text = NotificationEncoder::new(members.text().clone(), self.voters.len() >= SHARED_FRAME_VOTERS);
-        (self.ensemble, self.proposed) = (members.clone(), None);
+        self.ensemble = members.clone();
+        self.proposed = None;
     }
     /// Records a proposed configuration, so that its new members can be contacted too.
     pub fn may_call(&mut self, proposed: &Arc<Configuration>, quorums: &Verifier) {

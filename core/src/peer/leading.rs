@@ -311,8 +311,8 @@ const fn is_ttl(owner: SessionId) -> bool {
 /// Creates the session tracker for a new leader.
 pub(super) fn new_tracker(cfg: &PeerConfig) -> SessionTracker {
     // With local sessions, a session that the leader does not know may write, so closed sessions must be remembered.
-    // A server that lags by more than the maximum session timeout has lost its clients. The close and the write can each
-    // take up to `syncLimit` more between the servers.
+    // A server that lags by more than the maximum session timeout has lost its clients. The close and the write can
+    // each take up to `syncLimit` more between the servers.
     let timing = &cfg.timing;
     let longest_delay_ms = timing.max_session_ms + 2 * timing.tick_ms * timing.sync_limit;
     let retention_ms = if cfg.features.local_sessions { longest_delay_ms } else { 0 };

@@ -8,8 +8,8 @@
 //! activates it without a transaction, so it may be active on other servers. This server *inherits* such a
 //! configuration: it counts as a proposal that follows the end of the log, and a leader proposes it as the first
 //! transaction of its epoch. For one from ZooKeeper's file, the log shows the outcome once it extends past the
-//! configuration's version. One from a NEWLEADER is stored in `quorate/members`, and stays until it is active or a later
-//! leader lacks it.
+//! configuration's version. One from a NEWLEADER is stored in `quorate/members`, and stays until it is active or a
+//! later leader lacks it.
 //!
 //! Without `reconfigEnabled=true`, this server keeps following when the ensemble is reconfigured. That is safe, because
 //! the leader counts acknowledgements by the active configuration, and an acknowledgement only states what is on this

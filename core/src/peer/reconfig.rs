@@ -12,8 +12,8 @@ use crate::peer::membership::{Change, Fact};
 use crate::quorum::Verifier;
 
 impl Peer {
-    /// Passes a fact to the membership, and its changes to the copies in the configuration, the quorum rules, the leader
-    /// and the election. Nothing else writes those.
+    /// Passes a fact to the membership, and its changes to the copies in the configuration, the quorum rules, the
+    /// leader and the election. Nothing else writes those.
     pub(super) fn observe(&mut self, fact: Fact, out: &mut Outbox) {
         let Self { state, replica, membership, election, .. } = self;
         for change in membership.observe(fact, &replica.log()) {

@@ -59,9 +59,8 @@ impl Peer {
             // Each attempt may transfer a snapshot, so the delay between attempts also holds across a reload.
             self.state = State::Settling;
         } else {
-            plant!(self.replica.cfg.mutants, UncommittedTailDroppedAtRestart => if self.drop_uncommitted_tail(recovered, out) {
-                return;
-            });
+            plant!(self.replica.cfg.mutants, UncommittedTailDroppedAtRestart =>
+                if self.drop_uncommitted_tail(recovered, out) { return });
             self.start_election(now, out);
         }
         self.replica.is_snapshot_wanted |= !recovered.has_snapshot;
@@ -181,8 +180,9 @@ impl Peer {
 
     fn start_standalone(&mut self, now: Now, r: &Recovered, out: &mut Outbox) {
         if matches!(r.health, Health::Damaged) {
-            let message = "the transaction log or the snapshots are corrupt, and a standalone server has no peer to repair \
-                 them from: restore a backup of the data directory, or start this server as a member of an ensemble";
+            let message = "the transaction log or the snapshots are corrupt, and a standalone server has no peer to \
+                 repair them from: restore a backup of the data directory, or start this server as a member of an \
+                 ensemble";
             self.halt(Halt::BadData(message.to_string()), out);
             return;
         }
@@ -207,7 +207,8 @@ impl Peer {
         if let State::Leading(leader) = &mut self.state {
             let ctx = &mut self.replica.ctx(now, out);
             leader.start(&self.options, ctx);
-            plant!(ctx.cfg.mutants, SessionsOfInitialHistoryUntracked => self.bugs.track_only_old_sessions(leader, ctx));
+            plant!(ctx.cfg.mutants, SessionsOfInitialHistoryUntracked =>
+                self.bugs.track_only_old_sessions(leader, ctx));
             if let Some(next) = inherited.filter(|next| leader.propose_inherited(next, ctx)) {
                 self.observe(Fact::Proposed(next), out);
             }

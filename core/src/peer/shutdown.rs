@@ -12,7 +12,8 @@ use crate::peer::{Peer, State};
 /// How long a shutdown waits for the pending requests of its clients, in ms.
 const MAX_DRAIN_MS: Millis = 2000;
 
-/// The stages of a shutdown, in order. A stage that does not apply is skipped, and a further request ends the current one.
+/// The stages of a shutdown, in order. A stage that does not apply is skipped, and a further request ends the current
+/// one.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 pub(super) enum Shutdown {
     No,

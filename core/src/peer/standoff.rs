@@ -137,17 +137,18 @@ pub struct HistoryStatus {
 fn describe(conflict: &Conflict) -> String {
     let Conflict { leader, leader_last, learner, learner_last, confirmed } = conflict;
     let histories = format!(
-        "server {learner} (last zxid {learner_last}) has committed transactions that server {leader} (last zxid {leader_last}) lacks"
+        "server {learner} (last zxid {learner_last}) has committed transactions that server {leader} \
+         (last zxid {leader_last}) lacks"
     );
     if *confirmed {
         format!(
-            "conflicting histories: {histories}. Server {leader} leads a quorum, so server {learner} keeps its files and neither \
-             votes nor serves. Run `quorate members resolve` to compare the histories and choose one"
+            "conflicting histories: {histories}. Server {leader} leads a quorum, so server {learner} keeps its files \
+             and neither votes nor serves. Run `quorate members resolve` to compare the histories and choose one"
         )
     } else {
         format!(
-            "{histories}, so it cannot follow that server. If this repeats, run `quorate members resolve` to compare the \
-             histories and choose one"
+            "{histories}, so it cannot follow that server. If this repeats, run `quorate members resolve` to compare \
+             the histories and choose one"
         )
     }
 }
@@ -235,7 +236,8 @@ impl Peer {
         }
     }
 
-    /// Describes the contents of this server's history, by which `quorate members resolve` finds a fork within an epoch.
+    /// Describes the contents of this server's history, by which `quorate members resolve` finds a fork within an
+    /// epoch.
     #[must_use]
     pub fn history_evidence(&self) -> Evidence {
         self.replica.history.evidence()

@@ -61,7 +61,8 @@ pub struct History {
     provenance: Provenance,
     /// The claim of the last learner whose history was found to have forked from this one.
     disputed: Claim,
-    /// The tree came from a snapshot of unknown origin that may hold uncommitted transactions up to here (ZOOKEEPER-4837).
+    /// The tree came from a snapshot of unknown origin that may hold uncommitted transactions up to here
+    /// (ZOOKEEPER-4837).
     tentative_to: Zxid,
     #[serde(skip)]
     block: Cache<PayloadBlock>,
@@ -165,7 +166,8 @@ impl History {
     }
     /// Clears the digest mismatch: the current tree counts as correct from now on.
     pub fn is_right(&mut self) {
-        (self.differs, self.yielded) = (None, false);
+        self.differs = None;
+        self.yielded = false;
     }
 
     /// Returns the last zxid of the history, whether applied or not.

@@ -70,12 +70,12 @@ impl FastLeaderElection {
         match self.withdrawal.status {
             Status::Candidate => None,
             Status::Partitioned => Some(
-                "withdrawing from the election until a quorum of voters is reachable, so that the others can elect a leader; \
-                 check that they are running and that their election ports are reachable",
+                "withdrawing from the election until a quorum of voters is reachable, so that the others can elect a \
+                 leader; check that they are running and that their election ports are reachable",
             ),
             Status::SitsOut(_) => Some(
-                "sitting out this election: this server was elected twice, but no quorum of voters connected to it; check \
-                 that its quorum port is reachable",
+                "sitting out this election: this server was elected twice, but no quorum of voters connected to it; \
+                 check that its quorum port is reachable",
             ),
         }
     }
@@ -99,7 +99,8 @@ impl FastLeaderElection {
         withdrawal.supported_since = None;
         withdrawal.status = Status::Candidate;
         if withdrawal.failed_terms >= MAX_FAILED_WINS {
-            (withdrawal.status, withdrawal.failed_terms) = (Status::SitsOut(until), 0);
+            withdrawal.status = Status::SitsOut(until);
+            withdrawal.failed_terms = 0;
         }
     }
 
@@ -114,7 +115,8 @@ impl FastLeaderElection {
         }
         let reconnected = self.withdrawal.status == Status::Partitioned && self.reaches_quorum(now);
         if reconnected {
-            (self.withdrawal.status, self.withdrawal.supported_since) = (Status::Candidate, None);
+            self.withdrawal.status = Status::Candidate;
+            self.withdrawal.supported_since = None;
         }
         reconnected
     }

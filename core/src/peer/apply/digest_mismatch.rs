@@ -41,8 +41,8 @@ impl Replica {
             // The tree is the leader's own snapshot plus the commits since, so the leader's digest must be the one that
             // is wrong.
             self.fuzzy_until = Zxid(i64::MAX);
-            let text = "tree digest mismatch right after a full snapshot from the leader, which is not a Quorate server: \
-                 the leader's digests do not match its own tree, so digest checks are disabled for the rest of \
+            let text = "tree digest mismatch right after a full snapshot from the leader, which is not a Quorate \
+                 server: the leader's digests do not match its own tree, so digest checks are disabled for the rest of \
                  this epoch";
             out.event(Event::Warning(text.into()));
             return;

@@ -40,7 +40,8 @@ impl Leader {
             (Verdict::Proved, Contents::Unknown) if has_history => Verdict::Unknown,
             _ => by_epochs,
         };
-        (h.verdict, h.shares_epoch) = (Some(verdict), samples.map(|_| by_epochs == Verdict::Proved));
+        h.verdict = Some(verdict);
+        h.shares_epoch = samples.map(|_| by_epochs == Verdict::Proved);
         h.claimed = claim.logged.zxid;
         if verdict != Verdict::Missing {
             // A server that lost its copy of the identity may have derived another. No learner has received it yet.

@@ -25,9 +25,9 @@ use crate::zab::leader::{Leader, Mode, Phase};
 use crate::zab::{Ctx, Effect};
 
 /// Why a leader is not established although a quorum of voters has responded.
-pub(crate) const UNTRUSTED: &str = "a quorum of voters is running, but too few of them can trust their data. The `recovered` line in each \
-     server's log shows whether it is Empty, Doubtful or Damaged. Start all voters. If one is permanently lost, \
-     run `quorate members resolve`, which reports what may be lost and readmits the others";
+pub(crate) const UNTRUSTED: &str = "a quorum of voters is running, but too few of them can trust their data. The \
+     `recovered` line in each server's log shows whether it is Empty, Doubtful or Damaged. Start all voters. If one is \
+     permanently lost, run `quorate members resolve`, which reports what may be lost and readmits the others";
 
 /// The voters' accepted epochs and histories, which a leader collects before its epoch starts.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -104,8 +104,10 @@ impl Discovery {
 
     /// Clears the tallies at the end of a phase, so that servers that differ only in who responded have equal states.
     fn clear_tallies(&mut self) {
-        (self.heard, self.promised) = (Tally::new(), Tally::new());
-        (self.sound, self.without) = (Tally::new(), Tally::new());
+        self.heard = Tally::new();
+        self.promised = Tally::new();
+        self.sound = Tally::new();
+        self.without = Tally::new();
     }
 
     /// Returns whether the leader has no history, or no voter has one.

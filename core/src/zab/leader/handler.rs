@@ -208,7 +208,8 @@ impl Handler {
 
     /// Records that the learner made progress: it sent something other than a heartbeat, or it consumed queued data.
     pub fn advances(&mut self, now: Millis) {
-        (self.heard_ms, self.advanced_ms) = (now, now);
+        self.heard_ms = now;
+        self.advanced_ms = now;
     }
 
     /// Returns the reason to disconnect the learner if it has been silent for too long or its sync has stalled.

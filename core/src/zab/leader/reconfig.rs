@@ -49,8 +49,8 @@ impl Leader {
         self.has_quorum(&Verifier::new(members, ctx.cfg.mutants), votes)
     }
 
-    /// Starts a reconfiguration to `members`, which proposal `at` carries. The quorum rules have changed from `before` to
-    /// `joint`.
+    /// Starts a reconfiguration to `members`, which proposal `at` carries. The quorum rules have changed from `before`
+    /// to `joint`.
     pub(crate) fn begin_reconfig(&mut self, at: Zxid, members: Ensemble, before: Verifier, joint: &Verifier) {
         self.confirm.recount_with_leader(&before, joint, self.me);
         self.change = Some(PendingReconfig { at, members, before });

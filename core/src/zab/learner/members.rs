@@ -1,7 +1,8 @@
 //! Stores the configurations of a sync that no transaction carries (docs/protocol/quorum.md 12).
 //!
-//! A leader may activate the configuration in its NEWLEADER once a quorum has acknowledged it. The next leader is one of
-//! the servers with the newest current epoch, so each must store that configuration before the epoch, like the history.
+//! A leader may activate the configuration in its NEWLEADER once a quorum has acknowledged it. The next leader is one
+//! of the servers with the newest current epoch, so each must store that configuration before the epoch, like the
+//! history.
 
 use bytes::Bytes;
 
@@ -13,12 +14,13 @@ use crate::zab::learner::Learner;
 use crate::zab::{Ctx, Effect};
 
 impl Learner {
-    /// Stores the active configuration and the one in NEWLEADER, unless the history carries them. A stored proposal that
-    /// this leader lacks was never activated, so it is dropped.
+    /// Stores the active configuration and the one in NEWLEADER, unless the history carries them. A stored proposal
+    /// that this leader lacks was never activated, so it is dropped.
     pub(super) fn store_unlogged_members(&mut self, ctx: &mut Ctx<'_>) {
         let Some(own) = ctx.cfg.ensemble.as_ref().filter(|_| ctx.cfg.features.reconfig) else { return };
         let stored = ctx.disk.unlogged_members();
-        // Activation also writes the text to the tree in memory, so the tree proves nothing about a stored configuration.
+        // Activation also writes the text to the tree in memory, so the tree proves nothing about a stored
+        // configuration.
         let is_stored = |version| {
             [&stored.active, &stored.proposed].into_iter().flatten().any(|t| Ensemble::version_of(t) == version)
         };

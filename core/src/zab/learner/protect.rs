@@ -44,7 +44,8 @@ pub(super) struct Protection {
     lineage: Option<Lineage>,
 }
 
-/// Returns czxid and ctime of each top-level application znode. Two trees that share any znode also share its top-level ancestor.
+/// Returns czxid and ctime of each top-level application znode. Two trees that share any znode also share its top-level
+/// ancestor.
 fn roots(tree: &DataTree) -> impl Iterator<Item = (i64, Millis)> {
     top_level(tree).map(|stat| (stat.czxid.0, stat.ctime))
 }
@@ -93,7 +94,8 @@ impl Learner {
         CloseReason::Refused("the leader lacks transactions that this server knows to be committed")
     }
 
-    /// Returns whether the leader has checked the claim, or a history that ends at `end` reaches this server's last commit.
+    /// Returns whether the leader has checked the claim, or a history that ends at `end` reaches this server's last
+    /// commit.
     pub(super) fn accepts_end(&self, end: Zxid) -> bool {
         self.protection.verdict.is_some() || end >= self.protection.claim.committed.zxid
     }
@@ -105,7 +107,8 @@ impl Learner {
             return Ok(());
         }
         let committed = self.protection.claim.committed.zxid;
-        // An observer master may lag, and ZooKeeper may truncate what it has committed in its own epoch but not yet applied.
+        // An observer master may lag, and ZooKeeper may truncate what it has committed in its own epoch but not yet
+        // applied.
         let may_be_transient = self.master != self.leader || committed.epoch() == self.epoch;
         Err(self.refuse(end, !may_be_transient, ctx))
     }
@@ -138,7 +141,8 @@ impl Learner {
         self.protection.lineage = Lineage::decode(&mut Reader::new(p.data.unwrap_or_default()));
     }
 
-    /// Adopts the snapshot's lineage and provenance, and checks whether the new tree is related to the one that it replaced.
+    /// Adopts the snapshot's lineage and provenance, and checks whether the new tree is related to the one that it
+    /// replaced.
     pub(super) fn snapshot_received(&mut self, zxid: Zxid, ctx: &mut Ctx<'_>) {
         let Protection { shares_epoch, provenance, keep, roots: old, lineage, .. } = &mut self.protection;
         if let Some(lineage) = lineage.take().filter(|lineage| lineage.last().zxid == zxid) {
@@ -163,8 +167,8 @@ impl Learner {
         let leader = self.leader;
         ctx.out.event(match reason {
             KeptBecause::Unrelated if had_znodes => Event::Error(format!(
-                "the tree of the leader, server {leader}, has no znode in common with this server's tree: the ensemble may have \
-                 lost its data. {kept}"
+                "the tree of the leader, server {leader}, has no znode in common with this server's tree: the ensemble \
+                 may have lost its data. {kept}"
             )),
             KeptBecause::Forced => Event::Warning(format!(
                 "the leader, server {leader}, lacks committed transactions of this server; that loss was accepted \
