@@ -37,7 +37,8 @@ pub(super) enum Delay {
 
 /// The delay before the next election, and the failures that lengthen it.
 ///
-/// Of several delays, the longest holds. A leader transfer and an operator's decision end it.
+/// Of several delays, the longest holds. A leader transfer and an operator's decision end it, and an observer
+/// that is not in a confirmed conflict starts it again when it leaves its leader.
 #[derive(Clone, Copy, Default, Debug, Serialize, Deserialize)]
 pub(super) struct Backoff {
     until: Option<Millis>,

@@ -5,22 +5,23 @@ use crate::peer::Peer;
 
 impl Peer {
     pub(super) fn check_disk(&self) -> Checked {
+        let Self { replica, .. } = self;
         if self.state.is_stopped() {
             return Ok(());
         }
-        self.replica.disk.check_invariants()?;
-        self.replica.history.lineage().check_invariants()?;
-        self.replica.history.provenance().check_invariants()?;
+        replica.disk.check_invariants()?;
+        replica.history.lineage().check_invariants()?;
+        replica.history.provenance().check_invariants()?;
         invariant!(
-            self.replica.history.lineage().last().zxid == self.replica.history.last(),
+            replica.history.lineage().last().zxid == replica.history.last(),
             "the lineage ends with the history"
         );
         invariant!(
-            self.replica.snapshot.is_some() || !self.replica.disk.is_writing_snapshot(),
+            replica.snapshot.is_some() || !replica.disk.is_writing_snapshot(),
             "an open snapshot is being serialised"
         );
         invariant!(
-            self.state.sync_source().is_some() || self.replica.disk.attended_readers().next().is_none(),
+            self.state.sync_source().is_some() || replica.disk.attended_readers().next().is_none(),
             "a reader is closed when its learner is gone"
         );
         Ok(())

@@ -13,15 +13,13 @@ impl Peer {
     }
 
     pub(super) fn check_election(&self) -> Checked {
-        invariant!(
-            self.election.is_some() == self.replica.cfg.ensemble.is_some(),
-            "only a member of an ensemble elects"
-        );
-        let (Some(election), Some(members)) = (&self.election, &self.replica.cfg.ensemble) else { return Ok(()) };
+        let Self { replica, .. } = self;
+        invariant!(self.election.is_some() == replica.cfg.ensemble.is_some(), "only a member of an ensemble elects");
+        let (Some(election), Some(members)) = (&self.election, &replica.cfg.ensemble) else { return Ok(()) };
         let is_copy = self.membership.active().is_some_and(|active| active.text() == members.text());
         invariant!(is_copy, "the configuration holds the active members");
         election.check_invariants(members)?;
-        self.replica.verifier.check_invariants(members)?;
+        replica.verifier.check_invariants(members)?;
         if let Some(auth) = &self.quorum_auth {
             auth.check_invariants()?;
         }
@@ -30,15 +28,12 @@ impl Peer {
             State::Looking { .. } => {
                 invariant!(state == VoterState::Looking, "a server in an election announces LOOKING");
                 invariant!(
-                    self.replica.verifier.is_joint() == election.proposed().is_some(),
+                    replica.verifier.is_joint() == election.proposed().is_some(),
                     "a server needs two quorums exactly if its election does"
                 );
             }
             State::Leading(_) => {
-                invariant!(
-                    state == VoterState::Leading && leader == self.replica.cfg.sid,
-                    "a leader announces LEADING"
-                );
+                invariant!(state == VoterState::Leading && leader == replica.cfg.sid, "a leader announces LEADING");
             }
             State::Following(learner) => {
                 let follows = matches!(state, VoterState::Following | VoterState::Observing);

@@ -6,20 +6,21 @@ use crate::peer::Peer;
 
 impl Peer {
     pub(super) fn check_front(&self) -> Checked {
+        let Self { replica, clients, .. } = self;
         // A server can halt in the middle of an input.
         if self.state.is_stopped() {
             return Ok(());
         }
-        self.clients.front.check_invariants(&self.replica.cfg, self.replica.tree.last_zxid())?;
-        let takes_clients = self.serving() && (self.role() != Role::Leading || self.replica.cfg.features.leader_serves);
+        clients.front.check_invariants(&replica.cfg, replica.tree.last_zxid())?;
+        let takes_clients = self.serving() && (self.role() != Role::Leading || replica.cfg.features.leader_serves);
         invariant!(
-            self.clients.front.serving().is_some() == takes_clients,
+            clients.front.serving().is_some() == takes_clients,
             "clients are served exactly while the role allows"
         );
-        invariant!(!self.clients.front.is_holding() || !self.serving(), "a hold ends when the server has a leader");
-        let limits = &self.replica.cfg.limits;
+        invariant!(!clients.front.is_holding() || !self.serving(), "a hold ends when the server has a leader");
+        let limits = &replica.cfg.limits;
         let watches = (limits.total_watches() as u64).saturating_add(limits.memory.tree_bytes);
-        invariant!(self.clients.watches.bytes() as u64 <= watches, "the watches stay within their limit");
+        invariant!(clients.watches.bytes() as u64 <= watches, "the watches stay within their limit");
         Ok(())
     }
 }

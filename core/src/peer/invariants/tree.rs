@@ -5,11 +5,12 @@ use crate::peer::{Peer, State};
 
 impl Peer {
     pub(super) fn check_tree(&self) -> Checked {
-        self.replica.tree.check_invariants()?;
-        self.clients.watches.check_invariants(|link| self.clients.front.owns(link))?;
+        let Self { replica, clients, .. } = self;
+        replica.tree.check_invariants()?;
+        clients.watches.check_invariants(|link| clients.front.owns(link))?;
         match &self.state {
             // A leader gets a new preparer once its initial history is applied.
-            State::Leading(p) if p.zab.established() => p.prepare.check_invariants(&self.replica.tree),
+            State::Leading(p) if p.zab.established() => p.prepare.check_invariants(&replica.tree),
             _ => Ok(()),
         }
     }

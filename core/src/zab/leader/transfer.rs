@@ -40,8 +40,8 @@ pub(super) struct Transfer {
     began: Millis,
     /// When to stop waiting for followers that have not responded. After that, it equals `deadline`.
     ///
-    /// This is not an `Option`: Rust 1.95 compiles the choice between the two fields to an indexed load that also runs without a
-    /// transfer, on an uninitialised tag, and crashes.
+    /// This is not an `Option`, because Rust before 1.97.1 miscompiles the choice between it and `deadline`
+    /// (`.ci/miscompilation.rs`).
     next_timer: Millis,
     /// At this time the leader steps down without a successor.
     deadline: Millis,
@@ -108,7 +108,8 @@ impl Leader {
         {
             return has_responded(h).then_some(sid);
         }
-        // A follower with a stalled disk responds too, but could not start an epoch. A Quorate follower needs no election.
+        // A follower with a stalled disk responds too, but could not start an epoch. A Quorate follower needs no
+        // election.
         let rank = |h: &Handler| (h.unacknowledged > Zxid::ZERO, !h.ours);
         let responsive = self.candidates(quorums).filter(|(_, h)| has_responded(h));
         let (sid, best) = responsive.min_by_key(|(_, h)| (rank(h), h.undrained))?;
