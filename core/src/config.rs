@@ -25,6 +25,7 @@ use crate::ids::{Millis, Sid};
 use crate::mutant::Mutants;
 pub use auth::{Auth, DigestAlgorithm, QuorumSaslConfig};
 pub use bounds::RequestBounds;
+#[doc(hidden)]
 pub use change::ReconfigArgs;
 pub use fairness::{Fairness, RateLimit, RateScope, RateUnit};
 pub use member::{LineError, MAX_ADDRESSES, MAX_MEMBERS, PeerAddress};
@@ -569,5 +570,6 @@ pub struct PeerConfig {
     #[serde(skip)]
     pub slow_request_ms: Millis,
     /// The planted bug to enable in test builds.
+    #[doc(hidden)]
     pub mutants: Mutants,
 }

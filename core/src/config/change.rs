@@ -36,6 +36,7 @@ pub struct ReconfigArgs<'a> {
 impl Ensemble {
     /// Returns the ensemble that results from a reconfiguration, with the given version. `allow_single_voter`
     /// corresponds to `standaloneEnabled=false`.
+    #[doc(hidden)]
     pub fn changed(&self, change: ReconfigArgs<'_>, version: i64, allow_single_voter: bool) -> Result<Self, ErrorCode> {
         let members = match change.members {
             Some(text) => self.non_incremental(text, allow_single_voter)?,

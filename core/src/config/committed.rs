@@ -58,6 +58,7 @@ impl Ensemble {
 
     /// Returns whether both ensembles have the same quorums.
     #[must_use]
+    #[doc(hidden)]
     pub fn has_quorums_of(&self, other: &Self) -> bool {
         let votes = |m: &Member| (m.sid, m.group, m.group.map(|_| m.weight));
         self.voters().map(votes).eq(other.voters().map(votes))
@@ -66,6 +67,7 @@ impl Ensemble {
     /// Returns whether some member has the same id and a common quorum address in both ensembles. This is false for a
     /// data directory that was copied from another ensemble.
     #[must_use]
+    #[doc(hidden)]
     pub fn shares_a_member_with(&self, other: &Self) -> bool {
         let overlap =
             |a: &Member, b: &Member| a.quorum_addresses().any(|one| b.quorum_addresses().any(|two| one == two));
@@ -76,6 +78,7 @@ impl Ensemble {
 impl Configuration {
     /// Creates a configuration that keeps the exact text that the ensemble committed.
     #[must_use]
+    #[doc(hidden)]
     pub fn in_words(ensemble: Ensemble, text: Bytes) -> Arc<Self> {
         Arc::new(Self { ensemble, text, superseded: false })
     }
@@ -88,6 +91,7 @@ impl Configuration {
 
     /// Returns a configuration with the same members and a different version.
     #[must_use]
+    #[doc(hidden)]
     pub fn with_version(&self, version: i64) -> Arc<Self> {
         Self::new(Ensemble { members: self.members.clone(), version })
     }
@@ -95,6 +99,7 @@ impl Configuration {
     /// Returns a configuration that keeps these members but takes the version and text of `newer`, which the ensemble
     /// has committed.
     #[must_use]
+    #[doc(hidden)]
     pub fn with_committed(&self, newer: &Ensemble, text: Bytes) -> Arc<Self> {
         let ensemble = Ensemble { members: self.members.clone(), version: newer.version };
         Arc::new(Self { ensemble, text, superseded: !self.has_quorums_of(newer) })
@@ -102,12 +107,14 @@ impl Configuration {
 
     /// Returns whether the ensemble has since committed a configuration with different quorums.
     #[must_use]
+    #[doc(hidden)]
     pub const fn is_superseded(&self) -> bool {
         self.superseded
     }
 
     /// Returns the lines of the message that tells the operator how to adopt the committed configuration `newer`.
     #[must_use]
+    #[doc(hidden)]
     pub fn advice(&self, newer: &Ensemble) -> Vec<String> {
         let list = |of: &Ensemble, without: &Ensemble| {
             let ids = of.voters().filter(|m| !without.is_voter(m.sid)).map(|m| format!("{}", m.sid));

@@ -10,6 +10,7 @@ use crate::peer::{Peer, State};
 use crate::quorum_auth::{AuthenticatedEvent, Ctx, QuorumAuth};
 use crate::sasl::Answer;
 
+#[doc(hidden)]
 impl Peer {
     /// Returns the number of failed authentication attempts by clients and other servers.
     #[must_use]

@@ -10,6 +10,7 @@ mod zab;
 use super::Peer;
 use crate::invariant::BrokenInvariant;
 
+#[doc(hidden)]
 impl Peer {
     /// Recounts the counters and indexes of every component, and compares the components with each other. Call it
     /// between two turns, in tests only: it takes time in proportion to the server's state.

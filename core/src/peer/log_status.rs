@@ -18,6 +18,7 @@ pub struct LogStatus {
     pub window_bytes: usize,
 }
 
+#[doc(hidden)]
 impl Peer {
     /// Returns the state of the newest part of the log.
     #[must_use]

@@ -286,6 +286,7 @@ impl Peer {
     }
 
     /// Asserts the invariants that must hold between any two inputs.
+    #[doc(hidden)]
     pub fn assert_invariants(&self) {
         let Replica { history, disk, .. } = &self.replica;
         assert!(history.applied() <= history.committed(), "only committed transactions may be applied");

@@ -24,6 +24,7 @@ pub struct OwnSyncs {
     pub completed: u64,
 }
 
+#[doc(hidden)]
 impl Peer {
     /// Returns the progress of the syncs that the server performs on its own behalf.
     #[must_use]

@@ -153,6 +153,7 @@ fn describe(conflict: &Conflict) -> String {
     }
 }
 
+#[doc(hidden)]
 impl Peer {
     /// Carries out the decision that an operator made with `quorate members resolve`.
     pub(super) fn resolve(&mut self, now: Now, resolution: Resolution, out: &mut Outbox) {

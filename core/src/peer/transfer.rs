@@ -16,6 +16,7 @@ use crate::peer::{Peer, Shutdown, State};
 use crate::zab::Ctx;
 use crate::zab::leader::Mode;
 
+#[doc(hidden)]
 impl Peer {
     /// Returns whether this server is an established leader, or can ask its leader to transfer leadership to it.
     #[must_use]

@@ -86,6 +86,13 @@ pub struct View {
 }
 
 impl Peer {
+    /// Returns whether the server can serve clients: it is an established leader, standalone, in sync with a leader, or
+    /// in read-only mode.
+    #[must_use]
+    pub fn serving(&self) -> bool {
+        self.state.serving()
+    }
+
     /// Returns the server's current role.
     #[must_use]
     pub fn role(&self) -> Role {
@@ -98,13 +105,27 @@ impl Peer {
         self.state.epoch()
     }
 
-    /// Returns whether the server can serve clients: it is an established leader, standalone, in sync with a leader, or
-    /// in read-only mode.
+    /// Returns the server's configuration.
     #[must_use]
-    pub fn serving(&self) -> bool {
-        self.state.serving()
+    pub fn config(&self) -> &crate::config::PeerConfig {
+        &self.replica.cfg
     }
 
+    /// Returns the zxid of the last applied transaction, which is the state that clients read.
+    #[must_use]
+    pub fn applied_zxid(&self) -> Zxid {
+        self.replica.history.applied()
+    }
+
+    /// Returns the zxid of the last logged transaction, which may not be durable yet.
+    #[must_use]
+    pub fn logged_zxid(&self) -> Zxid {
+        self.replica.history.last()
+    }
+}
+
+#[doc(hidden)]
+impl Peer {
     /// Returns the committed history that a backup may copy from this server, or the reason why there is none.
     pub fn backup_status(&self, now: Now) -> Result<Status, &'static str> {
         if !self.serving() || self.role() == Role::ReadOnly {
@@ -135,11 +156,6 @@ impl Peer {
     pub fn keeper_flags(&self) -> keeper::Flags {
         self.clients.front.keeper_flags(&self.replica.cfg)
     }
-    /// Returns the zxid of the last applied transaction, which is the state that clients read.
-    #[must_use]
-    pub fn applied_zxid(&self) -> Zxid {
-        self.replica.history.applied()
-    }
     /// Returns the data tree.
     #[must_use]
     pub fn tree(&self) -> &DataTree {
@@ -164,11 +180,6 @@ impl Peer {
     #[must_use]
     pub fn front(&self) -> &Front {
         &self.clients.front
-    }
-    /// Returns the server's configuration.
-    #[must_use]
-    pub fn config(&self) -> &crate::config::PeerConfig {
-        &self.replica.cfg
     }
     /// Returns the open connections, each with the bytes that it has received but not yet parsed. A tool that starts
     /// decoding traffic mid-stream needs those bytes.
@@ -208,12 +219,6 @@ impl Peer {
         }
         all
     }
-    /// Returns the zxid of the last logged transaction, which may not be durable yet.
-    #[must_use]
-    pub fn logged_zxid(&self) -> Zxid {
-        self.replica.history.last()
-    }
-
     /// Returns the number of quorum packets (PROPOSAL, ACK, COMMIT, PING, …) received since this `Peer` was created.
     /// Snapshot data is not counted.
     #[must_use]

@@ -5,6 +5,7 @@ use crate::invariant::{Checked, invariant};
 use crate::peer::{Peer, State};
 use crate::wire::notification::VoterState;
 
+#[doc(hidden)]
 impl Peer {
     /// Returns the state of the leader election, for checks of the protocol. A standalone server has none.
     #[must_use]

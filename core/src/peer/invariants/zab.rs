@@ -9,6 +9,7 @@ use crate::peer::{Peer, Replica, State};
 use crate::quorum::Verifier;
 use crate::zab::leader::Leader;
 
+#[doc(hidden)]
 impl Peer {
     pub(super) fn check_zab(&self) -> Checked {
         let Replica { cfg, verifier, disk, history, .. } = &self.replica;
