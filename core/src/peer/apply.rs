@@ -175,15 +175,15 @@ impl Peer {
             let stays_in_window = !super::planted::applies_before_serving(state, clients));
         replica.history.applied_into(stays_in_window);
         replica.history.identify(&replica.tree);
-        let digest = digest.filter(|d| d.version == TxnDigest::VERSION && header.zxid > replica.fuzzy_until);
+        let digest = digest.and_then(TxnDigest::comparable).filter(|_| header.zxid > replica.fuzzy_until);
         if replica.cfg.trace {
             let (zxid, hash, ours) = (header.zxid, payload_hash(payload), replica.tree.digest());
             out.event(Event::Applied { zxid, hash, digest: ours, compared: digest.is_some() });
         }
         if let Some(digest) = digest
-            && digest.digest != replica.tree.digest()
+            && digest != replica.tree.digest()
         {
-            replica.on_digest_mismatch((header.zxid, digest.digest), state, clients, now, out);
+            replica.on_digest_mismatch((header.zxid, digest), state, clients, now, out);
         }
         if header.kind == WriteOp::Reconfig.code()
             && let Txn::SetData { data: Some(text), .. } = txn
