@@ -137,8 +137,10 @@ impl Membership {
             Fact::Committed(text) => self.commit(text, &mut changes),
             Fact::InTree(text) => {
                 plant!(self.mutants, RecoveryKeepsOldMembers => return changes);
-                let known = Configuration::read(text.clone());
-                if self.active.as_ref().zip(known).is_some_and(|(own, known)| own.shares_a_member_with(&known)) {
+                // Recovery reports this after every read, so the text is parsed only if it is newer.
+                let own = self.active.as_ref().filter(|own| Ensemble::version_of(&text) > own.version);
+                let known = own.and_then(|_| Configuration::read(text.clone()));
+                if own.zip(known).is_some_and(|(own, known)| own.shares_a_member_with(&known)) {
                     self.commit(text, &mut changes);
                 }
             }
