@@ -32,7 +32,7 @@ impl Failures {
     fn add(&mut self, now: Millis, refused: bool) -> Option<Level> {
         let since = *self.since.get_or_insert(now);
         self.latest = now;
-        self.count = self.count + 1;
+        self.count += 1;
         let (level, logged_at) = if refused && now - since < GRACE_MS {
             (Level::INFO, &mut self.informed_at)
         } else {

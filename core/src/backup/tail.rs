@@ -75,7 +75,7 @@ impl LogTail {
                 ScanResult::More if self.place != Some((file, start)) => return Ok(records),
                 ScanResult::More => {
                     let chunk = files.read(file, fed).map_err(TailError::Io)?;
-                    fed = fed + chunk.len() as u64;
+                    fed += chunk.len() as u64;
                     eof = chunk.is_empty();
                     scanner.feed(chunk);
                 }

@@ -89,7 +89,7 @@ impl Disk {
             };
             plant!(self.cfg.mutants, PurgeCountsUnreadableSnapshots => {
                 purge.done_from = snap.zxid;
-                purge.good = purge.good + 1;
+                purge.good += 1;
                 continue
             });
             if !snap.read {

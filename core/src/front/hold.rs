@@ -186,8 +186,8 @@ impl Front {
         }
         if !links.is_empty() {
             let (stats, pause_ms) = (&mut self.stats.failover, ctx.now.mono_ms - hold.since);
-            stats.resumed = stats.resumed + links.len() as u64;
-            stats.resent = stats.resent + resent as u64;
+            stats.resumed += links.len() as u64;
+            stats.resent += resent as u64;
             stats.last_pause_ms = pause_ms;
             ctx.out.event(Event::ConnectionsKept { connections: links.len(), resent, pause_ms });
         }

@@ -52,7 +52,7 @@ impl Conn {
                 }
                 RequestState::Read { len, ids, .. } => {
                     invariant!((identities..=self.ids.len()).contains(ids), "a read has the identities of its time");
-                    bodies = bodies + len;
+                    bodies += len;
                     identities = *ids;
                 }
                 RequestState::Sync { len } => (bodies, is_blocked) = (bodies + len, true),

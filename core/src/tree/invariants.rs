@@ -66,8 +66,8 @@ impl DataTree {
             invariant!(older.is_none() || child.prev == older, "a child points to its next older sibling");
             older = at;
             at = child.next;
-            children = children + 1;
-            below = below + 1 + child.below;
+            children += 1;
+            below += 1 + child.below;
         }
         invariant!(children == node.children, "the number of children equals a recount");
         invariant!(below == node.below, "the number of descendants equals a recount");

@@ -86,7 +86,7 @@ impl StagedRead {
     /// Removes and returns the next batch of a setWatches.
     pub(crate) fn next_batch(&mut self) -> Option<Vec<u8>> {
         let batch = self.batches.pop_front()?;
-        self.bytes = self.bytes - batch.len();
+        self.bytes -= batch.len();
         self.is_complete = self.batches.is_empty();
         Some(batch)
     }

@@ -166,8 +166,8 @@ impl AclIndexes {
         let (mut indexed, mut entries) = (0, 0);
         for list in lists.filter(|list| is_long(list)) {
             invariant!(self.get(list).is_some(), "every long ACL has an index");
-            indexed = indexed + 1;
-            entries = entries + list.len();
+            indexed += 1;
+            entries += list.len();
         }
         invariant!(indexed == self.by_address.len(), "no index outlives its ACL");
         invariant!(entries == self.entries, "the number of indexed ACL entries equals a recount");
