@@ -92,9 +92,9 @@ const MODULES: &[(&str, Layers)] = &[
     (
         "server/support",
         &[
-            "encoding exit history_report load_report position process server_history signals time_text version",
+            "args duration encoding exit history_report load_report position process server_history signals time_text version",
             "logging text",
-            "input output",
+            "input output time",
         ],
     ),
     (
@@ -167,7 +167,7 @@ const MODULES: &[(&str, Layers)] = &[
         "server/backup",
         &["args error progress", "admin store", "changes files tail", "download source", "report take", "maintain"],
     ),
-    ("server/restore", &["args time", "source", "look offline online"]),
+    ("server/restore", &["args", "source", "look offline online"]),
     (
         "server/shell",
         &[

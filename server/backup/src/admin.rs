@@ -11,7 +11,6 @@ use quorate_config::client_tls::security;
 use quorate_core::backup::{self, Frame, Status};
 use quorate_core::ids::Zxid;
 use quorate_core::lineage::Evidence;
-use quorate_support::input::{self, Limit};
 use quorate_tls::ClientTls;
 
 use crate::args::Connection;
@@ -103,13 +102,8 @@ fn split_address(address: &str) -> Option<(&str, u16)> {
 
 /// Returns the servers that the options name.
 pub(crate) fn servers(options: &Connection) -> Result<Vec<Server>, Error> {
-    let from_file = options.login_file.as_ref().map(|file| {
-        let text =
-            input::read_text(file, Limit::VALUE).map_err(|e| Error::usage(format!("{}: {e}", file.display())))?;
-        Ok::<_, Error>(text.trim_end_matches(['\r', '\n']).to_owned())
-    });
-    let from_environment = || std::env::var("QUORATE_LOGIN").ok().filter(|login| !login.is_empty());
-    let authorization = match from_file.transpose()?.or_else(|| options.login.clone()).or_else(from_environment) {
+    let Connection { target: options, credentials } = options;
+    let authorization = match credentials.digest() {
         Some(login) if !login.contains(':') || login.contains(char::is_control) => {
             return Err(Error::usage("the credentials must be one line of the form USER:PASSWORD"));
         }
@@ -135,12 +129,12 @@ pub(crate) fn servers(options: &Connection) -> Result<Vec<Server>, Error> {
             tls: tls.clone(),
         })
     };
-    match &options.server {
-        Some(server) if server.contains('/') => {
+    match options.connect_string() {
+        server if server.contains('/') => {
             Err(Error::usage("--server takes no chroot here: the admin server always works on the whole tree"))
         }
         _ if !options.admin.is_empty() => options.admin.iter().map(|target| parse(target, true)).collect(),
-        server => server.as_deref().unwrap_or("localhost").split(',').map(|target| parse(target, false)).collect(),
+        server => server.split(',').map(|target| parse(target, false)).collect(),
     }
 }
 

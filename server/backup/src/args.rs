@@ -5,9 +5,11 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use quorate_config::args::Tls;
+use quorate_config::args::{Credentials, Target, Tls};
 use quorate_core::ids::{Position, Zxid};
-use quorate_inspect::args::log::zxid;
+use quorate_support::args::hidden;
+use quorate_support::duration;
+use quorate_support::position::zxid;
 
 /// The examples of `quorate backup --help`.
 pub const BACKUP_EXAMPLES: &str = "\
@@ -17,7 +19,8 @@ Examples:
   quorate backup list /backup/zk
   quorate backup verify /backup/zk
 
-The file of --login-file holds one line, such as super:PASSWORD. Without --keep or --keep-for, nothing is removed.
+Name all admin servers, for failover. The file of --login-file holds one line, such as super:PASSWORD. Without --keep or
+--keep-for, nothing is removed.
 
 Settings for object storage come from the provider's environment variables, and from ~/.aws. `quorate restore` reads the
 backup.
@@ -36,29 +39,19 @@ Exit codes: 0 success; 1 the start is no longer available, or no server can be u
 /// How to reach the admin servers.
 #[derive(Debug, Args)]
 pub struct Connection {
-    /// Admin servers of the ensemble; name all of them for failover [default: port 8080 on the hosts of --server]
-    #[arg(long, value_name = "HOST:PORT[/PATH]", value_delimiter = ',')]
-    pub admin: Vec<String>,
-    /// Servers whose admin port is 8080, as comma-separated host:port pairs [default: QUORATE_DEV_DIR or
-    /// QUORATE_CONNECT, then localhost, then a `quorate dev` running in this directory]
-    #[arg(long, value_name = "HOST:PORT")]
-    pub server: Option<String>,
-    /// Digest credentials, which other users of this machine can see in the process list [default: the environment variable QUORATE_LOGIN]
-    #[arg(long, value_name = "USER:PASSWORD")]
-    pub login: Option<String>,
-    /// File that holds USER:PASSWORD, which keeps the password out of the process list
-    #[arg(long, value_name = "FILE", conflicts_with = "login")]
-    pub login_file: Option<PathBuf>,
     #[allow(missing_docs)]
     #[command(flatten)]
-    pub tls: Tls,
+    pub target: Target,
+    #[allow(missing_docs)]
+    #[command(flatten)]
+    pub credentials: Credentials,
 }
 
 /// The rules of retention.
 #[derive(Debug, Args)]
 pub struct Keep {
     /// Keep every point of this period restorable, such as 7d, and remove older ones
-    #[arg(long, value_name = "DURATION", value_parser = duration)]
+    #[arg(long, value_name = "DURATION", value_parser = period)]
     pub keep_for: Option<Duration>,
     /// Keep this many snapshots and the log after them; with --keep-for, whatever either wants
     #[arg(long, value_name = "COUNT")]
@@ -82,7 +75,7 @@ pub struct Backup {
     #[arg(long)]
     pub snapshot: bool,
     /// Take a new snapshot when the newest one is this old
-    #[arg(long, value_name = "DURATION", value_parser = duration, default_value = "24h")]
+    #[arg(long, value_name = "DURATION", value_parser = period, default_value = "24h")]
     pub snapshot_every: Duration,
     /// How often to store the transactions that have arrived [default: 500ms for a directory, 1s for object storage]
     #[arg(long, value_name = "DURATION", value_parser = interval)]
@@ -163,6 +156,7 @@ pub struct Repair {
 
 /// The options of the commands that need no server.
 #[derive(Debug, Args)]
+#[command(args = hidden::<Tls>())]
 pub struct Stored {
     /// A directory, or a prefix at s3://, gs:// or az://
     #[arg(value_name = "DEST")]
@@ -208,14 +202,10 @@ fn znode(text: &str) -> Result<String, &'static str> {
     is_valid.then(|| text.to_owned()).ok_or("expected the path of a znode, such as /app")
 }
 
-fn duration(text: &str) -> Result<Duration, &'static str> {
-    let units = [("ms", 1), ("s", 1000), ("m", 60_000), ("h", 3_600_000), ("d", 86_400_000), ("w", 604_800_000)];
-    let ms = units.iter().find_map(|(unit, ms)| Some(u64::from(text.strip_suffix(unit)?.parse::<u32>().ok()?) * ms));
-    ms.filter(|ms| *ms > 0)
-        .map(Duration::from_millis)
-        .ok_or("expected a positive duration such as 500ms, 90s, 12h or 7d")
+fn period(text: &str) -> Result<Duration, String> {
+    duration::parse(text, None, "1ms"..)
 }
 
-fn interval(text: &str) -> Result<Duration, &'static str> {
-    Some(duration(text)?).filter(|interval| interval.as_secs() <= 3600).ok_or("expected at most 1h")
+fn interval(text: &str) -> Result<Duration, String> {
+    duration::parse(text, None, "1ms"..="1h")
 }

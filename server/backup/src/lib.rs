@@ -33,7 +33,7 @@ type Result<T> = std::result::Result<T, Error>;
 pub fn backup(options: &args::Backup) -> Exit {
     exit(match &options.command {
         None => take::run(options),
-        Some(_) if options.connection.tls.is_wanted() => Err(Error::usage(
+        Some(_) if options.connection.target.tls.is_wanted() => Err(Error::usage(
             "this command connects to no server, so it takes no TLS options; for S3, set AWS_CA_BUNDLE",
         )),
         Some(BackupCommand::List(stored)) => report::list(stored),

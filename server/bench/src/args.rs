@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use quorate_support::duration;
 
 /// The examples that `--help` prints.
 pub const BENCH_EXAMPLES: &str = "Examples:
@@ -62,7 +63,7 @@ pub struct Bench {
     #[arg(long, default_value_t = 5, default_value_if("tls", "true", "3"), value_parser = rounds)]
     pub rounds: usize,
     /// Seconds of load per implementation in each round (2 by default with --tls)
-    #[arg(long, default_value_t = 3, default_value_if("tls", "true", "2"), value_parser = clap::value_parser!(u64).range(1..=600))]
+    #[arg(long, default_value_t = 3, default_value_if("tls", "true", "2"), value_parser = seconds)]
     pub seconds: u64,
     /// Directory for the servers' data; the system's temporary directory by default
     #[arg(long)]
@@ -86,6 +87,10 @@ pub struct Bench {
 pub enum Against {
     /// Apache ZooKeeper 3.9.6, which Maven downloads on first use
     Java,
+}
+
+fn seconds(text: &str) -> Result<u64, String> {
+    duration::seconds(text, "1s"..="10m")
 }
 
 fn rounds(text: &str) -> Result<usize, String> {

@@ -8,6 +8,7 @@ use quorate_core::ids::{Epoch, Millis, Zxid};
 use quorate_core::jute::Reader;
 use quorate_core::tree::DataTree;
 use quorate_core::wire::txn::TxnHeader;
+pub use quorate_support::time::Point;
 
 use crate::node::NodeFinder;
 use crate::out::Out;
@@ -15,18 +16,6 @@ use crate::reader::{self, LogItem, OnDamage};
 use crate::replay::{Backup, Incomplete};
 use crate::sources::{self, DataFile};
 use crate::{restore, snapshot_file};
-
-/// A point in an ensemble's history.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Point {
-    /// After the last transaction.
-    Latest,
-    /// Right after this transaction.
-    Zxid(Zxid),
-    /// Right after the last transaction up to this time, in ms since the Unix epoch. If a clock went back, the time may be
-    /// ambiguous, and is then refused.
-    Time(Millis),
-}
 
 /// A transaction that a restore can stop at.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -75,18 +64,8 @@ impl From<String> for Refusal {
 /// Rebuilds the tree of the snapshot file or data directory `path` at `point`. Only the tree is held in memory; the
 /// logs are streamed.
 pub fn state_at(path: &Path, log_dir: Option<&Path>, point: Point) -> Result<State, Refusal> {
-    let files = Backup { path, log_dir, to: None };
-    sources::snapshots(path)?;
-    files.refuse_nested_copy()?;
-    if let Some(missing) = files.missing_logs()? {
-        return Err(missing.into());
-    }
-    let mut search = Search { logs: files.logs()?, files, out: Out::new() };
-    let to = match point {
-        Point::Latest => None,
-        Point::Zxid(zxid) => Some(zxid),
-        Point::Time(time) => Some(search.zxid_at(time)?),
-    };
+    let mut search = Search::open(path, log_dir)?;
+    let (files, to) = (search.files, zxid_at(path, log_dir, point)?);
     let replayed = match (Backup { to, ..files }).replay_for_restore(&mut search.out)? {
         Ok(replayed) => replayed,
         Err(incomplete) => return Err(search.refusal(incomplete, to)?),
@@ -99,6 +78,15 @@ pub fn state_at(path: &Path, log_dir: Option<&Path>, point: Point) -> Result<Sta
     Ok(State { has_zxid: replayed.has_zxid(), tree: replayed.tree, position, newest_epoch })
 }
 
+/// Returns the transaction that `point` stands for in the same sources, or `None` for the last one.
+pub fn zxid_at(path: &Path, log_dir: Option<&Path>, point: Point) -> Result<Option<Zxid>, Refusal> {
+    match point {
+        Point::Latest => Ok(None),
+        Point::Zxid(zxid) => Ok(Some(zxid)),
+        Point::Time(time) => Search::open(path, log_dir)?.zxid_at(time).map(Some),
+    }
+}
+
 /// Finds transactions in the files of a source.
 struct Search<'a> {
     files: Backup<'a>,
@@ -106,7 +94,17 @@ struct Search<'a> {
     out: Out,
 }
 
-impl Search<'_> {
+impl<'a> Search<'a> {
+    fn open(path: &'a Path, log_dir: Option<&'a Path>) -> Result<Self, String> {
+        let files = Backup { path, log_dir, to: None };
+        sources::snapshots(path)?;
+        files.refuse_nested_copy()?;
+        if let Some(missing) = files.missing_logs()? {
+            return Err(missing);
+        }
+        Ok(Self { logs: files.logs()?, files, out: Out::new() })
+    }
+
     /// Reads the logs from the one at `first` on, and passes each transaction to `visit` until that breaks.
     fn scan(&mut self, first: usize, mut visit: impl FnMut(backup::Point) -> ControlFlow<()>) -> Result<(), String> {
         let (mut last, mut flow) = (None, ControlFlow::Continue(()));

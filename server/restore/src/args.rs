@@ -4,7 +4,7 @@
 use std::path::PathBuf;
 
 use quorate_backup::args::Connection;
-use quorate_config::args::{Sasl, Tls};
+use quorate_config::args::Sasl;
 use quorate_core::ids::Epoch;
 use quorate_inspect::args::log::znode;
 use quorate_inspect::args::snapshot::EPOCH_MAX;
@@ -25,14 +25,16 @@ machine's time zone unless it ends in Z, UTC, an offset (+02:00) or a zone (Euro
 0x100000034 or 1.52, and its transaction is included.
 
 A restore into a running ensemble shows the difference and asks first. It deletes the znodes that the source lacks. If it
-is interrupted, run it again with the zxid that it printed. Pass --login super:PASSWORD, or set QUORATE_LOGIN to hide
-the password from other users of this machine.
+is interrupted, run it again with the zxid that it printed. It usually needs the credentials of the super user.
+
+If the point is after the end of a backup, the rest is read from the admin servers. With --data-dir, and to look without
+restoring, they must be named with --admin.
 
 Exit codes: 0 success (with --dry-run: the restore is possible); 1 the source is damaged or does not cover that time,
 or the restore was refused or is incomplete; 2 usage error, an unreadable source, or a --data-dir that holds data.";
 
 /// The options that apply only to a restore into a running ensemble.
-const ONLINE: [&str; 4] = ["server", "login", "target", "skip_counters"];
+const ONLINE: [&str; 5] = ["server", "login", "login_file", "target", "skip_counters"];
 
 /// The options of `quorate restore`.
 #[derive(Debug, clap::Args)]
@@ -50,10 +52,6 @@ pub struct Restore {
     /// The dataLogDir of a data directory whose transaction logs are not next to its snapshots
     #[arg(long, value_name = "DIR")]
     pub log_dir: Option<PathBuf>,
-    /// Admin servers from which to read the transactions after the end of a backup, if the point is later [default: for a
-    /// restore into a running ensemble, port 8080 on the hosts of --server]
-    #[arg(long, value_name = "HOST:PORT[/PATH]", value_delimiter = ',')]
-    pub admin: Vec<String>,
     /// Show what the restore would do, without doing it
     #[arg(long)]
     pub dry_run: bool,
@@ -85,12 +83,6 @@ pub struct Restore {
         value_parser = clap::value_parser!(i64).range(1..=EPOCH_MAX), help_heading = "Into empty data directories")]
     pub epoch: Option<Epoch>,
 
-    /// Servers to connect to: comma-separated host:port pairs
-    #[arg(long, value_name = "HOST:PORT", default_value = "localhost:2181", help_heading = "Into a running ensemble")]
-    pub server: String,
-    /// Digest credentials to authenticate with
-    #[arg(long, value_name = "USER:PASSWORD", help_heading = "Into a running ensemble")]
-    pub login: Option<String>,
     /// Restore under this path instead, and leave the original as it is
     #[arg(long = "as", value_name = "ZNODE", value_parser = path, help_heading = "Into a running ensemble")]
     pub target: Option<String>,
@@ -98,8 +90,8 @@ pub struct Restore {
     #[arg(long, help_heading = "Into a running ensemble")]
     pub skip_counters: bool,
     #[allow(missing_docs)]
-    #[command(flatten, next_help_heading = "Into a running ensemble")]
-    pub tls: Tls,
+    #[command(flatten, next_help_heading = "Connection")]
+    pub connection: Connection,
     #[allow(missing_docs)]
     #[command(flatten)]
     pub sasl: Sasl,
@@ -112,11 +104,14 @@ impl Restore {
     }
 
     /// Returns how to reach the servers that have the transactions after the end of a backup, if the command has any.
-    pub(crate) fn connection(&self) -> Option<Connection> {
-        let is_look = self.show || self.data || self.export.is_some() || self.compare.is_some();
-        let server = (!is_look && self.data_dir.is_empty()).then(|| self.server.clone());
-        let (admin, login, tls) = (self.admin.clone(), self.login.clone(), self.tls.clone());
-        (server.is_some() || !admin.is_empty()).then_some(Connection { admin, server, login, login_file: None, tls })
+    pub(crate) fn later_transactions(&self) -> Option<&Connection> {
+        (self.is_online() || !self.connection.target.admin.is_empty()).then_some(&self.connection)
+    }
+
+    /// Returns whether the command restores into a running ensemble.
+    #[must_use]
+    pub const fn is_online(&self) -> bool {
+        !(self.show || self.data || self.export.is_some() || self.compare.is_some()) && self.data_dir.is_empty()
     }
 }
 

@@ -8,7 +8,6 @@ mod look;
 mod offline;
 mod online;
 mod source;
-mod time;
 
 use quorate_client::failure::Outcome;
 use quorate_client::terminal::print_failure;

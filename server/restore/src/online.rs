@@ -6,6 +6,7 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
+use quorate_backup::args::Connection;
 use quorate_client::failure::{At as _, Failure, Outcome};
 use quorate_client::restore::{self, Approval, Goal, Journal, Plan, Restored, Step};
 use quorate_client::terminal::ask_confirmation;
@@ -57,8 +58,9 @@ pub(crate) fn restore(options: &Restore, source: &Source<'_>) -> Outcome {
 }
 
 fn connect(options: &Restore) -> Outcome<Client> {
-    let address = Address::parse(&options.server).map_err(invalid)?;
-    let (security, login) = (security(&options.tls, None).map_err(invalid)?, Login::of(&options.sasl, None)?);
+    let Connection { target, credentials } = &options.connection;
+    let address = Address::parse(&target.connect_string()).map_err(invalid)?;
+    let (security, login) = (security(&target.tls, None).map_err(invalid)?, Login::of(&options.sasl, None)?);
     let settings = Settings { address, timeout: SESSION_TIMEOUT, read_only: false, login, security };
     let client = Client::connect(settings, Box::new(|_| {}))?;
     if !client.chroot().is_empty() {
@@ -66,7 +68,7 @@ fn connect(options: &Restore) -> Outcome<Client> {
         return Err(invalid("cannot restore with a chroot in --server; name the full path with --path".to_owned()));
     }
     client.wait_for_connection(CONNECT_TIMEOUT).at("")?;
-    if let Some(login) = options.login.clone().or_else(|| std::env::var("QUORATE_LOGIN").ok()) {
+    if let Some(login) = credentials.digest() {
         client.login("digest", login.as_bytes()).at("")?;
     }
     Ok(client)

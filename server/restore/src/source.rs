@@ -9,10 +9,10 @@ use quorate_core::backup::Candidates;
 use quorate_inspect::point::{self, Point, Position, Refusal, State};
 use quorate_support::logging::print_error;
 use quorate_support::text;
+use quorate_support::time::Clock;
 use serde::Serialize;
 
 use crate::args::Restore;
-use crate::time::Clock;
 
 /// Returns the failure for a bad command line or an unusable file, which has exit code 2.
 pub(crate) fn invalid(what: String) -> Failure {
@@ -56,7 +56,7 @@ impl<'a> Source<'a> {
             let backup = BackupSource::open(&options.from).map_err(|e| source.backup_failure(e, "--at"))?;
             backup.check_manifest();
             source.backup = Some(RefCell::new(backup));
-        } else if !options.admin.is_empty() {
+        } else if !options.connection.target.admin.is_empty() {
             return Err(invalid(format!("--admin continues a backup, and {} is not one; omit it", options.from)));
         }
         Ok(source)
@@ -64,11 +64,7 @@ impl<'a> Source<'a> {
 
     /// Parses the value of `flag`, and tells the user how a time was understood.
     pub(crate) fn parse(&self, flag: &str, text: &str) -> Outcome<Point> {
-        let (point, meaning) = self.clock.parse(text).map_err(|why| invalid(format!("{flag} {text}: {why}")))?;
-        if let Some(meaning) = meaning {
-            print_error(&format!("{flag} {} is {meaning}", text::name(text)));
-        }
-        Ok(point)
+        self.clock.point(flag, text).map_err(invalid)
     }
 
     /// Rebuilds the tree at the point of `--at`.
@@ -93,10 +89,10 @@ impl<'a> Source<'a> {
             Point::Zxid(zxid) => At::Zxid(zxid),
             Point::Time(time) => At::Time(time),
         };
-        let found = match (backup.resolve(at), self.options.connection()) {
+        let found = match (backup.resolve(at), self.options.later_transactions()) {
             (Err(mut error), Some(connection)) if error.cause == Some(Cause::AfterEnd) => {
                 print_error(&"the backup ends before that point; reading the rest from the servers");
-                if let Err(failure) = backup.extend(&connection, at) {
+                if let Err(failure) = backup.extend(connection, at) {
                     error.message += &format!(", and the servers' log cannot be read: {failure}");
                     return Err(error);
                 }

@@ -60,6 +60,8 @@ const FIRST_PROMPT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The state that the shell keeps between commands.
 struct Shell {
     options: args::Shell,
+    /// The digest credentials of every session.
+    login: Option<String>,
     /// The connection string, as the user typed it.
     host: String,
     client: Client,
@@ -75,11 +77,17 @@ struct Shell {
 /// Runs `quorate cli`.
 #[must_use]
 pub fn shell(options: &args::Shell) -> ExitCode {
+    shell_with_login(options, None)
+}
+
+/// Runs `quorate cli`, and authenticates each of its sessions with these digest credentials.
+#[must_use]
+pub fn shell_with_login(options: &args::Shell, login: Option<String>) -> ExitCode {
     if let Some(word) = options.command.first().filter(|word| word.starts_with('-')) {
         print_error(&format!("error: unexpected option {word}; `quorate cli --help` lists them"));
         return Exit::Invalid.into();
     }
-    let code = match Shell::new(options.clone()) {
+    let code = match Shell::new(options.clone(), login) {
         Ok(mut shell) if options.command.is_empty() => shell.run_loop(),
         Ok(mut shell) => shell.run_once(),
         Err(failure) => report_failure(&failure),
@@ -94,7 +102,7 @@ fn report_failure(failure: &Failure) -> u8 {
 }
 
 impl Shell {
-    fn new(options: args::Shell) -> Outcome<Self> {
+    fn new(options: args::Shell, login: Option<String>) -> Outcome<Self> {
         let is_plain = options.is_plain();
         let screen = Arc::new(Screen::new(is_plain && !options.json, options.json));
         if !is_plain {
@@ -106,9 +114,10 @@ impl Shell {
             }
         }
         let host = options.server.clone();
-        let client = open(&options, &host, &screen)?;
+        let client = open(&options, login.as_deref(), &host, &screen)?;
         Ok(Self {
             options,
+            login,
             host,
             client,
             screen,
@@ -132,7 +141,7 @@ impl Shell {
     fn connect(&mut self, host: &str) -> Outcome {
         Address::parse(host)?;
         self.client.close();
-        self.client = open(&self.options, host, &self.screen)?;
+        self.client = open(&self.options, self.login.as_deref(), host, &self.screen)?;
         host.clone_into(&mut self.host);
         Ok(())
     }
@@ -244,7 +253,7 @@ impl Shell {
     }
 }
 
-fn open(options: &args::Shell, host: &str, screen: &Arc<Screen>) -> Outcome<Client> {
+fn open(options: &args::Shell, login: Option<&str>, host: &str, screen: &Arc<Screen>) -> Outcome<Client> {
     let settings = Settings {
         address: Address::parse(host)?,
         timeout: Duration::from_millis(options.timeout),
@@ -259,6 +268,9 @@ fn open(options: &args::Shell, host: &str, screen: &Arc<Screen>) -> Outcome<Clie
     }
     if options.waitforconnection {
         client.wait_for_connection(Duration::from_millis(options.timeout)).at("")?;
+    }
+    if let Some(login) = login {
+        client.login("digest", login.as_bytes()).at("")?;
     }
     Ok(client)
 }

@@ -19,6 +19,7 @@ use self::member::LocalMember;
 pub use crate::admin::DEV_CONFIG;
 use crate::admin::{Admin, DEFAULT_ADDRESS};
 use crate::args::MayStop;
+use crate::screen::print_json;
 
 /// The timeout for the queried admin server, which in turn waits for the other members.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -75,11 +76,28 @@ impl Admin<'_> {
 /// Runs `quorate may-stop`, which retries until the answer is yes or `--wait` has elapsed.
 #[must_use]
 pub fn may_stop(options: &MayStop) -> ExitCode {
+    report(options, |response| {
+        let server = response.server.map(|sid| format!("s{sid}: ")).unwrap_or_default();
+        let [short, why] = [&response.short, &response.why].map(|text| text.as_deref().unwrap_or_default());
+        print_line(&escaped(&format!("{server}{short}. {why}")));
+    })
+}
+
+/// Runs `quorate may-stop --json`.
+#[must_use]
+pub fn may_stop_as_json(options: &MayStop) -> ExitCode {
+    report(options, |MayStopResponse { server, answer, short, why, error }| {
+        let may_stop = error.is_none();
+        print_json(
+            &serde_json::json!({ "server": server, "may_stop": may_stop, "answer": answer, "short": short, "why": why }),
+        );
+    })
+}
+
+fn report(options: &MayStop, print: impl FnOnce(&MayStopResponse)) -> ExitCode {
     match final_answer(options) {
         Ok(response) => {
-            let server = response.server.map(|sid| format!("s{sid}: ")).unwrap_or_default();
-            let (short, why) = (response.short.unwrap_or_default(), response.why.unwrap_or_default());
-            print_line(&escaped(&format!("{server}{short}. {why}")));
+            print(&response);
             if response.error.is_none() { Exit::Clean.into() } else { Exit::Unexpected.into() }
         }
         Err(why) => {
@@ -101,7 +119,9 @@ fn final_answer(options: &MayStop) -> Result<MayStopResponse, String> {
         Some(None) => Ok(MayStopResponse::not_a_member()),
         None if options.address.is_empty() => {
             let answer = Admin::parse(DEFAULT_ADDRESS, transport).ask(options.server);
-            answer.map_err(|why| format!("{why}. For a server on another port, pass HOST:PORT or --config zoo.cfg"))
+            answer.map_err(|why| {
+                format!("{why}. For a server on another port, pass --admin HOST:PORT or --config zoo.cfg")
+            })
         }
         None => Admin::parse(&options.address, transport).ask(options.server),
     };

@@ -5,8 +5,8 @@ use std::path::Path;
 use quorate_client::failure::{Failure, Outcome};
 use quorate_client::restore::{Goal, Plan, Restored, Step, apply};
 use quorate_inspect::Backup;
-use quorate_inspect::args::log::zxid;
 use quorate_support::logging::print_error;
+use quorate_support::position::zxid;
 use serde::Serialize;
 
 use crate::Shell;

@@ -6,12 +6,14 @@ use std::time::Duration;
 
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, Command, FromArgMatches};
+use quorate_sim_cli::args::seed_or_commit;
+use quorate_support::duration;
 use quorate_support::logging::LogFormat;
 
 pub(super) const DEV_EXAMPLES: &str = "Examples:
   quorate dev
   quorate dev --servers 5 --client-port 3181 --dir ./play
-  quorate dev --servers 1 --config tickTime=500 --json
+  quorate dev --servers 1 --set tickTime=500 --json
   quorate dev -- pytest                               run tests against a throw-away ensemble
   quorate dev --scenario failover.json -- pytest      play the steps of a scenario file meanwhile
   quorate dev --chaos 42 -- mvn test                  generate the steps from a seed
@@ -51,9 +53,6 @@ to end a fault after that time.
 Each server's zoo.cfg and data are in server-N under --dir, so `quorate serve` can also run it as a separate process.
 Settings that you add to a zoo.cfg are kept, and apply when that server restarts. Delete the directory to start over.";
 
-/// The longest duration that a command may name.
-const DURATION_MAX: Duration = Duration::from_secs(24 * 60 * 60);
-
 /// The arguments of `quorate dev`.
 #[derive(Clone, Debug, Args)]
 pub struct Dev {
@@ -80,16 +79,16 @@ pub struct Dev {
     #[arg(long, value_name = "PORT")]
     pub api_port: Option<u16>,
     /// Extra line for every zoo.cfg, where it stays; {id} stands for the server id. May be repeated
-    #[arg(long, value_name = "KEY=VALUE", value_parser = parse_setting)]
+    #[arg(long = "set", alias = "config", value_name = "KEY=VALUE", value_parser = parse_setting)]
     pub config: Vec<(String, String)>,
     /// Play the steps of this scenario file in real time
     #[arg(long, value_name = "FILE", group = "steps")]
     pub scenario: Option<PathBuf>,
-    /// Play steps that are generated from this seed
-    #[arg(long, value_name = "SEED", group = "steps")]
+    /// Play steps that are generated from this seed: a number or a commit hash
+    #[arg(long, value_name = "SEED", group = "steps", value_parser = seed_or_commit)]
     pub chaos: Option<u64>,
     /// How long --chaos injects faults [default: 10m]
-    #[arg(long, value_name = "TIME", requires = "chaos", conflicts_with = "scenario", value_parser = parse_duration)]
+    #[arg(long, value_name = "DURATION", requires = "chaos", conflicts_with = "scenario", value_parser = parse_duration)]
     pub duration: Option<Duration>,
     /// Write the steps of --chaos to this scenario file
     #[arg(long, value_name = "FILE", requires = "chaos", conflicts_with = "scenario")]
@@ -152,12 +151,7 @@ fn parse_setting(text: &str) -> Result<(String, String), String> {
     }
 }
 
-/// Parses a duration such as `500ms`, `1.5s`, `10m` or `1h`.
+/// Parses the duration of `--duration` or of a fault.
 pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
-    let (number, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len()));
-    let units = [("ms", 1.0), ("s", 1e3), ("m", 60e3), ("h", 3600e3)];
-    let unit_ms = units.into_iter().find(|(name, _)| *name == unit).map(|(_, ms)| ms);
-    let ms = number.parse::<f64>().ok().zip(unit_ms).map(|(number, unit_ms)| (number * unit_ms).round() as u64);
-    let duration = ms.map(Duration::from_millis).filter(|duration| !duration.is_zero() && *duration <= DURATION_MAX);
-    duration.ok_or_else(|| format!("{text:?} is not a duration from 1ms to 24h, such as 500ms, 3s or 10m"))
+    duration::parse(text, None, "1ms"..="24h")
 }

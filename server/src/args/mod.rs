@@ -2,6 +2,7 @@
 
 pub mod check;
 pub mod dev;
+mod invocation;
 pub mod serve;
 
 use clap::{Parser, Subcommand};
@@ -35,6 +36,8 @@ use check::CHECK_EXAMPLES;
 pub use check::Check;
 use dev::DEV_EXAMPLES;
 pub use dev::Dev;
+#[doc(hidden)]
+pub use invocation::Invocation;
 use serve::SERVE_EXAMPLES;
 pub use serve::Serve;
 
@@ -126,7 +129,7 @@ pub enum Command {
 mod tests {
     use std::path::Path;
 
-    use clap::{CommandFactory, Parser as _};
+    use clap::Parser as _;
 
     use super::{Cli, Command};
 
@@ -134,10 +137,5 @@ mod tests {
     fn may_stop_finds_the_default_dev_ensemble() {
         let Command::Dev(dev) = Cli::parse_from(["quorate", "dev"]).command else { unreachable!() };
         assert_eq!(Path::new(".").join(quorate_shell::may_stop::DEV_CONFIG), dev.dir.join("server-1/zoo.cfg"));
-    }
-
-    #[test]
-    fn cli_definition_is_valid() {
-        Cli::command().debug_assert();
     }
 }

@@ -73,7 +73,7 @@ fn write_and_load(options: &Dev, plan: &Plan) -> Result<Vec<ServerConfig>, Exit>
     let configs = files.iter().map(|file| load(file, &Environment::default())).collect::<Result<_, _>>();
     configs.map_err(|e| {
         let exit = report(&e);
-        // A bad line from --config would otherwise stay, and stop every later start too.
+        // A bad line from --set would otherwise stay, and stop every later start too.
         if !options.config.is_empty() {
             for (file, text) in files.iter().zip(previous) {
                 let _ = match text {
@@ -81,7 +81,7 @@ fn write_and_load(options: &Dev, plan: &Plan) -> Result<Vec<ServerConfig>, Exit>
                     Err(_) => fs::remove_file(file),
                 };
             }
-            error!(target: LOG_TARGET, "the lines of --config were not kept");
+            error!(target: LOG_TARGET, "the lines of --set were not kept");
         }
         exit
     })

@@ -32,7 +32,7 @@ pub(super) const PORTS_PER_SERVER: u16 = 4;
 pub(super) const SUPER_LOGIN: &str = "super:dev";
 pub(super) const SUPER_DIGEST: &str = "super:dAYpohV5mGWcpW18m4fEptZL3r0=";
 
-/// The text that stands for the server id in a value of `--config`.
+/// The text that stands for the server id in a value of `--set`.
 const ID_PLACEHOLDER: &str = "{id}";
 /// The keys whose value names a port or a file.
 const PER_SERVER: [&str; 6] = [
@@ -344,21 +344,21 @@ fn is_per_server(key: &str) -> bool {
     PER_SERVER.iter().any(|known| known.eq_ignore_ascii_case(key))
 }
 
-/// Checks the lines of `--config`.
+/// Checks the lines of `--set`.
 pub(super) fn check_settings(options: &Dev) -> Result<(), String> {
     for (key, value) in &options.config {
         if is_managed(key) || MANAGED.iter().any(|managed| managed.eq_ignore_ascii_case(key)) {
-            return Err(format!("--config {key}: `quorate dev` sets this key from --dir, --servers and --client-port"));
+            return Err(format!("--set {key}: `quorate dev` sets this key from --dir, --servers and --client-port"));
         }
         if is_per_server(key) && options.servers > 1 && !value.contains(ID_PLACEHOLDER) {
-            return Err(format!("--config {key}: each server needs its own value; put {ID_PLACEHOLDER} into it"));
+            return Err(format!("--set {key}: each server needs its own value; put {ID_PLACEHOLDER} into it"));
         }
     }
     Ok(())
 }
 
 /// Returns the default settings that an earlier `zoo.cfg` lacks, its lines that `quorate dev` does not manage, and the
-/// lines of `--config`, of which the last one for a key wins.
+/// lines of `--set`, of which the last one for a key wins.
 fn user_settings(old: &str, extra: &[(String, String)], sid: i64, is_ensemble: bool) -> String {
     let extra: BTreeMap<&str, &str> = extra.iter().map(|(key, value)| (&**key, &**value)).collect();
     let mut kept = properties::without_keys(old, |key| is_managed(key) || extra.contains_key(key));

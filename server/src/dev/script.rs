@@ -190,7 +190,7 @@ fn apply_timing(script: &Script, options: &mut Dev) {
     } else {
         lines.push(("maxSessionTimeout", MAX_SESSION_TIMEOUT_MS.max(MAX_SESSION_TICKS * timing.tick_ms)));
     }
-    // The lines of --config come later, so they win.
+    // The lines of --set come later, so they win.
     options.config.splice(..0, lines.into_iter().map(|(key, value)| (key.to_owned(), value.to_string())));
 }
 
@@ -228,7 +228,7 @@ fn playable_step(step: &Step, kind: FaultKind) -> Result<PlayableStep, Refusal> 
             return Err(("effect", only_simulated("waiting for an effect of a server")));
         }
         Do::SimulatorOnly if kind == FaultKind::MaxBuffer => {
-            return Err(("do", only_simulated("this step") + "; use --config jute.maxbuffer=BYTES"));
+            return Err(("do", only_simulated("this step") + "; use --set jute.maxbuffer=BYTES"));
         }
         Do::OneWay { .. } | Do::SimulatorOnly => {
             return Err(("do", only_simulated(&format!("the step {:?}", step.name))));

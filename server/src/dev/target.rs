@@ -146,16 +146,17 @@ pub fn choose_ensemble(command: &mut Command, matches: &ArgMatches) -> Result<()
     let lacks_server =
         || matches.subcommand().is_some_and(|(_, own)| own.value_source("server") != Some(ValueSource::CommandLine));
     let set = |server: &mut String, found: Option<&str>| found.into_iter().for_each(|found| found.clone_into(server));
+    let split = |servers: Option<&str>| servers.iter().flat_map(|all| all.split(',')).map(str::to_owned).collect();
     match command {
         Command::Cli(options) if lacks_server() => {
             set(&mut options.server, search.find(Port::Client)?.connect.as_deref());
         }
         Command::Word(options) if lacks_server() => set(&mut options.server, search.find(Port::Client)?.first_server()),
-        Command::Restore(options) if lacks_server() && options.data_dir.is_empty() && !is_look(matches) => {
-            let target = search.find(Port::Client)?;
-            set(&mut options.server, target.connect.as_deref());
-            if options.admin.is_empty() && quorate_backup::Source::is_backup(&options.from) {
-                options.admin = target.admins;
+        Command::Restore(options) if lacks_server() && options.is_online() => {
+            let (found, target) = (search.find(Port::Client)?, &mut options.connection.target);
+            target.server = split(found.connect.as_deref());
+            if target.admin.is_empty() && quorate_backup::Source::is_backup(&options.from) {
+                target.admin = found.admins;
             }
         }
         Command::Members(options) if lacks_server() && !is_offline(options.deed.as_ref()) => {
@@ -170,7 +171,7 @@ pub fn choose_ensemble(command: &mut Command, matches: &ArgMatches) -> Result<()
         {
             let found = search.find(Port::Admin)?;
             if found.config.is_none() {
-                target.server.extend(found.servers().into_iter().flat_map(|all| all.split(',')).map(str::to_owned));
+                target.server = split(found.servers());
             }
             target.config = found.config;
         }
@@ -185,20 +186,15 @@ pub fn choose_ensemble(command: &mut Command, matches: &ArgMatches) -> Result<()
         }
         Command::Backup(quorate_backup::args::Backup { connection, command: None, .. })
         | Command::Changes(quorate_backup::args::Changes { connection, .. })
-            if connection.admin.is_empty() && connection.server.is_none() =>
+            if connection.target.is_empty() =>
         {
             let target = search.find(Port::Admin)?;
-            connection.server = target.servers().map(str::to_owned);
-            connection.admin = target.admins;
+            connection.target.server = split(target.servers());
+            connection.target.admin = target.admins;
         }
         _ => {}
     }
     Ok(())
-}
-
-/// Returns whether `quorate restore` only looks at its source.
-fn is_look(matches: &ArgMatches) -> bool {
-    matches.subcommand().is_some_and(|(_, own)| own.contains_id("look"))
 }
 
 const fn is_offline(command: Option<&MembersCommand>) -> bool {

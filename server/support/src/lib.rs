@@ -1,7 +1,9 @@
-//! Utilities that all commands share: exit codes, logging, standard output, signals and text formatting.
+//! Utilities that all commands share: exit codes, logging, standard output, signals, durations, times and text.
 //!
 //! This package is the lowest layer of the binary. It must not know about configuration, connections or any single command.
 
+pub mod args;
+pub mod duration;
 pub mod encoding;
 pub mod exit;
 pub mod history_report;
@@ -14,5 +16,6 @@ pub mod process;
 pub mod server_history;
 pub mod signals;
 pub mod text;
+pub mod time;
 pub mod time_text;
 pub mod version;

@@ -91,6 +91,17 @@ fn shell(options: &[&str], words: &[&str], lines: &str) -> (i32, String, String)
     (output.status.code().unwrap(), text(output.stdout), text(output.stderr))
 }
 
+#[test]
+fn login_authenticates_every_session() {
+    let server = Server::start("cli-login");
+    assert_eq!(server.run_command(&["create", "/closed", "value", "ip:10.0.0.1:r"]).0, 0);
+    let options = ["-q", "--login", "super:secret", "-server", &server.address()];
+    assert_eq!(shell(&options, &[], "get /closed\nconnect\nget /closed\n").1, "value\nvalue\n");
+    let mut exported = quorate();
+    exported.args(["cli", "-server", &server.address(), "get", "/closed"]).env("QUORATE_LOGIN", "super:secret");
+    assert_eq!(exported.output().unwrap().status.code(), Some(1));
+}
+
 fn recorded(name: &str) -> String {
     fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/vectors/cli").join(name)).unwrap()
 }

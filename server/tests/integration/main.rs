@@ -11,6 +11,7 @@ mod contract;
 mod dev;
 mod diagram;
 mod files;
+mod grammar;
 mod http;
 mod input_limits;
 mod keeper_import;

@@ -27,7 +27,9 @@ fn describe(command: &[&str], page: &mut String) {
     let name = [&["quorate"], command].concat().join(" ");
     let lines: Vec<&str> = help.lines().map(str::trim_end).collect();
     write!(page, "\n## {name}\n\n```text\n{}\n```\n", lines.join("\n")).unwrap();
-    let listed = lines.iter().skip_while(|line| **line != "Commands:").skip(1).take_while(|line| !line.is_empty());
+    let sections = lines.split(|line| line.is_empty()).filter_map(<[&str]>::split_first);
+    let listed =
+        sections.filter(|(heading, _)| heading.to_lowercase().ends_with("commands:")).flat_map(|(_, rest)| rest);
     let names = listed.filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
     // The shell's own commands are not subcommands; docs/cli.md describes them.
     for subcommand in names.filter(|name| !["", "help"].contains(name) && command != ["cli"]) {

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
+use quorate_support::{args_from, duration};
 use serde::{Deserialize, Serialize};
 
 pub use authoring::{Convert, New, Schema};
@@ -121,24 +122,39 @@ pub enum SimCommand {
 }
 
 /// The arguments of `quorate sim run`.
-#[derive(Debug, Args)]
+#[derive(Debug)]
+#[allow(missing_docs, reason = "the help of the options describes the fields")]
 pub struct Run {
-    /// Seed to run: a decimal or hexadecimal (0x…) number, or a commit hash
-    #[arg(long, value_parser = seed_or_commit)]
     pub seed: u64,
-    /// The options shared by `run` and `fuzz`.
-    #[command(flatten)]
     pub common: Common,
-    /// The trace and diagram options.
-    #[command(flatten)]
     pub shown: TraceOptions,
-    /// Report state coverage: the number of distinct (role, phase, log, faults, event) combinations reached
-    #[arg(long)]
     pub reach: bool,
-    /// Write the scenario file even if the run passes
-    #[arg(long, value_name = "FILE")]
     pub save: Option<PathBuf>,
 }
+
+#[derive(Args)]
+struct RunOptions {
+    /// Seed to run: a decimal or hexadecimal (0x…) number, or a commit hash
+    #[arg(value_name = "SEED", value_parser = seed_or_commit, required_unless_present = "seed")]
+    operand: Option<u64>,
+    /// The same as SEED, in the form that reports of failures print
+    #[arg(long, value_parser = seed_or_commit, conflicts_with = "operand")]
+    seed: Option<u64>,
+    #[command(flatten)]
+    common: Common,
+    #[command(flatten)]
+    shown: TraceOptions,
+    /// Report state coverage: the number of distinct (role, phase, log, faults, event) combinations reached
+    #[arg(long)]
+    reach: bool,
+    /// Write the scenario file even if the run passes
+    #[arg(long, value_name = "FILE")]
+    save: Option<PathBuf>,
+}
+
+args_from!(Run, RunOptions, |RunOptions { operand, seed, common, shown, reach, save }| {
+    Ok(Run { seed: operand.or(seed).ok_or("expected a seed")?, common, shown, reach, save })
+});
 
 /// The trace and diagram options of `run` and `replay`.
 #[derive(Debug, Args)]
@@ -272,7 +288,7 @@ pub struct Minimise {
     #[arg(long, value_name = "ID")]
     pub mutant: Option<String>,
     /// Time limit, such as 60s or 5m; when it is reached, the smallest scenario so far is written
-    #[arg(long, value_name = "TIME", value_parser = budget, default_value = "60s")]
+    #[arg(long, value_name = "DURATION", value_parser = budget, default_value = "60s")]
     pub budget: Duration,
     /// Number of worker threads
     #[arg(long, short, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=1024))]
@@ -295,7 +311,7 @@ pub struct Fuzz {
     #[arg(long, value_name = "A..B", value_parser = seeds)]
     pub seeds: Option<Range<u64>>,
     /// Time limit, such as 90s, 10m or 2h; without --seeds, new seeds run until the limit, which then defaults to 60s
-    #[arg(long = "for", value_name = "TIME", value_parser = duration)]
+    #[arg(long = "for", value_name = "DURATION", value_parser = time_limit)]
     pub duration: Option<Duration>,
     /// First seed to run without --seeds: a number or a commit hash; derived from the current time by default
     #[arg(long, alias = "seed", value_name = "SEED", value_parser = base, conflicts_with = "seeds")]
@@ -368,7 +384,7 @@ pub struct Exhaust {
     #[arg(long, value_name = "N", default_value_t = 0, value_parser = clap::value_parser!(u32).range(0..=99))]
     pub lapses: u32,
     /// Time limit, such as 90s, 10m or 2h; by default the search runs to completion
-    #[arg(long, value_name = "TIME", value_parser = duration)]
+    #[arg(long, value_name = "DURATION", value_parser = time_limit)]
     pub budget: Option<Duration>,
     /// Number of worker threads
     #[arg(long, short, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=1024))]
@@ -409,7 +425,7 @@ pub struct Mutants {
     #[arg(long, alias = "only", value_delimiter = ',', value_name = "ID")]
     pub ids: Vec<String>,
     /// CPU time to search for each bug before it counts as undetected, such as 10m or 90s
-    #[arg(long, value_name = "TIME", value_parser = budget, default_value = "10m")]
+    #[arg(long, value_name = "DURATION", value_parser = budget, default_value = "10m")]
     pub budget: Duration,
     /// Try the seeds from A up to but excluding B, in order
     #[arg(long, value_name = "A..B", value_parser = seeds, default_value = DEFAULT_SEEDS)]
@@ -443,7 +459,7 @@ impl Mutants {
             out.push_str(&format!(" --ids {}", self.ids.join(",")));
         }
         if self.budget != DEFAULT_BUDGET {
-            out.push_str(&format!(" --budget {}s", self.budget.as_secs()));
+            out.push_str(&format!(" --budget {}s", self.budget.as_secs_f64()));
         }
         if seeds(DEFAULT_SEEDS).as_ref() != Ok(&self.seeds) {
             out.push_str(&format!(" --seeds {}..{}", self.seeds.start, self.seeds.end));
@@ -467,7 +483,7 @@ pub(crate) fn seed(text: &str) -> Result<u64, String> {
 const COMMIT_DIGITS: usize = 7;
 
 /// Parses a seed, or derives one from a commit hash. A hash and its abbreviations give the same seed.
-pub(crate) fn seed_or_commit(text: &str) -> Result<u64, String> {
+pub fn seed_or_commit(text: &str) -> Result<u64, String> {
     // Decimal digits of any other length are a number, which may be too large.
     let is_full = matches!(text.len(), 40 | 64);
     let is_hash = (COMMIT_DIGITS..=64).contains(&text.len())
@@ -479,12 +495,7 @@ pub(crate) fn seed_or_commit(text: &str) -> Result<u64, String> {
 }
 
 fn budget(text: &str) -> Result<Duration, String> {
-    let (number, unit) = match text.strip_suffix('m') {
-        Some(minutes) => (minutes, 60),
-        None => (text.strip_suffix('s').unwrap_or(text), 1),
-    };
-    let seconds = number.parse::<u64>().ok().and_then(|n| n.checked_mul(unit)).filter(|n| (1..=86_400).contains(n));
-    seconds.map(Duration::from_secs).ok_or_else(|| "expected a duration from 1s to 1440m".into())
+    duration::parse(text, Some("seconds"), "1s"..="24h")
 }
 
 /// Parses the first seed of an open-ended range, which must leave room for further seeds.
@@ -509,20 +520,9 @@ fn shard(text: &str) -> Result<Shard, String> {
     parsed.filter(|s| s.index < s.of).ok_or_else(|| "expected I/N, with I from 0 to N - 1".into())
 }
 
-fn duration(text: &str) -> Result<Duration, String> {
-    let digits = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
-    let unit = match &text[digits.len()..] {
-        "s" | "" => 1,
-        "m" => 60,
-        "h" => 3600,
-        _ => return Err("unknown time unit; use s, m or h".into()),
-    };
-    let seconds = digits.parse::<u64>().ok().and_then(|n| n.checked_mul(unit));
-    // A duration of more than a year is assumed to be a typo.
-    let seconds = seconds.filter(|s| (1..=365 * 24 * 3600).contains(s));
-    seconds
-        .map(Duration::from_secs)
-        .ok_or_else(|| "expected a duration from 1s to one year, such as 90s, 10m or 2h".into())
+/// Parses a time limit. One of more than a year is assumed to be a typo.
+fn time_limit(text: &str) -> Result<Duration, String> {
+    duration::parse(text, Some("seconds"), "1s"..="365d")
 }
 
 #[cfg(test)]
@@ -556,7 +556,7 @@ mod tests {
         let again = "quorate sim mutants --ids K01,B13 --budget 1200s --seeds 3..9 --trials 50 --table M.md";
         assert_eq!(full.command(), again);
         assert_eq!(mutants(&["--only", "K01", "--budget", "90s"]).expect("valid").ids, ["K01"]);
-        for bad in [["--budget", "0s"], ["--budget", "2h"], ["--budget", "99999m"], ["--trials", "0"], ["--jobs", "0"]]
+        for bad in [["--budget", "0s"], ["--budget", "25h"], ["--budget", "99999m"], ["--trials", "0"], ["--jobs", "0"]]
         {
             assert!(mutants(&bad).is_none(), "{bad:?}");
         }
@@ -572,15 +572,10 @@ mod tests {
     }
 
     #[test]
-    fn parses_shards_and_durations() {
+    fn parses_shards() {
         assert_eq!(shard("2/3"), Ok(Shard { index: 2, of: 3 }));
         for bad in ["3/3", "0/0", "1", "a/2", "-1/2", ""] {
             assert!(shard(bad).is_err(), "{bad}");
-        }
-        assert_eq!(duration("120s"), Ok(Duration::from_secs(120)));
-        assert_eq!(duration("2h"), Ok(Duration::from_secs(7200)));
-        for bad in ["0s", "5d", "s", "", "1.5s", "99999999999999999999h", "9999999999h"] {
-            assert!(duration(bad).is_err(), "{bad}");
         }
     }
 }

@@ -336,7 +336,7 @@ fn progress_printer(id: &'static str, n: usize, of: usize, budget: Duration) -> 
     move |cost, failures| {
         if last_report.elapsed() >= PROGRESS_INTERVAL {
             last_report = Instant::now();
-            let (cpu, most) = (cost.cpu.as_secs_f64(), budget.as_secs());
+            let (cpu, most) = (cost.cpu.as_secs_f64(), budget.as_secs_f64());
             eprintln!("{id} ({n} of {of}): {} seeds, {failures} failed, {cpu:.0} of {most} CPU s", cost.runs);
         }
     }

@@ -138,7 +138,7 @@ def refusals(context: Context) -> None:
         ("the file is empty", b""),
         ("format version (4)", snapshot([root], 4)),
         ("format version (10)", snapshot([root], 10)),
-        ("quorate snapshot restore", b"ZKSN" + bytes(60)),
+        ("quorate restore --data-dir", b"ZKSN" + bytes(60)),
         ("LZ4", bytes(range(16)) + b"\x82\x40\0\0\0\x50\0\0\0" + bytes(55)),
         ("ends too early", good[:-40]),
         ("unexpected bytes", good + b"\0"),

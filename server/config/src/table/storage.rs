@@ -1,13 +1,13 @@
 //! Keys for data directories, the transaction log, snapshots, autopurge and learner sync.
 
 use quorate_core::config::Compression;
+use quorate_support::duration;
 
 use crate::key::Property::{File, Named, Zookeeper};
 use crate::key::{Key, Rule};
 use crate::settings::Settings;
 
 const MAX: i64 = i32::MAX as i64;
-const HOUR_MS: i64 = 3_600_000;
 
 const fn int(min: i64, max: i64, set: fn(&mut Settings, i64)) -> Rule {
     Rule::Int { min, max, set }
@@ -63,7 +63,7 @@ pub(super) static KEYS: &[Key] = &[
         "The number of snapshots that autopurge keeps. Values below 3 are raised to 3."),
     Key::new("autopurge.purgeInterval", File, "hours", "0", Rule::Text(interval),
         "How often old snapshots and transaction logs are deleted. 0 or less disables autopurge.")
-        .java("The suffixes ms, s, m, h and d are accepted, as in ZooKeeper 3.10."),
+        .java("Durations such as 30m or 1d are accepted, as in ZooKeeper 3.10."),
     Key::new("snapshot.trust.empty", Zookeeper, "", "false", Rule::Flag(|s, v| s.peer.storage.trust_empty = v),
         "Allows the server to start from transaction logs without a snapshot, as needed after an upgrade from \
          ZooKeeper 3.4."),
@@ -116,19 +116,11 @@ fn compression(s: &mut Settings, text: &str) -> Result<Option<String>, String> {
 }
 
 fn interval(s: &mut Settings, text: &str) -> Result<Option<String>, String> {
-    let expected = || "expected a whole number of hours, or a number with the suffix ms, s, m, h or d".to_owned();
-    let digits = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
-    let unit = match &text[digits.len()..] {
-        "" | "h" => HOUR_MS,
-        "ms" => 1,
-        "s" => 1000,
-        "m" => 60_000,
-        "d" => 24 * HOUR_MS,
-        _ => return Err(expected()),
-    };
-    let count: i32 = digits.trim_end().parse().map_err(|_| expected())?;
-    s.peer.storage.purge_interval_ms = i64::from(count.max(0)) * unit;
-    Ok((count < 0).then(|| format!("{text} is treated as 0: autopurge is disabled")))
+    let magnitude = text.strip_prefix('-');
+    let interval = duration::parse(magnitude.unwrap_or(text), Some("hours"), ..="2147483647d")?;
+    let is_negative = magnitude.is_some() && !interval.is_zero();
+    s.peer.storage.purge_interval_ms = if is_negative { 0 } else { interval.as_millis() as i64 };
+    Ok(is_negative.then(|| format!("{text} is treated as 0: autopurge is disabled")))
 }
 
 fn size_factor(s: &mut Settings, text: &str) -> Result<Option<String>, String> {

@@ -339,7 +339,7 @@ fn invalid_configurations_are_rejected() {
              SHA-512/256, SHA3-224, SHA3-256, SHA3-384, SHA3-512; stored digest ACLs",
         ),
         ("dataDir=DATA\ntestingonly.initialZxid=1", "is not supported"),
-        ("dataDir=DATA\nautopurge.purgeInterval=1w", "expected a whole number of hours"),
+        ("dataDir=DATA\nautopurge.purgeInterval=1y", "or a number of hours"),
         ("dataDir=DATA\na=\\uzzzz", "zoo.cfg:2: malformed \\u escape"),
         ("dataDir=DATA\ndynamicConfigFile=/no/such", "zoo.cfg:2: dynamicConfigFile: Error processing /no/such"),
         ("dataDir=DATA\nserver.1=a:1:2:observer", "Observers w/o participants is an invalid configuration"),

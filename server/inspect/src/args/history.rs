@@ -8,8 +8,8 @@ use super::log::znode;
 
 /// The examples that `--help` prints.
 pub const HISTORY_EXAMPLES: &str = "Examples:
-  quorate history /app/cfg --data /var/lib/zookeeper            list every change of /app/cfg that is still in the logs
-  quorate history /app/cfg --data DIR --json | jq .session      the same, as one JSON object per line
+  quorate history /app/cfg --data-dir /var/lib/zookeeper        list every change of /app/cfg that is still in the logs
+  quorate history /app/cfg --data-dir DIR --json | jq .session  the same, as one JSON object per line
 
 Each line shows the time (UTC), zxid, session, cxid and the change. If older logs have been purged, the first line shows
 the state of the znode in the oldest snapshot. DIR is a dataLogDir, a dataDir or its version-2. The command only reads
@@ -25,7 +25,7 @@ pub struct History {
     #[arg(value_name = "ZNODE", value_parser = znode)]
     pub path: String,
     /// The directory that holds the transaction logs
-    #[arg(long, value_name = "DIR")]
+    #[arg(long = "data-dir", alias = "data", value_name = "DIR")]
     pub data: PathBuf,
     /// Print one JSON object per line
     #[arg(long)]

@@ -4,7 +4,10 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use quorate_core::ids::{Millis, SessionId, Zxid};
-use quorate_support::time_text::now_ms;
+use quorate_support::logging::print_error;
+use quorate_support::position::{number, zxid};
+use quorate_support::text;
+use quorate_support::time::Clock;
 
 /// The examples that `--help` prints.
 pub const LOG_EXAMPLES: &str = "Examples:
@@ -55,7 +58,7 @@ pub struct Log {
     /// Stop after this zxid
     #[arg(long, value_name = "ZXID", value_parser = zxid)]
     pub to: Option<Zxid>,
-    /// Start at this time: 2026-11-21, 2026-11-21T02:38:41Z (UTC), or an age such as 90s, 30m, 2h or 7d
+    /// Start at this time: 2026-11-21, '14:01 +02:00' or '2h ago'. Without a zone, it is UTC
     #[arg(long, value_name = "TIME", value_parser = time)]
     pub since: Option<Millis>,
     /// Verify the files instead of printing them: check checksums, order and the last record, and report what a server
@@ -98,24 +101,6 @@ pub struct Cut {
     pub json: bool,
 }
 
-fn number(text: &str) -> Option<i64> {
-    match text.strip_prefix("0x") {
-        // The session ids of servers with an id of 128 or more are negative.
-        Some(digits) => u64::from_str_radix(digits, 16).ok().map(|n| n as i64),
-        None => text.parse().ok(),
-    }
-}
-
-/// Parses a zxid written in hexadecimal, in decimal, or as `EPOCH.COUNTER`.
-pub fn zxid(text: &str) -> Result<Zxid, String> {
-    let dotted = || {
-        let (epoch, counter) = text.split_once('.')?;
-        Some(Zxid::new(epoch.parse::<i32>().ok()?.into(), counter.parse().ok()?))
-    };
-    let zxid = number(text).map(Zxid).or_else(dotted).filter(|zxid| zxid.0 >= 0);
-    zxid.ok_or_else(|| "a zxid such as 0x100000003, or 1.3 (epoch and counter)".to_owned())
-}
-
 fn session(text: &str) -> Result<SessionId, String> {
     number(text).map(SessionId).ok_or_else(|| "a session id such as 0x100001a31ae0000".to_owned())
 }
@@ -129,71 +114,18 @@ pub fn znode(text: &str) -> Result<String, String> {
     Ok(if path.is_empty() { "/" } else { path }.to_owned())
 }
 
+/// Parses `--since`. A time without a zone is UTC, like the times that this command prints.
 fn time(text: &str) -> Result<Millis, String> {
-    ago(text)
-        .map(|ms| now_ms().saturating_sub(ms))
-        .or_else(|| timestamp(text))
-        .ok_or_else(|| "a time such as 2026-11-21, 2026-11-21T02:38:41Z or 2h (ago)".to_owned())
-}
-
-fn ago(text: &str) -> Option<Millis> {
-    let unit = match text.chars().last()? {
-        's' => 1000,
-        'm' => 60_000,
-        'h' => 3_600_000,
-        'd' => 86_400_000,
-        _ => return None,
-    };
-    text[..text.len() - 1].parse::<u32>().ok().map(|n| Millis::from(n) * unit)
-}
-
-/// Parses a UTC time of the form `YYYY-MM-DD[(T| )HH:MM[:SS[.mmm]]][Z]` into ms since the Unix epoch.
-fn timestamp(text: &str) -> Option<Millis> {
-    let text = text.strip_suffix('Z').unwrap_or(text);
-    let (date, clock) = text.split_once(['T', ' ']).unwrap_or((text, "00:00"));
-    let numbers = |text: &str, by: char| -> Option<Vec<i64>> {
-        text.split(by).map(|part| part.parse::<u32>().ok().map(i64::from)).collect()
-    };
-    let (clock, milli) = clock.split_once(['.', ',']).unwrap_or((clock, "0"));
-    let milli: i64 = format!("{milli:0<3}").parse::<u32>().ok().filter(|ms| *ms < 1000)?.into();
-    let [year, month, day] = numbers(date, '-')?[..] else { return None };
-    let (hour, minute, second) = match numbers(clock, ':')?[..] {
-        [hour, minute] => (hour, minute, 0),
-        [hour, minute, second] => (hour, minute, second),
-        _ => return None,
-    };
-    let leap = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
-    let days_in = [31, 28 + i64::from(leap), 31, 30, 31, 30, 31, 31, 30, 31, 30, 31];
-    let days_in_month = *days_in.get(usize::try_from(month).ok()?.checked_sub(1)?)?;
-    if !(1..=9999).contains(&year) || !(1..=days_in_month).contains(&day) || hour > 23 || minute > 59 || second > 60 {
-        return None;
+    let (time, assumption) = Clock::utc().time(text)?;
+    if let Some(assumption) = assumption {
+        print_error(&format!("--since {} is {} ({assumption})", text::name(text), text::time(time)));
     }
-    let before = year - 1;
-    let leaps = before / 4 - before / 100 + before / 400;
-    let in_year: i64 = days_in.iter().take(usize::try_from(month).ok()? - 1).sum();
-    // There are 719,162 days from 0001-01-01 to 1970-01-01.
-    let days = before * 365 + leaps + in_year + day - 1 - 719_162;
-    Some((((days * 24 + hour) * 60 + minute) * 60 + second) * 1000 + milli)
+    Ok(time)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorate_support::time_text::Utc;
-
-    #[test]
-    fn times_are_parsed() {
-        for text in ["2026-11-21T02:38:55.999Z", "1970-01-01T00:00:00.000Z", "2000-02-29T23:59:59.001Z"] {
-            assert_eq!(timestamp(text).map(|ms| Utc::from_ms(ms).iso_text()).as_deref(), Some(text));
-        }
-        assert_eq!(timestamp("2026-11-21 02:38"), timestamp("2026-11-21T02:38:00Z"));
-        assert_eq!(timestamp("2026-11-21"), timestamp("2026-11-21T00:00"));
-        for bad in ["", "yesterday", "2026-13-01", "2026-02-29", "2026-00-01", "2026-11-21T25:00", "2026-11-21T1", "é"]
-        {
-            assert!(time(bad).is_err(), "{bad}");
-        }
-        assert_eq!([ago("90s"), ago("2h"), ago("h"), ago("-1d")], [Some(90_000), Some(7_200_000), None, None]);
-    }
 
     #[test]
     fn ids_and_paths_are_parsed() {

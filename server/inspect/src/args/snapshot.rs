@@ -4,8 +4,9 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use quorate_core::ids::{Epoch, Zxid};
+use quorate_support::position::zxid;
 
-use super::log::{znode, zxid};
+use super::log::znode;
 
 /// The highest epoch that a restore may start at. Epochs have 31 bits, and some must remain for later elections.
 pub const EPOCH_MAX: Epoch = 0x7ff0_0000;
@@ -17,10 +18,9 @@ pub const SNAPSHOT_EXAMPLES: &str = "Examples:
   quorate snapshot DIR --tree /app --depth 1            the same below /app
   quorate snapshot DIR --path /app/cfg                  show one znode: stat, ACL, data
   quorate snapshot DIR --path /app/cfg --data > cfg     save its raw data
-  quorate snapshot DIR --path /app/cfg --to 0x1f        show the znode as it was right after transaction 0x1f
+  quorate snapshot DIR --path /app/cfg --at 14:01       show the znode as it was at that local time, or after a zxid
   quorate snapshot DIR --verify                         check that every snapshot can be loaded
   quorate snapshot snapshot.24 --compare snapshot.69    list znodes added, removed and changed from the first to the second
-  quorate snapshot restore backup /var/lib/zookeeper    restore a backup into an empty dataDir
   quorate snapshot import snapshot_42.bin.zstd DATADIR  convert a snapshot of ClickHouse Keeper
 
 FILE may come from ZooKeeper or Quorate, and may be uncompressed, gz or snappy. It is read without logs, unless --log-dir
@@ -89,8 +89,8 @@ pub struct Snapshot {
     /// The server's dataLogDir, if its transaction logs are not next to its snapshots
     #[arg(long, alias = "data-log-dir", value_name = "DIR", conflicts_with = "verify")]
     pub log_dir: Option<PathBuf>,
-    /// Replay the logs only up to and including this transaction
-    #[arg(long, value_name = "ZXID", value_parser = zxid, conflicts_with = "verify")]
+    /// Replay the logs only up to and including this transaction. The binary's `--at` also takes a time.
+    #[arg(long, hide = true, value_name = "ZXID", value_parser = zxid, conflicts_with = "verify")]
     pub to: Option<Zxid>,
     /// The dataLogDir that belongs to the directory of --compare
     #[arg(long, value_name = "DIR", requires = "compare")]
@@ -103,8 +103,8 @@ pub struct Snapshot {
 /// The subcommands of `quorate snapshot`.
 #[derive(Debug, Subcommand)]
 pub enum SnapshotCommand {
-    /// Restore a backup into an empty data directory
-    #[command(after_help = RESTORE_EXAMPLES)]
+    /// Restore a backup into an empty data directory; `quorate restore --data-dir` replaces this command
+    #[command(hide = true, after_help = RESTORE_EXAMPLES)]
     Restore(Restore),
     /// Convert a snapshot of ClickHouse Keeper into an empty data directory
     #[command(after_help = IMPORT_EXAMPLES)]
@@ -153,7 +153,7 @@ pub struct Restore {
     #[arg(long, alias = "data-log-dir", value_name = "DIR")]
     pub log_dir: Option<PathBuf>,
     /// Replay the logs only up to and including this transaction
-    #[arg(long, value_name = "ZXID", value_parser = zxid)]
+    #[arg(long, alias = "at", value_name = "ZXID", value_parser = zxid)]
     pub to: Option<Zxid>,
     /// The epoch to start at, above any that clients have seen [default: the backup's epoch + 65536]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(i64).range(1..=EPOCH_MAX))]

@@ -157,8 +157,8 @@ fn read_version(input: &mut Input) -> Result<u8> {
     let why = match input.peek()? {
         [] => "the file is empty".to_owned(),
         [b'Z', b'K', b'S', b'N', ..] | [0x1f, 0x8b, ..] => {
-            "this is not a snapshot of ClickHouse Keeper; for one of ZooKeeper or Quorate, use `quorate snapshot \
-             restore`"
+            "this is not a snapshot of ClickHouse Keeper; for one of ZooKeeper or Quorate, use `quorate restore \
+             --data-dir`"
                 .to_owned()
         }
         // ClickHouse's own blocks start with a checksum of 16 bytes, the method and two lengths of at most 1 MiB or so.

@@ -4,6 +4,7 @@ use std::ffi::OsString;
 
 use clap::Args;
 use quorate_config::args::{Sasl, Tls};
+use quorate_support::duration;
 
 /// The examples that `--help` prints.
 pub const SHELL_EXAMPLES: &str = "Examples:
@@ -27,8 +28,8 @@ pub struct Shell {
     /// QUORATE_CONNECT, or a `quorate dev` running in this directory, can replace the default
     #[arg(long, value_name = "HOST:PORT", default_value = "localhost:2181")]
     pub server: String,
-    /// Session timeout in milliseconds
-    #[arg(long, value_name = "MS", default_value_t = 30_000, value_parser = clap::value_parser!(u64).range(1..=i32::MAX as u64))]
+    /// Session timeout, such as 10s; a bare number is in milliseconds
+    #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = timeout_ms)]
     pub timeout: u64,
     /// Allow a read-only connection to a server that has lost its quorum
     #[arg(short, long)]
@@ -64,9 +65,13 @@ impl Shell {
     }
 }
 
+fn timeout_ms(text: &str) -> Result<u64, String> {
+    duration::parse(text, Some("milliseconds"), "1ms"..="2147483647ms").map(|timeout| timeout.as_millis() as u64)
+}
+
 /// The options that may be written with a single dash: zkCli's, and Quorate's own that may precede them. The flag is
 /// true if the option takes a value.
-const SINGLE_DASH_OPTIONS: [(&str, bool); 11] = [
+const SINGLE_DASH_OPTIONS: [(&str, bool); 13] = [
     ("-server", true),
     ("-timeout", true),
     ("-client-configuration", true),
@@ -75,6 +80,8 @@ const SINGLE_DASH_OPTIONS: [(&str, bool); 11] = [
     ("-ca", true),
     ("-cert", true),
     ("-key", true),
+    ("-login", true),
+    ("-login-file", true),
     ("-jaas", true),
     ("-sasl-users", true),
     ("-kerberos", false),

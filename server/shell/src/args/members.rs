@@ -4,7 +4,9 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use quorate_config::args::{Sasl, Tls};
+use quorate_config::args::{Credentials, Sasl, Target, Tls};
+use quorate_support::args::hidden;
+use quorate_support::args_from;
 
 /// The examples that `--help` prints.
 pub const MEMBERS_EXAMPLES: &str = "Examples:
@@ -18,42 +20,57 @@ pub const MEMBERS_EXAMPLES: &str = "Examples:
   quorate members resolve --admin zk1:8080 --keep 1        continue with the history of server 1
   quorate members resolve zoo.cfg --keep 1                 the same on each stopped server, without admin ports or the super user
 
-Membership changes need reconfigEnabled=true on the servers and WRITE permission on /zookeeper/config. Pass
---login super:PASSWORD, or set QUORATE_LOGIN to hide the password from other users of this machine. `lead` needs the
-four-letter words rqld and srvr in 4lw.commands.whitelist.
+Membership changes need reconfigEnabled=true on the servers and WRITE permission on /zookeeper/config, which the super
+user has. `lead` needs the four-letter words rqld and srvr in 4lw.commands.whitelist. The admin servers are used by
+`resolve`, and to show why members do not serve.
 
 Exit codes: 0 success (with --dry-run: the change is possible); 1 the change was refused or would lose quorum;
 2 usage error.";
 
 /// The options of `quorate members`.
-#[derive(Debug, Args)]
+#[derive(Debug)]
 pub struct Members {
-    /// Servers to connect to: comma-separated host:port pairs.
-    /// QUORATE_CONNECT, or a `quorate dev` running in this directory, can replace the default
-    #[arg(long, value_name = "HOST:PORT", default_value = "localhost:2181", global = true)]
+    /// The connect string.
     pub server: String,
-    /// Digest credentials to authenticate with
-    #[arg(long, value_name = "USER:PASSWORD", global = true)]
+    /// The digest credentials on the command line.
     pub login: Option<String>,
-    /// Admin servers, for `resolve` and to show why members do not serve [default: port 8080 on the hosts of --server]
-    #[arg(long, value_name = "HOST:PORT[/PATH]", value_delimiter = ',', global = true)]
+    /// The admin servers.
     pub admin: Vec<String>,
-    #[allow(missing_docs)]
-    #[command(flatten)]
+    /// The TLS options.
     pub tls: Tls,
-    #[allow(missing_docs)]
-    #[command(flatten)]
+    /// The SASL credentials.
     pub sasl: Sasl,
-    /// Show what the change would do, without making it
-    #[arg(long, global = true)]
+    /// Whether to only show the change.
     pub dry_run: bool,
-    /// Print the result as one JSON object
-    #[arg(long, global = true)]
+    /// Whether to print JSON.
     pub json: bool,
     /// The subcommand to run. The default is `list`.
-    #[command(subcommand)]
     pub deed: Option<MembersCommand>,
 }
+
+#[derive(Args)]
+#[command(mut_args = |arg| arg.global(true))]
+struct Options {
+    /// Show what the change would do, without making it
+    #[arg(long)]
+    dry_run: bool,
+    /// Print the result as one JSON object
+    #[arg(long)]
+    json: bool,
+    #[command(flatten, next_help_heading = "Connection")]
+    target: Target,
+    #[command(flatten)]
+    credentials: Credentials,
+    #[command(flatten)]
+    sasl: Sasl,
+    #[command(subcommand)]
+    deed: Option<MembersCommand>,
+}
+
+args_from!(Members, Options, |Options { dry_run, json, target, credentials, sasl, deed }| {
+    let (server, login) = (target.connect_string(), credentials.given());
+    Ok(Members { server, login, admin: target.admin, tls: target.tls, sasl, dry_run, json, deed })
+});
 
 /// The subcommands of `quorate members`.
 #[derive(Clone, Debug, Subcommand)]
@@ -82,6 +99,7 @@ pub enum MembersCommand {
         line: String,
     },
     /// Turn the last surviving server into a one-member ensemble. Run this on its machine while it is stopped
+    #[command(args = [hidden::<Target>(), hidden::<Credentials>(), hidden::<Sasl>()].concat())]
     Force {
         /// The configuration file of the surviving server
         #[arg(value_name = "ZOO.CFG")]

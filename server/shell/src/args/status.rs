@@ -3,12 +3,13 @@
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
-use quorate_config::args::Tls;
+use quorate_config::args::{self, Credentials, Tls};
+use quorate_support::{args_from, duration};
 
 /// The examples that `quorate status --help` prints.
 pub const STATUS_EXAMPLES: &str = "Examples:
   quorate status                                  the ensemble of the local server, or of `quorate dev`
-  quorate status zk1:8080,zk2:8080                start from these admin servers; one of them must respond
+  quorate status --admin zk1:8080,zk2:8080        start from these admin servers; one of them must respond
   quorate status --server zk1:2181                start from a client port
   quorate status --config /etc/quorate/zoo.cfg    take the members from this file, even if all of them are down
   quorate status --json | jq '.members[].role'    for scripts
@@ -20,34 +21,44 @@ Exit codes: 0 healthy; 1 the ensemble serves, but has a problem; 2 usage error o
 /// The examples that `quorate top --help` prints.
 pub const TOP_EXAMPLES: &str = "Examples:
   quorate top                                     a live view of the local server's ensemble; q quits
-  quorate top zk1:8080 --sort bytes               rank by traffic instead of requests
+  quorate top --admin zk1:8080 --sort bytes       rank by traffic instead of requests
   quorate top --once --limit 5                    print the tables once
   quorate top --json | jq '.clients[0]'           the busiest client, for scripts
   quorate top --json --count 60 > busy.jsonl      record 60 samples, one per line
 
 The live view needs a terminal; otherwise the command prints one sample. If the servers enforce authentication, pass
---login or set QUORATE_LOGIN. ZooKeeper and older Quorate members do not report their load, and are listed as missing.
+credentials. ZooKeeper and older Quorate members do not report their load, and are listed as missing.
 
 Exit codes: 0 success; 1 some members are missing from the last sample; 2 usage error, or no member reports its load.";
 
 /// The options that select an ensemble.
-#[derive(Debug, Args)]
+#[derive(Debug)]
 pub struct Target {
-    /// Admin servers of any members, separated by commas; append /PATH if their commands are not under /commands
-    /// [default: QUORATE_DEV_DIR or QUORATE_CONNECT, then 127.0.0.1:8080, then a `quorate dev` running in this
-    /// directory, then the client port 127.0.0.1:2181]
-    #[arg(value_name = "HOST:PORT", value_delimiter = ',')]
+    /// The admin servers of any members.
     pub admin: Vec<String>,
-    /// Client ports of any members, separated by commas. Without admin servers, port 8080 of these hosts is tried too
-    #[arg(long, value_name = "HOST:PORT", value_delimiter = ',')]
+    /// The client ports of any members.
     pub server: Vec<String>,
-    /// Take the members, their ports and the TLS settings from the zoo.cfg of the local member
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["admin", "server"])]
+    /// The configuration of the local member.
     pub config: Option<PathBuf>,
-    #[allow(missing_docs)]
-    #[command(flatten)]
+    /// The TLS options.
     pub tls: Tls,
 }
+
+#[derive(Args)]
+struct TargetOptions {
+    /// The released spelling of --admin
+    #[arg(hide = true, value_name = "HOST:PORT", value_delimiter = ',')]
+    addresses: Vec<String>,
+    /// Take the members, their ports and the TLS settings from the zoo.cfg of the local member
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["addresses", "admin", "server"])]
+    config: Option<PathBuf>,
+    #[command(flatten)]
+    named: args::Target,
+}
+
+args_from!(Target, TargetOptions, |TargetOptions { addresses, config, named }| {
+    Ok(Target { admin: [addresses, named.admin].concat(), server: named.server, config, tls: named.tls })
+});
 
 /// The options of `quorate status`.
 #[derive(Debug, Args)]
@@ -61,32 +72,52 @@ pub struct Status {
 }
 
 /// The options of `quorate top`.
-#[derive(Debug, Args)]
+#[derive(Debug)]
+#[allow(missing_docs, reason = "the help of the options describes the fields")]
 pub struct Top {
-    #[allow(missing_docs)]
-    #[command(flatten)]
     pub target: Target,
-    /// Digest credentials to authenticate with
-    #[arg(long, value_name = "USER:PASSWORD")]
     pub login: Option<String>,
+    pub sort: Rank,
+    pub limit: Option<u16>,
+    /// In seconds.
+    pub interval: u64,
+    pub once: bool,
+    pub count: Option<u64>,
+    pub json: bool,
+}
+
+#[derive(Args)]
+struct TopOptions {
+    #[command(flatten)]
+    target: Target,
+    #[command(flatten)]
+    credentials: Credentials,
     /// What to rank by
     #[arg(long, value_enum, default_value_t = Rank::Requests)]
-    pub sort: Rank,
+    sort: Rank,
     /// The number of rows in each table [default: 10, or what fits the terminal]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=100))]
-    pub limit: Option<u16>,
+    limit: Option<u16>,
     /// The time between two samples
-    #[arg(long, value_name = "SECONDS", default_value_t = 2, value_parser = clap::value_parser!(u64).range(1..=3600))]
-    pub interval: u64,
+    #[arg(long, value_name = "DURATION", default_value = "2s", value_parser = interval)]
+    interval: u64,
     /// Print one sample and exit
     #[arg(long, conflicts_with = "count")]
-    pub once: bool,
+    once: bool,
     /// Print this many samples and exit
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
-    pub count: Option<u64>,
+    count: Option<u64>,
     /// Print each sample as one line of JSON; one sample unless --count is given
     #[arg(long)]
-    pub json: bool,
+    json: bool,
+}
+
+args_from!(Top, TopOptions, |TopOptions { target, credentials, sort, limit, interval, once, count, json }| {
+    Ok(Top { target, login: credentials.given(), sort, limit, interval, once, count, json })
+});
+
+fn interval(text: &str) -> Result<u64, String> {
+    duration::seconds(text, "1s"..="1h")
 }
 
 /// The measurement by which `quorate top` ranks its rows.

@@ -77,7 +77,7 @@ impl Performer<'_> {
         }
         let leader = self.current_leader()?;
         match self.cluster.inspect(leader, |peer| peer.config().features.reconfig) {
-            Some(false) => Err("reconfiguration is disabled; restart with --config reconfigEnabled=true".to_owned()),
+            Some(false) => Err("reconfiguration is disabled; restart with --set reconfigEnabled=true".to_owned()),
             _ => Ok(()),
         }
     }

@@ -195,7 +195,7 @@ fn what_real_servers_cannot_do_is_refused_before_the_start() {
     {
         assert!(text.contains(expected), "{expected}: {text}");
     }
-    for once in ["faults[2].from", "faults[3].do", "--config jute.maxbuffer", "\"expect-latency\""] {
+    for once in ["faults[2].from", "faults[3].do", "--set jute.maxbuffer", "\"expect-latency\""] {
         assert_eq!(text.matches(once).count(), 1, "{once}: {text}");
     }
     assert!(!dir.join("started").exists());

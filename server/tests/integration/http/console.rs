@@ -207,7 +207,8 @@ fn may_stop_follows_the_quorum() {
     let mut servers: Vec<Server> = (1..=3).map(start).collect();
     servers.iter().for_each(|server| _ = server.await_ready(200));
     let may_stop = |address: u16, more: &[&str]| {
-        let output = quorate().args(["may-stop", &format!("127.0.0.1:{address}")]).args(more).output().unwrap();
+        let output =
+            quorate().args(["may-stop", "--admin", &format!("127.0.0.1:{address}")]).args(more).output().unwrap();
         (output.status.code().unwrap(), String::from_utf8(output.stdout).unwrap())
     };
     for i in 1..=3 {
@@ -221,6 +222,12 @@ fn may_stop_follows_the_quorum() {
     assert_eq!(servers[0].command("may_stop").0, 503);
     assert_eq!(servers[0].command("may_stop?server=3").1["answer"], "down");
     assert_eq!(may_stop(admin(3), &[]).0, 2);
+    for (id, code, answer) in [(2, 1, "no"), (3, 0, "down")] {
+        let (found, text) = may_stop(admin(1), &["--json", "--id", &id.to_string()]);
+        let json: Value = serde_json::from_str(&text).unwrap();
+        assert!(found == code && json["may_stop"] == (code == 0), "{text}");
+        assert!(json["server"] == id && json["answer"] == answer, "{text}");
+    }
     let ensemble = api(&servers[0], "GET", "ensemble", "", "").2;
     // If the test machine stalls, another finding follows this one.
     let findings = ensemble["findings"].as_array().unwrap();

@@ -1,47 +1,79 @@
-//! Parses a point in time as people write it, and formats times in the local time zone.
+//! The syntax of times on the command line (docs/cli.md#durations-and-times), and times in the local time zone.
 
 mod printed;
 mod zones;
 
 use jiff::civil::{Date, DateTime, Time};
 use jiff::tz::{AmbiguousOffset, Offset, TimeZone};
-use jiff::{SignedDuration, Span, SpanRelativeTo, Timestamp};
-use quorate_core::ids::Millis;
-use quorate_inspect::args::log::zxid;
-use quorate_inspect::point::Point;
-use quorate_support::text;
+use jiff::{SignedDuration, Timestamp};
+use quorate_core::ids::{Millis, Zxid};
+
+use crate::logging::print_error;
+use crate::position::zxid;
+use crate::time_text::EPOCH;
+use crate::{duration, text};
 
 const EXPECTED: &str = "expected a time such as 14:01, 14:01:30, 'yesterday 14:01', '2026-11-21 14:01', \
-                        2026-11-21T14:01+02:00 or '5m ago', or a zxid such as 0x100000034";
+                        2026-11-21T14:01+02:00 or '5m ago'";
 
 const YEAR: SignedDuration = SignedDuration::from_hours(365 * 24);
 
-/// The current time and the local time zone.
+/// A point in an ensemble's history.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Point {
+    /// After the last transaction.
+    Latest,
+    /// Right after this transaction.
+    Zxid(Zxid),
+    /// Right after the last transaction up to this time, in ms since the Unix epoch. If a clock went back, the time
+    /// may be ambiguous, and is then refused.
+    Time(Millis),
+}
+
+/// The current time, and the time zone of the times that name none.
 #[derive(Debug)]
-pub(crate) struct Clock {
+pub struct Clock {
     now: Timestamp,
     zone: TimeZone,
+    /// Whether `zone` is this machine's.
+    is_local: bool,
 }
 
 impl Clock {
     /// Reads this machine's clock and time zone. A machine without a time zone uses UTC.
-    pub(crate) fn system() -> Result<Self, String> {
+    pub fn system() -> Result<Self, String> {
         let zone = match (TimeZone::try_system(), std::env::var("TZ")) {
             (Ok(zone), _) => zone,
             (Err(_), Ok(name)) => return Err(format!("TZ={name} is not a known time zone; correct or unset it")),
             (Err(_), Err(_)) => TimeZone::UTC,
         };
-        Ok(Self { now: Timestamp::now(), zone })
+        Ok(Self { now: Timestamp::now(), zone, is_local: true })
     }
 
-    /// Formats a time in the local time zone, in a form that [`Clock::parse`] accepts.
-    pub(crate) fn format(&self, time: Millis) -> String {
+    /// Reads this machine's clock, and assumes UTC.
+    #[must_use]
+    pub fn utc() -> Self {
+        Self { now: Timestamp::now(), zone: TimeZone::UTC, is_local: false }
+    }
+
+    /// Formats a time in the clock's time zone, in a form that [`Clock::time`] accepts.
+    #[must_use]
+    pub fn format(&self, time: Millis) -> String {
         let Ok(stamp) = Timestamp::from_millisecond(time) else { return text::time(time) };
         format!("{:.3}", stamp.display_with_offset(self.zone.to_offset(stamp))).replace('T', " ")
     }
 
+    /// Parses the value of `flag`, which is a zxid or a past time, and tells the user how a time was understood.
+    pub fn point(&self, flag: &str, text: &str) -> Result<Point, String> {
+        let (point, meaning) = self.parse(text).map_err(|why| format!("{flag} {text}: {why}"))?;
+        if let Some(meaning) = meaning {
+            print_error(&format!("{flag} {} is {meaning}", text::name(text)));
+        }
+        Ok(point)
+    }
+
     /// Parses a zxid or a time. For a time, also returns how it was understood, including any assumed time zone.
-    pub(crate) fn parse(&self, text: &str) -> Result<(Point, Option<String>), String> {
+    fn parse(&self, text: &str) -> Result<(Point, Option<String>), String> {
         let text = text.trim();
         if text.eq_ignore_ascii_case("latest") || text.eq_ignore_ascii_case("now") {
             return Ok((Point::Latest, None));
@@ -58,23 +90,32 @@ impl Clock {
                 }
             };
         }
-        if let Some(time) = self.as_time(text) {
-            return Err(format!("write this time as {time}"));
+        let or_zxid = |why| if why == EXPECTED { format!("{why}, or a zxid such as 0x100000034") } else { why };
+        let (time, assumption) = self.time(text).map_err(or_zxid)?;
+        if time < Timestamp::MIN.as_millisecond() {
+            return Err(EXPECTED.to_owned());
         }
-        let (time, assumed) = match self.relative(text).or_else(|| unix_time(text)) {
-            Some(time) => (time, false),
-            None => self.calendar(text)?,
-        };
-        let mut meaning = self.format(time.as_millisecond());
-        if assumed {
-            meaning += &format!(" (assuming this machine's time zone, {})", self.zone_name());
-        }
-        if time > self.now {
+        let meaning = self.format(time) + &assumption.map(|note| format!(" ({note})")).unwrap_or_default();
+        if time > self.now.as_millisecond() {
             return Err(format!(
                 "{meaning} is in the future; add the day ('yesterday 14:01') or your time zone ('14:01 +02:00')"
             ));
         }
-        Ok((Point::Time(time.as_millisecond()), Some(meaning)))
+        Ok((Point::Time(time), Some(meaning)))
+    }
+
+    /// Parses a time into ms since the Unix epoch. If it names no zone, also returns a note on the assumed one.
+    pub fn time(&self, text: &str) -> Result<(Millis, Option<String>), String> {
+        let text = text.trim();
+        if let Some(time) = self.as_time(text) {
+            return Err(format!("write this time as {time}"));
+        }
+        if let Some(time) = self.relative(text).or_else(|| Some(unix_time(text)?.as_millisecond())) {
+            return Ok((time, None));
+        }
+        let (time, is_assumed) = self.calendar(text)?;
+        let whose = if self.is_local { "this machine's time zone, " } else { "" };
+        Ok((time, is_assumed.then(|| format!("assuming {whose}{}", self.zone_name()))))
     }
 
     /// Returns how to write the time that a number looks like, such as 14.01, 1401, 20261121 or a Unix time.
@@ -111,14 +152,14 @@ impl Clock {
     }
 
     /// Parses a duration before now, such as `5m ago`, `1h30m` or `2 days ago`.
-    fn relative(&self, text: &str) -> Option<Timestamp> {
-        // The library would read 14:01:30 as a duration.
-        let span: Span = Some(text).filter(|text| !text.contains(':'))?.to_lowercase().parse().ok()?;
-        self.now.checked_sub(span.abs().to_duration(SpanRelativeTo::days_are_24_hours()).ok()?).ok()
+    fn relative(&self, text: &str) -> Option<Millis> {
+        let text = text.to_lowercase();
+        let age = duration::length(&text, None).or_else(|| Some(duration::signed(&text)?.unsigned_abs()))?;
+        self.now.as_millisecond().checked_sub(age.as_millis().try_into().ok()?)
     }
 
     /// Parses a date, a time of day, or both. Also returns whether the local time zone was assumed.
-    fn calendar(&self, text: &str) -> Result<(Timestamp, bool), String> {
+    fn calendar(&self, text: &str) -> Result<(Millis, bool), String> {
         let rewritten = printed::rewrite(text, self.zone.to_datetime(self.now).date())?;
         let (rest, zone) = self.split_zone(rewritten.as_deref().unwrap_or(text))?;
         let today = zone.as_ref().unwrap_or(&self.zone).to_datetime(self.now).date();
@@ -132,7 +173,8 @@ impl Clock {
                 ));
             }
         };
-        Ok((offset.to_timestamp(local).map_err(|_| EXPECTED)?, zone.is_none()))
+        let since_epoch = local.duration_since(EPOCH) - offset.duration_since(Offset::UTC);
+        Ok((since_epoch.as_millis() as Millis, zone.is_none()))
     }
 
     /// Returns the offset that the local time zone calls by this abbreviation, now or in another season.
@@ -196,6 +238,12 @@ fn date_time(text: &str, today: Date) -> Option<DateTime> {
         (today, rest)
     } else if text.contains('-') {
         let (date, rest) = text.split_once(['t', ' ']).unwrap_or((text, ""));
+        // These formats also take fields without their leading zeros.
+        let unpadded = ["%Y-%m-%d %H:%M:%S%.f", "%Y-%m-%d %H:%M", "%Y-%m-%d"];
+        let written = format!("{date} {}", rest.replace(',', "."));
+        if let Some(local) = unpadded.iter().find_map(|format| DateTime::strptime(format, written.trim_end()).ok()) {
+            return Some(local);
+        }
         (date.parse().ok()?, rest)
     } else {
         return Some(today.to_datetime(time_of_day(text)?));
@@ -225,7 +273,7 @@ mod tests {
     /// A clock in central Europe, at 15:00 on a winter day.
     fn clock() -> Clock {
         let zone = TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").unwrap();
-        Clock { now: "2026-11-21T14:00:00Z".parse().unwrap(), zone }
+        Clock { now: "2026-11-21T14:00:00Z".parse().unwrap(), zone, is_local: true }
     }
 
     #[test]
@@ -237,6 +285,7 @@ mod tests {
             ("12am", "11-20T23:00:00.000", true),
             ("yesterday 23:59", "11-20T22:59:00.000", true),
             ("2026-07-01 14:01", "07-01T12:01:00.000", true),
+            ("2026-7-1 4:1", "07-01T02:01:00.000", true),
             ("2026-07-01", "06-30T22:00:00.000", true),
             ("2026-11-21 02:38:55,999", "11-21T01:38:55.999", true),
             ("2026-11-21T02:38:55.999Z", "11-21T02:38:55.999", false),
@@ -326,6 +375,9 @@ mod tests {
             ("25:00", "expected"),
             ("2026-02-30", "expected"),
             ("99999999999d ago", "expected"),
+            ("١٤:٠١", "expected"),
+            ("2026-11-21T1", "expected"),
+            ("1mo ago", "expected"),
             ("", "expected"),
         ] {
             let error = clock().parse(written).unwrap_err();
