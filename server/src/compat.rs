@@ -1,6 +1,7 @@
 //! Keeps the public paths of released versions working after their items were moved or renamed.
 //!
-//! Each module here is re-exported, hidden, by the module whose former names it holds. New code must not use these names.
+//! Each module here is re-exported, hidden, by the module whose former names it holds. New code must not use these
+//! names.
 #![allow(missing_docs)]
 
 pub(crate) mod root {

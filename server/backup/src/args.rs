@@ -117,16 +117,16 @@ Examples:
   quorate backup prune /backup/zk --keep 1 --dry-run
   quorate backup prune s3://bucket/zk --keep-for 2d
 
---keep-for counts from the end of the backup. Exits with 1, and removes nothing, if the newest point is damaged or another
-command is writing the backup.";
+--keep-for counts from the end of the backup. Exits with 1, and removes nothing, if the newest point is damaged or
+another command is writing the backup.";
 
 const REPAIR_EXAMPLES: &str = "\
 Examples:
   quorate backup repair /backup/zk --dry-run
   quorate backup repair s3://bucket/zk
 
-It replays the whole backup, and deletes nothing. Exits with 1 if no snapshot is intact or another command is writing the
-backup.";
+It replays the whole backup, and deletes nothing. Exits with 1 if no snapshot is intact or another command is writing
+the backup.";
 
 /// The options of `quorate backup prune`.
 #[derive(Debug, Args)]

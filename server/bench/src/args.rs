@@ -71,7 +71,8 @@ pub struct Bench {
     /// Enable recording (`serve --record`) on the Quorate servers to measure its cost
     #[arg(long)]
     pub record: bool,
-    /// Tree sizes in znodes; by default 10,000, one million and ten million for `scale`, 100,000 and one million for `backup`
+    /// Tree sizes in znodes; by default 10,000, one million and ten million for `scale`, 100,000 and one million for
+    /// `backup`
     #[arg(long, value_delimiter = ',', value_parser = clap::value_parser!(u64).range(1..=100_000_000))]
     pub znodes: Vec<u64>,
     /// Print the result as JSON

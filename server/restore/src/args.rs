@@ -24,8 +24,8 @@ snapshot file. A time is written as 14:01, 14:01:30, 'yesterday 14:01', '2026-11
 machine's time zone unless it ends in Z, UTC, an offset (+02:00) or a zone (Europe/Berlin). A zxid is written as
 0x100000034 or 1.52, and its transaction is included.
 
-A restore into a running ensemble shows the difference and asks first. It deletes the znodes that the source lacks. If it
-is interrupted, run it again with the zxid that it printed. It usually needs the credentials of the super user.
+A restore into a running ensemble shows the difference and asks first. It deletes the znodes that the source lacks. If
+it is interrupted, run it again with the zxid that it printed. It usually needs the credentials of the super user.
 
 If the point is after the end of a backup, the rest is read from the admin servers. With --data-dir, and to look without
 restoring, they must be named with --admin.
@@ -38,7 +38,8 @@ const ONLINE: [&str; 5] = ["server", "login", "login_file", "target", "skip_coun
 
 /// The options of `quorate restore`.
 #[derive(Debug, clap::Args)]
-#[command(group = clap::ArgGroup::new("look").conflicts_with_all(ONLINE).conflicts_with_all(["data_dir", "dry_run", "yes"]))]
+#[command(group = clap::ArgGroup::new("look").conflicts_with_all(ONLINE)
+    .conflicts_with_all(["data_dir", "dry_run", "yes"]))]
 pub struct Restore {
     /// A backup (a directory, or a prefix at s3://, gs:// or az://), a data directory, or a snapshot file
     #[arg(long, value_name = "SOURCE")]
@@ -76,10 +77,12 @@ pub struct Restore {
     pub compare: Option<String>,
 
     /// Restore the whole tree into this empty dataDir instead of a running ensemble; can be repeated
-    #[arg(long, value_name = "DIR", conflicts_with_all = ONLINE, conflicts_with = "path", help_heading = "Into empty data directories")]
+    #[arg(long, value_name = "DIR", conflicts_with_all = ONLINE, conflicts_with = "path",
+        help_heading = "Into empty data directories")]
     pub data_dir: Vec<PathBuf>,
     /// The epoch to start at, above any that clients have seen [default: the source's newest epoch + 65536]
-    #[arg(long, value_name = "N", requires = "data_dir", conflicts_with_all = ONLINE, conflicts_with_all = ["path", "look"],
+    #[arg(long, value_name = "N", requires = "data_dir", conflicts_with_all = ONLINE,
+        conflicts_with_all = ["path", "look"],
         value_parser = clap::value_parser!(i64).range(1..=EPOCH_MAX), help_heading = "Into empty data directories")]
     pub epoch: Option<Epoch>,
 

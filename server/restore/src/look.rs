@@ -22,7 +22,8 @@ pub(crate) fn show(options: &Restore, source: &Source<'_>) -> Outcome {
     if found { Ok(()) } else { Err(missing(options, source, &state)) }
 }
 
-/// Writes a subtree as the shell's `export` does: without ephemeral znodes, and without `/zookeeper` unless it is named.
+/// Writes a subtree as the shell's `export` does: without ephemeral znodes, and without `/zookeeper` unless it is
+/// named.
 pub(crate) fn export(options: &Restore, source: &Source<'_>, file: &Path) -> Outcome {
     let (root, state) = (options.root(), source.read()?);
     let top = state.tree.node(root).ok_or_else(|| missing(options, source, &state))?;

@@ -88,7 +88,8 @@ pub struct Dev {
     #[arg(long, value_name = "SEED", group = "steps", value_parser = seed_or_commit)]
     pub chaos: Option<u64>,
     /// How long --chaos injects faults [default: 10m]
-    #[arg(long, value_name = "DURATION", requires = "chaos", conflicts_with = "scenario", value_parser = parse_duration)]
+    #[arg(long, value_name = "DURATION", requires = "chaos", conflicts_with = "scenario",
+        value_parser = parse_duration)]
     pub duration: Option<Duration>,
     /// Write the steps of --chaos to this scenario file
     #[arg(long, value_name = "FILE", requires = "chaos", conflicts_with = "scenario")]

@@ -81,8 +81,8 @@ impl Who {
         };
         let invalid = |name: &str| {
             format!(
-                "{name:?} is not a client: expected its number from `status`, a session id such as \"0x100000a2b\", the \
-                 path of an ephemeral znode, or all"
+                "{name:?} is not a client: expected its number from `status`, a session id such as \"0x100000a2b\", \
+                 the path of an ephemeral znode, or all"
             )
         };
         text.split(',').map(str::trim).map(|name| parse(name).ok_or_else(|| invalid(name))).collect()

@@ -175,15 +175,17 @@ impl Shared {
     fn is_stopping(&self) -> bool {
         self.stopping.load(Ordering::SeqCst)
     }
-    /// Registers a starting server, so that [`ClusterControl::stop`] can reach it. If a stop was already requested, the server is
-    /// shut down at once.
+    /// Registers a starting server, so that [`ClusterControl::stop`] can reach it. If a stop was already requested, the
+    /// server is shut down at once.
     fn register(&self, index: usize, remote: Remote, inspections: Sender<Inspection>) {
         let mut slots = self.slots();
         if self.is_stopping() || slots[index].stopped {
             remote.send(AdminCommand::Shutdown);
         }
         let slot = &mut slots[index];
-        (slot.remote, slot.inspections, slot.running) = (Some(remote), Some(inspections), true);
+        slot.remote = Some(remote);
+        slot.inspections = Some(inspections);
+        slot.running = true;
         apply_partitions(&slots);
         self.woken.notify_all();
     }
@@ -234,12 +236,15 @@ impl ClusterControl {
         slots.iter().filter_map(|p| p.remote.as_ref()).for_each(|r| r.send(AdminCommand::Shutdown));
         self.0.woken.notify_all();
     }
-    /// Shuts down one server until [`ClusterControl::start_one`] is called. Returns `false` if no running server has this id.
+    /// Shuts down one server until [`ClusterControl::start_one`] is called. Returns `false` if no running server has
+    /// this id.
     #[must_use]
     pub fn stop_one(&self, sid: Sid) -> bool {
         let mut slots = self.0.slots();
         let Some(slot) = slots.iter_mut().find(|p| p.sid == sid && !p.stopped) else { return false };
-        (slot.stopped, slot.stop_pending, slot.paused) = (true, true, false);
+        slot.stopped = true;
+        slot.stop_pending = true;
+        slot.paused = false;
         if let Some(remote) = &slot.remote {
             remote.send(AdminCommand::Shutdown);
         }
@@ -251,7 +256,9 @@ impl ClusterControl {
     pub fn kill_one(&self, sid: Sid) -> bool {
         let mut slots = self.0.slots();
         let Some(slot) = slots.iter_mut().find(|p| p.sid == sid && !p.stopped) else { return false };
-        (slot.stopped, slot.stop_pending, slot.paused) = (true, true, false);
+        slot.stopped = true;
+        slot.stop_pending = true;
+        slot.paused = false;
         slot.killed.store(true, Ordering::SeqCst);
         if let Some(remote) = &slot.remote {
             remote.wake();
@@ -545,7 +552,8 @@ fn reload(config: &mut ServerConfig) {
             *config = new;
         }
         Ok(_) => {
-            warn!(target: LOG_TARGET, "{}: a data directory has changed; starting with the previous configuration", file.display())
+            warn!(target: LOG_TARGET, "{}: a data directory has changed; starting with the previous configuration",
+                file.display())
         }
         Err(e) => warn!(target: LOG_TARGET, "{e}; starting with the previous configuration"),
     }

@@ -135,8 +135,8 @@ impl Plan {
             let client_port = wanted.entry(sid).or_insert(new).client_port;
             if client_port != requested {
                 warn!(target: LOG_TARGET,
-                    "server {sid} keeps the client port {client_port}: after a reconfiguration the ports are part of the data; \
-                     use another --dir for other ports"
+                    "server {sid} keeps the client port {client_port}: after a reconfiguration the ports are part of \
+                     the data; use another --dir for other ports"
                 );
             }
         }
@@ -271,9 +271,9 @@ impl Plan {
             let (quorum, election) = (list(|m| m.quorum_port), list(|m| m.election_port));
             ports.push_str(&format!("  server-to-server ports: {quorum} (quorum), {election} (election)\n"));
             control = format!(
-                "\nTo inject faults, type `kill 2` and `start 2`, or `cut 1 3` and `heal`. In another terminal, put `quorate dev` before the command.\n\
-                 `status` shows the servers and clients, and `quorate dev --help` lists all commands.\n\
-                 To run a server as a separate process instead:\n  \
+                "\nTo inject faults, type `kill 2` and `start 2`, or `cut 1 3` and `heal`. In another terminal, put \
+                 `quorate dev` before the command.\n`status` shows the servers and clients, and `quorate dev --help` \
+                 lists all commands.\nTo run a server as a separate process instead:\n  \
                  quorate serve {}\n",
                 self.members[1].config_file().display()
             );
@@ -281,8 +281,9 @@ impl Plan {
         format!(
             "{count} on this machine, data under {}\n\n  {}\n{ports}{more}\n\
              Web console: http://127.0.0.1:{admin}/console/\n\n\
-             Try:\n  echo srvr | nc 127.0.0.1 {first}\n  curl 127.0.0.1:{admin}/commands/ready\n  quorate may-stop 127.0.0.1:{admin}\n  quorate cli -server 127.0.0.1:{first} create /hello world\n  \
-             python3 -c 'from kazoo.client import KazooClient as K; k = K(\"127.0.0.1:{first}\"); k.start(); \
+             Try:\n  echo srvr | nc 127.0.0.1 {first}\n  curl 127.0.0.1:{admin}/commands/ready\n  quorate may-stop \
+             --admin 127.0.0.1:{admin}\n  quorate cli -server 127.0.0.1:{first} create /hello world\n  python3 -c \
+             'from kazoo.client import KazooClient as K; k = K(\"127.0.0.1:{first}\"); k.start(); \
              print(k.get_children(\"/\"))'\n{control}\nPress Ctrl-C to stop all servers.\n",
             dir.display(),
             self.connect_string()

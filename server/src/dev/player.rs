@@ -196,7 +196,8 @@ impl Shared {
     fn play_step(&self, index: usize) {
         let step = &self.script.steps[index];
         let mut progress = lock(&self.progress);
-        (progress.steps_not_played, progress.steps_played) = (progress.steps_not_played - 1, progress.steps_played + 1);
+        progress.steps_not_played -= 1;
+        progress.steps_played += 1;
         drop(progress);
         if let Err(why) = perform(&self.cluster, &step.request, ROLE_TIMEOUT) {
             let mut progress = lock(&self.progress);

@@ -59,7 +59,8 @@ impl Removal {
         }
         error!(
             "My id {sid} not in the peer list: this server was removed from the ensemble. To bring it back, replace \
-             dynamicConfigFile in zoo.cfg with the server lines of all members and its own, start it, and run `quorate members add`"
+             dynamicConfigFile in zoo.cfg with the server lines of all members and its own, start it, and run `quorate \
+             members add`"
         );
         self.confirmed.store(true, Ordering::Relaxed);
         if let Some(server) = self.server.get() {

@@ -61,9 +61,9 @@ pub(super) fn watch(limit: u64) -> io::Result<()> {
             thread::sleep(INTERVAL);
             if watch.step(percent(), release) {
                 warn!(
-                    "the process uses {WARNING_PERCENT}% of its memory limit of {}, so it may run out of memory during a \
-                     snapshot. If the tree is small, deleted znodes have left gaps that a restart of this server frees; \
-                     otherwise give it more memory",
+                    "the process uses {WARNING_PERCENT}% of its memory limit of {}, so it may run out of memory during \
+                     a snapshot. If the tree is small, deleted znodes have left gaps that a restart of this server \
+                     frees; otherwise give it more memory",
                     size(limit)
                 );
             }

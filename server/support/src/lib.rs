@@ -1,6 +1,7 @@
 //! Utilities that all commands share: exit codes, logging, standard output, signals, durations, times and text.
 //!
-//! This package is the lowest layer of the binary. It must not know about configuration, connections or any single command.
+//! This package is the lowest layer of the binary. It must not know about configuration, connections or any single
+//! command.
 
 pub mod args;
 pub mod duration;

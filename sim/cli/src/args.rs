@@ -431,7 +431,8 @@ pub struct Mutants {
     #[arg(long, value_name = "A..B", value_parser = seeds, default_value = DEFAULT_SEEDS)]
     pub seeds: Range<u64>,
     /// Number of seeds over which to measure the failure rate; fewer are used if the bug was slow to detect
-    #[arg(long, value_name = "N", default_value_t = DEFAULT_TRIALS, value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
+    #[arg(long, value_name = "N", default_value_t = DEFAULT_TRIALS,
+        value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
     pub trials: u64,
     /// Number of worker threads
     #[arg(long, short, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=1024))]

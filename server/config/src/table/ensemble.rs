@@ -26,17 +26,20 @@ pub(super) static KEYS: &[Key] = &[
         "How long the leader and a follower or observer may receive nothing from each other before they \
          disconnect. Must be at least 1 in an ensemble.")
         .show(|c| c.peer.timing.sync_limit.to_string()),
-    Key::new("connectToLearnerMasterLimit", File, "ticks", "initLimit", int(0, MAX, |s, v| s.peer.timing.connect_limit = v),
+    Key::new("connectToLearnerMasterLimit", File, "ticks", "initLimit",
+        int(0, MAX, |s, v| s.peer.timing.connect_limit = v),
         "How long a follower or observer keeps trying to connect to the leader. 0 means initLimit.").low(0),
     Key::new("clientPort", File, "port", "none", int(0, 65535, |s, v| s.client_port = u16::try_from(v).unwrap_or(0)),
         "The port for client connections. It can also be set after the `;` in this server's server.N line.")
         .show(|c| c.client.as_ref().map_or("-1".into(), |a| a.port.to_string())),
     Key::new("clientPortAddress", File, "host", "any address", Rule::Text(|s, v| {
             s.client_address = host(if v.is_empty() { "127.0.0.1" } else { v })?;
-            Ok(v.is_empty().then(|| "an empty value means 127.0.0.1, as in ZooKeeper; remove the key to listen on every address".to_owned()))
+            Ok(v.is_empty().then(|| "an empty value means 127.0.0.1, as in ZooKeeper; remove the key to listen on \
+             every address".to_owned()))
         }),
         "The address on which clientPort listens."),
-    Key::new("clientPortListenBacklog", File, "connections", "-1", int(-1, MAX, |s, v| s.backlog = u32::try_from(v).ok().filter(|b| *b > 0)),
+    Key::new("clientPortListenBacklog", File, "connections", "-1",
+        int(-1, MAX, |s, v| s.backlog = u32::try_from(v).ok().filter(|b| *b > 0)),
         "The listen backlog of the client port: the number of connections that may wait to be accepted.")
         .low(-1)
         .java("-1 means 4096, or the system's limit if that is lower. ZooKeeper's default of 50 drops connections \
@@ -44,9 +47,12 @@ pub(super) static KEYS: &[Key] = &[
         .show(|c| c.backlog.map_or("-1".into(), |b| b.to_string())),
     Key::new("quorumListenOnAllIPs", File, "", "false", Rule::Flag(|s, v| s.listen_on_all_ips = v),
         "Binds the quorum and election ports to all addresses instead of the host in this server's server.N line."),
-    Key::new("electionPortBindRetry", Zookeeper, "tries", "3", int(0, MAX, |s, v| s.election_bind_retries = u32::try_from(v).unwrap_or(0)),
-        "How many times the server tries to bind the election port before it exits with code 14. 0 means no limit.").low(3),
-    Key::new("electionAlg", File, "", "3", Rule::Only { values: &["3"], why: "Invalid electionAlg value. Only 3 is supported." },
+    Key::new("electionPortBindRetry", Zookeeper, "tries", "3",
+        int(0, MAX, |s, v| s.election_bind_retries = u32::try_from(v).unwrap_or(0)),
+        "How many times the server tries to bind the election port before it exits with code 14. 0 means no \
+         limit.").low(3),
+    Key::new("electionAlg", File, "", "3",
+        Rule::Only { values: &["3"], why: "Invalid electionAlg value. Only 3 is supported." },
         "The leader election algorithm. Only 3, fast leader election, exists.")
         .show(|_| "3".into()),
     Key::new("peerType", File, "", "participant", Rule::Text(|s, v| {
@@ -63,40 +69,50 @@ pub(super) static KEYS: &[Key] = &[
         "How a configuration with a single server.N line runs: as a standalone server (true) or as an ensemble of \
          one (false)."),
     Key::new("reconfigEnabled", File, "", "false", Rule::Flag(|s, v| s.peer.features.reconfig = v),
-        "Enables dynamic reconfiguration: adding and removing members while the ensemble runs (docs/membership.md).").strict(),
+        "Enables dynamic reconfiguration: adding and removing members while the ensemble runs \
+         (docs/membership.md).").strict(),
     Key::new("dynamicConfigFile", File, "path", "none", Rule::Text(|s, v| { s.dynamic_file = path(v)?; Ok(None) }),
         "The dynamic configuration file, which holds the server, group and weight lines."),
     Key::new("multiAddress.enabled", Zookeeper, "", "false", Rule::Flag(|s, v| s.multi_address = v),
         "Allows several addresses, separated by `|`, in a server.N line (docs/multiple-addresses.md).").strict()
         .java("A server can have at most 8 addresses."),
-    Key::new("multiAddress.reachabilityCheckEnabled", Zookeeper, "", "true", Rule::Flag(|s, v| s.peer.features.reachability_check = v),
+    Key::new("multiAddress.reachabilityCheckEnabled", Zookeeper, "", "true",
+        Rule::Flag(|s, v| s.peer.features.reachability_check = v),
         "Once one address of a server has refused a connection, its silent addresses count as unreachable after \
          multiAddress.reachabilityCheckTimeoutMs instead of cnxTimeout.")
         .java("Quorate dials all addresses at once and sends no ICMP echo requests."),
-    Key::new("multiAddress.reachabilityCheckTimeoutMs", Zookeeper, "ms", "1000", int(1, MAX, |s, v| s.peer.features.reachability_check_ms = v),
+    Key::new("multiAddress.reachabilityCheckTimeoutMs", Zookeeper, "ms", "1000",
+        int(1, MAX, |s, v| s.peer.features.reachability_check_ms = v),
         "How long a server's other addresses may take to answer after one has refused a connection.").low(1000),
     Key::new("leaderServes", Zookeeper, "", "yes", Rule::YesNo(|s, v| s.peer.features.leader_serves = v),
         "Whether the leader accepts client connections."),
     Key::new("localSessionsEnabled", File, "", "false", Rule::Flag(|s, v| s.peer.features.local_sessions = v),
         "Enables local sessions, which are not replicated and exist only on the server that the client is \
          connected to."),
-    Key::new("localSessionsUpgradingEnabled", File, "", "false", Rule::Flag(|s, v| s.peer.features.local_sessions_upgrading = v),
+    Key::new("localSessionsUpgradingEnabled", File, "", "false",
+        Rule::Flag(|s, v| s.peer.features.local_sessions_upgrading = v),
         "Upgrades a local session to a global session when it creates an ephemeral znode."),
-    Key::new("readonlymode.enabled", Named("readonlymode.enabled"), "", "false", Rule::Flag(|s, v| s.peer.features.read_only_mode = v),
+    Key::new("readonlymode.enabled", Named("readonlymode.enabled"), "", "false",
+        Rule::Flag(|s, v| s.peer.features.read_only_mode = v),
         "Lets a server without a quorum serve reads to clients that allow read-only mode.")
         .java("Quorate also accepts this key in zoo.cfg. ZooKeeper accepts it only as a -D flag."),
     Key::new("cnxTimeout", Zookeeper, "ms", "5000", int(1, MAX, |s, v| s.peer.timing.cnx_timeout_ms = v),
         "The timeout for opening an election connection.").low(5000),
-    Key::new("fastleader.minNotificationInterval", Zookeeper, "ms", "200", int(1, MAX, |s, v| s.peer.timing.min_notification_ms = v),
-        "The initial timeout for receiving votes. An election also waits this long for a better vote before it ends.").low(1),
-    Key::new("fastleader.maxNotificationInterval", Zookeeper, "ms", "60000", int(1, MAX, |s, v| s.peer.timing.max_notification_ms = v),
+    Key::new("fastleader.minNotificationInterval", Zookeeper, "ms", "200",
+        int(1, MAX, |s, v| s.peer.timing.min_notification_ms = v),
+        "The initial timeout for receiving votes. An election also waits this long for a better vote before it \
+         ends.").low(1),
+    Key::new("fastleader.maxNotificationInterval", Zookeeper, "ms", "60000",
+        int(1, MAX, |s, v| s.peer.timing.max_notification_ms = v),
         "The upper limit of the timeout for receiving votes.").low(1),
     Key::new("leaderConnectDelayDuringRetryMs", Named("zookeeper.leaderConnectDelayDuringRetryMs"), "ms", "100",
         int(0, MAX, |s, v| s.peer.timing.leader_connect_retry_ms = v),
         "How long a follower or observer waits between attempts to connect to the leader.").low(0),
-    Key::new("observer.election.DelayMs", Zookeeper, "ms", "200", int(0, MAX, |s, v| s.peer.timing.observer_delay_ms = v),
+    Key::new("observer.election.DelayMs", Zookeeper, "ms", "200",
+        int(0, MAX, |s, v| s.peer.timing.observer_delay_ms = v),
         "The maximum random delay before an observer that has lost its leader looks for a new one.").low(0),
-    Key::new("observerMasterPort", File, "port", "0", int(-1, 65535, |s, v| s.peer.observer_port = u16::try_from(v).ok().filter(|port| *port > 0)),
+    Key::new("observerMasterPort", File, "port", "0",
+        int(-1, 65535, |s, v| s.peer.observer_port = u16::try_from(v).ok().filter(|port| *port > 0)),
         "The port on which followers act as observer masters. If it is set, observers sync from a follower instead \
          of the leader. 0 or -1 disables this.").low(0)
         .java("An observer connects to the leader if no follower accepts it."),

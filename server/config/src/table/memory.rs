@@ -6,13 +6,16 @@ use crate::settings::options;
 
 #[rustfmt::skip]
 pub(super) static KEYS: &[Key] = &[
-    Key::new("quorate.memory.budget", Zookeeper, "size, share or off", "25%", Rule::Text(|s, v| s.memory.set_budget(v).map(|()| None)),
+    Key::new("quorate.memory.budget", Zookeeper, "size, share or off", "25%",
+        Rule::Text(|s, v| s.memory.set_budget(v).map(|()| None)),
         "The [memory that the tree may take](memory.md): a size such as `512m`, a share of the memory limit, or `off`. \
          Beyond it, the leader refuses writes that grow the tree."),
-    Key::new(options::BUDGET_ERROR, Zookeeper, "", "BadArguments", Rule::Text(|_, v| options::budget_error(v).map(|_| None)),
+    Key::new(options::BUDGET_ERROR, Zookeeper, "", "BadArguments",
+        Rule::Text(|_, v| options::budget_error(v).map(|_| None)),
         "The error with which this server, as the leader, refuses a write over the budget: `BadArguments` (-8), which \
          every client knows, or `QuotaExceeded` (-125), which crashes some clients from before ZooKeeper 3.7."),
-    Key::new("quorate.memory.limit", Zookeeper, "size", "detected", Rule::Text(|s, v| s.memory.set_limit(v).map(|()| None)),
+    Key::new("quorate.memory.limit", Zookeeper, "size", "detected",
+        Rule::Text(|s, v| s.memory.set_limit(v).map(|()| None)),
         "The memory that the server can use, such as `2g`. The budget and the limits of buffers are shares of it. The \
          default is the lowest of the cgroup's limit, `ulimit -v`, `ulimit -d` and the machine's memory."),
 ];

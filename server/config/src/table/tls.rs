@@ -7,8 +7,8 @@ use crate::key::{Key, Rule};
 use crate::tls::{path, store_type, switch};
 
 const JAVA_TLS: &str = "Quorate does not use Java's TLS implementation";
-const NO_OCSP: &str = "Quorate does not query OCSP responders; to reject revoked certificates, replace this key with crl=true and \
-     crl.location under the same prefix";
+const NO_OCSP: &str = "Quorate does not query OCSP responders; to reject revoked certificates, replace this key with \
+                       crl=true and crl.location under the same prefix";
 
 /// Expands to the same set of keys for each prefix (`ssl.` and `ssl.quorum.`), followed by the other TLS keys.
 macro_rules! keys {
@@ -17,7 +17,8 @@ macro_rules! keys {
             $(
                 Key::new(concat!($prefix, "keyStore.location"), Zookeeper, "path", "none",
                     Rule::Text(|s, v| { s.$tls.key.location = path(v); Ok(None) }),
-                    concat!("The key store with this server's private key and certificate chain for ", $ports, ", in PEM, PKCS #12 or JKS format."))
+                    concat!("The key store with this server's private key and certificate chain for ", $ports,
+                        ", in PEM, PKCS #12 or JKS format."))
                     .java("The format is detected from the content, and all private key formats that OpenSSL writes \
                          are supported."),
                 Key::new(concat!($prefix, "keyStore.password"), Zookeeper, "text", "none",
@@ -30,7 +31,8 @@ macro_rules! keys {
                     "The format of the key store: PEM, PKCS12 or JKS. Optional."),
                 Key::new(concat!($prefix, "trustStore.location"), Zookeeper, "path", "none",
                     Rule::Text(|s, v| { s.$tls.trust.location = path(v); Ok(None) }),
-                    concat!("The trust store that verifies peer certificates on ", $ports, ". It holds CA certificates or the peers' own certificates."))
+                    concat!("The trust store that verifies peer certificates on ", $ports,
+                        ". It holds CA certificates or the peers' own certificates."))
                     .java("Required if peer certificates are verified. ZooKeeper falls back to the JVM's public CAs."),
                 Key::new(concat!($prefix, "trustStore.password"), Zookeeper, "text", "none",
                     Rule::Text(|s, v| { s.$tls.trust.password = Some(Secret(v.to_owned())); Ok(None) }),
@@ -40,36 +42,52 @@ macro_rules! keys {
                     "A file that contains the trust store password. Takes precedence over trustStore.password."),
                 Key::new(concat!($prefix, "trustStore.type"), Zookeeper, "", "detected", Rule::Text(store_type),
                     "The format of the trust store: PEM, PKCS12 or JKS. Optional."),
-                Key::new(concat!($prefix, "protocol"), Zookeeper, "", "see enabledProtocols", Rule::Text(|s, v| s.$tls.set_version(v)),
+                Key::new(concat!($prefix, "protocol"), Zookeeper, "", "see enabledProtocols",
+                    Rule::Text(|s, v| s.$tls.set_version(v)),
                     "The highest TLS version to offer if enabledProtocols is not set: TLSv1.2 or TLSv1.3.").strict(),
-                Key::new(concat!($prefix, "enabledProtocols"), Zookeeper, "", "TLSv1.2,TLSv1.3", Rule::Text(|s, v| s.$tls.set_versions(v)),
+                Key::new(concat!($prefix, "enabledProtocols"), Zookeeper, "", "TLSv1.2,TLSv1.3",
+                    Rule::Text(|s, v| s.$tls.set_versions(v)),
                     "Comma-separated TLS versions to offer: TLSv1.2, TLSv1.3 or both.").strict(),
-                Key::new(concat!($prefix, "ciphersuites"), Zookeeper, "", "AES-GCM and ChaCha20", Rule::Text(|s, v| s.$tls.set_suites(v)),
+                Key::new(concat!($prefix, "ciphersuites"), Zookeeper, "", "AES-GCM and ChaCha20",
+                    Rule::Text(|s, v| s.$tls.set_suites(v)),
                     "Comma-separated Java names of the cipher suites to offer, in order of preference. The list \
                      covers both TLS versions.").strict()
                     .java("CBC suites are not supported and are skipped."),
-                Key::new(concat!($prefix, "clientAuth"), Zookeeper, "", "need", Rule::Text(|s, v| s.$tls.set_client_auth(v)),
-                    concat!("Whether peers that connect to ", $ports, " must present a certificate: need (required), want (optional) or none.")).strict(),
-                Key::new(concat!($prefix, "hostnameVerification"), Zookeeper, "", "true", Rule::Flag(|s, v| s.$tls.host_names = Some(v)),
+                Key::new(concat!($prefix, "clientAuth"), Zookeeper, "", "need",
+                    Rule::Text(|s, v| s.$tls.set_client_auth(v)),
+                    concat!("Whether peers that connect to ", $ports,
+                        " must present a certificate: need (required), want (optional) or none.")).strict(),
+                Key::new(concat!($prefix, "hostnameVerification"), Zookeeper, "", "true",
+                    Rule::Flag(|s, v| s.$tls.host_names = Some(v)),
                     $names),
-                Key::new(concat!($prefix, "clientHostnameVerification"), Zookeeper, "", "see hostnameVerification", Rule::Flag(|s, v| s.$tls.client_host_names = Some(v)),
-                    "Whether the certificate of a connecting peer must match the address that it connects from.").strict()
+                Key::new(concat!($prefix, "clientHostnameVerification"), Zookeeper, "", "see hostnameVerification",
+                    Rule::Flag(|s, v| s.$tls.client_host_names = Some(v)),
+                    "Whether the certificate of a connecting peer must match the address that it connects \
+                     from.").strict()
                     .java("ZooKeeper 3.9.5 compares the certificates of all clients with 127.0.0.1 and localhost."),
                 Key::new(concat!($prefix, "allowReverseDnsLookup"), Zookeeper, "", "false",
-                    Rule::NoEffect { same: &["false"], why: "Quorate takes host names from the configuration and from certificates, never from reverse \
-                         DNS" },
+                    Rule::NoEffect { same: &["false"],
+                        why: "Quorate takes host names from the configuration and from certificates, never from \
+                         reverse DNS" },
                     "Allows reverse DNS lookups during hostname verification."),
-                Key::new(concat!($prefix, "crl"), Zookeeper, "", "false", Rule::Text(|s, v| { s.$tls.crl.enabled = switch(v)?; Ok(None) }),
-                    concat!("If true, a certificate is rejected on ", $ports, " unless its CA has a current revocation list (CRL) that does not name it.")).strict()
-                    .java("The lists are read from files. ZooKeeper downloads them from the distribution points in each certificate."),
+                Key::new(concat!($prefix, "crl"), Zookeeper, "", "false",
+                    Rule::Text(|s, v| { s.$tls.crl.enabled = switch(v)?; Ok(None) }),
+                    concat!("If true, a certificate is rejected on ", $ports,
+                        " unless its CA has a current revocation list (CRL) that does not name it.")).strict()
+                    .java("The lists are read from files. ZooKeeper downloads them from the distribution points in \
+                     each certificate."),
                 Key::new(concat!($prefix, "crl.location"), Zookeeper, "path", "the trust store",
                     Rule::Text(|s, v| { s.$tls.crl.location = path(v); Ok(None) }),
-                    "A file or directory with the revocation lists, in PEM or DER format. They are reloaded when they change. Setting it makes crl true by default.")
+                    "A file or directory with the revocation lists, in PEM or DER format. They are reloaded when they \
+                     change. Setting it makes crl true by default.")
                     .java("ZooKeeper ignores this key."),
-                Key::new(concat!($prefix, "ocsp"), Zookeeper, "", "false", Rule::Only { values: &["false", ""], why: NO_OCSP },
+                Key::new(concat!($prefix, "ocsp"), Zookeeper, "", "false",
+                    Rule::Only { values: &["false", ""], why: NO_OCSP },
                     "Checks certificate revocation with OCSP."),
                 Key::new(concat!($prefix, "context.supplier.class"), Zookeeper, "class", "none",
-                    Rule::Only { values: &[""], why: "Quorate cannot load Java classes; set keyStore.location and trustStore.location instead" },
+                    Rule::Only { values: &[""],
+                        why: "Quorate cannot load Java classes; set keyStore.location and trustStore.location \
+                         instead" },
                     "A Java class that supplies the SSLContext."),
             )*
             $($rest,)*
@@ -79,14 +97,18 @@ macro_rules! keys {
 
 #[rustfmt::skip]
 pub(super) static KEYS: &[Key] = keys! { families {
-    "ssl.", client_tls, "the client ports", "Enables hostname verification. If false, clientHostnameVerification has no effect.";
-    "ssl.quorum.", quorum_tls, "the quorum and election ports", "Whether a server's certificate must match its host name. Applies only if fips-mode is false.";
+    "ssl.", client_tls, "the client ports",
+        "Enables hostname verification. If false, clientHostnameVerification has no effect.";
+    "ssl.quorum.", quorum_tls, "the quorum and election ports",
+        "Whether a server's certificate must match its host name. Applies only if fips-mode is false.";
 } others {
-    Key::new("secureClientPort", File, "port", "none", Rule::Int { min: -1, max: 65535, set: |s, v| s.secure_client_port = u16::try_from(v).unwrap_or(0) },
+    Key::new("secureClientPort", File, "port", "none",
+        Rule::Int { min: -1, max: 65535, set: |s, v| s.secure_client_port = u16::try_from(v).unwrap_or(0) },
         "The port for TLS client connections. Setting it also enables the `x509` ACL scheme.")
         .java("serverCnxnFactory does not have to be set.")
         .show(|c| c.tls.secure_client.as_ref().map_or("-1".into(), |a| a.port.to_string())),
-    Key::new("secureClientPortAddress", File, "host", "any address", Rule::Text(|s, v| { s.secure_client_address = super::ensemble::host(v)?; Ok(None) }),
+    Key::new("secureClientPortAddress", File, "host", "any address",
+        Rule::Text(|s, v| { s.secure_client_address = super::ensemble::host(v)?; Ok(None) }),
         "The address on which secureClientPort listens."),
     Key::new("client.portUnification", Zookeeper, "", "false", Rule::Flag(|s, v| s.client_port_unification = v),
         "Makes clientPort accept both TLS and plaintext connections."),
@@ -100,19 +122,31 @@ pub(super) static KEYS: &[Key] = keys! { families {
          regardless of the value."),
     Key::new("sslQuorumReloadCertFiles", File, "", "false", Rule::Flag(|s, v| s.quorum_cert_reload = v),
         "Reloads the quorum key store and trust store when they change."),
-    Key::new("metricsProvider.ssl.crl.location", File, "path", "none", Rule::Text(|s, v| { s.http.metrics_tls.crl.location = path(v); Ok(None) }),
+    Key::new("metricsProvider.ssl.crl.location", File, "path", "none",
+        Rule::Text(|s, v| { s.http.metrics_tls.crl.location = path(v); Ok(None) }),
         "Like ssl.crl.location, for the client certificates on metricsProvider.httpsPort.")
         .java("ZooKeeper ignores this key."),
     Key::new("com.sun.net.ssl.checkRevocation", Named("com.sun.net.ssl.checkRevocation"), "", "false",
-        Rule::Text(|s, v| { if v.eq_ignore_ascii_case("true") { s.client_tls.crl.enabled.get_or_insert(true); s.quorum_tls.crl.enabled.get_or_insert(true); } Ok(None) }),
+        Rule::Text(|s, v| {
+            if v.eq_ignore_ascii_case("true") {
+                s.client_tls.crl.enabled.get_or_insert(true);
+                s.quorum_tls.crl.enabled.get_or_insert(true);
+            }
+            Ok(None)
+        }),
         "Java's switch for revocation checks. If true, ssl.crl and ssl.quorum.crl are true by default."),
     Key::new("fips-mode", Zookeeper, "", "true", Rule::Flag(|s, v| s.fips_mode = v),
         "If true, host names in the certificates of other servers are not verified."),
-    Key::new("ssl.quorum.handshakeDetectionTimeoutMillis", Zookeeper, "ms", "5000", Rule::Int { min: 1, max: i32::MAX as i64, set: |s, v| s.quorum_handshake_ms = v },
+    Key::new("ssl.quorum.handshakeDetectionTimeoutMillis", Zookeeper, "ms", "5000",
+        Rule::Int { min: 1, max: i32::MAX as i64, set: |s, v| s.quorum_handshake_ms = v },
         "How long another server may take to send its first byte or to complete the TLS handshake."),
-    Key::new("ssl.handshakeDetectionTimeoutMillis", Zookeeper, "ms", "5000", Rule::NoEffect { same: &["5000"], why: "the timeout for clients is always 10 seconds" },
+    Key::new("ssl.handshakeDetectionTimeoutMillis", Zookeeper, "ms", "5000",
+        Rule::NoEffect { same: &["5000"], why: "the timeout for clients is always 10 seconds" },
         "How long a client may take to send its first byte or to complete the TLS handshake."),
-    Key::new("ssl.authProvider", Zookeeper, "", "x509", Rule::Only { values: &["x509", ""], why: "client certificates always authenticate with the x509 scheme; remove this key or set it to x509" },
+    Key::new("ssl.authProvider", Zookeeper, "", "x509",
+        Rule::Only { values: &["x509", ""],
+            why: "client certificates always authenticate with the x509 scheme; remove this key or set it to x509" },
         "The authentication scheme for client certificates."),
-    Key::new("ssl.*", Zookeeper, "", "", Rule::NoEffect { same: &[], why: JAVA_TLS }, "Other options of Java's TLS implementation.").secret(),
+    Key::new("ssl.*", Zookeeper, "", "", Rule::NoEffect { same: &[], why: JAVA_TLS },
+        "Other options of Java's TLS implementation.").secret(),
 } };

@@ -17,10 +17,10 @@ pub const LOG_EXAMPLES: &str = "Examples:
   quorate log DIR --verify                              check that the logs are intact, and what a server would do
   quorate log cut log.25 --after 0x30 -o log.new        copy the log up to 0x30 into a new file
 
-Each line shows the time (UTC), session, cxid, zxid, type and fields. Control characters in paths and values are escaped,
-and long values are shortened. --json prints values in full: as `data` if they are text, otherwise as `data_base64`.
-FILE may come from ZooKeeper or Quorate. DIR is a dataLogDir, a dataDir or its version-2. Printing and verifying only
-read files, so they are safe while the server is running.
+Each line shows the time (UTC), session, cxid, zxid, type and fields. Control characters in paths and values are
+escaped, and long values are shortened. --json prints values in full: as `data` if they are text, otherwise as
+`data_base64`. FILE may come from ZooKeeper or Quorate. DIR is a dataLogDir, a dataDir or its version-2. Printing and
+verifying only read files, so they are safe while the server is running.
 
 Exit codes: 0 no problems; 1 a log is damaged (details on standard error); 2 usage error or unreadable file.
 A torn record at the end of the newest log does not count as damage, because a server truncates it.";

@@ -23,10 +23,10 @@ pub const SNAPSHOT_EXAMPLES: &str = "Examples:
   quorate snapshot snapshot.24 --compare snapshot.69    list znodes added, removed and changed from the first to the second
   quorate snapshot import snapshot_42.bin.zstd DATADIR  convert a snapshot of ClickHouse Keeper
 
-FILE may come from ZooKeeper or Quorate, and may be uncompressed, gz or snappy. It is read without logs, unless --log-dir
-names them. DIR is a dataDir or its version-2: its newest snapshot is loaded and the logs after it are replayed, whereas
---verify checks every snapshot in it. Control characters in paths and values are escaped, except with --data when
-standard output is not a terminal.
+FILE may come from ZooKeeper or Quorate, and may be uncompressed, gz or snappy. It is read without logs, unless
+--log-dir names them. DIR is a dataDir or its version-2: its newest snapshot is loaded and the logs after it are
+replayed, whereas --verify checks every snapshot in it. Control characters in paths and values are escaped, except
+with --data when standard output is not a terminal.
 
 Exit codes: 0 no problems; 1 a snapshot or log is damaged, --compare found differences, or the znode does not exist;
 2 usage error or unreadable file.";
@@ -37,25 +37,26 @@ const RESTORE_EXAMPLES: &str = "Examples:
   quorate snapshot restore copy/data /var/lib/zookeeper --log-dir copy/datalog
   quorate snapshot restore copy/data /var/lib/zookeeper --to 0x300000041      the tree right after that transaction
 
-The backup is a snapshot file, or a copy of a dataDir, whose logs are replayed. Sessions and ephemeral znodes are dropped and the epoch
-rises by 65536, so running clients see their sessions expire and can open new ones. Restore the same backup, with the same options, on
-every member. DATADIR may hold myid and configuration files, but no data: move version-2 and quorate away first, and also the version-2
-in a separate dataLogDir.
+The backup is a snapshot file, or a copy of a dataDir, whose logs are replayed. Sessions and ephemeral znodes are
+dropped and the epoch rises by 65536, so running clients see their sessions expire and can open new ones. Restore the
+same backup, with the same options, on every member. DATADIR may hold myid and configuration files, but no data: move
+version-2 and quorate away first, and also the version-2 in a separate dataLogDir.
 
-Exit codes: 0 restored; 1 the backup is damaged or has a gap; 2 DATADIR holds data, the logs are missing, or something cannot be read or
-written. With 1 and 2 nothing was restored.";
+Exit codes: 0 restored; 1 the backup is damaged or has a gap; 2 DATADIR holds data, the logs are missing, or something
+cannot be read or written. With 1 and 2 nothing was restored.";
 
 const IMPORT_EXAMPLES: &str = "Examples:
   quorate snapshot import /var/lib/clickhouse/coordination /var/lib/zookeeper      the newest snapshot of a stopped Keeper
   quorate snapshot import snapshot_42.bin.zstd /var/lib/zookeeper --log-dir log    on every member, then start the servers
 
-Stop ClickHouse, send Keeper the four-letter word csnp, and stop Keeper first. Znodes keep their data, ACLs, versions and sequence
-counters. Sessions, ephemeral znodes and /keeper are dropped. Keeper's changelog is not replayed, and the import is refused if it has
-writes that the snapshot lacks. Import the same snapshot, with the same options, on every member. DATADIR may hold myid and
-configuration files, but no data.
+Stop ClickHouse, send Keeper the four-letter word csnp, and stop Keeper first. Znodes keep their data, ACLs, versions
+and sequence counters. Sessions, ephemeral znodes and /keeper are dropped. Keeper's changelog is not replayed, and the
+import is refused if it has writes that the snapshot lacks. Import the same snapshot, with the same options, on every
+member. DATADIR may hold myid and configuration files, but no data.
 
-Exit codes: 0 imported; 1 the snapshot is damaged, of an unknown format, too large or older than the changelog, or has a znode that
-Quorate cannot store; 2 DATADIR holds data, or something cannot be read or written. With 1 and 2 nothing was imported.";
+Exit codes: 0 imported; 1 the snapshot is damaged, of an unknown format, too large or older than the changelog, or has
+a znode that Quorate cannot store; 2 DATADIR holds data, or something cannot be read or written. With 1 and 2 nothing
+was imported.";
 
 /// The options of `quorate snapshot`.
 #[derive(Debug, Args)]

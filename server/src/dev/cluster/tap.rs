@@ -1,5 +1,5 @@
-//! Wraps a server's state machine and host, so that `quorate dev` can observe and pause the server and keep the proxy in
-//! front of its client port. `quorate serve` runs none of this.
+//! Wraps a server's state machine and host, so that `quorate dev` can observe and pause the server and keep the proxy
+//! in front of its client port. `quorate serve` runs none of this.
 
 use std::cell::RefCell;
 use std::net::SocketAddr;

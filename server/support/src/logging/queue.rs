@@ -1,7 +1,7 @@
 //! A bounded queue between the threads that log and the thread that writes the log.
 //!
-//! Only the writer thread touches the output, so a stalled pipe, terminal or file system blocks nothing else. Lines that do not fit
-//! in the queue or cannot be written are dropped and counted.
+//! Only the writer thread touches the output, so a stalled pipe, terminal or file system blocks nothing else. Lines
+//! that do not fit in the queue or cannot be written are dropped and counted.
 
 use std::collections::VecDeque;
 use std::io::{ErrorKind, Write};
@@ -12,7 +12,8 @@ use std::time::{Duration, Instant};
 
 /// The capacity of the queue in bytes. It holds the audit lines of a session that ends with 100,000 ephemeral znodes.
 pub(super) const CAPACITY: usize = 16 << 20;
-/// Lines are batched up to this many bytes, which a pipe accepts atomically. Processes that share a pipe do not mix their lines.
+/// Lines are batched up to this many bytes, which a pipe accepts atomically. Processes that share a pipe do not mix
+/// their lines.
 const BATCH_MAX: usize = 4096;
 /// The longest time that a thread waits for its own line to be written.
 const WAIT_MAX: Duration = Duration::from_millis(100);
@@ -77,8 +78,8 @@ impl Queue {
 
     /// Queues complete lines, or drops them if the queue is full.
     ///
-    /// If the writer is idle, this waits for the write within a small time budget. On a healthy output a line is therefore
-    /// usually written before the caller goes on, and survives a `kill -9` that follows.
+    /// If the writer is idle, this waits for the write within a small time budget. On a healthy output a line is
+    /// therefore usually written before the caller goes on, and survives a `kill -9` that follows.
     pub(super) fn push(&self, lines: &[u8]) {
         let mut state = self.lock();
         if state.queued_bytes + lines.len() > self.capacity && state.queued_bytes > 0 {
