@@ -155,4 +155,5 @@ fn parse_setting(text: &str) -> Result<(String, String), String> {
 /// Parses the duration of `--duration` or of a fault.
 pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
     duration::parse(text, None, "1ms"..="24h")
+        .map_err(|_| format!("{text:?} is not a duration from 1ms to 24h, such as 500ms, 3s or 1h30m"))
 }
