@@ -14,7 +14,7 @@ use quorate_support::position;
 use quorate_support::signals::Stop;
 use serde::Deserialize;
 
-use crate::admin::{self, Failure, STREAM_TIMEOUT, Server};
+use crate::admin::{self, Failure, Server};
 use crate::args::{self, Changes};
 use crate::error::Error;
 use crate::progress::{Progress, note};
@@ -39,7 +39,7 @@ struct Line {
     #[serde(default)]
     more: bool,
     #[serde(default)]
-    status: u64,
+    status: u16,
     #[serde(default)]
     error: String,
 }
@@ -134,8 +134,8 @@ impl Stream<'_> {
         if self.stop.is_set() {
             return Ok(Ok(()));
         }
-        let mut body = match server.request("GET", &self.command(), "application/x-ndjson", STREAM_TIMEOUT) {
-            Ok(response) => response.body,
+        let mut body = match server.stream(&self.command(), "application/x-ndjson") {
+            Ok(body) => body,
             Err(failure) => return Ok(Err(failure)),
         };
         // A transaction is printed only when all its lines have arrived.

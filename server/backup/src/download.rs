@@ -8,13 +8,14 @@ use std::path::Path;
 use std::thread;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use quorate_client::admin::{Cause, Response};
 use quorate_core::backup::{self, Checksum, Download, Error, PART, Snapshot, SnapshotRequest, read_verified};
 use quorate_core::ids::Zxid;
 use quorate_core::wire::snapshot::{FileDecoder, NullSink};
 use quorate_core::wire::txn::TxnDigest;
 use quorate_net::disk::open_snapshot;
 
-use crate::admin::{Failure, Response, Server};
+use crate::admin::{Failure, Server};
 use crate::files::{Files, classify, each_chunk};
 
 /// How long a server may take to write a snapshot.
@@ -52,15 +53,15 @@ fn not_stored(error: Error, subject: &str) -> backup::Failure {
 }
 
 fn request(server: &Server) -> Result<Response, Failure> {
-    let send = || server.request("GET", "snapshot", "application/octet-stream", SNAPSHOT_TIMEOUT);
-    match send() {
-        // The server limits the rate of snapshots.
-        Err(Failure::Temporary(why)) if why.contains("rate limit") => {
+    let send = || server.0.with_timeout(SNAPSHOT_TIMEOUT).stream("snapshot", "application/octet-stream");
+    let response = match send() {
+        Err(error) if error.cause == Cause::RateLimited => {
             thread::sleep(Duration::from_secs(1));
             send()
         }
         other => other,
-    }
+    };
+    Ok(response?)
 }
 
 /// Downloads, checks and stores a snapshot. Returns `None` without storing anything if its zxid is not wanted.
@@ -80,7 +81,7 @@ pub(crate) fn snapshot(
         return Err(server.temporary("the server's history was replaced while it took the snapshot").into());
     }
     let scratch = files.store.scratch();
-    let received = Spool::fill(&scratch, response.body)?.map_err(|e| server.broken(&e))?;
+    let received = Spool::fill(&scratch, response)?.map_err(|e| server.broken(&e))?;
     let damaged = |why: &dyn std::fmt::Display| server.temporary(format!("snapshot {zxid} is damaged: {why}"));
     // The server may have compressed the file.
     let plain = open_snapshot(Path::new(&format!("/dev/fd/{}", received.file.as_raw_fd()))).map_err(|e| damaged(&e))?;

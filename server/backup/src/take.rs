@@ -7,6 +7,7 @@ use std::sync::{Arc, Weak};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
+use quorate_client::admin::Method;
 use quorate_core::backup::{self, ErrorKind, Event, Job, Request, Settings, Store as _, Summary, check_usable};
 use quorate_core::ids::{Millis, Now, Zxid};
 use quorate_support::output::print_line;
@@ -15,7 +16,7 @@ use quorate_support::time_text::now_ms;
 use quorate_support::{process, text};
 use serde::Serialize;
 
-use crate::admin::{self, Failure, STREAM_TIMEOUT, Server};
+use crate::admin::{self, Failure, Server};
 use crate::args::{Backup, Keep};
 use crate::download;
 use crate::error::{Error, Point};
@@ -65,7 +66,7 @@ fn on_all<T: Send + 'static>(
 /// Tells the servers how the backup is doing. One that is down misses this, so the alerts look at all of them.
 fn report(servers: &[Server], has_succeeded: bool) -> Vec<JoinHandle<()>> {
     let command = if has_succeeded { "backup_completed" } else { "backup_failed" };
-    on_all(servers, move |server| _ = server.request("POST", command, "application/json", STREAM_TIMEOUT))
+    on_all(servers, move |server| _ = server.0.send(Method::POST, command))
 }
 
 /// Waits for a server that allows a backup, and puts the one that has the most transactions first.

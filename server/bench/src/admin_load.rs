@@ -8,7 +8,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
 
-use quorate_client::probe::Probe;
+use quorate_client::admin::{AdminClient, Method};
+use quorate_client::probe::Transport;
 
 use crate::client::Session;
 use crate::report::{Row, Threshold};
@@ -90,14 +91,13 @@ fn with_admin_requests<T>(admin: SocketAddr, path: &str, work: impl FnOnce() -> 
 
 /// Sends one HTTP request and reads the whole response. A streaming response is read until `over` is set.
 fn http_get(admin: SocketAddr, path: &str, over: &AtomicBool) -> io::Result<()> {
-    let request = format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nAuthorization: ip\r\nConnection: close\r\n\r\n");
-    let mut stream = Probe::new(None, TIMEOUT).send([admin], "", request.as_bytes())?;
-    let mut answer = [0; 64 << 10];
-    let first = stream.read(&mut answer)?;
-    if !answer[..first].starts_with(b"HTTP/1.1 200") {
-        let response = String::from_utf8_lossy(&answer[..first.min(200)]).into_owned();
-        return Err(io::Error::other(format!("GET {path} failed: {response}")));
+    let mut client = AdminClient::new(admin.to_string(), "", Transport::Plain).with_timeout(TIMEOUT);
+    client.authorization = Some("ip".to_owned());
+    let mut stream = client.send(Method::GET, path.trim_start_matches('/')).map_err(io::Error::other)?;
+    if stream.status() != 200 {
+        return Err(io::Error::other(format!("GET {path} failed with the status {}", stream.status())));
     }
+    let mut answer = [0; 64 << 10];
     while !over.load(Ordering::Relaxed) && stream.read(&mut answer)? > 0 {}
     Ok(())
 }

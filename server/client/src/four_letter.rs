@@ -9,7 +9,7 @@ use std::time::Duration;
 use quorate_core::config::{Ensemble, Member};
 use quorate_tls::ClientTls;
 
-use crate::probe::Probe;
+use crate::probe::{Probe, RESPONSE_MAX, split_address};
 
 /// The timeout for connecting to a member, and for each read and write.
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -64,16 +64,11 @@ fn unshared_hosts<'a>(ensemble: &Ensemble, member: &'a Member) -> Vec<&'a str> {
     member.hosts().filter(|host| others().all(|other| other != *host)).collect()
 }
 
-fn split(address: &str) -> Option<(&str, u16)> {
-    let (host, port) = address.rsplit_once(':')?;
-    Some((host.trim_matches(['[', ']']), port.parse().ok()?))
-}
-
 /// Returns each `host:port` at which clients reach the port `client` of a member's line. A wildcard address stands for
 /// all of the member's hosts.
 #[must_use]
 pub fn client_addresses(member: &Member, client: &str) -> Vec<String> {
-    match split(client) {
+    match split_address(client) {
         Some((host, port)) if quorate_net::is_any(host) => {
             member.hosts().map(|host| format!("{host}:{port}")).collect()
         }
@@ -109,9 +104,9 @@ fn send_word(addresses: Vec<String>, word: &str, security: Option<&ClientTls>) -
     let address = first_reachable(addresses);
     let (host, port) = address
         .as_deref()
-        .and_then(split)
+        .and_then(split_address)
         .ok_or_else(|| io::Error::other("none of its addresses accepts connections"))?;
-    let probe = Probe::new(security, TIMEOUT);
+    let probe = Probe { response_max: RESPONSE_MAX, ..Probe::new(security, TIMEOUT) };
     let mut last = io::Error::other("the host name has no address");
     for address in (host, port).to_socket_addrs()? {
         match probe.send([address], host, word.as_bytes()).and_then(io::read_to_string) {

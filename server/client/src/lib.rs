@@ -5,6 +5,7 @@
 //! async runtime. This package must not depend on the daemon, the shell or the console.
 
 mod address;
+pub mod admin;
 pub mod counters;
 mod event;
 pub mod export;

@@ -5,6 +5,7 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
+use quorate_client::admin::{Cause, Method};
 use quorate_client::{Client, Settings};
 use quorate_core::config::MemberKind;
 use quorate_core::ids::{SessionId, Sid};
@@ -124,21 +125,16 @@ fn take_snapshot(shared: &Shared, caller: &Caller, sid: Sid) -> ApiResult<Option
         ));
     }
     let address = if sid == shared.config.peer.sid { Some(caller.local.to_string()) } else { shared.admin_of(sid)? };
-    address
-        .and_then(|address| shared.command(&address, "snapshot?streaming=false", Some(&login.auth), SNAPSHOT_TIMEOUT))
-        .ok_or_else(|| ApiError::new(503, format!("s{sid}’s admin server is not responding")))
-        .and_then(|response| {
-            match response.json::<Value>().map(|response| response["error"].as_str().map(str::to_owned)) {
-                Some(None) if response.status == 200 => {
-                    Ok(response.header("snapshot_size").and_then(|n| n.parse::<u64>().ok()))
-                }
-                Some(Some(why)) => Err(ApiError::new(
-                    if response.status == 200 { 503 } else { response.status },
-                    format!("s{sid}: {why}"),
-                )),
-                _ => Err(ApiError::new(502, format!("s{sid} does not support the admin command snapshot"))),
-            }
-        })
+    let unresponsive = || ApiError::new(503, format!("s{sid}’s admin server is not responding"));
+    let client = shared.admin_client(address.ok_or_else(unresponsive)?);
+    let client = client.with_login(Some(&login.auth)).with_timeout(SNAPSHOT_TIMEOUT);
+    let mut response = client.send(Method::GET, "snapshot?streaming=false").map_err(|_| unresponsive())?;
+    response.result::<Value>().map_err(|e| match (e.status, e.cause) {
+        (Some(status), _) => ApiError::new(if status == 200 { 503 } else { status }, format!("s{sid}: {}", e.why)),
+        (None, Cause::Foreign) => ApiError::new(502, format!("s{sid} does not support the admin command snapshot")),
+        (None, _) => unresponsive(),
+    })?;
+    Ok(response.header("snapshot_size").and_then(|size| size.parse().ok()))
 }
 
 /// Returns whether the session exists, either as a global session or as a local session of this server.

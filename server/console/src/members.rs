@@ -3,13 +3,13 @@
 use std::thread;
 use std::time::Duration;
 
+use quorate_client::admin::{AdminClient, Method};
 use quorate_client::four_letter::{client_addresses, first_reachable};
 use quorate_client::health::report::{NoStatus, ServerStatus, parse_srvr};
 use quorate_client::probe::{Probe, Transport};
 use quorate_config::admin_address::{admin_addresses, host_of};
 use quorate_core::config::{Ensemble, Member};
 use quorate_core::ids::Sid;
-use quorate_tls::Keys;
 use serde::de::DeserializeOwned;
 
 use crate::Shared;
@@ -22,39 +22,9 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_millis(800);
 /// The maximum size of a status response, in bytes.
 const RESPONSE_MAX: u64 = 1 << 20;
 
-/// Sends a request to `address` and reads the response until the connection closes. Uses TLS if `keys` is given.
-fn exchange(
-    address: &str,
-    request: &[u8],
-    response_max: u64,
-    timeout: Duration,
-    keys: Option<&Keys>,
-) -> Option<String> {
-    let transport = keys.map_or(Transport::Plain, Transport::Member);
-    let probe = Probe { transport, connect_timeout: CONNECT_TIMEOUT, timeout, response_max };
-    probe.exchange(address, request).ok()
-}
-
-/// An HTTP response from another member's admin server.
-pub(super) struct AdminResponse {
-    pub(super) status: u16,
-    head: String,
-    body: String,
-}
-
-impl AdminResponse {
-    fn parse(text: &str) -> Option<Self> {
-        let (head, body) = text.split_once("\r\n\r\n")?;
-        let status = head.split(' ').nth(1)?.parse().ok()?;
-        Some(Self { status, head: head.to_owned(), body: body.to_owned() })
-    }
-    pub(super) fn json<T: DeserializeOwned>(&self) -> Option<T> {
-        serde_json::from_str(&self.body).ok()
-    }
-    pub(super) fn header(&self, name: &str) -> Option<&str> {
-        let mut pairs = self.head.lines().filter_map(|line| line.split_once(':'));
-        pairs.find(|(key, _)| key.eq_ignore_ascii_case(name)).map(|(_, value)| value.trim())
-    }
+/// Returns the limits of a query of another member.
+fn probe(transport: Transport, response_max: u64) -> Probe {
+    Probe { transport, connect_timeout: CONNECT_TIMEOUT, timeout: RESPONSE_TIMEOUT, response_max }
 }
 
 impl Shared {
@@ -82,7 +52,8 @@ impl Shared {
             }
             (None, _) => return Err(NoStatus::NotQueryable),
         };
-        let text = exchange(&client, b"srvr", RESPONSE_MAX, RESPONSE_TIMEOUT, None).ok_or(NoStatus::Unreachable)?;
+        let text =
+            probe(Transport::Plain, RESPONSE_MAX).exchange(&client, b"srvr").map_err(|_| NoStatus::Unreachable)?;
         let status = parse_srvr(member.sid, &text).ok_or(NoStatus::NotQueryable)?;
         // `srvr` counts its own connection.
         Ok(ServerStatus { clients: status.clients.map(|count| count.saturating_sub(1)), ..status })
@@ -93,40 +64,22 @@ impl Shared {
         first_reachable(admin_addresses(&self.config, member))
     }
 
-    /// Runs a command on the admin server at `admin`. `auth` holds optional digest credentials, as `user:password`.
-    pub(super) fn command(
-        &self,
-        admin: &str,
-        command: &str,
-        auth: Option<&str>,
-        timeout: Duration,
-    ) -> Option<AdminResponse> {
-        self.command_up_to(admin, command, auth, timeout, RESPONSE_MAX)
-    }
-
-    fn command_up_to(
-        &self,
-        admin: &str,
-        command: &str,
-        auth: Option<&str>,
-        timeout: Duration,
-        response_max: u64,
-    ) -> Option<AdminResponse> {
-        let is_secret = auth.is_some();
-        let auth = auth.map(|auth| format!("Authorization: digest {auth}\r\n")).unwrap_or_default();
-        let path = &self.config.http.commands;
-        let request = format!("GET {path}/{command} HTTP/1.1\r\nHost: {admin}\r\n{auth}Connection: close\r\n\r\n");
-        let ask = |keys| AdminResponse::parse(&exchange(admin, request.as_bytes(), response_max, timeout, keys)?);
-        match &self.config.tls.admin {
-            None => ask(None),
-            // During a migration to TLS, other members may not support it yet.
-            Some(tls) if !tls.only && !is_secret => ask(Some(&tls.keys)).or_else(|| ask(None)),
-            Some(tls) => ask(Some(&tls.keys)),
-        }
+    /// Returns a client of the admin server at `address`.
+    pub(super) fn admin_client(&self, address: String) -> AdminClient {
+        let client = AdminClient::of_member(&self.config, address);
+        AdminClient { probe: probe(client.probe.transport, RESPONSE_MAX), ..client }
     }
 
     fn command_of<T: DeserializeOwned>(&self, member: &Member, command: &str, response_max: u64) -> Option<T> {
-        self.command_up_to(&self.admin(member)?, command, None, RESPONSE_TIMEOUT, response_max)?.json()
+        let mut client = self.admin_client(self.admin(member)?);
+        client.probe.response_max = response_max;
+        let mut response = client.send(Method::GET, command);
+        // During a migration to TLS, other members may not support it yet.
+        if response.is_err() && self.config.tls.admin.as_ref().is_some_and(|tls| !tls.only) {
+            client.probe.transport = Transport::Plain;
+            response = client.send(Method::GET, command);
+        }
+        response.ok()?.json().ok()
     }
 
     /// Returns all members of the ensemble except this server.

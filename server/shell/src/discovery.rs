@@ -8,10 +8,11 @@ use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::thread;
 use std::time::Duration;
 
+use quorate_client::admin::{AdminClient, Cause};
 use quorate_client::failure::{Failure, Outcome};
 use quorate_client::four_letter::first_reachable;
 use quorate_client::health::report::parse_srvr;
-use quorate_client::probe::{Probe, Transport};
+use quorate_client::probe::{Probe, RESPONSE_MAX, Transport};
 use quorate_client::{Address, Client, Settings};
 use quorate_config::admin_address::{admin_address, host_of};
 use quorate_config::client_tls::security;
@@ -21,8 +22,9 @@ use quorate_core::event::Role;
 use quorate_core::ids::Sid;
 use quorate_support::history_report::HistoryReport;
 use quorate_tls::ClientTls;
+use serde_json::Value;
 
-use crate::admin::{Admin, DEFAULT_ADDRESS, DEFAULT_PORT, RESPONSE_MAX, in_parallel, local_address};
+use crate::admin::{DEFAULT_ADDRESS, in_parallel, local_address, local_admin, member_admin};
 use crate::args::status::Target;
 
 /// How long a server may take to accept a connection, and to respond.
@@ -34,19 +36,19 @@ const SERVERS_MAX: usize = 256;
 
 /// The known ports of one server.
 #[derive(Clone, Default)]
-pub(super) struct Endpoint<'a> {
-    pub(super) admin: Option<Admin<'a>>,
+pub(super) struct Endpoint {
+    pub(super) admin: Option<AdminClient>,
     pub(super) client: Option<String>,
 }
 
-impl Endpoint<'_> {
+impl Endpoint {
     pub(super) fn address(&self) -> String {
         self.client.clone().or_else(|| Some(self.admin.as_ref()?.address.clone())).unwrap_or_default()
     }
 }
 
 /// Moves the admin servers of members with several addresses to a host that is reachable now.
-fn on_reachable_hosts(ensemble: Ensemble, mut endpoints: BTreeMap<Sid, Endpoint<'_>>) -> Servers<'_> {
+fn on_reachable_hosts(ensemble: Ensemble, mut endpoints: BTreeMap<Sid, Endpoint>) -> Servers {
     let members: Vec<_> = ensemble.members.iter().filter(|member| member.has_multiple_addresses()).collect();
     let reachable = in_parallel(&members, |member| {
         let address = &endpoints.get(&member.sid)?.admin.as_ref()?.address;
@@ -62,18 +64,18 @@ fn on_reachable_hosts(ensemble: Ensemble, mut endpoints: BTreeMap<Sid, Endpoint<
 }
 
 /// The servers that were found.
-pub(super) enum Servers<'a> {
+pub(super) enum Servers {
     /// The members of an ensemble, and the ports that are known besides those in the server lines.
-    Members(Ensemble, BTreeMap<Sid, Endpoint<'a>>),
-    Standalone(Endpoint<'a>),
+    Members(Ensemble, BTreeMap<Sid, Endpoint>),
+    Standalone(Endpoint),
     /// Servers that respond but do not list their members, such as ZooKeeper without a quorum.
-    Unlisted(Vec<Endpoint<'a>>),
+    Unlisted(Vec<Endpoint>),
 }
 
 /// What one server has revealed.
 #[derive(Default)]
-struct Response<'a> {
-    endpoint: Endpoint<'a>,
+struct Response {
+    endpoint: Endpoint,
     sid: Option<Sid>,
     ensemble: Option<Ensemble>,
     is_standalone: bool,
@@ -114,27 +116,26 @@ impl<'a> Discovery<'a> {
         probe.exchange(address, word.as_bytes())
     }
 
-    fn admin(&self, text: &str) -> Admin<'_> {
-        let text = text.strip_prefix("http://").unwrap_or(text);
-        let admin = Admin::parse(text, self.security.as_deref().map_or(Transport::Plain, Transport::Client));
-        Admin { address: with_port(&admin.address, DEFAULT_PORT), ..admin }
+    fn admin(&self, text: &str) -> Result<AdminClient, String> {
+        AdminClient::parse(text, Transport::of(self.security.as_deref()))
     }
 
     /// Queries the servers that the command line names, or the default ones.
-    pub(super) fn servers(&self) -> Outcome<Servers<'_>> {
+    pub(super) fn servers(&self) -> Outcome<Servers> {
         if let Some(config) = &self.config {
             return Ok(self.configured(config));
         }
-        let admins = self.target.admin.iter().map(|text| Endpoint { admin: Some(self.admin(text)), client: None });
+        let admin = |text: &str| self.admin(text).map(|admin| Endpoint { admin: Some(admin), client: None });
         let client = |text: &str| {
             // A connection string may end with a chroot.
             let address = with_port(text.split('/').next().unwrap_or_default(), DEFAULT_CLIENT_PORT);
             Endpoint { admin: None, client: Some(address) }
         };
-        let named: Vec<_> = admins.chain(self.target.server.iter().map(|text| client(text))).collect();
+        let mut named = self.target.admin.iter().map(|text| admin(text)).collect::<Result<Vec<_>, _>>()?;
+        named.extend(self.target.server.iter().map(|text| client(text)));
         let mut results = in_parallel(&named, |endpoint| self.ask(endpoint.clone()));
         if named.is_empty() {
-            results.push(self.ask(Endpoint { admin: Some(self.admin(DEFAULT_ADDRESS)), client: None }));
+            results.push(self.ask(admin(DEFAULT_ADDRESS)?));
             if results[0].is_err() {
                 results.push(self.ask(client("127.0.0.1")));
             }
@@ -142,7 +143,7 @@ impl<'a> Discovery<'a> {
         let errors: Vec<_> = results.iter().filter_map(|result| result.as_ref().err().cloned()).collect();
         let responses: Vec<_> = results.into_iter().flatten().collect();
         if responses.is_empty() {
-            let hint = "name the admin server of a running member (HOST:8080), its client port (--server HOST:2181), or \
+            let hint = "name the admin server of a running member (--admin HOST:8080), its client port (--server HOST:2181), or \
                         its configuration (--config zoo.cfg)";
             return Err(Failure::new(format!("no server responds: {}", errors.join("; "))).hint(hint));
         }
@@ -150,15 +151,16 @@ impl<'a> Discovery<'a> {
     }
 
     /// Returns the members of a configuration file, or those that the local server knows, if it runs.
-    fn configured<'c>(&'c self, config: &'c ServerConfig) -> Servers<'c> {
+    fn configured(&self, config: &ServerConfig) -> Servers {
         let security = self.security.as_deref();
         let own =
-            Endpoint { admin: Admin::local(config, security), client: config.client.as_ref().and_then(local_address) };
+            Endpoint { admin: local_admin(config, security), client: config.client.as_ref().and_then(local_address) };
         let Some(in_file) = config.peer.ensemble.as_deref() else { return Servers::Standalone(own) };
-        let active = own.admin.as_ref().and_then(|admin| Ensemble::read(&history(admin).ok()?.members));
+        let active =
+            own.admin.as_ref().and_then(|admin| Ensemble::read(&admin.get::<HistoryReport>("history").ok()?.members));
         let ensemble = active.unwrap_or_else(|| Ensemble::clone(in_file));
         let endpoint = |member: &Member| {
-            let admin = admin_address(config, member).map(|address| Admin::of_member(config, security, address));
+            let admin = admin_address(config, member).map(|address| member_admin(config, security, address));
             (member.sid, if member.sid == config.peer.sid { own.clone() } else { Endpoint { admin, client: None } })
         };
         let endpoints = ensemble.members.iter().map(endpoint).collect();
@@ -166,13 +168,13 @@ impl<'a> Discovery<'a> {
     }
 
     /// Asks one server for its id and its members. Only Quorate's admin server lists them without a quorum.
-    fn ask<'e>(&'e self, mut endpoint: Endpoint<'e>) -> Result<Response<'e>, String> {
+    fn ask(&self, mut endpoint: Endpoint) -> Result<Response, String> {
         if self.target.admin.is_empty() && endpoint.admin.is_none() {
             endpoint.admin = endpoint.client.as_deref().and_then(|client| self.admin_next_to(client));
         }
         let mut response = Response::default();
         if let Some(admin) = &endpoint.admin {
-            match history(admin) {
+            match admin.get("history") {
                 Ok(HistoryReport { server, members, in_quorum, admin_servers, .. }) => {
                     let (sid, ensemble, is_standalone) = (Some(server), Ensemble::read(&members), members.is_empty());
                     return Ok(Response {
@@ -184,10 +186,10 @@ impl<'a> Discovery<'a> {
                         others: admin_servers,
                     });
                 }
-                Err(Some(why)) if endpoint.client.is_none() => return Err(why),
+                Err(e) if endpoint.client.is_none() && e.cause != Cause::UnknownCommand => return Err(e.to_string()),
                 Err(_) => {}
             }
-            let configuration = admin.call("GET", "configuration", None, TIMEOUT).unwrap_or_default();
+            let configuration = admin.get::<Value>("configuration").unwrap_or_default();
             response.sid = configuration["server_id"].as_i64().map(Sid);
             let port = configuration["client_port"].as_u64();
             endpoint.client = endpoint.client.or_else(|| Some(format!("{}:{}", host_of(&admin.address), port?)));
@@ -209,14 +211,14 @@ impl<'a> Discovery<'a> {
     }
 
     /// Returns the admin server on the default port of a client port's host, unless it belongs to another server.
-    fn admin_next_to(&self, client: &str) -> Option<Admin<'_>> {
-        let (admin, port) = (self.admin(host_of(client)), port_of(client)?);
-        let is_same = match admin.call("GET", "configuration", None, TIMEOUT) {
+    fn admin_next_to(&self, client: &str) -> Option<AdminClient> {
+        let (admin, port) = (self.admin(host_of(client)).ok()?, port_of(client)?);
+        let is_same = match admin.get::<Value>("configuration") {
             // A server that has only a secure client port reports -1.
             Ok(configuration) => [i64::from(port), -1].contains(&configuration["client_port"].as_i64()?),
             Err(error) if error.status.is_none() => false,
             // A server without a quorum does not report its port, but its server lines may.
-            Err(_) => Ensemble::read(&history(&admin).ok()?.members)?
+            Err(_) => Ensemble::read(&admin.get::<HistoryReport>("history").ok()?.members)?
                 .members
                 .iter()
                 .any(|member| member.client.as_deref().is_none_or(|client| port_of(client) == Some(port))),
@@ -240,14 +242,8 @@ impl<'a> Discovery<'a> {
     }
 }
 
-/// Runs the admin command `history`. The error is `None` if the server lacks that command.
-fn history(admin: &Admin<'_>) -> Result<HistoryReport, Option<String>> {
-    let body = admin.call("GET", "history", None, TIMEOUT).map_err(|e| (!e.is_unknown_command()).then_some(e.text))?;
-    serde_json::from_value(body).map_err(|e| Some(format!("{}: unexpected response to history: {e}", admin.address)))
-}
-
 /// Merges the responses. The newest configuration wins, and among equal versions that of a serving member.
-fn combine(responses: Vec<Response<'_>>) -> Outcome<Servers<'_>> {
+fn combine(responses: Vec<Response>) -> Outcome<Servers> {
     let listed = responses.iter().filter_map(|response| Some((response.ensemble.as_ref()?, response.is_serving)));
     let Some((ensemble, _)) = listed.max_by_key(|(ensemble, is_serving)| (ensemble.version, *is_serving)) else {
         return Ok(match &responses[..] {
@@ -267,7 +263,7 @@ fn combine(responses: Vec<Response<'_>>) -> Outcome<Servers<'_>> {
         let text = format!("{} does not belong to the same ensemble as the other servers", other.endpoint.address());
         return Err(Failure::new(text).hint("name the servers of one ensemble"));
     }
-    let mut endpoints: BTreeMap<Sid, Endpoint<'_>> =
+    let mut endpoints: BTreeMap<Sid, Endpoint> =
         responses.iter().filter_map(|response| Some((response.sid?, response.endpoint.clone()))).collect();
     for (response, admin) in responses.iter().filter_map(|response| Some((response, response.endpoint.admin.as_ref()?)))
     {
@@ -277,7 +273,7 @@ fn combine(responses: Vec<Response<'_>>) -> Outcome<Servers<'_>> {
             let is_alone = ensemble.members.iter().filter(|m| host_of(&m.quorum) == host).count() == 1;
             let guess = port_of(&admin.address).filter(|_| is_alone).map(|port| format!("{host}:{port}"));
             if let Some(address) = response.others.get(&member.sid.0).cloned().or(guess) {
-                endpoints.entry(member.sid).or_default().admin.get_or_insert(Admin { address, ..admin.clone() });
+                endpoints.entry(member.sid).or_default().admin.get_or_insert(AdminClient { address, ..admin.clone() });
             }
         }
     }

@@ -7,6 +7,7 @@ use std::process::ExitCode;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use quorate_client::admin::{AdminClient, Method};
 use quorate_client::health::StopDecision;
 use quorate_client::probe::Transport;
 use quorate_config::client_tls::security;
@@ -16,8 +17,8 @@ use quorate_support::output::print_line;
 use serde::Deserialize;
 
 use self::member::LocalMember;
+use crate::admin::DEFAULT_ADDRESS;
 pub use crate::admin::DEV_CONFIG;
-use crate::admin::{Admin, DEFAULT_ADDRESS};
 use crate::args::MayStop;
 use crate::screen::print_json;
 
@@ -49,28 +50,17 @@ impl MayStopResponse {
     }
 }
 
-impl Admin<'_> {
-    /// Asks whether the member with the id `server` may stop. `None` means the queried server itself.
-    fn ask(&self, server: Option<i64>) -> Result<MayStopResponse, String> {
-        let describe = |e: &dyn std::fmt::Display| {
-            format!("{}: {e}; expected the admin server of a running quorate, as in 127.0.0.1:8080", self.address)
-        };
-        let server = server.map(|sid| format!("?server={sid}")).unwrap_or_default();
-        let text = self.get(&format!("may_stop{server}"), RESPONSE_TIMEOUT).map_err(|e| describe(&e))?;
-        // Older servers use the second wording, and may still be running during a rolling upgrade.
-        if text.contains("port requires TLS") || text.contains("speaks TLS") {
-            return Err(describe(&"this port requires TLS (pass --tls --ca FILE)"));
-        }
-        let body = text.split_once("\r\n\r\n").map_or("", |(_, body)| body);
-        let response: MayStopResponse =
-            serde_json::from_str(body).map_err(|_| describe(&"the response is not a valid may_stop result"))?;
-        if response.short.is_none() {
-            return Err(describe(
-                &response.error.unwrap_or_else(|| "the server does not support the command may_stop".to_owned()),
-            ));
-        }
-        Ok(response)
+/// Asks whether the member with the id `server` may stop. `None` means the queried server itself.
+fn ask_admin(admin: &AdminClient, server: Option<i64>) -> Result<MayStopResponse, String> {
+    let server = server.map(|sid| format!("?server={sid}")).unwrap_or_default();
+    let sent = admin.with_timeout(RESPONSE_TIMEOUT).send(Method::GET, &format!("may_stop{server}"));
+    // A no comes with an error too.
+    let response: MayStopResponse = sent.and_then(|mut response| response.json()).map_err(|e| e.to_string())?;
+    if response.short.is_none() {
+        let why = response.error.as_deref().unwrap_or("the server does not support the command may_stop");
+        return Err(format!("{}: {why}; expected the admin server of a running quorate", admin.address));
     }
+    Ok(response)
 }
 
 /// Runs `quorate may-stop`, which retries until the answer is yes or `--wait` has elapsed.
@@ -112,18 +102,19 @@ fn final_answer(options: &MayStop) -> Result<MayStopResponse, String> {
     let uses_client_tls = options.config.is_none() || options.tls.is_wanted();
     let security = if uses_client_tls { security(&options.tls, None)? } else { None };
     let member = options.config.as_deref().map(|file| LocalMember::load(file, security.clone())).transpose()?;
-    let transport = security.as_deref().map_or(Transport::Plain, Transport::Client);
+    let address = if options.address.is_empty() { DEFAULT_ADDRESS } else { &options.address };
+    let admin = AdminClient::parse(address, Transport::of(security.as_deref()))?;
     let ask = || match &member {
         Some(Some(member)) if options.wait > 0 => member.ask_in_turn(),
         Some(Some(member)) => member.ask(),
         Some(None) => Ok(MayStopResponse::not_a_member()),
         None if options.address.is_empty() => {
-            let answer = Admin::parse(DEFAULT_ADDRESS, transport).ask(options.server);
+            let answer = ask_admin(&admin, options.server);
             answer.map_err(|why| {
                 format!("{why}. For a server on another port, pass --admin HOST:PORT or --config zoo.cfg")
             })
         }
-        None => Admin::parse(&options.address, transport).ask(options.server),
+        None => ask_admin(&admin, options.server),
     };
     let (began, wait) = (Instant::now(), Duration::from_secs(options.wait));
     loop {

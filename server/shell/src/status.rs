@@ -145,7 +145,7 @@ impl Report {
     }
 
     /// Reports servers whose ensemble is not known, so that its fault tolerance cannot be judged.
-    fn of_unlisted(discovery: &Discovery<'_>, endpoints: &[Endpoint<'_>]) -> Self {
+    fn of_unlisted(discovery: &Discovery<'_>, endpoints: &[Endpoint]) -> Self {
         let rows = in_parallel(endpoints, |endpoint| {
             let status = query::status(discovery, endpoint, None).ok();
             let (id, in_sync) = status.as_ref().map_or((0, false), |status| (status.sid, status.serving));

@@ -9,6 +9,7 @@ use std::process::ExitCode;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use quorate_client::admin::{AdminClient, Cause};
 use quorate_client::failure::{Failure, Outcome};
 use quorate_client::terminal::print_failure;
 use quorate_support::exit::Exit;
@@ -19,7 +20,7 @@ use quorate_support::text;
 
 use self::sample::{Missing, Sample};
 use self::terminal::{END_OF_INPUT, Terminal};
-use crate::admin::{Admin, LOGIN_VARIABLE, in_parallel, login};
+use crate::admin::{LOGIN_VARIABLE, in_parallel, login};
 use crate::args::status::{Rank, Top};
 use crate::discovery::{Discovery, Endpoint, Servers, with_progress};
 
@@ -40,13 +41,13 @@ struct Sampler<'a> {
     discovery: &'a Discovery<'a>,
     login: Option<String>,
     /// Each server's id and admin server, where they are known.
-    servers: Vec<(Option<i64>, Option<Admin<'a>>)>,
+    servers: Vec<(Option<i64>, Option<AdminClient>)>,
     discovered_at: Instant,
 }
 
 impl<'a> Sampler<'a> {
     fn new(discovery: &'a Discovery<'a>, login: Option<String>) -> Outcome<Self> {
-        let unnamed = |endpoint: Endpoint<'a>| (None, endpoint.admin);
+        let unnamed = |endpoint: Endpoint| (None, endpoint.admin);
         let servers = match discovery.servers()? {
             Servers::Members(ensemble, mut endpoints) => {
                 let ids = ensemble.members.iter().map(|member| member.sid);
@@ -58,22 +59,17 @@ impl<'a> Sampler<'a> {
         Ok(Self { discovery, login, servers, discovered_at: Instant::now() })
     }
 
-    fn ask(&self, server: Option<i64>, admin: Option<&Admin<'_>>, rank: Rank) -> Result<LoadReport, Missing> {
+    fn ask(&self, server: Option<i64>, admin: Option<&AdminClient>, rank: Rank) -> Result<LoadReport, Missing> {
         let missing = |error| Missing { server, error, is_denied: false };
         let unknown = "its admin server is not known: name it, or list it in quorate.console.servers";
         let admin = admin.ok_or_else(|| missing(unknown.to_owned()))?;
-        let body =
-            admin.call("GET", &format!("top?sort={}", rank.name()), self.login.as_deref(), TIMEOUT).map_err(|e| {
-                if e.is_unknown_command() {
-                    return missing(format!(
-                        "{}: ZooKeeper and older Quorate servers do not report their load",
-                        admin.address
-                    ));
-                }
-                Missing { is_denied: e.status == Some(401), ..missing(e.text) }
-            })?;
-        let report: LoadReport = serde_json::from_value(body)
-            .map_err(|e| missing(format!("{}: unexpected response: {e}", admin.address)))?;
+        let admin = admin.with_login(self.login.as_deref()).with_timeout(TIMEOUT);
+        let report: LoadReport = admin.get(&format!("top?sort={}", rank.name())).map_err(|e| match e.cause {
+            Cause::UnknownCommand => {
+                missing(format!("{}: ZooKeeper and older Quorate servers do not report their load", e.address))
+            }
+            _ => Missing { is_denied: e.status == Some(401), ..missing(e.to_string()) },
+        })?;
         if server.is_some_and(|id| id != report.server) {
             return Err(missing(format!("{}: another server responds there", admin.address)));
         }

@@ -9,8 +9,9 @@ use std::time::Duration;
 
 use clap::ArgMatches;
 use clap::parser::ValueSource;
+use quorate_client::admin::{AdminClient, Cause, Method};
 use quorate_client::health::report::parse_srvr;
-use quorate_client::probe::Probe;
+use quorate_client::probe::{Probe, Transport};
 use quorate_config::admin_address::{admin_address, host_of};
 use quorate_config::{Environment, ServerConfig, load};
 use quorate_core::ids::Sid;
@@ -116,19 +117,20 @@ impl Search {
             return Ok(Target::default());
         }
         let dev = Target::of_dev(&self.dev_dir);
-        let ask = |port, request: &[u8]| {
-            let probe = Probe { response_max: PROBE_RESPONSE_MAX, ..Probe::new(None, PROBE_TIMEOUT) };
-            probe.exchange(&loopback(port).to_string(), request)
-        };
         if port == Port::Admin {
             // Many other programs use this port.
-            let response = ask(self.admin_port, b"GET /commands/ruok HTTP/1.0\r\nHost: localhost\r\n\r\n");
-            let is_admin_server = response.is_ok_and(|text| text.contains("\"command\"") || text.contains("TLS"));
+            let admin = AdminClient::new(loopback(self.admin_port).to_string(), "commands", Transport::Plain);
+            let is_admin_server =
+                match admin.send(Method::GET, "ruok").and_then(|mut it| it.json::<serde_json::Value>()) {
+                    Ok(result) => result["command"].is_string(),
+                    Err(e) => e.cause == Cause::NeedsTls,
+                };
             return if is_admin_server { Ok(Target::default()) } else { dev };
         }
         let default = loopback(self.client_port).to_string();
         let is_dev_port = dev.iter().filter_map(Target::servers).flat_map(|all| all.split(',')).any(|s| s == default);
-        match ask(self.client_port, b"srvr") {
+        let probe = Probe { response_max: PROBE_RESPONSE_MAX, ..Probe::new(None, PROBE_TIMEOUT) };
+        match probe.exchange(&default, b"srvr") {
             // Consecutive commands then use one server, and so each sees the writes of the one before.
             Ok(text) if is_dev_port && parse_srvr(Sid(0), &text).is_some_and(|status| status.serving) => {
                 dev.map(|dev| Target { connect: None, ..dev })
@@ -247,7 +249,7 @@ mod tests {
         assert!(!is_dev(search(CLOSED, CLOSED), Port::Client), "it does not run");
 
         let _control = UnixListener::bind(dir.join("control")).unwrap();
-        let (other, admin) = (mock(SERVING), mock(r#"{"command": "ruok"}"#));
+        let (other, admin) = (mock(SERVING), mock("HTTP/1.1 200 OK\r\n\r\n{\"command\": \"ruok\"}"));
         assert!(is_dev(search(CLOSED, admin), Port::Client) && is_dev(search(other, mock("<html>")), Port::Admin));
         assert!(!is_dev(search(other, admin), Port::Client) && !is_dev(search(other, admin), Port::Admin));
         assert!(!is_dev(search(mock(""), admin), Port::Client), "another server may speak only TLS");

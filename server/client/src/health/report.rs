@@ -163,12 +163,17 @@ pub fn product_version(text: &str) -> String {
     }
 }
 
+/// Returns whether this is ZooKeeper's response, to a four-letter word or an admin command, while it has no leader.
+pub(crate) fn is_not_serving(text: &str) -> bool {
+    text.contains("not currently serving")
+}
+
 /// Parses the output of the four-letter word `srvr`, from either ZooKeeper or Quorate.
 #[must_use]
 pub fn parse_srvr(sid: Sid, text: &str) -> Option<ServerStatus> {
     let value = |key: &str| text.lines().find_map(|line| line.strip_prefix(key)).map(str::trim);
     let number = |key: &str| value(key).and_then(|text| text.parse().ok());
-    if text.contains("not currently serving") {
+    if is_not_serving(text) {
         return Some(ServerStatus { sid: sid.0, role: Role::Looking.name().to_owned(), ..ServerStatus::default() });
     }
     let mode = value("Mode:").filter(|mode| parse_role(mode).is_some())?;

@@ -1,21 +1,22 @@
 //! `quorate may-stop --config`: asks about the member on this machine, which may be hung or down.
 
-use std::io::{self, ErrorKind};
+use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
+use quorate_client::admin::{AdminClient, Cause, Method};
 use quorate_client::health::{self, StopDecision};
-use quorate_client::probe::{Probe, Transport};
+use quorate_client::probe::{Probe, RESPONSE_MAX};
 use quorate_config::admin_address::admin_addresses;
 use quorate_config::problem::NOT_A_MEMBER;
 use quorate_config::{Environment, ServerConfig, load};
 use quorate_core::config::Member;
 use quorate_tls::ClientTls;
 
-use super::MayStopResponse;
-use crate::admin::{Admin, RESPONSE_MAX, local_address};
+use super::{MayStopResponse, ask_admin};
+use crate::admin::{local_address, local_admin, member_admin};
 
 /// A member that responds on none of its ports for this long is hung.
 const HUNG_TIMEOUT: Duration = Duration::from_secs(4);
@@ -30,15 +31,6 @@ enum Liveness {
     Silent,
     /// The port is not configured, or the check failed for another reason.
     Unknown,
-}
-
-impl Liveness {
-    fn of_error(error: &io::Error) -> Self {
-        match error.kind() {
-            ErrorKind::ConnectionRefused | ErrorKind::TimedOut | ErrorKind::WouldBlock => Self::Silent,
-            _ => Self::Unknown,
-        }
-    }
 }
 
 pub(super) struct LocalMember {
@@ -58,12 +50,12 @@ impl LocalMember {
     }
 
     /// Returns the member's own admin server, if it is enabled and has a fixed port.
-    fn admin(&self) -> Option<Admin<'_>> {
-        Admin::local(&self.config, self.security.as_deref())
+    fn admin(&self) -> Option<AdminClient> {
+        local_admin(&self.config, self.security.as_deref())
     }
 
-    fn admin_at(&self, address: String) -> Admin<'_> {
-        Admin::of_member(&self.config, self.security.as_deref(), address)
+    fn admin_at(&self, address: String) -> AdminClient {
+        member_admin(&self.config, self.security.as_deref(), address)
     }
 
     fn others(&self) -> impl Iterator<Item = &Member> {
@@ -99,7 +91,7 @@ impl LocalMember {
         let own = match self.admin() {
             None => Err("the admin server is disabled or has no fixed port".to_owned()),
             Some(own) if admin == Liveness::Silent => Err(format!("{} does not respond", own.address)),
-            Some(own) => own.ask(Some(sid)),
+            Some(own) => ask_admin(&own, Some(sid)),
         };
         own.or_else(|why| match self.ask_others() {
             Some(response) => Ok(response),
@@ -118,24 +110,23 @@ impl LocalMember {
 
     fn check_admin_port(&self) -> Liveness {
         let Some(admin) = self.admin() else { return Liveness::Unknown };
-        match admin.get("health", HUNG_TIMEOUT) {
-            Ok(response) if response.split(' ').nth(1) == Some("200") => Liveness::Alive,
+        match admin.with_timeout(HUNG_TIMEOUT).send(Method::GET, "health").map(|response| response.status()) {
+            Ok(200) => Liveness::Alive,
             // The HTTP thread answers, but the server's thread does not.
-            Ok(response) if response.split(' ').nth(1) == Some("503") => Liveness::Silent,
-            Ok(_) => Liveness::Unknown,
-            Err(e) => Liveness::of_error(&e),
+            Ok(503) => Liveness::Silent,
+            Err(e) if e.cause == Cause::Silent => Liveness::Silent,
+            _ => Liveness::Unknown,
         }
     }
 
     fn check_client_port(&self) -> Liveness {
         let Some(address) = self.config.client.as_ref().and_then(local_address) else { return Liveness::Unknown };
-        let (transport, timeout) = (Transport::Plain, HUNG_TIMEOUT);
-        let probe = Probe { transport, connect_timeout: timeout, timeout, response_max: RESPONSE_MAX };
-        match probe.exchange(&address, b"srvr") {
+        let probe = Probe { response_max: RESPONSE_MAX, ..Probe::new(None, HUNG_TIMEOUT) };
+        match probe.exchange(&address, b"srvr").map_err(|e| e.kind()) {
             // Only the server's thread answers, or closes a connection that is over the limit.
-            Ok(_) => Liveness::Alive,
-            Err(e) if e.kind() == ErrorKind::ConnectionReset => Liveness::Alive,
-            Err(e) => Liveness::of_error(&e),
+            Ok(_) | Err(ErrorKind::ConnectionReset) => Liveness::Alive,
+            Err(ErrorKind::ConnectionRefused | ErrorKind::TimedOut | ErrorKind::WouldBlock) => Liveness::Silent,
+            Err(_) => Liveness::Unknown,
         }
     }
 
@@ -145,7 +136,8 @@ impl LocalMember {
         let sid = Some(self.config.peer.sid.0);
         let answers: Vec<MayStopResponse> = thread::scope(|scope| {
             let admins = self.others().flat_map(|other| admin_addresses(&self.config, other));
-            let asked: Vec<_> = admins.map(|address| scope.spawn(move || self.admin_at(address).ask(sid))).collect();
+            let asked: Vec<_> =
+                admins.map(|address| scope.spawn(move || ask_admin(&self.admin_at(address), sid))).collect();
             asked.into_iter().filter_map(|thread| thread.join().ok()?.ok()).collect()
         });
         // Prefer a yes: it is based on members that were seen in sync, whereas a no may only mean that they were

@@ -2,18 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
-use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_client::admin::{AdminClient, DEFAULT_PORT, Method};
 use quorate_client::probe::Transport;
 use quorate_config::admin_address::host_of;
 use quorate_config::client_tls::security;
 use quorate_core::ids::{Position, Sid};
 use quorate_support::history_report::HistoryReport;
-use quorate_tls::ClientTls;
 use serde_json::Value;
 
-use crate::admin::{Admin, DEFAULT_PORT, in_parallel};
+use crate::admin::in_parallel;
 use crate::args::Members;
 
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -29,28 +28,26 @@ pub(super) struct AdminReports {
     pub(super) errors: Vec<String>,
 }
 
-pub(super) struct AdminClient {
+pub(super) struct AdminServers {
     /// The addresses that discovery starts from, each as `HOST:PORT[/PATH]`.
     seeds: Vec<String>,
-    security: Option<Arc<ClientTls>>,
+    transport: Transport,
 }
 
-impl AdminClient {
+impl AdminServers {
     pub(super) fn new(options: &Members) -> Result<Self, String> {
         let hosts = options.server.split('/').next().unwrap_or_default().split(',');
         let defaults = || hosts.map(|server| format!("{}:{DEFAULT_PORT}", host_of(server.trim()))).collect();
         let seeds = if options.admin.is_empty() { defaults() } else { options.admin.clone() };
-        Ok(Self { seeds, security: security(&options.tls, None)? })
+        Ok(Self { seeds, transport: Transport::of(security(&options.tls, None)?.as_deref()) })
     }
 
-    fn request(&self, target: &str, method: &str, command: &str, login: Option<&str>) -> Result<Value, String> {
-        let admin = Admin::parse(target, self.security.as_deref().map_or(Transport::Plain, Transport::Client));
-        admin.call(method, command, login, RESPONSE_TIMEOUT).map_err(|error| error.text)
+    fn client(&self, target: &str) -> Result<AdminClient, String> {
+        Ok(AdminClient::parse(target, self.transport.clone())?.with_timeout(RESPONSE_TIMEOUT))
     }
 
     pub(super) fn history(&self, target: &str) -> Result<HistoryReport, String> {
-        let body = self.request(target, "GET", "history", None)?;
-        serde_json::from_value(body).map_err(|e| format!("{target}: unexpected response to history: {e}"))
+        self.client(target)?.get("history").map_err(|e| e.to_string())
     }
 
     /// Queries the given addresses, and those that their responses name.
@@ -69,6 +66,7 @@ impl AdminClient {
                 }
             }
             for (target, report) in survey.reports.values() {
+                let target = target.strip_prefix("http://").unwrap_or(target);
                 let path = target.find('/').map_or("", |at| &target[at..]);
                 let missing = report.admin_servers.iter().filter(|(id, _)| !survey.reports.contains_key(&Sid(**id)));
                 next.extend(missing.map(|(_, address)| format!("{address}{path}")));
@@ -92,6 +90,7 @@ impl AdminClient {
         if dry_run {
             command.push_str("&dry_run=true");
         }
-        self.request(target, "POST", &command, Some(login)).map(drop)
+        let sent = self.client(target)?.with_login(Some(login)).send(Method::POST, &command);
+        sent.and_then(|mut response| response.result::<Value>()).map(drop).map_err(|e| e.to_string())
     }
 }

@@ -19,7 +19,7 @@ use quorate_support::output::print_line;
 use quorate_support::time_text::Utc;
 use serde_json::{Value, json};
 
-use self::admin::{AdminClient, AdminReports};
+use self::admin::{AdminReports, AdminServers};
 use self::plan::{Plan, list, plan};
 use crate::args::Members;
 use crate::screen::print_json;
@@ -48,7 +48,7 @@ pub(super) fn resolve(
     if let Some(file) = file {
         return offline::run(file, keep, yes, options);
     }
-    let client = AdminClient::new(options)?;
+    let client = AdminServers::new(options)?;
     let survey = client.survey();
     survey.errors.iter().for_each(|error| eprintln!("{}", escaped(error)));
     if survey.reports.is_empty() {
@@ -145,7 +145,7 @@ fn show(survey: &AdminReports, plan: Option<&Option<Plan>>, as_json: bool) {
 }
 
 /// Waits until every server in the plan is part of a quorum again.
-fn await_quorum(client: &AdminClient, survey: &AdminReports, plan: &Plan) -> Outcome {
+fn await_quorum(client: &AdminServers, survey: &AdminReports, plan: &Plan) -> Outcome {
     let (began, mut announced) = (Instant::now(), false);
     for id in [&plan.keep].into_iter().chain(&plan.set_aside) {
         loop {
@@ -173,7 +173,7 @@ fn await_quorum(client: &AdminClient, survey: &AdminReports, plan: &Plan) -> Out
 
 /// Prints why servers are not serving, for those whose admin servers report a cause.
 pub(super) fn print_causes(options: &Members) {
-    let survey = AdminClient::new(options).map(|client| client.survey()).unwrap_or_default();
+    let survey = AdminServers::new(options).map(|client| client.survey()).unwrap_or_default();
     for (_, report) in survey.reports.values() {
         if let Some(cause) = &report.cause {
             eprintln!("server {}: {}", report.server, escaped(cause));

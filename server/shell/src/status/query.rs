@@ -1,5 +1,6 @@
 //! Queries the status of one server, with the best command that it supports.
 
+use quorate_client::admin::{AdminClient, Cause};
 use quorate_client::four_letter::FourLetterClient;
 use quorate_client::health::report::{DiskUsage, MemoryUsage, NoStatus, ServerStatus, parse_srvr, product_version};
 use quorate_core::config::{Ensemble, Member};
@@ -7,24 +8,23 @@ use quorate_core::event::Role;
 use quorate_core::ids::{Sid, Zxid};
 use serde_json::Value;
 
-use crate::admin::Admin;
-use crate::discovery::{Discovery, Endpoint, TIMEOUT};
+use crate::discovery::{Discovery, Endpoint};
 
 /// Tries Quorate's admin command `condition`, then `srvr` and ZooKeeper's admin commands. `member` is `None` for a server
 /// whose id is not known.
 pub(super) fn status(
     discovery: &Discovery<'_>,
-    endpoint: &Endpoint<'_>,
+    endpoint: &Endpoint,
     member: Option<(&Ensemble, &Member)>,
 ) -> Result<ServerStatus, NoStatus> {
     let sid = member.map(|(_, member)| member.sid);
     let mut zookeeper = None;
     if let Some(admin) = &endpoint.admin {
-        match admin.call("GET", "condition", None, TIMEOUT).map(serde_json::from_value::<ServerStatus>) {
-            Ok(Ok(status)) if !status.role.is_empty() && sid.is_none_or(|sid| sid.0 == status.sid) => {
+        match admin.get::<ServerStatus>("condition") {
+            Ok(status) if !status.role.is_empty() && sid.is_none_or(|sid| sid.0 == status.sid) => {
                 return Ok(status);
             }
-            Err(error) if error.is_unknown_command() => zookeeper = zookeeper_status(admin, sid),
+            Err(error) if error.cause == Cause::UnknownCommand => zookeeper = zookeeper_status(admin, sid),
             _ => {}
         }
     }
@@ -50,13 +50,13 @@ pub(super) fn status(
 }
 
 /// Reads the status from ZooKeeper's admin commands. Returns `None` if another server than `sid` responds.
-fn zookeeper_status(admin: &Admin<'_>, sid: Option<Sid>) -> Option<ServerStatus> {
-    let call = |command| admin.call("GET", command, None, TIMEOUT);
+fn zookeeper_status(admin: &AdminClient, sid: Option<Sid>) -> Option<ServerStatus> {
+    let call = |command| admin.get::<Value>(command);
     let id = match call("configuration") {
         Ok(configuration) => configuration["server_id"].as_i64().filter(|id| sid.is_none_or(|sid| sid.0 == *id))?,
         Err(error) => {
             let looking = ServerStatus { role: Role::Looking.name().to_owned(), ..ServerStatus::default() };
-            return error.text.contains("not currently serving").then_some(looking);
+            return (error.cause == Cause::NotServing).then_some(looking);
         }
     };
     let (all, environment) = (call("server_stats").ok()?, call("environment").unwrap_or_default());
