@@ -210,7 +210,7 @@ pub fn unresponsive() -> StopAdvice {
 
 fn unknown_advice(unknown: &[Sid], sid: Sid) -> StopAdvice {
     let (unknown, configure) = (server_list(unknown), recovery::CONFIGURE_ADDRESSES);
-    let why = format!("{unknown} cannot be queried from here. Ask the leader with --server {sid}, or {configure}.");
+    let why = format!("{unknown} cannot be queried from here. Ask the leader with --id {sid}, or {configure}.");
     advice(StopDecision::Unknown, "Cannot tell", why)
 }
 

@@ -12,8 +12,6 @@ use quorate_tls::ClientTls;
 pub(super) const DEFAULT_ADDRESS: &str = "127.0.0.1:8080";
 /// The configuration of the first server of `quorate dev`, in that command's default directory.
 pub const DEV_CONFIG: &str = "quorate-data/server-1/zoo.cfg";
-/// The environment variable that holds the digest credentials if `--login` is not given.
-pub(super) const LOGIN_VARIABLE: &str = "QUORATE_LOGIN";
 
 /// Returns the admin server of a member of the ensemble that `config` describes. The TLS settings of the command line
 /// take precedence over those of the configuration.
@@ -28,11 +26,6 @@ pub(super) fn member_admin(config: &ServerConfig, security: Option<&ClientTls>, 
 /// Returns the admin server of the local server that runs with `config`, if it is enabled and has a fixed port.
 pub(super) fn local_admin(config: &ServerConfig, security: Option<&ClientTls>) -> Option<AdminClient> {
     Some(member_admin(config, security, local_address(&config.http.admin.as_ref()?.bind)?))
-}
-
-/// Returns the digest credentials from `--login`, or else from the environment.
-pub(super) fn login(option: Option<&String>) -> Option<String> {
-    option.cloned().or_else(|| std::env::var(LOGIN_VARIABLE).ok())
 }
 
 /// Returns the address at which a process on the same machine reaches a listener, or `None` if the system chooses the

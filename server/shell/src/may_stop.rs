@@ -42,7 +42,8 @@ struct MayStopResponse {
 impl MayStopResponse {
     fn not_a_member() -> Self {
         let (short, why) = ("It is not a member", "The configuration has no server.N line for the id in myid.");
-        Self { short: Some(short.to_owned()), why: Some(why.to_owned()), ..Self::default() }
+        let answer = StopDecision::Down.name().to_owned();
+        Self { answer, short: Some(short.to_owned()), why: Some(why.to_owned()), ..Self::default() }
     }
 
     fn is(&self, may: StopDecision) -> bool {

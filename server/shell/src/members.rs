@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use quorate_client::failure::{At as _, Failure, Outcome};
 use quorate_client::four_letter::FourLetterClient;
 use quorate_client::{Address, Client, Error, Login, Phase, Settings, terminal};
+use quorate_config::args::{LOGIN_VARIABLE, login_or_environment};
 use quorate_config::client_tls::security;
 use quorate_core::config::{Ensemble, Member, ReconfigArgs};
 use quorate_core::error::ErrorCode;
@@ -16,7 +17,6 @@ use quorate_support::exit::Exit;
 use quorate_support::output::print_line;
 use serde_json::json;
 
-use crate::admin::{LOGIN_VARIABLE, login};
 use crate::args::Members;
 use crate::args::members::MembersCommand;
 use crate::force::force;
@@ -52,7 +52,13 @@ fn run(options: &Members) -> Outcome {
         return force(file, *yes, options);
     }
     if let Some(MembersCommand::Resolve { file, keep, yes }) = &options.deed {
-        return resolve(file.as_deref(), keep.map(Sid), *yes, login(options.login.as_ref()).as_deref(), options);
+        return resolve(
+            file.as_deref(),
+            keep.map(Sid),
+            *yes,
+            login_or_environment(options.login.as_deref()).as_deref(),
+            options,
+        );
     }
     let (address, security) = (Address::parse(&options.server)?, security(&options.tls, None)?);
     let four_letter = FourLetterClient::new(security.clone(), address.port());
@@ -70,7 +76,7 @@ fn run(options: &Members) -> Outcome {
 }
 
 fn run_with_session(client: &Client, options: &Members, four_letter: &FourLetterClient) -> Outcome {
-    if let Some(login) = login(options.login.as_ref()) {
+    if let Some(login) = login_or_environment(options.login.as_deref()) {
         client.login("digest", login.as_bytes()).at("")?;
     }
     let current = active_config(client)?;

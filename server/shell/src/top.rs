@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use quorate_client::admin::{AdminClient, Cause};
 use quorate_client::failure::{Failure, Outcome};
 use quorate_client::terminal::print_failure;
+use quorate_config::args::{LOGIN_VARIABLE, login_or_environment};
 use quorate_support::exit::Exit;
 use quorate_support::load_report::LoadReport;
 use quorate_support::output::{is_output_lost, print_bytes};
@@ -20,7 +21,7 @@ use quorate_support::text;
 
 use self::sample::{Missing, Sample};
 use self::terminal::{END_OF_INPUT, Terminal};
-use crate::admin::{LOGIN_VARIABLE, in_parallel, login};
+use crate::admin::in_parallel;
 use crate::args::status::{Rank, Top};
 use crate::discovery::{Discovery, Endpoint, Servers, with_progress};
 
@@ -144,7 +145,7 @@ fn show_live(options: &Top, sampler: &mut Sampler<'_>, mut sample: Sample) -> Ou
 
 fn run(options: &Top) -> Outcome<Sample> {
     let discovery = Discovery::new(&options.target)?;
-    let mut sampler = with_progress(|| Sampler::new(&discovery, login(options.login.as_ref())))?;
+    let mut sampler = with_progress(|| Sampler::new(&discovery, login_or_environment(options.login.as_deref())))?;
     let first = with_progress(|| sampler.sample(options.sort));
     if first.servers.is_empty() {
         let errors: Vec<_> = first.missing.iter().map(Missing::text).collect();
