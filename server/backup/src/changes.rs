@@ -11,13 +11,13 @@ use quorate_core::ids::{Position, Zxid};
 use quorate_support::input::{self, Limit};
 use quorate_support::output::print_bytes;
 use quorate_support::position;
+use quorate_support::progress::Progress;
 use quorate_support::signals::Stop;
 use serde::Deserialize;
 
 use crate::admin::{self, Failure, Server};
 use crate::args::{self, Changes};
 use crate::error::Error;
-use crate::progress::{Progress, note};
 
 /// How long servers that fail are tried before the stream has begun, or with `--no-follow`. This covers an election.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -96,7 +96,7 @@ pub(crate) fn run(options: &Changes) -> Result<(), Error> {
 
 impl Stream<'_> {
     fn follow(&mut self, servers: &[Server]) -> Result<(), Error> {
-        let (began, mut progress, mut reported) = (Instant::now(), Progress::new(), String::new());
+        let (began, mut progress) = (Instant::now(), Progress::start());
         loop {
             let (mut failures, mut unavailable, served_before) = (Vec::new(), 0, self.served_at);
             let mut refusals = Vec::new();
@@ -121,9 +121,8 @@ impl Stream<'_> {
             if is_late && (self.options.no_follow || self.served_at.is_none()) {
                 return Err(problem.into());
             }
-            if self.served_at == served_before && problem != reported && progress.is_due() {
-                note(&format!("{problem}; retrying"));
-                reported = problem;
+            if self.served_at == served_before {
+                progress.report_once(format!("{problem}; retrying"));
             }
             thread::sleep(Duration::from_millis(250));
         }

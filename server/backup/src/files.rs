@@ -5,9 +5,9 @@ use std::io::{self, Read};
 use std::sync::{Arc, Mutex};
 
 use quorate_core::backup::{self, Error, ErrorKind};
+use quorate_support::progress::{Progress, note};
 use quorate_support::text;
 
-use crate::progress::{Progress, note};
 use crate::store::{self, Store};
 
 /// The number of bytes that are read at a time.
@@ -52,7 +52,7 @@ impl Files {
     }
 
     pub(crate) fn with_progress(self) -> Self {
-        Self { progress: Some(Arc::new(Mutex::new(Progress::new()))), ..self }
+        Self { progress: Some(Arc::new(Mutex::new(Progress::start()))), ..self }
     }
 
     /// Converts an error into one that names the location.

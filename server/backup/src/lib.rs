@@ -10,7 +10,6 @@ mod download;
 mod error;
 mod files;
 mod maintain;
-mod progress;
 mod report;
 mod source;
 mod store;

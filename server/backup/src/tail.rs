@@ -3,11 +3,11 @@
 use std::collections::HashMap;
 
 use quorate_core::backup::{At, Copier, File, Mismatch, Recorder};
+use quorate_support::progress::{Progress, note};
 use quorate_support::text;
 use quorate_support::time_text::now_ms;
 
 use crate::admin::Server;
-use crate::progress::{Progress, note};
 
 /// The most bytes of transactions that are held in memory.
 const TAIL_MAX: usize = 1 << 30;
@@ -48,7 +48,7 @@ impl Tail {
 
     fn read_from(&mut self, recorder: &mut Recorder, server: &Server, at: At) -> Result<(), String> {
         let end = |recorder: &Recorder| recorder.cursor().map(|cursor| cursor.zxid).unwrap_or_default();
-        let (mut copier, mut progress) = (Copier::default(), Progress::new());
+        let (mut copier, mut progress) = (Copier::default(), Progress::start());
         for frame in server.feed(end(recorder)) {
             let frame = frame.map_err(|failure| failure.to_string())?;
             let is_status = matches!(frame, quorate_core::backup::Frame::Status(_));

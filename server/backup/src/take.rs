@@ -11,6 +11,7 @@ use quorate_client::admin::Method;
 use quorate_core::backup::{self, ErrorKind, Event, Job, Request, Settings, Store as _, Summary, check_usable};
 use quorate_core::ids::{Millis, Now, Zxid};
 use quorate_support::output::print_line;
+use quorate_support::progress::{Progress, note};
 use quorate_support::signals::Stop;
 use quorate_support::time_text::now_ms;
 use quorate_support::{process, text};
@@ -21,7 +22,6 @@ use crate::args::{Backup, Keep};
 use crate::download;
 use crate::error::{Error, Point};
 use crate::files::Files;
-use crate::progress::{Progress, note};
 
 /// The longest time between two steps of the job.
 const TICK: Duration = Duration::from_millis(25);
@@ -71,7 +71,7 @@ fn report(servers: &[Server], has_succeeded: bool) -> Vec<JoinHandle<()>> {
 
 /// Waits for a server that allows a backup, and puts the one that has the most transactions first.
 fn survey(servers: &mut Vec<Server>, settings: &Settings, files: &Files, stop: &Stop) -> Result<(), Error> {
-    let (began, mut progress, mut reported) = (Instant::now(), Progress::new(), String::new());
+    let (began, mut progress) = (Instant::now(), Progress::start());
     loop {
         let answers = on_all(servers, Server::status).into_iter();
         let answers: Vec<_> = answers.map(|answer| answer.join().expect("a request does not panic")).collect();
@@ -93,10 +93,7 @@ fn survey(servers: &mut Vec<Server>, settings: &Settings, files: &Files, stop: &
         if stop.is_set() || (!settings.follow && millis(began.elapsed()) >= settings.tuning.retry_timeout_ms) {
             return Err(problem.into());
         }
-        if problem != reported && progress.is_due() {
-            note(&format!("{problem}; retrying"));
-            reported = problem;
-        }
+        progress.report_once(format!("{problem}; retrying"));
         thread::sleep(10 * TICK);
     }
 }
@@ -159,7 +156,7 @@ struct Driver<'a> {
 
 impl Driver<'_> {
     fn run(&mut self, settings: Settings, events: &Receiver<Message>, stop: &Stop) -> Result<Summary, backup::Error> {
-        let (began, mut progress, mut requests) = (Instant::now(), Progress::new(), Vec::new());
+        let (began, mut progress, mut requests) = (Instant::now(), Progress::start(), Vec::new());
         let now = || Now { mono_ms: millis(began.elapsed()), wall_ms: now_ms() };
         let (mut job, mut event) = (Job::new(settings, now()), Event::Tick);
         loop {

@@ -1,36 +1,31 @@
 //! Reads a whole subtree: with one recursive list, or level by level with pipelined requests.
 
 use std::collections::HashMap;
-use std::time::{Duration, Instant};
 
 use quorate_core::error::ErrorCode;
-use quorate_support::logging::print_error;
+use quorate_support::progress;
 
 use crate::failure::{At as _, Outcome};
 use crate::{Client, Error, paths};
-
-/// The interval between progress messages on standard error.
-const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Counts the znodes that a long-running command has processed, and reports progress on standard error.
 pub struct Progress {
     verb: &'static str,
     done: usize,
-    last_report: Instant,
+    pace: progress::Progress,
 }
 
 impl Progress {
     /// Starts counting. `verb` begins each progress message, as in "deleted 100 znodes so far".
     pub fn new(verb: &'static str) -> Self {
-        Self { verb, done: 0, last_report: Instant::now() }
+        Self { verb, done: 0, pace: progress::Progress::start() }
     }
 
     /// Counts `more` znodes, and prints a progress message if one is due.
     pub fn add(&mut self, more: usize) {
         self.done += more;
-        if self.last_report.elapsed() >= PROGRESS_INTERVAL {
-            print_error(&format!("{} {} znodes so far", self.verb, self.done));
-            self.last_report = Instant::now();
+        if self.pace.is_due() {
+            progress::note(&format!("{} {} znodes so far", self.verb, self.done));
         }
     }
 }

@@ -21,6 +21,7 @@ use quorate_core::config::{Ensemble, Member};
 use quorate_core::event::Role;
 use quorate_core::ids::Sid;
 use quorate_support::history_report::HistoryReport;
+use quorate_support::progress;
 use quorate_tls::ClientTls;
 use serde_json::Value;
 
@@ -29,7 +30,6 @@ use crate::args::status::Target;
 
 /// How long a server may take to accept a connection, and to respond.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(2);
-const PROGRESS_AFTER: Duration = Duration::from_secs(2);
 const DEFAULT_CLIENT_PORT: u16 = 2181;
 /// The maximum number of addresses on the command line, and of members. Each is queried on its own thread.
 const SERVERS_MAX: usize = 256;
@@ -285,7 +285,7 @@ pub(super) fn with_progress<T>(queries: impl FnOnce() -> T) -> T {
     let (done, waiting) = channel::<()>();
     thread::scope(|scope| {
         scope.spawn(move || {
-            if waiting.recv_timeout(PROGRESS_AFTER) == Err(RecvTimeoutError::Timeout) {
+            if waiting.recv_timeout(progress::INTERVAL) == Err(RecvTimeoutError::Timeout) {
                 eprintln!("waiting for servers that are slow to respond ...");
             }
         });

@@ -15,6 +15,7 @@ use quorate_core::error::ErrorCode;
 use quorate_core::ids::Sid;
 use quorate_support::exit::Exit;
 use quorate_support::output::print_line;
+use quorate_support::progress::Progress;
 use serde_json::json;
 
 use crate::args::Members;
@@ -29,8 +30,6 @@ const CONFIG: &str = "/zookeeper/config";
 const LEADER_CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The delay between polls of the servers' state.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// A progress message is printed once a wait has lasted this long.
-const PROGRESS_AFTER: Duration = Duration::from_secs(2);
 /// The hint for a change that leaves one voter. A client cannot query this setting, so the command cannot check it
 /// beforehand.
 const SINGLE_VOTER_HINT: &str = "a single voter needs standaloneEnabled=false in the servers' zoo.cfg";
@@ -192,15 +191,13 @@ fn reconfigure(client: &Client, change: &ReconfigArgs<'_>, next: &Ensemble) -> O
 /// Polls until `is_wanted` accepts the result or the leader change timeout elapses. Returns whether the result was
 /// accepted, and the last result.
 fn poll_until<T>(poll: impl Fn() -> T, is_wanted: impl Fn(&T) -> bool) -> (bool, T) {
-    let (began, mut announced) = (Instant::now(), false);
+    let (began, mut progress) = (Instant::now(), Progress::start());
     loop {
         let result = poll();
         if is_wanted(&result) || began.elapsed() > LEADER_CHANGE_TIMEOUT {
             return (is_wanted(&result), result);
         }
-        if began.elapsed() > PROGRESS_AFTER && !std::mem::replace(&mut announced, true) {
-            eprintln!("waiting up to {} s for the servers", LEADER_CHANGE_TIMEOUT.as_secs());
-        }
+        progress.report_once(format!("waiting up to {} s for the servers", LEADER_CHANGE_TIMEOUT.as_secs()));
         std::thread::sleep(POLL_INTERVAL);
     }
 }

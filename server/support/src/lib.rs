@@ -14,6 +14,7 @@ pub mod logging;
 pub mod output;
 pub mod position;
 pub mod process;
+pub mod progress;
 pub mod server_history;
 pub mod signals;
 pub mod text;

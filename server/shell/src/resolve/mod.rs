@@ -16,6 +16,7 @@ use quorate_core::ids::Sid;
 use quorate_support::history_report::HistoryReport;
 use quorate_support::logging::escaped;
 use quorate_support::output::print_line;
+use quorate_support::progress::Progress;
 use quorate_support::time_text::Utc;
 use serde_json::{Value, json};
 
@@ -27,7 +28,6 @@ use crate::screen::print_json;
 /// How long the command waits for the servers to serve again after it has sent the decision.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-const PROGRESS_AFTER: Duration = Duration::from_secs(2);
 
 fn usage(text: impl Into<String>) -> Failure {
     Failure { code: 2, ..Failure::new(text.into()) }
@@ -146,7 +146,7 @@ fn show(survey: &AdminReports, plan: Option<&Option<Plan>>, as_json: bool) {
 
 /// Waits until every server in the plan is part of a quorum again.
 fn await_quorum(client: &AdminServers, survey: &AdminReports, plan: &Plan) -> Outcome {
-    let (began, mut announced) = (Instant::now(), false);
+    let (began, mut progress) = (Instant::now(), Progress::start());
     for id in [&plan.keep].into_iter().chain(&plan.set_aside) {
         loop {
             let report = client.history(&survey.reports[id].0);
@@ -162,9 +162,8 @@ fn await_quorum(client: &AdminServers, survey: &AdminReports, plan: &Plan) -> Ou
                 );
                 return Err(Failure::new(text).hint(escaped(&cause).into_owned()));
             }
-            if began.elapsed() > PROGRESS_AFTER && !std::mem::replace(&mut announced, true) {
-                eprintln!("waiting for the servers to synchronise, at most {} s", LEADER_TIMEOUT.as_secs());
-            }
+            progress
+                .report_once(format!("waiting for the servers to synchronise, at most {} s", LEADER_TIMEOUT.as_secs()));
             thread::sleep(POLL_INTERVAL);
         }
     }
