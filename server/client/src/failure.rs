@@ -4,9 +4,6 @@ use quorate_core::error::ErrorCode;
 
 use crate::Error;
 
-/// zkCli's message for a request that an ACL denies.
-const NO_AUTH: &str = "Insufficient permission ";
-
 /// The failure of a command.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Failure {
@@ -16,6 +13,17 @@ pub struct Failure {
     pub hint: Option<String>,
     /// The exit code of the process if this was its last command.
     pub code: u8,
+    /// Why a request failed, where callers act on that.
+    pub cause: Option<Cause>,
+}
+
+/// A reason for the failure of a request.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Cause {
+    /// The server responded with this error.
+    Refused(ErrorCode),
+    /// The connection was lost before the response arrived.
+    ConnectionLoss,
 }
 
 /// The result of a command.
@@ -24,7 +32,7 @@ pub type Outcome<T = ()> = Result<T, Failure>;
 impl Failure {
     /// Creates a failure with exit code 1 and no hint.
     pub fn new(text: impl Into<String>) -> Self {
-        Self { text: text.into(), hint: None, code: 1 }
+        Self { text: text.into(), hint: None, code: 1, cause: None }
     }
 
     /// Sets the hint, replacing any previous one.
@@ -34,19 +42,23 @@ impl Failure {
 
     /// Returns whether the command failed because its connection was lost, so that a retry may succeed.
     pub fn is_connection_loss(&self) -> bool {
-        self.text.contains(&keeper_error("ConnectionLoss", ""))
+        self.cause == Some(Cause::ConnectionLoss)
     }
 
-    /// Returns whether the command failed because an ACL denied a request.
-    pub fn is_permission_denied(&self) -> bool {
-        self.text.contains(NO_AUTH)
+    /// Returns whether the command failed because the server refused a request with this code.
+    pub fn is_refused(&self, code: ErrorCode) -> bool {
+        self.cause == Some(Cause::Refused(code))
     }
 
     /// Describes the failure of a request on the znode `path`.
     pub(crate) fn of(error: Error, path: &str) -> Self {
         match error {
-            Error::Refused(code) => refused(code, path),
-            Error::Lost(why) => Self::new(format!("{}\n{why}", keeper_error("ConnectionLoss", path)).trim_end()).hint(
+            Error::Refused(code) => Self { cause: Some(Cause::Refused(code)), ..refused(code, path) },
+            Error::Lost(why) => Self {
+                cause: Some(Cause::ConnectionLoss),
+                ..Self::new(format!("{}\n{why}", keeper_error("ConnectionLoss", path)).trim_end())
+            }
+            .hint(
                 "check that the server is running, or use other servers: -server HOST:PORT,HOST:PORT (in the \
                  shell: connect HOST:PORT)",
             ),
@@ -55,7 +67,7 @@ impl Failure {
                 "check the credentials; they come from --jaas, --sasl-users or --kerberos, or otherwise from \
                  CLIENT_JVMFLAGS",
             ),
-            Error::Invalid(why) if why.starts_with("Path must start") => {
+            Error::Invalid(why) if !path.is_empty() && !path.starts_with('/') => {
                 Self::new(why).hint(format!("use an absolute path: /{path}"))
             }
             Error::Invalid(why) => Self::new(why),
@@ -97,7 +109,7 @@ fn refused(code: ErrorCode, path: &str) -> Failure {
         }
         ErrorCode::InvalidAcl => about("Acl is not valid ")
             .hint("expected comma-separated scheme:id:perms entries, such as world:anyone:r,digest:USER:HASH:cdrwa"),
-        ErrorCode::NoAuth => about(NO_AUTH).hint(
+        ErrorCode::NoAuth => about("Insufficient permission ").hint(
             "authenticate with `addauth digest USER:PASSWORD`, and check the ACL with `getAcl`. `addauth` accepts \
              a wrong password without an error, but it grants no permissions",
         ),

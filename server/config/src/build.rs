@@ -14,7 +14,7 @@ use quorate_support::encoding;
 use quorate_support::input::{self, Limit};
 
 use crate::members::{self, MemberLine};
-use crate::problem::{self, ConfigError, NOT_A_MEMBER, Origin, Problem};
+use crate::problem::{self, ConfigError, Origin, Problem};
 use crate::settings::Settings;
 use crate::system_properties::SystemProperties;
 use crate::{ListenAddress, ServerConfig, UnknownSettings, dynamic, inactive, is_absent, properties};
@@ -180,16 +180,17 @@ impl ConfigBuilder<'_> {
     }
 
     /// Runs `check` and records its problems as errors only for a member of an ensemble.
-    pub(super) fn for_ensemble(&mut self, check: impl FnOnce(&mut Self)) {
+    pub(super) fn for_ensemble<T>(&mut self, check: impl FnOnce(&mut Self) -> T) -> T {
         let before = self.problems.len();
-        check(self);
+        let result = check(self);
         self.ensemble_problems.extend(self.problems.drain(before..));
+        result
     }
 
     fn ignore_ensemble_problems(&mut self) {
         // The admin server shares the quorum's key store.
         if !self.settings.http.is_secure() {
-            let is_quorum_tls = |problem: &mut Problem| problem.to_string().contains("ssl.quorum.");
+            let is_quorum_tls = |problem: &mut Problem| problem.is_about("ssl.quorum.");
             self.ensemble_problems.extend(self.problems.extract_if(.., is_quorum_tls));
         }
         let problems = self.ensemble_problems.drain(..);
@@ -400,8 +401,10 @@ impl ConfigBuilder<'_> {
             }
         };
         let Some(me) = me else {
-            let what = format!("My id {sid} {NOT_A_MEMBER}; expected a line server.{sid}, or another number in myid");
+            let what =
+                format!("My id {sid} not in the peer list; expected a line server.{sid}, or another number in myid");
             self.problem("", what);
+            self.problems.last_mut().expect("it was just added").is_not_a_member = true;
             return;
         };
         if self.settings.peer_type.is_some_and(|kind| kind != me.kind) {

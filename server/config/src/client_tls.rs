@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use quorate_tls::{ClientTls, CrlSettings, Secret};
+use quorate_tls::{ClientTls, CrlSettings, Secret, StoreProblem};
 
 use crate::args::Tls;
 use crate::client::{ClientSettings, Properties};
@@ -33,12 +33,13 @@ pub fn security(options: &Tls, configuration: Option<&Path>) -> Result<Option<Ar
     {
         tls.crl.enabled.get_or_insert(true);
     }
-    let security = ClientTls::new(&tls, options.key.as_deref()).map_err(|error| {
+    let mut problem = None;
+    let security = ClientTls::load(&tls, options.key.as_deref(), &mut problem).map_err(|error| {
         let hint = if error.key == "crl" {
             ", or pass --crl FILE".to_owned()
-        } else if error.is_missing_key() {
+        } else if problem == Some(StoreProblem::NoPrivateKey) {
             "; if the key is in a separate file, pass --key FILE".to_owned()
-        } else if error.is_about_password() {
+        } else if problem == Some(StoreProblem::Password) {
             format!("; set the password of --cert in the environment variable {PASSWORD_VARIABLE}")
         } else {
             String::new()

@@ -257,6 +257,8 @@ struct UnknownSettings {
     flags: Vec<(Origin, Vec<String>)>,
     /// The system property of each unknown key, and the warning about it.
     keys: Vec<(String, String)>,
+    /// The warnings about keys that resemble a known one.
+    suggestions: Vec<String>,
 }
 
 impl UnknownSettings {
@@ -376,6 +378,7 @@ impl ConfigReader {
             );
             if let Some(name) = table::similar(property) {
                 what = format!("{what}; did you mean {name}?");
+                self.unknown.suggestions.push(format!("{origin}: {what}"));
             }
             self.unknown.keys.push((format!("zookeeper.{property}"), format!("{origin}: {what}")));
             return;
@@ -418,8 +421,7 @@ impl ConfigReader {
             }
         }
         // A misspelt key may explain an error about a missing key, so the suggestions are reported with the errors.
-        let suggestions: Vec<String> =
-            self.unknown.keys.iter().map(|(_, w)| w.clone()).filter(|w| w.contains("did you mean")).collect();
+        let suggestions = std::mem::take(&mut self.unknown.suggestions);
         let memory = settings.memory;
         let input = build::ConfigBuilder {
             settings,

@@ -4,9 +4,6 @@ use std::fmt;
 
 use quorate_support::exit::Exit;
 
-/// The part of ZooKeeper's message for a `myid` without a `server.N` line by which callers recognise that problem.
-pub const NOT_A_MEMBER: &str = "not in the peer list";
-
 /// Where a setting comes from.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Origin {
@@ -50,12 +47,14 @@ pub struct Problem {
     origin: Option<Origin>,
     key: Option<String>,
     message: String,
+    /// Whether the problem is a `myid` without a `server.N` line.
+    pub(super) is_not_a_member: bool,
 }
 
 impl Problem {
     /// Creates a problem with no location or key.
     pub fn new(message: impl Into<String>) -> Self {
-        Self { origin: None, key: None, message: message.into() }
+        Self { origin: None, key: None, message: message.into(), is_not_a_member: false }
     }
     /// Sets the file and line of the problem.
     #[must_use]
@@ -71,6 +70,10 @@ impl Problem {
     /// Replaces the text and keeps the location.
     pub(super) fn reworded(self, message: &str) -> Self {
         Self { message: message.to_owned(), ..self }
+    }
+    /// Returns whether the problem is about a key of this family, such as `ssl.quorum.`.
+    pub(super) fn is_about(&self, family: &str) -> bool {
+        self.key.as_ref().is_some_and(|key| key.trim_start_matches("zookeeper.").starts_with(family))
     }
     /// Sets the key that the problem is about.
     #[must_use]
@@ -106,6 +109,12 @@ impl ConfigError {
     #[must_use]
     pub fn invalid(problems: Vec<Problem>) -> Self {
         Self { problems, exit: Exit::Invalid }
+    }
+
+    /// Returns whether the configuration lacks a `server.N` line for the id in `myid`.
+    #[must_use]
+    pub fn is_not_a_member(&self) -> bool {
+        self.problems.iter().any(|problem| problem.is_not_a_member)
     }
 }
 

@@ -124,7 +124,9 @@ impl ConfigBuilder<'_> {
                 members: ensemble.map(hosts).unwrap_or_default(),
             }
         });
-        let servers = self.take(servers);
+        // The admin server shares the quorum's key store.
+        let servers =
+            if self.settings.http.is_secure() { self.take(servers) } else { self.for_ensemble(|it| it.take(servers)) };
         let (admin, metrics) = (self.admin_keys(), self.metrics_keys());
         self.warn_about_unchecked_revocation(clients.is_some(), metrics.as_ref());
         Tls {

@@ -12,6 +12,7 @@ use quorate_client::restore::{self, Approval, Goal, Journal, Plan, Restored, Ste
 use quorate_client::terminal::ask_confirmation;
 use quorate_client::{Address, Client, Login, Settings};
 use quorate_config::client_tls::security;
+use quorate_core::error::ErrorCode;
 use quorate_core::ids::Zxid;
 use quorate_support::logging::print_error;
 use quorate_support::output::print_line;
@@ -76,7 +77,7 @@ fn connect(options: &Restore) -> Outcome<Client> {
 
 /// Replaces the hints that name commands of the shell.
 fn with_own_flags(failure: Failure) -> Failure {
-    if failure.is_permission_denied() {
+    if failure.is_refused(ErrorCode::NoAuth) {
         failure.hint("pass --login super:PASSWORD or set QUORATE_LOGIN, and check the password")
     } else if failure.is_connection_loss() {
         failure

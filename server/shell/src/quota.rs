@@ -163,7 +163,7 @@ fn check_not_nested(root: &Client, place: &str, path: &str) -> Outcome {
     }
     let below = match Subtree::read(root, place, false, usize::MAX).and_then(Subtree::require_complete) {
         Ok(tree) => tree.nodes,
-        Err(failure) if failure.text.starts_with("Node does not exist") => return Ok(()),
+        Err(failure) if failure.is_refused(ErrorCode::NoNode) => return Ok(()),
         Err(failure) => return Err(failure),
     };
     match below.iter().filter_map(|node| node.path.strip_suffix(LIMITS)).find(|other| *other != place) {

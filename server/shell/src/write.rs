@@ -77,7 +77,7 @@ pub(super) fn create(shell: &mut Shell, words: &ParsedArgs) -> Outcome {
     let acl = words.args.get(2).map_or_else(|| Ok(vec![Acl::world(perm::ALL)]), |text| parse_acl(text))?;
     frame_limit::check(&shell.client, [(path.as_str(), Write::Create { data, acl: &acl, mode })])?;
     let created = shell.client.create(path, data, acl, mode).at(path).map_err(|failure| match paths::parent(path) {
-        Some(parent) if failure.text.starts_with("Node does not exist") => {
+        Some(parent) if failure.is_refused(ErrorCode::NoNode) => {
             failure.hint(format!("the parent must exist first: create {parent}"))
         }
         _ => failure,

@@ -14,7 +14,7 @@ use crate::path::{Role, describe};
 use crate::revocation::Revocation;
 use crate::settings::{ClientAuth, PortGroup, TlsSettings, provider};
 use crate::trust::Trust;
-use crate::{Certificate, TlsConfigError};
+use crate::{Certificate, StoreProblem, TlsConfigError};
 
 /// A client's TLS configuration: the CAs that it trusts and the certificate that it presents.
 #[derive(Clone, Debug)]
@@ -33,6 +33,15 @@ impl ClientTls {
     /// Loads the trust store and the client certificate. `key` names the private key file if the certificate file has
     /// no key.
     pub fn new(settings: &TlsSettings, key: Option<&Path>) -> Result<Self, TlsConfigError> {
+        Self::load(settings, key, &mut None)
+    }
+
+    /// Like [`Self::new`]. On a failure, it also sets `problem` if the key store has one of those problems.
+    pub fn load(
+        settings: &TlsSettings,
+        key: Option<&Path>,
+        problem: &mut Option<StoreProblem>,
+    ) -> Result<Self, TlsConfigError> {
         let error_for = |key| move |what| TlsConfigError { key, what };
         let provider =
             Arc::new(rustls::crypto::CryptoProvider { cipher_suites: settings.cipher_suites(), ..provider() });
@@ -54,8 +63,10 @@ impl ClientTls {
         let (mut config, client_subject) = match settings.key.location.as_deref() {
             None => (builder.with_no_client_auth(), None),
             Some(location) => {
-                let identities =
-                    Identities::load(&settings.key, location, key).map_err(error_for("keyStore.location"))?;
+                let identities = Identities::load(&settings.key, location, key).map_err(|error| {
+                    *problem = error.problem;
+                    error_for("keyStore.location")(error.what)
+                })?;
                 let leaf = &identities.preferred(Role::Client)[0];
                 let subject = Certificate::read(leaf).map_err(error_for("keyStore.location"))?.subject;
                 (builder.with_client_cert_resolver(Arc::new(identities)), Some(subject))

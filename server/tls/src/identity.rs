@@ -10,7 +10,7 @@ use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 
 use crate::Certificate;
-use crate::content::KeyEntry;
+use crate::content::{KeyEntry, StoreError, StoreProblem};
 use crate::path::{self, Role, describe};
 use crate::private_key::PrivateKey;
 use crate::signature::PublicKey;
@@ -37,10 +37,10 @@ struct Request<'a> {
 impl Identities {
     /// Reads a key store. `key_file` holds the private key if the store does not. As in Java, an entry that cannot be used is an error
     /// only if there is no other.
-    pub(super) fn load(settings: &StoreSettings, location: &Path, key_file: Option<&Path>) -> Result<Self, String> {
-        let mut store = settings.read(location)?;
+    pub(super) fn load(settings: &StoreSettings, location: &Path, key_file: Option<&Path>) -> Result<Self, StoreError> {
+        let mut store = settings.open(location)?;
         if let Some(path) = key_file {
-            store.entries = settings.read(path)?.entries;
+            store.entries = settings.open(path)?.entries;
             store.entries.iter_mut().for_each(|entry| entry.certificates.clone_from(&store.certificates));
         }
         let (mut usable, mut failure) = (Vec::new(), None);
@@ -51,9 +51,10 @@ impl Identities {
             }
         }
         if usable.is_empty() {
-            let why = failure.as_deref().unwrap_or(NO_PRIVATE_KEY);
+            let why =
+                failure.unwrap_or(StoreError { problem: Some(StoreProblem::NoPrivateKey), ..NO_PRIVATE_KEY.into() });
             let key_file = key_file.map_or_else(String::new, |path| format!(" with {}", path.display()));
-            return Err(format!("{}{key_file}: {why}", location.display()));
+            return Err(why.within(format!("{}{key_file}", location.display())));
         }
         Ok(Self(usable))
     }
@@ -116,10 +117,10 @@ impl ResolvesClientCert for Identities {
 }
 
 /// Pairs a key with each of its certificates; a renewed certificate may have the key of the old one.
-pub(super) fn certify(KeyEntry { key, certificates }: KeyEntry) -> Result<Vec<CertifiedKey>, String> {
+pub(super) fn certify(KeyEntry { key, certificates }: KeyEntry) -> Result<Vec<CertifiedKey>, StoreError> {
     let key = Arc::new(PrivateKey::load(&key?).map_err(|what| format!("the private key uses {what}"))?);
     if certificates.is_empty() {
-        return Err("the file contains no certificate".to_owned());
+        return Err("the file contains no certificate".into());
     }
     let mut certified = Vec::new();
     for der in &certificates {
@@ -129,7 +130,7 @@ pub(super) fn certify(KeyEntry { key, certificates }: KeyEntry) -> Result<Vec<Ce
         }
     }
     if certified.is_empty() {
-        return Err("the private key does not match any of the certificates".to_owned());
+        return Err("the private key does not match any of the certificates".into());
     }
     Ok(certified)
 }

@@ -7,7 +7,7 @@
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 use sha1::{Digest, Sha1};
 
-use crate::content::{Content, KeyEntry};
+use crate::content::{Content, KeyEntry, StoreError};
 use crate::der::{OCTETS, SEQUENCE, take};
 
 /// The magic number at the start of a JKS file.
@@ -21,14 +21,14 @@ const OTHER_PASSWORD: &str =
     "the key password differs from the store password; make them equal with `keytool -keypasswd`";
 
 /// Reads the keys and certificates of a JKS store.
-pub(super) fn read(bytes: &[u8], password: &str) -> Result<Content, String> {
+pub(super) fn read(bytes: &[u8], password: &str) -> Result<Content, StoreError> {
     let password: Vec<u8> = password.encode_utf16().flat_map(u16::to_be_bytes).collect();
     let at = bytes.len().checked_sub(HASH_LEN).ok_or("the file is truncated")?;
     let (body, checksum) = bytes.split_at(at);
     if hash(&[&password, SALT, body]) != checksum {
-        return Err("the password is wrong, or the file is corrupt".to_owned());
+        return Err(StoreError::wrong_password());
     }
-    entries(body, &password).ok_or_else(|| "the file is corrupt".to_owned())
+    entries(body, &password).ok_or_else(|| "the file is corrupt".into())
 }
 
 /// Parses a store without its checksum. The password is in UTF-16.
@@ -46,7 +46,10 @@ pub(super) fn entries(body: &[u8], password: &[u8]) -> Option<Content> {
                 let encrypted = r.block()?;
                 let chain: Vec<_> = (0..r.number()?).map(|_| r.certificate(version)).collect::<Option<_>>()?;
                 let key = decrypt_key(encrypted, password).map(|key| PrivatePkcs8KeyDer::from(key).into());
-                keys.push(KeyEntry { key: key.ok_or_else(|| OTHER_PASSWORD.to_owned()), certificates: chain });
+                keys.push(KeyEntry {
+                    key: key.ok_or_else(|| StoreError::password(OTHER_PASSWORD)),
+                    certificates: chain,
+                });
             }
             TRUSTED => trusted.push(r.certificate(version)?),
             _ => return None,

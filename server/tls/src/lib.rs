@@ -38,6 +38,7 @@ use rustls::{ClientConfig, ServerConfig};
 
 pub use certificate::{Certificate, Host};
 pub use client::{ClientTls, TlsStream};
+pub use content::StoreProblem;
 use identity::Identities;
 use path::Role;
 pub use quorate_support::time_text::now_ms;
@@ -58,13 +59,13 @@ pub struct TlsConfigError {
 }
 
 impl TlsConfigError {
-    /// Returns whether the error is that the key store contains no private key.
+    /// Returns whether the error is that the key store contains no private key, judging by its message.
     #[must_use]
     pub fn is_missing_key(&self) -> bool {
         self.what.contains(identity::NO_PRIVATE_KEY)
     }
 
-    /// Returns whether the error concerns a password. Every such message of this package contains the word "password".
+    /// Returns whether the error concerns a password. It judges by the message; [`ClientTls::load`] has the cause.
     #[must_use]
     pub fn is_about_password(&self) -> bool {
         self.what.contains("password")
@@ -252,7 +253,11 @@ fn load(
         key: "keyStore.location",
         what: "is not set; expected the file with this server's key and certificate (PEM, PKCS #12 or JKS)".to_owned(),
     })?;
-    let identities = Arc::new(Identities::load(&settings.key, location, None).map_err(error_for("keyStore.location"))?);
+    let identities = Arc::new(
+        Identities::load(&settings.key, location, None)
+            .map_err(|error| error.what)
+            .map_err(error_for("keyStore.location"))?,
+    );
     let trusted = match &settings.trust.location {
         Some(location) => {
             let is_http = matches!(family, PortGroup::Admin | PortGroup::Metrics);

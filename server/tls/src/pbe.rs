@@ -11,6 +11,7 @@ use rustls::pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer};
 use sha1::{Digest, Sha1};
 use sha2::{Sha224, Sha256, Sha384, Sha512, Sha512_224, Sha512_256};
 
+use crate::content::StoreError;
 use crate::der::Value;
 
 /// The maximum iteration count of a key derivation, as in Java.
@@ -18,7 +19,6 @@ const ITERATIONS_MAX: u32 = 5_000_000;
 /// The maximum number of bytes that scrypt may process.
 const SCRYPT_BYTES_MAX: u64 = 1 << 30;
 const PBES2: &str = "1.2.840.113549.1.5.13";
-pub(super) const WRONG_PASSWORD: &str = "the password is wrong, or the file is corrupt";
 const CORRUPT: &str = "the encryption parameters are corrupt";
 
 /// A password in both encodings that the schemes use.
@@ -35,7 +35,7 @@ impl<'a> Password<'a> {
 
     /// Checks the `MacData` of a PKCS #12 file. Writers disagree on whether an empty password has a terminator, so this tries both
     /// forms and keeps the one that matches.
-    pub(super) fn check_mac(&mut self, mac_data: Value<'_>, content: &[u8]) -> Result<(), String> {
+    pub(super) fn check_mac(&mut self, mac_data: Value<'_>, content: &[u8]) -> Result<(), StoreError> {
         let read = || {
             let fields = mac_data.children()?;
             let [algorithm, digest] = fields.first()?.fields()?;
@@ -72,21 +72,21 @@ impl<'a> Password<'a> {
             self.wide.clear();
             return Ok(());
         }
-        Err(WRONG_PASSWORD.to_owned())
+        Err(StoreError::wrong_password())
     }
 
     /// Decrypts an `EncryptedPrivateKeyInfo`.
-    pub(super) fn decrypt_key(&self, encrypted: &[u8]) -> Result<PrivateKeyDer<'static>, String> {
+    pub(super) fn decrypt_key(&self, encrypted: &[u8]) -> Result<PrivateKeyDer<'static>, StoreError> {
         let fields = Value::read(encrypted).and_then(|info| info.fields());
         let [algorithm, data] = fields.ok_or("the encrypted key is corrupt")?;
         let key = self.decrypt(algorithm, &data.octets().ok_or("the encrypted key is corrupt")?)?;
         // A wrong password sometimes yields valid padding, and RC4 has none.
         let is_intact = Value::read(&key).is_some_and(|key| key.children().is_some_and(|fields| fields.len() >= 3));
-        if is_intact { Ok(PrivatePkcs8KeyDer::from(key).into()) } else { Err(WRONG_PASSWORD.to_owned()) }
+        if is_intact { Ok(PrivatePkcs8KeyDer::from(key).into()) } else { Err(StoreError::wrong_password()) }
     }
 
     /// Decrypts `data` with the scheme that the `AlgorithmIdentifier` names.
-    pub(super) fn decrypt(&self, algorithm: Value<'_>, data: &[u8]) -> Result<Vec<u8>, String> {
+    pub(super) fn decrypt(&self, algorithm: Value<'_>, data: &[u8]) -> Result<Vec<u8>, StoreError> {
         let [oid, parameters] = algorithm.fields().ok_or(CORRUPT)?;
         let oid = oid.oid().ok_or(CORRUPT)?;
         if oid == PBES2 {
@@ -112,10 +112,10 @@ impl<'a> Password<'a> {
             }
             _ => return Err(unsupported(&oid)),
         };
-        plain.ok_or_else(|| WRONG_PASSWORD.to_owned())
+        plain.ok_or_else(StoreError::wrong_password)
     }
 
-    fn decrypt_pbes2(&self, algorithm: &[u8], data: &[u8]) -> Result<Vec<u8>, String> {
+    fn decrypt_pbes2(&self, algorithm: &[u8], data: &[u8]) -> Result<Vec<u8>, StoreError> {
         let Ok(EncryptionScheme::Pbes2(scheme)) = EncryptionScheme::try_from(algorithm) else {
             return Err(unsupported("PBES2 with this cipher or key derivation"));
         };
@@ -126,20 +126,20 @@ impl<'a> Password<'a> {
             Kdf::Scrypt(kdf) => {
                 let lanes = 128 * u64::from(kdf.block_size) * u64::from(kdf.parallelization);
                 if kdf.cost_parameter.saturating_mul(lanes) > SCRYPT_BYTES_MAX {
-                    return Err("its scrypt parameters need more than 1 GiB".to_owned());
+                    return Err("its scrypt parameters need more than 1 GiB".into());
                 }
             }
             _ => return Err(unsupported("PBES2 with this key derivation")),
         }
         scheme.decrypt(self.text, data).map_err(|error| match error {
             pkcs5::Error::UnsupportedAlgorithm { oid } => unsupported(&oid.to_string()),
-            _ => WRONG_PASSWORD.to_owned(),
+            _ => StoreError::wrong_password(),
         })
     }
 }
 
-fn unsupported(scheme: &str) -> String {
-    format!("the encryption scheme {scheme} is not supported; export the file again with AES-256-CBC")
+fn unsupported(scheme: &str) -> StoreError {
+    format!("the encryption scheme {scheme} is not supported; export the file again with AES-256-CBC").into()
 }
 
 fn rounds(iterations: u32) -> Result<i32, String> {

@@ -5,7 +5,7 @@ use base64::engine::GeneralPurpose;
 use base64::engine::general_purpose::{GeneralPurposeConfig, NO_PAD};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
-use crate::content::{Content, KeyEntry};
+use crate::content::{Content, KeyEntry, StoreError};
 use crate::der::Value;
 use crate::pbe::Password;
 
@@ -23,7 +23,7 @@ pub(super) fn is_pem(text: &str) -> bool {
 }
 
 /// Reads all certificates and keys. `password` decrypts encrypted keys.
-pub(super) fn read(text: &str, password: Option<&str>) -> Result<Content, String> {
+pub(super) fn read(text: &str, password: Option<&str>) -> Result<Content, StoreError> {
     let (mut keys, mut certificates) = (Vec::new(), Vec::new());
     for (label, body) in blocks(text)? {
         match label {
@@ -38,7 +38,7 @@ pub(super) fn read(text: &str, password: Option<&str>) -> Result<Content, String
         }
     }
     if keys.len() > KEYS_MAX {
-        return Err(format!("the file contains more than {KEYS_MAX} private keys"));
+        return Err(format!("the file contains more than {KEYS_MAX} private keys").into());
     }
     let entries = keys.into_iter().map(|key| KeyEntry { key, certificates: certificates.clone() }).collect();
     Ok(Content { certificates: certificates.clone(), ..Content::new(entries, certificates) })
@@ -68,22 +68,23 @@ fn blocks(text: &str) -> Result<Vec<(&str, &str)>, String> {
     Ok(blocks)
 }
 
-fn private_key(label: &str, body: &str, password: Option<&str>) -> Result<PrivateKeyDer<'static>, String> {
+fn private_key(label: &str, body: &str, password: Option<&str>) -> Result<PrivateKeyDer<'static>, StoreError> {
     match label {
         _ if body.contains("Proc-Type:") => {
             Err("the key uses OpenSSL's legacy PEM encryption, which is not supported; convert it with `openssl pkcs8 \
              -topk8 -in KEY -out NEW`"
-                .to_owned())
+                .into())
         }
         "ENCRYPTED PRIVATE KEY" => {
-            let password = password.ok_or("the key is encrypted, and no password is configured")?;
+            let password =
+                password.ok_or_else(|| StoreError::password("the key is encrypted, and no password is configured"))?;
             let key = Password::new(password).decrypt_key(&decode(label, body)?);
-            key.map_err(|why| format!("cannot decrypt the key: {why}"))
+            key.map_err(|why| why.within("cannot decrypt the key"))
         }
         "DSA PRIVATE KEY" | "OPENSSH PRIVATE KEY" => {
-            Err(format!("{label} is not supported; use RSA, ECDSA or Ed25519 in PKCS #8"))
+            Err(format!("{label} is not supported; use RSA, ECDSA or Ed25519 in PKCS #8").into())
         }
-        _ => PrivateKeyDer::try_from(decode(label, body)?).map_err(|_| format!("the {label} cannot be read")),
+        _ => PrivateKeyDer::try_from(decode(label, body)?).map_err(|_| format!("the {label} cannot be read").into()),
     }
 }
 

@@ -2,10 +2,10 @@
 
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 
-use crate::content::{Content, KeyEntry};
+use crate::content::{Content, KeyEntry, StoreError};
 use crate::der::Value;
 use crate::path::chain_of;
-use crate::pbe::{Password, WRONG_PASSWORD};
+use crate::pbe::Password;
 
 const DATA: &str = "1.2.840.113549.1.7.1";
 const ENCRYPTED_DATA: &str = "1.2.840.113549.1.7.6";
@@ -27,12 +27,12 @@ struct Bag<T> {
 
 #[derive(Default)]
 struct Bags {
-    keys: Vec<Bag<Result<PrivateKeyDer<'static>, String>>>,
+    keys: Vec<Bag<Result<PrivateKeyDer<'static>, StoreError>>>,
     certificates: Vec<Bag<CertificateDer<'static>>>,
 }
 
 /// Reads the keys and certificates of a PKCS #12 store.
-pub(super) fn read(bytes: &[u8], password: &str) -> Result<Content, String> {
+pub(super) fn read(bytes: &[u8], password: &str) -> Result<Content, StoreError> {
     let Bags { keys, certificates } = bags(bytes, password)?;
     // Java trusts only the certificates that `keytool` has marked. OpenSSL marks none, so a store that holds nothing but unmarked
     // certificates, which Java could not use, is trusted as a whole.
@@ -47,7 +47,7 @@ pub(super) fn read(bytes: &[u8], password: &str) -> Result<Content, String> {
     Ok(Content::new(keys.into_iter().map(entry).collect(), trusted))
 }
 
-fn bags(bytes: &[u8], password: &str) -> Result<Bags, String> {
+fn bags(bytes: &[u8], password: &str) -> Result<Bags, StoreError> {
     let mut password = Password::new(password);
     let pfx = Value::read(bytes).and_then(|pfx| pfx.children()).ok_or(CORRUPT)?;
     let (_, content) = pfx.get(1).and_then(typed).filter(|(kind, _)| kind == DATA).ok_or(CORRUPT)?;
@@ -59,13 +59,13 @@ fn bags(bytes: &[u8], password: &str) -> Result<Bags, String> {
     for safe in Value::read(&content).and_then(|safes| safes.children()).ok_or(CORRUPT)? {
         let (kind, content) = typed(&safe).ok_or(CORRUPT)?;
         let (plain, failure) = match &*kind {
-            DATA => (content.octets().ok_or(CORRUPT)?, CORRUPT),
+            DATA => (content.octets().ok_or(CORRUPT)?, CORRUPT.into()),
             ENCRYPTED_DATA => {
                 let info = content.children().and_then(|fields| fields.get(1)?.fields());
                 let [_, algorithm, data] = info.ok_or(CORRUPT)?;
-                (password.decrypt(algorithm, &data.octets().ok_or(CORRUPT)?)?, WRONG_PASSWORD)
+                (password.decrypt(algorithm, &data.octets().ok_or(CORRUPT)?)?, StoreError::wrong_password())
             }
-            _ => return Err("the store is encrypted with a public key; export it with a password".to_owned()),
+            _ => return Err("the store is encrypted with a public key; export it with a password".into()),
         };
         for bag in Value::read(&plain).and_then(|all| all.children()).ok_or(failure)? {
             bags.add(bag, &password).ok_or(CORRUPT)?;
@@ -96,7 +96,7 @@ impl Bags {
         let item = match &*kind {
             KEY_BAG => Ok(PrivatePkcs8KeyDer::from(content.encoded.to_vec()).into()),
             SHROUDED_KEY_BAG => {
-                password.decrypt_key(content.encoded).map_err(|why| format!("cannot decrypt the key: {why}"))
+                password.decrypt_key(content.encoded).map_err(|why| why.within("cannot decrypt the key"))
             }
             CERTIFICATE_BAG => {
                 let item = typed(&content)?.1.octets()?.into();

@@ -10,7 +10,7 @@ use quorate_support::encoding;
 use quorate_support::input::{self, Limit};
 use rustls::pki_types::CertificateDer;
 
-use crate::content::Content;
+use crate::content::{Content, StoreError};
 use crate::der::{INTEGER, SEQUENCE, Value};
 use crate::{jks, pem, pkcs12};
 
@@ -41,6 +41,10 @@ pub struct StoreSettings {
 impl StoreSettings {
     /// Reads the store at `location`.
     pub fn read(&self, location: &Path) -> Result<Content, String> {
+        self.open(location).map_err(|error| error.what)
+    }
+
+    pub(super) fn open(&self, location: &Path) -> Result<Content, StoreError> {
         let at = |path: &Path, what: String| format!("{}: {what}", path.display());
         let bytes = read_file(location).map_err(|what| at(location, what))?;
         let password = match &self.password_path {
@@ -51,7 +55,7 @@ impl StoreSettings {
             }
             None => self.password.as_ref().map(|secret| secret.0.clone()),
         };
-        content(&bytes, password.as_deref()).map_err(|what| at(location, what))
+        content(&bytes, password.as_deref()).map_err(|error| error.within(location.display()))
     }
 
     /// Reads the trusted certificates of the store at `location`. With `with_own`, the certificate of each private key is trusted
@@ -102,16 +106,16 @@ pub(super) fn fingerprint(path: &Path) -> Fingerprint {
 }
 
 /// Detects the format of a store and parses it.
-pub(super) fn content(bytes: &[u8], password: Option<&str>) -> Result<Content, String> {
+pub(super) fn content(bytes: &[u8], password: Option<&str>) -> Result<Content, StoreError> {
     let no_password = password.unwrap_or_default();
     if bytes.starts_with(&jks::MAGIC) {
         return jks::read(bytes, no_password);
     }
     let convert = |format: &str, options: &str| {
-        format!(
+        StoreError::from(format!(
             "is a {format} store, which is not supported; convert it with `keytool -importkeystore -srckeystore OLD \
              -srcstoretype {format}{options} -destkeystore NEW.p12 -deststoretype PKCS12`"
-        )
+        ))
     };
     if bytes.starts_with(&JCEKS) {
         return Err(convert("JCEKS", ""));
@@ -124,13 +128,13 @@ pub(super) fn content(bytes: &[u8], password: Option<&str>) -> Result<Content, S
         return Err(
             "is not a PEM, PKCS #12 or JKS file; convert other formats with `keytool -importkeystore -srckeystore \
              OLD -destkeystore NEW.p12 -deststoretype PKCS12`"
-                .to_owned(),
+                .into(),
         );
     }
     match Value::read(bytes).and_then(|value| value.children()).as_deref() {
         Some([first, _, _]) if first.tag == SEQUENCE => {
             Err("is a certificate in DER; convert it to PEM with `openssl x509 -inform DER -in OLD -out NEW.pem`"
-                .to_owned())
+                .into())
         }
         Some([first, second]) if first.tag == SEQUENCE && second.tag == SEQUENCE => Err(convert(
             "BCFKS",
@@ -138,7 +142,7 @@ pub(super) fn content(bytes: &[u8], password: Option<&str>) -> Result<Content, S
         )),
         Some([version, ..]) if version.tag == INTEGER && version.number() != Some(3) => {
             Err("is a private key in DER; convert it to PEM with `openssl pkey -inform DER -in OLD -out NEW.pem`"
-                .to_owned())
+                .into())
         }
         _ => pkcs12::read(bytes, no_password),
     }

@@ -10,7 +10,6 @@ use quorate_client::admin::{AdminClient, Cause, Method};
 use quorate_client::health::{self, StopDecision};
 use quorate_client::probe::{Probe, RESPONSE_MAX};
 use quorate_config::admin_address::admin_addresses;
-use quorate_config::problem::NOT_A_MEMBER;
 use quorate_config::{Environment, ServerConfig, load};
 use quorate_core::config::Member;
 use quorate_tls::ClientTls;
@@ -44,7 +43,7 @@ impl LocalMember {
     pub(super) fn load(file: &Path, security: Option<Arc<ClientTls>>) -> Result<Option<Self>, String> {
         match load(file, &Environment::of_process()) {
             Ok(config) => Ok(Some(Self { config, security })),
-            Err(e) if e.to_string().contains(NOT_A_MEMBER) => Ok(None),
+            Err(e) if e.is_not_a_member() => Ok(None),
             Err(e) => Err(e.to_string()),
         }
     }
