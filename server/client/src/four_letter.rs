@@ -9,6 +9,7 @@ use std::time::Duration;
 use quorate_core::config::{Ensemble, Member};
 use quorate_tls::ClientTls;
 
+use crate::health::report::{NoStatus, ServerStatus, parse_srvr};
 use crate::probe::{Probe, RESPONSE_MAX, split_address};
 
 /// The timeout for connecting to a member, and for each read and write.
@@ -49,11 +50,19 @@ impl FourLetterClient {
         }
     }
 
-    /// Returns the mode that a member reports in `srvr`: `leader`, `follower`, `observer`, `standalone` or `read-only`.
-    /// Returns `None` if the member is not serving or cannot be queried.
-    pub fn mode(&self, ensemble: &Ensemble, member: &Member) -> Option<String> {
-        let response = self.ask(ensemble, member, "srvr").ok()?;
-        response.lines().find_map(|line| line.strip_prefix("Mode: ")).map(str::to_owned)
+    /// Returns the status that a member reports in `srvr`.
+    pub fn status(&self, ensemble: &Ensemble, member: &Member) -> Result<ServerStatus, NoStatus> {
+        match self.ask(ensemble, member, "srvr") {
+            Ok(text) => parse_srvr(member.sid, &text).ok_or(NoStatus::NotQueryable),
+            Err(_) if Self::can_find(ensemble, member) => Err(NoStatus::Unreachable),
+            Err(_) => Err(NoStatus::NotQueryable),
+        }
+    }
+
+    /// Asks a member to take over the leadership. The inner error is the response of a member that refuses.
+    pub fn request_leadership(&self, ensemble: &Ensemble, member: &Member) -> io::Result<Result<(), String>> {
+        let response = self.ask(ensemble, member, "rqld")?;
+        Ok(if response.starts_with("Sent") { Ok(()) } else { Err(response) })
     }
 }
 

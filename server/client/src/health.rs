@@ -107,6 +107,44 @@ pub struct Quorum<'a> {
     pub size: Option<usize>,
 }
 
+/// The search for the fault tolerance of weights and groups tries at most this many sets of failures of one size.
+const FAILURE_SETS_MAX: usize = 50_000;
+
+impl Quorum<'_> {
+    /// Returns the smallest number of the `available` voters whose failure loses quorum, or 0 if they are not a quorum.
+    /// With groups and more than 18 available voters, the result can be too low.
+    #[must_use]
+    pub fn failures_to_lose(&self, available: &[Sid]) -> usize {
+        if let Some(size) = self.size {
+            return (available.len() + 1).saturating_sub(size);
+        }
+        let (mut failures, mut sets) = (0, 1);
+        while failures < available.len() && sets <= FAILURE_SETS_MAX && !self.can_be_lost(available, 0, failures) {
+            sets = sets * (available.len() - failures) / (failures + 1);
+            failures += 1;
+        }
+        failures
+    }
+
+    /// Returns whether that many failures among `voters[from..]` can leave the others without a quorum.
+    fn can_be_lost(&self, voters: &[Sid], from: usize, failures: usize) -> bool {
+        if failures == 0 {
+            return !(self.is)(voters);
+        }
+        (from..=voters.len() - failures).any(|at| self.can_be_lost(&without(voters, voters[at]), at, failures - 1))
+    }
+}
+
+/// Describes a quorum that survives this many failures.
+#[must_use]
+pub fn describe_tolerance(failures: usize) -> String {
+    match failures {
+        0 => "one more failure loses quorum".to_owned(),
+        1 => "tolerates 1 failure".to_owned(),
+        n => format!("tolerates {n} failures"),
+    }
+}
+
 /// Whether a server can be stopped safely now.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum StopDecision {
@@ -173,7 +211,9 @@ fn select(all: &[ServerState], wanted: impl Fn(&ServerState) -> bool) -> Vec<Sid
     all.iter().filter(|s| wanted(s)).map(|s| s.sid).collect()
 }
 
-fn synced_voters(all: &[ServerState]) -> Vec<Sid> {
+/// Returns the voters that are in sync.
+#[must_use]
+pub fn synced_voters(all: &[ServerState]) -> Vec<Sid> {
     select(all, |s| s.votes && s.in_step)
 }
 
@@ -567,11 +607,10 @@ pub fn verdict(all: &[ServerState], quorum: &Quorum<'_>, findings: &[Finding]) -
         return verdict(Severity::Bad, "no quorum", text, more);
     }
     let critical = critical_voters(&synced, quorum);
-    let tolerance = match quorum.size.map(|size| synced.len().saturating_sub(size)) {
-        Some(n @ 2..) => format!("tolerates {n} failures"),
-        _ if critical.is_empty() && !synced.is_empty() => "tolerates 1 failure".to_owned(),
-        _ if critical.len() == synced.len() => "one more failure loses quorum".to_owned(),
-        _ => format!("quorum depends on {}", server_list(&critical)),
+    let tolerance = if critical.is_empty() || critical.len() == synced.len() {
+        describe_tolerance(quorum.failures_to_lose(&synced).saturating_sub(1))
+    } else {
+        format!("quorum depends on {}", server_list(&critical))
     };
     let unknown = select(all, |s| s.votes && s.evidence == Evidence::None);
     let more = if unknown.is_empty() {

@@ -209,7 +209,8 @@ fn transfer_leadership(current: &Ensemble, to: Sid, options: &Members, four_lett
     let report = |mode: &str, words: String| {
         if options.json { print_json(&json!({"id": to.0, "mode": mode})) } else { print_line(&words) }
     };
-    let before = four_letter.mode(current, member).filter(|mode| mode == "leader" || mode == "follower");
+    let mode = || four_letter.status(current, member).ok().map(|status| status.role);
+    let before = mode().filter(|mode| mode == "leader" || mode == "follower");
     let before =
         before.ok_or_else(|| Failure::new(format!("server {to} is unreachable or not in sync with a leader")))?;
     if before != "leader" && member.group.is_some() && member.weight == 0 {
@@ -220,14 +221,14 @@ fn transfer_leadership(current: &Ensemble, to: Sid, options: &Members, four_lett
         return Ok(());
     }
     let answer = four_letter
-        .ask(current, member, "rqld")
+        .request_leadership(current, member)
         .map_err(|e| Failure::new(format!("cannot send rqld to server {to}: {e}")))?;
-    if !answer.starts_with("Sent") {
+    if let Err(answer) = answer {
         return Err(Failure::new(format!("server {to} refused the leader transfer: {:?}", answer.trim_end()))
             .hint("add rqld to 4lw.commands.whitelist on that server; both it and the leader must run Quorate"));
     }
     let asked = Instant::now();
-    if !poll_until(|| four_letter.mode(current, member), |mode| mode.as_deref() == Some("leader")).0 {
+    if !poll_until(mode, |mode| mode.as_deref() == Some("leader")).0 {
         return Err(Failure::new(format!(
             "server {to} did not become the leader within {} s",
             LEADER_CHANGE_TIMEOUT.as_secs()

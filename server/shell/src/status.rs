@@ -3,17 +3,16 @@
 mod query;
 
 use std::process::ExitCode;
-use std::sync::Mutex;
 
 use quorate_client::failure::{Failure, Outcome};
-use quorate_client::health::cluster::{Cluster, Collector, MemberStatus, lag};
+use quorate_client::health::cluster::{Cluster, MemberStatus, lag};
 use quorate_client::health::report::{MemoryUsage, ServerStatus};
 use quorate_client::health::{Evidence, Finding, Severity, Verdict};
 use quorate_client::terminal::print_failure;
 use quorate_config::admin_address::host_of;
 use quorate_core::config::Member;
 use quorate_core::event::Role;
-use quorate_core::ids::{Millis, Sid};
+use quorate_core::ids::Sid;
 use quorate_net::is_any;
 use quorate_support::exit::Exit;
 use quorate_support::output::{is_output_lost, print_line};
@@ -30,8 +29,6 @@ use crate::table::{self, UNKNOWN, cell};
 
 /// The exit code for an ensemble that cannot accept writes.
 const NO_QUORUM: u8 = 3;
-/// The `tickTime` in ms that is assumed if no member reports its own.
-const DEFAULT_TICK_MS: Millis = 2000;
 
 /// One row of the table. A value is `None` if the member does not report it.
 #[derive(Default, Serialize)]
@@ -212,14 +209,9 @@ fn collect(options: &Status) -> Outcome<Report> {
                 let endpoint = endpoints.get(&member.sid).cloned().unwrap_or_default();
                 query::status(&discovery, &endpoint, Some((&ensemble, member)))
             };
-            let collector = Collector {
-                ask: &ask,
-                is_stopping: &|| false,
-                tick_ms: DEFAULT_TICK_MS,
-                has_observer_masters: true,
-                last_statuses: &Mutex::default(),
-            };
-            Report::of(&collector.collect(&ensemble), |row| row.member.as_ref().map(address_of).unwrap_or_default())
+            Report::of(&Cluster::collect(&ensemble, &ask), |row| {
+                row.member.as_ref().map(address_of).unwrap_or_default()
+            })
         }
         Servers::Standalone(endpoint) => {
             let status = query::status(&discovery, &endpoint, None).map_err(|_| {

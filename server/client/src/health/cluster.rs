@@ -1,4 +1,4 @@
-//! Collects the status of every member of an ensemble, for the console, `quorate may-stop` and `quorate status`.
+//! Collects the status of every member of an ensemble, for the console, `quorate status`, `members` and `may-stop`.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -22,6 +22,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(150);
 const PING_MARGIN: Duration = Duration::from_millis(500);
 /// The longest wait for a ping between two members, whatever `tickTime` is.
 const PING_WAIT_MAX: Duration = Duration::from_secs(4);
+/// The `tickTime` in ms that a command assumes if no member reports its own.
+const DEFAULT_TICK_MS: Millis = 2000;
 /// The share of the memory budget, in percent, from which the tree's size is reported as a problem.
 const HIGH_MEMORY_PERCENT: u64 = 80;
 
@@ -222,6 +224,14 @@ impl Collector<'_> {
 }
 
 impl Cluster {
+    /// Collects the status of all members once, for a command that is not one of them.
+    #[must_use]
+    pub fn collect(ensemble: &Ensemble, ask: &(dyn Fn(&Member) -> Result<ServerStatus, NoStatus> + Sync)) -> Self {
+        let last_statuses = &Mutex::default();
+        Collector { ask, is_stopping: &|| false, tick_ms: DEFAULT_TICK_MS, has_observer_masters: true, last_statuses }
+            .collect(ensemble)
+    }
+
     /// Returns the status of a server that has no ensemble.
     #[must_use]
     pub fn standalone(sid: Sid, status: ServerStatus) -> Self {
@@ -290,11 +300,7 @@ impl Cluster {
             Some(ensemble) => Verifier::new(ensemble, quorate_core::mutant::Mutants::none()),
             None => Verifier::alone(self.rows.first().map_or(Sid(0), |row| row.sid)),
         };
-        let is = |sids: &[Sid]| {
-            let mut tally = Tally::new();
-            sids.iter().for_each(|sid| _ = tally.add(&verifier, *sid));
-            tally.is_quorum(&verifier)
-        };
+        let is = |sids: &[Sid]| is_quorum(&verifier, sids);
         let grouped = self.ensemble.iter().flat_map(|e| &e.members).any(|m| m.group.is_some());
         check(&self.server_states(), &Quorum { is: &is, size: (!grouped).then(|| verifier.majority()) })
     }
@@ -329,6 +335,14 @@ impl Cluster {
             shown_by: Vec::new(),
         })
     }
+}
+
+/// Returns whether these servers form a quorum, by the servers' own rule.
+#[must_use]
+pub fn is_quorum(verifier: &Verifier, sids: &[Sid]) -> bool {
+    let mut tally = Tally::new();
+    sids.iter().for_each(|sid| _ = tally.add(verifier, *sid));
+    tally.is_quorum(verifier)
 }
 
 /// Returns by how many transactions `zxid` is behind `newest`. Across epochs, only those of the newer epoch are known.

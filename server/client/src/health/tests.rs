@@ -1,5 +1,7 @@
 //! Tests of the health verdicts.
 
+use quorate_core::config::{Ensemble, Member};
+
 use super::*;
 
 /// Builds an ensemble from one character per server: `L` leader, `f` follower, `o` observer, `l` lagging follower,
@@ -211,4 +213,40 @@ fn verdicts_and_findings() {
     let found = with_majority(&busy, |quorum| findings(&busy, quorum));
     assert!(found[0].why.starts_with("No response for 4 minutes."), "{}", found[0].why);
     assert_eq!(found[1].shown_by, [(Sid(2), Measurement::Latency)]);
+}
+
+/// Compares the fault tolerance with a search over all sets of failed servers.
+#[test]
+fn fault_tolerance_matches_brute_force() {
+    for (voters, groups) in [
+        (4, ""),
+        (5, ""),
+        (5, "group.1=1:2:3:4:5\nweight.1=3\nweight.2=0"),
+        (4, "group.1=1:2\ngroup.2=3:4"),
+        (6, "group.1=1:2:3\ngroup.2=4:5\ngroup.3=6\nweight.6=0\nweight.4=2"),
+        (9, "group.1=1:2:3\ngroup.2=4:5:6\ngroup.3=7:8:9"),
+    ] {
+        let lines: String = (1..=voters).map(|id| format!("server.{id}=h:1:2\n")).collect();
+        let ensemble = Ensemble::read(&(lines + groups)).expect("members");
+
+        for up in 0..1_u32 << voters {
+            let ask = |member: &Member| {
+                let serving = up >> (member.sid.0 - 1) & 1 == 1;
+                Ok(report::ServerStatus { serving, role: "follower".to_owned(), ..Default::default() })
+            };
+            cluster::Cluster::collect(&ensemble, &ask).evaluate(|all, quorum| {
+                let sids = |set: u32| (1..=voters).filter(|id| set >> (id - 1) & 1 == 1).map(Sid).collect::<Vec<_>>();
+                let fatal = (0..=up).filter(|lost| lost & !up == 0 && !(quorum.is)(&sids(up & !lost)));
+                let fatal = fatal.map(u32::count_ones).min().expect("the empty set is not a quorum");
+                assert_eq!(quorum.failures_to_lose(&synced_voters(all)), fatal as usize, "{up:b} of {groups:?}");
+            });
+        }
+    }
+}
+
+#[test]
+fn the_verdict_counts_the_failures_that_groups_tolerate() {
+    let in_group = |sids: &[Sid], group| sids.iter().filter(|sid| (sid.0 - 1) / 3 == group).count();
+    let quorum = Quorum { is: &|sids| (0..3).filter(|group| in_group(sids, *group) >= 2).count() >= 2, size: None };
+    assert_eq!(verdict(&ensemble("Lffffffff"), &quorum, &[]).more, "9/9 voters in sync; tolerates 3 failures.");
 }

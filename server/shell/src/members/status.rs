@@ -1,19 +1,17 @@
-//! The status of an ensemble's members, now or after a proposed change: the mode of each one, and how many failures the
-//! ensemble tolerates.
-
-use std::collections::BTreeMap;
-use std::thread;
+//! The health assessment as `quorate members` shows it, for the active configuration or a proposed one.
 
 use quorate_client::failure::{Failure, Outcome};
 use quorate_client::four_letter::FourLetterClient;
-use quorate_core::config::{Ensemble, Member, MemberKind};
+use quorate_client::health::cluster::{self, Cluster};
+use quorate_client::health::report::{ServerStatus, parse_role};
+use quorate_client::health::{describe_tolerance, synced_voters};
+use quorate_core::config::{Ensemble, Member};
+use quorate_core::event::Role;
+use quorate_core::ids::Sid;
 use quorate_support::output::print_line;
 use serde::Serialize;
 
 use crate::screen::print_json;
-
-/// The maximum number of members that are queried concurrently.
-const CONCURRENT_QUERIES: usize = 32;
 
 /// A member, and the mode that it reported.
 #[derive(Serialize)]
@@ -24,8 +22,7 @@ struct MemberStatus {
     /// All quorum addresses.
     addresses: Vec<String>,
     role: &'static str,
-    /// The mode from `srvr`. `leader`, `follower` and `observer` are in sync; `standalone` and `read-only` are not.
-    /// `None` if the member is not serving or cannot be queried.
+    /// The mode from `srvr`, or `None` if the member is not serving or cannot be queried.
     #[serde(skip_serializing_if = "Option::is_none")]
     mode: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -36,33 +33,36 @@ struct MemberStatus {
     /// Whether the member's server line gives no address to query it at. Such a member counts as down.
     #[serde(skip)]
     is_unasked: bool,
+    #[serde(skip)]
+    votes: bool,
+    #[serde(skip)]
+    is_in_sync: bool,
 }
 
 impl MemberStatus {
-    fn new(member: &Member, mode: Option<String>) -> Self {
+    fn new(row: &cluster::MemberStatus, ensemble: &Ensemble, member: &Member) -> Self {
+        let mode = row.role().filter(|role| *role != Role::Looking.name()).map(str::to_owned);
         Self {
             id: member.sid.0,
             address: member.quorum.to_string(),
             addresses: member.quorum_addresses().map(str::to_owned).collect(),
-            role: if member.kind == MemberKind::Participant { "participant" } else { "observer" },
-            mode,
+            role: if row.votes() { "participant" } else { "observer" },
             group: member.group,
             weight: member.group.map(|_| member.weight),
-            is_unasked: false,
+            is_unasked: mode.is_none() && !FourLetterClient::can_find(ensemble, member),
+            mode,
+            votes: row.votes(),
+            is_in_sync: row.synced,
         }
     }
 
-    fn votes(&self) -> bool {
-        self.role == "participant"
+    fn is(&self, role: Role) -> bool {
+        self.mode.as_deref() == Some(role.name())
     }
 
     /// Returns whether the member currently acknowledges proposals, as the leader or a follower.
     fn acknowledges(&self) -> bool {
-        matches!(self.mode.as_deref(), Some("leader" | "follower"))
-    }
-
-    fn is_in_sync(&self) -> bool {
-        self.acknowledges() || self.mode.as_deref() == Some("observer")
+        self.is(Role::Leading) || self.is(Role::Following)
     }
 }
 
@@ -79,59 +79,61 @@ pub(super) struct EnsembleStatus {
     may_fail: usize,
     /// The ids of the members whose server lines give no address to query them at.
     unasked: Vec<i64>,
+    #[serde(skip)]
+    cluster: Cluster,
 }
 
 impl EnsembleStatus {
     /// Queries every member of `members`. A member whose server line changes is also tried at its address in the active
     /// configuration, where it listens until the change is committed.
     pub(super) fn of(members: &Ensemble, current: &Ensemble, four_letter: &FourLetterClient) -> Self {
-        let ask = |member: &Member| {
-            let at_current_address =
-                || current.member(member.sid).filter(|is| *is != member).and_then(|is| four_letter.mode(current, is));
-            let mode = four_letter.mode(members, member).or_else(at_current_address);
-            MemberStatus {
-                is_unasked: mode.is_none() && !FourLetterClient::can_find(members, member),
-                ..MemberStatus::new(member, mode)
-            }
-        };
-        let ask_together = |some: &[Member]| {
-            thread::scope(|scope| {
-                let asked: Vec<_> = some.iter().map(|member| scope.spawn(|| ask(member))).collect();
-                asked.into_iter().map(|asked| asked.join().expect("a query does not panic")).collect::<Vec<_>>()
-            })
-        };
-        let status =
-            Self::new(members.version, members.members.chunks(CONCURRENT_QUERIES).flat_map(ask_together).collect());
-        for id in &status.unasked {
+        let cluster = Cluster::collect(members, &|member| {
+            let moved = current.member(member.sid).filter(|is| *is != member);
+            let status = match (four_letter.status(members, member), moved) {
+                (Ok(status), _) if status.serving => status,
+                (status, Some(is)) => four_letter.status(current, is).or(status)?,
+                (status, None) => status?,
+            };
+            // A standalone server has a history of its own, against which the members must not be measured.
+            let serving = status.serving && parse_role(&status.role) != Some(Role::Standalone);
+            Ok(ServerStatus { serving, ..status })
+        });
+        let rows = cluster.rows.iter().zip(&members.members);
+        let rows: Vec<_> = rows.map(|(row, member)| MemberStatus::new(row, members, member)).collect();
+        let unasked: Vec<_> = rows.iter().filter(|m| m.is_unasked).map(|m| m.id).collect();
+        for id in &unasked {
             eprintln!("cannot query server {id}, so it counts as down: its server line has no client port");
         }
-        status
-    }
-
-    fn new(version: i64, members: Vec<MemberStatus>) -> Self {
-        let fatal = failures_to_lose_quorum(&members, MemberStatus::is_in_sync);
+        let synced = cluster.evaluate(|all, _| synced_voters(all));
+        let fatal = cluster.evaluate(|_, quorum| quorum.failures_to_lose(&synced));
         Self {
-            version: format!("{version:x}"),
-            voters: members.iter().filter(|m| m.votes()).count(),
-            in_step: members.iter().filter(|m| m.votes() && m.is_in_sync()).count(),
+            version: format!("{:x}", members.version),
+            voters: members.voters().count(),
+            members: rows,
+            in_step: synced.len(),
             quorum: fatal > 0,
             may_fail: fatal.saturating_sub(1),
-            unasked: members.iter().filter(|m| m.is_unasked).map(|m| m.id).collect(),
-            members,
+            unasked,
+            cluster,
         }
+    }
+
+    fn is_quorum(&self, is_available: fn(&MemberStatus) -> bool) -> bool {
+        let available: Vec<_> = self.members.iter().filter(|m| is_available(m)).map(|m| Sid(m.id)).collect();
+        self.cluster.evaluate(|_, quorum| (quorum.is)(&available))
     }
 
     /// Fails if the leader would reject this configuration. The servers that acknowledge proposals now must form a
     /// quorum of it.
     pub(super) fn check_quorum(&self) -> Outcome {
-        if failures_to_lose_quorum(&self.members, MemberStatus::acknowledges) > 0 {
+        if self.is_quorum(MemberStatus::acknowledges) {
             return Ok(());
         }
         let voters = |are: fn(&MemberStatus) -> bool| {
-            let ids = self.members.iter().filter(|m| m.votes() && are(m)).map(|m| m.id.to_string());
+            let ids = self.members.iter().filter(|m| m.votes && are(m)).map(|m| m.id.to_string());
             ids.collect::<Vec<_>>().join(", ")
         };
-        if failures_to_lose_quorum(&self.members, |m| m.acknowledges() || m.is_unasked) > 0 {
+        if self.is_quorum(|m| m.acknowledges() || m.is_unasked) {
             let text = format!(
                 "cannot tell whether a quorum would remain; these voters cannot be queried: {}",
                 voters(|m| m.is_unasked)
@@ -140,7 +142,7 @@ impl EnsembleStatus {
             return Err(Failure::new(text).hint(hint));
         }
         if self.quorum {
-            let observers = voters(|m| m.is_in_sync() && !m.acknowledges());
+            let observers = voters(|m| m.is_in_sync && !m.acknowledges());
             let text = format!(
                 "the new configuration has no quorum to commit the change, because these voters are still \
                  observers: {observers}"
@@ -153,7 +155,7 @@ impl EnsembleStatus {
             "the ensemble would lose quorum: {}/{} voters would be in sync; not in sync: {}",
             self.in_step,
             self.voters,
-            voters(|m| !m.is_in_sync())
+            voters(|m| !m.is_in_sync)
         );
         Err(Failure::new(text)
             .hint("start those servers first, with a configuration that lists the current members and themselves"))
@@ -162,14 +164,13 @@ impl EnsembleStatus {
     /// Returns whether there is a leader, and every member that was in sync before the change is in sync again in its
     /// new role.
     pub(super) fn has_converged(&self, expected: &Self) -> bool {
-        let was_there = |m: &&MemberStatus| expected.members.iter().any(|was| was.id == m.id && was.is_in_sync());
-        let has_its_role = |m: &MemberStatus| m.is_in_sync() && m.acknowledges() == m.votes();
-        let is_led = |status: &Self| status.members.iter().any(|m| m.mode.as_deref() == Some("leader"));
-        self.members.iter().filter(was_there).all(has_its_role) && is_led(self)
+        let was_there = |m: &&MemberStatus| expected.members.iter().any(|was| was.id == m.id && was.is_in_sync);
+        let has_its_role = |m: &MemberStatus| m.is_in_sync && m.acknowledges() == m.votes;
+        self.members.iter().filter(was_there).all(has_its_role) && self.members.iter().any(|m| m.is(Role::Leading))
     }
 
     pub(super) fn all_serve(&self) -> bool {
-        self.members.iter().all(MemberStatus::is_in_sync)
+        self.members.iter().all(|m| m.is_in_sync)
     }
 
     pub(super) fn show(&self, json: bool) {
@@ -186,74 +187,8 @@ impl EnsembleStatus {
         let verdict = match (self.quorum, self.may_fail) {
             (false, _) if !self.unasked.is_empty() => "some members could not be queried".to_owned(),
             (false, _) => "no quorum".to_owned(),
-            (true, 0) => "one more failure loses quorum".to_owned(),
-            (true, 1) => "tolerates 1 failure".to_owned(),
-            (true, n) => format!("tolerates {n} failures"),
+            (true, n) => describe_tolerance(n),
         };
         print_line(&format!("{}/{} voters in sync; {verdict}", self.in_step, self.voters));
-    }
-}
-
-/// Returns the smallest number of available voters whose failure loses quorum, or 0 if the available voters are not a
-/// quorum. Without groups, all voters count as one group with weight 1 each.
-fn failures_to_lose_quorum(members: &[MemberStatus], is_available: fn(&MemberStatus) -> bool) -> usize {
-    let mut groups: BTreeMap<Option<i64>, (i128, Vec<i128>)> = BTreeMap::new();
-    for m in members.iter().filter(|m| m.votes()) {
-        let ((all, present), weight) = (groups.entry(m.group).or_default(), i128::from(m.weight.unwrap_or(1)));
-        *all += weight;
-        present.extend(is_available(m).then_some(weight));
-    }
-    // In the worst case, a group loses its heaviest members first, and the ensemble loses the groups that need the
-    // fewest failures.
-    let lost_with = |(all, mut present): (i128, Vec<i128>)| {
-        present.sort_unstable();
-        let sums = present.iter().scan(0, |sum, weight| {
-            *sum += weight;
-            Some(*sum)
-        });
-        sums.filter(|sum| 2 * sum > all).count()
-    };
-    let mut losses: Vec<usize> = groups.into_values().filter(|(all, _)| *all > 0).map(lost_with).collect();
-    losses.sort_unstable();
-    losses[..losses.len().div_ceil(2)].iter().sum()
-}
-
-#[cfg(test)]
-mod tests {
-    use quorate_core::mutant::Mutants;
-    use quorate_core::quorum::{Tally, Verifier};
-
-    use super::*;
-
-    /// Compares the computed fault tolerance with a brute-force search over all sets of failed servers, using the
-    /// servers' own quorum verifier.
-    #[test]
-    fn fault_tolerance_matches_brute_force() {
-        for (voters, groups) in [
-            (4, ""),
-            (5, ""),
-            (5, "group.1=1:2:3:4:5\nweight.1=3\nweight.2=0"),
-            (4, "group.1=1:2\ngroup.2=3:4"),
-            (6, "group.1=1:2:3\ngroup.2=4:5\ngroup.3=6\nweight.6=0\nweight.4=2"),
-            (9, "group.1=1:2:3\ngroup.2=4:5:6\ngroup.3=7:8:9"),
-        ] {
-            let lines: String = (1..=voters).map(|id| format!("server.{id}=h:1:2\n")).collect();
-            let ensemble = Ensemble::read(&(lines + groups)).expect("members");
-            let quorums = Verifier::new(&ensemble, Mutants::none());
-            let has = |set: u32, m: &Member| set >> (m.sid.0 - 1) & 1 == 1;
-            let is_quorum = |set: u32| {
-                let mut tally = Tally::new();
-                ensemble.voters().filter(|m| has(set, m)).for_each(|m| _ = tally.add(&quorums, m.sid));
-                tally.is_quorum(&quorums)
-            };
-            for up in 0..1_u32 << voters {
-                let member_status = |m| MemberStatus::new(m, has(up, m).then(|| "follower".to_owned()));
-                let status = EnsembleStatus::new(1, ensemble.members.iter().map(member_status).collect());
-                let fatal =
-                    (0..=up).filter(|lost| lost & !up == 0 && !is_quorum(up & !lost)).map(u32::count_ones).min();
-                let may_fail = fatal.expect("the empty set is not a quorum").saturating_sub(1) as usize;
-                assert_eq!((status.quorum, status.may_fail), (is_quorum(up), may_fail), "{up:b} of {groups:?}");
-            }
-        }
     }
 }

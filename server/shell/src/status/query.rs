@@ -28,17 +28,16 @@ pub(super) fn status(
             _ => {}
         }
     }
-    let srvr = match (&endpoint.client, member) {
-        (Some(client), _) => Some(discovery.word(client, "srvr")),
-        (None, Some((ensemble, member))) if FourLetterClient::can_find(ensemble, member) => Some(
-            FourLetterClient::new(discovery.security.clone(), discovery.client_port()).ask(ensemble, member, "srvr"),
-        ),
-        (None, _) => None,
-    };
-    let from_srvr = match srvr {
-        Some(Ok(text)) => parse_srvr(sid.unwrap_or_default(), &text).ok_or(NoStatus::NotQueryable),
-        None if endpoint.admin.is_none() => Err(NoStatus::NotQueryable),
-        Some(Err(_)) | None => Err(NoStatus::Unreachable),
+    let from_srvr = match (&endpoint.client, member) {
+        (Some(client), _) => match discovery.word(client, "srvr") {
+            Ok(text) => parse_srvr(sid.unwrap_or_default(), &text).ok_or(NoStatus::NotQueryable),
+            Err(_) => Err(NoStatus::Unreachable),
+        },
+        (None, Some((ensemble, member))) if FourLetterClient::can_find(ensemble, member) => {
+            FourLetterClient::new(discovery.security.clone(), discovery.client_port()).status(ensemble, member)
+        }
+        (None, _) if endpoint.admin.is_none() => Err(NoStatus::NotQueryable),
+        (None, _) => Err(NoStatus::Unreachable),
     };
     match (from_srvr, zookeeper) {
         // `srvr` counts its own connection.
