@@ -28,80 +28,21 @@ read_members() {
     [[ $numbered -eq 0 || $numbered -eq $position ]] || refuse 'ZOO_SERVERS: either every entry or none must end in ::ID'
 }
 
-# The last value of a key in the configuration that is about to be written.
-planned() { printf '%s\n' "${settings[@]}" "${extra[@]}" | sed -n "s/^$1=//p" | tail -n 1; }
-
-# Prints the ids of the voters among the lines on standard input.
-voter_ids() { sed -n '/:observer/d; s/^server\.\([0-9]*\)=.*/\1/p' | xargs; }
-
-# Prints the response to `conf` of the server with this line, or nothing.
-query() {
-    local host=${1#*=} port
-    port=$(planned clientPort)
-    if [[ $host == *';'* ]]; then
-        IFS=';' read -r _ port _ <<<"$host"
-    fi
-    if [[ $host == '['* ]]; then host=${host%%]*} host=${host#[}; else host=${host%%:*}; fi
-    [[ -n $port ]] || return 0
-    # shellcheck disable=SC2016
-    timeout 2 bash -c 'exec 3<>"/dev/tcp/$0/$1" && printf conf >&3 && cat <&3' "$host" "${port##*:}" 2>/dev/null || :
-}
-
-# Whether a majority of our voters and a majority of the voters in a peer's response can have no server in common.
-can_split() {
-    local response=$1 voter shared=0 ours_only theirs_only=0 ours_need theirs_need
-    for voter in "${theirs[@]}"; do
-        if [[ " ${ours[*]} " == *" $voter "* ]]; then
-            shared=$((shared + 1))
-        elif [[ -n $(query "$(grep "^server\.$voter=" <<<"$response")") ]]; then
-            # A server that we no longer list counts only while it runs. Refusing after it is gone would cost the rest their quorum.
-            theirs_only=$((theirs_only + 1))
-        fi
-    done
-    ours_only=$((${#ours[@]} - shared))
-    ours_need=$((${#ours[@]} / 2 + 1 - ours_only))
-    theirs_need=$((${#theirs[@]} / 2 + 1 - theirs_only))
-    (((ours_need > 0 ? ours_need : 0) + (theirs_need > 0 ? theirs_need : 0) <= shared))
-}
-
-has_history() {
-    [[ -n $(find "$ZOO_DATA_DIR/version-2" "$ZOO_DATA_LOG_DIR/version-2" \( -name 'log.*' -o -name 'snapshot.*' ! -name 'snapshot.0' \) \
-        -print -quit 2>/dev/null) ]]
-}
-
-# Compares `members` with what the other servers run with. It can only see servers that are serving and allow `conf`.
+# Compares `members` with what the other servers run with. A server that joins them gets their members instead.
 check_members() {
-    local line peer response ours theirs dynamic=false
+    local candidate=$config.unchecked others status=0
     [[ -z ${QUORATE_CHECK_MEMBERS-} ]] || is_on QUORATE_CHECK_MEMBERS || return 0
-    # Hierarchical quorums are not majorities.
-    [[ " ${members[*]} ${extra[*]}" != *' group.'* ]] || return 0
-    [[ $(planned reconfigEnabled) != true ]] || dynamic=true
-    # Such a server takes its members from its log.
-    if $dynamic && has_history; then return 0; fi
-    read -r -a ours < <(printf '%s\n' "${members[@]}" | voter_ids)
     [[ ${#members[@]} -gt 1 ]] || return 0
-
-    for line in "${members[@]}"; do
-        [[ $line =~ ^server\.([0-9]+)= && ${BASH_REMATCH[1]} != "$id" ]] || continue
-        peer=${BASH_REMATCH[1]}
-        response=$(query "$line")
-        [[ $response == *serverId=* && $response != *$'\ngroup.'* ]] || continue
-        read -r -a theirs < <(voter_ids <<<"$response")
-        if [[ ${#theirs[@]} -eq 0 ]]; then
-            ! has_history || continue
-            theirs=("$peer")
-        elif $dynamic && [[ $response != *$'\nversion=0' ]]; then
-            # New servers that list each other could elect a leader without any data, so each lists the current members and itself.
-            mapfile -t members < <({
-                grep '^server\.' <<<"$response" | grep -v "^server\.$id="
-                printf '%s\n' "${members[@]}" | grep "^server\.$id="
-            })
-            [[ " ${theirs[*]} " == *" $id "* ]] ||
-                warn "server $id joins a running ensemble (voters ${theirs[*]}); it does not vote until \`quorate members add\` adds it"
-            return 0
-        fi
-        ! can_split "$response" || refuse "ZOO_SERVERS has the voters ${ours[*]}, but server $peer is running with the voters ${theirs[*]}." \
-            'Each list could elect its own leader, and acknowledged writes would be lost. Restore the previous ZOO_SERVERS and change' \
-            'one voter at a time (docs/membership.md, "Scaling without reconfiguration"). QUORATE_CHECK_MEMBERS=false skips this check.'
-    done
+    write_config "$candidate"
+    # The check needs a myid, but a refused start must not fix the id of the volume.
+    local temporary=("$candidate")
+    [[ -f $ZOO_DATA_DIR/myid ]] || { echo "$id" >"$ZOO_DATA_DIR/myid" && temporary+=("$ZOO_DATA_DIR/myid"); }
+    others=$("${QUORATE:-quorate}" check --peers "$candidate") || status=$?
+    rm -f "${temporary[@]}"
+    case $status in
+    0) ;;
+    1) refuse 'ZOO_SERVERS conflicts with the running servers. QUORATE_CHECK_MEMBERS=false skips this check.' ;;
+    *) refuse 'cannot compare ZOO_SERVERS with the running servers. QUORATE_CHECK_MEMBERS=false skips this check.' ;;
+    esac
+    [[ -z $others ]] || mapfile -t members < <(printf '%s\n' "$others" && printf '%s\n' "${members[@]}" | grep "^server\.$id=")
 }

@@ -1,5 +1,6 @@
 //! `quorate check`, which validates a configuration without starting the server.
 
+mod peers;
 mod stored;
 
 use std::fmt::Write as _;
@@ -14,6 +15,7 @@ use quorate_support::output::print;
 use quorate_support::text::name;
 use quorate_tls::{Certificate, Keys, PortGroup, now_ms};
 
+pub use self::peers::check_peers;
 use crate::args::Check;
 
 /// A certificate that expires within this many ms (30 days) is flagged.

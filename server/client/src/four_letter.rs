@@ -66,6 +66,14 @@ impl FourLetterClient {
     }
 }
 
+/// Returns the members' lines in a response to `conf`. A standalone server has none. Returns `None` if the server does
+/// not serve or does not allow the word.
+#[must_use]
+pub fn parse_conf(response: &str) -> Option<&str> {
+    let (_, rest) = response.split_once("serverId=")?;
+    Some(rest.split_once("membership:").map_or("", |(_, lines)| lines))
+}
+
 /// Returns the hosts of a member that no other member shares. On a shared host, the default port could belong to any of
 /// them.
 fn unshared_hosts<'a>(ensemble: &Ensemble, member: &'a Member) -> Vec<&'a str> {

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use quorate_client::admin::{AdminClient, Cause};
 use quorate_client::failure::{Failure, Outcome};
-use quorate_client::four_letter::first_reachable;
+use quorate_client::four_letter::{first_reachable, parse_conf};
 use quorate_client::health::report::parse_srvr;
 use quorate_client::probe::{Probe, RESPONSE_MAX, Transport};
 use quorate_client::{Address, Client, Settings};
@@ -229,7 +229,7 @@ impl<'a> Discovery<'a> {
     /// Reads the members from a client port: with `conf` if that word is allowed, or else from `/zookeeper/config`.
     fn members_at(&self, client: &str) -> Option<Ensemble> {
         let conf = self.word(client, "conf").unwrap_or_default();
-        if let Some((_, members)) = conf.split_once("membership:") {
+        if let Some(members) = parse_conf(&conf).filter(|lines| !lines.is_empty()) {
             return Ensemble::read(members);
         }
         let (address, security) = (Address::parse(client).ok()?, self.security.clone());

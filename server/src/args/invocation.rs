@@ -28,6 +28,8 @@ pub struct Invocation {
     pub login: Option<String>,
     /// Whether the command has `--json`. `MayStop` has no field for it.
     pub json: bool,
+    /// The `--peers` of `check`.
+    pub peers: bool,
     /// The `--at` of `snapshot`.
     pub at: Option<String>,
     /// All that was matched, including which values are defaults.
@@ -44,13 +46,16 @@ impl Invocation {
         let command = Cli::from_arg_matches(&matches).map_err(with_usage)?.command;
         let login = if name == "cli" { Credentials::from_arg_matches(own)?.given() } else { None };
         let json = name == "may-stop" && own.get_flag("json");
+        let peers = name == "check" && own.get_flag("peers");
         let at = if name == "snapshot" { own.get_one("at").cloned() } else { None };
-        Ok(Self { command, login, json, at, matches })
+        Ok(Self { command, login, json, peers, at, matches })
     }
 }
 
 fn grammar() -> clap::Command {
     let json = Arg::new("json").long("json").action(ArgAction::SetTrue).help("Print the result as one JSON object");
+    let peers = Arg::new("peers").long("peers").action(ArgAction::SetTrue);
+    let peers = peers.help("Instead, compare the members with those of the other servers, before a start");
     let at = Arg::new("at").long("at").value_name("TIME|ZXID").conflicts_with_all(["to", "verify"]);
     let at = at.allow_hyphen_values(true).help("Replay the logs only up to and including this point");
     // An exported QUORATE_LOGIN is usually the super user, who would bypass the ACLs in every shell and script.
@@ -60,6 +65,7 @@ fn grammar() -> clap::Command {
             let about = cli.get_about().cloned().unwrap_or_default();
             Credentials::augment_args(cli).about(about).mut_arg("login", login)
         })
+        .mut_subcommand("check", |check| check.arg(peers))
         .mut_subcommand("may-stop", |may_stop| may_stop.arg(json))
         .mut_subcommand("snapshot", |snapshot| snapshot.arg(at));
     let template = help_template(&grammar);
