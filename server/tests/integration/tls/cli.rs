@@ -94,6 +94,9 @@ fn tls_errors_include_a_hint() {
             output_text(&output)
         );
     }
+    let output = command(&server, &["cli", "--ca", &ca, "--cert", "password.pem", "ls", "/"]).output().unwrap();
+    let text = output_text(&output);
+    assert!(text.contains("password.pem: cannot be read") && !text.contains("QUORATE_KEY_PASSWORD"), "{text}");
     let output = command(&server, &["cli", "--ca", &ca, "--cert", &encrypted])
         .env("QUORATE_KEY_PASSWORD", "testpass")
         .args(["ls", "/"])
