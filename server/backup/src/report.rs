@@ -88,7 +88,8 @@ pub(crate) fn verify(options: &Stored) -> Result<(), Error> {
     let mut problems = source.verify()?;
     // A running backup may have deleted files in the meantime.
     if let Some(current) = problems.first().filter(|_| source.contents.damage.is_none()).and_then(|_| source.reopen()) {
-        (problems, source) = (current.verify()?, current);
+        problems = current.verify()?;
+        source = current;
     }
     let (unlisted, ranges) = (source.check_manifest(), describe(source.contents.catalog()));
     if ranges.is_empty() {

@@ -122,8 +122,9 @@ pub(crate) fn run(options: &Backup) -> Result<(), Error> {
 fn back_up(options: &Backup, location: &str, servers: &mut Vec<Server>) -> Result<Summary, Error> {
     let files = Files::open(location)?;
     let mut settings = settings(Some(&options.keep));
-    (settings.follow, settings.snapshot, settings.new_history) =
-        (options.follow, options.snapshot, options.new_history);
+    settings.follow = options.follow;
+    settings.snapshot = options.snapshot;
+    settings.new_history = options.new_history;
     settings.snapshot_every_ms = Some(millis(options.snapshot_every));
     let default_interval = if files.is_directory() { DIRECTORY_INTERVAL_MS } else { OBJECT_INTERVAL_MS };
     settings.interval_ms = options.interval.map_or(default_interval, millis);

@@ -43,7 +43,8 @@ pub(super) struct Extensions {
 
 impl Extensions {
     pub(super) const fn on_connect(&mut self) {
-        (self.dialect, self.is_switching) = (Dialect::Undecided, false);
+        self.dialect = Dialect::Undecided;
+        self.is_switching = false;
     }
 
     pub(super) fn on_request(&mut self) {
@@ -109,7 +110,8 @@ impl Client {
     fn reconnect_silently(&self) {
         let mut state = self.shared.lock();
         if let Some(stream) = state.stream.take() {
-            (state.phase, state.extensions.is_switching) = (Phase::Connecting, true);
+            state.phase = Phase::Connecting;
+            state.extensions.is_switching = true;
             stream.shutdown();
         }
     }

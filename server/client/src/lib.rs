@@ -248,7 +248,8 @@ impl Shared {
     /// Ends the session because SASL authentication failed.
     fn fail_authentication(&self, why: String) {
         let mut state = self.lock();
-        (state.phase, state.refused) = (Phase::Closed, Some(why));
+        state.phase = Phase::Closed;
+        state.refused = Some(why);
         drop(state);
         self.changed.notify_all();
         (self.listener)(WatchedEvent::session(KeeperState::AuthFailed));

@@ -232,7 +232,8 @@ fn on_connect(shared: &Shared, stream: &Wire, response: &ConnectResponse, read_o
     state.extensions.on_connect();
     // A session created by a read-only server is unknown to other servers, so it cannot be resumed.
     if !read_only {
-        (state.session, state.password) = (response.session, response.password);
+        state.session = response.session;
+        state.password = response.password;
     }
     for (scheme, auth) in state.identities.clone() {
         state.login(&scheme, &auth);

@@ -104,7 +104,8 @@ impl Subtree {
                     Err(code) => nodes[at].refused = Some(code),
                 }
             }
-            (first, level) = (end, level + 1);
+            first = end;
+            level += 1;
         }
         Ok(Self { nodes })
     }

@@ -469,7 +469,8 @@ impl ConfigBuilder<'_> {
                 return;
             }
         }
-        (s.secure_client_address, s.secure_client_port) = (listed.host, listed.port);
+        s.secure_client_address = listed.host;
+        s.secure_client_port = listed.port;
         // The keys were read before the line was known, when an invalid TLS setting seemed harmless.
         let ignored = format!("; ignored because {}", inactive::CLIENT_TLS_OFF);
         let invalid = self.warnings.extract_if(.., |warning| warning.ends_with(&ignored));

@@ -21,11 +21,15 @@ pub fn security(options: &Tls, configuration: Option<&Path>) -> Result<Option<Ar
         return Ok(None);
     }
     if let Some(file) = &options.ca {
-        (tls.trust.location, tls.trust.password, tls.trust.password_path) = (Some(file.clone()), None, None);
+        tls.trust.location = Some(file.clone());
+        tls.trust.password = None;
+        tls.trust.password_path = None;
     }
     if let Some(file) = &options.cert {
         let password = std::env::var(PASSWORD_VARIABLE).ok().map(Secret);
-        (tls.key.location, tls.key.password, tls.key.password_path) = (Some(file.clone()), password, None);
+        tls.key.location = Some(file.clone());
+        tls.key.password = password;
+        tls.key.password_path = None;
     }
     if let Some(file) = &options.crl {
         tls.crl = CrlSettings { enabled: Some(true), location: Some(file.clone()) };

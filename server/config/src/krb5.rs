@@ -61,7 +61,8 @@ impl Search {
             } else if let Some(directory) = directive("includedir") {
                 found = self.directory(directory);
             } else if let Some((title, _)) = line.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
-                (in_defaults, depth) = (title.trim().eq_ignore_ascii_case("libdefaults"), 0);
+                in_defaults = title.trim().eq_ignore_ascii_case("libdefaults");
+                depth = 0;
             } else if line.starts_with('}') {
                 depth = depth.saturating_sub(1);
             } else if line.ends_with('{') {

@@ -222,10 +222,10 @@ fn stream_events(
                 }
             }
         }
-        let survey = shared.cached_status();
-        if let Some(survey) = survey.filter(|survey| survey.fingerprint() != fingerprint) {
-            fingerprint = survey.fingerprint();
-            send(stream, "ensemble", &survey.json(shared.config.peer.sid))?;
+        let status = shared.cached_status();
+        if let Some(status) = status.filter(|status| status.fingerprint() != fingerprint) {
+            fingerprint = status.fingerprint();
+            send(stream, "ensemble", &status.json(shared.config.peer.sid))?;
             last_sent = Instant::now();
         }
         if last_sent.elapsed() > KEEPALIVE_INTERVAL {

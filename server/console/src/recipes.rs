@@ -153,18 +153,18 @@ fn find(shared: &Shared, caller: &Caller) -> ApiResult<(Vec<String>, bool)> {
         return Ok((found.paths.clone(), found.done));
     }
     let began = Instant::now();
-    let mut walk = Scan { pending: VecDeque::from(["/".to_owned()]), found: Vec::new() };
+    let mut scan = Scan { pending: VecDeque::from(["/".to_owned()]), found: Vec::new() };
     let done = loop {
-        walk = shared.view(caller, move |view| {
-            walk.run_batch(view);
-            Ok(walk)
+        scan = shared.view(caller, move |view| {
+            scan.run_batch(view);
+            Ok(scan)
         })?;
-        let done = walk.pending.is_empty();
-        if done || walk.found.len() >= RECIPES_MAX || began.elapsed() > SCAN_TIMEOUT || shared.is_stopping() {
+        let done = scan.pending.is_empty();
+        if done || scan.found.len() >= RECIPES_MAX || began.elapsed() > SCAN_TIMEOUT || shared.is_stopping() {
             break done;
         }
     };
-    let (ids, paths) = (Arc::clone(&caller.ids), walk.found);
+    let (ids, paths) = (Arc::clone(&caller.ids), scan.found);
     let found = ScanResult { ids, paths: paths.clone(), done, at: Instant::now(), took: began.elapsed() };
     *lock(&shared.recipes) = Some(found);
     Ok((paths, done))

@@ -53,8 +53,9 @@ fn visible_paths(viewer: Viewer<'_>, all: Vec<PathActivity>) -> Vec<PathActivity
             one.path = format!("{}/*", closed.path().trim_end_matches('/'));
         }
         if let Some(sum) = shown.iter_mut().find(|sum| sum.path == one.path) {
-            (sum.reads, sum.writes, sum.bytes) =
-                (sum.reads + one.reads, sum.writes + one.writes, sum.bytes + one.bytes);
+            sum.reads += one.reads;
+            sum.writes += one.writes;
+            sum.bytes += one.bytes;
         } else {
             shown.push(one);
         }

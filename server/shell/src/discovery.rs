@@ -201,7 +201,8 @@ impl<'a> Discovery<'a> {
             match srvr {
                 Ok(status) if status.role == Role::Standalone.name() => response.is_standalone = true,
                 Ok(status) if status.serving => {
-                    (response.is_serving, response.ensemble) = (true, self.members_at(client))
+                    response.is_serving = true;
+                    response.ensemble = self.members_at(client);
                 }
                 Err(why) if endpoint.admin.is_none() => return Err(format!("{client}: {why}")),
                 _ => {}

@@ -173,7 +173,8 @@ fn batches<'a>(
             if count > 0 && bytes + more > bytes_max {
                 break;
             }
-            (count, bytes) = (count + 1, bytes + more);
+            count += 1;
+            bytes += more;
         }
         paths.split_off(..count).filter(|batch| !batch.is_empty()).map(|batch| (batch, bytes))
     })

@@ -193,7 +193,8 @@ impl Collector<'_> {
                 let row = &mut rows[*index];
                 match witness.contact(row.sid) {
                     Some(contact) if contact.packets > *packets => {
-                        (row.evidence, row.reported_role) = (Evidence::Indirect, Some(contact.role.clone()));
+                        row.evidence = Evidence::Indirect;
+                        row.reported_role = Some(contact.role.clone());
                         row.synced = contact.synced;
                     }
                     Some(_) if !is_last => return true,

@@ -152,7 +152,8 @@ fn a_restore_is_advised_only_if_no_running_server_has_data() {
     assert!(advice(&ensemble("eexxx")).contains("on s2, which has the newest data"));
     let with_empty = |servers| {
         let mut all = ensemble(servers);
-        (all[0].logged, all[0].data_fault) = (Some(Zxid::ZERO), Some("empty".to_owned()));
+        all[0].logged = Some(Zxid::ZERO);
+        all[0].data_fault = Some("empty".to_owned());
         advice(&all)
     };
     let deadlocked = with_empty("eex");
@@ -204,7 +205,8 @@ fn verdicts_and_findings() {
     assert!(!summary(&slow).contains("slow"));
     let mut busy = ensemble("Lfx");
     busy[1].p99_ms = Some(900);
-    (busy[2].free_percent, busy[2].silent_ms) = (Some(0), Some(250_000));
+    busy[2].free_percent = Some(0);
+    busy[2].silent_ms = Some(250_000);
     assert!(
         summary(&busy).ends_with("s3 is not responding; s2 is responding slowly; s3’s disk was nearly full"),
         "{}",

@@ -59,7 +59,8 @@ impl Files {
             if let Some((title, _)) = line.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
                 let title = title.split_whitespace().collect::<Vec<_>>().join(" ");
                 let name = title.strip_prefix("profile ").unwrap_or(&title).trim_matches(['"', '\'']);
-                (section, parent) = (Some(self.sections.entry(name.to_owned()).or_default()), None);
+                section = Some(self.sections.entry(name.to_owned()).or_default());
+                parent = None;
                 continue;
             }
             let place = || format!("{path}, line {}", index + 1);
