@@ -111,5 +111,9 @@ pub(crate) fn verify(options: &Stored) -> Result<(), Error> {
         return Ok(());
     }
     let count = text::count(problems.len() as u64, "problem");
-    Err(format!("{location}: {count} found; put the files back from a copy, or run `quorate backup repair` to list only what is intact").into())
+    Err(format!(
+        "{location}: {count} found; put the files back from a copy, or run `quorate backup repair` to list \
+        only what is intact"
+    )
+    .into())
 }

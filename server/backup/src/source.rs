@@ -68,7 +68,8 @@ impl Source {
     pub fn check_manifest(&self) -> Vec<String> {
         if let Some(damage) = &self.contents.damage {
             self.files.note(&format!(
-                "warning: {damage}; using the snapshots and logs that are intact. `quorate backup repair` stores the result"
+                "warning: {damage}; using the snapshots and logs that are intact. `quorate backup repair` stores the \
+                 result"
             ));
             return Vec::new();
         }
@@ -97,8 +98,8 @@ impl Source {
             .collect()
     }
 
-    /// Reads the transactions after the end of the backup from the servers, as far as `at` needs them. The backup itself
-    /// does not change.
+    /// Reads the transactions after the end of the backup from the servers, as far as `at` needs them. The backup
+    /// itself does not change.
     pub fn extend(&mut self, connection: &Connection, at: At) -> Result<(), Error> {
         Ok(self.tail.read(&mut self.contents.recorder, &admin::servers(connection)?, at)?)
     }

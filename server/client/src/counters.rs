@@ -1,6 +1,7 @@
 //! Raises the counter from which a parent numbers its sequential znodes.
 //!
-//! The counter is the number of children ever created. No request sets it, so a temporary child is created and deleted repeatedly.
+//! The counter is the number of children ever created. No request sets it, so a temporary child is created and deleted
+//! repeatedly.
 
 use quorate_core::wire::records::Stat;
 

@@ -114,7 +114,8 @@ fn refused(code: ErrorCode, path: &str) -> Failure {
              a wrong password without an error, but it grants no permissions",
         ),
         ErrorCode::BadArguments => about("Arguments are not valid ").hint(
-            "a write also gets this error if the tree has reached the leader's memory budget; `quorate status` shows that",
+            "a write also gets this error if the tree has reached the leader's memory budget; `quorate status` shows \
+             that",
         ),
         ErrorCode::BadVersion => {
             about("version No is not valid ").hint("the znode has a different version; `stat` shows the current one")
@@ -125,8 +126,8 @@ fn refused(code: ErrorCode, path: &str) -> Failure {
             Failure::new("Another reconfiguration is in progress -- concurrent reconfigs not supported (yet)")
         }
         ErrorCode::NewConfigNoQuorum => Failure::new(
-            "No quorum of new config is connected and up-to-date with the leader of last commmitted config - try invoking \
-             reconfiguration after new servers are connected and synced",
+            "No quorum of new config is connected and up-to-date with the leader of last commmitted config - try \
+             invoking reconfiguration after new servers are connected and synced",
         ),
         ErrorCode::ReconfigDisabled => Failure::new(keeper_error("Reconfig is disabled", path))
             .hint("the servers have reconfigEnabled=false, or do not support reconfiguration"),

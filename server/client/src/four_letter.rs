@@ -115,8 +115,8 @@ pub fn first_reachable(mut addresses: Vec<String>) -> Option<String> {
     accepted.recv_timeout(TIMEOUT).ok()
 }
 
-/// Sends a four-letter word to the first reachable of `addresses`, trying each IP address of its host in turn, and returns
-/// the first complete response.
+/// Sends a four-letter word to the first reachable of `addresses`, trying each IP address of its host in turn, and
+/// returns the first complete response.
 fn send_word(addresses: Vec<String>, word: &str, security: Option<&ClientTls>) -> io::Result<String> {
     let address = first_reachable(addresses);
     let (host, port) = address

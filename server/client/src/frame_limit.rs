@@ -1,7 +1,7 @@
 //! Keeps requests within the server's `jute.maxbuffer`.
 //!
-//! No request reports that limit, and a server closes the connection of a client that exceeds it. So commands first send a harmless read
-//! of the same length as their longest write.
+//! No request reports that limit, and a server closes the connection of a client that exceeds it. So commands first
+//! send a harmless read of the same length as their longest write.
 
 use quorate_support::text::name;
 

@@ -67,7 +67,8 @@ impl Probe {
         Self { transport, connect_timeout: timeout, timeout, response_max: u64::MAX }
     }
 
-    /// Sends the request to the first address of `host:port` that accepts a connection, and reads until the server closes it.
+    /// Sends the request to the first address of `host:port` that accepts a connection, and reads until the server
+    /// closes it.
     pub fn exchange(&self, address: &str, request: &[u8]) -> io::Result<String> {
         let mut stream = self.write_request(self.connect(address)?, request)?;
         let mut response = Vec::new();

@@ -54,8 +54,8 @@ pub fn apply<'t>(
     let applied = run.until_done(plan).map_err(|failure| {
         let (done, previous) = (run.journal.summary(), run.journal.previous);
         let text = format!(
-            "{}\nthe restore is incomplete: remove the cause and run it again\ndone so far: {done}\nbefore the restore, the \
-             ensemble was at zxid {previous}",
+            "{}\nthe restore is incomplete: remove the cause and run it again\ndone so far: {done}\nbefore the \
+             restore, the ensemble was at zxid {previous}",
             failure.text
         );
         Failure { text, ..failure }

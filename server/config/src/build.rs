@@ -234,8 +234,8 @@ impl ConfigBuilder<'_> {
                 .push(format!("{next}: pending reconfiguration ignored; set reconfigEnabled=true to complete it"));
             return None;
         }
-        let what = "a reconfiguration was in progress. It completes if the next leader knows about it, and is discarded \
-             otherwise; check the result with `quorate members`";
+        let what = "a reconfiguration was in progress. It completes if the next leader knows about it, and is \
+            discarded otherwise; check the result with `quorate members`";
         if let Err(e) = input::read(&next, Limit::CONFIGURATION) {
             self.problem("", format!("cannot read {next}, which may hold a pending reconfiguration: {e}"));
             return None;

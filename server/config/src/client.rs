@@ -124,7 +124,8 @@ mod tests {
     fn file_overrides_flags() {
         let path = std::env::temp_dir().join(format!("quorate-client-{}.properties", std::process::id()));
         std::fs::write(&path, "zookeeper.ssl.trustStore.location=/b\nzookeeper.request.timeout=5\n").unwrap();
-        let flags = "-Xmx1g -Dzookeeper.client.secure=true -Dzookeeper.ssl.trustStore.location=/a -Dzookeeper.ssl.keyStore.location=/k";
+        let flags = "-Xmx1g -Dzookeeper.client.secure=true -Dzookeeper.ssl.trustStore.location=/a \
+            -Dzookeeper.ssl.keyStore.location=/k";
         let read = read_settings("CLIENT_JVMFLAGS", flags, Some(&path)).unwrap();
         assert!(read.secure);
         assert_eq!(read.tls.trust.location.as_deref(), Some(Path::new("/b")));

@@ -189,8 +189,8 @@ struct RewrittenConfig {
     had_members: bool,
 }
 
-/// Rewrites `zoo.cfg` to refer to the dynamic file instead of listing members, and applies `settings`. Client ports that
-/// are in this server's line, `own`, are removed. All other lines, including comments, are kept.
+/// Rewrites `zoo.cfg` to refer to the dynamic file instead of listing members, and applies `settings`. Client ports
+/// that are in this server's line, `own`, are removed. All other lines, including comments, are kept.
 fn point_to(
     written: &[u8],
     dynamic: &Path,
@@ -300,8 +300,10 @@ mod tests {
 
     #[test]
     fn rewrite_preserves_order_and_comments() {
-        let before = "# ours\r\ntickTime=5\r\nserver.1=a:\\\r\n  1:2\r\n# and theirs\r\nserver.2=b:1:2\r\nclientPort=3\r\nsyncLimit=5";
-        let after = "# ours\r\ntickTime=5\r\ndynamicConfigFile=/conf/zoo.cfg.dynamic.5\r\n# and theirs\r\nclientPort=3\r\nsyncLimit=5";
+        let before = "# ours\r\ntickTime=5\r\nserver.1=a:\\\r\n  1:2\r\n# and \
+            theirs\r\nserver.2=b:1:2\r\nclientPort=3\r\nsyncLimit=5";
+        let after = "# ours\r\ntickTime=5\r\ndynamicConfigFile=/conf/zoo.cfg.dynamic.5\r\n# and \
+            theirs\r\nclientPort=3\r\nsyncLimit=5";
         assert_eq!(pointing(before, false), after);
         assert_eq!(pointing(before, true), after.replace("clientPort=3\r\n", ""));
         assert_eq!(pointing(after, false), after);

@@ -1,4 +1,5 @@
-//! Keys of features that are switched off. ZooKeeper never reads them, so an invalid value there is a warning, not an error.
+//! Keys of features that are switched off. ZooKeeper never reads them, so an invalid value there is a warning, not an
+//! error.
 
 use crate::settings::Settings;
 

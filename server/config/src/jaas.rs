@@ -8,9 +8,9 @@
 //! };
 //! ```
 //!
-//! A file that Java accepts has the same meaning here. A file that Java refuses gets a second, lenient reading, which allows any value
-//! without quotes, comments after `#`, and a section without its final semicolon. Errors name the line, never a value, which may be a
-//! password.
+//! A file that Java accepts has the same meaning here. A file that Java refuses gets a second, lenient reading, which
+//! allows any value without quotes, comments after `#`, and a section without its final semicolon. Errors name the
+//! line, never a value, which may be a password.
 
 use std::collections::BTreeMap;
 
@@ -26,7 +26,8 @@ pub struct Section {
     pub line: usize,
     /// The login modules, in order. There is at least one.
     pub modules: Vec<Module>,
-    /// Set if a value needs a property that only a JVM has, such as `java.version`. That is an error only if the section is used.
+    /// Set if a value needs a property that only a JVM has, such as `java.version`. That is an error only if the
+    /// section is used.
     pub unusable: Option<Problem>,
 }
 
@@ -101,7 +102,8 @@ pub fn parse(file: &str, bytes: &[u8]) -> Result<BTreeMap<String, Section>, Prob
     parse_with(file, bytes, &mut SystemProperties::default())
 }
 
-/// Parses the bytes of `file` and expands `${name}` in its values. An empty section is left out: Java treats it as absent.
+/// Parses the bytes of `file` and expands `${name}` in its values. An empty section is left out: Java treats it as
+/// absent.
 pub fn parse_with(
     file: &str,
     bytes: &[u8],
@@ -361,12 +363,14 @@ mod tests {
             assert_eq!(users(&text), [("a".to_owned(), "pw".to_owned())], "{text}");
         }
         assert_eq!(users(r#"Server { x.Digest required user_a="\a\b\v\q"; };"#)[0].1, "\u{7}\u{8}\u{b}q");
-        let odd = "Server { x.Digest required user_a=1 \"user_carol@EXAMPLE.TEST\"=\"p//w;\\\"\" user_j\u{fc}rgen=gr\u{fc}n; };";
+        let odd = "Server { x.Digest required user_a=1 \"user_carol@EXAMPLE.TEST\"=\"p//w;\\\"\" \
+            user_j\u{fc}rgen=gr\u{fc}n; };";
         let all = users(odd);
         assert_eq!(all[0], ("a".into(), "1".into()));
         assert_eq!(all[1], ("carol@EXAMPLE.TEST".into(), "p//w;\"".into()));
         assert_eq!(all[2], ("j\u{fc}rgen".into(), "gr\u{fc}n".into()));
-        let text = "K { com.sun.security.auth.module.Krb5LoginModule required useKeyTab=true keyTab=\"/etc/zk.keytab\" principal=\"z/h@R\"; };";
+        let text = "K { com.sun.security.auth.module.Krb5LoginModule required useKeyTab=true \
+            keyTab=\"/etc/zk.keytab\" principal=\"z/h@R\"; };";
         let module = &parse("f", text.as_bytes()).unwrap()["K"].modules[0];
         assert_eq!((module.option("keyTab"), module.option("useTicketCache")), (Some("/etc/zk.keytab"), None));
     }

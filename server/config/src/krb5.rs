@@ -1,4 +1,5 @@
-//! Finds the default realm in `krb5.conf`. SASL ids depend on it with passwords too, so builds without the Kerberos library need it.
+//! Finds the default realm in `krb5.conf`. SASL ids depend on it with passwords too, so builds without the Kerberos
+//! library need it.
 
 use std::io;
 use std::path::{Path, PathBuf};

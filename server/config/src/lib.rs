@@ -102,7 +102,8 @@ pub struct ServerConfig {
     pub http: http::Http,
     /// Whether the quorum and election ports listen on all addresses.
     pub any_address: bool,
-    /// The dynamic configuration file says that this server was removed. It runs only if the ensemble has added it again.
+    /// The dynamic configuration file says that this server was removed. It runs only if the ensemble has added it
+    /// again.
     pub was_removed: bool,
     /// The path of the configuration file, if there is one.
     pub file: Option<PathBuf>,

@@ -69,7 +69,8 @@ const USERS: &str = "quorate.sasl.users";
 const QUORUM_USERS: &str = "quorate.quorum.sasl.users";
 const SERVICE: &str = "quorum.auth.kerberos.servicePrincipal";
 const DIGEST_MODULE: &str = "DigestLoginModule";
-/// Login modules that only carry options. ZooKeeper reads `user_NAME` from any module, and Kafka's guides use Kafka's own classes.
+/// Login modules that only carry options. ZooKeeper reads `user_NAME` from any module, and Kafka's guides use Kafka's
+/// own classes.
 const PASSWORD_MODULES: [&str; 3] = [DIGEST_MODULE, "PlainLoginModule", "ScramLoginModule"];
 /// The file name of the Kerberos replay cache in `dataDir`.
 const REPLAY_CACHE: &str = "krb5.rcache2";
@@ -106,8 +107,8 @@ impl ConfigBuilder<'_> {
             // The default realm affects a SASL id only if the host or the realm is removed.
             if settings.remove_host || settings.remove_realm {
                 let what = format!(
-                    "no default Kerberos realm: {why}. A principal keeps its host and realm in its SASL id unless a RULE of \
-                     security.auth_to_local matches it; set {}",
+                    "no default Kerberos realm: {why}. A principal keeps its host and realm in its SASL id unless a \
+                     RULE of security.auth_to_local matches it; set {}",
                     krb5::KEY
                 );
                 self.warn(krb5::KEY, what);
@@ -152,8 +153,8 @@ impl ConfigBuilder<'_> {
                     }
                 } else if !is_known(module) {
                     let what = format!(
-                        "the Java class {} cannot be loaded; expected {DIGEST_MODULE}, which takes the same user_NAME options, \
-                         or {KERBEROS_MODULE}",
+                        "the Java class {} cannot be loaded; expected {DIGEST_MODULE}, which takes the same user_NAME \
+                         options, or {KERBEROS_MODULE}",
                         module.class
                     );
                     let problem = Problem::new(what).at(file, module.line);

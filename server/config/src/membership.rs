@@ -24,8 +24,8 @@ impl ConfigBuilder<'_> {
             return;
         }
         if listed.is_none() && !self.settings.standalone_enabled {
-            let what = "standaloneEnabled = false then number of participants should be >0; expected server.N lines, here or \
-                        in the file that dynamicConfigFile names";
+            let what = "standaloneEnabled = false then number of participants should be >0; expected server.N lines, \
+                here or in the file that dynamicConfigFile names";
             self.problem("standaloneEnabled", what);
             return;
         }

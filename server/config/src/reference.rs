@@ -10,25 +10,36 @@ use crate::table::GROUPS;
 pub fn page() -> String {
     let mut out = String::from(
         "# Configuration\n\n\
-         `quorate serve zoo.cfg` reads ZooKeeper's configuration file: `key=value` lines in Java's `.properties` syntax.\n\n\
-         You can also set each key below as `zookeeper.<key>=` in the file, or as `-Dzookeeper.<key>=` (or `-D` with the\n\
-         listed property) in the environment variables SERVER_JVMFLAGS and JVMFLAGS. Plain assignments to these variables\n\
-         in `zookeeper-env.sh` and `java.env` next to the file are read too. The file overrides the environment, and a\n\
+         `quorate serve zoo.cfg` reads ZooKeeper's configuration file: `key=value` lines in Java's `.properties` \
+         syntax.\n\n\
+         You can also set each key below as `zookeeper.<key>=` in the file, or as `-Dzookeeper.<key>=` (or `-D` with \
+         the\n\
+         listed property) in the environment variables SERVER_JVMFLAGS and JVMFLAGS. Plain assignments to these \
+         variables\n\
+         in `zookeeper-env.sh` and `java.env` next to the file are read too. The file overrides the environment, and \
+         a\n\
          later line overrides an earlier one.\n\n\
-         An unknown key causes a warning. If ZooKeeper would start with a malformed value, Quorate interprets the value\n\
+         An unknown key causes a warning. If ZooKeeper would start with a malformed value, Quorate interprets the \
+         value\n\
          the same way and logs a warning. Any other invalid value makes the server report the line and the expected\n\
          value, and exit with code 2.\n\n\
          These lines define the ensemble, either in the file itself or in the file that `dynamicConfigFile` names:\n\n\
-         - `server.N=host:quorumPort:electionPort[:participant|:observer][;[host:]clientPort[;[host:]securePort]]` defines a\n\
-         member. N is 0 or greater and must match that server's `<dataDir>/myid`. Put an IPv6 address in brackets. For a\n\
-         server with only a TLS client port, write `;;2281`. A server can have [several addresses](multiple-addresses.md).\n\
+         - `server.N=host:quorumPort:electionPort[:participant|:observer][;[host:]clientPort[;[host:]securePort]]` \
+         defines a\n\
+         member. N is 0 or greater and must match that server's `<dataDir>/myid`. Put an IPv6 address in brackets. \
+         For a\n\
+         server with only a TLS client port, write `;;2281`. A server can have [several \
+         addresses](multiple-addresses.md).\n\
          - `group.G=1:2:3` and `weight.N=w` define hierarchical quorums.\n\n\
          Host names are resolved again for every connection. Without a `server.N` line the server runs standalone. It\n\
          refuses to start that way if its data shows that it was a member of an ensemble.\n",
     );
     for (title, keys) in GROUPS {
         let _ = writeln!(out, "\n## {title}\n");
-        out.push_str("| key | property | unit | default | accepts | status | effect |\n| --- | --- | --- | --- | --- | --- | --- |\n");
+        out.push_str(
+            "| key | property | unit | default | accepts | status | effect |\n| --- | --- | --- | --- | --- \
+            | --- | --- |\n",
+        );
         for key in *keys {
             row(&mut out, key);
         }

@@ -1,7 +1,7 @@
 //! Starts a server whose dynamic configuration file says that it was removed (docs/membership.md#files).
 //!
-//! The ensemble may have added the server again while it was down, so the file cannot decide. The server starts like a new one and
-//! asks the leader.
+//! The ensemble may have added the server again while it was down, so the file cannot decide. The server starts like a
+//! new one and asks the leader.
 
 use std::path::{Path, PathBuf};
 
@@ -17,8 +17,8 @@ use crate::properties;
 impl ConfigBuilder<'_> {
     /// Adds this server's former line to `listed` if a reconfiguration has removed it. Returns whether it did.
     ///
-    /// The line is added as an observer's, so that the quorums stay those of the ensemble. The version becomes 0, so that any
-    /// configuration from the log or from another server replaces this one.
+    /// The line is added as an observer's, so that the quorums stay those of the ensemble. The version becomes 0, so
+    /// that any configuration from the log or from another server replaces this one.
     pub(super) fn add_former_line(&self, listed: &mut Ensemble, sid: Sid) -> bool {
         let Err(position) = listed.members.binary_search_by_key(&sid, |m| m.sid) else { return false };
         let file = self.settings.dynamic_file.as_deref().filter(|_| self.settings.peer.features.reconfig);

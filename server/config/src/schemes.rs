@@ -74,8 +74,8 @@ impl ConfigBuilder<'_> {
             None => {}
         }
         if x509_without_tls {
-            let what = "no client port uses TLS: x509 ACLs are accepted and enforced, but no client can authenticate with \
-                 x509 on this server; set secureClientPort";
+            let what = "no client port uses TLS: x509 ACLs are accepted and enforced, but no client can authenticate \
+                with x509 on this server; set secureClientPort";
             self.warn("authProvider.*", what);
         }
         match (sasl, sasl_logins) {
@@ -101,7 +101,8 @@ impl ConfigBuilder<'_> {
         }
     }
 
-    /// Checks `enforce.auth.*`. As in ZooKeeper, a scheme needs a provider; if no client can use it, the server starts and warns.
+    /// Checks `enforce.auth.*`. As in ZooKeeper, a scheme needs a provider; if no client can use it, the server starts
+    /// and warns.
     fn enforcement(&mut self) {
         let schemes = self.settings.enforced_schemes.clone();
         if !self.settings.enforce_auth {

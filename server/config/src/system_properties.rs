@@ -65,7 +65,8 @@ impl SystemProperties {
         self.used.contains(name)
     }
 
-    /// Replaces each `${name}`. As in Java, `${{text}}` and a `${` without `}` stay as they are, and values are not expanded again.
+    /// Replaces each `${name}`. As in Java, `${{text}}` and a `${` without `}` stay as they are, and values are not
+    /// expanded again.
     pub(super) fn expand(&mut self, text: &str) -> Result<String, ExpandError> {
         let (mut out, mut rest) = (String::new(), text);
         while let Some(start) = rest.find("${") {

@@ -38,7 +38,8 @@ pub fn parse(file: &str, bytes: &[u8]) -> Result<UserFile, Problem> {
     Ok(out)
 }
 
-/// Takes the password, still escaped, out of the text after `=`. Earlier releases took all of that text, hence the warnings.
+/// Takes the password, still escaped, out of the text after `=`. Earlier releases took all of that text, hence the
+/// warnings.
 fn password(written: &str) -> (&str, Option<&'static str>) {
     if let Some(inner) = quoted(written.trim_start()) {
         return (inner, Some("the quotes are not part of the password; remove them, or escape the first one with \\"));

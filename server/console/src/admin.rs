@@ -73,8 +73,8 @@ pub(super) fn lead(shared: &Shared, caller: &Caller, request: &Request) -> ApiRe
         if peer.may_lead() {
             return Ok(false);
         }
-        let what = "this server cannot request a leader transfer: it is not a voter, or the leader runs Apache ZooKeeper. \
-             Use the console of a voter";
+        let what = "this server cannot request a leader transfer: it is not a voter, or the leader runs Apache \
+            ZooKeeper. Use the console of a voter";
         Err(ApiError::new(409, what))
     });
     let began = Instant::now();

@@ -42,7 +42,8 @@ pub(super) fn handle(
         Ok((journal, warnings, zxid)) => {
             let Restored { created, changed, deleted, kept } = journal.sum();
             info!(target: LOG_TARGET,
-                "restored over HTTP: {created} znodes created, {changed} changed, {deleted} deleted, up to zxid {zxid:#x}"
+                "restored over HTTP: {created} znodes created, {changed} changed, {deleted} deleted, up to zxid \
+                 {zxid:#x}"
             );
             let fields = json!({
                 "last_zxid": zxid, "created": created, "changed": changed, "deleted": deleted, "kept": kept,

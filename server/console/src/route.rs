@@ -72,8 +72,8 @@ impl ConsoleHandler for Routes {
             "may_stop" => cluster_status::may_stop(shared, &request),
             "top" => top::top(shared, &caller, &request),
             "restore" if request.has_parameters() => {
-                let why = "restore takes no parameters: it replaces the whole tree; nothing was changed. `quorate cli restore --dry-run \
-                           FILE` lists what would change";
+                let why = "restore takes no parameters: it replaces the whole tree; nothing was changed. `quorate cli \
+                    restore --dry-run FILE` lists what would change";
                 Err(ApiError::new(400, why).with_details(json!({ "command": name })))
             }
             "restore" => {

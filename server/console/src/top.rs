@@ -111,8 +111,8 @@ fn report(source: &PeerStatusProvider<'_>, viewer: Viewer<'_>, rank: fn(&Traffic
     }
 }
 
-/// Handles `GET /commands/top?sort=&limit=`. Both parameters select clients; all tracked paths are returned, because the
-/// caller adds up those of all members.
+/// Handles `GET /commands/top?sort=&limit=`. Both parameters select clients; all tracked paths are returned, because
+/// the caller adds up those of all members.
 pub(super) fn top(shared: &Shared, caller: &Caller, request: &Request) -> ApiResult {
     let rank: fn(&Traffic) -> u64 = match request.parameter("sort").unwrap_or("requests") {
         "requests" => |traffic| traffic.requests,

@@ -155,7 +155,8 @@ pub(super) const COMMANDS: &[Command] = &[
     command!("quit", "", "Close the session and leave the shell", [], 0, session::quit),
     command!(
         "reconfig",
-        "[-s] [-v version] [[-file path] | [-members serverID=host:port1:port2;port3[,...]*]] | [-add serverId=host:port1:port2;port3[,...]]* [-remove serverId[,...]*]",
+        "[-s] [-v version] [[-file path] | [-members serverID=host:port1:port2;port3[,...]*]] | [-add \
+         serverId=host:port1:port2;port3[,...]]* [-remove serverId[,...]*]",
         "Change the members of the ensemble",
         [
             STAT,
@@ -327,7 +328,8 @@ impl Command {
                 // The word may be part of a password.
                 "addauth" => self.refuse("too many arguments"),
                 "restore" => self.refuse(&format!("unexpected argument {extra:?}")).hint(
-                    "restore replaces the whole tree; `import` restores a subtree. Put quotation marks around a file name that has spaces",
+                    "restore replaces the whole tree; `import` restores a subtree. Put quotation marks around a file \
+                     name that has spaces",
                 ),
                 _ => self.refuse(&format!("unexpected argument {extra:?}")),
             });
@@ -376,8 +378,8 @@ mod tests {
         let set = find("set").unwrap().parse(&words).unwrap_err().text;
         assert_eq!(
             set,
-            "set path data [-s] [-v version] [-b]\n -b         Supply data in base64 format\n -s         Print znode stats \
-             additionally\n -v <arg>   Set with an expected version\n"
+            "set path data [-s] [-v version] [-b]\n -b         Supply data in base64 format\n -s         Print znode \
+             stats additionally\n -v <arg>   Set with an expected version\n"
         );
         assert_eq!(find("ls").unwrap().parse(&[]).unwrap_err().text, "ls [-s] [-w] [-R] path");
     }

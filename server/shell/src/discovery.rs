@@ -143,8 +143,8 @@ impl<'a> Discovery<'a> {
         let errors: Vec<_> = results.iter().filter_map(|result| result.as_ref().err().cloned()).collect();
         let responses: Vec<_> = results.into_iter().flatten().collect();
         if responses.is_empty() {
-            let hint = "name the admin server of a running member (--admin HOST:8080), its client port (--server HOST:2181), or \
-                        its configuration (--config zoo.cfg)";
+            let hint = "name the admin server of a running member (--admin HOST:8080), its client port (--server \
+                HOST:2181), or its configuration (--config zoo.cfg)";
             return Err(Failure::new(format!("no server responds: {}", errors.join("; "))).hint(hint));
         }
         combine(responses)
@@ -269,7 +269,8 @@ fn combine(responses: Vec<Response>) -> Outcome<Servers> {
     for (response, admin) in responses.iter().filter_map(|response| Some((response, response.endpoint.admin.as_ref()?)))
     {
         for member in &ensemble.members {
-            // ZooKeeper does not know the other admin servers. A member on a host of its own probably uses the same port.
+            // ZooKeeper does not know the other admin servers. A member on a host of its own probably uses the same
+            // port.
             let host = host_of(&member.quorum);
             let is_alone = ensemble.members.iter().filter(|m| host_of(&m.quorum) == host).count() == 1;
             let guess = port_of(&admin.address).filter(|_| is_alone).map(|port| format!("{host}:{port}"));

@@ -74,8 +74,8 @@ pub(super) fn reconfig(shell: &mut Shell, words: &ParsedArgs) -> Outcome {
     let is_incremental = words.has("add") || words.has("remove");
     if is_bulk && is_incremental {
         return Err(Failure::new(
-            "Can't use -file or -members together with -add or -remove (mixing incremental and non-incremental modes is not \
-             allowed)",
+            "Can't use -file or -members together with -add or -remove (mixing incremental and non-incremental modes \
+             is not allowed)",
         ));
     }
     if words.has("file") && words.has("members") {

@@ -99,7 +99,8 @@ fn report(options: &MayStop, print: impl FnOnce(&MayStopResponse)) -> ExitCode {
 }
 
 fn final_answer(options: &MayStop) -> Result<MayStopResponse, String> {
-    // A member's own TLS settings apply unless the command line has others. JVMFLAGS may hold settings for the client port.
+    // A member's own TLS settings apply unless the command line has others. JVMFLAGS may hold settings for the client
+    // port.
     let uses_client_tls = options.config.is_none() || options.tls.is_wanted();
     let security = if uses_client_tls { security(&options.tls, None)? } else { None };
     let member = options.config.as_deref().map(|file| LocalMember::load(file, security.clone())).transpose()?;

@@ -167,15 +167,22 @@ fn reconfigure(client: &Client, change: &ReconfigArgs<'_>, next: &Ensemble) -> O
             let poll = || client.wait_for_connection(LEADER_CHANGE_TIMEOUT).at("").and_then(|()| active_config(client));
             let found = poll_until(poll, Result::is_ok).1.ok();
             found.filter(|found| found.version > next.version && found.members == next.members).ok_or_else(|| {
-                Failure::new("the connection was lost before the response arrived, and the new configuration was not seen \
-                     to become active")
-                    .hint("the next leader may still commit it; check with `quorate members`")
+                Failure::new(
+                    "the connection was lost before the response arrived, and the new configuration was not \
+                    seen to become active",
+                )
+                .hint("the next leader may still commit it; check with `quorate members`")
             })
         }
-        Err(Error::Refused(ErrorCode::NoAuth)) => Err(Failure::new(format!("permission denied: reconfiguration needs WRITE on {CONFIG}"))
-            .hint(format!("pass --login super:PASSWORD or set {LOGIN_VARIABLE}, check the password, and set superDigest on the servers"))),
+        Err(Error::Refused(ErrorCode::NoAuth)) => {
+            Err(Failure::new(format!("permission denied: reconfiguration needs WRITE on {CONFIG}")).hint(format!(
+                "pass --login super:PASSWORD or set {LOGIN_VARIABLE}, check the password, and set \
+                superDigest on the servers"
+            )))
+        }
         Err(Error::Refused(ErrorCode::BadVersion)) => {
-            Err(Failure::new("another client has just changed the configuration").hint("check it with `quorate members`, then try again"))
+            Err(Failure::new("another client has just changed the configuration")
+                .hint("check it with `quorate members`, then try again"))
         }
         Err(Error::Refused(ErrorCode::BadArguments)) if next.voters().count() == 1 => {
             Err(Failure::new("this ensemble requires at least two voters").hint(SINGLE_VOTER_HINT))

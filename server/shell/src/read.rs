@@ -19,7 +19,8 @@ use crate::words::ParsedArgs;
 pub(super) fn print_stat(stat: &Stat) {
     let date = |ms| Utc::from_ms(ms).java_text();
     print_line(&format!(
-        "cZxid = {:#x}\nctime = {}\nmZxid = {:#x}\nmtime = {}\npZxid = {:#x}\ncversion = {}\ndataVersion = {}\naclVersion = {}\n\
+        "cZxid = {:#x}\nctime = {}\nmZxid = {:#x}\nmtime = {}\npZxid = {:#x}\ncversion = {}\ndataVersion = \
+         {}\naclVersion = {}\n\
          ephemeralOwner = {:#x}\ndataLength = {}\nnumChildren = {}",
         stat.czxid.0,
         date(stat.ctime),

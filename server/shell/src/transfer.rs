@@ -323,8 +323,8 @@ fn highest_numbers(planned: &[PlannedZnode]) -> BTreeMap<String, u64> {
     highest
 }
 
-/// Makes new sequential names sort after the imported ones. An export has no counters, and a name can end in ten digits by chance, so a
-/// counter that cannot be raised is only a warning.
+/// Makes new sequential names sort after the imported ones. An export has no counters, and a name can end in ten digits
+/// by chance, so a counter that cannot be raised is only a warning.
 fn raise_counters(client: &Client, numbers: &BTreeMap<String, u64>) -> Outcome {
     let mut progress = Progress::new("raising sequence counters: created and deleted");
     let mut budget = counters::TOTAL_MAX;
@@ -342,8 +342,8 @@ fn raise_counters(client: &Client, numbers: &BTreeMap<String, u64>) -> Outcome {
             budget -= missing;
         } else {
             print_error(&format!(
-                "warning: the sequence counter of {} was not raised to {highest}: new sequential znodes there may collide with imported \
-                 ones or sort before them",
+                "warning: the sequence counter of {} was not raised to {highest}: new sequential znodes there may \
+                 collide with imported ones or sort before them",
                 name(parent)
             ));
         }

@@ -1,4 +1,5 @@
-//! `quorate word`: sends a four-letter word and prints the response. Unlike `nc`, it supports TLS with ZooKeeper's key stores.
+//! `quorate word`: sends a four-letter word and prints the response. Unlike `nc`, it supports TLS with ZooKeeper's key
+//! stores.
 
 use std::io::{self, Read as _};
 use std::net::ToSocketAddrs as _;

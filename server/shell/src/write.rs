@@ -134,7 +134,8 @@ pub(super) fn delete_all(shell: &mut Shell, words: &ParsedArgs) -> Outcome {
         print_error(&format!("{} would be deleted", text::count(all.len() as u64, "znode")));
         return Ok(());
     }
-    // The subtree is listed first even for a recursive remove, which would also delete znodes that the user cannot read.
+    // The subtree is listed first even for a recursive remove, which would also delete znodes that the user cannot
+    // read.
     let fits_one_batch = batch.is_none_or(|batch| usize::try_from(batch).is_ok_and(|batch| all.len() <= batch));
     if fits_one_batch && client.remove_recursive(path, all.len()).at(path)? {
         return Ok(());

@@ -35,8 +35,8 @@ struct Request<'a> {
 }
 
 impl Identities {
-    /// Reads a key store. `key_file` holds the private key if the store does not. As in Java, an entry that cannot be used is an error
-    /// only if there is no other.
+    /// Reads a key store. `key_file` holds the private key if the store does not. As in Java, an entry that cannot be
+    /// used is an error only if there is no other.
     pub(super) fn load(settings: &StoreSettings, location: &Path, key_file: Option<&Path>) -> Result<Self, StoreError> {
         let mut store = settings.open(location)?;
         if let Some(path) = key_file {

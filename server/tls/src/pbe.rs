@@ -33,8 +33,8 @@ impl<'a> Password<'a> {
         Self { text, wide: text.encode_utf16().chain([0]).flat_map(u16::to_be_bytes).collect() }
     }
 
-    /// Checks the `MacData` of a PKCS #12 file. Writers disagree on whether an empty password has a terminator, so this tries both
-    /// forms and keeps the one that matches.
+    /// Checks the `MacData` of a PKCS #12 file. Writers disagree on whether an empty password has a terminator, so this
+    /// tries both forms and keeps the one that matches.
     pub(super) fn check_mac(&mut self, mac_data: Value<'_>, content: &[u8]) -> Result<(), StoreError> {
         let read = || {
             let fields = mac_data.children()?;

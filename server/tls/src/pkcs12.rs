@@ -34,8 +34,8 @@ struct Bags {
 /// Reads the keys and certificates of a PKCS #12 store.
 pub(super) fn read(bytes: &[u8], password: &str) -> Result<Content, StoreError> {
     let Bags { keys, certificates } = bags(bytes, password)?;
-    // Java trusts only the certificates that `keytool` has marked. OpenSSL marks none, so a store that holds nothing but unmarked
-    // certificates, which Java could not use, is trusted as a whole.
+    // Java trusts only the certificates that `keytool` has marked. OpenSSL marks none, so a store that holds nothing
+    // but unmarked certificates, which Java could not use, is trusted as a whole.
     let trust_all = keys.is_empty() && !certificates.iter().any(|bag| bag.is_trusted);
     let trusted = certificates.iter().filter(|bag| trust_all || bag.is_trusted).map(|bag| bag.item.clone()).collect();
     let all: Vec<_> = certificates.iter().map(|bag| bag.item.clone()).collect();

@@ -261,7 +261,8 @@ impl RevocationCheck for Lists {
         certificate: &X509Certificate<'_>,
         issuer: Option<&X509Certificate<'_>>,
     ) -> Result<(), CertificateError> {
-        // Without the issuer's key a list cannot be verified. It comes from the operator, and can only cause a rejection.
+        // Without the issuer's key a list cannot be verified. It comes from the operator, and can only cause a
+        // rejection.
         let lists = self.named(certificate.issuer());
         check_unlisted(certificate, lists.filter(|list| issuer.is_none_or(|issuer| list.is_signed_by(issuer))))
     }

@@ -89,8 +89,8 @@ const PSS_PSS_SHA256: SignatureScheme = SignatureScheme::Unknown(0x0809);
 const PSS_PSS_SHA384: SignatureScheme = SignatureScheme::Unknown(0x080a);
 const PSS_PSS_SHA512: SignatureScheme = SignatureScheme::Unknown(0x080b);
 
-/// The TLS signature schemes that are offered, in order of preference. A Java client also uses this list to decide whether it may send
-/// its certificate, so the list includes the hashes that only certificates still use.
+/// The TLS signature schemes that are offered, in order of preference. A Java client also uses this list to decide
+/// whether it may send its certificate, so the list includes the hashes that only certificates still use.
 pub(super) const SCHEMES: &[(SignatureScheme, Algorithm)] = &[
     (SignatureScheme::ECDSA_NISTP256_SHA256, Algorithm::Ecdsa(Hash::Sha256)),
     (SignatureScheme::ECDSA_NISTP384_SHA384, Algorithm::Ecdsa(Hash::Sha384)),

@@ -58,8 +58,8 @@ impl StoreSettings {
         content(&bytes, password.as_deref()).map_err(|error| error.within(location.display()))
     }
 
-    /// Reads the trusted certificates of the store at `location`. With `with_own`, the certificate of each private key is trusted
-    /// too, as in ZooKeeper's HTTP servers; its issuers never are.
+    /// Reads the trusted certificates of the store at `location`. With `with_own`, the certificate of each private key
+    /// is trusted too, as in ZooKeeper's HTTP servers; its issuers never are.
     pub(super) fn read_trusted(&self, location: &Path, with_own: bool) -> Result<Vec<CertificateDer<'static>>, String> {
         let Content { mut trusted, entries, .. } = self.read(location)?;
         let own: Vec<_> = entries.iter().filter_map(|entry| entry.certificates.first()).collect();

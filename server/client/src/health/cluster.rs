@@ -126,8 +126,8 @@ pub struct Collector<'a> {
 }
 
 impl Collector<'_> {
-    /// Queries all members in parallel. Members that are behind the newest applied zxid are queried again until they catch
-    /// up or the lag limit passes.
+    /// Queries all members in parallel. Members that are behind the newest applied zxid are queried again until they
+    /// catch up or the lag limit passes.
     #[must_use]
     pub fn collect(&self, ensemble: &Ensemble) -> Cluster {
         let (ask, members) = (self.ask, &ensemble.members);
@@ -285,7 +285,8 @@ impl Cluster {
                 free_percent: row.known(self.at).and_then(|(_, c)| c.free_percent),
                 silent_ms: self.silent_since(row).map(|since| self.at - since),
                 evidence: row.evidence,
-                // `srvr` of a server without a leader has no version and no zxid, and a starting server has not read its log yet.
+                // `srvr` of a server without a leader has no version and no zxid, and a starting server has not read
+                // its log yet.
                 logged: status
                     .filter(|c| !c.version.is_empty() && c.role != Role::Recovering.name())
                     .map(|c| Zxid(c.logged)),

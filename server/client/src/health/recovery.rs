@@ -26,10 +26,11 @@ pub(super) fn unknown_members(all: &[ServerState]) -> Option<Finding> {
 /// Reports members that are running but have not joined the ensemble's leader.
 pub(super) fn not_joined(sids: &[Sid]) -> Option<Finding> {
     (!sids.is_empty()).then(|| {
-        let title = format!("{} {} not joined the leader", server_list(sids), if sids.len() == 1 { "has" } else { "have" });
+        let title =
+            format!("{} {} not joined the leader", server_list(sids), if sids.len() == 1 { "has" } else { "have" });
         let why = "A member without a leader accepts no writes and does not count towards the quorum.";
-        let remedy = "wait if it has just started. Otherwise its log names the cause: check its election and quorum ports, \
-                      or run “quorate members resolve” if its history conflicts with the leader’s.";
+        let remedy = "wait if it has just started. Otherwise its log names the cause: check its election and quorum \
+            ports, or run “quorate members resolve” if its history conflicts with the leader’s.";
         finding(Severity::Attention, title, why.to_owned(), remedy.to_owned())
     })
 }

@@ -199,7 +199,8 @@ mod tests {
 
     #[test]
     fn srvr_output_is_parsed() {
-        let text = "Zookeeper version: 3.9.5-3d2bc0b0ea, built on 2026-01-01 00:00 UTC\nLatency min/avg/max: 0/0.5/9\nReceived: 5\n\
+        let text = "Zookeeper version: 3.9.5-3d2bc0b0ea, built on 2026-01-01 00:00 UTC\nLatency min/avg/max: \
+            0/0.5/9\nReceived: 5\n\
                     Sent: 4\nConnections: 2\nOutstanding: 0\nZxid: 0x700000012\nMode: follower\nNode count: 9\n";
         let status = parse_srvr(Sid(2), text).unwrap();
         assert_eq!((status.applied, status.epoch, status.clients, status.znodes), (0x7_0000_0012, 7, Some(2), Some(9)));

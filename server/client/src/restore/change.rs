@@ -138,7 +138,8 @@ impl Change<'_> {
         encode(path, write, self.seen().map_or(-1, |seen| seen.version), out)
     }
 
-    /// Appends the operations for a multi, and returns their number. `checks_mzxid` says whether the leader can do that.
+    /// Appends the operations for a multi, and returns their number. `checks_mzxid` says whether the leader can do
+    /// that.
     pub(super) fn encode_parts(&self, checks_mzxid: bool, out: &mut Vec<u8>) -> usize {
         match &self.operation {
             Operation::Raise { child, .. } => {

@@ -54,8 +54,8 @@ impl Plan<'_> {
                 most.times()
             );
             return Err(Failure::new(what).hint(
-                "restore offline with `quorate restore --data-dir`, which keeps the counters, or pass --skip-counters if \
-                 sequential names may repeat",
+                "restore offline with `quorate restore --data-dir`, which keeps the counters, or pass --skip-counters \
+                 if sequential names may repeat",
             ));
         }
         Ok(())

@@ -77,8 +77,8 @@ impl<'t> Plan<'t> {
             plan.changes.sort_by_key(|change| change.stage);
         }
         if is_foreign && !plan.is_empty() {
-            let warning = "the servers may be another ensemble than the source's: both have data, but no znode that was \
-                           compared has the same czxid and ctime in both";
+            let warning = "the servers may be another ensemble than the source's: both have data, but no znode that \
+                was compared has the same czxid and ctime in both";
             plan.warnings.insert(0, warning.into());
         }
         let mut addresses = HashSet::new();
@@ -238,8 +238,8 @@ impl<'a, 't> Planner<'a, 't> {
         }
         if let Some(first) = unknown.first() {
             self.plan.warnings.push(format!(
-                "the servers do not report kinds, so the kind of {} created after the source's is not restored, starting \
-                 with {}; the servers delete a container or TTL znode once it has no children",
+                "the servers do not report kinds, so the kind of {} created after the source's is not restored, \
+                 starting with {}; the servers delete a container or TTL znode once it has no children",
                 count(unknown.len() as u64, "znode"),
                 name(first)
             ));

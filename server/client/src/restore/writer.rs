@@ -18,8 +18,8 @@ use crate::failure::{At as _, Failure, Outcome};
 use crate::subtree::Progress;
 use crate::{Client, Error, ReplyResult, frame_limit, receive};
 
-/// The length of a multi in bytes, unless `jute.maxbuffer` is lower. Longer ones would delay other clients, and a server
-/// takes only two of these at once (docs/limits.md).
+/// The length of a multi in bytes, unless `jute.maxbuffer` is lower. Longer ones would delay other clients, and a
+/// server takes only two of these at once (docs/limits.md).
 const MULTI_BYTES: usize = 128 << 10;
 /// The maximum number of changes in a multi.
 const MULTI_CHANGES: usize = 1000;

@@ -225,8 +225,8 @@ fn warnings_name_the_key() {
     let all = c.warnings.join("\n");
     for want in [
         "zoo.cfg:7: myKey: unknown key, ignored (ZooKeeper would set the system property zookeeper.myKey)",
-        "zoo.cfg:8: tickTiem: unknown key, ignored (ZooKeeper would set the system property zookeeper.tickTiem); did you \
-         mean tickTime?",
+        "zoo.cfg:8: tickTiem: unknown key, ignored (ZooKeeper would set the system property zookeeper.tickTiem); did \
+         you mean tickTime?",
         "zoo.cfg:10: tickTime: set again; zoo.cfg:9 has no effect",
         "zoo.cfg:11: netty.x: accepted, no effect: it tunes a ZooKeeper internal that Quorate does not have",
         "zoo.cfg:14: authProvider.*: no client can authenticate with the sasl scheme: add a Server section",
@@ -606,7 +606,8 @@ fn arbitrary_values_do_not_panic() {
     }
 }
 
-const JAAS: &str = "Server {\n  org.apache.zookeeper.server.auth.DigestLoginModule required\n  user_bob=\"hunter2\";\n};\n\
+const JAAS: &str = "Server {\n  org.apache.zookeeper.server.auth.DigestLoginModule required\n  \
+    user_bob=\"hunter2\";\n};\n\
                     QuorumServer {\n  x.DigestLoginModule required user_zk=\"hunter2\";\n};\n\
                     QuorumLearner {\n  x.DigestLoginModule required username=\"zk\" password=\"hunter2\";\n};\n";
 
@@ -657,7 +658,8 @@ fn credentials_come_from_jaas_and_user_files() {
         ("", "", "quorate.sasl.users=DATA/users\n", "contains no users; expected USER=PASSWORD lines"),
         (JAAS, "", &format!("{named}{quorum}fips-mode=true\n"), "fips-mode: true forbids DIGEST-MD5"),
         (
-            "QuorumServer {\n x.DigestLoginModule required user_a=b;\n};\nQuorumLearner {\n x.Krb5LoginModule required;\n};",
+            "QuorumServer {\n x.DigestLoginModule required user_a=b;\n};\nQuorumLearner {\n x.Krb5LoginModule \
+             required;\n};",
             "",
             &format!("{named}{quorum}"),
             if cfg!(feature = "kerberos") {

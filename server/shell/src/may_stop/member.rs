@@ -39,7 +39,8 @@ pub(super) struct LocalMember {
 }
 
 impl LocalMember {
-    /// Reads the configuration. Returns `None` if it does not list this server as a member, as after `quorate members remove`.
+    /// Reads the configuration. Returns `None` if it does not list this server as a member, as after `quorate members
+    /// remove`.
     pub(super) fn load(file: &Path, security: Option<Arc<ClientTls>>) -> Result<Option<Self>, String> {
         match load(file, &Environment::of_process()) {
             Ok(config) => Ok(Some(Self { config, security })),
@@ -61,8 +62,8 @@ impl LocalMember {
         self.config.peer.ensemble.iter().flat_map(|e| &e.members).filter(|m| m.sid != self.config.peer.sid)
     }
 
-    /// Like [`Self::ask`], but confirms a yes after a delay that grows with the member's id. If several members are told to stop at
-    /// once, each sees that the ones before it have stopped.
+    /// Like [`Self::ask`], but confirms a yes after a delay that grows with the member's id. If several members are
+    /// told to stop at once, each sees that the ones before it have stopped.
     pub(super) fn ask_in_turn(&self) -> Result<MayStopResponse, String> {
         let response = self.ask()?;
         let voters = self.config.peer.ensemble.iter().flat_map(|ensemble| ensemble.voters());

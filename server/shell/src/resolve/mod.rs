@@ -53,8 +53,8 @@ pub(super) fn resolve(
     survey.errors.iter().for_each(|error| eprintln!("{}", escaped(error)));
     if survey.reports.is_empty() {
         return Err(Failure::new("no admin server responds").hint(
-            "name them with --admin HOST:PORT,...; without admin ports, run `quorate members resolve ZOO.CFG --keep ID` on each \
-             stopped server",
+            "name them with --admin HOST:PORT,...; without admin ports, run `quorate members resolve ZOO.CFG --keep \
+             ID` on each stopped server",
         ));
     }
     let planned = plan_for(&survey, keep);

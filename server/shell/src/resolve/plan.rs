@@ -108,9 +108,9 @@ pub(super) fn plan(reports: &[&HistoryReport], chosen: Option<Sid>) -> Outcome<O
         let text =
             format!("the voters whose admin servers respond are not a quorum; no response from {}", list(&absent));
         return Err(Failure::new(text).hint(
-            "start them, with empty disks if need be, and name their admin ports with --admin; if they run but their admin \
-             ports cannot be reached, stop each server and run `quorate members resolve ZOO.CFG --keep ID` on it; if only \
-             one server is left for good, use `quorate members force`",
+            "start them, with empty disks if need be, and name their admin ports with --admin; if they run but their \
+             admin ports cannot be reached, stop each server and run `quorate members resolve ZOO.CFG --keep ID` on \
+             it; if only one server is left for good, use `quorate members force`",
         ));
     }
     let kept_is_stuck = kept.history.health != Health::Intact || kept.history.awaits.is_some() || kept.is_in_conflict();

@@ -10,8 +10,8 @@ use serde_json::Value;
 
 use crate::discovery::{Discovery, Endpoint};
 
-/// Tries Quorate's admin command `condition`, then `srvr` and ZooKeeper's admin commands. `member` is `None` for a server
-/// whose id is not known.
+/// Tries Quorate's admin command `condition`, then `srvr` and ZooKeeper's admin commands. `member` is `None` for a
+/// server whose id is not known.
 pub(super) fn status(
     discovery: &Discovery<'_>,
     endpoint: &Endpoint,

@@ -1,8 +1,10 @@
-//! Certification path validation (RFC 5280, section 6) with the verdicts of Java's PKIX validator, which ZooKeeper uses.
+//! Certification path validation (RFC 5280, section 6) with the verdicts of Java's PKIX validator, which ZooKeeper
+//! uses.
 //!
-//! rustls applies the rules of the public web, which reject much of what private CAs issue: version 1 certificates, self-signed leaves
-//! with `CA:TRUE`, critical policies, constraints on directory names. They also let any certificate in the trust store act as a CA.
-//! OpenSSL's validator would add a system library to every build. The cases in `server/tests/vectors/security/pki` run against both servers.
+//! rustls applies the rules of the public web, which reject much of what private CAs issue: version 1 certificates,
+//! self-signed leaves with `CA:TRUE`, critical policies, constraints on directory names. They also let any certificate
+//! in the trust store act as a CA. OpenSSL's validator would add a system library to every build. The cases in
+//! `server/tests/vectors/security/pki` run against both servers.
 
 mod names;
 mod policies;
@@ -417,8 +419,8 @@ pub(super) fn check_usage(leaf: &X509Certificate<'_>, role: Role) -> Result<(), 
     Ok(())
 }
 
-/// Returns `leaf`, followed by the certificates of `pool` that issued it, directly or through each other. A CA may have several
-/// certificates, for example a renewed or a cross-signed one; the peer picks the ones that it needs.
+/// Returns `leaf`, followed by the certificates of `pool` that issued it, directly or through each other. A CA may have
+/// several certificates, for example a renewed or a cross-signed one; the peer picks the ones that it needs.
 pub(super) fn chain_of(
     leaf: &CertificateDer<'static>,
     pool: &[CertificateDer<'static>],

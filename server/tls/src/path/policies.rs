@@ -1,4 +1,5 @@
-//! Certificate policies (RFC 5280, section 6.1). Any policy is acceptable, so the deepest level of the policy tree decides.
+//! Certificate policies (RFC 5280, section 6.1). Any policy is acceptable, so the deepest level of the policy tree
+//! decides.
 
 use std::collections::BTreeSet;
 

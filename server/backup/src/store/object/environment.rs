@@ -21,7 +21,8 @@ pub(super) fn header_text(what: &str, value: String) -> Result<String, String> {
     is_valid.then_some(value).ok_or_else(|| format!("{what} has a line break or another character that is not allowed"))
 }
 
-/// Parses the URL of a service, and drops its user, password, query and fragment. The error does not quote these secrets.
+/// Parses the URL of a service, and drops its user, password, query and fragment. The error does not quote these
+/// secrets.
 pub(super) fn endpoint(what: &str, text: &str) -> Result<Url, String> {
     let cleaned = Url::parse(text).ok().filter(|url| ["http", "https"].contains(&url.scheme())).and_then(|mut url| {
         url.set_query(None);

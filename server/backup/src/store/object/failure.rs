@@ -28,7 +28,8 @@ const TEMPORARY: &[&str] = &[
     "XAmzContentSHA256Mismatch",
 ];
 
-/// A failure whose text has no secret. The library's own texts are avoided, because they quote URLs and whole responses.
+/// A failure whose text has no secret. The library's own texts are avoided, because they quote URLs and whole
+/// responses.
 #[derive(Clone, Debug)]
 pub(super) struct Failure {
     kind: ErrorKind,
@@ -76,7 +77,8 @@ impl Failure {
         }
         match find::<rustls::Error>(error) {
             Some(e @ rustls::Error::InvalidCertificate(_)) => Self::permanent(format!(
-                "{host}: {e}; a private CA or a self-signed certificate goes in SSL_CERT_FILE, or for S3 in AWS_CA_BUNDLE"
+                "{host}: {e}; a private CA or a self-signed certificate goes in SSL_CERT_FILE, or for S3 in \
+                 AWS_CA_BUNDLE"
             )),
             Some(e @ rustls::Error::InvalidMessage(rustls::InvalidMessage::InvalidContentType)) => {
                 Self::permanent(format!("{host} does not speak TLS ({e}); its URL may have to start with http://"))

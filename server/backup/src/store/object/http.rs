@@ -120,7 +120,8 @@ impl Http {
         let is_word = path.ends_with("/api/token") || path.ends_with("/security-credentials/");
         let (head, body) = self.send(request, true).await?.into_parts();
         let body = small_body(&host, body).await?.trim_ascii().to_vec();
-        // The library puts AWS's token and role into its next requests, and panics if something else answered with a page.
+        // The library puts AWS's token and role into its next requests, and panics if something else answered with a
+        // page.
         let is_valid = |byte: &u8| byte.is_ascii_alphanumeric() || b"+=,.@_-/".contains(byte);
         if is_word && !((1..4096).contains(&body.len()) && body.iter().all(is_valid)) {
             return Err(Failure::temporary(format!("{host} sent no token or role")));
@@ -129,8 +130,8 @@ impl Http {
         Ok(HttpResponse::from_parts(head, body.into()))
     }
 
-    /// The metadata service is the last source of credentials. If it has never supplied any, the likely cause is that the
-    /// user forgot to set them, and waiting would not help.
+    /// The metadata service is the last source of credentials. If it has never supplied any, the likely cause is that
+    /// the user forgot to set them, and waiting would not help.
     fn metadata_failure(&self, failure: Failure) -> Failure {
         if failure.is_absent() && !self.has_metadata_service.load(Ordering::Relaxed) {
             return Failure::permanent(format!("{} (metadata service: {failure})", self.dialect.no_credentials));
@@ -159,7 +160,8 @@ impl HttpService for Http {
             let body = body.map_err(move |e| Failure::of_connection(&host, &e).into());
             return Ok(HttpResponse::from_parts(head, HttpResponseBody::new(body)));
         }
-        // The result of S3's completion, and of Azure's batch with one deletion, is in the body of a successful response.
+        // The result of S3's completion, and of Azure's batch with one deletion, is in the body of a successful
+        // response.
         let body = small_body(&host, body).await?;
         let text = String::from_utf8_lossy(&body);
         let inner = text.split_once("\nHTTP/1.1 ").and_then(|(_, rest)| rest.get(..3)?.parse().ok());

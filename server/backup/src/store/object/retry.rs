@@ -15,8 +15,8 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(12);
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
 const LONGEST_PAUSE: Duration = Duration::from_secs(3);
 
-/// Has no thread of its own: whichever caller waits drives all connections. It is never dropped, because that would wait
-/// for a name lookup that hangs.
+/// Has no thread of its own: whichever caller waits drives all connections. It is never dropped, because that would
+/// wait for a name lookup that hangs.
 static RUNTIME: LazyLock<io::Result<Runtime>> = LazyLock::new(|| Builder::new_current_thread().enable_all().build());
 
 /// Turns the library's retries off.
