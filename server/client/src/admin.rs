@@ -101,7 +101,8 @@ impl AdminClient {
             request = request.header(CONTENT_LENGTH, 0);
         }
         if let Some(authorization) = &self.authorization {
-            request = request.header(AUTHORIZATION, authorization);
+            // As text, a header could hold only ASCII.
+            request = request.header(AUTHORIZATION, authorization.as_bytes());
         }
         let request = request.method(method).body(String::new()).map_err(|_| {
             let why = "the address or the credentials contain a character that is not allowed in an HTTP request";

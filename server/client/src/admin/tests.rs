@@ -62,7 +62,7 @@ fn a_request_has_its_path_host_and_credentials() {
          Authorization: digest bob:sécret\n",
         client.address
     );
-    assert_eq!(heads.recv().unwrap(), expected);
+    assert_eq!(heads.try_recv().unwrap(), expected);
     assert!(failure(&client.with_login(Some("a:b\r\nX: y"))).why.contains("not allowed"));
 }
 
