@@ -70,7 +70,7 @@ fn unclear_command_lines_are_refused() {
         ("backup d --keep-for 7", "such as"),
         ("backup d --keep-for 1M", "such as"),
         ("backup d --keep-for 0s", "at least 1ms"),
-        ("dev --chaos 1 --duration 25h", "at most 24h"),
+        ("dev --chaos 1 --duration 25h", "from 1ms to 24h"),
         ("top --interval 1500ms", "whole seconds"),
         ("log d --since 90", "expected a time"),
         ("may-stop --admin a:1,b:2", "one server"),
