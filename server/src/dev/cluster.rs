@@ -240,28 +240,22 @@ impl ClusterControl {
     /// this id.
     #[must_use]
     pub fn stop_one(&self, sid: Sid) -> bool {
-        let mut slots = self.0.slots();
-        let Some(slot) = slots.iter_mut().find(|p| p.sid == sid && !p.stopped) else { return false };
-        slot.stopped = true;
-        slot.stop_pending = true;
-        slot.paused = false;
-        if let Some(remote) = &slot.remote {
-            remote.send(AdminCommand::Shutdown);
-        }
-        self.0.woken.notify_all();
-        true
+        self.end_one(sid, false)
     }
     /// Kills one server without a graceful shutdown, like `kill -9`. Returns `false` if no running server has this id.
     #[must_use]
     pub fn kill_one(&self, sid: Sid) -> bool {
+        self.end_one(sid, true)
+    }
+    fn end_one(&self, sid: Sid, is_kill: bool) -> bool {
         let mut slots = self.0.slots();
         let Some(slot) = slots.iter_mut().find(|p| p.sid == sid && !p.stopped) else { return false };
         slot.stopped = true;
         slot.stop_pending = true;
         slot.paused = false;
-        slot.killed.store(true, Ordering::SeqCst);
+        slot.killed.fetch_or(is_kill, Ordering::SeqCst);
         if let Some(remote) = &slot.remote {
-            remote.wake();
+            if is_kill { remote.wake() } else { remote.send(AdminCommand::Shutdown) }
         }
         self.0.woken.notify_all();
         true

@@ -1,15 +1,12 @@
 //! Keys for features that Quorate lacks and for tuning ZooKeeper's Java internals. Most are accepted and have no
 //! effect.
 
+use super::no_effect;
 use crate::key::Property::{File, Named, Zookeeper};
 use crate::key::{Key, Property, Rule};
 
 const JAVA_INTERNAL: &str = "it tunes a ZooKeeper internal that Quorate does not have";
 const NO_JVM: &str = "Quorate does not run on a JVM";
-
-const fn no_effect(same: &'static [&'static str], why: &'static str) -> Rule {
-    Rule::NoEffect { same, why }
-}
 
 const fn tuning(name: &'static str, effect: &'static str) -> Key {
     Key::new(name, Zookeeper, "", "", no_effect(&[], JAVA_INTERNAL), effect)

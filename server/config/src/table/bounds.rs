@@ -1,6 +1,6 @@
 //! Keys for the limits on the shape of a single request.
 
-use super::limits::{MAX, int, to_usize};
+use super::{MAX, int, to_usize};
 use crate::key::Key;
 use crate::key::Property::File;
 

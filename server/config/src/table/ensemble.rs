@@ -2,15 +2,11 @@
 
 use quorate_core::config::MemberKind;
 
+use super::{MAX, int};
 use crate::key::Property::{File, Named, Zookeeper};
 use crate::key::{Key, Rule};
 
 /// Java's Integer.MAX_VALUE.
-const MAX: i64 = i32::MAX as i64;
-
-const fn int(min: i64, max: i64, set: fn(&mut crate::settings::Settings, i64)) -> Rule {
-    Rule::Int { min, max, set }
-}
 
 #[rustfmt::skip]
 pub(super) static KEYS: &[Key] = &[

@@ -2,7 +2,7 @@
 
 use quorate_core::config::{RateLimit, RateScope};
 
-use super::limits::{MAX, int, to_usize};
+use super::{MAX, int, to_usize};
 use crate::key::Property::File;
 use crate::key::{Key, Rule};
 use crate::settings::Settings;

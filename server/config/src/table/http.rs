@@ -2,6 +2,7 @@
 
 use quorate_tls::Secret;
 
+use super::no_effect;
 use crate::console;
 use crate::key::Property::{File, Zookeeper};
 use crate::key::{Key, Rule};
@@ -10,9 +11,6 @@ use crate::settings::http::{HttpSettings, PROMETHEUS};
 use crate::tls::{path, store_type};
 
 const PORT: i64 = u16::MAX as i64;
-const fn no_effect(same: &'static [&'static str], why: &'static str) -> Rule {
-    Rule::NoEffect { same, why }
-}
 
 fn port(v: i64) -> Option<u16> {
     u16::try_from(v).ok()

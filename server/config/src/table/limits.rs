@@ -1,22 +1,8 @@
 //! Keys for sessions, connections, packet sizes, throttling and four-letter words.
 
+use super::{MAX, int, no_effect, to_usize};
 use crate::key::Property::{File, Named, Zookeeper};
 use crate::key::{Key, Rule};
-use crate::settings::Settings;
-
-pub(super) const MAX: i64 = i32::MAX as i64;
-
-pub(super) const fn int(min: i64, max: i64, set: fn(&mut Settings, i64)) -> Rule {
-    Rule::Int { min, max, set }
-}
-
-const fn no_effect(same: &'static [&'static str], why: &'static str) -> Rule {
-    Rule::NoEffect { same, why }
-}
-
-pub(super) fn to_usize(v: i64) -> usize {
-    usize::try_from(v).unwrap_or(0)
-}
 
 fn to_u32(v: i64) -> u32 {
     u32::try_from(v).unwrap_or(0)

@@ -14,7 +14,22 @@ mod tls;
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-use crate::key::{Key, Property};
+use crate::key::{Key, Property, Rule};
+
+/// The largest value of a Java `int`.
+const MAX: i64 = i32::MAX as i64;
+
+const fn int(min: i64, max: i64, set: fn(&mut crate::settings::Settings, i64)) -> Rule {
+    Rule::Int { min, max, set }
+}
+
+const fn no_effect(same: &'static [&'static str], why: &'static str) -> Rule {
+    Rule::NoEffect { same, why }
+}
+
+fn to_usize(v: i64) -> usize {
+    usize::try_from(v).unwrap_or(0)
+}
 
 /// All keys, grouped under the headings of the reference page.
 pub static GROUPS: &[(&str, &[Key])] = &[

@@ -1,16 +1,13 @@
 //! Keys for authentication and ACLs. If ignoring a key would allow access that the operator meant to deny, unsupported
 //! values are rejected.
 
+use super::no_effect;
 use crate::key::Property::{File, Named, Zookeeper};
 use crate::key::{Key, Rule};
 use crate::principals::Rules;
 use crate::schemes::{digest_algorithm, list, provider};
 
 const NO_TUNING: &str = "certificate names are always formatted as in ZooKeeper and compared exactly";
-
-const fn no_effect(same: &'static [&'static str], why: &'static str) -> Rule {
-    Rule::NoEffect { same, why }
-}
 
 /// Builds a rule that stores the value unchanged in a field of the SASL settings.
 macro_rules! text {

@@ -3,15 +3,10 @@
 use quorate_core::config::Compression;
 use quorate_support::duration;
 
+use super::{MAX, int};
 use crate::key::Property::{File, Named, Zookeeper};
 use crate::key::{Key, Rule};
 use crate::settings::Settings;
-
-const MAX: i64 = i32::MAX as i64;
-
-const fn int(min: i64, max: i64, set: fn(&mut Settings, i64)) -> Rule {
-    Rule::Int { min, max, set }
-}
 
 /// Converts KiB to bytes. Zero and negative values give 0, which disables the setting.
 fn kib(v: i64) -> u64 {
