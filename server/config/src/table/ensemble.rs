@@ -6,8 +6,6 @@ use super::{MAX, int};
 use crate::key::Property::{File, Named, Zookeeper};
 use crate::key::{Key, Rule};
 
-/// Java's Integer.MAX_VALUE.
-
 #[rustfmt::skip]
 pub(super) static KEYS: &[Key] = &[
     Key::new("tickTime", File, "ms", "3000", int(1, MAX, |s, v| s.peer.timing.tick_ms = v),
