@@ -3,6 +3,7 @@
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs as _};
 use std::sync::Arc;
+use std::thread;
 use std::time::Duration;
 
 use quorate_net::Credentials as _;
@@ -24,6 +25,14 @@ impl<T: Read + Write + Send> Stream for T {}
 pub(crate) fn split_address(address: &str) -> Option<(&str, u16)> {
     let (host, port) = address.rsplit_once(':').filter(|(host, _)| !host.is_empty())?;
     Some((host.trim_matches(['[', ']']), port.parse().ok()?))
+}
+
+/// Runs `request` for all servers at once, and returns the results in the same order.
+pub fn in_parallel<S: Sync, T: Send>(servers: &[S], request: impl Fn(&S) -> T + Sync) -> Vec<T> {
+    thread::scope(|scope| {
+        let threads: Vec<_> = servers.iter().map(|server| scope.spawn(|| request(server))).collect();
+        threads.into_iter().map(|thread| thread.join().expect("a request does not panic")).collect()
+    })
 }
 
 /// How a connection is secured.

@@ -1,12 +1,11 @@
 //! Queries the other members of the ensemble on demand, through their admin and client ports.
 
-use std::thread;
 use std::time::Duration;
 
 use quorate_client::admin::{AdminClient, Method};
 use quorate_client::four_letter::{client_addresses, first_reachable};
 use quorate_client::health::report::{NoStatus, ServerStatus, parse_srvr};
-use quorate_client::probe::{Probe, Transport};
+use quorate_client::probe::{Probe, Transport, in_parallel};
 use quorate_config::admin_address::{admin_addresses, host_of};
 use quorate_core::config::{Ensemble, Member};
 use quorate_core::ids::Sid;
@@ -54,9 +53,7 @@ impl Shared {
         };
         let text =
             probe(Transport::Plain, RESPONSE_MAX).exchange(&client, b"srvr").map_err(|_| NoStatus::Unreachable)?;
-        let status = parse_srvr(member.sid, &text).ok_or(NoStatus::NotQueryable)?;
-        // `srvr` counts its own connection.
-        Ok(ServerStatus { clients: status.clients.map(|count| count.saturating_sub(1)), ..status })
+        parse_srvr(member.sid, &text).ok_or(NoStatus::NotQueryable)
     }
 
     /// Returns the configured or guessed address of a member's admin server.
@@ -101,13 +98,9 @@ impl Shared {
         commands: &[&str],
         response_max: u64,
     ) -> ApiResult<Vec<(Sid, T)>> {
-        let others = self.others()?;
-        Ok(thread::scope(|scope| {
-            let ask = |member| {
-                scope.spawn(move || commands.iter().find_map(|name| self.command_of::<T>(member, name, response_max)))
-            };
-            let asked: Vec<_> = others.iter().map(|member| (member.sid, ask(member))).collect();
-            asked.into_iter().filter_map(|(sid, thread)| Some((sid, thread.join().ok()??))).collect()
-        }))
+        let ask = |member: &Member| {
+            commands.iter().find_map(|name| Some((member.sid, self.command_of(member, name, response_max)?)))
+        };
+        Ok(in_parallel(&self.others()?, ask).into_iter().flatten().collect())
     }
 }

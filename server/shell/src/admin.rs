@@ -1,7 +1,5 @@
 //! Chooses the admin servers that a command queries.
 
-use std::thread;
-
 use quorate_client::admin::AdminClient;
 use quorate_client::probe::Transport;
 use quorate_config::{ListenAddress, ServerConfig};
@@ -36,13 +34,5 @@ pub(super) fn local_address(listener: &ListenAddress) -> Option<String> {
         None => format!("127.0.0.1:{port}"),
         Some(host) if host.contains(':') => format!("[{host}]:{port}"),
         Some(host) => format!("{host}:{port}"),
-    })
-}
-
-/// Runs `request` for all servers at once, and returns the results in the same order.
-pub(super) fn in_parallel<S: Sync, T: Send>(servers: &[S], request: impl Fn(&S) -> T + Sync) -> Vec<T> {
-    thread::scope(|scope| {
-        let threads: Vec<_> = servers.iter().map(|server| scope.spawn(|| request(server))).collect();
-        threads.into_iter().map(|thread| thread.join().expect("a request does not panic")).collect()
     })
 }

@@ -12,7 +12,7 @@ use quorate_client::admin::{AdminClient, Cause};
 use quorate_client::failure::{Failure, Outcome};
 use quorate_client::four_letter::{first_reachable, parse_conf};
 use quorate_client::health::report::parse_srvr;
-use quorate_client::probe::{Probe, RESPONSE_MAX, Transport};
+use quorate_client::probe::{Probe, RESPONSE_MAX, Transport, in_parallel};
 use quorate_client::{Address, Client, Settings};
 use quorate_config::admin_address::{admin_address, host_of};
 use quorate_config::client_tls::security;
@@ -25,7 +25,7 @@ use quorate_support::progress;
 use quorate_tls::ClientTls;
 use serde_json::Value;
 
-use crate::admin::{DEFAULT_ADDRESS, in_parallel, local_address, local_admin, member_admin};
+use crate::admin::{DEFAULT_ADDRESS, local_address, local_admin, member_admin};
 use crate::args::status::Target;
 
 /// How long a server may take to accept a connection, and to respond.

@@ -8,6 +8,7 @@ use quorate_client::failure::{Failure, Outcome};
 use quorate_client::health::cluster::{Cluster, MemberStatus, lag};
 use quorate_client::health::report::{MemoryUsage, ServerStatus};
 use quorate_client::health::{Evidence, Finding, Severity, Verdict};
+use quorate_client::probe::in_parallel;
 use quorate_client::terminal::print_failure;
 use quorate_config::admin_address::host_of;
 use quorate_core::config::Member;
@@ -20,7 +21,6 @@ use quorate_support::text::{name, size};
 use serde::Serialize;
 use serde_json::json;
 
-use crate::admin::in_parallel;
 use crate::args::status::Status;
 use crate::discovery::{Discovery, Endpoint, Servers, port_of, with_progress};
 use crate::screen::print_json;

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use quorate_client::admin::{AdminClient, Cause};
 use quorate_client::failure::{Failure, Outcome};
+use quorate_client::probe::in_parallel;
 use quorate_client::terminal::print_failure;
 use quorate_config::args::{LOGIN_VARIABLE, login_or_environment};
 use quorate_support::exit::Exit;
@@ -21,7 +22,6 @@ use quorate_support::text;
 
 use self::sample::{Missing, Sample};
 use self::terminal::{END_OF_INPUT, Terminal};
-use crate::admin::in_parallel;
 use crate::args::status::{Rank, Top};
 use crate::discovery::{Discovery, Endpoint, Servers, with_progress};
 

@@ -13,6 +13,7 @@ use quorate_support::time_text::now_ms;
 
 use super::report::{Contact, NoStatus, ServerStatus, parse_role};
 use super::{Evidence, Finding, Quorum, ServerState, Severity, StopAdvice, Verdict, server_list};
+use crate::probe::in_parallel;
 
 /// A server is in sync if it takes no longer than this to apply what another server has already applied.
 const LAG_MAX: Duration = Duration::from_secs(1);
@@ -131,13 +132,7 @@ impl Collector<'_> {
     #[must_use]
     pub fn collect(&self, ensemble: &Ensemble) -> Cluster {
         let (ask, members) = (self.ask, &ensemble.members);
-        let ask_all = |members: &[Member]| -> Vec<Result<ServerStatus, NoStatus>> {
-            thread::scope(|scope| {
-                let asked: Vec<_> = members.iter().map(|member| scope.spawn(move || ask(member))).collect();
-                asked.into_iter().map(|thread| thread.join().unwrap_or(Err(NoStatus::NotQueryable))).collect()
-            })
-        };
-        let statuses = members.iter().zip(ask_all(members));
+        let statuses = members.iter().zip(in_parallel(members, ask));
         let mut rows: Vec<_> =
             statuses.map(|(member, status)| MemberStatus::new(member.sid, Some(member), status)).collect();
         let serving = |row: &MemberStatus| row.status.as_ref().is_some_and(|c| c.serving);
@@ -157,7 +152,7 @@ impl Collector<'_> {
             }
             thread::sleep(POLL_INTERVAL);
             let members: Vec<Member> = late.iter().filter_map(|i| rows[*i].member.clone()).collect();
-            for (i, status) in late.into_iter().zip(ask_all(&members)) {
+            for (i, status) in late.into_iter().zip(in_parallel(&members, ask)) {
                 rows[i].status = status.ok();
             }
         }

@@ -186,7 +186,8 @@ pub fn parse_srvr(sid: Sid, text: &str) -> Option<ServerStatus> {
         epoch: Zxid(zxid).epoch(),
         applied: zxid,
         logged: zxid,
-        clients: number("Connections:"),
+        // `srvr` counts its own connection.
+        clients: number("Connections:").map(|count: u64| count.saturating_sub(1)),
         znodes: number("Node count:"),
         version,
         ..ServerStatus::default()
@@ -203,7 +204,7 @@ mod tests {
             0/0.5/9\nReceived: 5\n\
                     Sent: 4\nConnections: 2\nOutstanding: 0\nZxid: 0x700000012\nMode: follower\nNode count: 9\n";
         let status = parse_srvr(Sid(2), text).unwrap();
-        assert_eq!((status.applied, status.epoch, status.clients, status.znodes), (0x7_0000_0012, 7, Some(2), Some(9)));
+        assert_eq!((status.applied, status.epoch, status.clients, status.znodes), (0x7_0000_0012, 7, Some(1), Some(9)));
         assert_eq!((&*status.version, status.serving), ("ZooKeeper 3.9.5", true));
         let ours = text.replace("3.9.5-3d2bc0b0ea", "3.9.5-quorate-1.2.0-rc1");
         assert_eq!(parse_srvr(Sid(2), &ours).unwrap().version, "Quorate 1.2.0-rc1");

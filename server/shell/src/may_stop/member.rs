@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use quorate_client::admin::{AdminClient, Cause, Method};
 use quorate_client::health::{self, StopDecision};
-use quorate_client::probe::{Probe, RESPONSE_MAX};
+use quorate_client::probe::{Probe, RESPONSE_MAX, in_parallel};
 use quorate_config::admin_address::admin_addresses;
 use quorate_config::{Environment, ServerConfig, load};
 use quorate_core::config::Member;
@@ -134,16 +134,13 @@ impl LocalMember {
     /// be partitioned, so its answer is ignored.
     fn ask_others(&self) -> Option<MayStopResponse> {
         let sid = Some(self.config.peer.sid.0);
-        let answers: Vec<MayStopResponse> = thread::scope(|scope| {
-            let admins = self.others().flat_map(|other| admin_addresses(&self.config, other));
-            let asked: Vec<_> =
-                admins.map(|address| scope.spawn(move || ask_admin(&self.admin_at(address), sid))).collect();
-            asked.into_iter().filter_map(|thread| thread.join().ok()?.ok()).collect()
-        });
+        let admins: Vec<_> = self.others().flat_map(|other| admin_addresses(&self.config, other)).collect();
+        let answers = in_parallel(&admins, |address| ask_admin(&self.admin_at(address.clone()), sid));
         // Prefer a yes: it is based on members that were seen in sync, whereas a no may only mean that they were
         // unreachable.
         answers
             .into_iter()
+            .flatten()
             .filter(|response| !response.is(StopDecision::Down))
             .max_by_key(|response| (response.error.is_none(), !response.is(StopDecision::Unknown)))
     }

@@ -5,14 +5,13 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use quorate_client::admin::{AdminClient, DEFAULT_PORT, Method};
-use quorate_client::probe::Transport;
+use quorate_client::probe::{Transport, in_parallel};
 use quorate_config::admin_address::host_of;
 use quorate_config::client_tls::security;
 use quorate_core::ids::{Position, Sid};
 use quorate_support::history_report::HistoryReport;
 use serde_json::Value;
 
-use crate::admin::in_parallel;
 use crate::args::Members;
 
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);

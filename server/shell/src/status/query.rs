@@ -40,11 +40,9 @@ pub(super) fn status(
         (None, _) => Err(NoStatus::Unreachable),
     };
     match (from_srvr, zookeeper) {
-        // `srvr` counts its own connection.
-        (Ok(status), None) => Ok(ServerStatus { clients: status.clients.map(|n| n.saturating_sub(1)), ..status }),
+        (from_srvr, None) => from_srvr,
         (Ok(status), Some(other)) if other.version.is_empty() => Ok(status),
         (_, Some(status)) => Ok(status),
-        (Err(why), None) => Err(why),
     }
 }
 
