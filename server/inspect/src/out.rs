@@ -1,14 +1,11 @@
 //! Writes results to standard output, and progress messages to standard error.
 
-use std::time::{Duration, Instant};
-
 use quorate_support::logging::print_error;
 use quorate_support::output;
+use quorate_support::progress::Progress;
 use quorate_support::text;
 use serde::Serialize;
 
-/// A progress message is printed whenever there has been no output for this long.
-const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 /// The number of buffered bytes at which the output is flushed.
 const BUFFER: usize = 64 << 10;
 
@@ -16,14 +13,13 @@ const BUFFER: usize = 64 << 10;
 #[derive(Debug)]
 pub(super) struct Out {
     buffer: String,
-    /// The time of the last output of any kind.
-    last_output: Instant,
+    progress: Progress,
     closed: bool,
 }
 
 impl Out {
     pub(super) fn new() -> Self {
-        Self { buffer: String::new(), last_output: Instant::now(), closed: false }
+        Self { buffer: String::new(), progress: Progress::start(), closed: false }
     }
 
     pub(super) fn line(&mut self, line: &str) {
@@ -47,7 +43,7 @@ impl Out {
         if !self.buffer.is_empty() {
             self.closed |= !output::print_bytes(self.buffer.as_bytes());
             self.buffer.clear();
-            self.last_output = Instant::now();
+            self.progress.reset();
         }
     }
 
@@ -55,18 +51,18 @@ impl Out {
     pub(super) fn note(&mut self, note: &str) {
         self.flush();
         print_error(&note);
-        self.last_output = Instant::now();
+        self.progress.reset();
     }
 
     /// If there has been no output for a while, flushes the buffered lines or else prints a progress message. Long
     /// reads call this regularly.
     pub(super) fn progress(&mut self, message: impl FnOnce() -> String) {
-        if self.last_output.elapsed() >= PROGRESS_INTERVAL {
+        if self.progress.is_due() {
             if self.buffer.is_empty() {
                 print_error(&message());
             }
             self.flush();
-            self.last_output = Instant::now();
+            self.progress.reset();
         }
     }
 }

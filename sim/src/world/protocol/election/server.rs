@@ -416,7 +416,7 @@ impl Server {
         self.take_members(peer);
         if current.role == Role::Recovering && self.model.votes.members.active.member(peer.config().sid).is_none() {
             // The server's address is from a configuration that recovery has activated and replaced without an action.
-            self.model.links.own_address = election.hello().addresses.join("|").into();
+            self.model.links.own_address = election.handshake().addresses.join("|").into();
         }
         let (role, is_serving) = (peer.role(), peer.serving() && peer.role() != Role::ReadOnly);
         if is_serving {
@@ -480,7 +480,8 @@ impl Server {
         let (now, votes) = (self.model.now, &self.model.votes);
         let mut probe = |at: Millis, follower: Option<(Sid, Millis)>| {
             let later = Now { mono_ms: at, wall_ms: 0 };
-            let actual = (election.outvoted(follower.into_iter()), election.others_look(later, follower.into_iter()));
+            let actual =
+                (election.outvoted(follower.into_iter()), election.others_are_looking(later, follower.into_iter()));
             judge.require(Rule::Support, actual == votes.prospects(at, follower), || {
                 format!("the leader finds (outvoted, others are LOOKING) = {actual:?} with the follower {follower:?}")
             });
