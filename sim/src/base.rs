@@ -6,4 +6,5 @@ pub(crate) mod digest;
 pub mod keeper;
 pub(crate) mod names;
 pub mod rng;
+pub(crate) mod sorted;
 pub(crate) mod time;

@@ -35,6 +35,7 @@ mod scaling;
 mod service;
 mod timeouts;
 
+use crate::base::sorted::SortedMap;
 use crate::spec::setup;
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -172,7 +173,7 @@ pub(crate) struct World<'a> {
     /// The closed ends of half-open connections.
     pub(crate) lost: Vec<End>,
     /// Connections opened from outside the simulation.
-    pub(crate) external_conns: BTreeMap<ConnId, ExternalConn>,
+    pub(crate) external_conns: SortedMap<ConnId, ExternalConn>,
     /// Server configurations that override those derived from the spec.
     pub(crate) config_overrides: Vec<PeerConfig>,
     /// The credentials of every server. Without them, each derives its own from the spec.
@@ -263,7 +264,7 @@ impl<'a> World<'a> {
             over: None,
             relaxations: Relaxations::default(),
             lost: Vec::new(),
-            external_conns: BTreeMap::new(),
+            external_conns: SortedMap::new(),
             config_overrides: Vec::new(),
             // Building a store is costly, and only an impostor's differs from the others.
             credentials: ((spec.topology.sasl || spec.topology.quorum_logins) && setup::impostor(spec).is_none())

@@ -5,13 +5,13 @@
 //! does not guide the generators (`docs/simulator.md`).
 
 use std::cmp::Ordering;
-use std::collections::BTreeMap;
 use std::fmt;
 
 use quorate_core::event::{Event, Port, Role};
 use quorate_core::ids::{Epoch, Zxid};
 use quorate_core::wire::packet::{kind, kind_name};
 
+use crate::base::sorted::SortedMap;
 use crate::spec::effect::Effect;
 
 const ROLES: &[&str] = &["recovering", "looking", "following", "observing", "leading"];
@@ -108,13 +108,13 @@ pub(crate) struct Recorder {
     servers: Vec<ServerState>,
     /// The highest committed zxid. `ends` holds the highest one of each epoch.
     tip: Zxid,
-    ends: BTreeMap<Epoch, Zxid>,
+    ends: SortedMap<Epoch, Zxid>,
     pub(crate) reached: Reached,
 }
 
 impl Recorder {
     pub(crate) fn new(servers: usize) -> Self {
-        let (servers, ends) = (vec![ServerState::default(); servers], BTreeMap::new());
+        let (servers, ends) = (vec![ServerState::default(); servers], SortedMap::new());
         Self { servers, tip: Zxid::ZERO, ends, reached: Reached::default() }
     }
 

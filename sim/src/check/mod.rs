@@ -73,7 +73,7 @@ mod tests;
 mod tree;
 mod watch;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::hash::Hash as _;
 use std::rc::Rc;
 
@@ -83,6 +83,7 @@ use quorate_core::ids::{Millis, SessionId, Sid, Zxid};
 use quorate_core::knob::Knob;
 use quorate_core::peer::Peer;
 
+use crate::base::sorted::{SortedMap, SortedSet};
 use crate::check::fact::EarlierFact;
 use crate::check::fact::Kind;
 use crate::check::observe::{Check, DiskFault, Down, Obs, Observation, Violation};
@@ -166,11 +167,11 @@ pub struct Checks {
     /// Set once the injected faults exceed the fault model. These checks then replace the others.
     outside: Option<outside::BeyondModel>,
     /// The server at the other end of each client connection.
-    servers: BTreeMap<u64, usize>,
+    servers: SortedMap<u64, usize>,
     /// Maps each machine that runs with another server's id to that server.
     identities: BTreeMap<usize, usize>,
     /// The kinds of faults that have occurred.
-    injected: BTreeSet<FaultKind>,
+    injected: SortedSet<FaultKind>,
     /// The server with a wrong quorum password, which all other servers must ignore.
     impostor: Option<usize>,
     /// Whether any server behaves as ZooKeeper's.
@@ -210,9 +211,9 @@ impl Checks {
             healed: liveness::Healed::default(),
             step_down_ms: spec.timing.tick_ms * spec.timing.sync_limit,
             outside: None,
-            servers: BTreeMap::new(),
+            servers: SortedMap::new(),
             identities: BTreeMap::new(),
-            injected: BTreeSet::new(),
+            injected: SortedSet::default(),
             impostor: crate::spec::setup::impostor(spec),
             is_mixed: !spec.topology.zookeeper.is_empty(),
             has_optional_logins: spec.topology.quorum_logins && spec.setting("quorum_server_requires") == Some(0),

@@ -16,6 +16,7 @@ use quorate_core::wire::records::op;
 
 use super::World;
 use crate::base::keeper::Call;
+use crate::base::sorted::SortedMap;
 use crate::base::time::Micros;
 use crate::spec::{Limits, RunSpec, Setting};
 use crate::world::client::SentRequest;
@@ -66,7 +67,7 @@ pub(super) struct Fairness {
     is_only_cause: bool,
     turns: Vec<Turn>,
     /// For each client and rate limit: its connection, and when it sent the requests that were answered there.
-    answered: BTreeMap<(usize, usize), (ConnId, VecDeque<Micros>)>,
+    answered: SortedMap<(usize, usize), (ConnId, VecDeque<Micros>)>,
 }
 
 impl Fairness {
@@ -81,7 +82,7 @@ impl Fairness {
                 && l.outstanding >= default.outstanding
                 && l.client_output >= default.client_output,
             turns: (0..spec.servers()).map(|_| Turn::default()).collect(),
-            answered: BTreeMap::new(),
+            answered: SortedMap::new(),
         }
     }
 }

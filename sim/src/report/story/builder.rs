@@ -1,6 +1,6 @@
 //! Builds a [`Story`] from timed events.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use quorate_core::ids::Zxid;
 
@@ -8,6 +8,7 @@ use super::availability::Availability;
 use super::reconnects::Reconnects;
 use super::writes::WriteLog;
 use super::{ExpiredSession, InjectedFault, Leader, Story};
+use crate::base::sorted::SortedMap;
 use crate::spec::quorum::Quorum;
 
 /// How a fault keeps servers from working together while they still believe that they are serving.
@@ -73,7 +74,7 @@ pub struct StoryBuilder {
     story: Story,
     now_ms: u64,
     /// The index in `story.faults` of each active fault, by id.
-    active: BTreeMap<u64, usize>,
+    active: SortedMap<u64, usize>,
     expired: BTreeSet<i64>,
     availability: Availability,
     reconnects: Reconnects,
@@ -92,7 +93,7 @@ impl StoryBuilder {
         Self {
             story: Story::default(),
             now_ms: 0,
-            active: BTreeMap::new(),
+            active: SortedMap::new(),
             expired: BTreeSet::new(),
             availability: Availability::new(quorum, reconnect_ms),
             reconnects: Reconnects::new(reconnect_ms),
@@ -129,7 +130,7 @@ impl StoryBuilder {
             }
             StoryEvent::FaultEnded { id } => self.end_fault(id),
             StoryEvent::Healed => {
-                while let Some(id) = self.active.keys().next().copied() {
+                for id in self.active.keys().copied().collect::<Vec<_>>() {
                     self.end_fault(id);
                 }
             }

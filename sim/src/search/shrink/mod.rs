@@ -182,5 +182,5 @@ impl<'a> Shrinker<'a> {
 }
 
 fn digest(spec: &RunSpec) -> u64 {
-    crate::base::rng::hash_name(&serde_json::to_string(spec).unwrap_or_default())
+    crate::base::rng::hash_name(&serde_json::json!(spec).to_string())
 }

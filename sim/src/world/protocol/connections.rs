@@ -25,6 +25,7 @@ use quorate_core::wire::records::op;
 use quorate_core::wire::txn::TxnHeader;
 
 use super::{Judge, Packet, Step, rules};
+use crate::base::sorted::SortedMap;
 use crate::world::World;
 use conn::Conn;
 
@@ -93,7 +94,7 @@ pub(super) struct Monitor {
 struct Ensemble {
     sessions: BTreeMap<SessionId, Session>,
     /// The session of each move record.
-    moves: BTreeMap<Zxid, SessionId>,
+    moves: SortedMap<Zxid, SessionId>,
     /// The highest zxid that may be committed: a leader has decided it, or inherited it.
     committed: Zxid,
 }

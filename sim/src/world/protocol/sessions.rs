@@ -12,8 +12,6 @@ mod roles;
 mod timer;
 mod tree;
 
-use std::collections::BTreeMap;
-
 use quorate_core::Peer;
 use quorate_core::event::{Action, Event, Input, LinkEvent, Port, Role};
 use quorate_core::ids::{LinkId, Millis, Now, SessionId, Sid};
@@ -21,6 +19,7 @@ use quorate_core::jute::Reader;
 use quorate_core::wire::packet::{LearnerInfo, kind};
 
 use super::{Judge, Packet, Step, rules};
+use crate::base::sorted::SortedMap;
 use crate::world::World;
 use clients::{Answer, Clients};
 use leader::Leader;
@@ -163,7 +162,7 @@ struct Server {
     has_ticked: bool,
     /// A deadline that was still overdue after the latest ticks, and their number.
     overdue: (Millis, u32),
-    senders: BTreeMap<LinkId, Sender>,
+    senders: SortedMap<LinkId, Sender>,
     clients: Clients,
     leader: Option<Box<Leader>>,
     learner: Learner,

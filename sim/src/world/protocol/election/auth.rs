@@ -1,7 +1,6 @@
 //! The reference model of authentication between servers (docs/protocol/quorum.md 13).
 
 use core::net::{IpAddr, SocketAddr};
-use std::collections::BTreeMap;
 
 use quorate_core::config::{PeerConfig, QuorumSaslConfig};
 use quorate_core::event::{LinkEvent, Port};
@@ -10,6 +9,7 @@ use quorate_core::sasl::{Answer, TOKEN_MAX};
 
 use super::wire::{self, Status, Unread};
 use super::{Expected, Output, Rule};
+use crate::base::sorted::SortedMap;
 
 /// The time after which an address's failures are forgotten, in ms.
 const FAILURE_MEMORY_MS: Millis = 60_000;
@@ -53,9 +53,9 @@ pub(super) enum Passed {
 pub(super) struct Auth {
     rules: QuorumSaslConfig,
     limit_ms: Millis,
-    links: BTreeMap<LinkId, Link>,
+    links: SortedMap<LinkId, Link>,
     /// The time of each address's last failure, and the number of its failures in a row.
-    failures: BTreeMap<IpAddr, (Millis, u32)>,
+    failures: SortedMap<IpAddr, (Millis, u32)>,
     pub(super) passed: Vec<Passed>,
 }
 
@@ -64,8 +64,8 @@ impl Auth {
         Some(Self {
             rules: cfg.quorum_logins?,
             limit_ms: cfg.timing.tick_ms * cfg.timing.sync_limit,
-            links: BTreeMap::new(),
-            failures: BTreeMap::new(),
+            links: SortedMap::new(),
+            failures: SortedMap::new(),
             passed: Vec::new(),
         })
     }

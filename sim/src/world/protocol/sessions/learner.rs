@@ -1,6 +1,6 @@
 //! The shadow of what a learner tells its leader about sessions, and what it does with the responses.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use quorate_core::event::Role;
 use quorate_core::ids::{Millis, SessionId, Zxid};
@@ -9,6 +9,7 @@ use quorate_core::wire::records::op;
 
 use super::clients::{Clients, Resumption};
 use super::{Context, Packet, Rule, int_at, long_at, sessions_in, verdict_in};
+use crate::base::sorted::SortedMap;
 
 #[derive(Debug, Default)]
 pub(super) struct Learner {
@@ -18,7 +19,7 @@ pub(super) struct Learner {
     /// was last seen.
     possible: Vec<((SessionId, i32), Millis)>,
     /// The unanswered REVALIDATEs of each session. True stands for a client of this server, false for an observer.
-    asked: BTreeMap<SessionId, VecDeque<bool>>,
+    asked: SortedMap<SessionId, VecDeque<bool>>,
     /// The REVALIDATE that the current input must cause.
     to_ask: Option<(SessionId, i32)>,
     /// The leader's last responses about sessions, which the current input has delivered.

@@ -2,7 +2,6 @@
 //! `core`.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use quorate_core::config::PeerConfig;
@@ -11,6 +10,7 @@ use quorate_core::ids::{Epoch, Zxid};
 use quorate_core::wire::txn::decode_record;
 
 use super::history::checksum;
+use crate::base::sorted::SortedMap;
 use crate::disk::SimDisk;
 use crate::disk::formats::{self, Fields, Install, LOG_HEADER, LOG_START, Mark, Place, Record, State, Trust};
 
@@ -32,8 +32,8 @@ pub(super) struct Reads {
 /// only what the server has not read.
 #[derive(Debug, Default)]
 pub(super) struct Image {
-    pub(super) lengths: BTreeMap<FileName, usize>,
-    pub(super) reads: BTreeMap<FileName, Reads>,
+    pub(super) lengths: SortedMap<FileName, usize>,
+    pub(super) reads: SortedMap<FileName, Reads>,
 }
 
 impl Image {
