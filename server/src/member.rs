@@ -36,7 +36,7 @@ impl Member {
     /// Runs the server on this thread until it stops.
     #[must_use]
     pub fn run(self) -> ExitReason {
-        self.0.run()
+        self.0.run_with(quorate_daemon::host::run)
     }
 }
 
@@ -53,10 +53,13 @@ impl<M: Machine, H: Host<M>> Assembled<M, H> {
         self.driver.remote()
     }
     pub(crate) fn run(self) -> ExitReason {
+        self.run_with(Driver::run)
+    }
+    fn run_with(self, event_loop: fn(Driver<M, H>) -> ExitReason) -> ExitReason {
         if self.audit {
             audit::server("serverStart", "success");
         }
-        let ended = self.driver.run();
+        let ended = event_loop(self.driver);
         if self.audit {
             audit::server("serverStop", "invoked");
         }

@@ -15,7 +15,7 @@ use quorate_config::data_dir::kept;
 use quorate_core::event::{AdminCommand, Event, Port, Resolution, Role};
 use quorate_core::ids::{LinkId, Millis, Now, Sid, Zxid};
 use quorate_core::sasl::{Answer, Step};
-use quorate_net::{FourLetterReply, Host};
+use quorate_net::{Driver, ExitReason, FourLetterReply, Host};
 use quorate_recording::Recorded;
 use tracing::{info, warn};
 
@@ -100,6 +100,14 @@ pub struct ServerHost {
 /// The panic payload with which the thread of a killed server unwinds. It does not indicate a bug.
 #[derive(Debug)]
 pub struct Killed;
+
+/// Runs a server's event loop. Generic code is compiled in the package that calls it, and the release profile does not
+/// optimise the binary's own package.
+#[inline(never)]
+#[must_use]
+pub fn run(driver: Driver<Recorded, ServerHost>) -> ExitReason {
+    driver.run()
+}
 
 impl ServerHost {
     /// Creates the host for the server that `config` describes. `listener` receives all of the server's events.
