@@ -64,7 +64,8 @@ fn http_request(audited: bool, user: &str, ip: IpAddr, operation: &str, of: (&st
     }
 }
 
-/// Logs a four-letter word that changes the server's state, and its sender. The line is an audit line if `audited` is set.
+/// Logs a four-letter word that changes the server's state, and its sender. The line is an audit line if `audited` is
+/// set.
 pub(crate) fn four_letter(audited: bool, word: [u8; 4], sender: Option<IpAddr>, accepted: bool) {
     let ip = sender.map(|ip| ip.to_canonical().to_string()).unwrap_or_default();
     let operation = format!("4lw.{}", String::from_utf8_lossy(&word));

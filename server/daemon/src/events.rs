@@ -44,7 +44,9 @@ impl EventLog {
             if self.suppressed > 0 {
                 warn!(target: LOG_TARGET, "suppressed {} log lines about connections because of the rate limit", self.suppressed);
             }
-            (self.second, self.lines, self.suppressed) = (second, 0, 0);
+            self.second = second;
+            self.lines = 0;
+            self.suppressed = 0;
         }
         self.lines += 1;
         if self.lines > LINES_PER_SECOND {

@@ -37,8 +37,8 @@ impl<'a> Viewer<'a> {
     }
 
     /// Whether a client that starts at `from` finds this znode, or found it before it was deleted, by listing children.
-    /// `from` is the path itself or one of its ancestors. The permissions of a deleted ancestor are unknown, so what was
-    /// below it is hidden.
+    /// `from` is the path itself or one of its ancestors. The permissions of a deleted ancestor are unknown, so what
+    /// was below it is hidden.
     #[must_use]
     pub fn is_listed(&self, from: &str, path: &str) -> bool {
         let depth = |path: &str| if path == "/" { 0 } else { path.matches('/').count() };

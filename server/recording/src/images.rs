@@ -41,7 +41,8 @@ impl ImageSchedule {
         let fits = self.fits(weight).is_ok();
         if !fits && self.overhead > 0 {
             // The overhead may shrink as clients disconnect, so try again later.
-            (self.overhead, self.next) = (0, now + RETRY_MS);
+            self.overhead = 0;
+            self.next = now + RETRY_MS;
         }
         let due = now >= self.next || (self.next - now < RETRY_MS / 2 && !self.current_has_image);
         self.current_has_image = fits && due;

@@ -1,7 +1,7 @@
 //! Reads the headers of recording formats 2 and 3.
 //!
-//! Those formats hold the structs of their release as `postcard` wrote them: values without names. The tables here record that layout
-//! and must never change. A header is converted to the JSON of the current format.
+//! Those formats hold the structs of their release as `postcard` wrote them: values without names. The tables here
+//! record that layout and must never change. A header is converted to the JSON of the current format.
 
 use serde_json::{Map, Value, json};
 

@@ -279,7 +279,8 @@ impl Stream {
         if !reads_everything {
             // The log does not say who may read a change, so the ACLs are followed from an earlier snapshot.
             let (start, visibility) = Visibility::load(self, after, &mut || output.status(&status, after))?;
-            (tail, self.visibility) = (LogTail::new(start), Some(visibility));
+            tail = LogTail::new(start);
+            self.visibility = Some(visibility);
         }
         let mut ahead = (self.kind == Kind::Changes && !reads_everything).then(|| LogTail::new(after));
         let mut handled = tail.after();

@@ -77,8 +77,8 @@ impl Tokens {
 
 /// For each address, the hashes of credentials that matched nothing, and when the last one was added.
 ///
-/// Repeating the same credentials is not a guess. A successful login clears nothing, because anyone who has one valid password could
-/// then guess others without a limit.
+/// Repeating the same credentials is not a guess. A successful login clears nothing, because anyone who has one valid
+/// password could then guess others without a limit.
 #[derive(Default)]
 pub(super) struct Throttle(BTreeMap<IpAddr, (BTreeSet<String>, Instant)>);
 

@@ -95,7 +95,8 @@ impl fmt::Display for BindError {
 
 impl std::error::Error for BindError {}
 
-/// Takes over some connections of the admin port, for a program that embeds the server. It must authorise their requests itself.
+/// Takes over some connections of the admin port, for a program that embeds the server. It must authorise their
+/// requests itself.
 pub trait ConnectionHandler: Send {
     /// Returns whether this handler serves the path, which is given without its query string.
     fn takes(&self, path: &str) -> bool;

@@ -53,8 +53,8 @@ pub(super) fn check_console_host(config: &Console, request: &Request, remote: Ip
     Err(Denial::new(403, why))
 }
 
-/// Refuses a host name that another site could control. Addresses and names without a dot cannot be registered in public DNS, so
-/// scripts may use them, as well as every name in the configuration.
+/// Refuses a host name that another site could control. Addresses and names without a dot cannot be registered in
+/// public DNS, so scripts may use them, as well as every name in the configuration.
 pub(super) fn check_command_host(config: &ServerConfig, request: &Request) -> Result<(), Denial> {
     let name = host_of(&request.authority);
     let console = &config.http.console;

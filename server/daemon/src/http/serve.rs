@@ -43,7 +43,8 @@ const HEADERS_MAX: usize = 100;
 /// The responses that clients have not read yet may take this many bytes, and at most 1/N of the memory limit.
 const UNSENT_MAX: usize = 64 << 20;
 const UNSENT_DIVISOR: u64 = 32;
-/// How long input is discarded after the last response. Closing with unread input would reset the connection and lose that response.
+/// How long input is discarded after the last response. Closing with unread input would reset the connection and lose
+/// that response.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 /// The pause after `accept` has failed, usually for lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -67,8 +68,8 @@ struct Server {
 
 /// Builds a runtime that serves these ports for as long as a thread drives it.
 ///
-/// It is inlined so that hyper's and tokio's generic code is compiled in the binary's package, which the release profile
-/// does not optimise.
+/// It is inlined so that hyper's and tokio's generic code is compiled in the binary's package, which the release
+/// profile does not optimise.
 #[inline]
 pub(super) fn runtime(
     listeners: Vec<Listener>,
@@ -97,7 +98,8 @@ pub(super) fn runtime(
 
 /// Returns the response extension that keeps the spelling of some header names; all others are sent in title case.
 ///
-/// Backup scripts search for ZooKeeper's `last_zxid` as it is spelled. hyper takes spellings only from a message that it has parsed.
+/// Backup scripts search for ZooKeeper's `last_zxid` as it is spelled. hyper takes spellings only from a message that
+/// it has parsed.
 async fn spellings() -> io::Result<Extensions> {
     const SAMPLE: &[u8] = b"GET / HTTP/1.0\r\nlast_zxid: 0\r\nsnapshot_size: 0\r\nWWW-Authenticate: 0\r\n\r\n";
     let found = Mutex::new(Extensions::new());

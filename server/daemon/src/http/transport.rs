@@ -155,7 +155,8 @@ impl AsyncWrite for Transport {
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let phase = self.slot.phase();
-        // hyper does not read during a response, because clients may half-close. An event stream must notice that its client has gone.
+        // hyper does not read during a response, because clients may half-close. An event stream must notice that its
+        // client has gone.
         if phase == Phase::Streaming {
             self.check_client_connected(cx)?;
         }

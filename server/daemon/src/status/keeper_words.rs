@@ -1,5 +1,6 @@
 //! The responses to the four-letter words of ClickHouse Keeper that describe the log and the dialect
-//! (docs/four-letter-words.md#clickhouse-keepers-words). A zxid stands for Keeper's log index, and an epoch for its term.
+//! (docs/four-letter-words.md#clickhouse-keepers-words). A zxid stands for Keeper's log index, and an epoch for its
+//! term.
 
 use std::fs;
 use std::path::Path;

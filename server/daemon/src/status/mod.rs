@@ -200,7 +200,8 @@ pub struct Gauges {
     pub observers: Option<u64>,
     /// The id of the server that this observer is connected to, if observer masters are enabled.
     pub observer_master: Option<i64>,
-    /// The gauges about TLS that this configuration could raise above zero. They are not measured, so only `mntr` lists them.
+    /// The gauges about TLS that this configuration could raise above zero. They are not measured, so only `mntr` lists
+    /// them.
     pub unmeasured: Vec<&'static str>,
     /// The recent values of all summaries.
     pub recent: Recent,
@@ -236,7 +237,8 @@ pub struct LeaderGauges {
     pub uptime_ms: Millis,
 }
 
-/// ZooKeeper's counts of plain connections to a port that also accepts TLS. They are zero without `client.portUnification`.
+/// ZooKeeper's counts of plain connections to a port that also accepts TLS. They are zero without
+/// `client.portUnification`.
 pub(crate) const UNIFIED_PORT_GAUGES: [&str; 2] = ["non_mtls_remote_conn_count", "non_mtls_local_conn_count"];
 /// ZooKeeper's count of client TLS handshakes in progress. It is zero without a TLS port for clients.
 pub(crate) const TLS_HANDSHAKE_GAUGE: &str = "outstanding_tls_handshake";

@@ -113,7 +113,8 @@ impl Read for ListingReader {
                 }
             }
             let count = (&self.piece.as_bytes()[self.taken..]).read(&mut buffer[filled..])?;
-            (self.taken, filled) = (self.taken + count, filled + count);
+            self.taken += count;
+            filled += count;
         }
         Ok(filled)
     }

@@ -166,7 +166,8 @@ pub(in crate::http) fn changes(feeds: &Arc<Feeds>, request: &Request, caller: &C
         let result = fields([("zxid", status.committed.to_string().into())]);
         return Ok(commands::json(200, "changes", result, Json::Null).into());
     }
-    // Only a server that is known to be up to date can name the end of the history, or say that a position is not in it.
+    // Only a server that is known to be up to date can name the end of the history, or say that a position is not in
+    // it.
     let is_ahead = |at: Position, status: &Status| at.origin.is_some() && at.zxid > status.committed;
     if !follows || after.is_some_and(|at| is_ahead(at, &status)) {
         (status, ..) = stream.confirmed_status()?;
