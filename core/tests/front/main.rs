@@ -5,6 +5,7 @@
 mod edges;
 mod precedence;
 mod quirks;
+mod request_order;
 mod rules;
 mod slow_watcher;
 mod standalone;

@@ -3,7 +3,6 @@
 #![allow(unreachable_pub)] // A test crate has no external users.
 
 mod recovery;
-mod request_order;
 mod sync;
 mod timeouts;
 #[path = "../transcript/mod.rs"]
