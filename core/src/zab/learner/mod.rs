@@ -23,7 +23,7 @@ use alloc::collections::BTreeMap;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::config::MemberKind;
+use crate::config::{MemberKind, Timing};
 use crate::error::CloseReason;
 use crate::event::{Action, CloseCause, Event, Health, LinkEvent, Port};
 use crate::ids::{Epoch, LinkId, Millis, SessionId, Sid, Zxid};
@@ -176,11 +176,14 @@ impl Learner {
 
     /// Returns the deadline for connecting to the leader.
     fn connect_deadline(ctx: &Ctx<'_>) -> Millis {
-        let timing = &ctx.cfg.timing;
+        ctx.now.mono_ms + Self::connect_timeout(&ctx.cfg.timing)
+    }
+
+    fn connect_timeout(timing: &Timing) -> Millis {
         // Do not wait for all of initLimit: if the leader is unreachable, the other servers elect a new one much
         // sooner.
         let default_timeout = (timing.tick_ms * timing.init_limit).min(timing.cnx_timeout_ms);
-        ctx.now.mono_ms + if timing.connect_limit > 0 { timing.tick_ms * timing.connect_limit } else { default_timeout }
+        if timing.connect_limit > 0 { timing.tick_ms * timing.connect_limit } else { default_timeout }
     }
 
     /// Returns whether this learner may serve clients.
@@ -264,7 +267,10 @@ impl Learner {
                 let may_retry = self.tries < CONNECT_TRIES + self.extra_tries();
                 plant!(ctx.cfg.mutants, DeadElectedServerAwaitedForever => let may_retry = true);
                 if matches!(self.stage, Stage::Connecting { .. } | Stage::LeaderInfo) && may_retry {
-                    let retry_at = ctx.now.mono_ms + self.retry_delay(ctx.cfg.timing.leader_connect_retry_ms);
+                    // There must be time for a second attempt, or a learner that is always early would never connect.
+                    let timing = &ctx.cfg.timing;
+                    let delay = timing.leader_connect_retry_ms.min(Self::connect_timeout(timing) / 2);
+                    let retry_at = ctx.now.mono_ms + self.retry_delay(delay);
                     self.stage = Stage::Connecting { retry_at: Some(retry_at) };
                 } else {
                     self.lost("the leader closed the connection", ctx);

@@ -101,7 +101,8 @@ pub(super) static KEYS: &[Key] = &[
         "The upper limit of the timeout for receiving votes.").low(1),
     Key::new("leaderConnectDelayDuringRetryMs", Named("zookeeper.leaderConnectDelayDuringRetryMs"), "ms", "100",
         int(0, MAX, |s, v| s.peer.timing.leader_connect_retry_ms = v),
-        "How long a follower or observer waits between attempts to connect to the leader.").low(0),
+        "How long a follower or observer waits between attempts to connect to the leader, up to half of the time that it \
+         has to connect.").low(0),
     Key::new("observer.election.DelayMs", Zookeeper, "ms", "200",
         int(0, MAX, |s, v| s.peer.timing.observer_delay_ms = v),
         "The maximum random delay before an observer that has lost its leader looks for a new one.").low(0),

@@ -18,6 +18,8 @@ const TRANSFER_ATTEMPTS: u32 = 9;
 pub(super) struct Attempts {
     count: u32,
     deadline: Millis,
+    /// The time between two attempts, which leaves room for at least two.
+    delay_ms: Millis,
     /// When the last attempt failed.
     failed_ms: Option<Millis>,
     /// Whether the leader may have been named in a transfer.
@@ -31,7 +33,8 @@ impl Attempts {
             0 => cx.init_ms().min(timing.cnx_timeout_ms),
             ticks => ticks * timing.tick_ms,
         };
-        Self { count: 0, deadline: cx.now + limit, failed_ms: None, may_be_named }
+        let delay_ms = timing.leader_connect_retry_ms.min(limit / 2);
+        Self { count: 0, deadline: cx.now + limit, delay_ms, failed_ms: None, may_be_named }
     }
 }
 
@@ -40,7 +43,7 @@ impl Learner {
         let attempts = &mut self.attempts;
         attempts.count += 1;
         let (count, waited) = (attempts.count, attempts.failed_ms.take().map(|failed| cx.now - failed));
-        let has_waited = waited.is_none_or(|waited| waited >= cx.cfg.timing.leader_connect_retry_ms);
+        let has_waited = waited.is_none_or(|waited| waited >= attempts.delay_ms);
         let holds = if attempts.may_be_named { count <= TRANSFER_ATTEMPTS } else { count <= ATTEMPTS && has_waited };
         require!(cx, Connect, holds && self.conn.link.is_none(), "it makes attempt {count} after {waited:?} ms");
         self.conn = Connection { link: Some(link), ..Connection::default() };
@@ -128,7 +131,7 @@ impl Learner {
             require!(cx, Heartbeat, holds, "at {now}, it neither sends nor plans the heartbeat for {due}");
         }
         if conn.stage == Stage::Connecting {
-            let is_late = attempts.failed_ms.is_some_and(|failed| now > failed + cx.cfg.timing.leader_connect_retry_ms);
+            let is_late = attempts.failed_ms.is_some_and(|failed| now > failed + attempts.delay_ms);
             require!(cx, Connect, now < attempts.deadline && !is_late, "it neither retries nor gives up");
         } else if conn.stage >= Stage::Acked {
             let silent = now - conn.heard_ms;
