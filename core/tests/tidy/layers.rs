@@ -95,7 +95,7 @@ const MODULES: &[(&str, Layers)] = &[
         &[
             "args duration encoding exit history_report load_report position process server_history signals time_text version",
             "logging text",
-            "input output time",
+            "input output progress time",
         ],
     ),
     (
@@ -129,8 +129,9 @@ const MODULES: &[(&str, Layers)] = &[
     (
         "server/client",
         &[
-            "event failure health keeper paths probe",
-            "address export four_letter frame_limit subtree terminal watches",
+            "event failure keeper paths probe",
+            "health",
+            "address admin export four_letter frame_limit subtree terminal watches",
             "counters requests wire",
             "frames restore",
             "sasl",
@@ -166,7 +167,7 @@ const MODULES: &[(&str, Layers)] = &[
     ),
     (
         "server/backup",
-        &["args error progress", "admin store", "changes files tail", "download source", "report take", "maintain"],
+        &["args error", "admin store", "changes files tail", "download source", "report take", "maintain"],
     ),
     ("server/restore", &["args", "source", "look offline online"]),
     (
