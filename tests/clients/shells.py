@@ -159,8 +159,9 @@ def java(server: Server, words: str, feed: Iterable[str] = ()) -> tuple[int, str
         timeout=120,
         check=False,
     )
-    greeting = r"\A.*?WatchedEvent state:SyncConnected type:None path:null\n"
-    return done.returncode, re.sub(greeting, "", done.stdout, count=1, flags=re.DOTALL), done.stderr
+    # Another thread prints the last two parts, possibly between the lines of the result.
+    greeting = r"\AConnecting to .*\n|\nWATCHER::\n|\nWatchedEvent state:SyncConnected type:None path:null\n"
+    return done.returncode, re.sub(greeting, "", done.stdout), done.stderr
 
 
 def java_stat(output: str) -> dict[str, str]:
