@@ -12,9 +12,13 @@ use tracing::warn;
 use super::allocator;
 
 const INTERVAL: Duration = Duration::from_secs(2);
-/// The share of the memory limit from which freed memory is given back to the system, in percent.
+/// The size in bytes below which freed memory is given back to the system. What the heaps of all threads keep would
+/// otherwise exceed a small tree, and grow for hours.
+const SMALL_BYTES: u64 = 128 << 20;
+/// The share of the memory limit from which a larger process does that too, in percent. There, it stalls allocations
+/// for a moment.
 const RELEASE_PERCENT: u64 = 50;
-/// The growth after which that is done again, in percent of the limit. It stalls allocations for a moment.
+/// The growth after which memory is given back again, in percent of the resident size.
 const GROWTH_PERCENT: u64 = 5;
 /// The share of the limit at which a warning is logged, in percent.
 const WARNING_PERCENT: u64 = 80;
@@ -24,42 +28,42 @@ const RESET_PERCENT: u64 = 70;
 /// What has been done about the resident size so far.
 #[derive(Default)]
 struct Watch {
-    /// The lowest resident size since memory was last released, in percent of the limit.
+    /// The memory limit in bytes, or 0 if it is unknown.
+    limit: u64,
+    /// The lowest resident size since memory was last released, in bytes.
     lowest: u64,
     has_warned: bool,
 }
 
 impl Watch {
-    /// Handles a resident size in percent of the limit, and returns whether to warn. `release` gives freed memory back
-    /// and returns the new size.
-    fn step(&mut self, mut percent: u64, release: impl FnOnce() -> u64) -> bool {
-        let would_warn = |percent| percent >= WARNING_PERCENT && !self.has_warned;
-        if percent >= RELEASE_PERCENT.max(self.lowest + GROWTH_PERCENT) || would_warn(percent) {
-            percent = release();
-            self.lowest = percent;
+    /// Handles a resident size in bytes, and returns whether to warn. `release` gives freed memory back and returns the
+    /// new size.
+    fn step(&mut self, mut resident: u64, release: impl FnOnce() -> u64) -> bool {
+        let percent = |bytes: u64| bytes.saturating_mul(100).checked_div(self.limit).unwrap_or(0);
+        let would_warn = |bytes| percent(bytes) >= WARNING_PERCENT && !self.has_warned;
+        let has_grown = resident > self.lowest + self.lowest / 100 * GROWTH_PERCENT;
+        if (has_grown && (resident < SMALL_BYTES || percent(resident) >= RELEASE_PERCENT)) || would_warn(resident) {
+            resident = release();
+            self.lowest = resident;
         }
-        let warns = would_warn(percent);
-        self.lowest = self.lowest.min(percent);
-        self.has_warned = warns || (self.has_warned && percent >= RESET_PERCENT);
+        let warns = would_warn(resident);
+        self.lowest = self.lowest.min(resident);
+        self.has_warned = warns || (self.has_warned && percent(resident) >= RESET_PERCENT);
         warns
     }
 }
 
-/// Starts the thread that watches a process with this memory limit in bytes, unless it is 0 for unknown.
+/// Starts the thread that watches a process with this memory limit in bytes, which is 0 if it is unknown.
 pub(super) fn watch(limit: u64) -> io::Result<()> {
-    if limit == 0 {
-        return Ok(());
-    }
-    let percent = move || process::memory().resident.saturating_mul(100) / limit;
-    let release = move || {
+    let release = || {
         allocator::release_free_pages();
-        percent()
+        process::memory().resident
     };
-    let mut watch = Watch::default();
+    let mut watch = Watch { limit, ..Watch::default() };
     thread::Builder::new().name("memory".into()).spawn(move || {
         loop {
             thread::sleep(INTERVAL);
-            if watch.step(percent(), release) {
+            if watch.step(process::memory().resident, release) {
                 warn!(
                     "the process uses {WARNING_PERCENT}% of its memory limit of {}, so it may run out of memory during \
                      a snapshot. If the tree is small, deleted znodes have left gaps that a restart of this server \
@@ -76,26 +80,40 @@ pub(super) fn watch(limit: u64) -> io::Result<()> {
 mod tests {
     use super::*;
 
+    /// Each step has the resident size and what a release would leave, in MiB, and whether a release and a warning are
+    /// expected.
+    fn check(limit: u64, steps: &[(u64, u64, (bool, bool))]) {
+        let mut watch = Watch { limit: limit << 20, ..Watch::default() };
+        for &(resident, left, expected) in steps {
+            let mut released = false;
+            let warned = watch.step(resident << 20, || {
+                released = true;
+                left << 20
+            });
+            assert_eq!((released, warned), expected, "at {resident} MiB");
+        }
+    }
+
     #[test]
     fn memory_is_released_as_the_process_grows_and_only_the_rest_causes_a_warning() {
-        let mut watch = Watch::default();
-        // The resident size, what a release would leave, and whether a release and a warning are expected.
-        for (percent, left, expected) in [
-            (49, 49, (false, false)),
-            (60, 58, (true, false)),
-            (62, 62, (false, false)),
-            (85, 78, (true, false)),
-            (81, 81, (true, true)),
-            (82, 82, (false, false)),
-            (60, 60, (false, false)),
-            (80, 80, (true, true)),
-        ] {
-            let mut released = false;
-            let warned = watch.step(percent, || {
-                released = true;
-                left
-            });
-            assert_eq!((released, warned), expected, "at {percent}%");
-        }
+        let steps = [
+            (490, 490, (false, false)),
+            (600, 580, (true, false)),
+            (605, 605, (false, false)),
+            (850, 780, (true, false)),
+            (810, 810, (true, true)),
+            (820, 820, (false, false)),
+            (600, 600, (false, false)),
+            (800, 800, (true, true)),
+        ];
+        check(1000, &steps);
+    }
+
+    #[test]
+    fn a_small_process_releases_memory_whatever_its_limit() {
+        let steps = [(30, 28, (true, false)), (29, 28, (false, false)), (30, 28, (true, false))];
+        check(0, &steps);
+        check(100_000, &steps);
+        check(0, &[(200, 100, (false, false))]);
     }
 }
