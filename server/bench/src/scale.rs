@@ -23,6 +23,7 @@ use crate::load::{Kind, Load, Until};
 use crate::report::{Row, Threshold};
 use crate::request::{ReplyHeader, Request};
 use crate::servers::{Ensemble, EnsembleOptions, Side};
+use crate::warm_up::until_steady;
 use crate::{BenchSettings, VALUE};
 
 /// The tree sizes, in znodes, that are measured unless `--znodes` is given.
@@ -182,7 +183,10 @@ fn start(
     eprintln!("  {side} serves {znodes} znodes");
     let mut load = Load::open(&ensemble.addresses(), Kind::Scatter(znodes))?;
     if *side == Side::Java {
-        load.run(setting, Until::Elapsed(setting.warm_up))?;
+        until_steady(setting, &ensemble, |time| {
+            purge_snapshots(&ensemble)?;
+            load.run(setting, Until::Elapsed(time))
+        })?;
     }
     Ok((Loaded { ensemble, load }, took))
 }

@@ -11,6 +11,7 @@ use crate::load::{Kind, Load, Until};
 use crate::report::{Row, Threshold};
 use crate::request::{ReplyHeader, Request};
 use crate::servers::{Ensemble, EnsembleOptions, connections, connections_of_both_ends};
+use crate::warm_up::until_steady;
 use crate::{BenchSettings, VALUE, bare, rounds};
 
 const PATH: &str = "/watched";
@@ -39,7 +40,7 @@ pub fn fan_out(setting: &BenchSettings) -> io::Result<Vec<Row>> {
             let ensemble = Ensemble::start(setting, side, &format!("fan-out-{name}"), EnsembleOptions::STANDALONE)?;
             Session::open(ensemble.addresses()[0])?.ensure(PATH)?;
             eprintln!("  warming up {side}");
-            one_round(setting, &ensemble, one_shot, count)?;
+            until_steady(setting, &ensemble, |_| one_round(setting, &ensemble, one_shot, count))?;
             states.push(Watched { ensemble, results: Vec::new() });
         }
         let cpu = rounds(setting, setting.rounds, &mut states, |state| {
@@ -121,7 +122,6 @@ const RECURSIVE: usize = 1000;
 const ZNODES: u64 = 100_000;
 
 struct Forest {
-    ensemble: Ensemble,
     pool: ClientPool,
     writer: Session,
     changes: u64,
@@ -144,11 +144,12 @@ pub fn recursive(setting: &BenchSettings) -> io::Result<Vec<Row>> {
             let path = |n| if at_top { "/top".to_owned() } else { part(n) };
             pool.ask(setting, path, |path| Request::AddWatch(path, true))?;
             eprintln!("  warming up {side}");
-            let mut forest = Forest { ensemble, pool, writer, changes: 0 };
-            forest.round(setting, at_top)?;
-            states.push(forest);
+            let mut forest = Forest { pool, writer, changes: 0 };
+            until_steady(setting, &ensemble, |_| forest.round(setting, &ensemble, at_top))?;
+            states.push((ensemble, forest));
         }
-        let cpu = rounds(setting, setting.rounds, &mut states, |forest| forest.round(setting, at_top))?;
+        let cpu =
+            rounds(setting, setting.rounds, &mut states, |(ensemble, forest)| forest.round(setting, ensemble, at_top))?;
         let name =
             if at_top { "at the top: server CPU per event" } else { "at parts: server CPU per set with its event" };
         // The kernel's cost of sending one event is already about a fifth of ZooKeeper's total cost.
@@ -165,10 +166,10 @@ fn part(n: usize) -> String {
 
 impl Forest {
     /// Runs one round and returns the server CPU time per event, in µs.
-    fn round(&mut self, setting: &BenchSettings, at_top: bool) -> io::Result<f64> {
-        let before = self.ensemble.cpu_seconds()?;
+    fn round(&mut self, setting: &BenchSettings, ensemble: &Ensemble, at_top: bool) -> io::Result<f64> {
+        let before = ensemble.cpu_seconds()?;
         let count = if at_top { self.notify_all_watchers(setting)? } else { self.notify_one_watcher_each(setting)? };
-        Ok((self.ensemble.cpu_seconds()? - before) * 1e6 / count as f64)
+        Ok((ensemble.cpu_seconds()? - before) * 1e6 / count as f64)
     }
 
     /// Returns the path of a leaf in the given subtree, rotating through the leaves on each call.
