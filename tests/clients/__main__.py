@@ -85,7 +85,10 @@ def main() -> int:
     logging.basicConfig(level=logging.CRITICAL)
 
     root = (target / "clients").resolve()
-    shutil.rmtree(root, ignore_errors=True)
+    # Another run may be using the other directories.
+    for test in selected:
+        shutil.rmtree(root / test.name, ignore_errors=True)
+        parity_report.forget(root, test)
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     began = time.monotonic()
 

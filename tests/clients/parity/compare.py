@@ -32,7 +32,7 @@ RUN_LIMIT_S = 400
 
 
 def row_file(root: Path, name: str) -> Path:
-    """Returns the file for a condition's row. The runner empties `root` at the start of every run."""
+    """Returns the file for a condition's row. The runner deletes it before the condition runs."""
     return root / f"{name}.json"
 
 

@@ -16,6 +16,11 @@ from .tools import WORK
 HEADINGS = ("condition", *(count.replace("_", " ") for count in COUNTS), "longest pause (s)", "verdict")
 
 
+def forget(root: Path, test: Test) -> None:
+    """Deletes the row of an earlier run."""
+    row_file(root, test.name).unlink(missing_ok=True)
+
+
 def load(root: Path, test: Test) -> dict[str, Any]:
     """Returns the row that a condition has written, perhaps in another process."""
     file = row_file(root, test.name)
