@@ -101,8 +101,7 @@ def turns(context: Context, kill: bool) -> None:
             check(f"{closed}/mine" not in dump(server), "an ephemeral of a closed session")
         until("a snapshot and a log roll", lambda b=before: grown(server, b))
         tree = dump(server)
-        compared = digests_agree([server])
-        check(compared >= 0, "digests")
+        digests_agree([server])
         if kill:
             server.kill9()
         else:

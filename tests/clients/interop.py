@@ -54,8 +54,8 @@ def sessions(context: Context, letters: str) -> None:
     for client in clients:
         create_through(client, 60)
     paths = len(same_trees(servers.servers))
-    compared = digests_agree(servers.servers)
-    check(compared > 0, "no sample of a digest was compared")
+    # Quorate reports only its latest zxid, which an expiring session may be moving.
+    compared = until("two servers to report the digest of one zxid", lambda: digests_agree(servers.servers))
     context.say(f"{paths} znodes equal on all servers, {compared} samples of the digest")
 
 

@@ -249,7 +249,7 @@ def java_follows(context: Context) -> None:
     for n in range(12):
         write_everything(client, f"/round-{n}")
     same_trees(servers.servers)
-    check(digests_agree(servers.servers) > 0, "no digest was compared")
+    until("two servers to report the digest of one zxid", lambda: digests_agree(servers.servers))
     java.kill9()
     java.start()
     servers.wait_serving()

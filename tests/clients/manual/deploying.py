@@ -72,7 +72,7 @@ def deploy(context: Context) -> None:
     replaced.replace_disk()
     replaced.start()
     status = f"status 127.0.0.1:{survivor.admin_port}"
-    awaited = f"waiting for a response from server {leader.sid}"
+    awaited = f"Waiting for a response from server {leader.sid}"
     until("status to name the missing server", lambda: awaited in tool(status).stdout)
     leader.start()
     writer.verify(site)
