@@ -9,7 +9,7 @@ from ..ensemble import java_command
 from ..findings import CARGO_LIMIT_S, binary
 from ..harness import PATIENCE_S, Context, check, equal, test, until
 from ..writer import Writer
-from .hosts import Host, hosts, leader_last, lines, released_binary, start
+from .hosts import LATEST_RELEASE, Host, hosts, leader_last, lines, released_binary, start
 from .resolve import identity, with_client
 from .runbook import settled
 
@@ -30,8 +30,8 @@ def stop_all(site: list[Host]) -> None:
 
 @test("manual.identity.upgrade", limit_s=CARGO_LIMIT_S, ci=False)
 def upgrade(context: Context) -> None:
-    """The identity survives a rollback that extends the history, but not one that replaces it."""
-    site, released, config = hosts(context, 3), released_binary(context), "snapCount=50\n" + lines(3)
+    """The identity survives a rollback to 0.1.0 that extends the history, but not one that replaces it."""
+    site, released, config = hosts(context, 3), released_binary(context, LATEST_RELEASE), "snapCount=50\n" + lines(3)
     for host in site:
         host.binary = released
     start(site, config)
