@@ -146,9 +146,11 @@ def operations(lab: Lab, size: int) -> bool:
 
 @case("operations in a scenario, with their repeats and sizes", "256 MiB", ci=False)
 def expanded_operations(lab: Lab, size: int) -> bool:
-    """Writes of 1 MiB each."""
+    """Writes of 1 MiB each, and one of the rest."""
     write = {"at": "1s", "client": 1, "do": "set", "path": "/", "size": 1 << 20}
-    return validate(lab, operations=[write] * (size >> 20)).accepted(2, "exceed 256 MiB")
+    count, rest = divmod(size, 1 << 20)
+    writes = [write] * count + [write | {"size": rest}] * bool(rest)
+    return validate(lab, operations=writes).accepted(2, "exceed 256 MiB")
 
 
 @case("ticks of a scenario", "10,000,000", exact=False)
