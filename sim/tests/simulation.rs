@@ -251,7 +251,8 @@ fn the_checks_watch_the_applications_replies() {
     let report = run(&file(r#""build": {"features": ["mutants"], "mutant": "B60"}"#), |sim| {
         let mut clients = connected(sim);
         call(sim, &mut clients, 1, &create("/a", 0))?;
-        events(sim, &mut clients, SECOND);
+        // The reply to a ping would bring that zxid up to date.
+        events(sim, &mut clients, SECOND / 10);
         call(sim, &mut clients, 2, &exists("/a", false))?;
         Ok(())
     });
