@@ -269,7 +269,7 @@ impl Disk {
         let Some(scan) = r.scan.as_ref().filter(|_| r.fatal.is_none()) else { return Vec::new() };
         let mut ops: Vec<DiskOp> = scan.foreign.iter().map(|i| keep_unreadable(&self.files.logs[*i].name)).collect();
         if let Verdict::Torn(tear) = verdict
-            && tear.keep
+            && !tear.interrupted
             && health != Health::Damaged
         {
             let set = KeptBecause::Torn.set_name(self.wall, last);

@@ -29,8 +29,6 @@ pub(super) struct Tear {
     pub(super) within: bool,
     /// Whether the invalid data is only the beginning of one record, which therefore was never acknowledged.
     pub(super) interrupted: bool,
-    /// Whether the invalid data may be more than the beginning of one record, so that it must be kept.
-    pub(super) keep: bool,
     /// Whether the file is not a log at all; see [`txnlog::is_foreign`].
     foreign: bool,
 }
@@ -257,8 +255,9 @@ impl LogScan {
         let within = search.found.is_some();
         let foreign = txnlog::is_foreign(&self.start);
         let (end, is_garbage) = broken.as_ref().map_or((None, false), |broken| (broken.end, broken.is_garbage));
-        let interrupted = search.breaks_off(end) && !is_garbage && !foreign;
-        let keep = !interrupted || search.has_data_from(end.unwrap_or(at + START_LEN as u64));
+        // Data beyond this record follows a hole, which may have held acknowledged records.
+        let continues = search.has_data_from(end.unwrap_or(at + START_LEN as u64));
+        let interrupted = search.breaks_off(end) && !continues && !is_garbage && !foreign;
         let what = match (broken.map(|broken| broken.what), search.found) {
             (Some(what), None) if foreign => {
                 format!("{what} at byte {at}: this is not a transaction log, or it is compressed or encrypted")
@@ -273,10 +272,10 @@ impl LogScan {
         let what = format!("{}: {what}", self.name);
         self.foreign.extend(foreign.then_some(self.file));
         match &mut self.tear {
-            None => self.tear = Some(Tear { place, first: self.first, what, within, interrupted, keep, foreign }),
+            None => self.tear = Some(Tear { place, first: self.first, what, within, interrupted, foreign }),
             // If two consecutive files are torn, the valid data ends at the first tear.
             Some(_) if within || foreign => self.mark_damaged(what, None),
-            Some(first) => first.keep |= keep,
+            Some(first) => first.interrupted &= interrupted,
         }
     }
 

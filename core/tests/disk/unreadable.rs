@@ -94,13 +94,15 @@ fn every_part_of_a_header_is_an_interrupted_write() {
 }
 
 #[test]
-fn torn_tail_is_kept_unless_it_is_one_incomplete_record() {
+fn torn_tail_is_kept_and_doubted_unless_it_is_one_incomplete_record() {
     let end = |bytes: &[u8]| bytes.iter().rposition(|byte| *byte != 0).expect("the log has records") + 1;
     let recover = |edit: &dyn Fn(&mut Vec<u8>)| {
         let mut store = directory();
         store.edit(Dir::Log, NEWEST, edit);
         let rig = Rig::recover(&config(), store);
-        (rig.recovered().last_logged, kept_in(&rig, NEWEST).is_some_and(|set| set.ends_with("-torn")))
+        let is_kept = kept_in(&rig, NEWEST).is_some_and(|set| set.ends_with("-torn"));
+        assert_eq!(rig.recovered().health, if is_kept { Health::Doubtful } else { Health::Intact });
+        (rig.recovered().last_logged, is_kept)
     };
     assert_eq!(recover(&|bytes| bytes.truncate(end(bytes) - 5)), (z(1, 5), false));
     assert_eq!(recover(&|bytes| drop(bytes.splice(end(bytes).., noise()))), (z(1, 6), true));

@@ -82,9 +82,7 @@ pub(super) struct Tear {
     pub(super) file: Zxid,
     pub(super) at: usize,
     /// Whether they are only the start of one record, which was therefore never acknowledged.
-    is_interrupted: bool,
-    /// Whether they may be more than that.
-    pub(super) must_be_kept: bool,
+    pub(super) is_interrupted: bool,
     precedes_record: bool,
     is_foreign: bool,
 }
@@ -109,9 +107,9 @@ impl Tear {
         let declared = rest.get(8..).and_then(|length| Fields(length).int()).filter(|length| *length > 0);
         let end = declared.map(|length| PREFIX + length as usize + 1);
         let is_complete = last.is_some_and(|last| rest[last] == b'B' || Some(last + 1) == end);
-        let is_interrupted = !(precedes_record || is_complete || is_foreign) && (at == 0 || may_begin_record(rest));
-        let must_be_kept = !is_interrupted || last >= Some(end.unwrap_or(LOG_HEADER + PREFIX));
-        Some(Self { file, at, is_interrupted, must_be_kept, precedes_record, is_foreign })
+        let continues = precedes_record || last >= Some(end.unwrap_or(LOG_HEADER + PREFIX));
+        let is_interrupted = !(continues || is_complete || is_foreign) && (at == 0 || may_begin_record(rest));
+        Some(Self { file, at, is_interrupted, precedes_record, is_foreign })
     }
 }
 
@@ -171,7 +169,7 @@ impl Scan {
         }
         match (&mut self.tear, Tear::find(file, &bytes, at)) {
             (Some(_), Some(tear)) if tear.precedes_record || tear.is_foreign => return false,
-            (Some(first), Some(tear)) => first.must_be_kept |= tear.must_be_kept,
+            (Some(first), Some(tear)) => first.is_interrupted &= tear.is_interrupted,
             (first, tear) => *first = first.or(tear),
         }
         is_readable

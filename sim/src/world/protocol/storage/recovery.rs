@@ -101,7 +101,7 @@ impl Shadow {
         };
         let is_right = tear.zip(formats::log_zxid(&file.name)).is_some_and(|(tear, first)| {
             let from = if first == tear.file && tear.at > LOG_HEADER { tear.at } else { 0 };
-            first >= tear.file && at == from && (is_kept || !tear.must_be_kept)
+            first >= tear.file && at == from && (is_kept || tear.is_interrupted)
         });
         scene.judge.require(Rule::RecoveryCuts, is_right, happened);
         let is_recorded = |bytes: &[u8]| State::read(bytes).is_some_and(|state| state.trust == trust);
