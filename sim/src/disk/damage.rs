@@ -179,8 +179,11 @@ impl SimDisk {
     }
 
     /// Creates files that an interrupted process may leave behind: incomplete temporary files and an empty newest log
-    /// file.
-    pub(crate) fn create_leftovers(&mut self, after: i64, stream: &mut Stream) -> String {
+    /// file. With `spares_install`, no incoming snapshot appears while `quorate/state` records an installation: a
+    /// server records that only for a complete file, and starts no other before it has finished.
+    pub(crate) fn create_leftovers(&mut self, after: i64, spares_install: bool, stream: &mut Stream) -> String {
+        let state = self.bytes(&FileName::new(Dir::Side, "state")).and_then(formats::State::read);
+        let is_installing = spares_install && state.is_some_and(|state| state.install.is_some());
         let mut done = Vec::new();
         for (name, bytes) in [
             ("acceptedEpoch.tmp", &b""[..]),
@@ -190,7 +193,8 @@ impl SimDisk {
             ("incoming-snapshot.tmp", b"ZKSN\0\0\0\x02"),
         ] {
             let file = FileName::new(Dir::Data, name);
-            if stream.permille(500) && self.length(&file).is_none() {
+            let is_spared = is_installing && name == "incoming-snapshot.tmp";
+            if stream.permille(500) && self.length(&file).is_none() && !is_spared {
                 self.install(&file, bytes);
                 done.push(name.to_owned());
             }

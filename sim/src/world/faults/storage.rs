@@ -60,7 +60,7 @@ impl World<'_> {
                 }
                 self.down(n, Down::Kill);
                 let after = self.nodes[n].ground_truth.durable.0;
-                let what = self.nodes[n].disk.create_leftovers(after, &mut rng(choice));
+                let what = self.nodes[n].disk.create_leftovers(after, self.spec.generator() > 1, &mut rng(choice));
                 self.monitor.note_of(n, format_args!("leftover files: {what}"));
                 return true;
             }
