@@ -12,8 +12,8 @@ use tracing::warn;
 use super::allocator;
 
 const INTERVAL: Duration = Duration::from_secs(2);
-/// The size in bytes below which freed memory is given back to the system. What the heaps of all threads keep would
-/// otherwise exceed a small tree, and grow for hours.
+/// The size in bytes below which freed memory is given back to the system. The free space in the heaps of all
+/// threads can exceed a small tree.
 const SMALL_BYTES: u64 = 128 << 20;
 /// The share of the memory limit from which a larger process does that too, in percent. There, it stalls allocations
 /// for a moment.
