@@ -1,5 +1,7 @@
 //! Watches the resident size of the process, which freed memory can raise far above the tree's estimate
 //! (docs/memory.md).
+//!
+//! Only anonymous memory counts. The pages of the program come and go, which would hide the growth of the heap.
 
 use std::io;
 use std::thread;
@@ -57,13 +59,13 @@ impl Watch {
 pub(super) fn watch(limit: u64) -> io::Result<()> {
     let release = || {
         allocator::release_free_pages();
-        process::memory().resident
+        process::anonymous_memory()
     };
     let mut watch = Watch { limit, ..Watch::default() };
     thread::Builder::new().name("memory".into()).spawn(move || {
         loop {
             thread::sleep(INTERVAL);
-            if watch.step(process::memory().resident, release) {
+            if watch.step(process::anonymous_memory(), release) {
                 warn!(
                     "the process uses {WARNING_PERCENT}% of its memory limit of {}, so it may run out of memory during \
                      a snapshot. If the tree is small, deleted znodes have left gaps that a restart of this server \

@@ -34,6 +34,12 @@ pub fn memory() -> Memory {
     }
 }
 
+/// Returns the resident bytes of this process that no file backs. The system can drop the others at any time.
+#[must_use]
+pub fn anonymous_memory() -> u64 {
+    kilobytes(&fs::read_to_string("/proc/self/status").unwrap_or_default(), "RssAnon:")
+}
+
 fn kilobytes(text: &str, label: &str) -> u64 {
     let line = text.lines().find_map(|l| l.strip_prefix(label));
     line.and_then(|l| l.split_whitespace().next()?.parse::<u64>().ok()).unwrap_or(0).saturating_mul(1024)
@@ -100,6 +106,7 @@ mod tests {
     #[cfg(target_os = "linux")]
     fn this_process() {
         assert!(super::memory().resident > 0 && super::memory().total > super::memory().resident);
+        assert!((1..super::memory().total).contains(&super::anonymous_memory()));
         assert!(super::memory().peak >= super::memory().resident / 2);
         assert!(super::open_files() > 2 && super::max_files() >= super::open_files());
         assert!(!super::host_name().is_empty());
