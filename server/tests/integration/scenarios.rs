@@ -1,6 +1,7 @@
 //! Every file under `scenarios/` yields its expected result, with the same run digest on typed and encoded connections
 //! and after it is written again. The files of the releases test schema 1 and its conversion.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -71,8 +72,11 @@ fn all() {
 fn files_of_earlier_releases() {
     let manifest_dir = Path::new(env!("CARGO_MANIFEST_DIR"));
     let dir = TempDir::new("released-scenarios");
-    let mut seen = std::collections::BTreeSet::new();
-    for release in ["33ea2f6", "86d3871"] {
+    // `all` replays the files that have not changed since.
+    let mut current = Vec::new();
+    files(&manifest_dir.join("../scenarios"), &mut current);
+    let mut seen: BTreeSet<_> = current.iter().map(|path| std::fs::read(path).expect("readable")).collect();
+    for release in ["33ea2f6", "86d3871", "0.2.0"] {
         let (root, mut list) = (dir.join(release), Vec::new());
         std::fs::create_dir_all(&root).expect("writable");
         let archive = manifest_dir.join(format!("tests/vectors/releases/{release}/scenarios.tar.gz"));
@@ -96,7 +100,8 @@ fn files_of_earlier_releases() {
             assert!(text.contains(&format!(r#""digest":"{digest:#018x}""#)), "{name}: conversion changes the run");
         }
     }
-    assert!(seen.len() > 150, "only {} files were run", seen.len());
+    let replayed = seen.len() - current.len();
+    assert!(replayed > 150, "only {replayed} files were run");
 }
 
 /// Every planted bug in the catalogue has a scenario file. `mutants.rs` checks that the file finds the bug.
