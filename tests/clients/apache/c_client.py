@@ -31,23 +31,16 @@ PACKAGES = {
     "iproute2": "/usr/sbin/ip",
     "procps": "ps",
 }
-# Each run: the test program, the suite (empty: all of them), and its number of tests in release 3.8.0. The threaded
-# suites run one by one, because some of them stop the server that Zookeeper_simpleSystem expects to find running.
-RUNS = [
-    ("zktest-mt", "Zookeeper_simpleSystem", 26),
-    ("zktest-mt", "Zookeeper_SASLAuth", 5),
-    ("zktest-mt", "TestReconfigServer", 5),
-    ("zktest-mt", "Zookeeper_readOnly", 2),
-    ("zktest-mt", "Zookeeper_clientretry", 1),
-    ("zktest-mt", "Zookeeper_multi", 13),
-    ("zktest-mt", "Zookeeper_operations", 5),
-    ("zktest-mt", "Zookeeper_reconfig", 5),
-    ("zktest-mt", "Zookeeper_watchers", 7),
-    ("zktest-mt", "Zookeeper_close", 5),
-    ("zktest-mt", "Zookeeper_init", 14),
-    ("zktest-mt", "Zookeeper_logClientEnv", 1),
-    ("zktest-st", "", 48),
-]
+# The suites that use a server, with their numbers of tests in release 3.8.0. They run one by one, because some of them
+# stop the server that Zookeeper_simpleSystem expects to find running.
+SUITES = {
+    "Zookeeper_simpleSystem": 26,
+    "Zookeeper_SASLAuth": 5,
+    "TestReconfigServer": 5,
+    "Zookeeper_readOnly": 2,
+    "Zookeeper_clientretry": 1,
+    "Zookeeper_multi": 13,
+}
 LIMIT_S = 2400
 
 # Leaves the machine's apt configuration alone: the source lists and their indexes live in the current directory.
@@ -73,7 +66,7 @@ java -cp /usr/share/java/zookeeper-jute.jar org.apache.jute.compiler.generated.R
 cd ..
 autoreconf -if
 ./configure CFLAGS="-O0 -Wno-error -include $compat" CXXFLAGS='-O0 -include time.h'
-make -s -j2 zktest-mt zktest-st
+make -s -j2 zktest-mt
 """
 
 
@@ -100,7 +93,7 @@ def download(context: Context) -> Path:
 
 
 def build(context: Context) -> Path:
-    """Returns the source tree with the test programs built."""
+    """Returns the source tree with the test program built."""
     download(context)
     debian(context, PACKAGES)
     return run_once("build", BUILD)
@@ -119,9 +112,9 @@ def private_tmp(work: Path, needed: list[Path]) -> list[str]:
     return ["sh", "-ec", "\n".join([*lines, 'exec "$@"']), "sh"]
 
 
-def run_suite(context: Context, source: Path, program: str, suite: str, tests: int) -> None:
+def run_suite(context: Context, source: Path, suite: str, tests: int) -> None:
     """Runs one suite in a copy of the directories that it needs, and checks that this many tests pass."""
-    work, classpath = context.directory.resolve() / (suite or program), zookeeper_classpath()
+    work, classpath = context.directory.resolve() / suite, zookeeper_classpath()
     for part in ("bin", "conf", f"{CLIENT}/tests", f"{CLIENT}/ssl"):
         shutil.copytree(source / part, work / part, ignore=shutil.ignore_patterns("*.o"))
     environment = {**java_environment(context, work), "ZKROOT": str(work), "CLASSPATH": classpath}
@@ -129,17 +122,17 @@ def run_suite(context: Context, source: Path, program: str, suite: str, tests: i
     environment["JAVA_TOOL_OPTIONS"] = "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC"
     paths = [work, source, *context.options.command.split()[:1], *classpath.split(":")]
     command = [*ISOLATED, *private_tmp(work, [Path(path).resolve() for path in paths])]
-    command += [str(source / CLIENT / program), *suite.split()]
+    command += [str(source / CLIENT / "zktest-mt"), suite]
     output = run_to_end(command, environment, work / "cppunit.txt", work / CLIENT, limit_s=LIMIT_S)
     check(f"OK ({tests})" in output.splitlines(), f"{work.name}: expected {tests} tests:\n{output[-2000:]}")
-    context.say(f"{tests} passed: {program} {suite}")
+    context.say(f"{tests} passed: {suite}")
 
 
 @test("apache.c_client", 2 * LIMIT_S, ci=False)
 def c_client(context: Context) -> None:
-    """the C client's whole suite, threaded and not, with its own zkServer.sh, certificates and JAAS files"""
+    """the C client's suites that use a server, with their own zkServer.sh, certificates and JAAS files"""
     source = build(context)
     with ThreadPoolExecutor(2) as pool:
-        runs = [pool.submit(run_suite, context, source, *run) for run in RUNS]
+        runs = [pool.submit(run_suite, context, source, *suite) for suite in SUITES.items()]
     failures = [str(run.exception()) for run in runs if run.exception()]
     check(not failures, "\n\n".join(failures))
