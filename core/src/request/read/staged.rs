@@ -19,6 +19,9 @@ use crate::wire::client::{MultiHeader, Request};
 
 /// The work of decoding one operation and finding its znode.
 const PART_WORK: usize = 256;
+/// The size of a [`StagedResult`]. It is fixed, so that limits on memory are reached alike on every platform.
+const RESULT_BYTES: usize = 64;
+const _: () = assert!(size_of::<StagedResult>() <= RESULT_BYTES);
 
 /// The dialect in which a read is answered.
 #[derive(Clone, Copy, Debug)]
@@ -93,7 +96,7 @@ impl StagedRead {
 
     /// Returns the memory that this state takes, in bytes.
     pub(crate) const fn bytes(&self) -> usize {
-        self.bytes + self.results.len() * size_of::<StagedResult>()
+        self.bytes + self.results.len() * RESULT_BYTES
     }
 
     /// Returns whether only [`ReadContext::finish_staged`] remains.

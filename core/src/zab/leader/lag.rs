@@ -26,6 +26,9 @@ use crate::zab::leader::handler::{Handler, Stage};
 const LINK_SHARE_DIVISOR: usize = 16;
 /// The limit in bytes of a learner's queue with [`Knob::TinyLearnerQueues`].
 const TINY_QUEUE_BYTES: usize = 512;
+/// The size of a [`Record`] without its payload. It is fixed, so that the limit is reached alike on every platform.
+const RECORD_BYTES: usize = 40;
+const _: () = assert!(size_of::<Record>() <= RECORD_BYTES);
 
 const LOG_IS_INCOMPLETE: CloseReason =
     CloseReason::Refused("the log on disk lacks transactions that the learner needs");
@@ -55,12 +58,12 @@ impl Lag {
     }
 
     fn keep(&mut self, record: &Record) {
-        self.kept_bytes += size_of::<Record>() + record.payload.len();
+        self.kept_bytes += RECORD_BYTES + record.payload.len();
         self.kept.push_back(record.clone());
     }
 
     fn take_kept(&mut self) -> Option<Record> {
-        self.kept.pop_front().inspect(|record| self.kept_bytes -= size_of::<Record>() + record.payload.len())
+        self.kept.pop_front().inspect(|record| self.kept_bytes -= RECORD_BYTES + record.payload.len())
     }
 }
 
@@ -246,7 +249,7 @@ impl Leader {
 /// The self-check.
 impl Lag {
     pub(super) fn check_invariants(&self) -> Checked {
-        let bytes: usize = self.kept.iter().map(|record| size_of::<Record>() + record.payload.len()).sum();
+        let bytes: usize = self.kept.iter().map(|record| RECORD_BYTES + record.payload.len()).sum();
         invariant!(self.kept_bytes == bytes, "the size of the kept transactions is that of their records");
         invariant!(self.committed <= self.proposed, "a COMMIT follows its PROPOSAL");
         let is_next = |a: &Zxid, b: &Zxid| a < b && (a.epoch() < b.epoch() || a.next() == *b);
