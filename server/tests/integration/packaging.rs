@@ -257,27 +257,23 @@ fn authentication_variables_keep_anonymous_clients_out_and_let_zk_cli_in() {
 #[test]
 fn status_reaches_a_server_that_only_accepts_tls() {
     let tmp = TempDir::new("tls");
-    // The certificates do not name localhost.
-    for name in ["server", "untrusted"] {
-        let request = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -addext basicConstraints=CA:FALSE";
-        let line =
-            format!("openssl {request} -subj /CN={name} -keyout key -out {name}.crt && cat key {name}.crt >{name}.pem");
-        assert_eq!(run(Command::new("sh").args(["-c", &line]).current_dir(&*tmp)).0, 0);
-    }
+    let keys = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/security/certificates");
     let (port, dir) = (free_ports(1), tmp.file(""));
+    // This certificate does not name localhost.
     let config = format!(
         "dataDir={dir}data\nsecureClientPort={port}\nsecureClientPortAddress=127.0.0.1\nadmin.enableServer=false\n\
-         ssl.keyStore.location={dir}server.pem\nssl.trustStore.location={dir}server.crt\n"
+         ssl.keyStore.location={keys}/server-other-name.pem\nssl.trustStore.location={keys}/ca.pem\n"
     );
     fs::write(tmp.file("zoo.cfg"), config).unwrap();
     let _server = start_server(script("bin/zkServer.sh").args(["--config", &dir, "start-foreground"]), &dir);
 
     let found = format!("Client port found: {port}. Client address: 127.0.0.1. Client SSL: true.\n");
-    for (name, code, last) in
-        [("server", 0, "Mode: standalone"), ("untrusted", 1, "Error contacting service. It is probably not running.")]
-    {
+    for (name, code, last) in [
+        ("server", 0, "Mode: standalone"),
+        ("server-other-ca", 1, "Error contacting service. It is probably not running."),
+    ] {
         let flags = format!(
-            "-Dzookeeper.ssl.keyStore.location={dir}{name}.pem -Dzookeeper.ssl.trustStore.location={dir}server.crt"
+            "-Dzookeeper.ssl.keyStore.location={keys}/{name}.pem -Dzookeeper.ssl.trustStore.location={keys}/ca.pem"
         );
         fs::write(tmp.file("zookeeper-env.sh"), format!("CLIENT_JVMFLAGS='{flags}'\n")).unwrap();
         assert_eq!(

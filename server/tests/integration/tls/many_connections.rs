@@ -10,9 +10,13 @@ use quorate_core::wire::client::Request;
 use crate::tls::client::{ClientOptions, Stream, call, connect, open_session_for, probe};
 use crate::tls::server::{Server, stores};
 
-const CONNECTIONS: usize = 1000;
 /// The timeout of the session that must survive, in ms.
 const TIMEOUT_MS: i32 = 4000;
+
+/// Returns 1,000, or fewer if the process may open few files. Other tests run in it too.
+fn connections() -> i64 {
+    (quorate_support::process::max_files() / 4).clamp(100, 1000)
+}
 
 /// Connects and sends a ClientHello without reading the response.
 fn start_handshake(server: &Server) -> Stream {
@@ -33,13 +37,13 @@ fn server() -> Server {
 }
 
 #[test]
-fn a_thousand_handshakes_do_not_delay_heartbeats() {
+fn many_handshakes_do_not_delay_heartbeats() {
     let server = server();
     let mut steady = connect(server.address, ClientOptions::with_certificate("client-alice.pem"));
     open_session_for(&mut steady, TIMEOUT_MS).unwrap();
     thread::scope(|scope| {
         let arrivals = scope.spawn(|| {
-            let pending: Vec<Stream> = (0..CONNECTIONS).map(|_| start_handshake(&server)).collect();
+            let pending: Vec<Stream> = (0..connections()).map(|_| start_handshake(&server)).collect();
             // Like a real client, reconnect if the handshake timed out.
             pending
                 .into_iter()
@@ -58,7 +62,7 @@ fn a_thousand_handshakes_do_not_delay_heartbeats() {
 #[test]
 fn clients_stalled_after_client_hello_do_not_block_others() {
     let server = server();
-    let silent: Vec<Stream> = (0..CONNECTIONS / 2).map(|_| start_handshake(&server)).collect();
+    let silent: Vec<Stream> = (0..connections() / 2).map(|_| start_handshake(&server)).collect();
     for _ in 0..20 {
         assert_eq!(probe(server.address, ClientOptions::with_certificate("client-alice.pem")).later_error, None);
     }
