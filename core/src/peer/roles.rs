@@ -416,7 +416,7 @@ fn choose_observer_master(leader: Sid, failed_syncs: u32, cfg: &PeerConfig) -> O
     if attempt == followers.len() {
         return None;
     }
-    let first = nth_random(cfg.seed, 0) as usize % followers.len();
+    let first = (nth_random(cfg.seed, 0) % followers.len() as u64) as usize;
     let next = followers[(first + attempt) % followers.len()];
     Some((next.sid, next.list_with_port(port)))
 }

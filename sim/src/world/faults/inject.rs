@@ -194,7 +194,7 @@ impl World<'_> {
             .filter(|(_, c)| fits(c.ends[0].host, c.ends[1].host) || fits(c.ends[1].host, c.ends[0].host))
             .map(|(id, _)| id)
             .collect();
-        (!list.is_empty()).then(|| list[choice.number() as usize % list.len()])
+        (!list.is_empty()).then(|| list[(choice.number() % list.len() as u64) as usize])
     }
 
     /// Closes a connection on one side only. The other side notices when it writes, or never if `silent`.
