@@ -26,6 +26,9 @@ pub fn measure(setting: &BenchSettings) -> io::Result<Vec<Row>> {
         let pool = ClientPool::gather(setting, ensemble.addresses()[0], count)?;
         memory.push(vec![(ensemble.resident()? - fresh) / count as f64]);
         pool.leave(setting)?;
+        until_steady(setting, &ensemble, |_| {
+            ClientPool::gather(setting, ensemble.addresses()[0], count)?.leave(setting)
+        })?;
         states.push(Stormed { ensemble, rates: Vec::new() });
     }
     let cpu = rounds(setting, setting.rounds, &mut states, |state| {
