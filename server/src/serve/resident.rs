@@ -1,7 +1,8 @@
 //! Watches the resident size of the process, which freed memory can raise far above the tree's estimate
 //! (docs/memory.md).
 //!
-//! Only anonymous memory counts. The pages of the program come and go, which would hide the growth of the heap.
+//! Here, that size is the resident anonymous memory (`RssAnon`). The pages of the program come and go, which would hide
+//! the growth of the heap.
 
 use std::io;
 use std::thread;
