@@ -8,6 +8,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use crate::support::{Process, TempDir, free_ports};
+use crate::tls::server::certificates;
 
 fn script(name: &str) -> Command {
     let mut command = Command::new(Path::new(env!("CARGO_MANIFEST_DIR")).join("../packaging").join(name));
@@ -257,7 +258,7 @@ fn authentication_variables_keep_anonymous_clients_out_and_let_zk_cli_in() {
 #[test]
 fn status_reaches_a_server_that_only_accepts_tls() {
     let tmp = TempDir::new("tls");
-    let keys = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/security/certificates");
+    let keys = certificates().display().to_string();
     let (port, dir) = (free_ports(1), tmp.file(""));
     // This certificate does not name localhost.
     let config = format!(

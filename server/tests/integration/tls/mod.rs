@@ -15,5 +15,5 @@ mod recorded;
 mod recorded_clients;
 mod recorded_servers;
 mod seeds;
-mod server;
+pub(crate) mod server;
 pub(crate) mod servers;
