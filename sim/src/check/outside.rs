@@ -3,7 +3,7 @@
 //!
 //! These checks start with the first fault beyond the model. On every apply, across restarts, the same record must
 //! produce the same tree on every server, or one of the servers must report a mismatch. This costs O(log applied). The
-//! servers' final states are compared at the end of the run. Only records that carry a tree digest count, because a
+//! members' final states are compared at the end of the run. Only records that carry a tree digest count, because a
 //! server cannot detect divergence otherwise. Records are identified by zxid and hash: a server that has forgotten an
 //! epoch may reuse it, and no server can detect that.
 //!
@@ -12,7 +12,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_core::event::{Event, Health, Port, Role};
-use quorate_core::ids::{Epoch, Zxid};
+use quorate_core::ids::{Epoch, Sid, Zxid};
 
 use super::proposals::{ProposalTree, Server};
 use super::{Checked, broken, broken_by};
@@ -34,6 +34,9 @@ struct ServerState {
     reported: bool,
     /// Whether the server is in recovery. It reports on its log only after it has read all of it.
     recovering: bool,
+    /// Whether the server runs standalone, or has reported that its history conflicts with its leader's. Its zxids may
+    /// then stand for other records than the ensemble's.
+    is_apart: bool,
     /// Set if a record produced a different tree on another server. One of the two servers must report it.
     divergence: Option<Divergence>,
 }
@@ -87,7 +90,7 @@ impl BeyondModel {
     pub(super) fn new(proposals: &ProposalTree, identities: &BTreeMap<usize, usize>, network_reliable: bool) -> Self {
         let state = |s: &Server| {
             let (recovering, reported) = (s.role == Role::Recovering, s.health != Health::Intact);
-            ServerState { recovering, reported, ..ServerState::default() }
+            ServerState { recovering, reported, is_apart: s.is_standalone, ..ServerState::default() }
         };
         Self {
             servers: proposals.servers.iter().map(state).enumerate().collect(),
@@ -118,6 +121,7 @@ impl BeyondModel {
                 self.servers.insert(*node, ServerState { reported, recovering: true, ..ServerState::default() });
             }
             Obs::Started { digests, .. } => self.digests &= *digests,
+            Obs::Standalone { node } => self.servers.entry(*node).or_default().is_apart = true,
             Obs::Cloned { node, of } => {
                 self.identities.insert(*node, *of);
                 self.is_cloning = node != of;
@@ -179,6 +183,8 @@ impl BeyondModel {
                 s.divergence = None;
             }
             Event::DigestMismatch { .. } => s.reported = true,
+            Event::Conflict { learner, .. } => s.is_apart |= *learner == Sid(n as i64 + 1),
+            Event::NewLeaderAcked { .. } => s.is_apart = false,
             Event::Recovered { health, .. } => {
                 s.recovering = false;
                 s.reported |= *health != Health::Intact;
@@ -228,8 +234,8 @@ impl BeyondModel {
         for n in self.servers.keys().copied() {
             self.overdue(n, 1)?;
         }
-        let candidates: Vec<(&usize, &ServerState)> =
-            self.servers.iter().filter(|(_, s)| s.compared >= REPORT_WITHIN_RECORDS && !s.reported).collect();
+        let is_comparable = |s: &ServerState| s.compared >= REPORT_WITHIN_RECORDS && !s.reported && !s.is_apart;
+        let candidates: Vec<(&usize, &ServerState)> = self.servers.iter().filter(|(_, s)| is_comparable(s)).collect();
         for (i, (a, x)) in candidates.iter().enumerate() {
             for (b, y) in &candidates[i + 1..] {
                 if x.zxid == y.zxid && x.digest != y.digest {
@@ -247,7 +253,6 @@ impl BeyondModel {
 mod tests {
     use super::*;
     use crate::spec::{At, FaultSpec};
-    use quorate_core::ids::Sid;
 
     fn five() -> BeyondModel {
         let proposals = ProposalTree::new((1..=5).map(|n| (Sid(n), true)), Quorum::plain(5), 0);
@@ -349,6 +354,28 @@ mod tests {
         let event = Event::Recovered { last_logged: zxid, applied: zxid, accepted_epoch: 1, current_epoch: 1, health };
         assert_eq!(sees(&mut outside, 1, event), None);
         assert!(outside.observe(&Obs::End).is_ok());
+    }
+
+    #[test]
+    fn a_member_must_report_the_fork_that_it_made_standalone() {
+        let fork = |outside: &mut BeyondModel| {
+            for n in 3..=5 {
+                let (zxid, hash) = (Zxid::new(1, n), u64::from(n) + 10);
+                assert_eq!(sees(outside, 1, Event::Proposed { zxid, hash, record: bytes::Bytes::new() }), None);
+                assert_eq!(sees(outside, 1, Event::Applied { zxid, hash, digest: 200, compared: true }), None);
+            }
+            outside.observe(&Obs::End).map_err(|b| b.invariant)
+        };
+        let mut outside = history();
+        assert!(outside.observe(&Obs::Standalone { node: 1 }).is_ok());
+        assert_eq!(fork(&mut outside), Ok(()));
+        assert!(outside.observe(&Obs::Stopped { node: 1, how: crate::check::observe::Down::Kill }).is_ok());
+        assert_eq!(fork(&mut outside), Err("U6"));
+        let conflict = Event::Conflict { leader: Sid(1), learner: Sid(2) };
+        assert_eq!(sees(&mut outside, 1, conflict), None);
+        assert!(outside.observe(&Obs::End).is_ok());
+        assert_eq!(sees(&mut outside, 1, Event::NewLeaderAcked { epoch: 2, last_logged: Zxid::new(1, 5) }), None);
+        assert!(outside.observe(&Obs::End).is_err(), "it follows with a different tree");
     }
 
     #[test]
