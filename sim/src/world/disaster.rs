@@ -101,7 +101,7 @@ impl World<'_> {
     }
 
     /// Keeps the leader's history, or else the newest of a voter. Every other server that does not serve sets its own
-    /// aside.
+    /// aside. A server refuses a voter that its configuration lacks, so ensembles that have split are resolved apart.
     fn run_resolve(&mut self, all: &[usize]) {
         let candidates = all.iter().filter_map(|n| {
             let peer = self.nodes[*n].server()?;
@@ -112,8 +112,11 @@ impl World<'_> {
             let rank = (self.serves(*n), status.claim.logged.zxid, status.health == Health::Intact);
             is_voter.then_some((rank, *n, sid, position))
         });
-        let Some((_, kept, server, committed)) = candidates.max_by_key(|(rank, ..)| *rank) else { return };
+        let candidates: Vec<_> = candidates.collect();
         for n in all.iter().copied().filter(|n| !self.serves(*n)).collect::<Vec<_>>() {
+            let members = self.nodes[n].server().and_then(|peer| peer.config().ensemble.as_ref());
+            let known = candidates.iter().filter(|(_, _, sid, _)| members.is_some_and(|all| all.is_voter(*sid)));
+            let Some(&(_, kept, server, committed)) = known.max_by_key(|(rank, ..)| *rank) else { continue };
             self.monitor.note_of(n, format_args!("an operator runs members resolve --keep {server}"));
             let resolution = if n == kept { Resolution::Keep } else { Resolution::Follow { server, committed } };
             self.step(n, Input::Admin(AdminCommand::Resolve(resolution)));
