@@ -377,7 +377,7 @@ pub struct Storage {
     /// determines when the next one is due.
     pub small_snapshot: u64,
     /// The rate limit for writing a snapshot, in bytes per ms; 0 means unlimited. Requests and log fsyncs proceed
-    /// between the writes.
+    /// between the writes. It does not apply while a learner waits for the snapshot.
     pub snapshot_pace: usize,
     /// A snapshot is due once the log has grown by a random size between half of this many bytes and all of it,
     /// regardless of the other settings; 0 disables this trigger.

@@ -131,7 +131,7 @@ impl Peer {
             Effect::Conflict(conflict) => {
                 self.standoff.on_conflict(conflict, &mut self.backoff, &mut replica.ctx(now, out))
             }
-            Effect::SnapshotWanted => replica.request_snapshot(),
+            Effect::SnapshotWanted => replica.hurry_snapshot(),
             Effect::ConfigurationOffered(text) => self.observe(Fact::Offered(text), out),
             Effect::Configuration(text) => self.observe(Fact::Synced(text), out),
             Effect::HandOver(to) => state.transfer_leadership(Some(to), &mut replica.ctx(now, out)),

@@ -23,6 +23,8 @@ pub(super) struct SnapshotJob {
     pub(super) next: Millis,
     /// Whether the whole tree has been serialised, so that only finishing the file remains.
     pub(super) complete: bool,
+    /// Whether a learner cannot be synced until this snapshot is finished.
+    is_awaited: bool,
 }
 
 impl Replica {
@@ -50,7 +52,8 @@ impl Replica {
         let later = self.history.after(zxid.max(self.history.floor()));
         let sizes = later.take_while(|record| record.zxid <= last_logged).map(|record| record.payload.len());
         self.disk.snapshot_begin_with_unapplied(sizes, zxid, self.tree.digest(), out);
-        self.snapshot = Some(SnapshotJob { zxid, since: now.mono_ms, next: now.mono_ms, complete: false });
+        self.snapshot =
+            Some(SnapshotJob { zxid, since: now.mono_ms, next: now.mono_ms, complete: false, is_awaited: false });
     }
 
     /// Serialises as much of the snapshot in progress as its pace and the disk allow.
@@ -63,8 +66,8 @@ impl Replica {
             return;
         }
         let storage = &self.cfg.storage;
-        // The first snapshot is not rate-limited, because a learner cannot be synced until a snapshot exists.
-        let paced = storage.snapshot_pace > 0 && self.disk.newest_snapshot().is_some();
+        // A snapshot that learners need is not rate-limited, and they always need the first one.
+        let paced = storage.snapshot_pace > 0 && !job.is_awaited && self.disk.newest_snapshot().is_some();
         let chunk = if paced {
             storage.chunk_bytes.min(storage.snapshot_pace.saturating_mul(CHUNK_INTERVAL_MS as usize))
         } else {
@@ -99,6 +102,15 @@ impl Replica {
     /// Requests a snapshot, unless one is in progress or the newest one already matches the tree.
     pub(super) fn request_snapshot(&mut self) {
         self.is_snapshot_wanted |= self.snapshot.is_none() && self.disk.newest_snapshot() < Some(self.tree.last_zxid());
+    }
+
+    /// Requests a snapshot for a learner that was refused without it, or lifts the rate limit of the one in progress. The
+    /// learner retries, so a requested snapshot soon loses its limit too.
+    pub(super) fn hurry_snapshot(&mut self) {
+        match &mut self.snapshot {
+            Some(job) => job.is_awaited = true,
+            None => self.request_snapshot(),
+        }
     }
 
     pub(super) fn forget_snapshot(&mut self) {
