@@ -173,11 +173,12 @@ fn half_closed_client_receives_its_responses() {
     assert_eq!(bytes, sent.len(), "the close must be reported after all data");
 }
 
+/// This process holds both ends of each connection, and may be limited to 1,024 files.
 #[test]
-fn five_hundred_clients_at_once() {
+fn three_hundred_clients_at_once() {
     let world = TestServer::start(echo);
     let address = world.listening(Port::Client);
-    let mut clients: Vec<_> = (0..500).map(|_| client(address)).collect();
+    let mut clients: Vec<_> = (0..300).map(|_| client(address)).collect();
     for (i, c) in clients.iter_mut().enumerate() {
         c.write_all(&(i as u32).to_be_bytes()).unwrap();
     }
@@ -198,20 +199,22 @@ fn five_hundred_clients_at_once() {
             Seen::Closed(_) => closed += 1,
             _ => {}
         }
-        (closed == 500).then_some(())
+        (closed == 300).then_some(())
     });
-    assert_eq!(links.len(), 500);
+    assert_eq!(links.len(), 300);
 }
 
 #[test]
 fn clients_over_the_limit_wait_until_others_disconnect() {
-    let world = TestServer::start(echo);
+    let ports = Ports { client: loopback(), ..Ports::default() };
+    let listen = |out: &mut Outbox| out.push(Action::Listen(Port::Client));
+    let world = TestServer::with_limits(Limits { links: 40, ..Limits::default() }, ports, None, listen, echo);
     let address = world.listening(Port::Client);
-    let mut clients: Vec<_> = (0..610).map(|_| client(address)).collect();
+    let mut clients: Vec<_> = (0..50).map(|_| client(address)).collect();
     let mut opened = 0;
     world.wait(|seen| {
         opened += usize::from(matches!(seen, Seen::Opened(..)));
-        (opened == 600).then_some(())
+        (opened == 40).then_some(())
     });
     clients.drain(..20);
     let last = clients.last_mut().unwrap();
@@ -219,7 +222,7 @@ fn clients_over_the_limit_wait_until_others_disconnect() {
     last.read_exact(&mut [0]).unwrap();
     world.wait(|seen| {
         opened += usize::from(matches!(seen, Seen::Opened(..)));
-        (opened == 610).then_some(())
+        (opened == 50).then_some(())
     });
 }
 

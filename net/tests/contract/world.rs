@@ -149,7 +149,7 @@ impl TestServer {
         let dir = temp_dir();
         let machine =
             ScriptedMachine { first: Some(Box::new(first)), rule: Box::new(rule), seen: sender.clone(), deadline };
-        let limits = Limits { links: 600, shutdown_ms: 200, ..limits };
+        let limits = Limits { shutdown_ms: 200, ..limits };
         let settings = Settings { ports, dirs: dirs(&dir), limits };
         let driver = Driver::new(|_| Ok(machine), TestHost(sender), settings).unwrap();
         let remote = driver.remote();
