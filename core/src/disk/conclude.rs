@@ -251,7 +251,11 @@ impl Disk {
         self.renew_provenance(io);
         let mut steps = vec![self.keep_unreadable_logs(r, &verdict, health, last)];
         steps.extend(self.recovery_steps(r, truncate_at, health, &ends));
-        steps.extend(self.recover_watermark(r, health, last));
+        if let Some(step) = self.recover_watermark(r, health, last) {
+            // With epoch files, a directory no longer looks emptied, and its old watermark would indicate damage.
+            let is_urgent = r.foreign && r.is_emptied();
+            steps.insert(if is_urgent { 0 } else { steps.len() }, step);
+        }
         r.outcome = Some(self.outcome(r, health, last, ids_from));
         self.files.chain = r.base.map_or(Zxid::ZERO, |i| self.files.snaps[i].zxid);
         self.files.holed = Zxid::ZERO;

@@ -9,7 +9,7 @@ use quorate_core::disk::{Disk, DiskEvent};
 use quorate_core::event::{Dir, DiskOp, FileName, Health};
 use quorate_core::ids::{Epoch, Zxid};
 
-use crate::harness::{PowerLoss, Rig, config, payload, z};
+use crate::harness::{PowerLoss, Rig, config, payload, with_history, z};
 use crate::store::Store;
 
 /// What has been requested from the storage layer so far, and what it has reported.
@@ -383,6 +383,27 @@ fn sync_can_restart_after_an_interrupted_sync() {
     every_crash(&cfg, false, interrupted);
     cfg.storage.log_size_limit = 100;
     every_crash(&cfg, true, interrupted);
+}
+
+#[test]
+fn emptied_server_is_empty_after_a_crash_during_recovery() {
+    let mut emptied = with_history(&config(), 3).store;
+    for dir in [Dir::Data, Dir::Log] {
+        for name in emptied.names(dir) {
+            emptied.remove(dir, &name);
+        }
+    }
+    for budget in 0..=Rig::recover(&config(), emptied.clone()).done {
+        let mut rig = Rig::new(&config(), emptied.clone());
+        rig.budget = budget;
+        rig.call(Disk::start);
+        _ = rig.settle();
+        for choice in choices(rig.store.unsynced(), budget as u64) {
+            let mut kept = choice.iter().copied();
+            let r = Rig::recover(&config(), rig.store.crash(|| kept.next().unwrap_or(0))).recovered();
+            assert_eq!((r.health, r.accepted), (Health::Empty, 1), "after {:?}, kept {choice:?}", rig.ops.last());
+        }
+    }
 }
 
 /// Starts a server and gives it its first epoch.
