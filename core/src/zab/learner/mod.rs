@@ -189,6 +189,19 @@ impl Learner {
         if timing.connect_limit > 0 { timing.tick_ms * timing.connect_limit } else { default_timeout }
     }
 
+    /// Returns when to connect again. A learner can finish its election one finalise wait before its leader, in every
+    /// round. So there must be time for a second attempt, and the last attempt must come after that wait.
+    fn next_attempt_at(&self, ctx: &Ctx<'_>) -> Millis {
+        let timing = &ctx.cfg.timing;
+        let timeout = Self::connect_timeout(timing);
+        let at = ctx.now.mono_ms + self.retry_delay(timing.leader_connect_retry_ms.min(timeout / 2));
+        if self.tries + 1 < CONNECT_TRIES + self.extra_tries() {
+            return at;
+        }
+        let began = self.deadline - timeout;
+        at.max(began + (timing.min_notification_ms * 3 / 2).min(timeout / 2))
+    }
+
     /// Returns whether this learner may serve clients.
     #[must_use]
     pub fn is_up(&self) -> bool {
@@ -271,11 +284,7 @@ impl Learner {
                 let may_retry = self.tries < CONNECT_TRIES + self.extra_tries();
                 plant!(ctx.cfg.mutants, DeadElectedServerAwaitedForever => let may_retry = true);
                 if matches!(self.stage, Stage::Connecting { .. } | Stage::LeaderInfo) && may_retry {
-                    // There must be time for a second attempt, or a learner that is always early would never connect.
-                    let timing = &ctx.cfg.timing;
-                    let delay = timing.leader_connect_retry_ms.min(Self::connect_timeout(timing) / 2);
-                    let retry_at = ctx.now.mono_ms + self.retry_delay(delay);
-                    self.stage = Stage::Connecting { retry_at: Some(retry_at) };
+                    self.stage = Stage::Connecting { retry_at: Some(self.next_attempt_at(ctx)) };
                 } else {
                     self.lost("the leader closed the connection", ctx);
                 }

@@ -20,6 +20,8 @@ pub(super) struct Attempts {
     deadline: Millis,
     /// The time between two attempts, which leaves room for at least two.
     delay_ms: Millis,
+    /// The time until which the final attempt waits, because the leader may still be in its finalise wait.
+    final_ms: Millis,
     /// When the last attempt failed.
     failed_ms: Option<Millis>,
     /// Whether the leader may have been named in a transfer, or `quorate.leaderTimeout` is on.
@@ -34,7 +36,14 @@ impl Attempts {
             ticks => ticks * timing.tick_ms,
         };
         let delay_ms = timing.leader_connect_retry_ms.min(limit / 2);
-        Self { count: 0, deadline: cx.now + limit, delay_ms, failed_ms: None, may_retry_quickly }
+        let final_ms = cx.now + (timing.min_notification_ms * 3 / 2).min(limit / 2);
+        Self { count: 0, deadline: cx.now + limit, delay_ms, final_ms, failed_ms: None, may_retry_quickly }
+    }
+
+    /// Returns whether the next attempt is overdue.
+    fn is_late(&self, now: Millis) -> bool {
+        let may_wait = matches!(self.count + 1, ATTEMPTS | TRANSFER_ATTEMPTS) && now <= self.final_ms;
+        !may_wait && self.failed_ms.is_some_and(|failed| now > failed + self.delay_ms)
     }
 }
 
@@ -47,6 +56,8 @@ impl Learner {
         let holds =
             if attempts.may_retry_quickly { count <= TRANSFER_ATTEMPTS } else { count <= ATTEMPTS && has_waited };
         require!(cx, Connect, holds && self.conn.link.is_none(), "it makes attempt {count} after {waited:?} ms");
+        let is_final = count == if attempts.may_retry_quickly { TRANSFER_ATTEMPTS } else { ATTEMPTS };
+        require!(cx, Connect, !is_final || cx.now >= attempts.final_ms, "it makes its final attempt early");
         self.conn = Connection { link: Some(link), ..Connection::default() };
     }
 
@@ -132,8 +143,7 @@ impl Learner {
             require!(cx, Heartbeat, holds, "at {now}, it neither sends nor plans the heartbeat for {due}");
         }
         if conn.stage == Stage::Connecting {
-            let is_late = attempts.failed_ms.is_some_and(|failed| now > failed + attempts.delay_ms);
-            require!(cx, Connect, now < attempts.deadline && !is_late, "it neither retries nor gives up");
+            require!(cx, Connect, now < attempts.deadline && !attempts.is_late(now), "it neither retries nor gives up");
         } else if conn.stage >= Stage::Acked {
             let silent = now - conn.heard_ms;
             require!(cx, LeaderDropped, silent < cx.sync_ms(), "it follows after {silent} ms of silence");
