@@ -2,10 +2,10 @@
 //! diverges silently. U2: a server never applies a transaction that no leader proposed.
 //!
 //! These checks start with the first fault beyond the model. On every apply, across restarts, the same record must
-//! produce the same tree on every server, or one of the servers must report a mismatch. This costs O(log applied). The
-//! members' final states are compared at the end of the run. Only records that carry a tree digest count, because a
-//! server cannot detect divergence otherwise. Records are identified by zxid and hash: a server that has forgotten an
-//! epoch may reuse it, and no server can detect that.
+//! produce the same tree on every server, or one of the servers must report a mismatch. This costs O(log applied). Only
+//! records that carry a tree digest count, because a server cannot detect divergence otherwise. Records are identified
+//! by zxid and hash: servers that have forgotten an epoch, or whose ensemble has split, may use an epoch twice. Under
+//! one leader a zxid is enough, so the final trees of servers that have synced with the same leader are compared too.
 //!
 //! The only other check applies when two servers share an id (P9): no leader may be established by counting both.
 
@@ -34,9 +34,10 @@ struct ServerState {
     reported: bool,
     /// Whether the server is in recovery. It reports on its log only after it has read all of it.
     recovering: bool,
-    /// Whether the server runs standalone, or has reported that its history conflicts with its leader's. Its zxids may
-    /// then stand for other records than the ensemble's.
-    is_apart: bool,
+    /// The leader that the server has last elected since it started.
+    leader: Option<Sid>,
+    /// Whether the server has that leader's history.
+    is_synced: bool,
     /// Set if a record produced a different tree on another server. One of the two servers must report it.
     divergence: Option<Divergence>,
 }
@@ -88,9 +89,11 @@ pub(super) struct BeyondModel {
 
 impl BeyondModel {
     pub(super) fn new(proposals: &ProposalTree, identities: &BTreeMap<usize, usize>, network_reliable: bool) -> Self {
+        let leaders = proposals.servers.iter().filter(|s| s.role == Role::Leading && !s.is_standalone);
+        let leader = leaders.max_by_key(|s| s.current).map(|s| s.sid);
         let state = |s: &Server| {
             let (recovering, reported) = (s.role == Role::Recovering, s.health != Health::Intact);
-            ServerState { recovering, reported, is_apart: s.is_standalone, ..ServerState::default() }
+            ServerState { recovering, reported, leader, is_synced: !s.is_standalone, ..ServerState::default() }
         };
         Self {
             servers: proposals.servers.iter().map(state).enumerate().collect(),
@@ -121,7 +124,6 @@ impl BeyondModel {
                 self.servers.insert(*node, ServerState { reported, recovering: true, ..ServerState::default() });
             }
             Obs::Started { digests, .. } => self.digests &= *digests,
-            Obs::Standalone { node } => self.servers.entry(*node).or_default().is_apart = true,
             Obs::Cloned { node, of } => {
                 self.identities.insert(*node, *of);
                 self.is_cloning = node != of;
@@ -183,8 +185,8 @@ impl BeyondModel {
                 s.divergence = None;
             }
             Event::DigestMismatch { .. } => s.reported = true,
-            Event::Conflict { learner, .. } => s.is_apart |= *learner == Sid(n as i64 + 1),
-            Event::NewLeaderAcked { .. } => s.is_apart = false,
+            Event::Elected { leader, .. } => (s.leader, s.is_synced) = (Some(*leader), false),
+            Event::NewLeaderAcked { .. } | Event::Established { .. } => s.is_synced = s.leader.is_some(),
             Event::Recovered { health, .. } => {
                 s.recovering = false;
                 s.reported |= *health != Health::Intact;
@@ -234,11 +236,11 @@ impl BeyondModel {
         for n in self.servers.keys().copied() {
             self.overdue(n, 1)?;
         }
-        let is_comparable = |s: &ServerState| s.compared >= REPORT_WITHIN_RECORDS && !s.reported && !s.is_apart;
+        let is_comparable = |s: &ServerState| s.compared >= REPORT_WITHIN_RECORDS && !s.reported && s.is_synced;
         let candidates: Vec<(&usize, &ServerState)> = self.servers.iter().filter(|(_, s)| is_comparable(s)).collect();
         for (i, (a, x)) in candidates.iter().enumerate() {
             for (b, y) in &candidates[i + 1..] {
-                if x.zxid == y.zxid && x.digest != y.digest {
+                if (x.leader, x.zxid) == (y.leader, y.zxid) && x.digest != y.digest {
                     let first = format!("server {} has tree digest {:#x} at {}", *a + 1, x.digest, x.zxid);
                     let second = format!("server {} has {:#x}, and neither reports a mismatch", *b + 1, y.digest);
                     return broken_by("U6", first, second, EarlierFact::about(Kind::Applied, y.zxid.0).at(**b));
@@ -357,25 +359,23 @@ mod tests {
     }
 
     #[test]
-    fn a_member_must_report_the_fork_that_it_made_standalone() {
-        let fork = |outside: &mut BeyondModel| {
-            for n in 3..=5 {
-                let (zxid, hash) = (Zxid::new(1, n), u64::from(n) + 10);
-                assert_eq!(sees(outside, 1, Event::Proposed { zxid, hash, record: bytes::Bytes::new() }), None);
-                assert_eq!(sees(outside, 1, Event::Applied { zxid, hash, digest: 200, compared: true }), None);
-            }
+    fn a_fork_violates_u6_once_it_has_synced_with_the_same_leader() {
+        let mut outside = history();
+        let sync = Event::NewLeaderAcked { epoch: 2, last_logged: Zxid::new(1, 5) };
+        let elect = |leader| Event::Elected { leader: Sid(leader), took_ms: 0 };
+        let mut end_after = |node, event| {
+            assert_eq!(sees(&mut outside, node, event), None);
             outside.observe(&Obs::End).map_err(|b| b.invariant)
         };
-        let mut outside = history();
-        assert!(outside.observe(&Obs::Standalone { node: 1 }).is_ok());
-        assert_eq!(fork(&mut outside), Ok(()));
-        assert!(outside.observe(&Obs::Stopped { node: 1, how: crate::check::observe::Down::Kill }).is_ok());
-        assert_eq!(fork(&mut outside), Err("U6"));
-        let conflict = Event::Conflict { leader: Sid(1), learner: Sid(2) };
-        assert_eq!(sees(&mut outside, 1, conflict), None);
-        assert!(outside.observe(&Obs::End).is_ok());
-        assert_eq!(sees(&mut outside, 1, Event::NewLeaderAcked { epoch: 2, last_logged: Zxid::new(1, 5) }), None);
-        assert!(outside.observe(&Obs::End).is_err(), "it follows with a different tree");
+        assert_eq!((end_after(0, elect(1)), end_after(0, sync.clone())), (Ok(()), Ok(())));
+        assert_eq!((end_after(1, elect(3)), end_after(1, sync.clone())), (Ok(()), Ok(())));
+        for n in 3..=5 {
+            let (zxid, hash) = (Zxid::new(1, n), u64::from(n) + 10);
+            assert_eq!(end_after(2, Event::Proposed { zxid, hash, record: bytes::Bytes::new() }), Ok(()));
+            assert_eq!(end_after(1, Event::Applied { zxid, hash, digest: 200, compared: true }), Ok(()));
+        }
+        assert_eq!(end_after(1, elect(1)), Ok(()), "the leader can still refuse it");
+        assert_eq!(end_after(1, sync), Err("U6"));
     }
 
     #[test]
