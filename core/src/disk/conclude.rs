@@ -103,10 +103,17 @@ impl Disk {
         };
         let files = EpochFiles::of(&r.small);
         let accepted = recorded(record.accepted);
-        let accepted = self.read_epoch(name::ACCEPTED, files.accepted, files.accepted_tmp, accepted)?;
+        let mut accepted = self.read_epoch(name::ACCEPTED, files.accepted, files.accepted_tmp, accepted)?;
         r.current = self.read_epoch(name::CURRENT, files.current, EpochValue::Absent, recorded(record.current))?;
         if r.record.is_some() {
             self.handle_newer_epoch_files(r, files.compare_with(&record), record.current);
+        } else if let Some((promised, current)) = accepted.zip(r.current).filter(|(a, c)| c > a)
+            && !self.is_standalone()
+        {
+            // Either file may be the corrupt one. Assume the most that the server may have promised, and the least that
+            // it may have received.
+            r.untrusted = Some(format!("currentEpoch {current} is higher than acceptedEpoch {promised}"));
+            (accepted, r.current) = (Some(current), None);
         }
         let current = r.current.unwrap_or_default();
         self.state = StateRecord { accepted: accepted.unwrap_or_default(), current, ..record };

@@ -218,6 +218,23 @@ fn observer_without_a_log_is_damaged_if_its_snapshot_is_lost() {
 }
 
 #[test]
+fn zookeeper_directory_with_current_epoch_above_accepted_is_damaged() {
+    let mut store = with_history(&config(), 3).store;
+    for name in store.names(Dir::Side) {
+        store.remove(Dir::Side, &name);
+    }
+    assert_eq!(Rig::recover(&config(), store.clone()).recovered().health, Health::Intact);
+    store.put(Dir::Data, "currentEpoch", b"9");
+    assert_eq!(Rig::recover(&standalone(), store.clone()).recovered().health, Health::Intact);
+    for start in ["first", "second"] {
+        let rig = Rig::recover(&config(), store);
+        let r = rig.recovered();
+        assert_eq!((r.health, r.accepted, r.current), (Health::Damaged, 9, 1), "{start} start");
+        store = rig.store;
+    }
+}
+
+#[test]
 fn state_files_are_reset_after_version_2_is_emptied() {
     let mut store = with_history(&config(), 3).store;
     for name in store.names(Dir::Data) {

@@ -241,7 +241,11 @@ impl Metadata {
                 current = Some(record.current);
             }
         }
-        let accepted = accepted.and(accepted.max(unfinished)).unwrap_or(0);
+        let mut accepted = accepted.and(accepted.max(unfinished));
+        if is_member && record.is_none() && accepted.is_some() && current > accepted {
+            (accepted, is_untrusted) = (current.take(), true);
+        }
+        let accepted = accepted.unwrap_or(0);
         let mut state = State { accepted, current: current.unwrap_or(0), ..record.unwrap_or_default() };
         let mut mark = image.small(disk, Dir::Side, "watermark").and_then(Mark::newest);
         let is_marked = mark.is_some_and(|mark| mark.place.zxid > Zxid::ZERO);
