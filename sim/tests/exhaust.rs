@@ -55,17 +55,12 @@ fn crash_and_disconnect_at_every_point() {
 }
 
 #[test]
-fn seamless_failover_in_every_order() {
-    for bounds in [bounds(2, 0), bounds(0, 1), Bounds { cuts: 1, ..bounds(1, 0) }] {
-        let mut start = State::start(&bounds, None, false).expect("starts");
-        start.take(Choice::Failover).expect("starts with seamless failover");
-        assert!(!start.allows(Choice::Failover));
-        let all = Visited::default();
-        let found = search(&start, &Root::whole(), &all);
-        let done = all.total.get();
-        assert!(found.is_none(), "{bounds:?}: {found:?}");
-        assert!((done.covered - 1.0).abs() < 1e-9 && done.states > 100, "{bounds:?}: {done:?}");
-    }
+fn saved_choices_may_begin_with_failover() {
+    let mut start = State::start(&bounds(1, 0), None, false).expect("starts");
+    let before = start.choices();
+    assert!(start.allows(Choice::Failover));
+    start.take(Choice::Failover).expect("is accepted");
+    assert_eq!(start.choices(), before);
 }
 
 fn search_reconfiguration(

@@ -10,14 +10,14 @@ use crate::knob::Knobs;
 /// Further settings of a `Peer`. Callers can write a [`PeerConfig`](super::PeerConfig) as a literal, so it gains no
 /// fields, and new settings go here.
 ///
-/// The default of each setting is the behaviour from before it existed, which is what `Peer::new` and older recordings
-/// get. `quorate serve` may choose another.
+/// The defaults are those of `quorate serve`, except for [`PeerOptions::budget_error`].
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
 pub struct PeerOptions {
     /// The error with which this server, as the leader, refuses a write over the memory budget
-    /// (`quorate.memory.budgetError`).
+    /// (`quorate.memory.budgetError`). The default is QuotaExceeded, on which programs match. `quorate serve` chooses
+    /// BadArguments.
     pub budget_error: BudgetError,
     /// How this server manages its own membership (`quorate.join`). It needs `reconfig` and `lone_voter`, and an
     /// `ensemble` with this server's addresses.
@@ -30,9 +30,8 @@ pub struct PeerOptions {
     /// The time in ms after which a silent leader is replaced, if a quorum agrees (`quorate.leaderTimeout`). With 0, or
     /// without seamless failover, only `syncLimit` ends a leadership.
     pub leader_timeout_ms: Millis,
-    /// Whether clients are spared the stalls that ZooKeeper spares them (docs/failover.md). The server then applies
-    /// what is committed without waiting for its own disk, overlaps the fsyncs of an election, and closes a connection
-    /// for lack of contact only while a silent leader would be replaced in time.
+    /// Has no effect. Every server applies what is committed without waiting for its own disk, and overlaps the fsyncs
+    /// of an election (docs/failover.md).
     pub tolerates_stalls: bool,
 }
 
@@ -48,8 +47,8 @@ impl Default for PeerOptions {
             join: None,
             keeper_dialect: true,
             knobs: Knobs::default(),
-            leader_timeout_ms: 0,
-            tolerates_stalls: false,
+            leader_timeout_ms: Self::LEADER_TIMEOUT_MS,
+            tolerates_stalls: true,
         }
     }
 }

@@ -66,7 +66,8 @@ impl Disk {
         plant!(self.cfg.mutants, EpochFileNamedBeforeContentIsDurable =>
             write.retain(|op| !matches!(op, DiskOp::Fsync(_))));
         let mut task = Task::new(done);
-        if self.overlaps_fsyncs {
+        // An election waits for these fsyncs, so a member of an ensemble runs them on both lanes at once.
+        if self.cfg.ensemble.is_some() {
             task.split_steps = 1;
             if file == name::ACCEPTED {
                 task.split_steps = 2;

@@ -263,8 +263,6 @@ pub struct Disk {
     /// Events that arose while no event list was available. They are delivered with the next completion.
     late: Vec<DiskEvent>,
     knobs: Knobs,
-    /// Whether an epoch is written on both lanes at once.
-    overlaps_fsyncs: bool,
 }
 
 /// Extracts the data from the result of a read.
@@ -278,7 +276,6 @@ fn into_bytes(result: Result<DiskReply, DiskError>) -> Result<Bytes, DiskError> 
 impl Disk {
     pub(crate) const fn with_options(mut self, options: &PeerOptions) -> Self {
         self.knobs = options.knobs;
-        self.overlaps_fsyncs = options.tolerates_stalls && self.cfg.ensemble.is_some();
         self
     }
 
@@ -290,7 +287,6 @@ impl Disk {
             jobs: io::Jobs::default(),
             phase: Phase::New,
             knobs: Knobs::default(),
-            overlaps_fsyncs: false,
             dead: false,
             now: 0,
             wall: 0,

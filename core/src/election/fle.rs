@@ -133,8 +133,6 @@ pub struct FastLeaderElection {
     pub(super) knobs: Knobs,
     /// Whether `quorate.leaderTimeout` is on, and with it the rules that shorten an election.
     pub(super) is_fast: bool,
-    /// Whether a server without it may join a leader whose quorum it cannot see. Runs of earlier releases lack that.
-    pub(super) completes_quorums: bool,
     /// The leader that a pre-vote has put in doubt, until it speaks or the election ends. Its vote is not waited for.
     pub(super) silent_leader: Option<Sid>,
     looking_since: Millis,
@@ -191,8 +189,7 @@ impl FastLeaderElection {
             withdrawal: Withdrawal::new(timing),
             restricted_to: None,
             knobs: Knobs::default(),
-            is_fast: false,
-            completes_quorums: false,
+            is_fast: true,
             silent_leader: None,
             looking_since: 0,
         }

@@ -84,7 +84,6 @@ impl Election {
     pub(crate) const fn with_options(mut self, options: &PeerOptions) -> Self {
         self.fle.knobs = options.knobs;
         self.fle.is_fast = options.leader_timeout_ms > 0;
-        self.fle.completes_quorums = options.tolerates_stalls;
         self
     }
 

@@ -229,9 +229,7 @@ impl Replica {
             // A snapshot from the leader is about to replace the tree, and it will include these transactions.
             State::Following(l) if l.awaits_tree() => Zxid::ZERO,
             State::Following(l) if l.keeps_no_log() => Zxid(i64::MAX),
-            State::Following(_) | State::Leading(_) if self.effects.tolerates_stalls && state.serving() => {
-                Zxid(i64::MAX)
-            }
+            State::Following(_) | State::Leading(_) if state.serving() => Zxid(i64::MAX),
             _ => self.disk.durable(),
         }
     }

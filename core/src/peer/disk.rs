@@ -17,9 +17,7 @@ impl Peer {
         result: Result<DiskReply, DiskError>,
         out: &mut Outbox,
     ) -> bool {
-        if self.replica.effects.tolerates_stalls {
-            self.replica.disk.time_watermark(ticket, now);
-        }
+        self.replica.disk.time_watermark(ticket, now);
         if result.is_ok() && self.replica.disk.was_minor(ticket) {
             return false;
         }

@@ -25,7 +25,7 @@ impl Clients {
     fn last_contact(&self, state: &State, ctx: &Ctx<'_>) -> Millis {
         let in_role = match state {
             // Closed connections would find no new leader before syncLimit, and lose sessions that ZooKeeper keeps.
-            _ if ctx.effects.tolerates_stalls && !state.has_fast_detection() => ctx.now.mono_ms,
+            _ if !state.has_fast_detection() => ctx.now.mono_ms,
             State::Leading(p) if p.zab.mode == Mode::Ensemble => p.zab.quorum_contact(ctx.now.mono_ms, ctx.verifier),
             State::Following(learner) => learner.last_contact(),
             _ => ctx.now.mono_ms,
@@ -108,7 +108,7 @@ impl Clients {
     /// Extends a hold for as long as the server is joining a leader. Returns whether the hold has ended instead.
     #[inline]
     pub(super) fn review_hold(&mut self, state: &State, ctx: &mut Ctx<'_>) -> bool {
-        if !self.front.is_holding() || !ctx.effects.tolerates_stalls {
+        if !self.front.is_holding() {
             return false;
         }
         self.front.extend_hold(state.epoch() > 0);

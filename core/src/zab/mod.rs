@@ -166,8 +166,6 @@ pub struct Effects {
     pub(crate) knobs: Knobs,
     /// See [`PeerOptions::leader_timeout_ms`].
     pub(crate) leader_timeout_ms: Millis,
-    /// See [`PeerOptions::tolerates_stalls`].
-    pub(crate) tolerates_stalls: bool,
 }
 
 /// Statistics of the broadcast phase. They are used only for metrics.
@@ -198,8 +196,8 @@ pub struct PacketCounts {
 
 impl Effects {
     pub(crate) fn new(options: &PeerOptions) -> Self {
-        let PeerOptions { knobs, leader_timeout_ms, tolerates_stalls, .. } = *options;
-        Self { knobs, leader_timeout_ms, tolerates_stalls, ..Self::default() }
+        let PeerOptions { knobs, leader_timeout_ms, .. } = *options;
+        Self { knobs, leader_timeout_ms, ..Self::default() }
     }
 
     /// Returns a shared copy of the identities of a forwarded request.

@@ -210,9 +210,7 @@ fn apply_timing(script: &Script, options: &mut Dev) {
     if script.settings.iter().any(|key| key == "limits.failover_hold_ms") {
         lines.push(("quorate.failoverHold", script.scenario.spec.limits.failover_hold_ms));
     }
-    let spec = &script.scenario.spec;
-    let leader_timeout = spec.setting("leader_timeout").or((spec.generator() == 1).then_some(0));
-    lines.extend(leader_timeout.map(|ms| ("quorate.leaderTimeout", ms)));
+    lines.extend(script.scenario.spec.setting("leader_timeout").map(|ms| ("quorate.leaderTimeout", ms)));
     // The lines of --set come later, so they win.
     options.config.splice(..0, lines.into_iter().map(|(key, value)| (key.to_owned(), value.to_string())));
 }

@@ -112,7 +112,7 @@ fn name(bounds: &Bounds, reconfig: Option<&str>) -> String {
     words.chain(reconfig.map(|change| format!("reconfig {change}"))).collect::<Vec<_>>().join(", ")
 }
 
-/// Searches within `bounds` on `jobs` threads. The servers have seamless failover, as real ones do by default.
+/// Searches within `bounds` on `jobs` threads.
 #[must_use]
 pub fn round(bounds: Bounds, mutant: Option<&str>, jobs: usize, until: Option<Instant>, stop: &Stop) -> Round {
     round_with(bounds, None, mutant, jobs, until, stop)
@@ -127,7 +127,7 @@ fn round_with(
     until: Option<Instant>,
     stop: &Stop,
 ) -> Round {
-    let set_up: Vec<Choice> = [Choice::Failover].into_iter().chain(change.map(Choice::Plan)).collect();
+    let set_up: Vec<Choice> = change.map(Choice::Plan).into_iter().collect();
     let reconfig = change.map(|change| change.to_string());
     let began = Instant::now();
     let shared = Shared {

@@ -231,8 +231,6 @@ impl Checks {
         checks.proposals.epoch_len = crate::spec::setup::epoch_len(spec);
         checks.proposals.reconfig = spec.topology.reconfig;
         checks.proposals.joins = spec.joins();
-        checks.proposals.diskless_observers = spec.topology.forgetful_observers;
-        checks.proposals.applies_ahead = crate::spec::setup::peer_options(spec).tolerates_stalls;
         checks.start_from(spec);
         checks
     }

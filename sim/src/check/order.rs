@@ -110,7 +110,7 @@ pub(super) fn applied(
 ) -> Checked {
     check_mismatch_reported(g, n)?;
     let s = &g.servers[n];
-    let (before, durable) = (s.applied, s.durable);
+    let before = s.applied;
     let what = || format!("the server applies {zxid} with hash {hash:#x}");
     let Some(at) = g.find(zxid, before) else { return broken("Z4", what(), "no leader proposed that zxid".into()) };
     let e = g.entry(at);
@@ -132,13 +132,6 @@ pub(super) fn applied(
     if e.parent != before {
         let second = format!("its last applied zxid is {}, and {zxid} follows {}", g.zxid(before), g.zxid(e.parent));
         return broken_by("Z6", what(), second, EarlierFact::about(Kind::Applied, g.zxid(before).0).at(n));
-    }
-    // During recovery the log is whatever the server reads, because a record can survive a power loss without an fsync.
-    // `recovered` checks that case.
-    let is_ahead = !g.applies_ahead && s.role != Role::Recovering && e.depth > g.entry(durable).depth;
-    if is_ahead && !g.exceptions.allow(Exception::ObserverWithoutLog, !s.voter && g.diskless_observers) {
-        let second = format!("its log is only durable up to {}", g.zxid(durable));
-        return broken_by("Z13", what(), second, EarlierFact::of(Kind::Durable, n));
     }
     if e.digest != digest && (s.diverged_undetected || s.diverged_at.is_some()) {
         let s = &mut g.servers[n];

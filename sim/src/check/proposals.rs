@@ -162,10 +162,6 @@ pub(super) struct ProposalTree {
     pub(super) opened: SortedMap<Epoch, (usize, ProposalId)>,
     /// The highest zxid counter allowed in an epoch.
     pub(super) epoch_len: u32,
-    /// Whether observers keep no log, so that they apply transactions which are not on their disks.
-    pub(super) diskless_observers: bool,
-    /// Whether a server may apply a committed transaction that its own log lacks.
-    pub(super) applies_ahead: bool,
     /// Whether all servers write digests.
     pub(super) digests: bool,
     pub(super) exceptions: Exceptions,
@@ -244,8 +240,6 @@ impl ProposalTree {
             leaders: SortedMap::new(),
             opened: SortedMap::new(),
             epoch_len: u32::MAX - 1,
-            diskless_observers: false,
-            applies_ahead: false,
             digests: true,
             exceptions: Exceptions::default(),
         }

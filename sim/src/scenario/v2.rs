@@ -79,7 +79,7 @@ static FILE: LazyLock<Vec<Key>> = LazyLock::new(|| {
     vec![
         key("$schema", Shape::Text, "Where an editor finds the JSON Schema. Quorate ignores it."),
         key("schema", Shape::words("schema", [SCHEMA_2]), "The version of the format."),
-        key("generator", named::generator(), "Write 2, for the server's defaults. With 1, seamless failover is off."),
+        key("generator", named::generator(), "The version of the simulated clients, faults and checks. Write 2."),
         key("name", Shape::Text, "The name in reports; the file's name by default."),
         key("note", Shape::Text, "What the scenario shows."),
         key("seed", Shape::Seed, "Determines delays and every other random choice."),
@@ -182,6 +182,7 @@ fn sections(spec: &RunSpec) -> Value {
         },
         "expect": {"verdict": "pass"},
     });
+    file["limits"]["failover_hold_ms"] = spec.limits.failover_hold_ms.into();
     file["workload"]["unfinished"] = spec.workload.unfinished.into();
     file["checks"]["beyond_fault_model"] = spec.checks.beyond_fault_model.into();
     named::raise(spec, &mut file);

@@ -1,5 +1,6 @@
 //! Server limits that determine how often rare code paths run. The defaults suit a small server.
 
+use quorate_core::config::Timing;
 use serde::{Deserialize, Serialize};
 
 /// The size limits and throttles that simulated servers are configured with.
@@ -69,11 +70,15 @@ pub struct Limits {
     pub total_output: usize,
     /// The longest time in ms for which servers hold connections through a leader change; 0 turns seamless failover
     /// off.
-    #[serde(skip_serializing_if = "super::is_default")]
+    #[serde(skip_serializing_if = "is_default_hold")]
     pub failover_hold_ms: i64,
     /// The rate limits, written as in a server's configuration: `50 writes/s per address`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub rate_limits: Vec<String>,
+}
+
+fn is_default_hold(ms: &i64) -> bool {
+    *ms == Timing::default().failover_hold_ms
 }
 
 impl Limits {
@@ -113,7 +118,7 @@ impl Default for Limits {
             memory_budget: Vec::new(),
             turn_work: 0,
             total_output: 0,
-            failover_hold_ms: 0,
+            failover_hold_ms: Timing::default().failover_hold_ms,
             rate_limits: Vec::new(),
         }
     }

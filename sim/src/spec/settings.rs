@@ -82,7 +82,7 @@ settings! {
     ContainerMaxPerMinute "container_max_per_minute" Number(1, MAX_COUNT), "How many of them are deleted per minute.";
     SlowRequest "slow_request" Millis(0), "A request that takes longer is reported; 0s is never.";
     LeaderTimeout "leader_timeout" Millis(0), "When a silent leader is replaced (quorate.leaderTimeout); 0s is off.";
-    ToleratesStalls "tolerates_stalls" Flag, "A server applies commits ahead of its own disk, unlike in 0.1.0.";
+    ToleratesStalls "tolerates_stalls" Flag, "Has no effect: every server applies commits ahead of its own disk.";
 
     ConnectFillCount "connect_fill_count" Number(1, MAX_COUNT), "The tokens that are added per limits.connect_fill.";
     ConnectDropIncrease "connect_drop_increase" Number(0, MILLION), "The step up of the share of drops, per million.";

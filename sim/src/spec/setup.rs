@@ -251,13 +251,9 @@ pub(crate) fn peer_options(spec: &RunSpec) -> PeerOptions {
     }
     options.keeper_dialect = flag(spec, Setting::KeeperDialect, true);
     options.knobs = spec.knobs().collect();
-    // The files of generator 1 keep the behaviour that they were written for.
-    let is_current = spec.generator() > 1;
-    let timeout_ms = if is_current { PeerOptions::LEADER_TIMEOUT_MS } else { 0 };
-    if spec.limits.failover_hold_ms > 0 {
-        options.leader_timeout_ms = number(spec, Setting::LeaderTimeout, timeout_ms);
-    }
-    options.tolerates_stalls = flag(spec, Setting::ToleratesStalls, is_current);
+    let has_failover = spec.limits.failover_hold_ms > 0;
+    options.leader_timeout_ms =
+        if has_failover { number(spec, Setting::LeaderTimeout, options.leader_timeout_ms) } else { 0 };
     options
 }
 
@@ -268,7 +264,7 @@ pub(crate) fn leader_timeout_ms(spec: &RunSpec) -> Option<Millis> {
 
 /// Returns whether a server with seamless failover must close the connections that lack confirmed contact.
 pub(crate) fn requires_contact(spec: &RunSpec) -> bool {
-    leader_timeout_ms(spec).is_some() || !peer_options(spec).tolerates_stalls
+    leader_timeout_ms(spec).is_some()
 }
 
 /// Makes a server manage its own membership among `all` servers, by a size that the world tells it.

@@ -219,7 +219,7 @@ impl World<'_> {
             return;
         }
         let held = now - *server.unserved_since.get_or_insert(now);
-        let hold = if peer.options().tolerates_stalls && peer.epoch() > 0 { Millis::MAX } else { hold };
+        let hold = if peer.epoch() > 0 { Millis::MAX } else { hold };
         let timeout = peer.front().connections().filter_map(|conn| conn.session.map(|_| conn.timeout_ms)).min();
         if timeout.is_some_and(|timeout| held > hold.min(self.silence_limit(timeout.into()))) {
             let happened = format!("the server has held a connection for {held} ms without a leader");

@@ -80,7 +80,6 @@ impl World<'_> {
         self.record_active_faults();
         self.monitor.digest.number(self.now ^ 0xb007 ^ ((n as u64) << 48));
         self.running = Some(n);
-        options.tolerates_stalls &= !self.mixed.zookeepers.contains(&n);
         let server = || Process::Server(Box::new(Peer::with_options(cfg, options, now)));
         let mut process = script.map_or_else(server, Process::Script);
         if self.spec.network.typed {

@@ -52,9 +52,7 @@ impl FastLeaderElection {
         let is_due = if self.is_fast {
             waited >= self.min_interval
         } else {
-            self.completes_quorums
-                && waited >= SILENCE_INTERVALS * self.max_interval
-                && self.completes_quorum_of(leader)
+            waited >= SILENCE_INTERVALS * self.max_interval && self.completes_quorum_of(leader)
         };
         is_trusted && self.quorum_since.is_none() && is_due
     }

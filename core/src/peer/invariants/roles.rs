@@ -104,10 +104,7 @@ impl Peer {
         if !self.serves_with_leader() {
             return Ok(());
         }
-        let next = history.tail().next().map(|record| record.zxid);
-        let waits_for_log = keeps_log && !self.options.tolerates_stalls;
-        let is_ready =
-            next.is_some_and(|z| z <= history.committed() && (!waits_for_log || z <= replica.disk.durable()));
+        let is_ready = history.tail().next().is_some_and(|record| record.zxid <= history.committed());
         invariant!(!is_ready, "a transaction is applied as soon as it may be");
         let is_repaired = history.differs().is_none() || self.role() == Role::Standalone;
         invariant!(is_repaired, "a member does not serve a tree that differs from the digests");

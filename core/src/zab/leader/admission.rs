@@ -46,7 +46,7 @@ impl Leader {
         if verdict != Verdict::Missing {
             // A server that lost its copy of the identity may have derived another. No learner has received it yet.
             let is_related = has_history && (by_epochs == Verdict::Proved || contents == Contents::Equal);
-            if is_related && matches!(self.phase, Phase::Gathering | Phase::Fixing) {
+            if is_related && self.phase == Phase::Gathering {
                 ctx.history.reconcile_identity(samples.and_then(|samples| samples.identity));
                 ctx.history.store_provenance(ctx.tree, ctx.disk, ctx.out);
             }

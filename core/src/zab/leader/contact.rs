@@ -129,7 +129,7 @@ impl Leader {
         if connected {
             self.contact.joined_ms = now;
         }
-        let is_establishing = matches!(self.phase, Phase::Promising | Phase::Opening | Phase::Syncing);
+        let is_establishing = matches!(self.phase, Phase::Promising | Phase::Syncing);
         plant!(ctx.cfg.mutants, WouldBeLeaderWaitsForRestartedVoters => let is_establishing = false);
         if self.established() && ctx.disk.writing_ms(now) > sync {
             // No transfer has succeeded, so the quorum may need this disk.

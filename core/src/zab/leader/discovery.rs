@@ -1,8 +1,8 @@
 //! ZAB's discovery phase on the leader (docs/protocol/quorum.md 4).
 //!
-//! The leader chooses an epoch above the accepted epochs of a quorum, persists it, and sends it in LEADERINFO. Each
-//! voter's ACKEPOCH reports its history, which must not be newer than the leader's. The epoch starts once a quorum has
-//! accepted it.
+//! The leader chooses an epoch above the accepted epochs of a quorum, and sends it in LEADERINFO while it persists it.
+//! Each voter's ACKEPOCH reports its history, which must not be newer than the leader's. The epoch starts once a quorum
+//! has accepted it, the leader included.
 //!
 //! Unlike ZooKeeper, Quorate requires that quorum to consist of voters with intact disks, because a voter that has lost
 //! data may have forgotten a transaction that it acknowledged. Without such a quorum, every voter must respond.
@@ -153,24 +153,18 @@ impl Leader {
             ctx.effects.push(Effect::StepDown("the epoch number has reached its maximum"));
             return;
         }
-        self.phase = Phase::Fixing;
         self.discovery.clear_tallies();
         ctx.disk.write_accepted(self.epoch, ctx.out);
-        if ctx.effects.tolerates_stalls {
-            // A voter counts an epoch only once, so it is safe to offer one that a crash could make this server forget.
-            ctx.out.event(Event::EpochChosen(self.epoch));
-            self.offer_epoch(ctx);
-        }
+        // A voter counts an epoch only once, so it is safe to offer one that a crash could make this server forget.
+        ctx.out.event(Event::EpochChosen(self.epoch));
+        self.offer_epoch(ctx);
         plant!(ctx.cfg.mutants, AckEpochBeforeAcceptedEpochIsDurable => self.epoch_accepted(ctx));
     }
 
     /// Counts the leader's own acceptance of the new epoch, now that it is durable.
     pub fn epoch_accepted(&mut self, ctx: &mut Ctx<'_>) {
-        if !matches!(self.phase, Phase::Fixing | Phase::Promising) || self.discovery.is_accepted {
+        if self.phase != Phase::Promising || self.discovery.is_accepted {
             return;
-        }
-        if self.phase == Phase::Fixing {
-            self.offer_epoch(ctx);
         }
         let intact = self.discovery.health == Health::Intact || self.discovery.is_empty();
         self.discovery.promise(self.me, intact, ctx.verifier);
@@ -230,8 +224,7 @@ impl Leader {
             }
         }
         h.stage = Stage::EpochPending;
-        let late = !matches!(self.phase, Phase::Gathering);
-        if late
+        if self.phase != Phase::Gathering
             && self.mode == Mode::Ensemble
             && h.accepted > self.epoch
             && h.sid.is_some_and(|sid| Self::may_have_voted(sid, ctx))
@@ -243,7 +236,7 @@ impl Leader {
             return;
         }
         self.choose_epoch(ctx);
-        if !matches!(self.phase, Phase::Gathering | Phase::Fixing) {
+        if self.phase != Phase::Gathering {
             Self::send_leader_info(h, self.epoch, &self.extension(), ctx);
         }
     }
@@ -315,27 +308,21 @@ impl Leader {
             && self.has_quorum(verifier, |h| h.stage == Stage::Waiting && !h.promised_before)
     }
 
-    /// Persists the new epoch as the current epoch once enough voters have accepted it.
+    /// Once enough voters have accepted the new epoch, persists it as the current epoch and syncs the learners meanwhile.
     fn try_start_epoch(&mut self, ctx: &mut Ctx<'_>) {
         if self.phase != Phase::Promising || !self.discovery.has_enough_acks(ctx.verifier) {
             return;
         }
-        self.phase = Phase::Opening;
         self.discovery.clear_tallies();
         ctx.disk.write_current(self.epoch, ctx.out);
-        if ctx.effects.tolerates_stalls {
-            ctx.out.event(Event::EpochStarted(self.epoch));
-            self.start_syncs(ctx);
-        }
+        ctx.out.event(Event::EpochStarted(self.epoch));
+        self.start_syncs(ctx);
     }
 
     /// Counts the leader's own ACK of NEWLEADER, now that the current epoch is durable.
     pub fn epoch_current(&mut self, ctx: &mut Ctx<'_>) {
-        if !matches!(self.phase, Phase::Opening | Phase::Syncing) {
+        if self.phase != Phase::Syncing {
             return;
-        }
-        if self.phase == Phase::Opening {
-            self.start_syncs(ctx);
         }
         self.newleader.add(ctx.verifier, self.me);
         self.discovery.is_current = true;

@@ -57,11 +57,10 @@ impl Leader {
         let (accepted, current) = (disk.accepted_epoch(), disk.current_epoch());
         let epochs_fit = match self.phase {
             Phase::Gathering => self.epoch == 0,
-            Phase::Fixing => accepted < self.epoch && disk.is_busy(),
             Phase::Promising => (accepted == self.epoch || disk.is_busy()) && current < self.epoch,
-            Phase::Opening => accepted == self.epoch && current < self.epoch && disk.is_busy(),
             Phase::Syncing => accepted == self.epoch && (current == self.epoch || disk.is_busy()),
             Phase::Broadcast => accepted == self.epoch && current == self.epoch,
+            Phase::Fixing | Phase::Opening => false,
         };
         invariant!(epochs_fit, "the leader's phase matches the epochs on its disk");
         self.discovery.check_invariants(self.phase, verifier)?;
@@ -108,9 +107,9 @@ impl Leader {
     fn check_handler(&self, h: &Handler) -> Checked {
         let stage_fits = match h.stage {
             Stage::Info => true,
-            Stage::EpochPending => h.rejected.is_some() || matches!(self.phase, Phase::Gathering | Phase::Fixing),
-            Stage::AckEpoch => !matches!(self.phase, Phase::Gathering | Phase::Fixing),
-            Stage::Waiting => matches!(self.phase, Phase::Promising | Phase::Opening),
+            Stage::EpochPending => h.rejected.is_some() || self.phase == Phase::Gathering,
+            Stage::AckEpoch => self.phase != Phase::Gathering,
+            Stage::Waiting => self.phase == Phase::Promising,
             Stage::Feeding(_) | Stage::Forwarding => matches!(self.phase, Phase::Syncing | Phase::Broadcast),
             Stage::Acked => self.phase == Phase::Syncing,
             Stage::Up => self.established(),

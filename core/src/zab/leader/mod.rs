@@ -52,11 +52,11 @@ const EARLY_STEP_DOWN_PROPOSALS: u64 = 64;
 pub enum Phase {
     /// The leader collects accepted epochs until it has a quorum and can choose the new epoch.
     Gathering,
-    /// The leader is persisting the new epoch as its accepted epoch, unless it does that during the next phase.
+    /// Never occurs: the leader persists its accepted epoch during [`Phase::Promising`].
     Fixing,
     /// The leader has sent LEADERINFO and collects ACKEPOCH packets.
     Promising,
-    /// The leader is persisting the new epoch as its current epoch, unless it does that during the next phase.
+    /// Never occurs: the leader persists its current epoch during [`Phase::Syncing`].
     Opening,
     /// The leader syncs the learners and collects their ACKs of NEWLEADER.
     Syncing,

@@ -37,7 +37,6 @@ impl ServerConfig {
             value(BUDGET_ERROR).and_then(|text| budget_error(text).ok()).unwrap_or(BudgetError::BadArguments);
         options.leader_timeout_ms =
             value(LEADER_TIMEOUT).and_then(|text| text.parse().ok()).unwrap_or(PeerOptions::LEADER_TIMEOUT_MS);
-        options.tolerates_stalls = true;
         options.keeper_dialect = value(KEEPER_ENABLED).is_none_or(|text| text.eq_ignore_ascii_case("true"));
         options.join = self.join_options();
         options

@@ -62,8 +62,4 @@ pub(super) fn raise(spec: &RunSpec, file: &mut Value) {
     let settings = Setting::ALL.iter().filter_map(|setting| Some((setting.name(), spec.get(*setting)?)));
     file["settings"] = settings.collect();
     file["knobs"] = json!(spec.knobs().map(Knob::name).collect::<Vec<_>>());
-    if spec.generator() > 1 {
-        // Here 0 is not the default, so it must be written.
-        file["limits"]["failover_hold_ms"] = spec.limits.failover_hold_ms.into();
-    }
 }

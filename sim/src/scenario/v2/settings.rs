@@ -18,9 +18,6 @@ const SESSION_MS: i64 = 4000;
 pub(super) fn defaults(version: Version) -> RunSpec {
     let mut spec = RunSpec::default();
     spec.set_generator(version.into());
-    if version > Version::V1 {
-        spec.limits.failover_hold_ms = quorate_core::config::Timing::default().failover_hold_ms;
-    }
     spec.timing.session_ms = [SESSION_MS; 2];
     spec.timing.epoch_len = u64::from(u32::MAX - 1);
     spec.faults.swarm = false;
@@ -217,7 +214,7 @@ pub(super) fn limits() -> Shape {
         key(
             "failover_hold_ms",
             Shape::Int(0, 1 << 30),
-            "How long servers hold connections through a leader change (quorate.failoverHold); 2000 with generator 2.",
+            "How long servers hold connections through a leader change (quorate.failoverHold); 0 is off.",
         ),
         key("total_output", Shape::Int(1, 1 << 30), "The bytes of unsent replies to all clients of a server."),
         key("turn_work", Shape::Int(1, 1 << 30), "The work of one connection in one turn; a read costs 256 or more."),

@@ -59,8 +59,7 @@ pub enum Choice {
         /// The leader that receives the request.
         node: usize,
     },
-    /// Turns on seamless failover, which servers have by default. The search never offers this choice, and it is only
-    /// allowed as the first one, before [`Choice::Plan`].
+    /// Has no effect, because the servers always have seamless failover. Saved lists of choices begin with it.
     Failover,
 }
 

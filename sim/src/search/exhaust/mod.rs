@@ -4,8 +4,7 @@
 //! writes, crashes and broken connections. Each of these is a [`Choice`], as is each restart, fsync and delivery
 //! between leader and learner. A crash keeps either all or none of the unsynced data. [`State::choices`] lists the
 //! possible choices, [`State::take`] makes one, and the simulator's checks observe the result. `search` tries all
-//! choices and visits each state once. A list of choices can begin with [`Choice::Failover`] for seamless failover, and
-//! with [`Choice::Plan`] for one reconfiguration.
+//! choices and visits each state once. A list of choices can begin with [`Choice::Plan`] for one reconfiguration.
 //!
 //! To keep the state space small, the following are not choices:
 //! - Election messages arrive immediately, because safety never depends on them.

@@ -12,7 +12,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quorate_core::config::{Configuration, Timing};
+use quorate_core::config::Configuration;
 use quorate_core::event::{Action, Dir, Event, FileName, Input, LinkEvent, Port, Role};
 use quorate_core::ids::{LinkId, Millis, Now, Zxid};
 use quorate_core::peer::Peer;
@@ -96,9 +96,9 @@ impl State {
         Self::begin(bounds, spec(bounds, mutant), None, trace)
     }
 
-    /// Starts the ensemble again, because the servers read their settings when they start.
-    fn restart_with(&mut self, spec: RunSpec, change: Option<MembershipChange>) {
-        match Self::begin(&self.left, spec, change, false) {
+    /// Starts the ensemble again for a reconfiguration, because the servers read their settings when they start.
+    fn plan(&mut self, change: MembershipChange) {
+        match Self::begin(&self.left, RunSpec::clone(&self.spec), Some(change), false) {
             Ok(state) => *self = Self { trace: self.trace.take(), ..state },
             Err(violation) => self.violation = Some(violation),
         }
@@ -229,7 +229,7 @@ impl State {
     #[must_use]
     pub fn allows(&self, choice: Choice) -> bool {
         match choice {
-            Choice::Failover => self.members == Members::Open && self.spec.limits.failover_hold_ms == 0,
+            Choice::Failover => self.members == Members::Open,
             Choice::Plan(change) => self.members == Members::Open && change.servers() == self.left.servers,
             _ => self.choices().contains(&choice),
         }
@@ -280,12 +280,8 @@ impl State {
                 let bytes = self.with_client(|client, now, tell| client.write(now, tell));
                 self.client_sends(&bytes);
             }
-            Choice::Failover => {
-                let mut spec = RunSpec::clone(&self.spec);
-                spec.limits.failover_hold_ms = Timing::default().failover_hold_ms;
-                self.restart_with(spec, None);
-            }
-            Choice::Plan(change) => self.restart_with(RunSpec::clone(&self.spec), Some(change)),
+            Choice::Failover => {}
+            Choice::Plan(change) => self.plan(change),
             Choice::Reconfig { node } => {
                 if let Members::Planned(change) = self.members {
                     self.members = Members::Requested(change);

@@ -15,7 +15,7 @@ const SIMPLIFICATIONS: &[Simplification] = &[
     |s| s.network.delay = Dist::Const { us: 1000 },
     |s| s.disk.fsync = Dist::Const { us: 1000 },
     |s| s.disk.write = Dist::Const { us: 50 },
-    |s| s.limits = Limits { failover_hold_ms: default_hold_ms(s), ..Limits::default() },
+    |s| s.limits = Limits::default(),
     |s| s.clone().setting_names().for_each(|name| s.remove_setting(name)),
     |s| s.disk.budget = Default::default(),
     |s| s.disk.sector = 512,
@@ -83,7 +83,7 @@ const SIMPLIFICATIONS: &[Simplification] = &[
     |s| s.limits.connect_tokens = 0,
     |s| s.limits.turn_work = 0,
     |s| s.limits.total_output = 0,
-    |s| s.limits.failover_hold_ms = default_hold_ms(s),
+    |s| s.limits.failover_hold_ms = Limits::default().failover_hold_ms,
     |s| s.checks.monitoring = false,
     |s| s.limits.rate_limits.clear(),
     |s| s.limits.memory_budget.clear(),
@@ -92,11 +92,6 @@ const SIMPLIFICATIONS: &[Simplification] = &[
 
 /// The number of leading entries in `SIMPLIFICATIONS` that make delays constant.
 const DELAYS: usize = 4;
-
-/// Returns the value that a scenario file of this run need not state.
-fn default_hold_ms(spec: &RunSpec) -> i64 {
-    if spec.generator() > 1 { quorate_core::config::Timing::default().failover_hold_ms } else { 0 }
-}
 
 impl Shrinker<'_> {
     pub(super) fn settings(&mut self) {

@@ -143,10 +143,6 @@ impl Context<'_> {
         self.peer.options().leader_timeout_ms
     }
 
-    const fn tolerates_stalls(&self) -> bool {
-        self.peer.options().tolerates_stalls
-    }
-
     /// Returns whether no disk operation is pending. This is exact only at the end of a turn.
     fn is_disk_idle(&self) -> bool {
         self.node.lanes.iter().all(|lane| lane.ops.is_empty() && lane.completions.is_empty())

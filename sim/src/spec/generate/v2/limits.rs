@@ -11,7 +11,6 @@ pub(super) fn draw(kind: Kind, spec: &mut RunSpec) {
     spec.timing.snap_count = server::Storage::default().snap_count;
     spec.timing.window = limits.window_count as u64;
     spec.timing.epoch_len = limits.epoch_len.into();
-    spec.limits.failover_hold_ms = server::Timing::default().failover_hold_ms;
     if kind != Kind::Service {
         spec.timing = timing(kind, spec);
         spec.limits = self::limits(spec);

@@ -34,11 +34,9 @@ use transfer::Transfer;
 enum Phase {
     /// The leader waits for a quorum to connect.
     Gathering,
-    /// It is persisting its accepted epoch.
-    Accepting,
     /// It waits for ACKEPOCH packets.
     Promising,
-    /// It is persisting its current epoch.
+    /// Enough voters have accepted the epoch, which must now start.
     Opening,
     /// It waits for the ACKs of NEWLEADER.
     Syncing,

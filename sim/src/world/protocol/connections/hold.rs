@@ -107,7 +107,7 @@ fn members<'a>(ctx: &Ctx<'a>) -> Option<&'a [u8]> {
 
 /// Returns whether a hold may go on beyond `quorate.failoverHold`.
 fn is_joining(ctx: &Ctx<'_>) -> bool {
-    ctx.peer.options().tolerates_stalls && ctx.peer.epoch() > 0
+    ctx.peer.epoch() > 0
 }
 
 /// Returns whether a session may have been owned through an observer master.
@@ -285,7 +285,7 @@ impl Server {
                     || (has_lost_leader && (has_slow_log || is_overdue))
             }
             Fallback::NoContact => {
-                let may_close = peer.options().leader_timeout_ms > 0 || !peer.options().tolerates_stalls;
+                let may_close = peer.options().leader_timeout_ms > 0;
                 may_close && service.has_leader() && self.contact.lower_bound(ctx) + conn.silence_limit(ctx) <= ctx.now
             }
             Fallback::Snapshot => {

@@ -84,7 +84,6 @@ pub(super) struct Votes {
     hearsay: Option<i64>,
     /// Whether `quorate.leaderTimeout` is on.
     is_fast: bool,
-    completes_quorums: bool,
     /// The leader that a pre-vote has put in doubt, and whose vote is not waited for.
     pub(super) silent_leader: Option<Sid>,
     looking_since: Millis,
@@ -129,7 +128,6 @@ impl Votes {
             withdrawn: None,
             hearsay: None,
             is_fast: options.leader_timeout_ms > 0,
-            completes_quorums: options.tolerates_stalls,
             silent_leader: None,
             looking_since: 0,
         }
@@ -458,7 +456,7 @@ impl Votes {
         let is_trusted = !self.own.damaged && self.own.zxid > Zxid::ZERO && self.backs.is_none();
         let wait_ms = if self.is_fast { self.min_interval } else { self.silence_ms() };
         let has_waited = self.quorum_since.is_none() && now - self.looking_since >= wait_ms;
-        let may_join_alone = self.is_fast || (self.completes_quorums && completes_quorum);
+        let may_join_alone = self.is_fast || completes_quorum;
         let by_word = sid == leader && is_trusted && has_waited && may_join_alone;
         let is_confirmed = leads && (in_epoch || in_round || by_word);
         if by_hearsay && !is_confirmed {

@@ -268,7 +268,7 @@ impl Leader {
                     "a quorum has acknowledged NEWLEADER without effect"
                 );
             }
-            Phase::Accepting | Phase::Opening | Phase::Established => {}
+            Phase::Opening | Phase::Established => {}
         }
     }
 
@@ -279,7 +279,7 @@ impl Leader {
         let holds = if has_quorum { epoch > highest } else { epoch == 0 };
         require!(cx, EpochChoice, holds, "it has epoch {epoch} after {highest}; quorum connected: {has_quorum}");
         if has_quorum {
-            (self.phase, self.epoch) = (Phase::Accepting, epoch);
+            (self.phase, self.epoch) = (Phase::Promising, epoch);
         }
     }
 
@@ -293,12 +293,12 @@ impl Leader {
         let own = self.discovery.servers[cx.n];
         match self.phase {
             Phase::Gathering | Phase::Established => false,
-            Phase::Accepting | Phase::Promising => !own.has_promised,
+            Phase::Promising => !own.has_promised,
             Phase::Opening | Phase::Syncing => !own.has_synced,
         }
     }
 
-    /// Follows a leader that offers its epoch before that is durable.
+    /// Follows the choice of an epoch, which the leader offers before it is durable.
     pub(super) fn on_epoch_chosen(&mut self, epoch: Epoch, cx: &mut Context<'_>) {
         if let Some(i) = self.news.link.and_then(|link| self.find(link)) {
             self.settle_handshake(i, None, cx);
@@ -307,38 +307,29 @@ impl Leader {
         self.begin_phase(Phase::Promising, cx);
     }
 
-    /// Follows a leader that starts its syncs before its current epoch is durable.
+    /// Follows the start of an epoch. The syncs begin before the leader's current epoch is durable.
     pub(super) fn on_epoch_started(&mut self, epoch: Epoch, cx: &mut Context<'_>) {
         if let Some((i, current)) = self.news.link.and_then(|link| self.find(link)).zip(self.news.ack_epoch) {
             self.count_ack_epoch(i, current, cx);
         }
         self.settle_phase(cx);
-        self.start_epoch(epoch, cx);
-    }
-
-    pub(super) fn on_epoch_accepted(&mut self, epoch: Epoch, cx: &mut Context<'_>) {
-        let phase = if cx.tolerates_stalls() { Phase::Promising } else { Phase::Accepting };
-        require!(cx, EpochChoice, self.phase == phase && epoch == self.epoch, "it accepts epoch {epoch}");
-        let discovery = &mut self.discovery;
-        let is_sound = discovery.is_intact || discovery.summary == (0, Zxid::ZERO);
-        discovery.servers[cx.n] = Progress { has_promised: true, is_sound, ..discovery.servers[cx.n] };
-        if self.phase == Phase::Accepting {
-            self.begin_phase(Phase::Promising, cx);
-        }
-    }
-
-    pub(super) fn on_epoch_current(&mut self, epoch: Epoch, cx: &mut Context<'_>) {
-        if self.phase < Phase::Syncing {
-            self.start_epoch(epoch, cx);
-        }
-        self.discovery.count_synced(cx.n);
-    }
-
-    fn start_epoch(&mut self, epoch: Epoch, cx: &mut Context<'_>) {
         if self.discovery.counts_empty_voters().is_some() {
             require!(cx, EpochStart, self.phase == Phase::Opening && epoch == self.epoch, "it starts epoch {epoch}");
         }
         self.begin_phase(Phase::Syncing, cx);
+    }
+
+    pub(super) fn on_epoch_accepted(&mut self, epoch: Epoch, cx: &mut Context<'_>) {
+        require!(cx, EpochChoice, self.phase == Phase::Promising && epoch == self.epoch, "it accepts epoch {epoch}");
+        let discovery = &mut self.discovery;
+        let is_sound = discovery.is_intact || discovery.summary == (0, Zxid::ZERO);
+        discovery.servers[cx.n] = Progress { has_promised: true, is_sound, ..discovery.servers[cx.n] };
+    }
+
+    pub(super) fn on_epoch_current(&mut self, epoch: Epoch, cx: &mut Context<'_>) {
+        let has_started = self.phase == Phase::Syncing && epoch == self.epoch;
+        require!(cx, EpochStart, has_started, "it has persisted epoch {epoch} without starting it");
+        self.discovery.count_synced(cx.n);
     }
 
     pub(super) fn on_established(&mut self, epoch: Epoch, last: Zxid, cx: &mut Context<'_>) {

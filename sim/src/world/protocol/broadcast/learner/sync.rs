@@ -78,7 +78,7 @@ impl Learner {
                 // A leader that is not established sends COMMIT for all that it has inherited, and proposes nothing.
                 let is_final = conn.stage == Stage::Up || conn.received.epoch() == conn.epoch;
                 let committed = if is_final { conn.committed } else { conn.committed.min(conn.announced) };
-                let may_be_ahead = cx.tolerates_stalls() && conn.stage == Stage::Up;
+                let may_be_ahead = conn.stage == Stage::Up;
                 let stored = if self.keeps_no_log(cx) { zxid } else { zxid.min(cx.replica.durable) };
                 self.conn.waiting.release(stored);
                 let holds = zxid <= committed && (zxid == stored || may_be_ahead);
@@ -139,8 +139,7 @@ impl Learner {
             require!(cx, Ack, acked >= durable, "it has acknowledged {acked}, with {durable} on disk");
         }
         if conn.stage == Stage::Up {
-            let due = if keeps_log && !cx.tolerates_stalls() { committed.min(durable) } else { committed };
-            require!(cx, Apply, applied >= due, "it has applied {applied}, not {due}");
+            require!(cx, Apply, applied >= committed, "it has applied {applied}, not {committed}");
             let bytes = conn.waiting.bytes;
             require!(cx, LogBound, conn.is_paused || !cx.is_log_full(bytes), "it reads on with {bytes} bytes waiting");
         }
