@@ -36,7 +36,7 @@ impl Member {
     /// Runs the server on this thread until it stops.
     #[must_use]
     pub fn run(self) -> ExitReason {
-        self.0.run_with(quorate_daemon::host::run)
+        self.0.run()
     }
     /// Runs the only server of this process. If it stops while its disk hangs, `exit` must end the process.
     pub(crate) fn run_or_exit(self, exit: &(dyn Fn(&ExitReason) + Sync)) -> ExitReason {
@@ -45,7 +45,7 @@ impl Member {
             audit_stop(is_audited);
             exit(ended);
         };
-        self.0.run_with(|driver| quorate_daemon::host::run_with_standby(driver, &abandon))
+        self.0.run_with(|driver| driver.run_with_standby(abandon))
     }
 }
 

@@ -149,14 +149,11 @@ impl fmt::Display for Difference {
     }
 }
 
-// The functions that lead to serde's readers and writers are `#[inline]`. That generated code is then compiled only in
-// the packages that call them, which the release profile does not optimise.
 impl Scenario {
     /// Parses the text of a scenario file. `file` is used in error messages and as the default name.
     ///
     /// # Errors
     /// Returns the first problem found, with its position.
-    #[inline]
     pub fn parse(file: &str, text: &str) -> Result<Self, Problem> {
         Self::parse_all(file, text).map_err(|mut problems| problems.0.swap_remove(0))
     }
@@ -165,7 +162,6 @@ impl Scenario {
     ///
     /// # Errors
     /// Returns at least one problem.
-    #[inline]
     pub fn parse_all(file: &str, text: &str) -> Result<Self, Problems> {
         let unclosed =
             |byte| Problem::byte(file, text, byte, String::new(), "this comment is never closed with */".into());
@@ -221,7 +217,6 @@ impl Scenario {
     /// Serialises the scenario in schema 1 with all default values written out, or in schema 2 if it needs that.
     #[must_use]
     #[doc(hidden)]
-    #[inline]
     pub fn to_json(&self) -> String {
         v1::text(self).unwrap_or_else(|| self.to_text())
     }

@@ -16,7 +16,7 @@ use quorate_core::config::Ensemble;
 use quorate_core::event::{AdminCommand, Event, Port, Resolution, Role};
 use quorate_core::ids::{LinkId, Millis, Now, Sid, Zxid};
 use quorate_core::sasl::{Answer, Step};
-use quorate_net::{Driver, ExitReason, FourLetterReply, Host};
+use quorate_net::{FourLetterReply, Host};
 use quorate_recording::Recorded;
 use tracing::{info, warn};
 
@@ -101,22 +101,6 @@ pub struct ServerHost {
 /// The panic payload with which the thread of a killed server unwinds. It does not indicate a bug.
 #[derive(Debug)]
 pub struct Killed;
-
-/// Runs a server's event loop. Generic code is compiled in the package that calls it, and the release profile does not
-/// optimise the binary's own package.
-#[inline(never)]
-#[must_use]
-pub fn run(driver: Driver<Recorded, ServerHost>) -> ExitReason {
-    driver.run()
-}
-
-/// Like [`run`], for the only server of a process. See [`Driver::run_with_standby`].
-#[doc(hidden)]
-#[inline(never)]
-#[must_use]
-pub fn run_with_standby(driver: Driver<Recorded, ServerHost>, abandon: &(dyn Fn(&ExitReason) + Sync)) -> ExitReason {
-    driver.run_with_standby(abandon)
-}
 
 impl ServerHost {
     /// Creates the host for the server that `config` describes. `listener` receives all of the server's events.

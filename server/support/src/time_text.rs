@@ -30,19 +30,12 @@ impl Utc {
     /// Formats the time as in ZooKeeper's log: `2026-01-01 12:00:00,000`.
     #[must_use]
     pub fn log_text(&self) -> String {
-        self.numeric_text(' ', ',', "")
+        format!("{:04}-{}", self.year, self.in_cycle.strftime("%m-%d %H:%M:%S,%3f"))
     }
     /// Formats the time as ISO 8601: `2026-01-01T12:00:00.000Z`.
     #[must_use]
     pub fn iso_text(&self) -> String {
-        self.numeric_text('T', '.', "Z")
-    }
-    /// Avoids `strftime`, which is several times slower: `quorate log` formats a time for every transaction.
-    fn numeric_text(&self, before_time: char, point: char, zone: &str) -> String {
-        let Self { year, in_cycle: at } = self;
-        let (month, day, hour, minute) = (at.month(), at.day(), at.hour(), at.minute());
-        let (second, milli) = (at.second(), at.millisecond());
-        format!("{year:04}-{month:02}-{day:02}{before_time}{hour:02}:{minute:02}:{second:02}{point}{milli:03}{zone}")
+        format!("{:04}-{}", self.year, self.in_cycle.strftime("%m-%dT%H:%M:%S.%3fZ"))
     }
     /// Formats the time like Java's `Date.toString`: `Sat Nov 21 02:38:55 UTC 2026`.
     #[must_use]

@@ -260,7 +260,6 @@ impl Script {
     ///
     /// # Errors
     /// Returns the problems with their positions.
-    #[inline]
     pub fn parse(file: &str, text: &str) -> Result<Self, Problems> {
         let scenario = Scenario::parse_all(file, text)?;
         let value: Value = v2::blank(text).ok().and_then(|plain| serde_json::from_str(&plain).ok()).unwrap_or_default();

@@ -155,7 +155,6 @@ fn check_keys(file: &Value) -> Result<(), FieldError> {
 }
 
 /// Reads a file of schema 1.
-#[inline]
 pub(super) fn parse(file: &str, text: &str) -> Result<Scenario, Problem> {
     let unreadable = |e: serde_json::Error| Problem::unreadable(file, text, &e);
     let problem = |(field, what): (String, String)| Problem::at(file, text, field, what);
@@ -193,7 +192,6 @@ fn expressed(scenario: &Scenario) -> Option<File> {
 }
 
 /// Returns the text of a scenario with all default values written out, if schema 1 can express it.
-#[inline]
 pub(super) fn text(scenario: &Scenario) -> Option<String> {
     Some(serde_json::to_string_pretty(&expressed(scenario)?).ok()? + "\n")
 }

@@ -190,7 +190,6 @@ fn sections(spec: &RunSpec) -> Value {
 }
 
 /// Builds a run's settings from a lowered file. A section with errors keeps its defaults.
-#[inline]
 fn lower_settings(file: &Value, version: Version, reader: &Reader) -> Result<RunSpec, serde_json::Error> {
     let mut all = sections(&settings::defaults(version));
     for name in SECTIONS.into_iter().chain(["workload", "random_faults"]).filter(|name| reader.is_clean(name)) {
@@ -262,7 +261,6 @@ fn check_settings(scenario: &Scenario, mix: &Value, reader: &mut Reader) {
 }
 
 /// Reads a file of schema 2. `plain` is its text without comments, and `value` is that text parsed.
-#[inline]
 pub(super) fn parse(name: &str, plain: &str, value: &Value) -> Result<Scenario, Problems> {
     let mut reader = Reader::new(context(value), elsewhere);
     let file = reader.file(&FILE, value);

@@ -203,7 +203,6 @@ impl Listeners {
     }
 
     /// Starts serving HTTP requests about the server that `remote` controls. Returns `None` if no port is bound.
-    #[inline] // For the same reason as `serve::runtime`.
     pub fn answer(mut self, config: Arc<ServerConfig>, remote: Remote) -> io::Result<Option<RunningServer>> {
         if self.listeners.is_empty() {
             return Ok(None);

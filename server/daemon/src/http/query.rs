@@ -1,7 +1,6 @@
 //! Sends queries to the server's thread. Each sender runs one query at a time, with a timeout, and pauses between
 //! queries so that clients are not starved.
 
-use std::any::Any;
 use std::sync::mpsc::{RecvTimeoutError, SyncSender, TrySendError, sync_channel};
 use std::sync::{Arc, Weak};
 use std::thread;
@@ -21,10 +20,6 @@ pub(super) const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The longest pause between two queries, unless the first one took longer than this.
 const PAUSE_MAX: Duration = Duration::from_secs(1);
-
-/// The result of a query. Its type is erased, so that the channel and the wait are compiled once for all queries.
-type Erased = Box<dyn Any + Send>;
-type ErasedQuery = Box<dyn FnOnce(&PeerStatusProvider<'_>) -> Erased + Send>;
 
 /// The reason why a query has no result.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -54,9 +49,7 @@ impl QueryClient {
 
     /// Returns the state that the probes report. It never waits for another query to end.
     pub(super) fn vitals(&mut self) -> Result<Vitals, QueryError> {
-        self.running
-            .vitals()
-            .map_or_else(|| self.exchange(AdminAction::Nothing, Vitals::of, |vitals| Some(Box::new(vitals))), Ok)
+        self.running.vitals().map_or_else(|| self.exchange(AdminAction::Nothing, Vitals::of, Some), Ok)
     }
 
     /// Runs a query on the server's thread and waits for its result.
@@ -90,18 +83,8 @@ impl QueryClient {
         &mut self,
         action: AdminAction,
         query: impl FnOnce(&PeerStatusProvider<'_>) -> T + Send + 'static,
-        instead: fn(Vitals) -> Option<Erased>,
+        instead: fn(Vitals) -> Option<T>,
     ) -> Result<T, QueryError> {
-        let result = self.exchange_erased(action, Box::new(|source| Box::new(query(source))), instead)?;
-        Ok(*result.downcast().expect("the result has the type that the query returns"))
-    }
-
-    fn exchange_erased(
-        &mut self,
-        action: AdminAction,
-        query: ErasedQuery,
-        instead: fn(Vitals) -> Option<Erased>,
-    ) -> Result<Erased, QueryError> {
         thread::sleep(self.next_query_at.saturating_duration_since(Instant::now()));
         let (sender, receiver) = sync_channel(1);
         // The server's thread skips a query whose sender has timed out.

@@ -67,10 +67,6 @@ struct Server {
 }
 
 /// Builds a runtime that serves these ports for as long as a thread drives it.
-///
-/// It is inlined so that hyper's and tokio's generic code is compiled in the binary's package, which the release
-/// profile does not optimise.
-#[inline]
 pub(super) fn runtime(
     listeners: Vec<Listener>,
     router: Router,

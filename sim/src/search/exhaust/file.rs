@@ -51,7 +51,6 @@ impl Choices {
     ///
     /// # Errors
     /// Returns a message with the location and cause of the error.
-    #[inline] // See `Scenario::parse`.
     pub fn parse(file: &str, text: &str) -> Result<Self, String> {
         let read: Self = serde_json::from_str(text).map_err(|e| format!("{file}: {e}"))?;
         let invalid = |what: String| Err(format!("{file}: {what}"));
@@ -66,7 +65,6 @@ impl Choices {
 
     /// Serialises the choices as the contents of a file.
     #[must_use]
-    #[inline]
     pub fn to_json(&self) -> String {
         let mut text = serde_json::to_string_pretty(self).unwrap_or_default();
         text.push('\n');
