@@ -1,9 +1,6 @@
 # shellcheck shell=bash
 # Shared by .ci/run and .ci/long, which source it from the root of the repository.
 
-# Each thing is built once, and a failed assertion names its line without debug information: both would only cost time.
-export CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=false
-
 target=${CARGO_TARGET_DIR:-target}
 # Scenario files and diagrams of failing seeds.
 findings=$target/findings
@@ -33,6 +30,17 @@ toolchain() {
         conda_rust "$prefix" 1.95.0
     fi
     export PATH=$prefix/bin:$PATH
+}
+
+# Fails if `cargo run` would compile anything after `cargo test --workspace`. That happens when a test's dependency
+# turns on a feature of a package that the program uses too.
+one_build() {
+    local artifacts
+    artifacts=$(cargo build --locked --message-format json)
+    if grep -q '"fresh":false' <<<"$artifacts"; then
+        echo "the program and the tests do not share one build: compare 'cargo tree -e features' with and without '-e no-dev'" >&2
+        return 1
+    fi
 }
 
 # Installs what the feature `kerberos` needs: MIT Kerberos, and libclang to generate its bindings.
