@@ -6,5 +6,4 @@ pub(crate) mod digest;
 pub mod keeper;
 pub(crate) mod names;
 pub mod rng;
-pub(crate) mod sorted;
 pub(crate) mod time;

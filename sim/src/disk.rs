@@ -9,7 +9,7 @@ mod durable;
 pub(crate) mod formats;
 mod kept;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{Hash as _, Hasher};
 
 use bytes::Bytes;
@@ -17,7 +17,6 @@ use quorate_core::error::DiskError;
 use quorate_core::event::{Dir, DiskOp, DiskReply, FileName};
 
 use crate::base::rng::{Purpose, Stream};
-use crate::base::sorted::SortedMap;
 
 #[doc(hidden)]
 pub use crate::compat::disk::*;
@@ -200,12 +199,12 @@ struct Directory {
     /// Whether the directory's entry in its parent is durable. If not, a power loss may remove the directory and its
     /// contents.
     entry_durable: bool,
-    cache: SortedMap<Box<str>, Inode>,
-    durable: SortedMap<Box<str>, Inode>,
+    cache: BTreeMap<Box<str>, Inode>,
+    durable: BTreeMap<Box<str>, Inode>,
     unsynced: Vec<DirChange>,
 }
 
-fn bind(names: &mut SortedMap<Box<str>, Inode>, binding: &DirChange) {
+fn bind(names: &mut BTreeMap<Box<str>, Inode>, binding: &DirChange) {
     for (name, inode) in binding {
         match inode {
             Some(inode) => names.insert(name.clone(), *inode),
@@ -265,7 +264,7 @@ impl std::fmt::Display for PowerLossSummary {
 #[derive(Clone, Debug)]
 pub struct SimDisk {
     directories: [Directory; 4],
-    files: SortedMap<Inode, File>,
+    files: BTreeMap<Inode, File>,
     next: Inode,
     sector: usize,
     /// Whether the disk is full, so that operations that need space fail.
@@ -310,7 +309,7 @@ impl SimDisk {
     pub fn new(sector: usize) -> Self {
         Self {
             directories: Default::default(),
-            files: SortedMap::new(),
+            files: BTreeMap::new(),
             next: 0,
             sector: sector.max(1),
             full: false,
@@ -495,7 +494,7 @@ impl SimDisk {
         };
         for Directory { exists, entry_durable, cache, durable, unsynced } in directories {
             (exists, entry_durable, cache.len(), durable.len(), unsynced.len()).hash(hasher);
-            for (name, inode) in cache.iter().chain(durable.iter()) {
+            for (name, inode) in cache.iter().chain(durable) {
                 name.hash(hasher);
                 file(*inode, hasher);
             }
@@ -574,7 +573,7 @@ impl SimDisk {
         let survival = random(stream);
         let sector = self.sector;
         let mut torn = Vec::new();
-        for (inode, file) in self.files.iter_mut() {
+        for (inode, file) in &mut self.files {
             survived.at_stake += file.unsynced.len();
             let (whole, is_torn, has_hole) = file.power_cut(survival, sector, stream);
             survived.holes += usize::from(has_hole);

@@ -46,7 +46,6 @@ pub(crate) use settings::{CERTIFICATES, SASL_SUPER, Settings, X509_SUPER};
 use znodes::Znodes;
 
 use crate::base::bisect::partition_point_from_end;
-use crate::base::sorted::SortedMap;
 
 #[doc(hidden)]
 pub use crate::compat::model::*;
@@ -255,7 +254,7 @@ impl From<String> for Contradiction {
 #[derive(Clone, Debug)]
 pub struct Model {
     znodes: Znodes,
-    sessions: SortedMap<i64, Session>,
+    sessions: BTreeMap<i64, Session>,
     /// Every session that was ever created.
     granted: BTreeMap<i64, SessionLifetime>,
     /// The zxid and session id of each session creation and close, in zxid order.
@@ -281,7 +280,7 @@ impl Model {
     pub fn new(extended_types: bool) -> Self {
         let mut model = Self {
             znodes: Znodes::default(),
-            sessions: SortedMap::new(),
+            sessions: BTreeMap::new(),
             granted: BTreeMap::new(),
             session_events: VecDeque::new(),
             totals: Totals { znodes: 4, ..Totals::default() },

@@ -37,7 +37,6 @@ mod scaling;
 mod service;
 mod timeouts;
 
-use crate::base::sorted::SortedMap;
 use crate::spec::setup;
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -176,7 +175,7 @@ pub(crate) struct World<'a> {
     /// The closed ends of half-open connections.
     pub(crate) lost: Vec<End>,
     /// Connections opened from outside the simulation.
-    pub(crate) external_conns: SortedMap<ConnId, ExternalConn>,
+    pub(crate) external_conns: BTreeMap<ConnId, ExternalConn>,
     pub(crate) application: application::Application,
     /// Server configurations that override those derived from the spec.
     pub(crate) config_overrides: Vec<PeerConfig>,
@@ -266,7 +265,7 @@ impl<'a> World<'a> {
             over: None,
             relaxations: Relaxations::default(),
             lost: Vec::new(),
-            external_conns: SortedMap::new(),
+            external_conns: BTreeMap::new(),
             application: application::Application::default(),
             config_overrides: Vec::new(),
             // Building a store is costly, and only an impostor's differs from the others.

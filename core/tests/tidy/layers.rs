@@ -60,7 +60,6 @@ const MODULES: &[(&str, Layers)] = &[
     (
         "sim",
         &[
-            "base/sorted",
             "base/bisect base/digest base/keeper base/names base/rng base/time spec/catalogue \
              spec/effect check/answer check/ballot check/trigger scenario/json_position world/process",
             "base base/clock disk model spec check/coverage check/fact",

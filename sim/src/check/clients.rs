@@ -26,7 +26,6 @@ use super::reply_counts::ReplyCounts;
 use super::watch::Watches;
 use super::{Checked, broken, broken_by};
 use crate::base::keeper::{Call, PartResult, is_extension};
-use crate::base::sorted::SortedMap;
 use crate::check::fact::EarlierFact;
 use crate::check::fact::Kind;
 use crate::check::observe::Obs;
@@ -194,7 +193,7 @@ pub(super) struct Session {
 /// The state that the checks track for all simulated clients.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Clients {
-    conns: SortedMap<u64, Conn>,
+    conns: BTreeMap<u64, Conn>,
     pub(super) sessions: BTreeMap<i64, Session>,
     /// The newest zxid that any client knows of, from a reply, a watch event or a session expiry.
     known: Zxid,

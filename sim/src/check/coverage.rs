@@ -4,6 +4,7 @@
 //! The number and rarity of the tuples that runs reach show how well the generators explore the state space. Coverage
 //! does not guide the generators (`docs/simulator.md`).
 
+use std::collections::BTreeMap;
 use std::cmp::Ordering;
 use std::fmt;
 
@@ -11,7 +12,6 @@ use quorate_core::event::{Event, Port, Role};
 use quorate_core::ids::{Epoch, Zxid};
 use quorate_core::wire::packet::{kind, kind_name};
 
-use crate::base::sorted::SortedMap;
 use crate::spec::effect::Effect;
 
 const ROLES: &[&str] = &["recovering", "looking", "following", "observing", "leading"];
@@ -108,13 +108,13 @@ pub(crate) struct Recorder {
     servers: Vec<ServerState>,
     /// The highest committed zxid. `ends` holds the highest one of each epoch.
     tip: Zxid,
-    ends: SortedMap<Epoch, Zxid>,
+    ends: BTreeMap<Epoch, Zxid>,
     pub(crate) reached: Reached,
 }
 
 impl Recorder {
     pub(crate) fn new(servers: usize) -> Self {
-        let (servers, ends) = (vec![ServerState::default(); servers], SortedMap::new());
+        let (servers, ends) = (vec![ServerState::default(); servers], BTreeMap::new());
         Self { servers, tip: Zxid::ZERO, ends, reached: Reached::default() }
     }
 

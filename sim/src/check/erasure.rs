@@ -9,7 +9,6 @@ use quorate_core::event::Event;
 use quorate_core::ids::Zxid;
 use quorate_core::zab::payload_hash;
 
-use crate::base::sorted::SortedMap;
 use crate::disk::{SimDisk, formats};
 
 /// A record's zxid and hash.
@@ -31,7 +30,7 @@ struct Server {
 #[derive(Debug, Default)]
 pub(crate) struct Erasure {
     predecessors: BTreeMap<Record, Option<Record>>,
-    servers: SortedMap<usize, Server>,
+    servers: BTreeMap<usize, Server>,
 }
 
 impl Erasure {

@@ -4,13 +4,14 @@
 //! These checks run on every proposal, append, fsync, ACK, truncation, ACK(NEWLEADER) and recovery. Each costs O(1),
 //! apart from traversing uncommitted proposals.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use quorate_core::event::{CloseCause, Health, Role};
 use quorate_core::ids::{Epoch, Sid, Zxid};
 
 use super::proposals::{ProposalId, ProposalTree};
 use super::{Checked, broken, broken_by};
-use crate::base::sorted::SortedSet;
 use crate::check::fact::EarlierFact;
 use crate::check::fact::Kind;
 use crate::check::trigger::Exception;
@@ -22,7 +23,7 @@ pub(super) fn protocol_error(
     g: &ProposalTree,
     sid: Sid,
     (cause, what): (Option<CloseCause>, &str),
-    injected: &SortedSet<FaultKind>,
+    injected: &BTreeSet<FaultKind>,
 ) -> Checked {
     let occurred = |kinds: [FaultKind; 2]| kinds.iter().any(|kind| injected.contains(kind));
     let is_explained = match cause {

@@ -74,7 +74,7 @@ mod tests;
 mod tree;
 mod watch;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::Hash as _;
 use std::rc::Rc;
 
@@ -84,7 +84,6 @@ use quorate_core::ids::{Millis, SessionId, Sid, Zxid};
 use quorate_core::knob::Knob;
 use quorate_core::peer::Peer;
 
-use crate::base::sorted::{SortedMap, SortedSet};
 use crate::check::fact::EarlierFact;
 use crate::check::fact::Kind;
 use crate::check::observe::{Check, DiskFault, Down, Obs, Observation, Violation};
@@ -168,11 +167,11 @@ pub struct Checks {
     /// Set once the injected faults exceed the fault model. These checks then replace the others.
     outside: Option<outside::BeyondModel>,
     /// The server at the other end of each client connection.
-    servers: SortedMap<u64, usize>,
+    servers: BTreeMap<u64, usize>,
     /// Maps each machine that runs with another server's id to that server.
     identities: BTreeMap<usize, usize>,
     /// The kinds of faults that have occurred.
-    injected: SortedSet<FaultKind>,
+    injected: BTreeSet<FaultKind>,
     /// The server with a wrong quorum password, which all other servers must ignore.
     impostor: Option<usize>,
     /// Whether any server behaves as ZooKeeper's.
@@ -212,9 +211,9 @@ impl Checks {
             healed: liveness::Healed::default(),
             step_down_ms: spec.timing.tick_ms * spec.timing.sync_limit,
             outside: None,
-            servers: SortedMap::new(),
+            servers: BTreeMap::new(),
             identities: BTreeMap::new(),
-            injected: SortedSet::default(),
+            injected: BTreeSet::default(),
             impostor: crate::spec::setup::impostor(spec),
             is_mixed: !spec.topology.zookeeper.is_empty(),
             has_optional_logins: spec.topology.quorum_logins && spec.setting("quorum_server_requires") == Some(0),

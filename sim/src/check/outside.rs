@@ -16,7 +16,6 @@ use quorate_core::ids::{Epoch, Sid, Zxid};
 
 use super::proposals::{ProposalTree, Server};
 use super::{Checked, broken, broken_by};
-use crate::base::sorted::{SortedMap, SortedSet};
 use crate::check::fact::EarlierFact;
 use crate::check::fact::Kind;
 use crate::check::observe::Obs;
@@ -63,13 +62,13 @@ const REPORT_WITHIN_RECORDS: u32 = 3;
 /// The state of the checks that apply beyond the fault model.
 #[derive(Clone, Debug)]
 pub(super) struct BeyondModel {
-    servers: SortedMap<usize, ServerState>,
+    servers: BTreeMap<usize, ServerState>,
     /// Maps each machine that runs with another server's id to that server.
     identities: BTreeMap<usize, usize>,
     /// The quorum rule, over server ids.
     quorum: Quorum,
     /// For each epoch above `floor`, the ids that have acknowledged NEWLEADER.
-    joined: SortedMap<Epoch, SortedSet<usize>>,
+    joined: BTreeMap<Epoch, BTreeSet<usize>>,
     /// The highest epoch that began while the regular checks were active.
     floor: Epoch,
     /// Whether a duplicate server id is the only fault beyond the model, so no message to a leader was lost or
@@ -99,7 +98,7 @@ impl BeyondModel {
             servers: proposals.servers.iter().map(state).enumerate().collect(),
             identities: identities.clone(),
             quorum: proposals.quorum().clone(),
-            joined: SortedMap::new(),
+            joined: BTreeMap::new(),
             floor: proposals.servers.iter().map(|s| s.accepted.max(s.acked_epoch)).max().unwrap_or(0),
             // A clone leaves the fault model at once, so it is the first fault beyond it.
             check_distinct_ids: identities.iter().any(|(node, of)| node != of),

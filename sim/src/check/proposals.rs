@@ -5,7 +5,7 @@
 //! leader's log. A whole log is therefore a single index, a containment test only has to reach the newest committed
 //! ancestor, and no check compares two logs.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use quorate_core::event::{Health, Role};
@@ -14,7 +14,6 @@ use quorate_core::wire::txnlog::Record;
 
 use super::inherited::{self, InheritedConfig};
 use crate::base::bisect::partition_point_from_end;
-use crate::base::sorted::SortedMap;
 use crate::check::trigger::{Exception, Exceptions};
 use crate::spec::quorum::Quorum;
 
@@ -157,9 +156,9 @@ pub(super) struct ProposalTree {
     /// The number of copies that form a quorum, if the quorum is a simple majority.
     majority: Option<u32>,
     /// Established leaders, by epoch.
-    pub(super) leaders: SortedMap<Epoch, usize>,
+    pub(super) leaders: BTreeMap<Epoch, usize>,
     /// For each epoch, the first server that made it durable as currentEpoch, and the end of its log at that time.
-    pub(super) opened: SortedMap<Epoch, (usize, ProposalId)>,
+    pub(super) opened: BTreeMap<Epoch, (usize, ProposalId)>,
     /// The highest zxid counter allowed in an epoch.
     pub(super) epoch_len: u32,
     /// Whether all servers write digests.
@@ -237,8 +236,8 @@ impl ProposalTree {
             active_version: 0,
             reconfig: false,
             joins: false,
-            leaders: SortedMap::new(),
-            opened: SortedMap::new(),
+            leaders: BTreeMap::new(),
+            opened: BTreeMap::new(),
             epoch_len: u32::MAX - 1,
             digests: true,
             exceptions: Exceptions::default(),

@@ -1,16 +1,17 @@
 //! Counts the checked replies by operation and result. A run that exercises few operations proves little.
 
+use std::collections::BTreeMap;
+
 use quorate_core::error::ErrorCode;
 use quorate_core::wire::client::{EventKind, MultiResult, Request, Response};
 use quorate_core::wire::opcode::{Opcode, ReadOp, WriteOp};
 
 use super::clients::{ExpectedReply, PendingRequest, Reply};
 use crate::base::keeper::{Call, Part, PartResult};
-use crate::base::sorted::SortedMap;
 
 /// The number of checked replies by operation name and error code (0 for success).
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct ReplyCounts(SortedMap<(&'static str, i32), u64>);
+pub struct ReplyCounts(BTreeMap<(&'static str, i32), u64>);
 
 /// The name of an opcode (docs/protocol/client.md 3).
 const fn name(code: i32) -> &'static str {

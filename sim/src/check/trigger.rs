@@ -1,10 +1,9 @@
 //! Counts how often runs trigger each rule of the protocol monitor, each knob and each exception to a check.
 
+use std::collections::BTreeMap;
 use std::cell::Cell;
 use std::hash::{Hash, Hasher};
 use std::panic::RefUnwindSafe;
-
-use crate::base::sorted::SortedMap;
 
 macro_rules! exceptions {
     ($($variant:ident $name:literal $reason:literal,)*) => {
@@ -93,7 +92,7 @@ pub enum TriggerKind {
 
 /// The counts of one or more runs. What was never triggered is absent.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Triggers(SortedMap<(TriggerKind, &'static str), u64>);
+pub struct Triggers(BTreeMap<(TriggerKind, &'static str), u64>);
 
 impl Triggers {
     /// Adds `count` to the count of `name`.

@@ -13,7 +13,6 @@ use quorate_core::wire::records::{Acl, Id, perm};
 
 use super::{Checked, broken, broken_by};
 use crate::base::bisect::partition_point_from_end;
-use crate::base::sorted::SortedMap;
 use crate::check::fact::EarlierFact;
 use crate::check::fact::Kind;
 use crate::model::{Change, Model, parent_of, permits};
@@ -129,7 +128,7 @@ impl ConnWatches {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Watches {
     at: BTreeMap<Rc<str>, BTreeSet<(u64, Mode)>>,
-    owed: SortedMap<u64, ConnWatches>,
+    owed: BTreeMap<u64, ConnWatches>,
     recursive: usize,
 }
 

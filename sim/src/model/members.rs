@@ -1,6 +1,8 @@
 //! Models the validation of a reconfig, and the configuration that results (docs/membership.md;
 //! docs/protocol/client.md 4.1).
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use bytes::Bytes;
 use quorate_core::error::ErrorCode::{self, BadArguments, MarshallingError};
 use quorate_core::ids::Zxid;
@@ -9,7 +11,6 @@ use quorate_core::wire::records::{Id, perm};
 use quorate_core::wire::txn::Txn;
 
 use super::{Model, Settings, permits};
-use crate::base::sorted::{SortedMap, SortedSet};
 
 const CONFIG: &str = "/zookeeper/config";
 /// The most bytes in a request that is parsed before its permission is checked.
@@ -37,9 +38,9 @@ struct Server<'a> {
 /// The servers by id, and the group and the weight of those that have one.
 #[derive(Debug, Default)]
 struct Members<'a> {
-    servers: SortedMap<i64, Server<'a>>,
-    groups: SortedMap<i64, i64>,
-    weights: SortedMap<i64, i64>,
+    servers: BTreeMap<i64, Server<'a>>,
+    groups: BTreeMap<i64, i64>,
+    weights: BTreeMap<i64, i64>,
 }
 
 const fn require(holds: bool) -> Result<(), ErrorCode> {
@@ -72,7 +73,7 @@ impl<'a> Server<'a> {
     fn parse(line: &'a str) -> Result<Self, ErrorCode> {
         require(!line.contains(char::is_whitespace))?;
         let mut parts = line.split(';');
-        let (mut addresses, mut roles) = (Vec::new(), SortedSet::default());
+        let (mut addresses, mut roles) = (Vec::new(), BTreeSet::default());
         for address in parts.next().unwrap_or_default().trim_end_matches('|').split('|') {
             let (host, rest) = host(address)?;
             let fields: Vec<&str> = rest.split(':').collect();
@@ -92,8 +93,8 @@ impl<'a> Server<'a> {
         require(parts.all(str::is_empty))?;
         addresses.sort_unstable_by_key(|&(host, quorum, election)| (host.trim_matches(['[', ']']), quorum, election));
         addresses.dedup();
-        let server = Self { addresses, is_observer: roles.iter().any(|role| role == "observer"), clients };
-        let distinct: SortedSet<_> = server.peer_ports().collect();
+        let server = Self { addresses, is_observer: roles.contains("observer"), clients };
+        let distinct: BTreeSet<_> = server.peer_ports().collect();
         let handshake: usize = server.addresses.iter().map(|(host, _, port)| format!("{host}:{port}|").len()).sum();
         require(server.addresses.len() <= 8 && handshake <= 2048 + 1 && distinct.len() == 2 * server.addresses.len())?;
         Ok(server)
@@ -176,7 +177,7 @@ impl<'a> Members<'a> {
             let [key, line] = list(Some(entry), &['=']).collect::<Vec<_>>()[..] else { return Err(BadArguments) };
             let (id, server) = (number(key.rsplit('.').next().unwrap_or_default())?, Server::parse(line)?);
             self.servers.remove(&id);
-            let taken: SortedSet<_> = self.servers.values().flat_map(Server::own_ports).collect();
+            let taken: BTreeSet<_> = self.servers.values().flat_map(Server::own_ports).collect();
             require(server.serves_clients() && !server.own_ports().any(|address| taken.contains(&address)))?;
             self.servers.insert(id, server);
         }
@@ -186,7 +187,7 @@ impl<'a> Members<'a> {
     fn text(&self, version: Zxid) -> String {
         let mut lines: Vec<_> =
             self.servers.iter().map(|(id, server)| format!("server.{id}={}", server.text())).collect();
-        for group in self.groups.values().collect::<SortedSet<_>>().iter().copied() {
+        for group in self.groups.values().collect::<BTreeSet<_>>().iter().copied() {
             let ids: Vec<_> = self.groups.iter().filter(|(_, of)| *of == group).map(|(id, _)| id.to_string()).collect();
             lines.push(format!("group.{group}={}", ids.join(":")));
         }

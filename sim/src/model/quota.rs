@@ -1,13 +1,12 @@
 //! Models quotas (docs/protocol/client.md 10). Limits and usage are stored as text in znodes under /zookeeper/quota.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 
 use bytes::Bytes;
 use quorate_core::ids::Zxid;
 
 use super::{Model, Znode};
-use crate::base::sorted::SortedMap;
 
 const ROOT: &str = "/zookeeper/quota";
 const LIMITS: &str = "/zookeeper_limits";
@@ -66,17 +65,17 @@ impl Quota {
 
 /// Parses a text like `count=5,bytes=100=;byteHardLimit=200`. The last number for a key counts, and -1 unsets the keys
 /// in [`KINDS`].
-fn parse(text: Option<&[u8]>) -> SortedMap<&str, i64> {
+fn parse(text: Option<&[u8]>) -> BTreeMap<&str, i64> {
     let text = text.and_then(|text| std::str::from_utf8(text).ok()).unwrap_or_default();
     let pairs = text.split([',', ';']).filter_map(|pair| pair.split_once('='));
-    let mut values = SortedMap::new();
+    let mut values = BTreeMap::new();
     values.extend(pairs.filter_map(|(key, value)| Some((key, value.trim_end_matches('=').parse::<i64>().ok()?))));
     values.retain(|key, value| *value != -1 || !KINDS.iter().any(|(soft, hard)| key == soft || key == hard));
     values
 }
 
 /// Writes the text of a stats znode, which keeps the `other` keys that a client has put there.
-fn stats_text((count, bytes): (i64, i64), other: &SortedMap<&str, i64>) -> String {
+fn stats_text((count, bytes): (i64, i64), other: &BTreeMap<&str, i64>) -> String {
     let other: Vec<String> = other.iter().map(|(key, value)| format!(";{key}={value}")).collect();
     format!("count={count},bytes={bytes}{}{}", if other.is_empty() { "" } else { "=" }, other.concat())
 }
@@ -89,7 +88,7 @@ impl Model {
         covering.max_by_key(|(_, quota)| quota.top.len()).map(|(i, _)| i)
     }
 
-    fn values_at(&self, path: &str, at: i64) -> SortedMap<&str, i64> {
+    fn values_at(&self, path: &str, at: i64) -> BTreeMap<&str, i64> {
         parse(self.znodes.get(path).and_then(|node| node.at(at)?.data.as_deref()))
     }
 
@@ -125,7 +124,7 @@ impl Model {
                 self.quotas.all[i].is_plain_count = count > 0;
             }
             if is_stats && count > 0 {
-                self.write_usage(zxid, i, stats_text(self.usage(top), &SortedMap::new()));
+                self.write_usage(zxid, i, stats_text(self.usage(top), &BTreeMap::new()));
             }
         }
         let deepest = self.deepest_quota(path, zxid);

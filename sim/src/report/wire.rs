@@ -4,7 +4,7 @@
 //! Labels are decoded from the bytes as they were sent. Delivery is tracked by byte count: when bytes are queued,
 //! delivered or dropped, so are the messages that they contain.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 
 use quorate_core::event::Port;
@@ -18,7 +18,6 @@ use quorate_core::wire::packet::{ForwardedRequest, Packet, kind, kind_name};
 
 use super::describe::{describe_call, describe_request};
 use crate::base::keeper::{Call, XID_64_VERSION};
-use crate::base::sorted::SortedMap;
 use crate::base::time::Micros;
 use crate::check::fact::{Class, Fact, Kind, Origin, zxid_text};
 use crate::check::zookeeper::SNAPSHOT_END;
@@ -132,7 +131,7 @@ pub struct Wire {
     /// The time given to the next facts, in µs.
     pub now: Micros,
     servers: u32,
-    conns: SortedMap<u64, Conn>,
+    conns: BTreeMap<u64, Conn>,
     messages: u64,
     facts: Vec<Fact>,
 }

@@ -1,8 +1,9 @@
 //! The connections of an application that takes the place of the simulated clients, and the event loop that stops for
 //! it.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use super::World;
-use crate::base::sorted::{SortedMap, SortedSet};
 use crate::base::time::Micros;
 use crate::check::fact::Origin;
 use crate::check::observe::{Obs, Outcome};
@@ -40,12 +41,12 @@ pub enum Event {
 /// What the world knows of an application. It is empty in a run with simulated clients.
 #[derive(Debug, Default)]
 pub(crate) struct Application {
-    conns: SortedMap<ConnId, Observer>,
+    conns: BTreeMap<ConnId, Observer>,
     conns_opened: u64,
     /// The client of each session that the application takes to be alive.
-    sessions: SortedMap<SessionId, usize>,
+    sessions: BTreeMap<SessionId, usize>,
     /// The sessions that a fault ends as soon as they have a connection.
-    expiring: SortedSet<SessionId>,
+    expiring: BTreeSet<SessionId>,
     /// Whether a connection may have something to send that it could not send before.
     is_unblocked: bool,
     /// What the application has been told about each client's pause, and about the end of the faults.

@@ -13,7 +13,6 @@ use quorate_core::wire::opcode::Opcode;
 use quorate_core::wire::txn::TxnHeader;
 
 use super::World;
-use crate::base::sorted::SortedMap;
 use crate::base::time::Micros;
 use crate::check::trigger::Exception;
 use crate::world::network::ConnId;
@@ -32,11 +31,11 @@ struct Pinging {
 
 #[derive(Debug, Default)]
 pub(super) struct Expiries {
-    clients: SortedMap<usize, Pinging>,
+    clients: BTreeMap<usize, Pinging>,
     /// When a leader first declared each session expired.
     declared: BTreeMap<SessionId, Micros>,
     /// The proposals that close such a session.
-    closing: SortedMap<Zxid, SessionId>,
+    closing: BTreeMap<Zxid, SessionId>,
     /// The zxid at which each of those was committed.
     closed: BTreeMap<SessionId, Zxid>,
     /// Whether a server's clock has stood still or run at another rate.

@@ -1,7 +1,7 @@
 //! Checks seamless failover from outside the server: the rules of a hold (C15), that a planned transfer closes no
 //! connection (C13), and which connections were closed in good order (C16).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_core::error::CloseReason;
 use quorate_core::event::{Event, Port, Role, SyncKind};
@@ -11,7 +11,6 @@ use quorate_core::peer::Peer;
 use quorate_core::wire::txn::{decode_record, is_move_record};
 
 use super::World;
-use crate::base::sorted::{SortedMap, SortedSet};
 use crate::base::time::Micros;
 use crate::check::observe::Obs;
 use crate::spec::quorum::is_quorum_of;
@@ -47,13 +46,13 @@ struct Server {
 pub(super) struct Failover {
     servers: Vec<Server>,
     /// Each established epoch, with the epoch that its leader came from.
-    established: SortedMap<Epoch, Epoch>,
+    established: BTreeMap<Epoch, Epoch>,
     /// The newest move record of each session.
     moves: BTreeMap<SessionId, Zxid>,
     /// When a transfer was requested in a healthy ensemble, unless something else has happened since.
     pub(super) planned_at: Option<Micros>,
     /// The connections that a server has closed in good order, and that no fault has affected since.
-    orderly: SortedSet<ConnId>,
+    orderly: BTreeSet<ConnId>,
 }
 
 impl Failover {
@@ -61,10 +60,10 @@ impl Failover {
         let servers = vec![Server::default(); servers];
         Self {
             servers,
-            established: SortedMap::new(),
+            established: BTreeMap::new(),
             moves: BTreeMap::new(),
             planned_at: None,
-            orderly: SortedSet::default(),
+            orderly: BTreeSet::default(),
         }
     }
 

@@ -16,7 +16,6 @@ use quorate_core::wire::records::op;
 
 use super::World;
 use crate::base::keeper::Call;
-use crate::base::sorted::SortedMap;
 use crate::base::time::Micros;
 use crate::spec::{Limits, RunSpec, Setting};
 use crate::world::client::SentRequest;
@@ -67,7 +66,7 @@ pub(super) struct Fairness {
     is_only_cause: bool,
     turns: Vec<Turn>,
     /// For each client and rate limit: its connection, and when it sent the requests that were answered there.
-    answered: SortedMap<(usize, usize), (ConnId, VecDeque<Micros>)>,
+    answered: BTreeMap<(usize, usize), (ConnId, VecDeque<Micros>)>,
 }
 
 impl Fairness {
@@ -82,7 +81,7 @@ impl Fairness {
                 && l.outstanding >= default.outstanding
                 && l.client_output >= default.client_output,
             turns: (0..spec.servers()).map(|_| Turn::default()).collect(),
-            answered: SortedMap::new(),
+            answered: BTreeMap::new(),
         }
     }
 }

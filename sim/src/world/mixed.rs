@@ -1,10 +1,11 @@
 //! Runs the servers that stand in for ZooKeeper in a mixed ensemble. `crate::check::zookeeper` has their behaviour.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use quorate_core::event::{Event, Port, Role};
 use quorate_core::ids::Zxid;
 
 use super::World;
-use crate::base::sorted::{SortedMap, SortedSet};
 use crate::check::zookeeper::{QuorumLink, without_rounds};
 use crate::spec::RunSpec;
 use crate::world::network::ConnId;
@@ -12,17 +13,17 @@ use crate::world::network::ConnId;
 /// The ZooKeeper servers of a run and their connections.
 #[derive(Debug)]
 pub(super) struct Mixed {
-    pub(super) zookeepers: SortedSet<usize>,
-    links: SortedMap<ConnId, QuorumLink>,
+    pub(super) zookeepers: BTreeSet<usize>,
+    links: BTreeMap<ConnId, QuorumLink>,
     /// The ZooKeeper servers that have activated a reconfiguration since their last election.
-    reconfigured: SortedSet<usize>,
+    reconfigured: BTreeSet<usize>,
     newest_proposal: Zxid,
 }
 
 impl Mixed {
     pub(super) fn new(spec: &RunSpec) -> Self {
         let zookeepers = spec.topology.zookeeper.iter().filter_map(|name| crate::base::names::server(name)).collect();
-        Self { zookeepers, links: SortedMap::new(), reconfigured: SortedSet::default(), newest_proposal: Zxid::ZERO }
+        Self { zookeepers, links: BTreeMap::new(), reconfigured: BTreeSet::default(), newest_proposal: Zxid::ZERO }
     }
 
     pub(super) fn observe(&mut self, n: usize, event: &Event) {

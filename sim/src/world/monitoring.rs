@@ -1,6 +1,8 @@
 //! A simulated operator who polls the servers and sends them harmless commands. What a server reports must match the
 //! run (L13), and each command must have its effect (L12). One server is polled per tick.
 
+use std::collections::BTreeSet;
+
 use quorate_core::disk::inspect::snapshot_zxid;
 use quorate_core::event::{AdminCommand, Dir, Input, Port};
 use quorate_core::ids::Zxid;
@@ -8,7 +10,6 @@ use quorate_core::peer::Peer;
 
 use super::World;
 use crate::base::rng::{Purpose, Stream};
-use crate::base::sorted::SortedSet;
 use crate::base::time::Micros;
 use crate::spec::RunSpec;
 use crate::world::queue::SimEvent;
@@ -27,7 +28,7 @@ pub(super) struct Monitoring {
     /// The snapshot that was asked for last: the server, the zxid that it had applied, and the time.
     snapshot: Option<(usize, Zxid, Micros)>,
     /// The servers that were told to shed connections.
-    shedding: SortedSet<usize>,
+    shedding: BTreeSet<usize>,
     /// For each server, the proposals that it has made since it started or reset its statistics.
     pub(super) proposals: Vec<u64>,
 }
@@ -35,7 +36,7 @@ pub(super) struct Monitoring {
 impl Monitoring {
     pub(super) fn new(spec: &RunSpec) -> Self {
         let stream = Stream::new(spec.seed, Purpose::Spec, 103);
-        Self { stream, snapshot: None, shedding: SortedSet::default(), proposals: vec![0; spec.servers()] }
+        Self { stream, snapshot: None, shedding: BTreeSet::default(), proposals: vec![0; spec.servers()] }
     }
 
     pub(super) fn has_shed(&self, n: usize) -> bool {

@@ -10,7 +10,6 @@ use quorate_core::wire::opcode::WriteOp;
 use quorate_core::wire::txn::TxnHeader;
 
 use super::{Clients, Proposer};
-use crate::base::sorted::SortedMap;
 use crate::model::{ActiveMembers, Rules};
 
 /// What a transaction depends on besides the transactions before it.
@@ -39,7 +38,7 @@ pub(super) struct Server {
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Leaders {
-    servers: SortedMap<usize, Server>,
+    servers: BTreeMap<usize, Server>,
     /// The server that has proposed last.
     proposing: usize,
     proposals: BTreeMap<Zxid, Proposal>,

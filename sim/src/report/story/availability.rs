@@ -3,9 +3,10 @@
 //! A partitioned or paused leader believes that it serves until its timeout. Its clients wait from the moment of the
 //! fault, so the outage is measured from then.
 
+use std::collections::BTreeMap;
+
 use super::writes::STALL_MS;
 use super::{Disruption, InjectedFault, Outage, OutageReason};
-use crate::base::sorted::SortedMap;
 use crate::spec::quorum::Quorum;
 
 /// Tracks which servers serve and can reach each other.
@@ -16,11 +17,11 @@ pub(super) struct Availability {
     /// The id and epoch of the newest leader, while it leads.
     leader: Option<(u32, i64)>,
     /// The epoch in which each serving server serves.
-    serving: SortedMap<u32, i64>,
+    serving: BTreeMap<u32, i64>,
     /// The active pauses and partitions, by fault id.
-    disruptions: SortedMap<u64, Disruption>,
+    disruptions: BTreeMap<u64, Disruption>,
     /// The server of each client connection.
-    connections: SortedMap<u64, u32>,
+    connections: BTreeMap<u64, u32>,
     /// Whether there has ever been a quorum.
     started: bool,
     /// The start of the current outage.
@@ -38,9 +39,9 @@ impl Availability {
             quorum,
             reconnect_ms,
             leader: None,
-            serving: SortedMap::new(),
-            disruptions: SortedMap::new(),
-            connections: SortedMap::new(),
+            serving: BTreeMap::new(),
+            disruptions: BTreeMap::new(),
+            connections: BTreeMap::new(),
             started: false,
             down_since: None,
             had_clients: false,

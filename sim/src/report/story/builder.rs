@@ -1,6 +1,6 @@
 //! Builds a [`Story`] from timed events.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_core::ids::Zxid;
 
@@ -8,7 +8,6 @@ use super::availability::Availability;
 use super::reconnects::Reconnects;
 use super::writes::WriteLog;
 use super::{ExpiredSession, InjectedFault, Leader, Story};
-use crate::base::sorted::SortedMap;
 use crate::spec::quorum::Quorum;
 
 /// How a fault keeps servers from working together while they still believe that they are serving.
@@ -74,7 +73,7 @@ pub struct StoryBuilder {
     story: Story,
     now_ms: u64,
     /// The index in `story.faults` of each active fault, by id.
-    active: SortedMap<u64, usize>,
+    active: BTreeMap<u64, usize>,
     expired: BTreeSet<i64>,
     availability: Availability,
     reconnects: Reconnects,
@@ -93,7 +92,7 @@ impl StoryBuilder {
         Self {
             story: Story::default(),
             now_ms: 0,
-            active: SortedMap::new(),
+            active: BTreeMap::new(),
             expired: BTreeSet::new(),
             availability: Availability::new(quorum, reconnect_ms),
             reconnects: Reconnects::new(reconnect_ms),

@@ -11,7 +11,6 @@ use quorate_core::wire::txn::{Txn, decode_record};
 
 use super::{Disruption, Story, StoryBuilder, StoryEvent};
 use crate::base::names;
-use crate::base::sorted::{SortedMap, SortedSet};
 use crate::check::answer::error_of;
 use crate::check::observe::{Check, Obs, Observation, Violation};
 use crate::spec::quorum::Quorum;
@@ -47,14 +46,14 @@ pub struct StoryCheck {
     /// The client of each session, until it asks to close the session.
     owners: BTreeMap<SessionId, usize>,
     /// The clients whose next closeSession is how a scenario expires their session.
-    told_to_expire: SortedSet<usize>,
+    told_to_expire: BTreeSet<usize>,
     /// The sessions that a leader has decided to expire but has not yet proposed to close.
     expiring: BTreeSet<SessionId>,
     /// The proposed expiries. One counts only when it is applied, because an isolated leader cannot commit them.
-    proposed_expiries: SortedMap<Zxid, SessionId>,
+    proposed_expiries: BTreeMap<Zxid, SessionId>,
     /// The expiries after the fault period, by client. Clients abandon their sessions at the end of a run, so these
     /// count only if the client returns.
-    unnoticed_expiries: SortedMap<usize, Vec<(u64, SessionId)>>,
+    unnoticed_expiries: BTreeMap<usize, Vec<(u64, SessionId)>>,
 }
 
 impl StoryCheck {
@@ -76,10 +75,10 @@ impl StoryCheck {
             outside_fault_model: false,
             healed: None,
             owners: BTreeMap::new(),
-            told_to_expire: SortedSet::default(),
+            told_to_expire: BTreeSet::default(),
             expiring: BTreeSet::new(),
-            proposed_expiries: SortedMap::new(),
-            unnoticed_expiries: SortedMap::new(),
+            proposed_expiries: BTreeMap::new(),
+            unnoticed_expiries: BTreeMap::new(),
         }
     }
 

@@ -1,11 +1,11 @@
 //! Formats a [`Story`] in about ten lines.
 
+use std::collections::BTreeMap;
 use std::cmp::Reverse;
 use std::fmt;
 
 use super::{InjectedFault, Outage, OutageReason, Story};
 use crate::base::names;
-use crate::base::sorted::SortedMap;
 use crate::report::plain_text;
 
 /// The most leaders, faults, outages and sessions that are listed one by one.
@@ -93,7 +93,7 @@ impl Story {
             });
             return lines.collect();
         }
-        let mut counts: SortedMap<&str, usize> = SortedMap::new();
+        let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
         for fault in &self.faults {
             *counts.entry(&fault.kind).or_default() += 1;
         }

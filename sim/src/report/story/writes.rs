@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, VecDeque};
 use quorate_core::ids::{Epoch, Zxid};
 
 use super::{Interval, Outage, OutageReason, Timeline, Writes};
-use crate::base::sorted::SortedMap;
 
 /// How long clients must go without service, although there is a quorum, before that counts as an outage.
 pub(super) const STALL_MS: u64 = 1000;
@@ -20,7 +19,7 @@ pub(super) struct WriteLog {
     pub(super) totals: Writes,
     pub(super) timeline: Timeline,
     /// When each waiting write was sent, by connection. No queue is empty.
-    waiting: SortedMap<u64, VecDeque<u64>>,
+    waiting: BTreeMap<u64, VecDeque<u64>>,
     /// The time since which writes have been waiting and none was answered.
     silent_since: Option<u64>,
     /// The stall that ended last, while no write has been answered since: its clients only lost their connections.
@@ -31,9 +30,9 @@ pub(super) struct WriteLog {
     /// The number of answered writes by latency in ms.
     latencies: BTreeMap<u64, u64>,
     /// The zxids of the acknowledged writes that are not known to be lost, by epoch.
-    acknowledged: SortedMap<Epoch, Vec<Zxid>>,
+    acknowledged: BTreeMap<Epoch, Vec<Zxid>>,
     /// The last zxid before each epoch in its leader's history.
-    predecessors: SortedMap<Epoch, Zxid>,
+    predecessors: BTreeMap<Epoch, Zxid>,
     newest_epoch: Epoch,
 }
 
@@ -133,7 +132,7 @@ impl WriteLog {
         self.newest_epoch = epoch;
         let Some(history) = history else { return };
         let missing = self.missing_from(history);
-        for (epoch, zxids) in self.acknowledged.iter_mut() {
+        for (epoch, zxids) in &mut self.acknowledged {
             let before = zxids.len();
             if let Some(last) = missing(*epoch) {
                 zxids.retain(|zxid| *zxid <= last);
@@ -149,7 +148,7 @@ impl WriteLog {
     /// that ends at `end`. The function returns `None` for an epoch that is older than what is known of that history.
     fn missing_from(&self, end: Zxid) -> impl Fn(Epoch) -> Option<Zxid> + use<> {
         let ends = std::iter::successors(Some(end), |zxid| self.predecessors.get(&zxid.epoch()).copied());
-        let ends: SortedMap<Epoch, Zxid> = ends.map(|zxid| (zxid.epoch(), zxid)).collect();
+        let ends: BTreeMap<Epoch, Zxid> = ends.map(|zxid| (zxid.epoch(), zxid)).collect();
         move |epoch| ends.range(..=epoch).next_back().map(|(_, zxid)| *zxid)
     }
 

@@ -1,10 +1,11 @@
 //! Resolves roles such as `leader` to hosts at the moment when a step runs (docs/scenarios.md, "Servers and roles").
 
+use std::collections::BTreeMap;
+
 use quorate_core::event::Role;
 use quorate_core::ids::Epoch;
 
 use crate::base::names::hosts;
-use crate::base::sorted::SortedMap;
 use crate::base::time::Micros;
 use crate::spec::{At, FaultKind, FaultSpec, Host};
 use crate::world::World;
@@ -25,7 +26,7 @@ pub(crate) struct Roles {
     /// The server that each use of `leader` or `follower` stood for, oldest first.
     chosen: Vec<(Host, usize)>,
     /// The time at which each waiting step gives up, by whether it is a fault and by its index.
-    waiting: SortedMap<(bool, usize), Micros>,
+    waiting: BTreeMap<(bool, usize), Micros>,
 }
 
 impl Roles {

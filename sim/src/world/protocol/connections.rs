@@ -25,7 +25,6 @@ use quorate_core::wire::records::op;
 use quorate_core::wire::txn::TxnHeader;
 
 use super::{Judge, Packet, Step, rules};
-use crate::base::sorted::SortedMap;
 use crate::check::trigger::Exceptions;
 use crate::spec::{RunSpec, setup};
 use crate::world::World;
@@ -97,7 +96,7 @@ pub(super) struct Monitor {
 struct Ensemble {
     sessions: BTreeMap<SessionId, Session>,
     /// The session of each move record.
-    moves: SortedMap<Zxid, SessionId>,
+    moves: BTreeMap<Zxid, SessionId>,
     /// The highest zxid that may be committed: a leader has decided it, or inherited it.
     committed: Zxid,
 }

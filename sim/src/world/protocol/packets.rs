@@ -1,10 +1,11 @@
 //! Splits the bytes of quorum links into packets (docs/protocol/quorum.md). The codec in `core` is itself under test.
 
+use std::collections::BTreeMap;
+
 use quorate_core::ids::{LinkId, Zxid};
 use quorate_core::wire::packet::kind;
 use quorate_core::wire::quorum_auth::MAGIC;
 
-use crate::base::sorted::SortedMap;
 use crate::check::zookeeper::SNAPSHOT_END;
 
 /// A quorum packet, without its authentication ids.
@@ -88,11 +89,11 @@ fn packet<'a>(bytes: &mut &'a [u8]) -> Option<Packet<'a>> {
 
 /// The received and the sent stream of each quorum link, for each server.
 #[derive(Debug)]
-pub(super) struct Packets(Vec<SortedMap<LinkId, [Stream; 2]>>);
+pub(super) struct Packets(Vec<BTreeMap<LinkId, [Stream; 2]>>);
 
 impl Packets {
     pub(super) fn new(servers: usize) -> Self {
-        Self((0..servers).map(|_| SortedMap::new()).collect())
+        Self((0..servers).map(|_| BTreeMap::new()).collect())
     }
 
     pub(super) fn received(&mut self, n: usize, link: LinkId) -> &mut Stream {

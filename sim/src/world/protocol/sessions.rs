@@ -12,6 +12,8 @@ mod roles;
 mod timer;
 mod tree;
 
+use std::collections::BTreeMap;
+
 use quorate_core::Peer;
 use quorate_core::event::{Action, Event, Input, LinkEvent, Port, Role};
 use quorate_core::ids::{LinkId, Millis, Now, SessionId, Sid};
@@ -19,7 +21,6 @@ use quorate_core::jute::Reader;
 use quorate_core::wire::packet::{LearnerInfo, kind};
 
 use super::{Judge, Packet, Step, rules};
-use crate::base::sorted::SortedMap;
 use crate::world::World;
 use clients::{Answer, Clients};
 use leader::Leader;
@@ -162,7 +163,7 @@ struct Server {
     has_ticked: bool,
     /// A deadline that was still overdue after the latest ticks, and their number.
     overdue: (Millis, u32),
-    senders: SortedMap<LinkId, Sender>,
+    senders: BTreeMap<LinkId, Sender>,
     clients: Clients,
     leader: Option<Box<Leader>>,
     learner: Learner,

@@ -1,10 +1,10 @@
 //! Every transaction that a leader has proposed. The histories form a tree, so its last zxid determines a history.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use quorate_core::event::Event;
 use quorate_core::ids::{Epoch, Zxid};
-
-use crate::base::sorted::SortedMap;
 
 /// The proposals of one epoch.
 #[derive(Debug)]
@@ -17,7 +17,7 @@ struct Proposals {
 #[derive(Debug, Default)]
 pub(super) struct Ledger {
     /// `None` stands for an epoch from before the run, or for one that two servers have used.
-    epochs: SortedMap<Epoch, Option<Proposals>>,
+    epochs: BTreeMap<Epoch, Option<Proposals>>,
     /// The highest zxid that a leader has committed, or that may have been committed before the run.
     pub(super) committed: Zxid,
 }

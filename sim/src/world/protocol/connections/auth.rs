@@ -1,7 +1,7 @@
 //! The rules of client authentication (docs/protocol/client.md 9.1, 9.3).
 
 use core::net::IpAddr;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use quorate_core::config::PeerConfig;
 use quorate_core::error::ErrorCode;
@@ -12,7 +12,6 @@ use quorate_core::wire::records::op;
 
 use super::conn::{Conn, Request};
 use super::{Ctx, Rule, Server};
-use crate::base::sorted::SortedMap;
 
 /// The delays of the failures from one address in ms, after [`UNDELAYED_FAILURES`]. The last one repeats.
 const FAILURE_DELAYS_MS: [Millis; 5] = [100, 200, 400, 800, 1000];
@@ -60,7 +59,7 @@ enum Outcome {
 pub(super) struct Logins {
     last_nonce: Option<Nonce>,
     /// For each address, the time of its last failure and the number of failures in a row.
-    failures: SortedMap<IpAddr, (Millis, usize)>,
+    failures: BTreeMap<IpAddr, (Millis, usize)>,
 }
 
 impl Identity {

@@ -1,6 +1,6 @@
 //! The rules of confirmed contact (docs/failover.md), followed through PINGs, their echoes and CONTACT.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use quorate_core::config::Ensemble;
 use quorate_core::event::Event;
@@ -11,7 +11,6 @@ use quorate_core::wire::packet::kind;
 use super::conn::Bounds;
 use super::hold::Service;
 use super::{Ctx, Packet, Rule};
-use crate::base::sorted::SortedMap;
 use crate::spec::quorum::Quorum;
 
 /// A server's last confirmed contact.
@@ -22,7 +21,7 @@ pub(super) struct Contact {
     /// The lower bound after the current input. A server checks its deadlines before it handles an input.
     next_low: Millis,
     leadership: Option<Leadership>,
-    learners: SortedMap<LinkId, Learner>,
+    learners: BTreeMap<LinkId, Learner>,
     /// The link on which the current input has brought an echo.
     echoed: Option<LinkId>,
 }
@@ -33,7 +32,7 @@ struct Leadership {
     /// The quorums of each configuration that has been active or proposed.
     quorums: Vec<Quorum>,
     /// For each server, when the newest PING that it has echoed was sent.
-    confirmed: SortedMap<usize, Millis>,
+    confirmed: BTreeMap<usize, Millis>,
 }
 
 /// A learner of a leader or of an observer master.
@@ -58,7 +57,7 @@ const fn index(sid: Sid) -> usize {
 }
 
 /// Returns the latest time that a quorum has confirmed, given the time of each server.
-fn confirmed_by(quorum: &Quorum, times: &SortedMap<usize, Millis>, ctx: &Ctx<'_>) -> Option<Millis> {
+fn confirmed_by(quorum: &Quorum, times: &BTreeMap<usize, Millis>, ctx: &Ctx<'_>) -> Option<Millis> {
     let mut candidates: Vec<Millis> = times.values().copied().chain([ctx.now]).collect();
     candidates.sort_unstable();
     let has_confirmed = |server, at| server == index(ctx.cfg.sid) || times.get(&server) >= Some(&at);
@@ -131,7 +130,7 @@ impl Contact {
                 self.refresh_upper_bound(ctx);
                 let leads = *leader == ctx.cfg.sid && ctx.cfg.timing.failover_hold_ms > 0;
                 self.leadership =
-                    leads.then(|| Leadership { elected_at: ctx.now, quorums: Vec::new(), confirmed: SortedMap::new() });
+                    leads.then(|| Leadership { elected_at: ctx.now, quorums: Vec::new(), confirmed: BTreeMap::new() });
             }
             (Event::Established { .. }, Some(leadership)) => {
                 self.known.high = self.known.high.max(leadership.elected_at);

@@ -1,5 +1,7 @@
 //! The reference model of authentication between servers (docs/protocol/quorum.md 13).
 
+use std::collections::BTreeMap;
+
 use core::net::{IpAddr, SocketAddr};
 
 use quorate_core::config::{PeerConfig, QuorumSaslConfig};
@@ -9,7 +11,6 @@ use quorate_core::sasl::{Answer, TOKEN_MAX};
 
 use super::wire::{self, Status, Unread};
 use super::{Expected, Output, Rule};
-use crate::base::sorted::SortedMap;
 
 /// The time after which an address's failures are forgotten, in ms.
 const FAILURE_MEMORY_MS: Millis = 60_000;
@@ -53,9 +54,9 @@ pub(super) enum Passed {
 pub(super) struct Auth {
     rules: QuorumSaslConfig,
     limit_ms: Millis,
-    links: SortedMap<LinkId, Link>,
+    links: BTreeMap<LinkId, Link>,
     /// The time of each address's last failure, and the number of its failures in a row.
-    failures: SortedMap<IpAddr, (Millis, u32)>,
+    failures: BTreeMap<IpAddr, (Millis, u32)>,
     pub(super) passed: Vec<Passed>,
 }
 
@@ -64,8 +65,8 @@ impl Auth {
         Some(Self {
             rules: cfg.quorum_logins?,
             limit_ms: cfg.timing.tick_ms * cfg.timing.sync_limit,
-            links: SortedMap::new(),
-            failures: SortedMap::new(),
+            links: BTreeMap::new(),
+            failures: BTreeMap::new(),
             passed: Vec::new(),
         })
     }

@@ -1,5 +1,7 @@
 //! The reference model of a server's election connections (docs/protocol/quorum.md 2.1, 2.2).
 
+use std::collections::BTreeMap;
+
 use core::net::SocketAddr;
 use std::sync::Arc;
 
@@ -12,7 +14,6 @@ use quorate_core::message::VoterState;
 use super::pre_vote::Suspect;
 use super::wire::{self, Unread};
 use super::{Expected, Output, Rule};
-use crate::base::sorted::SortedMap;
 use crate::spec::quorum::Electorate;
 
 /// Stands for the id of a connection that the server is about to request.
@@ -57,13 +58,13 @@ pub(super) struct Links {
     pub(super) own_address: Arc<str>,
     members: Electorate,
     /// The quorum address of each candidate that votes must introduce.
-    pub(super) candidates: SortedMap<Sid, Arc<str>>,
+    pub(super) candidates: BTreeMap<Sid, Arc<str>>,
     reconfig: bool,
     authenticates: bool,
     handshake_ms: Millis,
-    remotes: SortedMap<Sid, Remote>,
+    remotes: BTreeMap<Sid, Remote>,
     /// The stage of each connection, and the start of its incomplete message.
-    links: SortedMap<LinkId, (Stage, Vec<u8>)>,
+    links: BTreeMap<LinkId, (Stage, Vec<u8>)>,
     /// When the server next looks at these timers. The timer may have been cancelled since it was set.
     pub(super) wake_at: Option<Millis>,
     /// The pre-votes that the current input has brought.
@@ -76,12 +77,12 @@ impl Links {
             me: cfg.sid,
             own_address: members.member(cfg.sid).map_or_else(|| "".into(), Member::election_list),
             members,
-            candidates: SortedMap::new(),
+            candidates: BTreeMap::new(),
             reconfig: cfg.features.reconfig,
             authenticates: cfg.quorum_logins.is_some_and(|logins| logins.learner_requires),
             handshake_ms: cfg.timing.tick_ms * cfg.timing.sync_limit,
-            remotes: SortedMap::new(),
-            links: SortedMap::new(),
+            remotes: BTreeMap::new(),
+            links: BTreeMap::new(),
             wake_at: None,
             pre_votes: Vec::new(),
         }

@@ -1,10 +1,10 @@
 //! What the voters have said about a suspected leader (docs/failover.md).
 
+use std::collections::BTreeMap;
+
 use quorate_core::election::links::Announcement;
 use quorate_core::ids::{Epoch, Millis, Sid, Zxid};
 use quorate_core::message::VoterState;
-
-use crate::base::sorted::SortedMap;
 
 /// The leader that a pre-vote names, and its epoch.
 pub(super) type Suspect = (Sid, Epoch);
@@ -12,8 +12,8 @@ pub(super) type Suspect = (Sid, Epoch);
 /// The latest messages of each server, with their times of arrival.
 #[derive(Debug, Default)]
 pub(super) struct PreVotes {
-    pub(super) suspects: SortedMap<Sid, (Millis, Suspect)>,
-    pub(super) states: SortedMap<Sid, (Millis, Announcement)>,
+    pub(super) suspects: BTreeMap<Sid, (Millis, Suspect)>,
+    pub(super) states: BTreeMap<Sid, (Millis, Announcement)>,
     /// This server's latest pre-vote, and its timeout in ms.
     pub(super) own: Option<(Suspect, Millis)>,
 }

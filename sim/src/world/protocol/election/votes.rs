@@ -1,6 +1,8 @@
 //! The reference model of voting (docs/protocol/quorum.md 2.4 to 2.6, 12). It keeps each voter's latest notification
 //! and counts them again for every decision.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use quorate_core::config::PeerConfig;
 use quorate_core::config::PeerOptions;
 use quorate_core::election::OwnHistory;
@@ -11,7 +13,6 @@ use quorate_core::message::Vote;
 use quorate_core::message::VoterState::{self, Following, Leading, Looking, Observing};
 
 use super::Rule;
-use crate::base::sorted::{SortedMap, SortedSet};
 use crate::spec::quorum::{Electorate, is_quorum_of, weight_in};
 
 const NO_CANDIDATE: Sid = Sid(i64::MIN);
@@ -65,14 +66,14 @@ pub(super) struct Votes {
     /// The server whose history an operator has told this one to take.
     backs: Option<Sid>,
     /// The latest notification of each voter that was counted in this election.
-    counted: SortedMap<Sid, Announcement>,
+    counted: BTreeMap<Sid, Announcement>,
     /// The latest notification of each voter that is LOOKING, counted or not.
-    present: SortedMap<Sid, Announcement>,
-    supporters: SortedSet<Sid>,
+    present: BTreeMap<Sid, Announcement>,
+    supporters: BTreeSet<Sid>,
     /// When each voter last told this leader that it is LOOKING.
-    looking_at: SortedMap<Sid, Millis>,
+    looking_at: BTreeMap<Sid, Millis>,
     /// When each voter's latest notification arrived in this election.
-    heard_at: SortedMap<Sid, Millis>,
+    heard_at: BTreeMap<Sid, Millis>,
     all_were_present: bool,
     has_seen_data: bool,
     quorum_since: Option<Millis>,
@@ -114,11 +115,11 @@ impl Votes {
             me: cfg.sid,
             knobs: options.knobs,
             backs: None,
-            counted: SortedMap::new(),
-            present: SortedMap::new(),
-            supporters: SortedSet::default(),
-            looking_at: SortedMap::new(),
-            heard_at: SortedMap::new(),
+            counted: BTreeMap::new(),
+            present: BTreeMap::new(),
+            supporters: BTreeSet::default(),
+            looking_at: BTreeMap::new(),
+            heard_at: BTreeMap::new(),
             all_were_present: false,
             has_seen_data: false,
             quorum_since: None,

@@ -1,20 +1,19 @@
 //! Every reconfiguration that was proposed in a run, and which logs contain it.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use quorate_core::config::Configuration;
 use quorate_core::ids::{Epoch, Zxid};
 
-use crate::base::sorted::{SortedMap, SortedSet};
-
 #[derive(Debug, Default)]
 pub(super) struct History {
     /// The configuration of each `reconfig` transaction.
-    pub(super) proposed: SortedMap<Zxid, Arc<Configuration>>,
+    pub(super) proposed: BTreeMap<Zxid, Arc<Configuration>>,
     /// The versions that a quorum has made final.
-    pub(super) committed: SortedSet<i64>,
+    pub(super) committed: BTreeSet<i64>,
     /// The last zxid before each established epoch.
-    bases: SortedMap<Epoch, Zxid>,
+    bases: BTreeMap<Epoch, Zxid>,
     /// Whether a zxid no longer identifies a log, because an epoch has begun twice or a server has run standalone.
     pub(super) is_forked: bool,
 }

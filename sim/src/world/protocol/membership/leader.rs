@@ -1,6 +1,6 @@
 //! The rules for a leader: the quorums that it needs, and how it proposes and commits a reconfiguration.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use quorate_core::config::{Configuration, Ensemble, MemberKind, RequestBounds};
@@ -12,7 +12,6 @@ use quorate_core::wire::records::op;
 use quorate_core::wire::txn::{Txn, decode_record};
 
 use super::Rule;
-use crate::base::sorted::SortedMap;
 use crate::spec::quorum::{Electorate, is_quorum_of, weight_in};
 use crate::world::protocol::Judge;
 use crate::world::protocol::packets::Packet;
@@ -74,7 +73,7 @@ pub(super) struct Term {
     pub(super) accepted: Sids,
     /// The servers that have acknowledged NEWLEADER.
     pub(super) synced: Sids,
-    learners: SortedMap<LinkId, Learner>,
+    learners: BTreeMap<LinkId, Learner>,
     outstanding: VecDeque<Proposal>,
     commit: Option<Commit>,
     /// The bodies of the `reconfig` requests that learners have forwarded in the current input.
@@ -96,7 +95,7 @@ impl Term {
             connected: own,
             accepted: own,
             synced: own,
-            learners: SortedMap::new(),
+            learners: BTreeMap::new(),
             outstanding: VecDeque::new(),
             commit: None,
             requests: Vec::new(),
@@ -289,7 +288,7 @@ fn requested_members(body: &[u8], active: &Ensemble) -> Option<Ensemble> {
     if let Some(lines) = new_members {
         return read(&lines);
     }
-    let mut members: SortedMap<Sid, _> = active.members.iter().map(|m| (m.sid, m.clone())).collect();
+    let mut members: BTreeMap<Sid, _> = active.members.iter().map(|m| (m.sid, m.clone())).collect();
     for id in leaving.iter().flat_map(|ids| ids.split(',')) {
         members.remove(&Sid(id.trim().parse().ok()?));
     }

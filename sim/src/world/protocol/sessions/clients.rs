@@ -1,11 +1,12 @@
 //! Follows the handshakes on a server's client connections, and notices requests that must touch their session.
 
+use std::collections::BTreeMap;
+
 use quorate_core::event::{Event, LinkEvent, Port};
 use quorate_core::ids::{LinkId, SessionId};
 use quorate_core::wire::records::op;
 
 use super::{Context, Rule, int_at, long_at};
-use crate::base::sorted::SortedMap;
 
 /// The first bytes of a connect request, which include its session id.
 const HEAD_LEN: usize = 29;
@@ -62,7 +63,7 @@ pub(super) enum Answer {
 
 #[derive(Debug, Default)]
 pub(super) struct Clients {
-    connections: SortedMap<LinkId, Connection>,
+    connections: BTreeMap<LinkId, Connection>,
     /// The resumption that the current input may complete.
     resuming: Option<Resumption>,
     /// The link and xid of the current input, if that is one request which counts as activity.

@@ -15,7 +15,6 @@ use super::clients::Clients;
 use super::reaper::Reaper;
 use super::timer::{Pause, Timer, check_first_expiry, next_tick};
 use super::{Context, Packet, Rule, Sender, int_at, long_at, sessions_in};
-use crate::base::sorted::SortedMap;
 use resumptions::{Question, Questions};
 
 /// The way by which a request reaches the leader.
@@ -87,7 +86,7 @@ enum Message {
 
 #[derive(Debug)]
 pub(super) struct Leader {
-    live: SortedMap<SessionId, Session>,
+    live: BTreeMap<SessionId, Session>,
     /// The sessions whose close is proposed and not applied, with its zxid.
     closing: BTreeMap<SessionId, Zxid>,
     /// Every proposed close, also of an unknown session.

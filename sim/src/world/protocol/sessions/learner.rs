@@ -1,6 +1,6 @@
 //! The shadow of what a learner tells its leader about sessions, and what it does with the responses.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use quorate_core::event::Role;
 use quorate_core::ids::{Millis, SessionId, Zxid};
@@ -9,7 +9,6 @@ use quorate_core::wire::records::op;
 
 use super::clients::{Clients, Resumption};
 use super::{Context, Packet, Rule, int_at, long_at, sessions_in, verdict_in};
-use crate::base::sorted::SortedMap;
 
 #[derive(Debug, Default)]
 pub(super) struct Learner {
@@ -19,7 +18,7 @@ pub(super) struct Learner {
     /// was last seen.
     possible: Vec<((SessionId, i32), Millis)>,
     /// The unanswered REVALIDATEs of each session. True stands for a client of this server, false for an observer.
-    asked: SortedMap<SessionId, VecDeque<bool>>,
+    asked: BTreeMap<SessionId, VecDeque<bool>>,
     /// The REVALIDATE that the current input must cause.
     to_ask: Option<(SessionId, i32)>,
     /// The leader's last responses about sessions, which the current input has delivered.

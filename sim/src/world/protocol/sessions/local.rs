@@ -1,12 +1,13 @@
 //! The shadow of a server's local sessions (docs/protocol/client.md 2.6).
 
+use std::collections::BTreeMap;
+
 use quorate_core::event::Role;
 use quorate_core::ids::SessionId;
 
 use super::clients::{Clients, Resumption};
 use super::timer::{Pause, Timer, check_first_expiry};
 use super::{Context, Rule};
-use crate::base::sorted::SortedMap;
 
 #[derive(Debug)]
 struct Session {
@@ -16,7 +17,7 @@ struct Session {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct LocalSessions(SortedMap<SessionId, Session>);
+pub(super) struct LocalSessions(BTreeMap<SessionId, Session>);
 
 impl LocalSessions {
     pub(super) fn begin_input(&mut self, pause: Pause, cx: &Context<'_, '_>) {

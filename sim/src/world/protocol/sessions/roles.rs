@@ -1,11 +1,12 @@
 //! The shadow of a server's way from one role to the next: backoff, transfer, read-only mode and shutdown.
 
+use std::collections::BTreeSet;
+
 use quorate_core::event::{Action, AdminCommand, Dir, DiskOp, Event, Halt, Health, JoinEvent, Port, Role};
 use quorate_core::ids::{LinkId, Millis, Sid};
 use quorate_core::wire::packet::kind;
 
 use super::{Context, Packet, Rule, long_at};
-use crate::base::sorted::SortedSet;
 
 /// The number of failed syncs that are retried at once, and the number over which the delay then grows to a tick.
 const PROMPT_RETRIES: Millis = 8;
@@ -53,7 +54,7 @@ pub(super) struct Roles {
     /// When the running election started, while it may lead to read-only mode.
     looking_since: Option<Millis>,
     /// The quorum links on which the server has spoken in its current role.
-    links: SortedSet<LinkId>,
+    links: BTreeSet<LinkId>,
     /// The failed syncs, and the conflicts and abstentions, since the server last served.
     failed_syncs: Bounds,
     standoffs: Bounds,

@@ -1,6 +1,7 @@
 //! Computes what recovery must find in a data directory (docs/protocol/storage.md 8 to 12). It shares no logic with
 //! `core`.
 
+use std::collections::BTreeMap;
 use std::cmp::Reverse;
 
 use bytes::Bytes;
@@ -10,7 +11,6 @@ use quorate_core::ids::{Epoch, Zxid};
 use quorate_core::wire::txn::decode_record;
 
 use super::history::checksum;
-use crate::base::sorted::SortedMap;
 use crate::disk::SimDisk;
 use crate::disk::formats::{self, Fields, Install, LOG_HEADER, LOG_START, Mark, Place, Record, State, Trust};
 
@@ -32,8 +32,8 @@ pub(super) struct Reads {
 /// only what the server has not read.
 #[derive(Debug, Default)]
 pub(super) struct Image {
-    pub(super) lengths: SortedMap<FileName, usize>,
-    pub(super) reads: SortedMap<FileName, Reads>,
+    pub(super) lengths: BTreeMap<FileName, usize>,
+    pub(super) reads: BTreeMap<FileName, Reads>,
 }
 
 impl Image {
