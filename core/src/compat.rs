@@ -4,6 +4,8 @@
 //! names.
 #![allow(missing_docs)]
 
+mod typed;
+
 pub(crate) mod root {
     pub use crate::DiskOpId as Ticket;
 
@@ -33,6 +35,7 @@ pub(crate) mod election_links {
 }
 
 pub(crate) mod event {
+    pub use super::typed::Messages;
     pub use crate::event::AuditEntry as Audited;
 }
 
@@ -41,7 +44,7 @@ pub(crate) mod ids {
 }
 
 pub(crate) mod message {
-    pub use crate::message::DecodedMessages as Known;
+    pub use super::typed::{Data, DecodedMessages, DecodedMessages as Known, Framed, Message};
 }
 
 pub(crate) mod mutant {

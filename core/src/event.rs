@@ -22,8 +22,6 @@ use crate::message::Framed;
 use crate::sasl;
 pub use cause::CloseCause;
 pub use join::JoinEvent;
-#[doc(hidden)]
-pub use outbox::Messages;
 pub use outbox::Outbox;
 
 #[doc(hidden)]
@@ -90,14 +88,12 @@ pub enum LinkEvent<'a> {
     },
     /// Bytes have arrived. They need not start or end at a message boundary.
     Bytes(&'a [u8]),
-    /// Bytes have arrived together with the already decoded messages in them, which the driver took from the sender's
-    /// [`Outbox::messages`]. The effect is the same as for `Bytes`, but decoding is skipped. This only works if the
-    /// sender runs in the same process.
+    /// The same as `Bytes`, for drivers of released versions that pass decoded messages too.
     #[doc(hidden)]
     Messages {
         /// The received bytes, as in `Bytes`.
         bytes: &'a [u8],
-        /// The decoded messages in order. The list may omit some of the messages in `bytes`.
+        /// Ignored.
         messages: &'a [Framed],
     },
     /// The connection was closed or could not be established. This is the last event of any connection that the core

@@ -317,8 +317,7 @@ pub struct Network {
     pub delay: Dist,
     /// Overrides of the delay for individual directions.
     pub links: Vec<LinkDelay>,
-    /// Whether servers receive each other's messages already decoded, along with the bytes. This changes neither the
-    /// run nor its run digest.
+    /// Has no effect: servers always decode the bytes that they receive.
     pub typed: bool,
 }
 

@@ -94,8 +94,6 @@ pub(crate) struct WorkloadState {
 #[derive(Debug, Default)]
 pub(crate) struct Counters {
     pub(crate) messages: u64,
-    /// The number of messages that servers received already decoded.
-    pub(crate) typed: u64,
     pub(crate) client_messages: u64,
     pub(crate) commits: u64,
 }
@@ -430,7 +428,7 @@ impl<'a> World<'a> {
             widened: self.relaxations.extra_recovery,
             messages: self.counters.messages,
             packets: self.nodes.iter().map(Node::packets).sum(),
-            typed: self.counters.typed,
+            typed: 0,
             client_messages: self.counters.client_messages,
             replies: self.clients.iter().map(|c| c.replies).sum(),
             end_ms: (self.now / 1000) as i64,
@@ -501,7 +499,6 @@ impl<'a> World<'a> {
         }
         let mut out = std::mem::take(&mut self.nodes[n].out);
         let incarnation = self.nodes[n].incarnation;
-        let mut messages = out.messages();
         for action in out.actions() {
             let effect = match action {
                 Action::Send { link, payload } => self.nodes[n]
@@ -515,8 +512,7 @@ impl<'a> World<'a> {
             let sent = match action {
                 Action::Send { payload, .. } => {
                     let shared = if let Payload::Shared(b) = payload { Some(b) } else { None };
-                    let (messages, from) = messages.of(payload);
-                    Sent { bytes: out.bytes_of(payload), shared, messages, from }
+                    Sent { bytes: out.bytes_of(payload), shared }
                 }
                 _ => Sent::bytes(&[]),
             };

@@ -11,8 +11,7 @@ use quorate_sim::{Options, RunSpec};
 #[test]
 fn deserialised_server_behaves_identically() {
     for seed in 0..60 {
-        let mut spec = RunSpec::seeded(seed);
-        spec.network.typed = false;
+        let spec = RunSpec::seeded(seed);
         let plain = quorate_sim::run(&spec, &mut Checks::new(&spec), Options::default());
         let mut steps = 0;
         let mut round_trip = |peer: &mut Peer, out: &mut Outbox| {

@@ -24,7 +24,6 @@ use crate::event::{CloseCause, Event, LinkEvent, Outbox, Port};
 use crate::hash::IdMap;
 use crate::ids::{LinkId, Millis, Now, Sid};
 use crate::jute::Reader;
-use crate::message::{DecodedMessages, Message};
 use crate::mutant::{Mutants, plant};
 use crate::quorum::Verifier;
 use crate::wire::inbuf::InBuf;
@@ -162,9 +161,7 @@ impl NotificationEncoder {
             return out.send_with(link, |buf| notification.encode(buf));
         }
         if self.config.len() <= COPY_MAX {
-            let Announcement { state, vote, round } = *announcement;
-            let message = || Message::Notification { state, vote, round };
-            return out.send_message(link, message, |buf| self.encode(announcement, buf));
+            return out.send_with(link, |buf| self.encode(announcement, buf));
         }
         if !self.many {
             let head = out.send_with(link, |buf| self.notification(announcement).encode_before_config(buf));
@@ -189,10 +186,7 @@ impl NotificationEncoder {
 
 /// Returns the length of the notification at the start of `buf`, including its length prefix, or `None` if it is
 /// incomplete.
-fn frame_len(buf: &[u8], known: Option<(&Message, usize)>) -> Result<Option<usize>, CloseReason> {
-    if let Some((Message::Notification { .. }, len)) = known {
-        return Ok(Some(len));
-    }
+fn frame_len(buf: &[u8]) -> Result<Option<usize>, CloseReason> {
     if buf.len() < 4 {
         return Ok(None);
     }
@@ -497,10 +491,7 @@ impl Links {
                     }
                 }
             }
-            LinkEvent::Bytes(bytes) => self.on_bytes(link, bytes, DecodedMessages::default(), ctx, deliver),
-            LinkEvent::Messages { bytes, messages } => {
-                self.on_bytes(link, bytes, DecodedMessages::new(messages), ctx, deliver);
-            }
+            LinkEvent::Bytes(bytes) | LinkEvent::Messages { bytes, .. } => self.on_bytes(link, bytes, ctx, deliver),
         }
     }
 
@@ -555,17 +546,15 @@ impl Links {
         &mut self,
         link: LinkId,
         bytes: &[u8],
-        known: DecodedMessages<'_>,
         ctx: &mut Ctx<'_>,
         deliver: &mut dyn FnMut(Sid, &Notification<'_>),
     ) {
         let Some(l) = self.links.get_mut(&link) else { return };
         let mut inbuf = core::mem::take(&mut l.inbuf);
-        let mut known = inbuf.known_in(known);
         let result = inbuf.process(bytes, |slice| {
             let mut used = 0;
             loop {
-                match self.on_frame(link, &slice[used..], known.at(used), ctx, deliver) {
+                match self.on_frame(link, &slice[used..], ctx, deliver) {
                     Ok(0) => return (used, Ok(())),
                     Ok(n) => used += n,
                     Err(why) => return (used, Err(why)),
@@ -595,7 +584,6 @@ impl Links {
         &mut self,
         link: LinkId,
         buf: &[u8],
-        known: Option<(&Message, usize)>,
         ctx: &mut Ctx<'_>,
         deliver: &mut dyn FnMut(Sid, &Notification<'_>),
     ) -> Result<usize, CloseReason> {
@@ -612,9 +600,9 @@ impl Links {
                 Ok(n)
             }
             LinkState::Channel(sid) => {
-                let Some(len) = frame_len(buf, known)? else { return Ok(0) };
+                let Some(len) = frame_len(buf)? else { return Ok(0) };
                 // A frame that is ignored counts as silence: after a corrupted length, every later frame may be one.
-                if let Some(n) = Notification::read(&buf[4..len], known).map_err(CloseReason::Undecodable)? {
+                if let Some(n) = Notification::decode(&buf[4..len]).map_err(CloseReason::Undecodable)? {
                     deliver(sid, &n);
                 } else if let Some(pre_vote) = PreVote::decode(&buf[4..len]) {
                     self.pre_votes.push((sid, pre_vote));

@@ -9,23 +9,6 @@ use serde::{Deserialize, Serialize};
 use super::{Action, DiskOp, Event, Lane, Payload, Port};
 use crate::error::CloseReason;
 use crate::ids::{DiskOpId, LinkId};
-use crate::message::{Framed, Message};
-
-/// A cursor over the decoded messages that an [`Outbox`] has kept.
-#[derive(Clone, Debug)]
-pub struct Messages<'a>(&'a [Framed]);
-
-impl<'a> Messages<'a> {
-    /// Returns the messages in the next payload, and the buffer offset at which the payload starts. The positions of
-    /// the messages are offsets in the same buffer.
-    pub fn of(&mut self, payload: &Payload) -> (&'a [Framed], usize) {
-        let (false, Payload::Inline(range)) = (self.0.is_empty(), payload) else { return (&[], 0) };
-        let here = self.0.iter().take_while(|m| m.end <= range.end).count();
-        let (these, later) = self.0.split_at(here);
-        self.0 = later;
-        (these, range.start)
-    }
-}
 
 /// The buffer capacity in bytes that an [`Outbox`] retains between steps. It is enough for a list of 100,000 children.
 const ARENA_RETAINED_BYTES: usize = 4 << 20;
@@ -41,9 +24,6 @@ pub struct Outbox {
     actions: Vec<Action>,
     #[serde(skip)]
     arena: Vec<u8>,
-    /// The sent messages with their positions in the arena, or `None` if the driver does not need them.
-    #[serde(skip)]
-    messages: Option<Vec<Framed>>,
     next_ticket: u64,
     next_link: u64,
 }
@@ -53,13 +33,6 @@ impl Outbox {
     #[must_use]
     pub fn new() -> Self {
         Self::default()
-    }
-    /// Creates an outbox that keeps the decoded messages as well as their bytes, for
-    /// [`LinkEvent::Messages`](super::LinkEvent::Messages).
-    #[must_use]
-    #[doc(hidden)]
-    pub fn with_messages() -> Self {
-        Self { messages: Some(Vec::new()), ..Self::default() }
     }
     /// Creates an empty outbox that continues this one's sequences of connection ids and disk operation ids.
     #[must_use]
@@ -80,19 +53,10 @@ impl Outbox {
             Payload::Shared(bytes) => bytes,
         }
     }
-    /// Returns a cursor over the sent messages, for use during one pass over the actions.
-    #[must_use]
-    #[doc(hidden)]
-    pub fn messages(&self) -> Messages<'_> {
-        Messages(self.messages.as_deref().unwrap_or_default())
-    }
     /// Discards the actions after the driver has performed them. The id counters are not reset.
     pub fn clear(&mut self) {
         self.actions.clear();
         self.arena.clear();
-        if let Some(messages) = &mut self.messages {
-            messages.clear();
-        }
         if self.arena.capacity() > ARENA_RETAINED_BYTES {
             self.arena.shrink_to(ARENA_RETAINED_BYTES);
         }
@@ -128,21 +92,6 @@ impl Outbox {
             self.actions.push(Action::Send { link, payload: Payload::Inline(start..end) });
         }
         end - start
-    }
-    /// Like [`Outbox::send_with`], but also records the message that `fill` encodes, if this outbox keeps messages.
-    #[doc(hidden)]
-    pub fn send_message(
-        &mut self,
-        link: LinkId,
-        message: impl FnOnce() -> Message,
-        fill: impl FnOnce(&mut Vec<u8>),
-    ) -> usize {
-        let sent = self.send_with(link, fill);
-        if let Some(messages) = &mut self.messages {
-            let end = self.arena.len();
-            messages.push(Framed { start: end - sent, end, message: message() });
-        }
-        sent
     }
     /// Sends a shared buffer without copying it.
     pub fn send_shared(&mut self, link: LinkId, bytes: Bytes) {

@@ -4,8 +4,6 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use crate::message::DecodedMessages;
-
 /// Received bytes that do not yet form a complete message.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct InBuf {
@@ -27,12 +25,6 @@ impl InBuf {
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.held.is_empty()
-    }
-    /// Returns the already decoded `messages` if their offsets are valid for the next [`InBuf::process`] call. Buffered
-    /// bytes would shift the offsets, so in that case no messages are returned.
-    #[must_use]
-    pub fn known_in<'a>(&self, messages: DecodedMessages<'a>) -> DecodedMessages<'a> {
-        if self.held.is_empty() { messages } else { DecodedMessages::default() }
     }
     /// Calls `decode` with the buffered bytes followed by `bytes`. `decode` returns how many bytes it consumed, and the
     /// rest is buffered.

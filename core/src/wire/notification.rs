@@ -9,7 +9,6 @@ use crate::error::DecodeError;
 use crate::ids::Epoch;
 use crate::ids::{Sid, Zxid};
 use crate::jute::{Put, Reader, frame};
-use crate::message::Message;
 pub use crate::message::{Vote, VoterState};
 
 #[doc(hidden)]
@@ -115,13 +114,6 @@ impl<'a> Notification<'a> {
         out.put_i64(self.round);
         out.put_i64(self.vote.epoch);
         out.put_i32(2);
-    }
-
-    /// Like [`Notification::decode`], but uses the already decoded message in `known` if there is one.
-    pub fn read(payload: &'a [u8], known: Option<(&Message, usize)>) -> Result<Option<Self>, DecodeError> {
-        let Some((Message::Notification { state, vote, round }, _)) = known else { return Self::decode(payload) };
-        let config = payload.get(CONFIG_OFFSET..);
-        Ok(Some(Self { state: *state, vote: *vote, round: *round, version: 2, config }))
     }
 
     /// Decodes the payload of a frame. Returns `Ok(None)` for a frame that should be skipped: it is too short, or has

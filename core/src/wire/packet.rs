@@ -7,7 +7,6 @@ use bytes::Bytes;
 use crate::error::DecodeError;
 use crate::ids::{Epoch, SessionId, Sid, Zxid};
 use crate::jute::{Put, Reader, put_fixed};
-use crate::message::{Data, Message};
 use crate::wire::records::Id;
 
 /// The numeric packet types.
@@ -156,14 +155,12 @@ pub struct Packet<'a> {
     pub data: Option<&'a [u8]>,
     /// The session's authenticated identities in a REQUEST. `None` is null on the wire.
     pub auth: Option<Vec<Id<'a>>>,
-    /// A shared buffer with the same content as `data`, if one already exists.
+    /// Unused. A decoded packet has `None` here.
     pub shared: Option<&'a Bytes>,
 }
 
 /// The number of bytes in a packet before its data.
 const HEAD: usize = 16;
-/// The number of bytes in a packet after its data, if it has no identities.
-const TAIL: usize = 4;
 /// The maximum total size in bytes of the identities in one REQUEST.
 const AUTH_MAX: usize = 1 << 20;
 
@@ -205,26 +202,6 @@ impl<'a> Packet<'a> {
                 ids.iter().for_each(|id| id.encode(out));
             }
         }
-    }
-
-    /// Like [`Packet::decode`], but uses the already decoded message and its length in `known` if there is one.
-    #[inline]
-    pub fn read(
-        buf: &'a [u8],
-        known: Option<(&'a Message, usize)>,
-        data_max: usize,
-    ) -> Result<Option<(Self, usize)>, DecodeError> {
-        if let Some((Message::Packet { kind, zxid, data }, len)) = known {
-            let (data, shared) = match data {
-                Data::None => (None, None),
-                Data::Inside => (buf.get(HEAD..len.saturating_sub(TAIL)), None),
-                Data::Shared(bytes) => (Some(&bytes[..]), Some(bytes)),
-            };
-            if data.is_none_or(|d| d.len() <= data_max) {
-                return Ok(Some((Self { kind: *kind, zxid: *zxid, data, auth: None, shared }, len)));
-            }
-        }
-        Self::decode(buf, data_max)
     }
 
     /// Decodes the packet at the start of `buf` and returns it with its length in bytes. Returns `Ok(None)` if it is

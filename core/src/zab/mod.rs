@@ -46,7 +46,6 @@ use crate::ids::Millis;
 use crate::ids::{Epoch, LinkId, Now, SessionId, Sid, Zxid};
 use crate::jute::Put;
 use crate::knob::Knobs;
-use crate::message::{Data, Message};
 use crate::mutant::plant;
 use crate::quorum::Verifier;
 use crate::request::QueuedRequest;
@@ -251,9 +250,7 @@ const COPY_MAX: usize = 4096;
 /// Sends a packet that carries a transaction. Returns the number of bytes queued.
 pub(crate) fn send_record(out: &mut Outbox, link: LinkId, packet_kind: i32, record: &Record) -> usize {
     if record.payload.len() <= COPY_MAX {
-        let (zxid, payload) = (record.zxid, &record.payload);
-        let message = || Message::Packet { kind: packet_kind, zxid, data: Data::Shared(payload.clone()) };
-        return out.send_message(link, message, |buf| Packet::new(packet_kind, zxid, Some(payload)).encode(buf));
+        return send_packet(out, link, packet_kind, record.zxid, Some(&record.payload));
     }
     let head = out.send_with(link, |buf| {
         buf.put_i32(packet_kind);
@@ -267,9 +264,7 @@ pub(crate) fn send_record(out: &mut Outbox, link: LinkId, packet_kind: i32, reco
 
 /// Sends a packet. Returns the number of bytes queued.
 pub(crate) fn send_packet(out: &mut Outbox, link: LinkId, packet_kind: i32, zxid: Zxid, data: Option<&[u8]>) -> usize {
-    let inside = if data.is_some() { Data::Inside } else { Data::None };
-    let message = || Message::Packet { kind: packet_kind, zxid, data: inside };
-    out.send_message(link, message, |buf| Packet::new(packet_kind, zxid, data).encode(buf))
+    out.send_with(link, |buf| Packet::new(packet_kind, zxid, data).encode(buf))
 }
 
 /// Sends the PROPOSAL and the COMMIT of one committed transaction. Returns the number of bytes queued.

@@ -14,7 +14,7 @@ use quorate_support::output::{self, usage};
 use crate::args::{Replay, Run};
 pub use crate::findings::{differences, file_of, save_failure};
 use crate::scenario_run::ScenarioRun;
-use crate::seed_run::{self, Connections};
+use crate::seed_run;
 use crate::shown::run_with_output;
 pub use crate::shown::write_diagram;
 use crate::suite::{self, Suite};
@@ -28,7 +28,7 @@ pub fn run(options: &Run) -> SimExit {
 
 pub(crate) fn run_with(options: &Run, generator: Version) -> SimExit {
     let mutant = options.common.mutant.as_deref();
-    let mut spec = match seed_run::generate(generator, options.seed, mutant) {
+    let spec = match seed_run::generate(generator, options.seed, mutant) {
         Ok(spec) => spec,
         Err(e) => return usage(&e),
     };
@@ -37,7 +37,6 @@ pub(crate) fn run_with(options: &Run, generator: Version) -> SimExit {
         return usage(&e);
     }
     let connections = options.common.connections;
-    spec.network.typed = connections == Connections::Typed;
     let (ran, diagram_written) =
         run_with_output(&spec, &format!("seed {}", options.seed), None, &options.shown, |shown| {
             seed_run::run_in_modes(&spec, connections, false, Options { reach: options.reach, ..shown })

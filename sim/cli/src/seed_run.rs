@@ -2,7 +2,7 @@
 
 use std::cell::RefCell;
 use std::panic::{self, AssertUnwindSafe};
-use std::sync::OnceLock;
+use std::sync::{Once, OnceLock};
 use std::time::{Duration, Instant};
 
 use quorate_core::mutant::Planted;
@@ -35,8 +35,10 @@ pub fn quiet_panics() {
     }));
 }
 
-const fn connection_mode(spec: &RunSpec) -> &'static str {
-    if spec.network.typed { "typed" } else { "encoded" }
+/// Says that `option` has no effect, once for all the runs of a command.
+pub(crate) fn note_typed_connections(option: &str) {
+    static NOTED: Once = Once::new();
+    NOTED.call_once(|| eprintln!("note: {option} has no effect: servers always decode the bytes that they receive"));
 }
 
 /// Returns the digest that identifies this binary in recordings, or 0 if the binary cannot be read.
@@ -95,29 +97,26 @@ pub fn run(spec: &RunSpec, trace: Option<&mut dyn FnMut(&str)>, record: bool) ->
     run_with_options(spec, Options { trace, record, ..Options::default() })
 }
 
-/// Runs `spec` with the given output options. If `spec.checks.twice` is set, repeats the run with the other connection
-/// mode and reports a violation unless the run digests match.
+/// Runs `spec` with the given output options. If `spec.checks.twice` is set, repeats the run and reports a violation
+/// unless the run digests match.
 pub fn run_with_options(spec: &RunSpec, options: Options<'_>) -> RunResult {
     run_counted(spec, options, &mut Triggers::default())
 }
 
 fn run_counted(spec: &RunSpec, options: Options<'_>, triggers: &mut Triggers) -> RunResult {
+    if spec.network.typed {
+        note_typed_connections(r#"the scenario key "typed""#);
+    }
     let mut ran = once(spec, options, triggers);
     if !spec.checks.twice || ran.failed() {
         return ran;
     }
-    let mut other = spec.clone();
-    other.network.typed = !spec.network.typed;
-    let again = once(&other, Options::default(), &mut Triggers::default());
+    let again = once(spec, Options::default(), &mut Triggers::default());
     let digest = |ran: &RunResult| ran.outcome.as_ref().map_or(0, |o| o.digest);
     let (first, second) = (digest(&ran), digest(&again));
     ran.took += again.took;
     if first != second {
-        let (way, before) = (connection_mode(&other), connection_mode(spec));
-        let text = format!(
-            "the run is not deterministic: its digest is {second:#018x} with {way} connections, but was \
-             {first:#018x} with {before} connections"
-        );
+        let text = format!("the run is not deterministic: its digest is {second:#018x}, but was {first:#018x} before");
         let at_ms = ran.outcome.as_ref().map_or(0, |o| o.end_ms);
         let violation = Violation { invariant: DETERMINISM, at_ms, node: None, text, earlier: None };
         if let Some(outcome) = &mut ran.outcome {
@@ -130,8 +129,8 @@ fn run_counted(spec: &RunSpec, options: Options<'_>, triggers: &mut Triggers) ->
     ran
 }
 
-/// Runs `spec` in each connection mode, twice per mode if `twice` is set. Returns the first result, marked as
-/// nondeterministic if a later run differs.
+/// Runs `spec`, and again if `twice` is set. Returns the first result, marked as nondeterministic if the second differs.
+/// `connections` has no effect.
 pub fn run_in_modes(spec: &RunSpec, connections: Connections, twice: bool, options: Options<'_>) -> RunResult {
     count_in_modes(spec, connections, twice, options).0
 }
@@ -143,32 +142,27 @@ pub(crate) fn count_in_modes(
     twice: bool,
     options: Options<'_>,
 ) -> (RunResult, Triggers) {
+    if connections != Connections::Encoded {
+        note_typed_connections("--connections");
+    }
     let mut triggers = Triggers::default();
-    let times = if twice { 2 } else { 1 };
-    let mut modes = connections.typed_modes().iter().flat_map(|typed| std::iter::repeat_n(*typed, times));
-    let mut spec = spec.clone();
-    spec.network.typed = modes.next().unwrap_or_default();
-    let mut ran = run_counted(&spec, options, &mut triggers);
-    for typed in modes {
-        spec.network.typed = typed;
-        if ran.verdict != DETERMINISM {
-            compare(&mut ran, &run(&spec, None, false), connection_mode(&spec));
-        }
+    let mut ran = run_counted(spec, options, &mut triggers);
+    if twice && ran.verdict != DETERMINISM {
+        compare(&mut ran, &run(spec, None, false));
     }
     (ran, triggers)
 }
 
 /// Marks `ran` as nondeterministic if `again` differs. That verdict replaces any other, because a result that cannot be
 /// reproduced proves nothing.
-fn compare(ran: &mut RunResult, again: &RunResult, way: &str) {
+fn compare(ran: &mut RunResult, again: &RunResult) {
     let text = |r: &RunResult| match &r.outcome {
         Some(o) => format!("{}, digest {:#018x}", r.verdict, o.digest),
         None => format!("{} ({})", r.verdict, r.violation.as_ref().map_or("", |v| &v.text)),
     };
     let (first, second) = (text(ran), text(again));
     if first != second {
-        let text =
-            format!("the seed is not deterministic: first run: {first}; repeat with connections {way}: {second}");
+        let text = format!("the seed is not deterministic: first run: {first}; second run: {second}");
         ran.verdict = DETERMINISM;
         ran.violation = Some(Violation { invariant: DETERMINISM, at_ms: 0, node: None, text, earlier: None });
     }
@@ -278,12 +272,12 @@ mod tests {
     #[test]
     fn two_runs_that_differ_are_a_failure() {
         let spec = spec_of(3, None).unwrap();
-        let mut ran = run_in_modes(&spec, Connections::Both, true, Options::default());
+        let mut ran = run_in_modes(&spec, Connections::default(), true, Options::default());
         assert_eq!(ran.verdict, "pass");
         let other = run(&spec_of(4, None).unwrap(), None, false);
-        compare(&mut ran, &other, "typed");
+        compare(&mut ran, &other);
         assert_eq!((ran.verdict, ran.failed()), ("determinism", true));
-        assert!(ran.violation.unwrap().text.contains("connections typed: pass"));
+        assert!(ran.violation.unwrap().text.contains("second run: pass"));
         assert_eq!(SimExit::of(ran.verdict), SimExit::Determinism);
     }
 }

@@ -4,8 +4,8 @@
 //! The number and rarity of the tuples that runs reach show how well the generators explore the state space. Coverage
 //! does not guide the generators (`docs/simulator.md`).
 
-use std::collections::BTreeMap;
 use std::cmp::Ordering;
+use std::collections::BTreeMap;
 use std::fmt;
 
 use quorate_core::event::{Event, Port, Role};

@@ -564,7 +564,7 @@ pub struct Outcome {
     /// The number of quorum packets (PROPOSAL, ACK, COMMIT, PING, …) that servers read, excluding election messages and
     /// snapshot data.
     pub packets: u64,
-    /// The number of messages that servers received already decoded ([`crate::spec::Network::typed`]).
+    /// Always 0: servers receive no messages that are already decoded.
     pub typed: u64,
     /// The number of byte batches delivered from or to clients.
     pub client_messages: u64,

@@ -1,7 +1,7 @@
 //! Counts how often runs trigger each rule of the protocol monitor, each knob and each exception to a check.
 
-use std::collections::BTreeMap;
 use std::cell::Cell;
+use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
 use std::panic::RefUnwindSafe;
 

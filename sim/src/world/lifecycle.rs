@@ -1,7 +1,7 @@
 //! Starts and stops the processes on the simulated machines.
 
 use quorate_core::config::PeerConfig;
-use quorate_core::event::{Outbox, Port};
+use quorate_core::event::Port;
 use quorate_core::peer::Peer;
 
 use super::World;
@@ -82,9 +82,6 @@ impl World<'_> {
         self.running = Some(n);
         let server = || Process::Server(Box::new(Peer::with_options(cfg, options, now)));
         let mut process = script.map_or_else(server, Process::Script);
-        if self.spec.network.typed {
-            self.nodes[n].out = Outbox::with_messages();
-        }
         self.note_ambiguous_tail(n);
         process.start(now, &mut self.nodes[n].out);
         self.nodes[n].process = Some(process);

@@ -499,7 +499,7 @@ impl World<'_> {
     fn deliver_to_server(&mut self, id: ConnId, d: usize, receiver: End, chunk: &Chunk) {
         let host = receiver.host as usize;
         let same = self.nodes[host].incarnation == receiver.incarnation;
-        let (bytes, messages) = (chunk.bytes(), chunk.messages());
+        let bytes = chunk.bytes();
         self.arrived(id, d, bytes);
         let Some(port) = self.net.get(id).filter(|c| c.ends[1 - d].alive).map(|c| c.port) else { return };
         if bytes.is_empty() || !same {
@@ -514,12 +514,7 @@ impl World<'_> {
             Port::Client => self.observe_client_bytes(id),
             Port::Election => {}
         }
-        self.counters.typed += messages.len() as u64;
-        let event = match messages {
-            [] => LinkEvent::Bytes(bytes),
-            _ => LinkEvent::Messages { bytes, messages },
-        };
-        self.step(host, Input::Link { link: receiver.link, event });
+        self.step(host, Input::Link { link: receiver.link, event: LinkEvent::Bytes(bytes) });
     }
 
     /// Handles data that arrives at a closed end, by sending a reset to the sender.

@@ -335,7 +335,7 @@ impl Network {
         if waits == Some(false)
             && let Some((at, newest)) = dir.chunks.back_mut()
         {
-            newest.append(sent);
+            newest.append(bytes);
             dir.last = dir.last.max(now + delay_more);
             *at = dir.last;
             self.report(id, d, bytes, || SendOutcome::whole(bytes));
@@ -347,7 +347,7 @@ impl Network {
             && let Some((_, newest)) = dir.chunks.back_mut()
             && newest.is_own()
         {
-            newest.append(sent);
+            newest.append(bytes);
             self.report(id, d, bytes, || SendOutcome::whole(bytes));
             return None;
         }

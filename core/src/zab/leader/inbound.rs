@@ -8,7 +8,6 @@ use crate::ids::SessionId;
 use crate::ids::{LinkId, Sid, Zxid};
 use crate::jute::Reader;
 use crate::lineage::{Claim, Samples};
-use crate::message::DecodedMessages;
 use crate::mutant::plant;
 use crate::request::QueuedRequest;
 use crate::session::Origin;
@@ -23,21 +22,14 @@ use crate::zab::leader::{Leader, Mode, Response};
 use crate::zab::{Ctx, Effect, packet_max};
 
 impl Leader {
-    pub(crate) fn on_bytes(
-        &mut self,
-        h: &mut Handler,
-        bytes: &[u8],
-        known: DecodedMessages<'_>,
-        ctx: &mut Ctx<'_>,
-    ) -> Result<(), CloseReason> {
+    pub(crate) fn on_bytes(&mut self, h: &mut Handler, bytes: &[u8], ctx: &mut Ctx<'_>) -> Result<(), CloseReason> {
         h.heard_ms = ctx.now.mono_ms;
         let max = packet_max(ctx.cfg);
         let mut inbuf = core::mem::take(&mut h.inbuf);
-        let mut known = inbuf.known_in(known);
         let result = inbuf.process(bytes, |slice| {
             let mut used = 0;
             loop {
-                match Packet::read(&slice[used..], known.at(used), max) {
+                match Packet::decode(&slice[used..], max) {
                     Ok(None) => return (used, Ok(())),
                     Err(e) => return (used, Err(CloseReason::Undecodable(e))),
                     Ok(Some((packet, n))) => {

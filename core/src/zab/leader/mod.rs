@@ -29,7 +29,6 @@ use crate::event::{Action, Event, LinkEvent, Port};
 use crate::hash::nth_random;
 use crate::ids::{Epoch, LinkId, Millis, SessionId, Sid, Zxid};
 use crate::knob::Knob;
-use crate::message::DecodedMessages;
 use crate::mutant::plant;
 use crate::quorum::Tally;
 use crate::wire::txnlog::Record;
@@ -513,9 +512,9 @@ impl Leader {
                 self.handlers.insert(link, Box::new(Handler::new(link, remote, ctx.now.mono_ms)));
             }
             LinkEvent::Proved { .. } => {}
-            LinkEvent::Bytes(bytes) => self.on_received(link, bytes, DecodedMessages::default(), ctx),
-            LinkEvent::Messages { bytes, messages } => {
-                self.on_received(link, bytes, DecodedMessages::new(messages), ctx)
+            LinkEvent::Bytes(bytes) | LinkEvent::Messages { bytes, .. } => {
+                self.with_handler(link, ctx, |leader, h, ctx| leader.on_bytes(h, bytes, ctx));
+                self.after_bytes(link, ctx);
             }
             LinkEvent::Closed => {
                 self.remember_contact(ctx);
@@ -555,11 +554,6 @@ impl Leader {
                 }
             }
         }
-    }
-
-    fn on_received(&mut self, link: LinkId, bytes: &[u8], known: DecodedMessages<'_>, ctx: &mut Ctx<'_>) {
-        self.with_handler(link, ctx, |leader, h, ctx| leader.on_bytes(h, bytes, known, ctx));
-        self.after_bytes(link, ctx);
     }
 
     /// Commits what a learner's packets allow. Also sends it UPTODATE if due: its handler was out of the map until now.

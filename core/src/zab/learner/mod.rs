@@ -29,7 +29,6 @@ use crate::error::CloseReason;
 use crate::event::{Action, CloseCause, Event, Health, LinkEvent, Port};
 use crate::ids::{Epoch, LinkId, Millis, SessionId, Sid, Zxid};
 use crate::jute::{Put, Reader};
-use crate::message::DecodedMessages;
 use crate::mutant::plant;
 use crate::session::TouchTable;
 use crate::wire::inbuf::InBuf;
@@ -265,13 +264,9 @@ impl Learner {
         match event {
             LinkEvent::Opened { .. } => self.send_learner_info(ctx),
             LinkEvent::Proved { .. } => {}
-            LinkEvent::Bytes(bytes) => {
+            LinkEvent::Bytes(bytes) | LinkEvent::Messages { bytes, .. } => {
                 self.hear(ctx.now.mono_ms);
-                self.on_bytes(bytes, DecodedMessages::default(), ctx);
-            }
-            LinkEvent::Messages { bytes, messages } => {
-                self.hear(ctx.now.mono_ms);
-                self.on_bytes(bytes, DecodedMessages::new(messages), ctx);
+                self.on_bytes(bytes, ctx);
             }
             LinkEvent::Drained(n) => {
                 if let Some(c) = &mut self.conn {
@@ -323,11 +318,10 @@ impl Learner {
         matches!(self.stage, Stage::Connecting { .. } | Stage::Accepting | Stage::Truncating(_) | Stage::Persisting(_))
     }
 
-    fn on_bytes(&mut self, bytes: &[u8], known: DecodedMessages<'_>, ctx: &mut Ctx<'_>) {
+    fn on_bytes(&mut self, bytes: &[u8], ctx: &mut Ctx<'_>) {
         let Some(conn) = &mut self.conn else { return };
         let max = packet_max(ctx.cfg);
         let mut inbuf = core::mem::take(&mut conn.inbuf);
-        let mut known = inbuf.known_in(known);
         let result = inbuf.process(bytes, |slice| {
             let mut used = 0;
             while used < slice.len() && !self.blocked() && self.conn.is_some() {
@@ -338,7 +332,7 @@ impl Learner {
                     }
                     continue;
                 }
-                match Packet::read(&slice[used..], known.at(used), max) {
+                match Packet::decode(&slice[used..], max) {
                     Ok(None) => break,
                     Err(e) => return (used, Err(CloseReason::Undecodable(e))),
                     Ok(Some((packet, n))) => {
@@ -390,7 +384,7 @@ impl Learner {
     fn resume_processing(&mut self, ctx: &mut Ctx<'_>) {
         // Time spent waiting for the local disk does not count against the leader.
         self.hear(ctx.now.mono_ms);
-        self.on_bytes(&[], DecodedMessages::default(), ctx);
+        self.on_bytes(&[], ctx);
     }
 
     fn on_packet(&mut self, p: &Packet<'_>, ctx: &mut Ctx<'_>) -> Result<(), CloseReason> {
@@ -495,7 +489,7 @@ impl Learner {
         if !is_next {
             return Err(GAP);
         }
-        let payload = p.shared.cloned().unwrap_or_else(|| ctx.history.copy_payload(payload));
+        let payload = ctx.history.copy_payload(payload);
         ctx.history.push(Record { zxid, payload });
         Ok(true)
     }

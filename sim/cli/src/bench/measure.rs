@@ -70,8 +70,7 @@ struct Timed {
     resident: u64,
 }
 
-fn timed(options: &SimBench, name: &str, mut spec: RunSpec) -> Result<Timed, String> {
-    spec.network.typed = options.typed;
+fn timed(name: &str, mut spec: RunSpec) -> Result<Timed, String> {
     // The thresholds are for the servers and the simulated world. The monitor models each server a second time.
     spec.checks.skip.extend(INVARIANTS.iter().filter(|id| id.starts_with('P')).map(|id| (*id).to_owned()));
     let spec = &spec;
@@ -103,16 +102,16 @@ struct Sum {
 
 /// Runs a campaign three times and returns the one with the median CPU time. The seeds are fixed, because the cost of a
 /// run depends on its faults.
-fn campaign(options: &SimBench, name: &str, spec_of: impl Fn(u64) -> RunSpec) -> Result<Sum, String> {
+fn campaign(name: &str, spec_of: impl Fn(u64) -> RunSpec) -> Result<Sum, String> {
     eprintln!("{name}: {SEEDS} runs, repeated three times");
-    let all = (0..3).map(|_| once(options, name, &spec_of)).collect::<Result<Vec<_>, _>>()?;
+    let all = (0..3).map(|_| once(name, &spec_of)).collect::<Result<Vec<_>, _>>()?;
     Ok(median_by(all, |sum| sum.cpu))
 }
 
-fn once(options: &SimBench, name: &str, spec_of: impl Fn(u64) -> RunSpec) -> Result<Sum, String> {
+fn once(name: &str, spec_of: impl Fn(u64) -> RunSpec) -> Result<Sum, String> {
     let mut sum = Sum::default();
     for seed in 1..=SEEDS {
-        let run = timed(options, name, spec_of(seed))?;
+        let run = timed(name, spec_of(seed))?;
         let o = &run.outcome;
         sum.runs += 1;
         sum.cpu += run.cpu;
@@ -162,8 +161,8 @@ fn mix(weights: &[(&str, u32)]) -> BTreeMap<String, u32> {
 }
 
 /// Measures the ratio of virtual time to CPU time at 100 operations per second, half of them writes.
-pub(super) fn ratio(options: &SimBench) -> Result<Vec<Row>, String> {
-    let sum = campaign(options, "ratio", |seed| usual(seed, 600, 60_000))?;
+pub(super) fn ratio(_: &SimBench) -> Result<Vec<Row>, String> {
+    let sum = campaign("ratio", |seed| usual(seed, 600, 60_000))?;
     Ok(vec![
         Row::new("simulated : real, 5 servers, 100 op/s", sum.per_cpu(sum.virtual_s), "x")
             .floor(Threshold::AtLeast(1000.0)),
@@ -176,8 +175,8 @@ pub(super) fn ratio(options: &SimBench) -> Result<Vec<Row>, String> {
 }
 
 /// Measures the ratio of virtual time to CPU time without client operations.
-pub(super) fn idle(options: &SimBench) -> Result<Vec<Row>, String> {
-    let sum = campaign(options, "idle", |seed| usual(seed, 3600, 0))?;
+pub(super) fn idle(_: &SimBench) -> Result<Vec<Row>, String> {
+    let sum = campaign("idle", |seed| usual(seed, 3600, 0))?;
     Ok(vec![
         Row::new("simulated : real, 5 servers, no operations", sum.per_cpu(sum.virtual_s), "x")
             .floor(Threshold::AtLeast(5000.0)),
@@ -215,12 +214,12 @@ fn median_by<T>(all: impl IntoIterator<Item = T>, cost: impl Fn(&T) -> Duration)
 }
 
 /// Raises the operation count until `spec` runs long enough to be measured, then returns the median of three runs.
-fn long_run(options: &SimBench, name: &str, mut spec: RunSpec) -> Result<Timed, String> {
+fn long_run(name: &str, mut spec: RunSpec) -> Result<Timed, String> {
     eprintln!("{name}");
     loop {
-        let run = timed(options, name, spec.clone())?;
+        let run = timed(name, spec.clone())?;
         if run.cpu >= MIN_CPU_TIME {
-            let others = [timed(options, name, spec.clone())?, timed(options, name, spec)?];
+            let others = [timed(name, spec.clone())?, timed(name, spec)?];
             return Ok(median_by([run].into_iter().chain(others), |run| run.cpu));
         }
         let factor = 1.2 * MIN_CPU_TIME.as_secs_f64() / run.cpu.as_secs_f64().max(0.01);
@@ -250,27 +249,27 @@ fn rates(what: &str, run: &Timed, messages: f64, commits: Option<f64>) -> Vec<Ro
 /// A message is a quorum packet (PROPOSAL, ACK, COMMIT, PING, REQUEST, …) that its receiver has decoded. A batch is
 /// what the simulated network delivers at once, like one socket read. With fewer clients the batches are smaller, so
 /// each packet costs more.
-pub(super) fn rate(options: &SimBench) -> Result<Vec<Row>, String> {
+pub(super) fn rate(_: &SimBench) -> Result<Vec<Row>, String> {
     let mut many = busy(5, 20, 50_000);
     many.workload.generate.pipeline = 16;
     let mut few = busy(5, 5, 50_000);
     few.workload.generate.pipeline = 1;
-    let mut rows = rates("5 servers, 20 clients", &long_run(options, "rate", many)?, 800_000.0, Some(60_000.0));
-    rows.extend(rates("5 clients, 1 request each", &long_run(options, "rate", few)?, 300_000.0, None));
+    let mut rows = rates("5 servers, 20 clients", &long_run("rate", many)?, 800_000.0, Some(60_000.0));
+    rows.extend(rates("5 clients, 1 request each", &long_run("rate", few)?, 300_000.0, None));
     Ok(rows)
 }
 
 /// Measures quorum messages delivered per CPU second with five voters and 995 observers.
-pub(super) fn observers(options: &SimBench) -> Result<Vec<Row>, String> {
+pub(super) fn observers(_: &SimBench) -> Result<Vec<Row>, String> {
     let mut spec = busy(5, 20, 2000);
     spec.topology.observers = 995;
     spec.workload.generate.pipeline = 16;
-    Ok(rates("1,000 servers (995 observers)", &long_run(options, "observers", spec)?, 300_000.0, None))
+    Ok(rates("1,000 servers (995 observers)", &long_run("observers", spec)?, 300_000.0, None))
 }
 
 /// Measures the cost of a minimal run, in which five servers elect a leader and one client sends one operation.
-pub(super) fn start(options: &SimBench) -> Result<Vec<Row>, String> {
-    let sum = campaign(options, "start", |seed| {
+pub(super) fn start(_: &SimBench) -> Result<Vec<Row>, String> {
+    let sum = campaign("start", |seed| {
         let mut spec = busy(5, 1, 1);
         spec.seed = seed;
         spec
@@ -290,7 +289,7 @@ pub(super) fn servers(options: &SimBench) -> Result<Vec<Row>, String> {
     let mut spec = busy(5, 1, 3);
     spec.topology.observers = options.servers - 5;
     eprintln!("servers: {}", options.servers);
-    let run = timed(options, "servers", spec)?;
+    let run = timed("servers", spec)?;
     let each = run.resident.saturating_sub(before) as f64 / f64::from(options.servers) / 1024.0;
     Ok(vec![
         Row::new(
@@ -327,7 +326,7 @@ pub(super) fn history(_: &SimBench) -> Result<Vec<Row>, String> {
 pub(super) fn scale(options: &SimBench) -> Result<Vec<Row>, String> {
     let voters = options.voters;
     eprintln!("scale: {voters} voters");
-    let run = timed(options, "scale", busy(voters, 3, 150))?;
+    let run = timed("scale", busy(voters, 3, 150))?;
     if run.outcome.commits < WRITES {
         return Err(format!("scale: only {} transactions were committed", run.outcome.commits));
     }

@@ -96,6 +96,9 @@ pub fn bench(options: &SimBench) -> SimExit {
         eprintln!("error: unknown measurement {name:?}; valid names: {}", names.join(" "));
         return SimExit::Usage;
     }
+    if options.typed {
+        crate::seed_run::note_typed_connections("--typed");
+    }
     let mut rows = Vec::new();
     for (name, measure) in MEASUREMENTS {
         if !options.only.is_empty() && !options.only.iter().any(|only| only == name) {

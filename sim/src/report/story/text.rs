@@ -1,7 +1,7 @@
 //! Formats a [`Story`] in about ten lines.
 
-use std::collections::BTreeMap;
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::fmt;
 
 use super::{InjectedFault, Outage, OutageReason, Story};

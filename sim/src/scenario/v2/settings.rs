@@ -156,7 +156,7 @@ pub(super) fn network() -> Shape {
     Shape::Object(vec![
         key("delay", latency(), "The one-way delay between any two hosts."),
         key("links", Shape::Object(link).list(), "Other delays for some directions."),
-        flag("typed", "Servers pass decoded messages to each other. This does not change the run."),
+        flag("typed", "Has no effect: servers always decode the bytes that they receive."),
     ])
 }
 

@@ -1,8 +1,8 @@
 //! Computes what recovery must find in a data directory (docs/protocol/storage.md 8 to 12). It shares no logic with
 //! `core`.
 
-use std::collections::BTreeMap;
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use quorate_core::config::PeerConfig;
