@@ -285,7 +285,7 @@ impl Destination {
 
     fn write_indexes(&mut self, cx: Context<'_>) -> Result<(), Error> {
         while let Some(full) = self.unindexed(cx).get(..cx.settings.tuning.index_segments) {
-            let bytes = serde_json::to_vec(full).expect("a segment has only strings as keys");
+            let bytes = serde_json_wasm::to_vec(full).expect("a segment has only strings as keys");
             let last = full[full.len() - 1].last;
             let name = self.naming(cx.store).name(Kind::Index, last);
             let file = Self::put(cx.store, name, &bytes, 0, &mut Checksum::default())?;

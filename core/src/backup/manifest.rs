@@ -80,7 +80,7 @@ fn check_name(name: &str) -> Result<(), Error> {
 
 impl Manifest {
     pub(super) fn encode(&self) -> Vec<u8> {
-        let body = serde_json::to_string(self).expect("a manifest has only strings and numbers as keys") + "\n";
+        let body = serde_json_wasm::to_string(self).expect("a manifest has only strings and numbers as keys") + "\n";
         format!("{MAGIC} {FORMAT} {}\n{body}", Checksum::of(body.as_bytes()).hex()).into_bytes()
     }
 
@@ -103,7 +103,7 @@ impl Manifest {
         if words.next() != Some(&*Checksum::of(body).hex()) {
             return Err(damaged("its checksum is wrong"));
         }
-        let manifest: Self = serde_json::from_slice(body).map_err(|e| damaged(&e.to_string()))?;
+        let manifest: Self = serde_json_wasm::from_slice(body).map_err(|e| damaged(&e.to_string()))?;
         let indexes = manifest.indexes.iter().map(|index| &index.file.name);
         indexes.chain(&manifest.obsolete).try_for_each(|name| check_name(name))?;
         Ok(manifest)
@@ -124,7 +124,7 @@ impl Manifest {
         for Index { file, .. } in &self.indexes {
             let mut bytes = Vec::new();
             read_verified(store, file, Checksum::default(), &mut |chunk| bytes.extend_from_slice(chunk))?;
-            let listed = serde_json::from_slice::<Vec<Segment>>(&bytes);
+            let listed = serde_json_wasm::from_slice::<Vec<Segment>>(&bytes);
             segments.extend(listed.map_err(|e| damaged(&format!("{}: {e}", file.name)))?);
         }
         segments.extend(self.segments.iter().cloned());
@@ -137,5 +137,45 @@ impl Manifest {
             return Err(damaged("its cursor is not at the end of the last range"));
         }
         Ok(catalog)
+    }
+}
+
+/// A program that uses this crate can infer these types. A dependency such as serde_json would make them ambiguous.
+///
+/// ```
+/// assert_eq!(Vec::<u8>::new(), []);
+/// assert_eq!(quorate_core::Outbox::new().actions().len(), "0".parse().unwrap());
+/// ```
+#[cfg(doctest)]
+struct TypeInference;
+
+#[cfg(test)]
+mod tests {
+    use alloc::vec;
+
+    use super::*;
+
+    /// Earlier releases read and write manifests with serde_json.
+    #[test]
+    fn serde_json_and_this_version_read_each_other() {
+        let text: String = ('\0'..='\u{ff}').chain(['\u{2028}', '\u{ffff}', '\u{10ffff}']).collect();
+        let manifest = Manifest {
+            generation: u64::MAX,
+            writer: Some(Writer { name: text, lease_ms: 0, id: None }),
+            written_at: Some(i64::MIN),
+            added_at: [(i64::MIN, -1), (0, 0), (i64::MAX, i64::MAX)].into(),
+            clock_steps: vec![ClockStep { after: Zxid(-1), from: 1, zxid: Zxid(i64::MAX), to: -2 }],
+            ..Manifest::default()
+        };
+        let expected = serde_json::to_value(&manifest).unwrap();
+        let written = manifest.encode();
+        let body = written.splitn(2, |byte| *byte == b'\n').last().unwrap();
+        assert_eq!(serde_json::from_slice::<serde_json::Value>(body).unwrap(), expected);
+
+        let mut later = expected.clone();
+        later["unknown"] = serde_json::json!({ "list": [1.5, null, true, "]}\"", {}], "number": -1 });
+        let body = format!("{later:#}");
+        let file = format!("{MAGIC} {FORMAT} {}\n{body}", Checksum::of(body.as_bytes()).hex());
+        assert_eq!(serde_json::to_value(Manifest::decode(file.as_bytes()).unwrap()).unwrap(), expected);
     }
 }
