@@ -7,6 +7,12 @@
 //!
 //! A step is a call to the state machine (tag, time, payload) followed by its result: 0 for no actions, or 1 and four
 //! bytes of the digest of all actions so far. The result is missing if the process died during the step.
+//!
+//! Format 5 adds the admin commands `Sync`, `DesiredSize` and `Leave` to format 4. Version 0.2.0 wrote them under the
+//! number 4, so they are read in any format.
+
+#[cfg(test)]
+mod samples;
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -22,7 +28,7 @@ use crate::codec::{Reader, put_bytes, put_number, put_signed};
 use crate::legacy;
 
 /// The first bytes of a recording that this build writes. The last byte is the format version.
-pub const MAGIC: &[u8; 16] = b"QUORATE-RECORD\n\x04";
+pub const MAGIC: &[u8; 16] = b"QUORATE-RECORD\n\x05";
 /// The format version that this build writes.
 pub const FORMAT: u8 = MAGIC[FAMILY.len()];
 /// The oldest released format version. This build reads it and all later ones.
@@ -99,14 +105,17 @@ impl Header {
         Self::decode_format(FORMAT, body).map(|(header, _)| header)
     }
 
-    /// Decodes the header frame of any released format. A setting that its writer did not know has the default value.
+    /// Decodes the header frame of any released format. A setting that its writer did not know has the default value,
+    /// or is off if it would change what the server does.
     pub(super) fn decode_format(format: u8, body: &[u8]) -> Option<(Self, PeerOptions)> {
         let recorded = if format < 4 {
             legacy::header(format, body)?
         } else {
             serde_json::from_slice(postcard::take_from_bytes::<(&str, u64)>(body).ok()?.1).ok()?
         };
-        let mut json = serde_json::json!({ "config": PeerConfig::default(), "proposed": null, "options": {} });
+        let mut config = PeerConfig::default();
+        config.timing.failover_hold_ms = 0;
+        let mut json = serde_json::json!({ "config": config, "proposed": null, "options": { "leader_timeout_ms": 0 } });
         overlay(&mut json, recorded);
         let mut header = Self::deserialize(&json).ok()?;
         header.config.proposed = Deserialize::deserialize(json.get("proposed")?).ok()?;
@@ -369,7 +378,6 @@ fn get_address(r: &mut Reader<'_>) -> Option<SocketAddr> {
 #[cfg(test)]
 mod tests {
     use quorate_core::config::{Configuration, Ensemble};
-    use quorate_core::sasl::{Answer, Token};
 
     use super::*;
 
@@ -386,64 +394,12 @@ mod tests {
     }
 
     #[test]
-    fn calls_round_trip() {
-        let disk = |result| Call::Input(Input::Disk { ticket: DiskOpId(300), result });
-        let link = |event| Call::Input(Input::Link { link: LinkId(LinkId::ACCEPTED + 9), event });
-        let login = |answer| Call::Input(Input::Login { link: LinkId(9), answer });
-        let calls = [
-            Call::Start,
-            Call::Flush,
-            Call::Input(Input::Tick),
-            link(LinkEvent::Opened { port: Port::Quorum, remote: "10.0.0.1:99".parse().unwrap() }),
-            link(LinkEvent::Opened { port: Port::Client, remote: "[fe80::1%3]:2181".parse().unwrap() }),
-            link(LinkEvent::Proved { scheme: "x509", id: "CN=Jürgen" }),
-            link(LinkEvent::Bytes(b"ruok")),
-            link(LinkEvent::Drained(1 << 30)),
-            link(LinkEvent::Closed),
-            disk(Ok(DiskReply::Done)),
-            disk(Ok(DiskReply::Data(Bytes::from_static(b"xyz")))),
-            disk(Ok(DiskReply::Files(vec![("log.1".into(), 1 << 40), ("ü".into(), 0)]))),
-            disk(Err(DiskError::Full)),
-            disk(Err(DiskError::NotFound)),
-            disk(Err(DiskError::Io("why".into()))),
-            Call::Input(Input::Admin(AdminCommand::ResetConnectionStats)),
-            Call::Input(Input::Admin(AdminCommand::HandOver(None))),
-            Call::Input(Input::Admin(AdminCommand::Shed(25))),
-            Call::Input(Input::Admin(AdminCommand::DesiredSize(Ok(3)))),
-            Call::Input(Input::Admin(AdminCommand::Leave)),
-            Call::Input(Input::Admin(AdminCommand::Sync)),
-            Call::Input(Input::Admin(AdminCommand::Resolve(quorate_core::event::Resolution::Keep))),
-            Call::Input(Input::Admin(AdminCommand::HandOver(Some(Sid(-3))))),
-            login(Answer::Continue(Token::from("nonce".to_owned()))),
-            login(Answer::Proved { name: "ü".into(), token: Token::default() }),
-            login(Answer::Refused("why".into())),
-        ];
-        let (mut out, mut last) = (Vec::new(), Now::default());
-        let mut now = Now { mono_ms: 1000, wall_ms: 1_795_585_419_908 };
-        let mut want = Vec::new();
-        for call in &calls {
-            now = Now { mono_ms: now.mono_ms + 3, wall_ms: now.wall_ms - 70 };
-            put_call(&mut out, now, call, &mut last);
-            want.push(format!("{:?}", (now, call)));
-        }
-        let (mut r, mut last) = (Reader(&out), Now::default());
-        for want in want {
-            assert_eq!(format!("{:?}", get_call(&mut r, &mut last).unwrap()), want);
-        }
-        assert!(r.0.is_empty());
-        // Input that is truncated at any point must fail without a panic.
-        for end in 0..out.len() {
-            let (mut r, mut last) = (Reader(&out[..end]), Now::default());
-            while !r.0.is_empty() && get_call(&mut r, &mut last).is_some() {}
-        }
-    }
-
-    #[test]
     fn a_header_survives_added_and_removed_settings() {
         let json = r#"{"version": "1", "build": 2, "begins": "Start", "steps_before": 0, "digest": 0,
             "now": {"mono_ms": 0, "wall_ms": 0}, "config": {"timing": {"tick_ms": 7, "of_a_later_release": 1}}}"#;
-        let header = Header::decode(&[b"\x011\x02", json.as_bytes()].concat()).unwrap();
+        let (header, options) = Header::decode_format(4, &[b"\x011\x02", json.as_bytes()].concat()).unwrap();
         assert_eq!((header.config.timing.tick_ms, header.config.timing.sync_limit), (7, 5));
+        assert_eq!((header.config.timing.failover_hold_ms, options.leader_timeout_ms), (0, 0));
     }
 
     #[test]

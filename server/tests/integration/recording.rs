@@ -254,13 +254,26 @@ fn recordings_of_every_format_open() {
             let report = json(&out);
             assert_eq!((&report["format"], &report["steps"]), (&format.into(), &steps.into()), "{report}");
             assert!(report["same_build"] == false && report["flaw"].is_null(), "{report}");
-            let diverged = format == 4 && report["verdict"] == "diverged";
-            assert_eq!(out.status.code(), Some(if diverged { 6 } else { 0 }), "{out:?}");
+            assert_eq!(out.status.code(), Some(0), "{out:?}");
             let page = fs::read_to_string(page).unwrap();
             assert!(page.contains("create /sample") && page.contains("recorded by another build"), "{file}");
             assert!(members == 0 || page.contains("NEWLEADER"), "{file}");
             let trace = String::from_utf8(replay(&file, &["--trace"]).stdout).unwrap();
             assert!(trace.contains("admin: Shutdown") && trace.contains("note: recorded by"), "{trace}");
+        }
+    }
+}
+
+#[test]
+fn recordings_with_the_inputs_of_format_5_open() {
+    for (name, format) in [("0.2.0/join", 4), ("format-5/inputs", 5)] {
+        let file = format!("{}/tests/vectors/releases/{name}.recording", env!("CARGO_MANIFEST_DIR"));
+        let out = replay(&file, &["--json"]);
+        assert_eq!(out.status.code(), Some(0), "{out:?}");
+        assert_eq!((&json(&out)["format"], &json(&out)["flaw"]), (&format.into(), &Value::Null), "{name}");
+        let trace = String::from_utf8(replay(&file, &["--trace"]).stdout).unwrap();
+        for command in ["Sync", "Leave", "Shutdown"] {
+            assert!(trace.contains(&format!("admin: {command}")), "{name} lacks {command}");
         }
     }
 }

@@ -158,9 +158,9 @@ impl Replayed {
              replayed. To replay them, use quorate {}, build {}",
             self.steps, self.version, self.build
         ));
-        // The digest of an older format also changes when a message is reworded, so a mismatch is not evidence of a
-        // bug.
-        self.record_failure(if self.format < FORMAT { "read" } else { "diverged" }, now, text);
+        // Releases act differently on purpose, so only a mismatch within one is evidence of a bug.
+        let is_this_release = self.version == version::QUORATE && self.format == FORMAT;
+        self.record_failure(if is_this_release { "diverged" } else { "read" }, now, text);
     }
 
     fn record_failure(&mut self, verdict: &'static str, now: Now, text: String) -> End {
@@ -436,9 +436,11 @@ mod tests {
         assert_eq!((other.verdict, other.at_step), ("diverged", Some(1)));
         assert!(other.text.unwrap().ends_with("start"));
         // The recording of another build is read to its end.
-        let other = with(&Header { build: header.build ^ 1, ..header }, &body);
+        let other = with(&Header { build: header.build ^ 1, ..header.clone() }, &body);
         assert_eq!((other.verdict, other.at_step, other.steps), ("diverged", Some(1), 2));
         assert!(other.notes[1].starts_with("another build made this recording"), "{:?}", other.notes);
+        let other = with(&Header { version: "9.9.9".into(), build: header.build ^ 1, ..header }, &body);
+        assert_eq!((other.verdict, other.at_step, other.steps), ("read", Some(1), 2));
     }
 
     #[test]
@@ -454,7 +456,7 @@ mod tests {
         let error = replay(&other_format, |_| None, 0, None, None).unwrap_err();
         let writer = format!("written by quorate {}, build {:016x}", header.version, header.build);
         assert!(
-            error.starts_with("the recording has format 1, but this version reads only formats 2 to 4")
+            error.starts_with("the recording has format 1, but this version reads only formats 2 to 5")
                 && error.contains(&writer),
             "{error}"
         );
