@@ -2,6 +2,7 @@
 #![cfg(not(feature = "mutants"))]
 
 mod bad_input;
+mod stored;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;

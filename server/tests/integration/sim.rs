@@ -153,6 +153,12 @@ fn failed_write_to_stdout_is_an_error() {
 }
 
 #[test]
+fn a_campaign_summary_of_an_earlier_release_is_read() {
+    let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/releases/0.2.0/campaign.json");
+    assert_eq!(lines(&sim_succeeds(&["merge", sample, "--json"]))[0]["runs"], 2);
+}
+
+#[test]
 fn shards_merge_to_the_campaign() {
     let dir = TempDir::new("shards");
     let part = |i: u32| {
