@@ -183,8 +183,9 @@ impl Disk {
         }
         self.described.clear();
         let target = snapshot_name(zxid, self.cfg.storage.compression);
+        // Recovery can only complete the installation if it finds the temporary files, so their names are synced too.
         let task = Task::new(TaskOutcome::Installed(zxid))
-            .step(write_log.unwrap_or_default())
+            .step(write_log.into_iter().flatten().chain([DiskOp::FsyncDir(Dir::Data)]).collect())
             .step(keep.unwrap_or_default())
             .step(self.mark.lower(Mark::default()))
             .step(write)

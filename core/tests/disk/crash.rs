@@ -227,6 +227,19 @@ fn interrupted(s: &mut Script) -> Result<(), PowerLoss> {
     s.settle()
 }
 
+/// A scenario in which the leader's snapshot is the server's first, because it could not write its own.
+fn first_snapshot_from_the_leader(s: &mut Script) -> Result<(), PowerLoss> {
+    s.rig.call(Disk::start);
+    s.settle()?;
+    s.accept(1);
+    s.current(1);
+    s.settle()?;
+    s.append(&[z(1, 1), z(1, 2)]);
+    s.settle()?;
+    s.install(z(1, 5));
+    s.settle()
+}
+
 /// Returns the survival patterns to try for `n` unsynced changes: every subset if `n` is small, otherwise all and none,
 /// plus some random patterns.
 fn choices(n: usize, seed: u64) -> Vec<Vec<u32>> {
@@ -383,6 +396,13 @@ fn sync_can_restart_after_an_interrupted_sync() {
     every_crash(&cfg, false, interrupted);
     cfg.storage.log_size_limit = 100;
     every_crash(&cfg, true, interrupted);
+}
+
+#[test]
+fn server_without_a_snapshot_survives_a_crash_during_an_installation() {
+    for bulk_first in [false, true] {
+        every_crash(&config(), bulk_first, first_snapshot_from_the_leader);
+    }
 }
 
 #[test]
