@@ -159,8 +159,9 @@ impl Clients {
             let by_clock = (cx.input.wall_ms << 16) & SEQUENCE;
             self.next_id = own.map(|session| (session.0 & SEQUENCE) + 1).fold(self.next_id.max(by_clock), i64::max);
         } else {
-            // The clients of held connections could not ping.
-            self.active = self.connected().collect();
+            // The clients of held connections could not ping. A connection is held only after its handshake.
+            let held = self.connections.values().filter(|conn| conn.stage == Stage::Live);
+            self.active = held.filter_map(|conn| Some((conn.session?, conn.timeout))).collect();
         }
     }
 
