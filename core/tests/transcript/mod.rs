@@ -4,8 +4,9 @@
 //! Every other line is a command. Its consequences run to completion in FIFO order while the clock is stopped. A script
 //! can delay three things: the bytes in one direction of a connection, a disk lane, and time.
 //!
-//! Servers have the default settings, with seamless failover. A script that depends on the absence of move records
-//! or of the additional PINGs, as in ZooKeeper's protocol, turns that off with `config failover=0`.
+//! Servers have the default settings, with seamless failover and fast detection. A script about the timeouts that apply
+//! without fast detection turns it off with `config detection=0`. One that depends on the absence of move records or of
+//! the additional PINGs, as in ZooKeeper's protocol, turns both off with `config failover=0`.
 //!
 //! Servers are identified by number. The script itself plays any member that is never started (`raw`): it spells out
 //! what that member sends, and the transcript shows what the member receives. This can reproduce any behaviour of a

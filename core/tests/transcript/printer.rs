@@ -47,6 +47,12 @@ impl DecodeState {
     }
 }
 
+/// Formats an election frame if it is a pre-vote (docs/protocol/quorum.md 19).
+fn pre_vote(frame: &[u8]) -> Option<String> {
+    let mut r = Reader::new(frame.strip_prefix(b"QRPV")?);
+    Some(format!("election pre-vote against leader {} of epoch {}", r.i64().ok()?, r.i64().ok()?))
+}
+
 /// A summary of the contents of a snapshot stream.
 #[derive(Default)]
 pub struct SnapshotSummary {
@@ -123,6 +129,9 @@ impl Tap {
             DecodeState::Election { hello: false } => {
                 let bad = |e| ("election", format!("election: bytes that are no frame ({e})"));
                 let Some(frame) = next_frame(buf, 1 << 20).map_err(bad)? else { return Ok(None) };
+                if let Some(line) = pre_vote(frame) {
+                    return Ok(Some((4 + frame.len(), Some(("prevote", line)))));
+                }
                 let line = match Notification::decode(frame) {
                     Ok(Some(n)) => format!("election {}", vote(&n)),
                     _ => format!("election: a frame of {} bytes that is no notification", frame.len()),
@@ -314,7 +323,10 @@ pub fn quorum(p: &Packet<'_>) -> String {
                 format!("{name} {} touches {}", p.zxid, list.join(", "))
             }
             Ok(_) => format!("{name} {}{}", p.zxid, if p.data.is_some() { " echo" } else { "" }),
-            Err(_) => broken("undecodable touches"),
+            Err(_) => match <[u8; 4]>::try_from(data) {
+                Ok(timeout) => format!("{name} {} timeout {} ms", p.zxid, i32::from_be_bytes(timeout)),
+                Err(_) => broken("undecodable touches"),
+            },
         },
         kind::REVALIDATE => {
             let mut r = Reader::new(data);
@@ -423,6 +435,7 @@ pub fn event(e: &Event) -> (&'static str, String) {
         Event::ConnectionsNotKept { connections, reason } => {
             ("state", format!("cannot keep {connections} connections: {}", reason.name()))
         }
+        Event::PreVoteWon(leader) => ("state", format!("has a quorum that gives up leader {leader}")),
         Event::TreeReplaced { zxid, .. } => ("events", format!("tree replaced, now at {zxid}")),
         Event::Applied { zxid, .. } => ("applied", format!("applied {zxid}")),
         Event::Decided(zxid) => ("applied", format!("decided {zxid}")),
@@ -437,9 +450,9 @@ pub fn event(e: &Event) -> (&'static str, String) {
 /// The categories of lines that are printed.
 pub struct Shown(pub BTreeSet<&'static str>);
 
-pub const CATEGORIES: [&str; 15] = [
+pub const CATEGORIES: [&str; 16] = [
     "election", "quorum", "ping", "client", "disk", "side", "reads", "events", "state", "closes", "opens", "sync",
-    "applied", "flow", "contact",
+    "applied", "flow", "contact", "prevote",
 ];
 
 impl Default for Shown {

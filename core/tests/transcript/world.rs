@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
 
-use quorate_core::config::PeerConfig;
+use quorate_core::config::{PeerConfig, PeerOptions};
 use quorate_core::error::{CloseReason, DiskError};
 use quorate_core::event::{Action, DiskOp, Event, Input, Lane, LinkEvent, Outbox, Port};
 use quorate_core::ids::{LinkId, Now};
@@ -17,6 +17,7 @@ use crate::transcript::printer::{self, Shown, Tap};
 /// One server. Its `Peer` exists only while it runs, and its disk persists across restarts.
 pub struct Server {
     pub cfg: PeerConfig,
+    options: PeerOptions,
     pub peer: Option<Peer>,
     pub disk: Disk,
     out: Outbox,
@@ -137,9 +138,10 @@ impl World {
 
     // ----- servers -----------------------------------------------------------------------------------------------
 
-    pub fn add_server(&mut self, name: &str, cfg: PeerConfig) {
+    pub fn add_server(&mut self, name: &str, cfg: PeerConfig, options: PeerOptions) {
         let server = Server {
             cfg,
+            options,
             peer: None,
             disk: Disk::default(),
             out: Outbox::new(),
@@ -157,7 +159,7 @@ impl World {
         let now = self.now;
         let server = self.server(name);
         assert!(server.peer.is_none(), "server {name} is already running");
-        let mut peer = Peer::new(server.cfg.clone(), now);
+        let mut peer = Peer::with_options(server.cfg.clone(), server.options.clone(), now);
         server.out = Outbox::new();
         peer.start(now, &mut server.out);
         server.peer = Some(peer);
