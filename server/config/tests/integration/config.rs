@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use quorate_config::{Environment, ServerConfig, from_arguments, load};
-use quorate_core::config::{DigestAlgorithm, MemberKind};
+use quorate_core::config::{BudgetError, DigestAlgorithm, MemberKind, PeerConfig, PeerOptions};
 use quorate_core::ids::{LinkId, Sid};
 use quorate_core::sasl::{Account, Answer, CredentialStore, NonceGenerator, Realm, Side, Step, Token};
 use quorate_support::exit::Exit;
@@ -68,6 +68,20 @@ fn bad(text: &str) -> String {
 
 const THREE: &str = "dataDir=DATA\ninitLimit=5\nsyncLimit=2\nserver.1=a:2888:3888;2181\nserver.2=b:2888:3888;2181\n\
                      server.3=c:2888:3888:observer;2181\nserver.4=d:2888:3888;2181\n";
+
+/// Transcripts, simulations and embedded servers start from the library's defaults, so those must be the server's.
+#[test]
+fn defaults_are_those_of_the_library() {
+    let c = good("dataDir=DATA\nclientPort=2181\n");
+    let (mut config, mut options) = (PeerConfig::default(), PeerOptions::default());
+    // Programs match on the library's error, and older clients crash on it.
+    options.budget_error = BudgetError::BadArguments;
+    assert_eq!(c.peer_options(), options);
+    // The budgets follow the memory of the machine.
+    config.limits.memory = c.peer.limits.memory;
+    config.limits.fairness = c.peer.limits.fairness.clone();
+    assert_eq!(serde_json::json!(c.peer), serde_json::json!(config));
+}
 
 #[test]
 fn minimal_file_is_standalone_with_zookeeper_defaults() {
