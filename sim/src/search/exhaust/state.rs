@@ -572,8 +572,8 @@ impl State {
     }
 
     /// Completes the fsync at the head of this queue. The fsyncs that directly follow belong to the same choice, as
-    /// long as the server has done nothing visible in between. `core/tests/disk` covers a power loss between any two of
-    /// them.
+    /// long as the server has done nothing visible in between. `core/tests/integration/disk` covers a power loss
+    /// between any two of them.
     fn sync(&mut self, n: usize, lane: usize) {
         let incarnation = self.machines[n].incarnation;
         self.last_visible = None;

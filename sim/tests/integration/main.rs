@@ -1,0 +1,16 @@
+//! Tests of the simulator through its public interface. They share one test binary, which links once.
+
+mod checks;
+mod disk;
+mod exhaust;
+mod generate;
+mod images;
+mod model;
+mod operations;
+mod report;
+mod schema;
+mod sessions;
+mod shrink;
+mod simulation;
+mod strict;
+mod world;
