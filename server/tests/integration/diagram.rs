@@ -31,10 +31,7 @@ fn diagram_is_self_contained() {
     let dir = TempDir::new("run");
     let file = dir.join("seven.html");
     let name = file.display().to_string();
-    let typed = dir.join("typed.html");
     let run = |options: &[&str]| run_sim(&[&["run", "--seed", "7", "--generator", "1"], options].concat());
-    let out = run(&["--connections", "typed", "--html", &typed.display().to_string()]);
-    assert_eq!(out.status.code(), Some(0), "{out:?}");
     let out = run(&["--json", "--html", &name]);
     assert_eq!(out.status.code(), Some(0), "{out:?}");
     let line: Value = serde_json::from_slice(&out.stdout).expect("a line of JSON");
@@ -46,10 +43,7 @@ fn diagram_is_self_contained() {
         about["servers"].as_array().expect("lanes").iter().filter_map(|s| s["name"].as_str()).collect();
     assert_eq!(servers, ["s1", "s2", "s3", "s4", "s5"]);
     assert!(facts["facts"].as_array().is_some_and(|f| f.len() > 10_000));
-    let typed = read(&typed);
-    assert_eq!(json_block(&typed, "facts"), facts, "typed connections must not change the run");
     assert_eq!(about["command"], "quorate sim run --seed 7 --generator 1");
-    assert_eq!(json_block(&typed, "about")["command"], "quorate sim run --seed 7 --generator 1 --connections typed");
     // The embedded scenario lists the same faults, and still replays after some of them are removed.
     let ids = |list: &Value, key: &str| -> Vec<u64> {
         list.as_array().expect("faults").iter().filter_map(|f| f.pointer(key).and_then(Value::as_u64)).collect()

@@ -233,12 +233,8 @@ fn a_campaign_runs_seeds_twice_and_writes_digests() {
     assert_eq!(line["digest"], digests[1].1);
     let report = dir.file("report");
     let typed = ["fuzz", "--seeds", "5..8", "--connections", "both", "--digests", &file, "--report", &report];
-    sim_succeeds(&typed);
-    assert_eq!(
-        std::fs::read_to_string(&file).expect("written"),
-        text,
-        "typed connections must give the same run digests"
-    );
+    assert_error(&run_sim(&typed), 0, "note: --connections has no effect");
+    assert_eq!(std::fs::read_to_string(&file).expect("written"), text, "--connections must not change the run digests");
     assert!(std::fs::read_to_string(&report).expect("written").contains(r#""connections":"both""#));
 }
 
