@@ -38,7 +38,7 @@ fn close_times_out_if_the_client_does_not_read() {
     let until = Instant::now() + TIMEOUT;
     while stream.take_error().unwrap().is_none() {
         assert!(Instant::now() < until, "the server did not close a client that does not read");
-        thread::yield_now();
+        thread::sleep(Duration::from_millis(5));
         if stream.write(b"y").is_err() {
             break;
         }
@@ -244,6 +244,8 @@ fn a_flood_does_not_starve_others() {
     for _ in 0..200 {
         quiet.write_all(b"ping").unwrap();
         quiet.read_exact(&mut [0; 4]).unwrap();
+        // The copies of the flood would otherwise take memory for as long as the test runs.
+        world.seen.try_iter().take(1000).for_each(drop);
     }
     stop.store(true, Ordering::Relaxed);
     flooders.into_iter().for_each(|f| f.join().unwrap());
@@ -300,14 +302,18 @@ fn port_in_use_error_names_the_address_and_setting() {
 
 #[test]
 fn election_port_is_bound_once_it_becomes_free() {
-    let taken = TcpListener::bind("127.0.0.1:0").unwrap();
+    // No other test uses this address, so none can take the port while it is free.
+    const HOST: &str = "127.0.0.3";
+    let taken = TcpListener::bind((HOST, 0)).unwrap();
     let port = taken.local_addr().unwrap().port();
     let world = TestServer::with(
-        Ports { election: Some(Bind { host: Some("127.0.0.1".into()), port }), ..Ports::default() },
-        None,
+        Ports { election: Some(Bind { host: Some(HOST.into()), port }), ..Ports::default() },
+        Some(0),
         |out| out.push(Action::Listen(Port::Election)),
         |_, _| {},
     );
+    // The first tick follows the first attempt to bind.
+    world.wait(|seen| (seen == Seen::Tick).then_some(()));
     drop(taken);
     assert_eq!(world.listening(Port::Election).port(), port);
 }
@@ -332,6 +338,7 @@ fn four_letter_word_is_answered_and_its_command_runs() {
 
 #[test]
 fn deadline_triggers_a_tick() {
+    let start = Instant::now();
     let mut world = TestServer::with(
         Ports::default(),
         Some(30),
@@ -342,7 +349,6 @@ fn deadline_triggers_a_tick() {
             }
         },
     );
-    let start = Instant::now();
     let ExitReason::Halt(halt) = world.wait_for_exit() else { panic!("expected a halt") };
     assert_eq!(halt, Halt::BadData("why".into()));
     assert!(start.elapsed().as_millis() >= 25);
