@@ -22,9 +22,9 @@ use crate::http::process::{Client, Server, get};
 use crate::support::requests::{delete, set, set_acl};
 use crate::support::{Process, TempDir, assert_exit, output_text, quorate, requests, wait_until};
 
-/// Configures the super user with the password `secret`, no rate limit of snapshots, and sessions that outlast a test.
+/// Configures the super user with the password `secret`, and no rate limit of snapshots.
 const SETTINGS: &str = "DigestAuthenticationProvider.superDigest=super:lK75jTNcA+U9vtVEw5vB51mj/w4=\n\
-    admin.rateLimiterIntervalInMS=1\nminSessionTimeout=600000\nmaxSessionTimeout=600000\n";
+    admin.rateLimiterIntervalInMS=1\n";
 const SUPER: &str = "super:secret";
 
 fn standalone(dir: &Path, id: u16, lines: &str) -> Server {

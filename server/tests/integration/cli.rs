@@ -12,7 +12,7 @@ use rustix::process::Signal;
 use serde_json::Value;
 
 use crate::support::{
-    Process, TIMEOUT, TempDir, eventually, free_ports, localhost, quorate, run_with_input, server_mode,
+    LONG_SESSION_MS, Process, TIMEOUT, TempDir, eventually, free_ports, localhost, quorate, run_with_input, server_mode,
 };
 
 /// The digest of the credentials `super:secret`.
@@ -35,7 +35,7 @@ impl Server {
         let config = format!(
             "dataDir={}/data\ntickTime=500\ninitLimit=10\nsyncLimit=5\nadmin.enableServer=false\nstandaloneEnabled=false\n\
              extendedTypesEnabled=true\nDigestAuthenticationProvider.superDigest={SUPER}\n4lw.commands.whitelist=srvr\n\
-             server.1=127.0.0.1:{}:{}:participant;127.0.0.1:{port}\n",
+             maxSessionTimeout={LONG_SESSION_MS}\nserver.1=127.0.0.1:{}:{}:participant;127.0.0.1:{port}\n",
             dir.display(),
             port + 1,
             port + 2

@@ -17,7 +17,8 @@ use std::time::{Duration, Instant};
 use rustix::process::Signal;
 
 use crate::support::{
-    Process, TIMEOUT, TempDir, eventually, four_letter_word, free_ports, localhost, quorate, server_mode, wait_until,
+    Process, TempDir, eventually, four_letter_word, free_ports, localhost, quorate, run_quorate, server_mode,
+    wait_until,
 };
 
 /// The time allowed for shutdown: twice the documented 5 s, to allow for a loaded machine.
@@ -49,13 +50,15 @@ fn dev_runs_and_controls_an_ensemble() {
     let connect = format!("127.0.0.1:{first},127.0.0.1:{},127.0.0.1:{}", first + 1, first + 2);
     assert!(banner.any(|line| line.unwrap().trim() == connect));
     // The banner appears once there is a leader; the last follower may need a little longer.
-    let mut modes: Vec<String> =
-        eventually("all servers to serve", || (0..3).map(|i| server_mode(localhost(first + i))).collect());
-    modes.sort();
-    assert_eq!(modes, ["follower", "follower", "leader"]);
-    let members = quorate().args(["members", "--server", &connect]).output().unwrap();
-    let shown = String::from_utf8_lossy(&members.stdout);
-    assert!(shown.contains("3/3 voters in sync; tolerates 1 failure"), "{members:?}");
+    wait_until("a leader and two followers", || {
+        let mut modes: Vec<String> = (0..3).filter_map(|i| server_mode(localhost(first + i))).collect();
+        modes.sort();
+        modes == ["follower", "follower", "leader"]
+    });
+    let in_sync = "3/3 voters in sync; tolerates 1 failure";
+    wait_until(in_sync, || {
+        String::from_utf8_lossy(&run_quorate(&["members", "--server", &connect]).stdout).contains(in_sync)
+    });
     // Stop and restart members.
     let mut stdin = running.stdin.take().unwrap();
     let serves = |port| server_mode(localhost(port)).is_some();
@@ -104,11 +107,9 @@ fn settings_added_to_zoo_cfg_survive_and_allow_a_reconfiguration() {
         child
     };
     let await_conf = |want: &dyn Fn(&str) -> bool| {
-        let until = Instant::now() + TIMEOUT;
-        while !four_letter_word(localhost(first), "conf").is_some_and(|text| text.contains("server.1=") && want(&text))
-        {
-            assert!(Instant::now() < until, "{:?}", four_letter_word(localhost(first), "conf"));
-        }
+        wait_until("the settings in the output of conf", || {
+            four_letter_word(localhost(first), "conf").is_some_and(|text| text.contains("server.1=") && want(&text))
+        });
     };
     let edit = |n: u16, change: &dyn Fn(String) -> String| {
         let file = dir.join(format!("server-{n}/zoo.cfg"));

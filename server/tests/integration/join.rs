@@ -116,7 +116,7 @@ impl Cluster {
     /// Sets the size without waiting for its effect, unlike `quorate members resize`.
     fn resize(&self, size: u16) {
         let (client, text) = (self.connect([1]), size.to_string());
-        client.login("digest", SUPER).unwrap();
+        wait_until("the login", || client.login("digest", SUPER).is_ok());
         let set = || client.set(SIZE_NODE, Some(text.as_bytes()), -1).is_ok();
         let create =
             || client.create(SIZE_NODE, Some(text.as_bytes()), vec![Acl::world(perm::READ)], CreateMode::default());
@@ -294,5 +294,5 @@ fn the_configuration_follows_a_new_client_port() {
     wait_until("the new line", || {
         client.get("/zookeeper/config", false).is_ok_and(|(data, _)| lists_it(&data.unwrap()))
     });
-    assert!(crate::support::server_mode(localhost(port)).is_some());
+    eventually("the new port to serve", || crate::support::server_mode(localhost(port)));
 }

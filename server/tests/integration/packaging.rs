@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::support::{Process, TempDir, free_ports};
+use crate::support::{Process, TempDir, eventually, free_ports};
 use crate::tls::server::certificates;
 
 fn script(name: &str) -> Command {
@@ -49,7 +49,9 @@ fn zk_server_has_the_verbs_texts_and_exit_codes_of_zookeeper() {
     let pid = fs::read_to_string(tmp.file("data/zookeeper_server.pid")).unwrap();
     let again = format!("Starting zookeeper ... already running as process {pid}.\n");
     assert_eq!(zk(&["start"]), (1, again));
-    assert_eq!(zk(&["status"]), (0, format!("{found}Mode: standalone\n")));
+    // As in ZooKeeper, STARTED means only that the process is running.
+    let status = eventually("the server to serve", || Some(zk(&["status"])).filter(|(code, _)| *code == 0));
+    assert_eq!(status.1, format!("{found}Mode: standalone\n"));
     assert_eq!(zk(&["stop"]), (0, "Stopping zookeeper ... STOPPED\n".to_owned()));
     assert_eq!(zk(&["stop"]), (0, nothing));
     assert_eq!(zk(&["nonsense"]), (0, String::new()));

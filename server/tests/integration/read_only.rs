@@ -10,7 +10,7 @@ use quorate_core::wire::client::Request;
 
 use crate::http::process::{Client, Server};
 use crate::support::requests::{create, read_frame};
-use crate::support::{TempDir, four_letter_word, free_ports, member_lines, wait_until};
+use crate::support::{LONG_SESSION_MS, STEADY_LEADER, TempDir, four_letter_word, free_ports, member_lines, wait_until};
 
 fn wait_for(address: SocketAddr, word: &str, expected: &str) {
     wait_until(&format!("{word} to return {expected}"), || {
@@ -29,8 +29,8 @@ fn read(client: &mut Client, path: &str) -> Result<Vec<u8>, ErrorCode> {
 #[test]
 fn read_only_client_keeps_reading_without_a_quorum() {
     let dir = TempDir::new("read-only");
-    let settings = "initLimit=10\nsyncLimit=4\nreadonlymode.enabled=true\n4lw.commands.whitelist=srvr,isro\n";
-    let (first, lines) = (free_ports(2), member_lines(3) + settings);
+    let settings = "readonlymode.enabled=true\n4lw.commands.whitelist=srvr,isro\n";
+    let (first, lines) = (free_ports(2), member_lines(3) + STEADY_LEADER + settings);
     let start_member = |id| Server::start(&dir, id, first + id - 1, &lines);
     let (one, two) = (start_member(1), start_member(2));
     let address = one.client;
@@ -46,7 +46,7 @@ fn read_only_client_keeps_reading_without_a_quorum() {
     assert!(four_letter_word(address, "srvr").unwrap().contains("Mode: read-only"));
     assert!(Client::open(address, false).is_none(), "a client that needs write access must be refused");
     let (mut reader, response) = Client::open(address, true).unwrap();
-    assert_eq!((response.read_only, response.timeout), (Some(true), 10_000));
+    assert_eq!((response.read_only, response.timeout), (Some(true), LONG_SESSION_MS));
     assert_eq!(read(&mut reader, "/a"), Ok(b"kept".to_vec()));
     assert_eq!(reader.try_call(&create("/b", b"kept")), (ErrorCode::NotReadOnly, vec![]));
     assert_eq!(reader.try_call(&Request::Sync { path: Some("/a".into()) }), (ErrorCode::NotReadOnly, vec![]));

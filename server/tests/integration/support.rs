@@ -16,12 +16,21 @@ use std::process::{Child, Command, Output, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use serde_json::Value;
 use socket2::{Domain, Socket, Type};
 
 /// The time after which a waiting test fails.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// A session timeout in ms that outlasts a test. The minimal clients send no pings, so a shorter one would limit how
+/// long a test may take.
+pub(crate) const LONG_SESSION_MS: i32 = 600_000;
+
+/// Configuration lines for an ensemble whose test relies on the roles of its servers, and does not test how silence is
+/// detected. A busy machine can stall a process for longer than the default `quorate.leaderTimeout`, which rightly
+/// starts an election. Fast detection stays on, and a killed leader is still replaced at once.
+pub(crate) const STEADY_LEADER: &str = "initLimit=60\nsyncLimit=60\nquorate.leaderTimeout=30000\n";
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -186,6 +195,14 @@ impl Process {
     /// Sends a signal to the process, which must not have been waited for.
     pub(crate) fn signal(&self, signal: Signal) {
         kill_process(Pid::from_child(&self.0), signal).unwrap();
+    }
+
+    /// Sends SIGSTOP, and waits until all threads of the process have stopped.
+    pub(crate) fn pause(&self) {
+        self.signal(Signal::STOP);
+        let changes = WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
+        let status = waitid(WaitId::Pid(Pid::from_child(&self.0)), changes).unwrap();
+        assert!(status.is_some_and(|status| status.stopped()), "the process has exited");
     }
 
     /// Kills the process if it is still running, and waits for it.

@@ -7,11 +7,11 @@ use rustix::process::Signal;
 
 use super::{SETTINGS, assert_fails, command, has, spawn, standalone, tree_at, verified_ranges};
 use crate::http::process::{Client, Server};
-use crate::support::{TempDir, free_ports, member_lines, wait_until};
+use crate::support::{STEADY_LEADER, TempDir, free_ports, member_lines, wait_until};
 
 #[test]
 fn the_backup_moves_to_another_server_without_a_gap() {
-    let (dir, lines) = (TempDir::new("failover"), format!("{SETTINGS}{}initLimit=40\nsyncLimit=40\n", member_lines(3)));
+    let (dir, lines) = (TempDir::new("failover"), format!("{SETTINGS}{}{STEADY_LEADER}", member_lines(3)));
     let mut servers: Vec<Server> = (1..=3).map(|id| Server::start(&dir, id, free_ports(1), &lines)).collect();
     servers.sort_by_cached_key(|server| server.await_ready(200)["state"] != "leader");
     let (destination, log) = (dir.file("backup"), dir.file("backup.log"));

@@ -12,16 +12,20 @@ use super::{
     tree_at, verified_ranges,
 };
 use crate::http::process::{Client, Server, get};
-use crate::support::{TempDir, free_ports, member_lines, output_text, wait_until};
+use crate::support::{STEADY_LEADER, TempDir, free_ports, member_lines, output_text, wait_until};
 
-fn contents(dir: &str) -> BTreeMap<PathBuf, Vec<u8>> {
-    let paths = fs::read_dir(dir).unwrap().map(|file| file.unwrap().path());
-    paths.map(|path| (path.clone(), fs::read(path).unwrap())).collect()
+fn paths(dir: &str) -> impl Iterator<Item = PathBuf> + use<> {
+    fs::read_dir(dir).unwrap().map(|file| file.unwrap().path())
 }
 
+fn contents(dir: &str) -> BTreeMap<PathBuf, Vec<u8>> {
+    paths(dir).map(|path| (path.clone(), fs::read(path).unwrap())).collect()
+}
+
+/// Reads no file, because a running backup may rename one at any time.
 fn newest(destination: &str, kind: &str) -> PathBuf {
     let zxid = |path: &PathBuf| i64::from_str_radix(path.file_name()?.to_str()?.strip_prefix(kind)?, 16).ok();
-    contents(destination).into_keys().max_by_key(zxid).unwrap()
+    paths(destination).max_by_key(zxid).unwrap()
 }
 
 fn value(destination: &str) -> Vec<u8> {
@@ -184,7 +188,7 @@ fn retention_removes_nothing_that_stands_in_for_a_damaged_file() {
 fn one_server_that_refuses_does_not_fail_the_backup() {
     let (dir, members) = (TempDir::new("refusing"), member_lines(2));
     let start = |id: u16, allows| {
-        let lines = format!("{SETTINGS}{members}initLimit=40\nsyncLimit=40\nadmin.snapshot.enabled={allows}\n");
+        let lines = format!("{SETTINGS}{members}{STEADY_LEADER}admin.snapshot.enabled={allows}\n");
         Server::start(&dir, id, free_ports(1), &lines)
     };
     let servers = [start(1, false), start(2, true)];

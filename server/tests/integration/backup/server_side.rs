@@ -6,13 +6,16 @@ use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use quorate_core::backup::Frame;
+use quorate_core::jute::Reader;
+use quorate_core::wire::client::Request;
+use quorate_core::wire::records::Stat;
 use quorate_support::time_text::now_ms;
 use rustix::process::Signal;
 
 use super::{SETTINGS, SUPER, standalone};
 use crate::http::process::{Client, Server, exchange, get, status};
 use crate::support::requests::read_frame;
-use crate::support::{TempDir, free_ports, send, wait_until};
+use crate::support::{STEADY_LEADER, TempDir, free_ports, send, wait_until};
 
 /// Requests the feed, and returns its frames as they arrive.
 fn feed(server: &Server, query: &str) -> impl Iterator<Item = Frame> + use<> {
@@ -32,28 +35,31 @@ fn a_status_is_sent_only_when_a_quorum_confirms_it() {
         format!("server.{i}=127.0.0.1:{}:{}{kind}\n", first + 3 + i, first + 7 + i)
     };
     // No server notices within the test that another has stopped responding.
-    let limits = "initLimit=400\nsyncLimit=400\nquorate.leaderTimeout=0\n";
-    let lines = format!("{SETTINGS}{}{limits}leaderServes=no\n", (1..=4).map(member).collect::<String>());
+    let lines = format!("{SETTINGS}{}{STEADY_LEADER}leaderServes=no\n", (1..=4).map(member).collect::<String>());
     let mut servers: Vec<Server> = (1..=4).map(|i| Server::start(&dir, i, first + i - 1, &lines)).collect();
     wait_until("all servers", || servers.iter().all(|server| server.command("changes").0 == 200));
     servers[..3].sort_by_cached_key(|server| server.command("leader").1["is_leader"] != true);
     let [leader, follower, other, observer] = &servers[..] else { unreachable!() };
-    Client::connect(follower.client).create("/a", b"", 0);
-    let (written, now) = (follower.command("changes").1["zxid"].clone(), now_ms());
+    let mut client = Client::connect(follower.client);
+    client.create("/a", b"", 0);
+    // An unconfirmed status may lack this zxid, because a server can reply ahead of its own log.
+    let stat = client.call(&Request::Exists { path: Some("/a".into()), watch: false });
+    let (written, now) = (Stat::decode(&mut Reader::new(&stat)).unwrap().czxid, now_ms());
     for server in &servers {
         let [Frame::Status(status)] = &feed(server, "").collect::<Vec<_>>()[..] else { panic!("{}", server.log()) };
-        assert!(status.time >= now && written == status.committed.to_string());
+        assert!(status.time >= now && status.committed == written, "{status:?}, after {written} at {now}");
     }
 
     for (paused, asked) in [([follower, other], leader), ([leader, other], follower), ([follower, other], observer)] {
         let mut running = feed(asked, "?after=0");
         let opened_at = now_ms();
         assert!(running.any(|frame| matches!(frame, Frame::Status(status) if status.time > opened_at)));
-        paused.iter().for_each(|server| server.child.signal(Signal::STOP));
-        // A signal takes effect a little later.
-        wait_until("an interruption", || matches!(feed(asked, "").next(), Some(Frame::Interrupted(_))));
-        assert!(matches!(running.last(), Some(Frame::Interrupted(_))));
+        paused.iter().for_each(|server| server.child.pause());
+        // All three wait for their confirmations at the same time.
+        let mut opened = feed(asked, "");
         assert_eq!(asked.command("changes?follow=false").0, 503);
+        assert!(matches!(opened.next(), Some(Frame::Interrupted(_))));
+        assert!(matches!(running.last(), Some(Frame::Interrupted(_))));
         paused.iter().for_each(|server| server.child.signal(Signal::CONT));
     }
 }

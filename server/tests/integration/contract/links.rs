@@ -420,6 +420,7 @@ fn unlisten_keeps_open_links<W: World>(world: &mut W) {
             }
         });
         let (mut address, mut first, mut refused) = (String::new(), LinkId::default(), false);
+        let mut stray = None;
         let connects = dialer(move |fact, out| {
             match fact {
                 Fact::Started(addresses) => {
@@ -427,6 +428,9 @@ fn unlisten_keeps_open_links<W: World>(world: &mut W) {
                     first = connect(out, &address);
                 }
                 Fact::Opened(link, ..) if *link == first => out.send(first, b"x"),
+                // A process that another test is spawning shares the socket until it calls `exec`.
+                Fact::Opened(link, ..) => stray = Some(*link),
+                Fact::Closed(link) if stray == Some(*link) => _ = connect(out, &address),
                 Fact::Bytes(..) if !refused => _ = connect(out, &address),
                 Fact::Closed(link) if *link != first => {
                     refused = true;
@@ -439,8 +443,9 @@ fn unlisten_keeps_open_links<W: World>(world: &mut W) {
         [accepts, connects]
     };
     for_each_seed(world, case, |facts| {
-        let both = links(&facts[1]);
-        assert!(both[0].opened && !both[0].close_reported);
-        assert!(!both[1].opened && both[1].close_reported);
+        let [first, .., last] = &links(&facts[1])[..] else { panic!("{:?}", facts[1]) };
+        assert!(first.opened && !first.close_reported);
+        assert!(!last.opened && last.close_reported);
+        assert_eq!(links(&facts[0]).len(), 1, "no further link may be accepted");
     });
 }

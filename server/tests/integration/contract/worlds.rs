@@ -92,7 +92,9 @@ impl World for Real {
     const SEEDS: u64 = 1;
 
     fn run(&mut self, _: u64, machines: Vec<Rule>) -> Facts {
-        let unreachable = [free_address().to_string(), "no-such-host.invalid:1".into(), "not an address".into()];
+        // A DNS label has at most 63 bytes, so this lookup fails without waiting for a name server.
+        let unknown_host = format!("{}.invalid:1", "x".repeat(70));
+        let unreachable = [free_address().to_string(), unknown_host, "not an address".into()];
         let mut addresses = Addresses { unreachable: unreachable.into(), ..Addresses::default() };
         let (mut threads, mut facts) = (Vec::new(), Vec::new());
         let count = machines.len();

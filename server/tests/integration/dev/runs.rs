@@ -128,17 +128,18 @@ fn a_request_triggers_the_same_step_as_in_the_simulator() {
 #[test]
 fn a_server_recovers_from_a_torn_write() {
     let dir = TempDir::new("dev-torn");
+    // The crash must come after the multis, and then waits a second for a write to tear.
     write_scenario(
         &dir,
         r#""duration": "2s", "timing": {"tick": "2s", "session_timeout": "30s"},
         "topology": {"servers": 1, "clients": 1}, "limits": {"failover_hold_ms": 0}, "generator": 2,
-        "faults": [{"at": "500ms", "do": "crash", "node": "s1", "torn": true, "for": "100ms"}],
+        "faults": [{"at": "1500ms", "do": "crash", "node": "s1", "torn": true, "for": "100ms"}],
         "operations": [
           {"at": "0s", "do": "connect", "node": "leader"},
           {"at": "0s", "do": "multi", "expect": "ok",
             "ops": [{"do": "create", "path": "/a"}, {"do": "set", "path": "/a", "data": "x"}]},
           {"at": "0s", "do": "multi", "expect": "bad-version", "ops": [{"do": "check", "path": "/a", "version": 0}]},
-          {"at": "800ms", "do": "create", "path": "/torn", "size": 9000, "expect": "connection-loss"}],
+          {"at": "1900ms", "do": "create", "path": "/torn", "size": 9000, "expect": "connection-loss"}],
         "expect": {"lost_writes": 0, "znodes": {"/a": "x", "/torn": false}}"#,
     );
     let output = run(&dir, &["--scenario", "s.json"]);
@@ -148,15 +149,15 @@ fn a_server_recovers_from_a_torn_write() {
 #[test]
 fn a_scenario_is_played_and_its_expectations_are_checked() {
     let dir = TempDir::new("dev-scenario");
-    // The ticks are long, so that a slow machine causes no failure of its own.
+    // The ticks and the leader timeout are long, so that a slow machine causes no failure of its own.
     write_scenario(
         &dir,
-        r#""duration": "6s", "timing": {"tick": "2s"}, "topology": {"servers": 3, "clients": 1},
-        "faults": [{"at": "0s", "do": "drop-reply", "path": "/b"}],
+        r#""duration": "4s", "timing": {"tick": "2s"}, "topology": {"servers": 3, "clients": 1},
+        "settings": {"leader_timeout": "30s"}, "faults": [{"at": "0s", "do": "drop-reply", "path": "/b"}],
         "operations": [
           {"at": "0s", "do": "create", "path": "/a", "data": "x", "expect": "ok"},
           {"at": "100ms", "do": "get", "path": "/a", "expect": {"data": "y"}},
-          {"at": "2s", "do": "create", "path": "/b", "expect": "connection-loss"}],
+          {"at": "1s", "do": "create", "path": "/b", "expect": "connection-loss"}],
         "workload": false, "random_faults": false,
         "expect": {"lost_writes": 0, "znodes": {"/a": "x", "/b": true, "/c": true}}"#,
     );
@@ -178,11 +179,12 @@ fn a_scenario_is_played_and_its_expectations_are_checked() {
 #[test]
 fn the_story_names_the_failover() {
     let dir = TempDir::new("dev-story");
+    // The leader timeout is long, so that a stall of the machine does not replace the first leader before the kill.
     write_scenario(
         &dir,
         r#""duration": "2s", "timing": {"tick": "2s"}, "topology": {"servers": 3, "clients": 1},
         "faults": [{"at": "0s", "do": "expire-session", "client": 1}, {"at": "100ms", "do": "kill", "node": "leader"}],
-        "expect": {"lost_writes": 0, "sessions_expired": 1}"#,
+        "settings": {"leader_timeout": "30s"}, "expect": {"lost_writes": 0, "sessions_expired": 1}"#,
     );
     let output = run(&dir, &["--json", "--scenario", "s.json"]);
     let result = outcome(&output);
@@ -197,7 +199,8 @@ fn an_operation_is_repeated_by_every_client() {
     let dir = TempDir::new("dev-repeats");
     write_scenario(
         &dir,
-        r#""duration": "2s", "timing": {"tick": "2s", "session_timeout": "30s"}, "topology": {"servers": 1, "clients": 2},
+        r#""duration": "200ms", "timing": {"tick": "2s", "session_timeout": "30s"},
+        "topology": {"servers": 1, "clients": 2},
         "operations": [{"at": "0s", "client": "all", "do": "create", "path": "/n", "sequential": true, "size": 3,
           "repeat": {"times": 2, "every": "100ms"}}],
         "expect": {"acknowledged_writes": 4, "znodes": {"/n0000000003": "xxx"}}"#,

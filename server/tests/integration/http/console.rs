@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::http::process::{Client, Server, status};
 use crate::support::requests::{set, set_acl};
-use crate::support::{TIMEOUT, TempDir, eventually, free_ports, quorate};
+use crate::support::{STEADY_LEADER, TIMEOUT, TempDir, eventually, free_ports, quorate};
 
 /// Sends a request to a path below `/console/api/`. Returns the response's status, head and body.
 pub(crate) fn api(server: &Server, method: &str, what: &str, headers: &str, body: &str) -> (u16, String, Value) {
@@ -180,7 +180,7 @@ fn may_stop_follows_the_quorum() {
     let others: Vec<String> = (1..=3).map(|i| format!("{i}=127.0.0.1:{}", admin(i))).collect();
     let start = |i: u16| {
         let own = format!(
-            "{lines}initLimit=10\nsyncLimit=4\nadmin.serverPort={}\nquorate.console.servers={}\n",
+            "{lines}{STEADY_LEADER}admin.serverPort={}\nquorate.console.servers={}\n",
             admin(i),
             others.join(",")
         );
@@ -210,19 +210,16 @@ fn may_stop_follows_the_quorum() {
         assert!(found == code && json["may_stop"] == (code == 0), "{text}");
         assert!(json["server"] == id && json["answer"] == answer, "{text}");
     }
-    let ensemble = api(&servers[0], "GET", "ensemble", "", "").2;
+    // The console caches the status, and leaves out a server that does not answer in time.
+    let ensemble = eventually("the other server's status, and the leader's report of the stopped one", || {
+        let ensemble = api(&servers[0], "GET", "ensemble", "", "").2;
+        let is_known = |server: usize, field: &str| ensemble["servers"][server][field].as_i64() > Some(0);
+        (is_known(1, "uptime_ms") && is_known(2, "silent_since")).then_some(ensemble)
+    });
     // If the test machine stalls, another finding follows this one.
     let findings = ensemble["findings"].as_array().unwrap();
     assert_eq!(findings[0]["title"], "s3 is not responding");
     assert_eq!(ensemble["verdict"]["badge"], format!("{} to fix", findings.len()));
-    assert!(
-        ensemble["servers"][1]["uptime_ms"].as_i64() > Some(0),
-        "the other server must have reported its status: {ensemble}"
-    );
-    assert!(
-        ensemble["servers"][2]["silent_since"].as_i64() > Some(0),
-        "the leader must have noticed the stopped server: {ensemble}"
-    );
     let stat = Command::new("stat").args(["-f", "-c", "%a %b"]).arg(&*dir).output().unwrap().stdout;
     let blocks: Vec<u64> = String::from_utf8(stat).unwrap().split_whitespace().map(|n| n.parse().unwrap()).collect();
     let (reported, free) = (ensemble["servers"][0]["free_percent"].as_u64().unwrap(), blocks[0] * 100 / blocks[1]);

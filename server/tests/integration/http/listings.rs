@@ -19,8 +19,7 @@ fn peak(server: &Server) -> u64 {
 #[test]
 fn a_listing_takes_less_memory_than_its_text() {
     const TEXT_BYTES: u64 = 40 * 20 * 40_000;
-    let lines = "4lw.commands.whitelist=*\nminSessionTimeout=600000\nmaxSessionTimeout=600000\n";
-    let (_dir, server) = Server::in_new_dir("listings", lines);
+    let (_dir, server) = Server::in_new_dir("listings", "4lw.commands.whitelist=*\n");
     let paths: Vec<String> = (0..20).map(|n| format!("/{}{n}", "x".repeat(40_000))).collect();
     let mut clients: Vec<Client> = (0..40).map(|_| Client::connect(server.client)).collect();
     for client in &mut clients {

@@ -32,7 +32,7 @@ use process::{Client, Server, exchange, get, status};
 
 use crate::memory_budget::is_newer_counter;
 use crate::support::requests::delete;
-use crate::support::{TempDir, eventually, free_ports};
+use crate::support::{STEADY_LEADER, TempDir, eventually, free_ports, wait_until};
 
 /// The JSON paths at which keys or value types deliberately differ from ZooKeeper's, each with the reason.
 const INTENDED_DIFFERENCES: &[(&str, &str)] = &[
@@ -141,7 +141,7 @@ fn an_ensemble_answers_as_zookeeper_does() {
             format!("server.{i}=127.0.0.1:{}:{}:{kind};127.0.0.1:{}\n", first + 3 + i, first + 6 + i, first + i)
         })
         .collect();
-    let lines = format!("initLimit=10\nsyncLimit=4\nreadonlymode.enabled=true\n{members}");
+    let lines = format!("{STEADY_LEADER}readonlymode.enabled=true\n{members}");
     let servers: Vec<Server> = (1..=3).map(|i| Server::start(&dir, i, first + i, &lines)).collect();
     let mut clients = Vec::new();
     let mut roles = BTreeMap::new();
@@ -314,7 +314,8 @@ fn stalled_server_is_not_healthy() {
     assert_eq!(status, 503);
     assert!(body.contains("\"error\" : \"the server's event loop did not respond within 2000 ms\""), "{body}");
     drop(member);
-    assert!(TcpStream::connect((Ipv4Addr::LOCALHOST, port)).is_err(), "the port must be released");
+    // A process that another test is spawning shares the socket until it calls `exec`.
+    wait_until("the port to be released", || TcpStream::connect(address).is_err());
 }
 
 #[test]

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 pub(crate) use crate::support::requests::create_request;
 use crate::support::requests::{connect_request, read_frame, read_reply, write_request};
-use crate::support::{Process, TempDir, eventually, free_ports, quorate, send};
+use crate::support::{LONG_SESSION_MS, Process, TempDir, eventually, free_ports, quorate, send};
 
 /// A server process that is killed on drop.
 pub(crate) struct Server {
@@ -52,7 +52,7 @@ impl Server {
     pub(crate) fn with_options(dir: &Path, id: u16, port: u16, lines: &str, options: &[&str]) -> Self {
         let data = dir.join(format!("data{id}"));
         let text = format!(
-            "dataDir={}\ntickTime=500\nadmin.serverAddress=127.0.0.1\n\
+            "dataDir={}\ntickTime=500\nmaxSessionTimeout={LONG_SESSION_MS}\nadmin.serverAddress=127.0.0.1\n\
              admin.serverPort=0\nmetricsProvider.httpHost=127.0.0.1\nmetricsProvider.httpPort=0\n{lines}",
             data.display()
         );
@@ -132,7 +132,7 @@ impl Client {
 
     /// Opens a session. Returns `None` if the server closes the connection instead of responding.
     pub(crate) fn open(server: SocketAddr, accepts_read_only: bool) -> Option<(Self, ConnectResponse)> {
-        let mut stream = send(server, connect_request(10_000, accepts_read_only));
+        let mut stream = send(server, connect_request(LONG_SESSION_MS, accepts_read_only));
         let response = ConnectResponse::decode(&read_frame(&mut stream).ok()?).unwrap();
         Some((Self { stream, xid: 0 }, response))
     }

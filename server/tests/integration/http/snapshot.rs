@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use quorate_core::jute::Reader;
 use quorate_core::wire::client::Request;
@@ -12,7 +12,9 @@ use serde_json::Value;
 
 use crate::http::process::{self, Client, Server, create_request, exchange, fetch};
 use crate::support::requests::{delete, set, set_acl};
-use crate::support::{TempDir, assert_error, eventually, free_ports, json_lines, quorate, run_quorate, run_with_input};
+use crate::support::{
+    STEADY_LEADER, TempDir, assert_error, eventually, free_ports, json_lines, quorate, run_quorate, run_with_input,
+};
 
 const ANY_USER: &str = "Authorization: digest any:body\r\n";
 /// Configures the super user with the password `secret`.
@@ -98,7 +100,7 @@ fn restored_ensemble_has_the_tree_at_the_snapshot_zxid() {
             let done = run_json(&["snapshot", "restore", backup.to_str().unwrap(), to.to_str().unwrap(), "--json"]);
             assert_eq!((&done[0]["zxid"], &done[0]["znodes"]), (&zxid.into(), &(want.len() + 4).into()), "{done:?}");
             digest = done[0]["digest"].clone();
-            Server::start(&dir, i, first + i, &format!("initLimit=10\nsyncLimit=4\n{members}"))
+            Server::start(&dir, i, first + i, &format!("{STEADY_LEADER}{members}"))
         })
         .collect();
     for server in &servers {
@@ -122,16 +124,18 @@ fn restored_ensemble_has_the_tree_at_the_snapshot_zxid() {
 
 #[test]
 fn snapshot_download_is_authorised_and_rate_limited() {
-    let lines = format!("{SUPER}admin.rateLimiterIntervalInMS=1000000\n");
+    const INTERVAL: Duration = Duration::from_secs(1);
+    let lines = format!("{SUPER}admin.rateLimiterIntervalInMS={}\n", INTERVAL.as_micros());
     let (_dir, server) = Server::in_new_dir("rights", &lines);
     let ask = |headers: &str, query: &str| {
         let (status, head, body) = fetch(server.admin(), &format!("/commands/snap{query}"), headers);
         (status, head, String::from_utf8_lossy(&body).into_owned())
     };
+    let has_error =
+        |body: &str, why: &str| body.contains(&format!("\"command\" : \"snapshot\",\n  \"error\" : \"{why}"));
     let refused = |headers: &str, status: u16, why: &str| {
         let (found, _, body) = ask(headers, "");
-        assert_eq!(found, status, "{body}");
-        assert!(body.contains(&format!("\"command\" : \"snapshot\",\n  \"error\" : \"{why}")), "{body}");
+        assert!(found == status && has_error(&body, why), "{found}: {body}");
     };
     refused("", 401, "Auth info is missing for the command");
     refused("Authorization: Basic YTpi\r\n", 401, "Not authenticated");
@@ -140,15 +144,31 @@ fn snapshot_download_is_authorised_and_rate_limited() {
     client.call(&set_acl("/", vec![reader]));
     refused(ANY_USER, 403, "Not authorized");
 
-    let (status, head, body) = ask("Authorization: digest super:secret\r\n", "?streaming=false");
+    let by_super = "Authorization: digest super:secret\r\n";
+    // The server starts its interval between these two times.
+    let mut admitted_at = Instant::now();
+    let (status, head, body) = ask(by_super, "?streaming=false");
+    let mut answered_at = Instant::now();
     assert_eq!(status, 200, "{body}");
     assert!(head.contains("last_zxid: 0x") && head.contains("snapshot_size: "), "{head}");
     assert_eq!(body, "{\n  \"command\" : \"snapshot\",\n  \"error\" : null\n}");
-    refused("Authorization: digest super:secret\r\n", 429, "rate limit exceeded");
-    std::thread::sleep(Duration::from_secs(1));
-    let (status, head, body) = ask("Authorization: digest super:secret\r\n", "");
-    assert!(status == 200 && head.contains("application/octet-stream") && body.starts_with("ZKSN"), "{head}");
-    assert_eq!(server.command("mntr").1["snapshot_rate_limited_count"], 1);
+    // A slow snapshot can outlast the interval, so the downloads continue until one has had to wait.
+    let mut refusals = 0;
+    eventually("a download after a refusal", || {
+        let asked_at = Instant::now();
+        let (status, head, body) = ask(by_super, "");
+        if status == 429 {
+            assert!(has_error(&body, "rate limit exceeded"), "{body}");
+            assert!(asked_at < answered_at + INTERVAL, "a request was refused after the interval");
+            refusals += 1;
+            return None;
+        }
+        assert!(status == 200 && head.contains("application/octet-stream") && body.starts_with("ZKSN"), "{head}");
+        assert!(admitted_at.elapsed() >= INTERVAL, "a request was admitted within the interval");
+        (admitted_at, answered_at) = (asked_at, Instant::now());
+        (refusals > 0).then_some(())
+    });
+    assert_eq!(server.command("mntr").1["snapshot_rate_limited_count"], refusals);
 }
 
 /// Runs one shell command against the server. Returns its standard output followed by its standard error.

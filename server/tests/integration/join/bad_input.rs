@@ -69,7 +69,7 @@ fn a_volume_from_elsewhere_is_kept_and_not_served() {
     fs::rename(ours.dir.join("data3"), theirs.dir.join("data3")).unwrap();
     theirs.start(3, 3);
     theirs.await_voters(3);
-    assert!(theirs.running[&3].log().contains(", Intact"));
+    wait_until("the intact volume", || theirs.running[&3].log().contains(", Intact"));
     their_writer.verify(&theirs, 3);
 }
 

@@ -9,7 +9,7 @@ use regex::Regex;
 use serde_json::Value;
 
 use crate::http::process::{Client, Server, exchange, get};
-use crate::support::{TempDir, free_ports, member_lines, run_quorate, wait_until};
+use crate::support::{STEADY_LEADER, TempDir, free_ports, member_lines, run_quorate, wait_until};
 
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 /// The words of PromQL that the queries use and that are not function names.
@@ -53,7 +53,7 @@ fn used_metrics() -> BTreeSet<String> {
 #[test]
 fn every_metric_of_the_dashboard_and_the_alerts_has_a_value() {
     let (dir, members) = (TempDir::new("dashboard"), member_lines(2));
-    let lines = format!("{members}initLimit=20\nsyncLimit=20\n{}", tls());
+    let lines = format!("{members}{STEADY_LEADER}{}", tls());
     let servers = [1, 2].map(|i| Server::start(&dir, i, free_ports(1), &lines));
     let states = servers.each_ref().map(|server| server.await_ready(200));
     let leader = &servers[states.iter().position(|state| state["state"] == "leader").unwrap()];

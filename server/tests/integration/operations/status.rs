@@ -3,11 +3,10 @@
 use std::fs;
 use std::process::{Command, Output};
 
-use rustix::process::Signal;
 use serde_json::Value;
 
 use crate::http::process::{Server, exchange};
-use crate::support::{TempDir, eventually, free_ports};
+use crate::support::{STEADY_LEADER, TempDir, eventually, free_ports};
 
 /// How the members of a test ensemble can query each other.
 #[derive(Clone, Copy, PartialEq)]
@@ -85,7 +84,7 @@ fn a_hung_or_stopped_member_may_stop_and_the_last_one_may_not() {
     ensemble.kill(1);
     ensemble.await_script(0, 1, "No");
     ensemble.await_script(1, 0, "Hung or down");
-    ensemble.servers[0].child.signal(Signal::STOP);
+    ensemble.servers[0].child.pause();
     let hung = ensemble.script(0);
     assert!(hung.status.success(), "{hung:?}");
     ensemble.await_script(2, 1, "No");
@@ -123,7 +122,7 @@ fn a_running_member_without_an_admin_server_is_not_taken_for_hung() {
 
 #[test]
 fn members_that_cannot_be_queried_are_not_reported_as_down() {
-    let ensemble = Ensemble::start("hidden", Visibility::Hidden, "");
+    let ensemble = Ensemble::start("hidden", Visibility::Hidden, STEADY_LEADER);
     let [leader, follower, other] = ensemble.roles();
     let all_in_sync = |status: &Value| (0..3).all(|i| status["servers"][i]["in_step"] == true);
     let status = ensemble.await_status(leader, "the leader's followers", all_in_sync);
@@ -135,7 +134,7 @@ fn members_that_cannot_be_queried_are_not_reported_as_down() {
     ensemble.await_script(follower, 1, "Cannot tell");
 
     // The leader keeps this connection for 30 seconds, but must not count on it.
-    ensemble.servers[other].child.signal(Signal::STOP);
+    ensemble.servers[other].child.pause();
     let hung = || ensemble.servers[leader].command(&format!("may_stop?server={}", other + 1)).1["answer"] == "down";
     eventually("the hung follower", || hung().then_some(()));
     assert_eq!(ensemble.script(leader).status.code(), Some(1));
@@ -143,16 +142,15 @@ fn members_that_cannot_be_queried_are_not_reported_as_down() {
 
 #[test]
 fn quorate_peers_are_named_and_a_survivor_is_not_told_to_restore() {
-    let mut ensemble = Ensemble::start("survivor", Visibility::ClientPorts, "");
+    let mut ensemble = Ensemble::start("survivor", Visibility::ClientPorts, STEADY_LEADER);
     let is_quorate = |server: &Value| server["version"].as_str().is_some_and(|version| version.starts_with("Quorate "));
     ensemble.await_status(0, "three Quorate servers", |status| (0..3).all(|i| is_quorate(&status["servers"][i])));
     crate::http::process::Client::connect(ensemble.servers[0].client).create("/data", b"", 0);
     ensemble.kill(1);
     ensemble.kill(2);
-    let status = ensemble.await_status(0, "no quorum", |status| status["verdict"]["level"] == "bad");
+    let status = ensemble.await_status(0, "no quorum", |status| {
+        status["verdict"]["level"] == "bad" && status["findings"].to_string().contains("start s2 and s3")
+    });
     let advice = status["findings"].to_string();
-    assert!(
-        advice.contains("start s2 and s3") && advice.contains("members force") && !advice.contains("restore"),
-        "{advice}"
-    );
+    assert!(advice.contains("members force") && !advice.contains("restore"), "{advice}");
 }

@@ -5,7 +5,7 @@ use serde_json::Value;
 use super::await_json;
 use crate::http::process::{Client, Server};
 use crate::operations::status::{Ensemble, Visibility};
-use crate::support::{TempDir, eventually, free_ports, output_text, run_quorate};
+use crate::support::{STEADY_LEADER, TempDir, eventually, free_ports, output_text, run_quorate};
 
 fn column<'a>(status: &'a Value, name: &str) -> Vec<&'a Value> {
     status["members"].as_array().unwrap().iter().map(|member| &member[name]).collect()
@@ -17,7 +17,7 @@ fn count(status: &Value, role: &str) -> usize {
 
 #[test]
 fn all_members_are_listed_with_and_without_a_quorum() {
-    let mut ensemble = Ensemble::start("status", Visibility::ClientPorts, "");
+    let mut ensemble = Ensemble::start("status", Visibility::ClientPorts, STEADY_LEADER);
     Client::connect(ensemble.servers[0].client).create("/data", b"", 0);
     let admins: Vec<String> = ensemble.servers.iter().map(|server| server.admin().to_string()).collect();
     let (all, first) = (admins.join(","), &*admins[0]);
@@ -66,7 +66,7 @@ fn all_members_are_listed_with_and_without_a_quorum() {
 
 #[test]
 fn a_member_that_cannot_be_queried_is_not_shown_as_down() {
-    let ensemble = Ensemble::start("status-hidden", Visibility::Hidden, "");
+    let ensemble = Ensemble::start("status-hidden", Visibility::Hidden, STEADY_LEADER);
     let follower = ensemble.servers[ensemble.roles()[1]].admin().to_string();
     let (status, code) = await_json("the leader by hearsay", &["status", &follower], |status| {
         ["leader", "follower", "unknown"].map(|role| count(status, role)) == [1, 1, 1]

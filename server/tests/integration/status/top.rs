@@ -13,7 +13,7 @@ fn read(client: &mut Client, path: &str, times: usize) {
 
 #[test]
 fn the_busiest_client_path_and_operation_come_first() {
-    let (_dir, server) = Server::in_new_dir("top", "minSessionTimeout=60000\nmaxSessionTimeout=60000\n");
+    let (_dir, server) = Server::in_new_dir("top", "");
     let (mut frequent, mut bulky) = (Client::connect(server.client), Client::connect(server.client));
     // This character makes a terminal reverse the rest of the line.
     let hot = "/hot\u{202e}";

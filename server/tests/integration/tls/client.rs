@@ -24,8 +24,8 @@ use socket2::{Domain, Socket, Type};
 use x509_parser::prelude::FromDer as _;
 use x509_parser::x509::X509Name;
 
-use crate::support::TIMEOUT;
 use crate::support::requests::{connect_request, read_frame, read_reply, write_request};
+use crate::support::{LONG_SESSION_MS, TIMEOUT};
 use crate::tls::server::certificates;
 
 /// Accepts any server certificate, because these tests check the server's behaviour.
@@ -323,9 +323,9 @@ pub(crate) fn who_am_i(stream: &mut (impl Read + Write)) -> io::Result<Vec<Strin
     Ok(ids.iter().filter(|id| id.scheme() != "ip").map(|id| format!("{}:{}", id.scheme(), id.id())).collect())
 }
 
-/// Opens a session.
+/// Opens a session with the longest timeout that the server allows.
 pub(crate) fn open_session(stream: &mut (impl Read + Write)) -> io::Result<()> {
-    open_session_for(stream, 10_000)
+    open_session_for(stream, LONG_SESSION_MS)
 }
 
 /// Opens a session with this timeout in ms.

@@ -1,6 +1,6 @@
 //! Client port behaviour that the recording does not cover: port unification, large transfers and misbehaving clients.
 
-use std::io::{Read, Write};
+use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
@@ -113,8 +113,8 @@ fn stalled_handshakes_do_not_delay_other_clients() {
     }
     assert!(began.elapsed() < Duration::from_secs(8), "stalled handshakes delayed other clients");
     // The server eventually closes a stalled connection.
-    let mut one = silent.swap_remove(3);
-    assert_eq!(read_response(&mut one), "");
+    let end = silent[3].read(&mut [0]).map_err(|e| e.kind());
+    assert!(matches!(end, Ok(0) | Err(ErrorKind::ConnectionReset)), "{end:?}");
 }
 
 /// A seeded xorshift random number generator.

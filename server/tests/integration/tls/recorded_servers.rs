@@ -21,6 +21,9 @@ const QUIET: Duration = Duration::from_millis(300);
 /// Shortens the handshake detection timeout, which was 5 seconds in the recording.
 const DETECTION: &str = "ssl.quorum.handshakeDetectionTimeoutMillis=2000\n";
 
+/// The rows need the leader's quorum port, which would close if a stall of the machine started an election.
+const LEADER_TIMEOUT: &str = "quorate.leaderTimeout=30000\n";
+
 /// Starts servers 1 and 2 with the settings of a table.
 fn start(table: &Table, plan: &Plan, dir: &str) -> Vec<Server> {
     let servers = table.get("servers");
@@ -29,7 +32,7 @@ fn start(table: &Table, plan: &Plan, dir: &str) -> Vec<Server> {
         let properties = table.get("properties").as_object().cloned().unwrap_or_default();
         own.as_object().unwrap().clone().into_iter().chain(properties).collect()
     };
-    let text = |id| lines(&settings(id)).replace("/srv/zk", dir) + DETECTION;
+    let text = |id| lines(&settings(id)).replace("/srv/zk", dir) + DETECTION + LEADER_TIMEOUT;
     vec![plan.start(0, &text("1")), plan.start(1, &text("2"))]
 }
 
