@@ -120,6 +120,7 @@ const MODULES: &[(&str, Layers)] = &[
             "env_files jaas members principals properties",
             "dynamic kerberos settings users",
             "gssapi inactive key",
+            "options",
             "build",
             "join logins paths removed schemes tls",
             "data_dir membership table",

@@ -14,6 +14,7 @@ use quorate_support::encoding;
 use quorate_support::input::{self, Limit};
 
 use crate::members::{self, MemberLine};
+use crate::options::Options;
 use crate::problem::{self, ConfigError, Origin, Problem};
 use crate::settings::Settings;
 use crate::system_properties::SystemProperties;
@@ -42,6 +43,7 @@ pub(super) enum MyId {
 /// The parsed values and the problems found so far, from which the configuration is built.
 pub(super) struct ConfigBuilder<'a> {
     pub(super) settings: Settings,
+    pub(super) options: Options,
     pub(super) members: Vec<MemberLine>,
     pub(super) warnings: Vec<String>,
     pub(super) problems: Vec<Problem>,

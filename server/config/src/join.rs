@@ -1,42 +1,20 @@
-//! The keys of a server that manages its own membership (docs/membership.md). Their values are read from
-//! [`ServerConfig::properties`], because that struct gains no fields.
+//! The configuration of a server that manages its own membership (docs/membership.md).
 
-use std::collections::BTreeMap;
 use std::net::{IpAddr, ToSocketAddrs as _, UdpSocket};
 
-use quorate_core::config::{Ensemble, JoinOptions, MAX_SIZE, Member, MemberKind, MemberList, SizeSource};
+use quorate_core::config::{Ensemble, JoinOptions, Member, MemberKind, MemberList, SizeSource};
 use quorate_core::ids::Sid;
 use quorate_support::process::host_name;
 
 use crate::ServerConfig;
 use crate::build::{ConfigBuilder, MyId};
+use crate::options::Options;
+pub use crate::options::{ID, LIST, SIZE};
 
-/// The key of `--join`.
-pub const LIST: &str = "quorate.join";
-/// The key of `--size`.
-pub const SIZE: &str = "quorate.join.size";
-/// The key of `--id`.
-pub const ID: &str = "quorate.join.id";
-
-const KUBERNETES: &str = "kubernetes";
-
-fn value<'a>(properties: &'a BTreeMap<String, String>, key: &str) -> Option<&'a str> {
-    properties.get(&format!("zookeeper.{key}")).map(String::as_str)
-}
-
-/// Parses the value of [`SIZE`]. The error says what was expected.
-pub(crate) fn size_source(text: &str) -> Result<SizeSource, String> {
-    let is_name = |name: &str| !name.is_empty() && name.chars().all(|c| matches!(c, 'a'..='z' | '0'..='9' | '-' | '.'));
-    match (text.parse(), text.split_once(':').unwrap_or((text, KUBERNETES))) {
-        (Ok(initial @ 1..=MAX_SIZE), _) => Ok(SizeSource::Replicated { initial }),
-        (_, (KUBERNETES, name)) if is_name(name) => Ok(SizeSource::External),
-        _ => Err(format!("expected a number from 1 to {MAX_SIZE}, kubernetes or kubernetes:STATEFULSET")),
-    }
-}
-
-fn size_of(properties: &BTreeMap<String, String>, list: &MemberList) -> Option<SizeSource> {
+/// Returns where the desired size comes from. By default it is the length of the list, which a pattern lacks.
+fn size_source(given: &Options, list: &MemberList) -> Option<SizeSource> {
     let of_list = (!list.is_pattern()).then_some(SizeSource::Replicated { initial: list.entries().len() as u32 });
-    value(properties, SIZE).map_or(of_list, |text| size_source(text).ok())
+    given.join_size.as_ref().map(|(source, _)| *source).or(of_list)
 }
 
 fn first_label(host: &str) -> &str {
@@ -47,33 +25,33 @@ impl ServerConfig {
     /// Returns whether this server manages its own membership.
     #[must_use]
     pub fn joins(&self) -> bool {
-        value(&self.properties, LIST).is_some()
+        Options::read(&self.properties).join_list.is_some()
     }
 
-    pub(crate) fn join_options(&self) -> Option<JoinOptions> {
-        let list: MemberList = value(&self.properties, LIST)?.parse().ok()?;
+    pub(crate) fn join_options(&self, mut given: Options) -> Option<JoinOptions> {
+        let list = given.join_list.take()?;
         let own =
             Member { kind: MemberKind::Participant, ..self.peer.ensemble.as_ref()?.member(self.peer.sid)?.clone() };
-        Some(JoinOptions { size: size_of(&self.properties, &list)?, list, own })
+        Some(JoinOptions { size: size_source(&given, &list)?, list, own })
     }
 
     /// Returns the name of the StatefulSet whose replicas are the desired size, if there is one.
     #[must_use]
     pub fn stateful_set(&self) -> Option<String> {
-        let named = value(&self.properties, SIZE)?.strip_prefix(KUBERNETES)?.strip_prefix(':');
+        let (SizeSource::External, named) = Options::read(&self.properties).join_size? else { return None };
         let pod = first_label(self.peer.ensemble.as_ref()?.member(self.peer.sid)?.hosts().next()?);
-        Some(named.unwrap_or_else(|| pod.rsplit_once('-').map_or(pod, |(name, _)| name)).to_owned())
+        Some(named.unwrap_or_else(|| pod.rsplit_once('-').map_or(pod, |(name, _)| name).to_owned()))
     }
 }
 
 impl ConfigBuilder<'_> {
     /// Applies the settings that [`LIST`] implies, and returns the list.
     pub(super) fn join_list(&mut self) -> Option<MemberList> {
-        let Some(list) = value(&self.properties, LIST).map(str::parse) else {
+        if !self.origins.contains_key(LIST) {
             let stray = [SIZE, ID].into_iter().find(|key| self.origins.contains_key(key))?;
             self.problem(stray, "needs --join or quorate.join");
             return None;
-        };
+        }
         let s = &mut self.settings;
         let contrary = [
             ("reconfigEnabled", !s.peer.features.reconfig),
@@ -91,7 +69,7 @@ impl ConfigBuilder<'_> {
                 );
             }
         }
-        list.ok()
+        self.options.join_list.take()
     }
 
     /// Returns this server's id, and the members that it starts with. Those are the `listed` server lines if they
@@ -103,7 +81,7 @@ impl ConfigBuilder<'_> {
         my_id: MyId,
     ) -> Result<(Sid, Ensemble), String> {
         let (sid, count) = (self.own_id(list, my_id)?, list.entries().len());
-        let size = match size_of(&self.properties, list).ok_or("a pattern needs --size, or quorate.join.size")? {
+        let size = match size_source(&self.options, list).ok_or("a pattern needs --size, or quorate.join.size")? {
             SizeSource::Replicated { initial } if initial as usize > count => {
                 return Err(format!("the size is {initial}, but the list has only {count} servers"));
             }
@@ -146,7 +124,7 @@ impl ConfigBuilder<'_> {
             entry.quorum.to_socket_addrs().is_ok_and(|mut all| all.any(|at| UdpSocket::bind((at.ip(), 0)).is_ok()))
         };
         let stored = if let MyId::Is(sid) = my_id { Some(sid) } else { None };
-        let given = value(&self.properties, ID).and_then(|text| text.parse().ok()).map(Sid);
+        let given = self.options.join_id;
         let found = given.or_else(|| only(&|entry| entry.hosts().any(is_named))).or_else(|| only(&is_local));
         match (found.or(stored), stored) {
             (None, _) => Err(format!(

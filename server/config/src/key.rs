@@ -253,7 +253,7 @@ impl Key {
 
 /// Parses a decimal integer, or a hexadecimal one after `0x`. If `octal` is set, a leading zero means octal, as in
 /// Java's system properties.
-fn whole_number(text: &str, octal: bool) -> Option<i64> {
+pub(crate) fn whole_number(text: &str, octal: bool) -> Option<i64> {
     let (sign, digits) = match text.as_bytes().first() {
         Some(b'-') => (-1, &text[1..]),
         Some(b'+') => (1, &text[1..]),

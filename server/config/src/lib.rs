@@ -28,6 +28,7 @@ mod krb5;
 pub mod logins;
 pub mod members;
 mod membership;
+mod options;
 pub mod paths;
 pub mod place;
 pub mod principals;
@@ -445,6 +446,7 @@ impl ConfigReader {
         let memory = settings.memory;
         let input = build::ConfigBuilder {
             settings,
+            options: options::Options::read(&properties),
             members: self.members.into_values().collect(),
             warnings: self.warnings,
             problems,
@@ -457,12 +459,16 @@ impl ConfigReader {
             unknown: self.unknown,
             ensemble_problems: Vec::new(),
         };
+        let has_leader_timeout = input.options.leader_timeout_ms.is_some_and(|ms| ms > 0);
         let mut config = input.build().map_err(|mut e| {
             e.problems.extend(suggestions.into_iter().map(Problem::new));
             e
         })?;
         memory.apply(&mut config);
-        config.warn_of_unused_options();
+        if has_leader_timeout && config.peer.timing.failover_hold_ms == 0 {
+            let key = options::LEADER_TIMEOUT;
+            config.warnings.push(format!("{key}: has no effect, because quorate.failoverHold is 0"));
+        }
         Ok(config)
     }
 }

@@ -3,7 +3,6 @@
 pub(crate) mod http;
 pub(crate) mod logins;
 pub mod memory;
-pub(crate) mod options;
 
 use quorate_core::config::{MemberKind, PeerConfig};
 use quorate_tls::TlsSettings;

@@ -69,7 +69,7 @@ pub(super) static KEYS: &[Key] = &[
     Key::new(join::LIST, Zookeeper, "list or pattern", "none", Rule::Text(|_, v| v.parse::<MemberList>().map(|_| None)),
         "The servers that may be members, with which this one [manages its own membership](membership.md): \
          `a,b,c`, or a pattern such as `zk-{ordinal}.zk-members`. Position N is server N."),
-    Key::new(join::SIZE, Zookeeper, "", "the length of the list", Rule::Text(|_, v| join::size_source(v).map(|_| None)),
+    Key::new(join::SIZE, Zookeeper, "", "the length of the list", Rule::Text(|_, v| crate::options::size(v).map(|_| None)),
         "The number of voters with which the ensemble is founded. `kubernetes` or `kubernetes:NAME` makes the \
          replicas of a StatefulSet the desired size at all times."),
     Key::new(join::ID, Zookeeper, "", "by host name or address", int(1, MAX_SIZE as i64, |_, _| {}),

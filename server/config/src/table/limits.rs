@@ -63,7 +63,7 @@ pub(super) static KEYS: &[Key] = &[
         .java("ZooKeeper does not have this key."),
     Key::new("extendedTypesEnabled", Zookeeper, "", "false", Rule::Flag(|s, v| s.peer.features.extended_types = v),
         "Enables TTL znodes. Server ids must then be at most 254."),
-    Key::new(crate::settings::options::KEEPER_ENABLED, Zookeeper, "", "true", Rule::Flag(|_, _| ()),
+    Key::new(crate::options::KEEPER_ENABLED, Zookeeper, "", "true", Rule::Flag(|_, _| ()),
         "Offers clients of this server [Keeper's dialect](clickhouse.md). If false, ClickHouse uses the server as it \
          uses ZooKeeper.").strict(),
     Key::new("quorate.keeper.writes", File, "", "false", Rule::Flag(|s, v| s.peer.features.keeper_writes = v),
@@ -72,7 +72,7 @@ pub(super) static KEYS: &[Key] = &[
     Key::new("quorate.failoverHold", File, "ms", "2000", int(0, MAX, |s, v| s.peer.timing.failover_hold_ms = v),
         "The longest time for which client connections are kept open through a leader change. 0 turns seamless \
          failover off, and with it the draining of connections before the server stops, and quorate.leaderTimeout."),
-    Key::new(crate::settings::options::LEADER_TIMEOUT, Zookeeper, "ms", "500", int(0, MAX, |_, _| ()),
+    Key::new(crate::options::LEADER_TIMEOUT, Zookeeper, "ms", "500", int(0, MAX, |_, _| ()),
         "The time after which a [silent leader](failover.md) is replaced, if a quorum agrees. It grows with the round \
          trip, to at most three times this value. With 0, only syncLimit ends a leadership.").strict(),
     Key::new("emulate353TTLNodes", Zookeeper, "", "false", Rule::Flag(|s, v| s.peer.features.emulate_353 = v),

@@ -2,7 +2,7 @@
 
 use crate::key::Property::Zookeeper;
 use crate::key::{Key, Rule};
-use crate::settings::options;
+use crate::options;
 
 #[rustfmt::skip]
 pub(super) static KEYS: &[Key] = &[

@@ -460,6 +460,20 @@ fn malformed_property_values_warn() {
 }
 
 #[test]
+fn an_accepted_option_takes_effect() {
+    let mut config = good("dataDir=DATA\nclientPort=1\nquorate.leaderTimeout=0x3e8\nquorate.keeper.enabled=FALSE");
+    let options = config.peer_options();
+    assert_eq!((options.leader_timeout_ms, options.keeper_dialect), (1000, false));
+    // A program can set these keys only through the properties.
+    config.properties.insert("zookeeper.quorate.leaderTimeout".into(), "70".into());
+    assert_eq!(config.peer_options().leader_timeout_ms, 70);
+
+    let join = "dataDir=DATA\nquorate.join=127.0.0.1:2881:3881,127.0.0.1:2882:3882\nquorate.join.id=0x2";
+    let config = good(&format!("{join}\nquorate.join.size=kubernetes:zk"));
+    assert_eq!((config.peer.sid, config.joins(), config.stateful_set().as_deref()), (Sid(2), true, Some("zk")));
+}
+
+#[test]
 fn single_server_line_sets_client_address() {
     let client = |text: &str| good(&format!("dataDir=DATA\n{text}")).client.map(|a| a.to_string());
     assert_eq!(client("server.1=localhost:2888:3888;2181").as_deref(), Some("0.0.0.0:2181"));
