@@ -11,6 +11,7 @@ pub mod effect;
 mod fault;
 mod faults;
 pub mod generate;
+mod generation;
 mod host;
 #[doc(hidden)]
 pub mod initial;
@@ -34,11 +35,13 @@ pub(crate) use faults::describe;
 pub use faults::{
     At, FaultKind, FaultSpec, Faults, Generator, KINDS, PartitionMode, SCHEDULES, STEP_KINDS, Schedule, Target, When,
 };
+pub(crate) use generation::Generation;
 #[doc(hidden)]
 pub use host::Host;
 pub use limits::Limits;
 pub use request::Requests;
-pub(crate) use settings::{Setting, Values, is_setting};
+pub(crate) use settings::stored::is_setting;
+pub(crate) use settings::{RunSettings, Setting, Values};
 
 use serde::{Deserialize, Serialize};
 
@@ -147,7 +150,8 @@ pub struct Topology {
     /// majority of the groups. If the list is empty, a quorum is a simple majority of the voters.
     pub groups: Vec<String>,
     /// The weight of each voter in its group; the default is 1. A voter with weight 0 never becomes leader.
-    /// The other keys hold the named settings ([`RunSpec::setting`]), so keep them when you change a weight.
+    /// The other keys hold the named settings ([`RunSpec::setting`]), which a run of generator 2 keeps even if
+    /// this map is replaced.
     pub weights: BTreeMap<String, u64>,
     /// The disk contents before the first start, by server name (`s1`, …). An unlisted server gets an empty directory.
     pub initial: BTreeMap<String, InitialDisk>,
@@ -524,8 +528,9 @@ pub struct Checks {
     /// Whether an operator polls the servers and sends them harmless commands (L13). The audit log is on, too.
     #[serde(skip_serializing_if = "is_default")]
     pub monitoring: bool,
-    /// The paths of the znodes that the outcome reports ([`crate::check::answer::Results::znodes`]).
-    #[serde(skip)]
+    /// The paths of the znodes that the outcome reports ([`crate::check::answer::Results::znodes`]). In a run of
+    /// generator 2, one further entry is not a path but a copy of the named settings.
+    #[serde(skip_serializing_if = "settings::stored::lacks_copy")]
     pub znodes: Vec<String>,
 }
 

@@ -61,7 +61,7 @@ use crate::check::observe::{Check, Down, Obs, Outcome, Verdict, Violation};
 use crate::check::trigger::{Exception, Exceptions, TriggerKind, Triggers};
 use crate::report::{Reporter, Wire};
 use crate::spec::effect::Effect;
-use crate::spec::{At, ExplicitOp, RunSpec, When};
+use crate::spec::{At, ExplicitOp, RunSettings, RunSpec, When};
 use crate::world::client::Client;
 use crate::world::faults::FaultState;
 use crate::world::healing::Progress;
@@ -130,6 +130,7 @@ pub(crate) struct Relaxations {
 /// The complete state of a simulation run.
 pub(crate) struct World<'a> {
     pub(crate) spec: &'a RunSpec,
+    pub(crate) settings: RunSettings,
     pub(crate) ensemble: Arc<Configuration>,
     pub(crate) now: Micros,
     pub(crate) queue: Queue,
@@ -213,14 +214,15 @@ impl<'a> World<'a> {
         let Options { trace, messages, tail, picture, between, .. } = options;
         let reporter = Reporter::new(trace, messages, tail, picture, spec.servers());
         let wire = reporter.as_ref().filter(|r| r.wants_messages()).map(|_| Box::new(Wire::new(spec.servers())));
+        let settings = RunSettings::of(spec);
         let mut world = Self {
             spec,
             ensemble: setup::ensemble(spec),
             now: 0,
             queue: Queue::new(spec.servers()),
-            nodes: (0..spec.servers()).map(|n| Node::new(spec, n)).collect(),
+            nodes: (0..spec.servers()).map(|n| Node::new(spec, &settings, n)).collect(),
             net: Network::new(&spec.network, spec.seed, &names, wire).sized(&spec.limits),
-            clients: (0..spec.topology.clients as usize).map(|n| Client::new(spec, n)).collect(),
+            clients: (0..spec.topology.clients as usize).map(|n| Client::new(spec, &settings, n)).collect(),
             monitor: Monitor::new(check, reporter, spec),
             faults: FaultState::new(spec),
             progress: Progress::default(),
@@ -234,18 +236,18 @@ impl<'a> World<'a> {
             },
             counters: Counters::default(),
             operator: operator::Operator::new(spec),
-            scaling: scaling::Scaling::new(spec),
-            orchestrator: join::Orchestrator::new(spec),
+            scaling: scaling::Scaling::new(spec, &settings),
+            orchestrator: join::Orchestrator::new(spec, &settings),
             disaster: disaster::Disaster::default(),
             mixed: mixed::Mixed::new(spec),
             monitoring: monitoring::Monitoring::new(spec),
             erasure: Erasure::default(),
             failover: failover::Failover::new(spec.servers()),
-            fairness: fairness::Fairness::new(spec),
-            service: service::Service::new(spec),
+            fairness: fairness::Fairness::new(spec, &settings),
+            service: service::Service::new(spec, &settings),
             commands: commands::Commands::default(),
             next_claims_review: NEVER,
-            protocol: Protocol::new(spec),
+            protocol: Protocol::new(spec, &settings),
             triggers: Triggers::default(),
             exceptions: Exceptions::default(),
             expired: BTreeSet::new(),
@@ -270,6 +272,7 @@ impl<'a> World<'a> {
             credentials: ((spec.topology.sasl || spec.topology.quorum_logins) && setup::impostor(spec).is_none())
                 .then(|| setup::credential_store(spec, 0)),
             znodes: None,
+            settings,
         };
         if world.verifies_claims() {
             world.next_claims_review = 0;

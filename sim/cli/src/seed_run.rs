@@ -1,8 +1,9 @@
 //! Executes one simulated run and turns every outcome, including a panic, into a result.
 
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::panic::{self, AssertUnwindSafe};
-use std::sync::{Once, OnceLock};
+use std::sync::{Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
 use quorate_core::mutant::Planted;
@@ -36,9 +37,15 @@ pub fn quiet_panics() {
 }
 
 /// Says that `option` has no effect, once for all the runs of a command.
-pub(crate) fn note_typed_connections(option: &str) {
-    static NOTED: Once = Once::new();
-    NOTED.call_once(|| eprintln!("note: {option} has no effect: servers always decode the bytes that they receive"));
+fn note_no_effect(option: &'static str, reason: &str) {
+    static NOTED: Mutex<BTreeSet<&str>> = Mutex::new(BTreeSet::new());
+    if NOTED.lock().is_ok_and(|mut noted| noted.insert(option)) {
+        eprintln!("note: {option} has no effect: {reason}");
+    }
+}
+
+pub(crate) fn note_typed_connections(option: &'static str) {
+    note_no_effect(option, "servers always decode the bytes that they receive");
 }
 
 /// Returns the digest that identifies this binary in recordings, or 0 if the binary cannot be read.
@@ -106,6 +113,9 @@ pub fn run_with_options(spec: &RunSpec, options: Options<'_>) -> RunResult {
 fn run_counted(spec: &RunSpec, options: Options<'_>, triggers: &mut Triggers) -> RunResult {
     if spec.network.typed {
         note_typed_connections(r#"the scenario key "typed""#);
+    }
+    if spec.setting("tolerates_stalls") == Some(0) {
+        note_no_effect(r#"the setting "tolerates_stalls""#, "every server applies commits ahead of its own disk");
     }
     let mut ran = once(spec, options, triggers);
     if !spec.checks.twice || ran.failed() {

@@ -24,7 +24,7 @@ use super::{BrokenInvariant, Checked, broken};
 use crate::base::clock::WALL_START_MS;
 use crate::base::rng::{Purpose, Stream};
 use crate::disk::SimDisk;
-use crate::spec::RunSpec;
+use crate::spec::{RunSettings, RunSpec};
 
 /// The most snapshots that the servers give out. Each costs time in proportion to the tree.
 const SNAPSHOTS_MAX: u32 = 7;
@@ -105,8 +105,8 @@ fn settings(random: &mut Stream, pace: Millis) -> Settings {
 }
 
 impl Backup {
-    pub(super) fn new(spec: &RunSpec) -> Self {
-        let (seed, is_audited) = (spec.seed, spec.generator() > 1);
+    pub(super) fn new(spec: &RunSpec, run: &RunSettings) -> Self {
+        let (seed, is_audited) = (spec.seed, run.generation.audits_backups);
         let run_ms = spec.timing.fault_ticks.saturating_mul(spec.timing.tick_ms).max(1);
         let pace = if is_audited { (USUAL_RUN_MS / run_ms).clamp(1, 4) } else { 1 };
         let mut random = Stream::new(seed, Purpose::Backup, 0);

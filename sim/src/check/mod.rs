@@ -91,7 +91,7 @@ use crate::check::trigger::{Exception, Triggers};
 use crate::disk::SimDisk;
 use crate::model::Model;
 use crate::spec::quorum::Quorum;
-use crate::spec::{FaultKind, RunSpec};
+use crate::spec::{FaultKind, RunSettings, RunSpec};
 use clients::{Clients, Opened, Proposer, Reply};
 use proposals::ProposalTree;
 pub use reply_counts::ReplyCounts;
@@ -195,15 +195,16 @@ impl Checks {
     #[must_use]
     pub fn new(spec: &RunSpec) -> Self {
         let servers = (0..spec.servers()).map(|n| (Sid(n as i64 + 1), spec.is_voter(n)));
+        let settings = &RunSettings::of(spec);
         let model = Model::new(false)
             .with_rules(crate::spec::setup::rules(spec))
-            .with_settings(crate::spec::workload::settings(spec));
+            .with_settings(crate::spec::workload::settings(settings));
         let mut checks = Self {
             proposals: ProposalTree::new(servers, Quorum::of(&spec.topology), model.digest()),
             model: Rc::new(model),
             clients: Clients::default(),
             watches: Watches::default(),
-            backup: backup::Backup::new(spec),
+            backup: backup::Backup::new(spec, settings),
             commits: 0,
             leaders_established: 0,
             reconfigs: 0,
@@ -216,12 +217,12 @@ impl Checks {
             injected: BTreeSet::default(),
             impostor: crate::spec::setup::impostor(spec),
             is_mixed: !spec.topology.zookeeper.is_empty(),
-            has_optional_logins: spec.topology.quorum_logins && spec.setting("quorum_server_requires") == Some(0),
+            has_optional_logins: spec.topology.quorum_logins && settings.quorum_server_requires == Some(false),
             skip: spec.checks.skip.clone(),
             has_skipped: false,
             budgets: (0..spec.servers()).map(|n| spec.limits.memory_budget_of(n)).collect(),
         };
-        checks.clients.configure(spec);
+        checks.clients.configure(spec, settings);
         checks.clients.wait_ms = if spec.limits.requests > 0 { spec.limits.request_wait_ms } else { 0 };
         checks.clients.logs_every_move =
             spec.limits.failover_hold_ms > 0 && spec.topology.zookeeper.is_empty() && !spec.topology.local_sessions;
@@ -229,7 +230,7 @@ impl Checks {
             spec.limits.failover_hold_ms > 0 && checks.clients.wait_ms == 0 && !spec.topology.local_sessions;
         checks.proposals.epoch_len = crate::spec::setup::epoch_len(spec);
         checks.proposals.reconfig = spec.topology.reconfig;
-        checks.proposals.joins = spec.joins();
+        checks.proposals.joins = settings.joins(spec);
         checks.start_from(spec);
         checks
     }

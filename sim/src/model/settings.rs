@@ -43,40 +43,31 @@ pub(crate) struct Settings {
 
 impl Default for Settings {
     fn default() -> Self {
-        Self::read(|_| None)
+        Self {
+            frame_max: 0xf_ffff,
+            frame_extra: 0xf_ffff,
+            path_depth: super::PATH_DEPTH,
+            path_bytes: super::PATH_BYTES,
+            acl_entries: 32 << 10,
+            identities: 256,
+            budget_error: ErrorCode::QuotaExceeded,
+            keeper_dialect: true,
+            skip_acl: false,
+            eager_acl_check: false,
+            digest_auth: true,
+            digest_algorithm: DigestAlgorithm::Sha1,
+            sasl_may_fail: false,
+            sasl_super: false,
+            ensemble_names: None,
+            x509_super: false,
+            certificates: false,
+            multi_address: false,
+            lone_voter: false,
+        }
     }
 }
 
 impl Settings {
-    /// Reads the settings of a run by their names.
-    pub(crate) fn read(setting: impl Fn(&str) -> Option<i64>) -> Self {
-        let number = |name, default| setting(name).map_or(default, |value| value as usize);
-        let flag = |name, default| setting(name).map_or(default, |value| value != 0);
-        let algorithm = setting("digest_algorithm").and_then(|index| DigestAlgorithm::names().nth(index as usize));
-        let has_plain_error = flag("budget_bad_arguments", false);
-        Self {
-            frame_max: number("max_buffer", 0xf_ffff),
-            frame_extra: number("max_buffer_extra", 0xf_ffff),
-            path_depth: number("path_depth", super::PATH_DEPTH),
-            path_bytes: number("path_bytes", super::PATH_BYTES),
-            acl_entries: number("acl_entries", 32 << 10),
-            identities: number("identities", 256),
-            budget_error: if has_plain_error { ErrorCode::BadArguments } else { ErrorCode::QuotaExceeded },
-            keeper_dialect: flag("keeper_dialect", true),
-            skip_acl: flag("skip_acl", false),
-            eager_acl_check: flag("eager_acl_check", false),
-            digest_auth: flag("digest_auth", true),
-            digest_algorithm: algorithm.and_then(DigestAlgorithm::named).unwrap_or(DigestAlgorithm::Sha1),
-            sasl_may_fail: flag("sasl_may_fail", false),
-            sasl_super: flag("sasl_super", false),
-            ensemble_names: setting("ensemble_names").map(|some| if some == 0 { &[][..] } else { &["east", "west"] }),
-            x509_super: flag("x509_super", false),
-            certificates: flag("certificates", false),
-            multi_address: flag("multi_address", false),
-            lone_voter: flag("lone_voter", false),
-        }
-    }
-
     /// Returns the most bytes in the record of a transaction.
     pub(crate) const fn record_max(&self) -> usize {
         self.frame_max + self.frame_extra

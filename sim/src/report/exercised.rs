@@ -11,7 +11,7 @@ use quorate_core::wire::opcode::{Opcode, WriteOp};
 use quorate_core::wire::txn::TxnHeader;
 
 use crate::check::observe::{Check, DiskFault, Obs, Observation, RunKind, Violation};
-use crate::spec::{FaultKind, RunSpec};
+use crate::spec::{FaultKind, RunSettings, RunSpec};
 
 /// Defines the kinds of events that exercise invariants, each with its description.
 macro_rules! triggers {
@@ -219,6 +219,7 @@ impl Exercised {
     /// Creates a recorder for a run of `spec`.
     #[must_use]
     pub fn new(spec: &RunSpec) -> Self {
+        let settings = RunSettings::of(spec);
         Self {
             seen: 0,
             epoch_len: crate::spec::setup::epoch_len(spec),
@@ -228,8 +229,8 @@ impl Exercised {
             has_budget: !spec.limits.memory_budget.is_empty(),
             greedy: if spec.limits.turn_work > 0 { spec.topology.greedy_clients as usize } else { 0 },
             has_rate_limit: !spec.limits.rate_limits.is_empty(),
-            verifies_claims: spec.checks.service || spec.generator() > 1,
-            judges_service: spec.kind() == RunKind::Service,
+            verifies_claims: settings.verifies_claims(spec),
+            judges_service: spec.kind_with(&settings) == RunKind::Service,
         }
     }
 

@@ -35,7 +35,7 @@ pub(super) use steps::Times;
 use super::{FEATURES, Problem, Problems, SCHEMA_2, Scenario, strict, validate};
 use crate::scenario::json_position::{Step, offset_of};
 use crate::spec::generate::Version;
-use crate::spec::{FaultSpec, Generate, RunSpec};
+use crate::spec::{FaultSpec, Generate, RunSettings, RunSpec};
 use read::{Context, Reader};
 use shape::{COMMENT, Key, Shape, Unit, key};
 use write::Writer;
@@ -232,11 +232,11 @@ fn check_settings(scenario: &Scenario, mix: &Value, reader: &mut Reader) {
     }
     if top.scaling.iter().any(|size| *size > top.voters) {
         reader.reject("topology.scaling", format!("there are only {} servers", top.voters));
-    } else if !spec.joins() && top.scaling.iter().skip(1).any(|size| *size == 1) {
+    } else if !RunSettings::of(spec).joins(spec) && top.scaling.iter().skip(1).any(|size| *size == 1) {
         reader.reject("topology.scaling", "only the first size can be 1");
     } else if !top.scaling.is_empty() && (top.observers > 0 || !top.groups.is_empty()) {
         reader.reject("topology.scaling", r#"cannot be combined with "observers" or "groups""#);
-    } else if top.reconfig && !top.scaling.is_empty() && !spec.joins() {
+    } else if top.reconfig && !top.scaling.is_empty() && !RunSettings::of(spec).joins(spec) {
         reader.reject("topology.scaling", r#"with "reconfig", needs generator 2 and at most 15 servers"#);
     }
     if top.forced_members && !top.reconfig {
@@ -286,7 +286,7 @@ pub(super) fn parse(name: &str, plain: &str, value: &Value) -> Result<Scenario, 
     };
     let text = |value: &Value| value.as_str().map(String::from);
     spec.mutant = text(&file["build"]["mutant"]);
-    spec.checks.znodes = expect.znodes.keys().cloned().collect();
+    spec.report_znodes(expect.znodes.keys().cloned());
     let stem = std::path::Path::new(name).file_stem().map(|stem| stem.to_string_lossy().into_owned());
     let scenario = Scenario {
         name: text(&file["name"]).or(stem).unwrap_or_else(|| "scenario".into()),

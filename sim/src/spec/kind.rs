@@ -1,9 +1,9 @@
 //! The kinds of run, which differ in the checks that observe them (docs/guarantees.md, "Kinds of run").
 
-use quorate_core::knob::Knob;
+use quorate_core::knob::Knobs;
 
 use crate::spec::latency::is_within;
-use crate::spec::{FaultKind, FaultSpec, HealedQuorum, Host, Limits, RunSpec, Setting};
+use crate::spec::{FaultKind, FaultSpec, HealedQuorum, Host, Limits, RunSettings, RunSpec, Setting};
 
 /// The operations of a mix that may make a server warn: of an exceeded quota, or of a request that is too long.
 pub(crate) const WARNING_OPS: [&str; 5] = ["quota", "hard-quota", "odd", "edge", "long-acl"];
@@ -57,9 +57,13 @@ impl RunSpec {
     /// Returns the kind of this run. One that sets `checks.service` is a service run only if it has that shape.
     #[must_use]
     pub fn kind(&self) -> RunKind {
+        self.kind_with(&RunSettings::of(self))
+    }
+
+    pub(crate) fn kind_with(&self, settings: &RunSettings) -> RunKind {
         if !self.checks.liveness {
             RunKind::Safety
-        } else if self.checks.service && is_within(self, 1) && has_one_fault(self) && is_undisturbed(self) {
+        } else if self.checks.service && is_within(self, 1) && has_one_fault(self) && is_undisturbed(self, settings) {
             RunKind::Service
         } else {
             RunKind::Convergence
@@ -86,7 +90,7 @@ fn has_one_fault(spec: &RunSpec) -> bool {
 }
 
 /// Returns whether nothing but the fault may delay a request or change the leader.
-fn is_undisturbed(spec: &RunSpec) -> bool {
+fn is_undisturbed(spec: &RunSpec, settings: &RunSettings) -> bool {
     let (topology, limits, default) = (&spec.topology, &spec.limits, Limits::default());
     let has_fixed_members = !topology.reconfig && topology.scaling.is_empty();
     let are_servers_alike = topology.zookeeper.is_empty() && topology.initial.is_empty() && !topology.impostor;
@@ -96,7 +100,7 @@ fn is_undisturbed(spec: &RunSpec) -> bool {
         || !limits.rate_limits.is_empty()
         || limits.outstanding < default.outstanding
         || limits.client_output < default.client_output;
-    let has_knob = Knob::ALL.iter().any(|knob| spec.setting(knob.name()) == Some(1));
-    let has_setting = DISTURBING_SETTINGS.iter().any(|setting| spec.get(*setting).is_some());
+    let has_knob = settings.knobs != Knobs::default();
+    let has_setting = DISTURBING_SETTINGS.iter().any(|setting| settings.get(*setting).is_some());
     has_fixed_members && are_servers_alike && !is_throttled && !has_knob && !has_setting
 }

@@ -18,7 +18,7 @@ use crate::base::names::{host_name, port_number};
 use crate::base::rng::{Purpose, Stream};
 use crate::model::{LOGINS, Rules, SUPER};
 use crate::spec::quorum::Quorum;
-use crate::spec::{RunSpec, Setting};
+use crate::spec::{RunSettings, RunSpec};
 
 /// Returns the initial ensemble configuration.
 pub(crate) fn ensemble(spec: &RunSpec) -> Arc<Configuration> {
@@ -41,6 +41,7 @@ pub(crate) fn ensemble(spec: &RunSpec) -> Arc<Configuration> {
 /// comment says why they cannot.
 pub(crate) fn peer_config(
     spec: &RunSpec,
+    settings: &RunSettings,
     ensemble: &Arc<Configuration>,
     node: usize,
     identity: usize,
@@ -53,81 +54,77 @@ pub(crate) fn peer_config(
         sid: Sid(identity as i64 + 1),
         ensemble: Some(ensemble.clone()),
         kind: if spec.is_voter(identity) { MemberKind::Participant } else { MemberKind::Observer },
-        timing: timing(spec),
-        limits: limits(spec, identity),
-        storage: storage(spec),
-        features: features(spec, switches),
+        timing: timing(spec, settings),
+        limits: limits(spec, settings, identity),
+        storage: storage(spec, settings),
+        features: features(spec, settings, switches),
         // An observer master listens on its quorum port.
         observer_port: spec.topology.observer_masters.then(|| port_number(Port::Quorum)),
         // The world sets this from the server's files.
         proposed: None,
         quorum_logins: authenticates.then(|| QuorumSaslConfig {
-            learner_requires: node < number(spec, Setting::QuorumLoginServers, usize::MAX),
+            learner_requires: node < number(settings.quorum_login_servers, usize::MAX),
             // Only Kerberos does, which is in the driver.
             speaks_first: false,
-            server_requires: flag(spec, Setting::QuorumServerRequires, true),
+            server_requires: settings.quorum_server_requires.unwrap_or(true),
         }),
         seed: Stream::new(spec.seed, Purpose::Peer, ((u64::from(incarnation) + 1) << 32) | node as u64).any(),
         // The checks need these events.
         trace: true,
         audit: spec.checks.monitoring,
-        slow_request_ms: number(spec, Setting::SlowRequest, 0),
+        slow_request_ms: number(settings.slow_request, 0),
         mutants: mutants(spec),
     }
 }
 
 /// Returns the value of a named setting, or `default` if the run has none.
-fn number<T: TryFrom<i64>>(spec: &RunSpec, setting: Setting, default: T) -> T {
-    spec.get(setting).and_then(|value| value.try_into().ok()).unwrap_or(default)
-}
-
-fn flag(spec: &RunSpec, setting: Setting, default: bool) -> bool {
-    spec.get(setting).map_or(default, |value| value != 0)
+fn number<T: TryFrom<i64>>(setting: Option<i64>, default: T) -> T {
+    setting.and_then(|value| value.try_into().ok()).unwrap_or(default)
 }
 
 /// A simulated tick is short, so the defaults of the other intervals are in proportion to it.
-fn timing(spec: &RunSpec) -> Timing {
+fn timing(spec: &RunSpec, settings: &RunSettings) -> Timing {
     let (t, default) = (&spec.timing, Timing::default());
     let tick = t.tick_ms;
     Timing {
         tick_ms: tick,
         init_limit: t.init_limit,
         sync_limit: t.sync_limit,
-        connect_limit: number(spec, Setting::ConnectLimit, default.connect_limit),
+        connect_limit: number(settings.connect_limit, default.connect_limit),
         min_session_ms: t.session_ms[0],
         max_session_ms: t.session_ms[1],
-        cnx_timeout_ms: number(spec, Setting::CnxTimeout, tick * 3),
-        min_notification_ms: number(spec, Setting::MinNotification, (tick / 5).max(1)),
-        max_notification_ms: number(spec, Setting::MaxNotification, tick * 300),
-        leader_connect_retry_ms: number(spec, Setting::LeaderConnectRetry, (tick / 10).max(1)),
-        observer_delay_ms: number(spec, Setting::ObserverDelay, (tick / 10).max(1)),
-        sessionless_ms: number(spec, Setting::Sessionless, tick * 20),
-        container_check_ms: number(spec, Setting::ContainerCheck, tick * 20),
+        cnx_timeout_ms: number(settings.cnx_timeout, tick * 3),
+        min_notification_ms: number(settings.min_notification, (tick / 5).max(1)),
+        max_notification_ms: number(settings.max_notification, tick * 300),
+        leader_connect_retry_ms: number(settings.leader_connect_retry, (tick / 10).max(1)),
+        observer_delay_ms: number(settings.observer_delay, (tick / 10).max(1)),
+        sessionless_ms: number(settings.sessionless, tick * 20),
+        container_check_ms: number(settings.container_check, tick * 20),
         container_never_used_ms: rules(spec).never_used_ms,
-        container_max_per_minute: number(spec, Setting::ContainerMaxPerMinute, default.container_max_per_minute),
+        container_max_per_minute: number(settings.container_max_per_minute, default.container_max_per_minute),
         // The world sets this, because simulated ZooKeeper servers lack the feature.
         failover_hold_ms: 0,
     }
 }
 
-fn limits(spec: &RunSpec, identity: usize) -> Limits {
+fn limits(spec: &RunSpec, settings: &RunSettings, identity: usize) -> Limits {
     let (l, default) = (&spec.limits, Limits::default());
     Limits {
-        frame_max: number(spec, Setting::MaxBuffer, default.frame_max),
-        frame_extra: number(spec, Setting::MaxBufferExtra, default.frame_extra),
+        frame_max: number(settings.max_buffer, default.frame_max),
+        frame_extra: number(settings.max_buffer_extra, default.frame_extra),
         max_client_cnxns: l.connections_of_address,
         max_cnxns: l.max_connections,
         connects: ConnectThrottle {
             tokens: l.connect_tokens,
             fill_ms: l.connect_fill_ms,
-            fill_count: number(spec, Setting::ConnectFillCount, default.connects.fill_count),
+            fill_count: number(settings.connect_fill_count, default.connects.fill_count),
             freeze_ms: l.connect_freeze_ms,
-            drop_increase_ppm: number(spec, Setting::ConnectDropIncrease, default.connects.drop_increase_ppm),
-            drop_decrease_ppm: number(spec, Setting::ConnectDropDecrease, default.connects.drop_decrease_ppm),
-            decrease_ppm: number(spec, Setting::ConnectDecreaseBelow, default.connects.decrease_ppm),
-            global_weight: number(spec, Setting::GlobalWeight, default.connects.global_weight),
-            local_weight: number(spec, Setting::LocalWeight, default.connects.local_weight),
-            renew_weight: number(spec, Setting::RenewWeight, default.connects.renew_weight),
+            drop_increase_ppm: number(settings.connect_drop_increase, default.connects.drop_increase_ppm),
+            drop_decrease_ppm: number(settings.connect_drop_decrease, default.connects.drop_decrease_ppm),
+            decrease_ppm: number(settings.connect_decrease_below, default.connects.decrease_ppm),
+            global_weight: number(settings.connect_global_weight, default.connects.global_weight),
+            local_weight: number(settings.connect_local_weight, default.connects.local_weight),
+            renew_weight: number(settings.connect_renew_weight, default.connects.renew_weight),
         },
         outstanding: l.outstanding,
         epoch_len: epoch_len(spec),
@@ -140,35 +137,35 @@ fn limits(spec: &RunSpec, identity: usize) -> Limits {
         max_diff_syncs: l.max_diff_syncs,
         requests: RequestThrottle { max_requests: l.requests, wait_ms: l.request_wait_ms, drop_late: l.drop_late },
         bounds: RequestBounds {
-            path_depth: number(spec, Setting::PathDepth, default.bounds.path_depth),
-            path_bytes: number(spec, Setting::PathBytes, default.bounds.path_bytes),
-            acl_entries: number(spec, Setting::AclEntries, default.bounds.acl_entries),
-            identities: number(spec, Setting::Identities, default.bounds.identities),
+            path_depth: number(settings.path_depth, default.bounds.path_depth),
+            path_bytes: number(settings.path_bytes, default.bounds.path_bytes),
+            acl_entries: number(settings.acl_entries, default.bounds.acl_entries),
+            identities: number(settings.identities, default.bounds.identities),
         },
         fairness: Fairness {
             turn_work: if l.turn_work > 0 { l.turn_work } else { default.fairness.turn_work },
             output_bytes: l.total_output,
-            input_bytes: number(spec, Setting::InputBytes, default.fairness.input_bytes),
-            watch_bytes: number(spec, Setting::WatchBytes, default.fairness.watch_bytes),
+            input_bytes: number(settings.input_bytes, default.fairness.input_bytes),
+            watch_bytes: number(settings.watch_bytes, default.fairness.watch_bytes),
             // The reader of scenario files rejects a limit that cannot be parsed.
             rate_limits: l.rate_limits.iter().filter_map(|text| text.parse().ok()).collect(),
         },
         memory: MemoryBudget {
             tree_bytes: l.memory_budget_of(identity),
-            process_bytes: number(spec, Setting::ProcessBytes, default.memory.process_bytes),
+            process_bytes: number(settings.process_bytes, default.memory.process_bytes),
         },
     }
 }
 
-fn storage(spec: &RunSpec) -> Storage {
+fn storage(spec: &RunSpec, settings: &RunSettings) -> Storage {
     let l = &spec.limits;
     Storage {
         snap_count: snap_count(spec),
         snapshot_log_permille: l.snapshot_log_permille,
         // Every simulated snapshot is below the server's default.
-        small_snapshot: number(spec, Setting::SmallSnapshot, 0),
+        small_snapshot: number(settings.small_snapshot, 0),
         snapshot_pace: l.snapshot_pace,
-        snap_size_bytes: number(spec, Setting::SnapSize, Storage::default().snap_size_bytes),
+        snap_size_bytes: number(settings.snap_size, Storage::default().snap_size_bytes),
         // Limit preallocation, so that a thousand simulated disks fit in memory.
         prealloc_bytes: if spec.servers() > 100 { l.prealloc.min(2 << 10) } else { l.prealloc },
         // Without it, a server loses acknowledged writes by definition.
@@ -180,7 +177,7 @@ fn storage(spec: &RunSpec) -> Storage {
         trust_empty: !spec.topology.initial.is_empty(),
         // Without it, a server with an empty disk only exits, until an operator creates a file.
         autocreate: true,
-        compression: match spec.get(Setting::Compression) {
+        compression: match settings.compression {
             Some(1) => Compression::Gzip,
             Some(2) => Compression::Snappy,
             _ => Compression::None,
@@ -191,80 +188,80 @@ fn storage(spec: &RunSpec) -> Storage {
     }
 }
 
-fn features(spec: &RunSpec, switches: Features) -> Features {
+fn features(spec: &RunSpec, settings: &RunSettings, switches: Features) -> Features {
     let top = &spec.topology;
     Features {
         extended_types: spec.has_ttl(),
-        emulate_353: flag(spec, Setting::Emulate353, false),
+        emulate_353: settings.emulate_353.unwrap_or(false),
         enforce_quota: top.enforce_quota,
         tree_digest: switches.tree_digest,
         read_only_mode: top.read_only,
         leader_serves: switches.leader_serves,
         local_sessions: top.local_sessions,
         local_sessions_upgrading: rules(spec).upgrading,
-        four_letter_words: if flag(spec, Setting::FourLetterWords, false) {
+        four_letter_words: if settings.four_letter_words.unwrap_or(false) {
             vec!["*".into()]
         } else {
             switches.four_letter_words
         },
-        auth: auth(spec),
+        auth: auth(spec, settings),
         reconfig: top.reconfig,
-        lone_voter: switches.lone_voter || flag(spec, Setting::LoneVoter, false),
+        lone_voter: switches.lone_voter || settings.lone_voter.unwrap_or(false),
         keeper_writes: top.keeper_writes,
-        multi_address: flag(spec, Setting::MultiAddress, false),
+        multi_address: settings.multi_address.unwrap_or(false),
         // Only the driver reads these two.
         reachability_check: switches.reachability_check,
         reachability_check_ms: switches.reachability_check_ms,
     }
 }
 
-fn auth(spec: &RunSpec) -> Auth {
+fn auth(spec: &RunSpec, settings: &RunSettings) -> Auth {
     let top = &spec.topology;
     let scheme = if top.sasl { "sasl" } else { "digest" };
-    let named = spec.get(Setting::DigestAlgorithm).and_then(|index| DigestAlgorithm::names().nth(index as usize));
+    let named = settings.digest_algorithm.and_then(|index| DigestAlgorithm::names().nth(index as usize));
     let algorithm = named.and_then(DigestAlgorithm::named);
     let super_digest = || algorithm.map_or_else(|| SUPER.to_owned(), |algorithm| digest_id(b"super:s", algorithm));
     let names = |count| ["east", "west"].into_iter().take(2 * count as usize).map(String::from).collect();
     Auth {
-        skip_acl: flag(spec, Setting::SkipAcl, false),
-        digest: flag(spec, Setting::DigestAuth, true),
+        skip_acl: settings.skip_acl.unwrap_or(false),
+        digest: settings.digest_auth.unwrap_or(true),
         digest_algorithm: algorithm.unwrap_or_default(),
         super_digest: top.super_digest.then(super_digest),
         x509: top.sasl,
-        x509_super: flag(spec, Setting::X509Super, false).then(|| "CN=admin".into()),
+        x509_super: settings.x509_super.unwrap_or(false).then(|| "CN=admin".into()),
         sasl: top.sasl,
         sasl_logins: top.sasl,
-        sasl_may_fail: flag(spec, Setting::SaslMayFail, false),
-        sasl_super: flag(spec, Setting::SaslSuper, false).then(|| "bob".into()).into_iter().collect(),
-        ensemble_names: spec.get(Setting::EnsembleNames).map(names),
+        sasl_may_fail: settings.sasl_may_fail.unwrap_or(false),
+        sasl_super: settings.sasl_super.unwrap_or(false).then(|| "bob".into()).into_iter().collect(),
+        ensemble_names: settings.ensemble_names.map(names),
         enforced: top.enforced_auth.then(|| scheme.to_owned()).into_iter().collect(),
-        eager_check: flag(spec, Setting::EagerAclCheck, false),
+        eager_check: settings.eager_acl_check.unwrap_or(false),
     }
 }
 
 /// Returns the settings of every server that are not part of its configuration. Only `core` can name all fields of
 /// this struct, so a test guards against a new one.
-pub(crate) fn peer_options(spec: &RunSpec) -> PeerOptions {
+pub(crate) fn peer_options(spec: &RunSpec, settings: &RunSettings) -> PeerOptions {
     let mut options = PeerOptions::default();
-    if flag(spec, Setting::BudgetBadArguments, false) {
+    if settings.budget_bad_arguments.unwrap_or(false) {
         options.budget_error = BudgetError::BadArguments;
     }
-    options.keeper_dialect = flag(spec, Setting::KeeperDialect, true);
-    options.knobs = spec.knobs().collect();
+    options.keeper_dialect = settings.keeper_dialect.unwrap_or(true);
+    options.knobs = settings.knobs;
     let has_failover = spec.limits.failover_hold_ms > 0;
     options.leader_timeout_ms =
-        if has_failover { number(spec, Setting::LeaderTimeout, options.leader_timeout_ms) } else { 0 };
+        if has_failover { number(settings.leader_timeout, options.leader_timeout_ms) } else { 0 };
     options
 }
 
 /// Returns the shortest time in ms after which a silent leader is replaced, if every server has fast detection.
-pub(crate) fn leader_timeout_ms(spec: &RunSpec) -> Option<Millis> {
-    Some(peer_options(spec).leader_timeout_ms).filter(|ms| *ms > 0 && spec.topology.zookeeper.is_empty())
+pub(crate) fn leader_timeout_ms(spec: &RunSpec, settings: &RunSettings) -> Option<Millis> {
+    Some(peer_options(spec, settings).leader_timeout_ms).filter(|ms| *ms > 0 && spec.topology.zookeeper.is_empty())
 }
 
 /// Returns whether a server with seamless failover must close the connections that lack confirmed contact.
-pub(crate) fn requires_contact(spec: &RunSpec) -> bool {
-    leader_timeout_ms(spec).is_some()
+pub(crate) fn requires_contact(spec: &RunSpec, settings: &RunSettings) -> bool {
+    leader_timeout_ms(spec, settings).is_some()
 }
 
 /// Makes a server manage its own membership among `all` servers, by a size that the world tells it.

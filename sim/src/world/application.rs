@@ -88,7 +88,7 @@ impl World<'_> {
         // The application need not write, so L3 cannot expect a write after healing.
         self.work.writes_permille = 0;
         self.application.paused = vec![false; self.clients.len()];
-        self.application.servers = crate::spec::workload::settings(self.spec);
+        self.application.servers = crate::spec::workload::settings(&self.settings);
         self.prepare();
     }
 

@@ -22,7 +22,7 @@ fn version_of(text: &[u8]) -> Option<i64> {
 impl World<'_> {
     /// Returns whether this run has these checks. Older runs have them only if they ask for them.
     pub(super) fn verifies_claims(&self) -> bool {
-        self.spec.checks.service || self.spec.generator() > 1
+        self.settings.verifies_claims(self.spec)
     }
 
     /// Checks every server twice per tick.

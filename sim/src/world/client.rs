@@ -29,7 +29,7 @@ use crate::check::fact::Origin;
 use crate::check::observe::Obs;
 use crate::model::Settings;
 use crate::spec::workload::{Announced, Create, Kind, Op, OpGenerator, credentials, settings};
-use crate::spec::{At, ExplicitOp, RunSpec};
+use crate::spec::{At, ExplicitOp, Generation, RunSettings, RunSpec};
 use crate::world::monitor::Monitor;
 use crate::world::network::{ConnId, address_of};
 use conduct::Conduct;
@@ -221,8 +221,7 @@ struct ClientBehaviour {
     address: String,
     /// Whether the client sometimes misbehaves ([`crate::spec::Faults::client_quirks`]).
     quirks: bool,
-    /// The version of the generator whose clients this one behaves like.
-    generator: u32,
+    generation: &'static Generation,
     /// The settings of the servers.
     servers: Settings,
     /// The random stream for all other behaviour choices.
@@ -264,7 +263,7 @@ pub(crate) struct Client {
 }
 
 impl Client {
-    pub(crate) fn new(spec: &RunSpec, number: usize) -> Self {
+    pub(crate) fn new(spec: &RunSpec, run: &RunSettings, number: usize) -> Self {
         let mut stream = Stream::new(spec.seed, Purpose::Client, number as u64);
         let g = &spec.workload.generate;
         let [low, high] = spec.timing.session_ms;
@@ -307,13 +306,13 @@ impl Client {
             auth_required: spec.topology.enforced_auth,
             uses_sasl: spec.topology.sasl,
             forges_tokens: spec.topology.forged_tokens,
-            guesses: login::guesses(spec, number),
+            guesses: login::guesses(spec, run, number),
             keeper,
             wide_xids,
             address: address_of(host, 0).to_string(),
             quirks: spec.faults.client_quirks,
-            generator: spec.generator(),
-            servers: settings(spec),
+            generation: run.generation,
+            servers: settings(run),
             rng,
         };
         Self {
@@ -327,7 +326,7 @@ impl Client {
             behaviour,
             next_xid: if wide_xids { first_wide_xid(spec.seed, number) } else { 0 },
             abandoned_xid: FIRST_ABANDONED_XID,
-            chooser: OpGenerator::new(spec, number),
+            chooser: OpGenerator::new(spec, run, number),
             stream,
             turn: 0,
             planned: NEVER,

@@ -33,8 +33,11 @@ impl World<'_> {
         };
         let dist = if matches!(op, DiskOp::Fsync(_) | DiskOp::FsyncDir(_)) { &spec.fsync } else { &spec.write };
         let slow = node.active_faults.slow_disk;
-        let latency =
-            if SimDisk::is_untimed(op) && self.spec.generator() == 1 { 0 } else { node.disk_stream.draw(dist) };
+        let latency = if SimDisk::is_untimed(op) && !self.settings.generation.times_all_disk_operations {
+            0
+        } else {
+            node.disk_stream.draw(dist)
+        };
         let latency = latency.saturating_mul(slow.map_or(1, |s| s.value));
         let due = self.now.saturating_add(latency).min(NEVER - 1);
         node.lanes[lane].due = Some(due);
@@ -65,7 +68,8 @@ impl World<'_> {
         }
         let Some((op_id, op)) = node.lanes[lane].ops.pop_front() else { return };
         let began = node.lanes[lane].began;
-        let (effect, timed) = (Effect::of_disk(&op), !SimDisk::is_untimed(&op) || self.spec.generator() > 1);
+        let (effect, timed) =
+            (Effect::of_disk(&op), !SimDisk::is_untimed(&op) || self.settings.generation.times_all_disk_operations);
         if timed && self.effect(n, effect, When::Before) {
             return;
         }

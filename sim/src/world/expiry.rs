@@ -91,7 +91,7 @@ impl World<'_> {
             && timeout + 3 >= self.ticks(2)
             && !self.exceptions.allow(Exception::UnsettledSession, client.may_have_ended())
             && !self.exceptions.allow(Exception::ZooKeeperServer, !self.mixed.zookeepers.is_empty())
-            && crate::spec::setup::requires_contact(self.spec)
+            && crate::spec::setup::requires_contact(self.spec, &self.settings)
             && !self.exceptions.allow(Exception::ClockRate, expiries.has_bad_clock)
         {
             let happened = format!("the server sends a frame to client {}", c + 1);

@@ -190,7 +190,7 @@ impl World<'_> {
         let silence = self.own_ms(n) - server.heard_at;
         let needs_contact = |peer: &Peer| match (peer.role(), &peer.config().ensemble) {
             // The role is the one after the step, which may have ended read-only mode after this frame.
-            _ if server.is_read_only || !setup::requires_contact(self.spec) => false,
+            _ if server.is_read_only || !setup::requires_contact(self.spec, &self.settings) => false,
             (Role::Following | Role::Observing, _) => true,
             (Role::Leading, Some(members)) => !is_quorum_of(members, |voter| voter == peer.config().sid),
             _ => false,

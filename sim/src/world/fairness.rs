@@ -17,7 +17,7 @@ use quorate_core::wire::records::op;
 use super::World;
 use crate::base::keeper::Call;
 use crate::base::time::Micros;
-use crate::spec::{Limits, RunSpec, Setting};
+use crate::spec::{Limits, RunSettings, RunSpec};
 use crate::world::client::SentRequest;
 use crate::world::network::ConnId;
 
@@ -70,14 +70,14 @@ pub(super) struct Fairness {
 }
 
 impl Fairness {
-    pub(super) fn new(spec: &RunSpec) -> Self {
+    pub(super) fn new(spec: &RunSpec, settings: &RunSettings) -> Self {
         let (l, default) = (&spec.limits, Limits::default());
         Self {
             is_checked: l.turn_work > 0 || !l.rate_limits.is_empty(),
             limits: l.rate_limits.iter().filter_map(|text| RateLimit::delaying(text)).collect(),
             is_only_cause: l.requests == 0
                 && l.total_output == 0
-                && spec.setting(Knob::TinyClientBuffers.name()) != Some(1)
+                && !settings.knobs.has(Knob::TinyClientBuffers)
                 && l.outstanding >= default.outstanding
                 && l.client_output >= default.client_output,
             turns: (0..spec.servers()).map(|_| Turn::default()).collect(),
@@ -189,7 +189,7 @@ impl World<'_> {
             Some(CloseCause::ConnectionLimit | CloseCause::AddressLimit | CloseCause::FrameLimit)
         );
         // A limit on the memory for watches closes connections too, which P6 checks.
-        if matches!(why, CloseReason::Limit { .. }) && !is_fixed && self.spec.get(Setting::WatchBytes).is_none() {
+        if matches!(why, CloseReason::Limit { .. }) && !is_fixed && self.settings.watch_bytes.is_none() {
             let happened = format!("the server closes the connection of client {}: {why}", c + 1);
             self.unjustified(n, "L10", &happened, "a client that sends too much is only delayed");
         }

@@ -25,16 +25,9 @@ const RESTART_PERMILLE: u64 = 300;
 /// but is still progress.
 const RECOVERY_TICKS: i64 = 300;
 
-/// The number of ticks without a commit after which a run outside the fault model ends, in generator 1 and later.
-const STUCK_TICKS: [i64; 2] = [300, 30];
-
 /// The share of writes, per thousand generated operations, that is enough to expect a write between healing and the L3
 /// deadline.
 const FREQUENT_WRITES_PERMILLE: u64 = 50;
-
-/// The number of operations with which a workload without an end shows that the healed ensemble serves, in generator
-/// 1 and later.
-const OPERATIONS_AFTER_HEALING: [u64; 2] = [16, 6];
 
 /// The state of the liveness phase.
 #[derive(Debug, Default)]
@@ -144,7 +137,7 @@ impl World<'_> {
         self.net.end_fault_period();
         let load = &self.spec.workload.generate;
         if load.ops == Generate::UNTIL_HEALED {
-            self.work.left = self.work.left.min(OPERATIONS_AFTER_HEALING[usize::from(self.spec.generator() > 1)]);
+            self.work.left = self.work.left.min(self.settings.generation.operations_after_healing);
         }
         for n in 0..self.nodes.len() {
             self.restore_address(n);
@@ -317,7 +310,7 @@ impl World<'_> {
         }
         if !self.spec.checks.liveness || self.relaxations.outside_fault_model {
             // Outside the fault model, the ensemble may never commit again.
-            let timeout = self.ticks(STUCK_TICKS[usize::from(self.spec.generator() > 1)]);
+            let timeout = self.ticks(self.settings.generation.stuck_ticks);
             let stuck = self.relaxations.outside_fault_model && self.now > self.progress.last_commit_at + timeout;
             let is_over = !working || stuck || self.disaster.has_begun();
             if is_over && !(self.relaxations.outside_fault_model && self.recover_from_disaster()) {

@@ -13,7 +13,7 @@ use crate::base::time::Micros;
 use crate::check::fact::Origin;
 use crate::check::observe::{Down, Violation};
 use crate::spec::quorum::Quorum;
-use crate::spec::{Fault, RunSpec, Setting};
+use crate::spec::{Fault, RunSettings, RunSpec};
 use crate::world::queue::SimEvent;
 
 /// The ticks between two sizes, unless the run sets `join_resize`.
@@ -58,8 +58,8 @@ pub(super) struct Orchestrator {
 }
 
 impl Orchestrator {
-    pub(super) fn new(spec: &RunSpec) -> Option<Self> {
-        let first = *spec.topology.scaling.first().filter(|_| spec.joins())? as usize;
+    pub(super) fn new(spec: &RunSpec, settings: &RunSettings) -> Option<Self> {
+        let first = *spec.topology.scaling.first().filter(|_| settings.joins(spec))? as usize;
         let servers = (0..spec.servers()).map(|n| Server { is_released: n >= first, ..Server::default() }).collect();
         let stream = Stream::new(spec.seed, Purpose::Join, 0);
         Some(Self { position: 0, servers, proposed: Vec::new(), version: 0, stream })
@@ -70,19 +70,19 @@ impl Orchestrator {
     }
 }
 
+const fn micros(ms: i64) -> Micros {
+    ms.unsigned_abs() * 1000
+}
+
 impl World<'_> {
     /// Returns the desired size, if the servers manage their own membership.
     pub(super) fn desired_size(&self) -> Option<usize> {
         Some(self.spec.topology.scaling[self.orchestrator.as_ref()?.position] as usize)
     }
 
-    fn duration(&self, setting: Setting) -> Option<Micros> {
-        self.spec.get(setting).map(|ms| ms.unsigned_abs() * 1000)
-    }
-
     /// Returns the position of the size that was desired at this time of the fault period.
     fn position_at(&self, at: Micros) -> usize {
-        let interval = self.duration(Setting::JoinResize).unwrap_or(self.ticks(RESIZE_TICKS));
+        let interval = self.settings.join_resize.map(micros).unwrap_or(self.ticks(RESIZE_TICKS));
         ((at / interval) as usize).min(self.spec.topology.scaling.len() - 1)
     }
 
@@ -97,8 +97,8 @@ impl World<'_> {
             self.monitor.note(Origin::World, format_args!("the desired size is now {size}"));
         }
         let mut happens =
-            |setting| !is_over && orchestrator.stream.permille(self.spec.get(setting).unwrap_or(0) as u64);
-        let (evicts, loses_disks) = (happens(Setting::JoinEvictions), happens(Setting::JoinLostDisks));
+            |permille: Option<i64>| !is_over && orchestrator.stream.permille(permille.unwrap_or(0) as u64);
+        let (evicts, loses_disks) = (happens(self.settings.join_evictions), happens(self.settings.join_lost_disks));
         let evicted = evicts.then(|| orchestrator.stream.index(self.nodes.len()));
         if loses_disks {
             self.lose_disks();
@@ -108,7 +108,7 @@ impl World<'_> {
 
     /// Starts server `n` if it is desired again, tells it the size, and stops it if that is due.
     fn attend_to(&mut self, n: usize, is_evicted: bool) {
-        let lag = self.duration(Setting::JoinStale).filter(|_| !self.faults.over);
+        let lag = self.settings.join_stale.map(micros).filter(|_| !self.faults.over);
         let Some(Orchestrator { stream, .. }) = &mut self.orchestrator else { return };
         let (age, fails) =
             lag.map_or((0, false), |lag| (stream.between(0, lag), stream.permille(FAILED_READ_PERMILLE)));
@@ -149,7 +149,7 @@ impl World<'_> {
     /// Wipes one or two disks. One server keeps all transactions and the newest epoch, which nothing could recover
     /// otherwise. It is a voter, and is within every size that can still be read. It is often late, too.
     fn lose_disks(&mut self) {
-        let oldest = self.position_at(self.now.saturating_sub(self.duration(Setting::JoinStale).unwrap_or(0)));
+        let oldest = self.position_at(self.now.saturating_sub(self.settings.join_stale.map(micros).unwrap_or(0)));
         let smallest = self.spec.topology.scaling[oldest..].iter().min().map_or(0, |size| *size as usize);
         let newest = self.nodes.iter().map(|node| node.ground_truth.durable).max().filter(|zxid| *zxid > Zxid::ZERO);
         let epoch = self.nodes.iter().map(|node| node.ground_truth.accepted).max();

@@ -42,7 +42,8 @@ impl World<'_> {
         let switches = self.nodes[n].features.clone();
         let digests = switches.tree_digest;
         let members = self.nodes[n].members.clone().unwrap_or_else(|| self.ensemble.clone());
-        let cfg = setup::peer_config(self.spec, &members, n, self.nodes[n].identity, incarnation, switches);
+        let cfg =
+            setup::peer_config(self.spec, &self.settings, &members, n, self.nodes[n].identity, incarnation, switches);
         let cfg = match self.config_overrides.get(n) {
             Some(config_overrides) => {
                 let PeerConfig { storage, seed, trace, mutants, .. } = cfg;
@@ -60,8 +61,8 @@ impl World<'_> {
         if let Some(scaling) = &mut self.scaling {
             cfg.ensemble = scaling.start(n, &self.ensemble);
         }
-        let mut options = setup::peer_options(self.spec);
-        if self.spec.joins() {
+        let mut options = setup::peer_options(self.spec, &self.settings);
+        if self.settings.joins(self.spec) {
             setup::join(&self.ensemble, &mut cfg, &mut options);
         }
         cfg.ensemble.take_if(|_| self.nodes[n].active_faults.standalone);

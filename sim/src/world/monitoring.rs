@@ -16,8 +16,6 @@ use crate::world::queue::SimEvent;
 
 /// A word that is always allowed, one that is refused, and the one that has an argument.
 const WORDS: [&[u8]; 3] = [b"srvr", b"dump", b"stmk\0\0\0\0\0\0\0\x01"];
-/// One poll in this many is followed by each kind of command, in generator 1 and later.
-const POLLS_PER_COMMAND: [u64; 2] = [40, 20];
 /// The most requests that a server may count in the turn in which it resets its statistics.
 const REQUESTS_PER_TURN: u64 = 256;
 
@@ -61,7 +59,7 @@ impl World<'_> {
     }
 
     fn send_harmless_command(&mut self, n: usize) {
-        let command = match self.monitoring.stream.below(POLLS_PER_COMMAND[usize::from(self.spec.generator() > 1)]) {
+        let command = match self.monitoring.stream.below(self.settings.generation.polls_per_command) {
             0 => AdminCommand::Snapshot,
             1 => AdminCommand::ResetStats,
             2 => AdminCommand::ResetConnectionStats,
@@ -74,7 +72,9 @@ impl World<'_> {
                 return self.send_external(n, n, Port::Client, word);
             }
             4 if self.steady_since(n).is_some() => return self.check_stored_data(n),
-            5 | 6 if self.spec.generator() > 1 && !self.mixed.zookeepers.contains(&n) => AdminCommand::Sync,
+            5 | 6 if self.settings.generation.sends_sync_commands && !self.mixed.zookeepers.contains(&n) => {
+                AdminCommand::Sync
+            }
             _ => return,
         };
         let received = |peer: &Peer| match command {

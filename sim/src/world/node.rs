@@ -20,7 +20,7 @@ use crate::base::time::Micros;
 use crate::check::durability::Durability;
 use crate::disk::SimDisk;
 use crate::spec::effect::Effect;
-use crate::spec::{FaultKind, RunSpec, When};
+use crate::spec::{FaultKind, RunSettings, RunSpec, When};
 use crate::world::network::ConnId;
 use crate::world::process::{Machine, Process};
 
@@ -207,7 +207,7 @@ const fn number(port: Port) -> usize {
 }
 
 impl Node {
-    pub(crate) fn new(spec: &RunSpec, node: usize) -> Self {
+    pub(crate) fn new(spec: &RunSpec, settings: &RunSettings, node: usize) -> Self {
         let mut peer_stream = Stream::new(spec.seed, Purpose::Peer, node as u64);
         Self {
             process: None,
@@ -239,8 +239,8 @@ impl Node {
             keeps_proposed: false,
             elected_at: 0,
             features: Features {
-                tree_digest: spec.setting("tree_digest") != Some(0),
-                leader_serves: spec.setting("leader_serves") != Some(0),
+                tree_digest: settings.tree_digest.unwrap_or(true),
+                leader_serves: settings.leader_serves.unwrap_or(true),
                 ..Features::default()
             },
             frame_max: None,

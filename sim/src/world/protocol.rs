@@ -17,7 +17,7 @@ use quorate_core::ids::LinkId;
 
 use super::World;
 use crate::check::trigger::{TriggerKind, Triggers};
-use crate::spec::RunSpec;
+use crate::spec::{RunSettings, RunSpec};
 use packets::{Packet, Packets};
 
 /// The invariant that a failed self-check of a server violates.
@@ -156,7 +156,7 @@ impl Areas {
 impl Protocol {
     /// Returns the monitor for a run, unless that skips all its invariants. An older run with a planted bug has none,
     /// because it names the invariant that must catch the bug, and the monitor would be earlier.
-    pub(super) fn new(spec: &RunSpec) -> Option<Box<Self>> {
+    pub(super) fn new(spec: &RunSpec, settings: &RunSettings) -> Option<Box<Self>> {
         let servers = spec.servers();
         let areas = Areas {
             judge: Judge { counts: TABLES.map(|table| vec![0; table.len()]), violation: None },
@@ -164,12 +164,12 @@ impl Protocol {
             membership: membership::Monitor::new(servers),
             broadcast: broadcast::Monitor::new(servers),
             sessions: sessions::Monitor::new(servers),
-            connections: connections::Monitor::new(spec),
+            connections: connections::Monitor::new(spec, settings),
             storage: storage::Monitor::new(servers),
         };
         let is_checked = |id: &str| !spec.checks.skip.iter().any(|skipped| skipped == id);
         let has_work = is_checked(SELF_CHECK) || protocol_rules().any(|rule| is_checked(rule.invariant));
-        let is_wanted = has_work && (spec.mutant.is_none() || spec.generator() > 1);
+        let is_wanted = has_work && (spec.mutant.is_none() || settings.generation.monitors_planted_bugs);
         is_wanted.then(|| Box::new(Self { areas, packets: Packets::new(servers), turns: 0 }))
     }
 

@@ -25,10 +25,10 @@ impl World<'_> {
     pub(super) fn deadline(&self, invariant: &str) -> Micros {
         // A follower detects a silent leader after syncLimit, and may then elect a second server that is also silent.
         let silence = 2 * self.spec.timing.sync_limit;
-        self.ticks(match (self.spec.generator(), invariant) {
+        self.ticks(match (self.settings.generation.has_early_deadlines, invariant) {
             // These runs keep the times at which they get extra recovery, and so their digests.
-            (1, "L1") => ELECTION_TICKS + silence,
-            (1, "L2") => ELECTION_TICKS + SYNC_TICKS + 2 * silence,
+            (true, "L1") => ELECTION_TICKS + silence,
+            (true, "L2") => ELECTION_TICKS + SYNC_TICKS + 2 * silence,
             _ => ELECTION_TICKS + SYNC_TICKS + 3 * silence,
         })
     }
@@ -69,7 +69,7 @@ impl World<'_> {
         };
         let mut behind = progress.healed.iter().filter(|n| !self.serves(**n)).map(|n| &self.nodes[*n]);
         let is_slow = self.verifies_claims() && (has_read || !is_within(spec, SLOWEST_ROUND_TRIP_TICKS));
-        (spec.generator() == 1 || !is_within(spec, 1))
+        (self.settings.generation.has_early_deadlines || !is_within(spec, 1))
             && matches!(invariant, "L1" | "L2")
             && (is_slow || (invariant == "L2" && behind.all(is_syncing)))
     }

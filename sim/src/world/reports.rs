@@ -138,7 +138,7 @@ impl World<'_> {
 
     /// Checks the trees and the files of the healed servers at the end of a run.
     pub(super) fn check_healed_data(&mut self) {
-        let is_wanted = self.spec.checks.monitoring && self.spec.generator() > 1;
+        let is_wanted = self.spec.checks.monitoring && self.settings.generation.checks_healed_files;
         for n in self.progress.healed.clone() {
             if is_wanted && !self.has_damaged_disk(n) {
                 self.check_stored_data(n);

@@ -10,8 +10,8 @@ use super::World;
 use crate::base::time::Micros;
 use crate::check::fact::Origin;
 use crate::check::observe::{Down, Obs};
-use crate::spec::RunSpec;
 use crate::spec::quorum::Quorum;
+use crate::spec::{RunSettings, RunSpec};
 use crate::world::queue::SimEvent;
 
 /// The ticks that the operator waits between two sizes, and for a restarted server to serve.
@@ -36,9 +36,9 @@ pub(super) struct Scaling {
 }
 
 impl Scaling {
-    pub(super) fn new(spec: &RunSpec) -> Option<Self> {
+    pub(super) fn new(spec: &RunSpec, settings: &RunSettings) -> Option<Self> {
         let mut later: VecDeque<usize> = spec.topology.scaling.iter().map(|size| *size as usize).collect();
-        let from = later.pop_front().filter(|_| !spec.joins())?;
+        let from = later.pop_front().filter(|_| !settings.joins(spec))?;
         let files: Vec<usize> = (0..spec.servers()).map(|n| if n < from { from } else { 0 }).collect();
         Some(Self { from, to: from, later, running: files.clone(), files, acted_at: 0 })
     }
@@ -73,7 +73,9 @@ impl World<'_> {
         let all_serve = (0..to).all(|n| self.serves(n));
         let is_waiting = waited < self.ticks(WAIT_TICKS);
         if from == to {
-            if all_serve && (!is_waiting || (self.spec.generator() > 1 && waited >= self.ticks(PAUSE_TICKS))) {
+            if all_serve
+                && (!is_waiting || (self.settings.generation.scales_promptly && waited >= self.ticks(PAUSE_TICKS)))
+            {
                 self.begin_step();
             }
         } else if all_serve || !is_waiting {

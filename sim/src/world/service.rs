@@ -14,7 +14,7 @@ use crate::check::observe::{RunKind, WARNING_OPS};
 use crate::check::trigger::Exception;
 use crate::spec::latency::round_trip;
 use crate::spec::setup;
-use crate::spec::{FaultKind, FaultSpec, RunSpec};
+use crate::spec::{FaultKind, FaultSpec, RunSettings, RunSpec};
 use crate::world::network::ConnId;
 
 /// The time in µs within which all servers have been started and have connected to each other.
@@ -49,25 +49,23 @@ pub(super) struct Service {
 }
 
 impl Service {
-    pub(super) fn new(spec: &RunSpec) -> Self {
+    pub(super) fn new(spec: &RunSpec, settings: &RunSettings) -> Self {
         let (tick, round_trip) = (spec.timing.tick_ms.unsigned_abs() * 1000, round_trip(spec));
-        let is_service = spec.kind() == RunKind::Service;
+        let is_service = spec.kind_with(settings) == RunKind::Service;
         let start = round_trip.saturating_mul(RECOVERY_ROUND_TRIPS).saturating_add(RECOVERY_TICKS * tick);
-        let (recovery, answer) = match spec.generator() {
-            // These files were written for wider bounds.
-            1 => {
-                let turns = round_trip.saturating_mul(spec.topology.clients.into());
-                (start.saturating_add(20 * tick), turns.saturating_add(tick))
-            }
+        let (recovery, answer) = if settings.generation.has_wide_service_bounds {
+            let turns = round_trip.saturating_mul(spec.topology.clients.into());
+            (start.saturating_add(20 * tick), turns.saturating_add(tick))
+        } else {
             // After a fault, an attempt to connect may have to time out.
-            _ => (start.saturating_add(2 * tick), round_trip.saturating_mul(2).saturating_add(YIELD_US)),
+            (start.saturating_add(2 * tick), round_trip.saturating_mul(2).saturating_add(YIELD_US))
         };
         Self {
             next_review: if is_service { 0 } else { NEVER },
             round_trip,
             recovery,
             answer,
-            is_quiet: spec.generator() > 1 && !may_cause_warnings(spec),
+            is_quiet: settings.generation.forbids_warnings && !may_cause_warnings(spec),
             steady_from: vec![if is_service { BOOT_US + start } else { NEVER }; spec.servers()],
             attentive: vec![None; spec.topology.clients as usize],
         }
@@ -123,7 +121,8 @@ impl World<'_> {
         // A silent server is given up after syncLimit, counted from the last of the pings in one tick.
         let timeout = self.ticks(self.spec.timing.sync_limit + 1);
         // Fast detection waits for at most three timeouts, and the pre-vote takes part of a fourth.
-        let timeout = setup::leader_timeout_ms(self.spec).map_or(timeout, |ms| timeout.min(4000 * ms.unsigned_abs()));
+        let timeout = setup::leader_timeout_ms(self.spec, &self.settings)
+            .map_or(timeout, |ms| timeout.min(4000 * ms.unsigned_abs()));
         let planned = now + self.planned_change_time();
         let restarted_at = planned + RESTART_US;
         // When the other servers go on without the target, and when it is back.

@@ -41,7 +41,7 @@ impl World<'_> {
                 }
             }
             Event::LinkClosed { link, why, .. }
-                if (self.spec.checks.service || self.spec.generator() > 1)
+                if self.verifies_claims()
                     && matches!(why.cause(), Some(CloseCause::SilentLeader | CloseCause::SilentLearner)) =>
             {
                 let Some((id, side)) = self.nodes[n].find(*link) else { return };

@@ -99,6 +99,45 @@ fn a_run_leaves_nothing_to_the_seed_and_can_be_saved() {
     }
 }
 
+/// Returns a short run of three voters with named settings, whose first voter has a weight.
+fn weighted_run(give_weight: impl Fn(&mut RunSpec)) -> RunSpec {
+    let text = r#"{"schema": "quorate-scenario/2", "generator": 2, "duration": "1s", "knobs": ["needless-snap"],
+        "settings": {"min_notification": "50ms"}, "topology": {"groups": [["s1", "s2", "s3"]]}}"#;
+    let mut spec = Scenario::parse("a", text).unwrap_or_else(|problem| panic!("{problem}")).spec;
+    give_weight(&mut spec);
+    spec
+}
+
+#[test]
+fn assigning_the_weights_keeps_the_generator_and_the_settings() {
+    let digest = |spec: &RunSpec| quorate_sim::run(spec, &mut Checks::new(spec), Options::default()).digest;
+    let inserted = weighted_run(|spec| _ = spec.topology.weights.insert("s1".into(), 0));
+    let assigned = weighted_run(|spec| spec.topology.weights = [("s1".into(), 0)].into());
+    let saved: RunSpec = serde_json::from_str(&serde_json::to_string(&assigned).unwrap()).unwrap();
+    assert_eq!(saved, assigned);
+    let named = ["min_notification", "needless-snap"].map(|name| assigned.setting(name));
+    assert_eq!((assigned.generator(), named), (2, [Some(50), Some(1)]));
+    assert_eq!(digest(&assigned), digest(&inserted));
+
+    for mut spec in specs(50) {
+        let before = spec.clone();
+        spec.topology.weights.retain(|name, _| name.strip_prefix('s').is_some_and(|n| n.parse::<u32>().is_ok()));
+        assert_eq!(spec.kind(), before.kind(), "{}", spec.seed);
+        spec.set_setting("generator", 2).unwrap();
+        assert_eq!(spec, before);
+    }
+}
+
+#[test]
+fn a_program_can_still_change_the_settings_in_the_weights() {
+    let spec = weighted_run(|spec| {
+        spec.topology.weights.remove("needless-snap");
+        spec.topology.weights.insert("min_notification".into(), 7);
+    });
+    assert_eq!((spec.setting("needless-snap"), spec.setting("min_notification")), (None, Some(7)));
+    assert_eq!(weighted_run(|spec| spec.topology.weights = [("generator".into(), 1)].into()).generator(), 1);
+}
+
 #[test]
 fn a_setting_must_be_known_and_in_range() {
     let mut spec = RunSpec::default();

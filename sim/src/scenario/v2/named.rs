@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::read::{Reader, integer};
 use super::shape::{Shape, Unit, key};
 use crate::spec::generate::Version;
-use crate::spec::{RunSpec, Setting, Values};
+use crate::spec::{RunSettings, RunSpec, Setting, Values};
 
 pub(super) fn generator() -> Shape {
     Shape::Int(1, u32::from(Version::default()).into())
@@ -43,23 +43,24 @@ pub(super) fn version(file: &Value, reader: &mut Reader) -> Version {
 
 /// Adds the named settings of a lowered file to `spec`.
 pub(super) fn lower(file: &Value, version: Version, spec: &mut RunSpec, reader: &mut Reader) {
-    spec.set_generator(version.into());
+    let mut settings = RunSettings::new(version.into());
     for section in ["settings", "knobs"].into_iter().filter(|name| version == Version::V1 && !file[name].is_null()) {
         reader.reject(section, r#"needs "generator": 2"#);
     }
     for setting in Setting::ALL {
         if let Some(value) = file["settings"][setting.name()].as_u64() {
-            spec.set(*setting, value);
+            settings.set(*setting, value);
         }
     }
     let is_listed = |knob: &&Knob| file["knobs"].as_array().into_iter().flatten().any(|name| name == knob.name());
-    Knob::ALL.iter().filter(is_listed).for_each(|knob| spec.turn_on(*knob));
+    settings.knobs = Knob::ALL.iter().filter(is_listed).copied().collect();
+    settings.store_in(spec);
 }
 
 /// Adds the named settings of `spec` to a lowered file.
 pub(super) fn raise(spec: &RunSpec, file: &mut Value) {
     file["generator"] = spec.generator().into();
-    let settings = Setting::ALL.iter().filter_map(|setting| Some((setting.name(), spec.get(*setting)?)));
-    file["settings"] = settings.collect();
-    file["knobs"] = json!(spec.knobs().map(Knob::name).collect::<Vec<_>>());
+    let settings = RunSettings::of(spec);
+    file["settings"] = Setting::ALL.iter().filter_map(|one| Some((one.name(), settings.get(*one)?))).collect();
+    file["knobs"] = json!(settings.each_knob().map(Knob::name).collect::<Vec<_>>());
 }

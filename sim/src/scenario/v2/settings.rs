@@ -7,7 +7,7 @@ use crate::scenario::{BOUNDS, INVARIANTS};
 use crate::spec::effect::Effect;
 use crate::spec::generate::Version;
 use crate::spec::workload::OPS;
-use crate::spec::{Generate, HealedQuorum, KINDS, RunSpec, SCHEDULES};
+use crate::spec::{Generate, HealedQuorum, KINDS, RunSettings, RunSpec, SCHEDULES};
 
 /// The operations of the default workload, with their weights. None of them affects a session or a connection.
 const PLAIN_MIX: [(&str, u32); 3] = [("set", 6), ("get", 3), ("children", 1)];
@@ -17,7 +17,7 @@ const SESSION_MS: i64 = 4000;
 /// Returns the run of a file that says nothing: a steady workload, and nothing that disturbs it.
 pub(super) fn defaults(version: Version) -> RunSpec {
     let mut spec = RunSpec::default();
-    spec.set_generator(version.into());
+    RunSettings::new(version.into()).store_in(&mut spec);
     spec.timing.session_ms = [SESSION_MS; 2];
     spec.timing.epoch_len = u64::from(u32::MAX - 1);
     spec.faults.swarm = false;

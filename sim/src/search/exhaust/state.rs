@@ -24,7 +24,7 @@ use super::memo::{Memo, RecordedAction, StateHasher, Step};
 use super::{Bounds, Choice, MembershipChange};
 use crate::check::Checks;
 use crate::check::observe::{Check, Down, Obs, Observation, Violation};
-use crate::spec::RunSpec;
+use crate::spec::{RunSettings, RunSpec};
 
 /// The wall-clock time at the start of a search, in ms since the Unix epoch.
 const WALL_MS: Millis = 1_767_225_600_000;
@@ -65,6 +65,7 @@ enum Members {
 #[derive(Clone)]
 pub struct State {
     spec: Rc<RunSpec>,
+    settings: Rc<RunSettings>,
     ensemble: Arc<Configuration>,
     left: Bounds,
     members: Members,
@@ -115,6 +116,7 @@ impl State {
         let spec = Rc::new(spec);
         let machines = (0..spec.servers()).map(|_| Rc::new(Machine::new(spec.disk.sector as usize)));
         let mut state = Self {
+            settings: Rc::new(RunSettings::of(&spec)),
             ensemble: setup::ensemble(&spec),
             left: *bounds,
             members: change.map_or(Members::Open, Members::Planned),
@@ -435,7 +437,8 @@ impl State {
         self.observe(Obs::Started { node: n, digests: true });
         let incarnation = self.machines[n].incarnation;
         let make = || {
-            let mut cfg = setup::peer_config(&self.spec, &self.ensemble, n, n, incarnation, Default::default());
+            let mut cfg =
+                setup::peer_config(&self.spec, &self.settings, &self.ensemble, n, n, incarnation, Default::default());
             cfg.timing.failover_hold_ms = self.spec.limits.failover_hold_ms;
             Peer::new(cfg, now)
         };

@@ -16,7 +16,7 @@ const SIMPLIFICATIONS: &[Simplification] = &[
     |s| s.disk.fsync = Dist::Const { us: 1000 },
     |s| s.disk.write = Dist::Const { us: 50 },
     |s| s.limits = Limits::default(),
-    |s| s.clone().setting_names().for_each(|name| s.remove_setting(name)),
+    |s| s.setting_names().for_each(|name| s.remove_setting(name)),
     |s| s.disk.budget = Default::default(),
     |s| s.disk.sector = 512,
     |s| s.disk.keeps_own_files = false,
@@ -109,7 +109,7 @@ impl Shrinker<'_> {
             let candidate = self.with(simple);
             self.attempt(vec![candidate]);
         }
-        for name in self.best.clone().setting_names() {
+        for name in self.best.setting_names() {
             self.attempt(vec![self.with(|spec| spec.remove_setting(name))]);
         }
         self.seeds = seeds;

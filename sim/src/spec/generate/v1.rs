@@ -16,8 +16,8 @@ use crate::spec::workload::random_mix;
 
 use crate::base::rng::{Purpose, Stream};
 use crate::spec::{
-    At, Budget, Dist, Fault, FaultKind, FaultSpec, Generator, HealedQuorum, InitialDisk, Limits, RunSpec, SCHEDULES,
-    Schedule, Target, Timing,
+    At, Budget, Dist, Fault, FaultKind, FaultSpec, Generation, Generator, HealedQuorum, InitialDisk, Limits, RunSpec,
+    SCHEDULES, Schedule, Target, Timing,
 };
 use members::{change_members, reconfigures};
 
@@ -502,7 +502,8 @@ pub fn swarm(spec: &RunSpec) -> Vec<Generator> {
     for (kind, low, high) in SWARM {
         add(Generator::new(*kind, 0), share, *low, *high);
     }
-    for (kind, low, high) in OPERATOR_ACTIONS.iter().filter(|_| spec.seed >= NEWER_DRAWS || spec.generator() > 1) {
+    let has_operator = Generation::of(spec.generator()).always_draws_operator_actions;
+    for (kind, low, high) in OPERATOR_ACTIONS.iter().filter(|_| spec.seed >= NEWER_DRAWS || has_operator) {
         add(Generator::new(*kind, 0), share, *low, *high);
     }
     for aim in CRASH_EFFECTS {

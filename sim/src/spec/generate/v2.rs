@@ -10,7 +10,6 @@ mod limits;
 mod settings;
 mod situations;
 
-use super::Version;
 use super::kinds::{self, Kind};
 use crate::base::rng::{Purpose, Stream, hash_name};
 use crate::spec::RunSpec;
@@ -35,8 +34,7 @@ pub(super) fn generate(seed: u64) -> RunSpec {
     spec.faults.swarm = false;
     spec.faults.hostile = false;
     spec.checks.twice = seed.is_multiple_of(TWICE_ONE_IN);
-    spec.set_generator(Version::V2.into());
-    settings::draw(kind, situation, &mut spec);
+    settings::draw(kind, situation, &spec).store_in(&mut spec);
     spec
 }
 

@@ -20,7 +20,7 @@ use super::odd::odd;
 use super::op::{AclKind, Create, Kind, Lifetime, Op, Part, ReadPart, WatchMode};
 use crate::base::rng::{Purpose, Stream};
 use crate::model::Settings;
-use crate::spec::RunSpec;
+use crate::spec::{Generation, RunSettings, RunSpec};
 pub(crate) use keeper::Announced;
 
 /// The maximum number of its own znodes that a client remembers.
@@ -99,8 +99,7 @@ pub(crate) struct OpGenerator {
     is_super: bool,
     /// Whether no ACL may stop the client, so that it could overwrite the configuration znode or add unknown servers.
     may_be_super: bool,
-    /// The version of the generator.
-    generator: u32,
+    generation: &'static Generation,
     /// The settings of the servers.
     servers: Settings,
     /// The servers' and the clients' number of hosts. The clients' addresses follow those of the servers.
@@ -138,7 +137,7 @@ pub(crate) struct OpGenerator {
 }
 
 impl OpGenerator {
-    pub(crate) fn new(spec: &RunSpec, client: usize) -> Self {
+    pub(crate) fn new(spec: &RunSpec, settings: &RunSettings, client: usize) -> Self {
         let g = &spec.workload.generate;
         let mix = super::mix(spec);
         let weights: Vec<u64> = OPS.iter().map(|op| u64::from(*mix.get(*op).unwrap_or(&0))).collect();
@@ -165,11 +164,11 @@ impl OpGenerator {
             (client..if is_orderly { g.paths as usize } else { 0 }).step_by(spec.topology.clients.max(1) as usize);
         let share: Vec<String> = registers.map(|n| format!("/r{n}")).collect();
         queued.extend(share.iter().map(|path| create(Create::PLAIN, path.as_str())));
-        let servers = super::settings(spec);
+        let servers = super::settings(settings);
         Self {
             client,
-            may_be_super: super::may_be_super(spec, client),
-            generator: spec.generator(),
+            may_be_super: super::may_be_super(spec, &servers, client),
+            generation: settings.generation,
             servers,
             hosts: (spec.servers(), spec.topology.clients as usize),
             header_bytes: if client < spec.topology.xid64_clients as usize { 12 } else { 8 },
@@ -183,7 +182,7 @@ impl OpGenerator {
             weights,
             paths: u64::from(g.paths.max(1)),
             // A multi of five operations must fit into a small frame.
-            data_max: u64::from(g.data_max).min(spec.setting("max_buffer").map_or(u64::MAX, |max| max as u64 / 8)),
+            data_max: u64::from(g.data_max).min(settings.max_buffer.map_or(u64::MAX, |max| max as u64 / 8)),
             stream: Stream::new(spec.seed, Purpose::Workload, client as u64),
             count: 0,
             own: VecDeque::new(),
@@ -284,7 +283,7 @@ impl OpGenerator {
     }
 
     fn make(&mut self, name: &str) -> Op {
-        if self.generator >= 2
+        if self.generation.tries_boundaries
             && let Some(op) = self.boundary(name)
         {
             return op;

@@ -15,11 +15,13 @@ pub(crate) use flags::{flags_of, keys_of, names};
 pub(crate) use keeper::{Extension, options, parse_stat_text, stat_text};
 pub(crate) use members::{LEAVING, members_text};
 pub(crate) use op::{AclKind, Create, Kind, Lifetime, Op, Part, ReadPart, WatchMode, Watched};
+use quorate_core::config::DigestAlgorithm;
+use quorate_core::error::ErrorCode;
 
 use std::collections::BTreeMap;
 
 use crate::model::{SASL_SUPER, Settings, X509_SUPER};
-use crate::spec::RunSpec;
+use crate::spec::{RunSettings, RunSpec};
 
 #[doc(hidden)]
 pub use crate::compat::workload::*;
@@ -153,13 +155,39 @@ pub(crate) fn is_super(spec: &RunSpec, client: usize) -> bool {
 }
 
 /// Returns the named settings of a run that change what its clients are told.
-pub(crate) fn settings(spec: &RunSpec) -> Settings {
-    Settings::read(|name| spec.setting(name))
+pub(crate) fn settings(run: &RunSettings) -> Settings {
+    let default = Settings::default();
+    let number = |setting: Option<i64>, default| setting.map_or(default, |value| value as usize);
+    let algorithm = run.digest_algorithm.and_then(|index| DigestAlgorithm::names().nth(index as usize));
+    Settings {
+        frame_max: number(run.max_buffer, default.frame_max),
+        frame_extra: number(run.max_buffer_extra, default.frame_extra),
+        path_depth: number(run.path_depth, default.path_depth),
+        path_bytes: number(run.path_bytes, default.path_bytes),
+        acl_entries: number(run.acl_entries, default.acl_entries),
+        identities: number(run.identities, default.identities),
+        budget_error: if run.budget_bad_arguments == Some(true) {
+            ErrorCode::BadArguments
+        } else {
+            default.budget_error
+        },
+        keeper_dialect: run.keeper_dialect.unwrap_or(default.keeper_dialect),
+        skip_acl: run.skip_acl.unwrap_or(default.skip_acl),
+        eager_acl_check: run.eager_acl_check.unwrap_or(default.eager_acl_check),
+        digest_auth: run.digest_auth.unwrap_or(default.digest_auth),
+        digest_algorithm: algorithm.and_then(DigestAlgorithm::named).unwrap_or(default.digest_algorithm),
+        ensemble_names: run.ensemble_names.map(|some| if some == 0 { &[][..] } else { &["east", "west"] }),
+        sasl_may_fail: run.sasl_may_fail.unwrap_or(default.sasl_may_fail),
+        sasl_super: run.sasl_super.unwrap_or(default.sasl_super),
+        x509_super: run.x509_super.unwrap_or(default.x509_super),
+        certificates: run.certificates.unwrap_or(default.certificates),
+        multi_address: run.multi_address.unwrap_or(default.multi_address),
+        lone_voter: run.lone_voter.unwrap_or(default.lone_voter),
+    }
 }
 
 /// Returns whether this client can get past every ACL, by any means.
-fn may_be_super(spec: &RunSpec, client: usize) -> bool {
-    let servers = settings(spec);
+fn may_be_super(spec: &RunSpec, servers: &Settings, client: usize) -> bool {
     let user = person(client).and_then(|person| USERS[person].0.split(':').next());
     is_super(spec, client)
         || servers.skip_acl

@@ -37,7 +37,7 @@ impl Client {
             self.agenda.homes.pop_front();
         }
         let Some(mut any) = self.stream.pick(ctx.servers) else { return };
-        if self.behaviour.generator >= 2
+        if self.behaviour.generation.gives_up_sessions
             && self.session.id != SessionId::NONE
             && ctx.now >= self.session.detached_at + self.session.timeout
         {
@@ -146,7 +146,7 @@ impl Client {
         self.session.timeout = u64::try_from(response.timeout).unwrap_or(0).max(1) * 1000;
         self.state = State::Attached;
         self.attached += 1;
-        if self.behaviour.generator >= 2 && !self.behaviour.wide_xids {
+        if self.behaviour.generation.has_xids_per_connection && !self.behaviour.wide_xids {
             self.next_xid = 0;
         }
         self.connection.name = (client as u64) << 32 | self.attached;

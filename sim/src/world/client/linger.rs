@@ -97,7 +97,11 @@ impl Client {
             50..65 => Request::Sync { path: path() },
             _ => Request::SetData { path: path(), data: Some(b"moved"), version: -1 },
         };
-        let counter = if self.behaviour.generator >= 2 { &mut self.abandoned_xid } else { &mut self.next_xid };
+        let counter = if self.behaviour.generation.has_xids_per_connection {
+            &mut self.abandoned_xid
+        } else {
+            &mut self.next_xid
+        };
         *counter += 1;
         let xid = *counter as i32;
         let mut frame = Vec::from(xid.to_be_bytes());

@@ -9,7 +9,7 @@ use quorate_core::wire::client::Request;
 
 use super::{Client, ClientCtx};
 use crate::model::{LOGINS, sasl};
-use crate::spec::RunSpec;
+use crate::spec::{RunSettings, RunSpec};
 use response::Response;
 
 /// The probability, per thousand, that a client authenticates as an unknown user.
@@ -32,9 +32,9 @@ const GUESSER_TIMEOUT: u64 = 600_000;
 const GUESSING_TICKS: u64 = 35;
 
 /// Returns how many wrong passwords a client tries before its own. Runs that check delays have no such client.
-pub(super) fn guesses(spec: &RunSpec, number: usize) -> u32 {
+pub(super) fn guesses(spec: &RunSpec, settings: &RunSettings, number: usize) -> u32 {
     let is_timed = spec.checks.service || spec.limits.turn_work > 0 || !spec.limits.rate_limits.is_empty();
-    let may_guess = spec.generator() >= 2 && spec.topology.forged_tokens && spec.faults.client_quirks;
+    let may_guess = settings.generation.has_own_sasl_client && spec.topology.forged_tokens && spec.faults.client_quirks;
     if may_guess && !is_timed && number == 1 { GUESSES } else { 0 }
 }
 
@@ -77,7 +77,8 @@ impl Client {
                 return self.disconnect(ctx);
             }
             if login.is_in_progress() && err == ErrorCode::Ok {
-                if self.behaviour.generator >= 2 && self.behaviour.credentials.contains(&"super:s") {
+                if self.behaviour.generation.sends_digest_after_sasl && self.behaviour.credentials.contains(&"super:s")
+                {
                     self.send_digest("super:s", ctx);
                 }
                 self.on_authenticated(ctx);
@@ -88,7 +89,7 @@ impl Client {
         let name = credential.split(':').next().unwrap_or_default();
         let login = LOGINS[..USUAL_LOGINS].iter().find(|(known, _)| *known == name);
         let (name, password) = login.copied().unwrap_or(("guest", ""));
-        if self.behaviour.generator >= 2 {
+        if self.behaviour.generation.has_own_sasl_client {
             return self.respond(challenge, (name, password), ctx);
         }
         let name =

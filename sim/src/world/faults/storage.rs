@@ -60,7 +60,11 @@ impl World<'_> {
                 }
                 self.down(n, Down::Kill);
                 let after = self.nodes[n].ground_truth.durable.0;
-                let what = self.nodes[n].disk.create_leftovers(after, self.spec.generator() > 1, &mut rng(choice));
+                let what = self.nodes[n].disk.create_leftovers(
+                    after,
+                    self.settings.generation.spares_installs,
+                    &mut rng(choice),
+                );
                 self.monitor.note_of(n, format_args!("leftover files: {what}"));
                 return true;
             }
@@ -107,7 +111,7 @@ impl World<'_> {
     fn spared(&self, n: usize) -> impl Fn(&str) -> bool + use<> {
         let other =
             self.nodes[n].ground_truth.corrupt_epoch_file.filter(|_| self.spec.disk.budget != Budget::Unlimited);
-        let spares_lineage = self.spec.generator() == 1;
+        let spares_lineage = !self.settings.generation.corrupts_lineage;
         move |file| {
             let at = EPOCH_FILES.iter().position(|f| file.starts_with(f));
             (other.is_some() && at.is_some() && at != other) || (spares_lineage && SimDisk::is_lineage(file))

@@ -26,7 +26,7 @@ use quorate_core::wire::txn::TxnHeader;
 
 use super::{Judge, Packet, Step, rules};
 use crate::check::trigger::Exceptions;
-use crate::spec::{RunSpec, setup};
+use crate::spec::{RunSettings, RunSpec, setup};
 use crate::world::World;
 use conn::Conn;
 
@@ -157,11 +157,11 @@ impl Ctx<'_> {
 }
 
 impl Monitor {
-    pub(super) fn new(spec: &RunSpec) -> Self {
+    pub(super) fn new(spec: &RunSpec, settings: &RunSettings) -> Self {
         Self {
             servers: (0..spec.servers()).map(|_| Server::default()).collect(),
             ensemble: Ensemble::default(),
-            requires_contact: setup::requires_contact(spec),
+            requires_contact: setup::requires_contact(spec, settings),
         }
     }
 

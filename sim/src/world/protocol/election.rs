@@ -130,7 +130,7 @@ impl Monitor {
         let (node, is_small) = (&world.nodes[n], self.0.len() <= MAX_SERVERS);
         let Some(peer) = node.server() else { return self.0[n] = None };
 
-        if matches!(step, Step::Started) && is_small && !world.spec.joins() {
+        if matches!(step, Step::Started) && is_small && !world.settings.joins(world.spec) {
             self.0[n] = Model::new(peer.config(), peer.options()).map(Server::new);
         }
         let Some(server) = &mut self.0[n] else { return };

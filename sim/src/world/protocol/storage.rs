@@ -440,7 +440,7 @@ impl Monitor {
         match step {
             Step::Started => {
                 *shadow = Shadow::default();
-                if self.trials.is_none() && world.spec.generator() > 1 {
+                if self.trials.is_none() && world.settings.generation.tries_power_losses {
                     self.trials = Some(trial::Trials::new(world.spec.seed));
                 }
             }

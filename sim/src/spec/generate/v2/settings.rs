@@ -6,27 +6,28 @@ use quorate_core::knob::Knob;
 use super::situations::Situation;
 use super::{in_range, one_of, stream};
 use crate::base::rng::Stream;
+use crate::spec::generate::Version;
 use crate::spec::generate::kinds::Kind;
 use crate::spec::latency::round_trip;
-use crate::spec::{RunSpec, Setting};
+use crate::spec::{RunSettings, RunSpec, Setting};
 
 /// The share of runs, per thousand, that have a given knob, without and with a script. A knob may derail a script.
 const KNOB_PERMILLE: [u64; 2] = [250, 80];
 
-pub(super) fn draw(kind: Kind, situation: Situation, spec: &mut RunSpec) {
+pub(super) fn draw(kind: Kind, situation: Situation, spec: &RunSpec) -> RunSettings {
+    let mut settings = RunSettings::new(Version::V2.into());
     for setting in Setting::ALL.iter().copied() {
-        if let Some(value) = value(setting, kind, spec, &mut stream(spec, setting.name())) {
-            spec.set(setting, value);
+        if let Some(value) = value(setting, kind, spec, &settings, &mut stream(spec, setting.name())) {
+            settings.set(setting, value);
         }
     }
     // A knob could make a diverged server the source of a snapshot, which spreads its tree.
     if kind != Kind::Service && !has_diverged_tree(spec) {
-        for knob in Knob::ALL {
-            if stream(spec, knob.name()).permille(KNOB_PERMILLE[usize::from(situation.is_scripted())]) {
-                spec.turn_on(*knob);
-            }
-        }
+        let permille = KNOB_PERMILLE[usize::from(situation.is_scripted())];
+        settings.knobs =
+            Knob::ALL.iter().copied().filter(|knob| stream(spec, knob.name()).permille(permille)).collect();
     }
+    settings
 }
 
 fn has_diverged_tree(spec: &RunSpec) -> bool {
@@ -43,7 +44,7 @@ const ON: Draw = Draw::OneOf(&[1]);
 const OFF: Draw = Draw::OneOf(&[0]);
 
 /// Returns the value of a setting, or `None` for its default. It may depend on the settings before it.
-fn value(setting: Setting, kind: Kind, spec: &RunSpec, s: &mut Stream) -> Option<u64> {
+fn value(setting: Setting, kind: Kind, spec: &RunSpec, before: &RunSettings, s: &mut Stream) -> Option<u64> {
     use Draw::{OneOf, Range};
     use Setting as S;
     let (top, limits, tick) = (&spec.topology, &spec.limits, spec.timing.tick_ms.unsigned_abs());
@@ -51,7 +52,7 @@ fn value(setting: Setting, kind: Kind, spec: &RunSpec, s: &mut Stream) -> Option
     let (faulty, safety) = (kind != Kind::Service, kind == Kind::Safety);
     let (throttled, tokens) = (limits.connect_tokens > 0, u64::from(limits.connect_tokens));
     let drops = throttled && limits.connect_freeze_ms >= 0;
-    let first_wait = spec.get(S::MinNotification).map_or(tick / 5, i64::unsigned_abs);
+    let first_wait = before.min_notification.map_or(tick / 5, i64::unsigned_abs);
     let shortest_timeout = if safety { tick / 5 } else { (tick / 2).max(round_trip(spec) / 1000) };
     // A leader that may be left alone must serve the clients.
     let has_followers = !top.forced_members && top.scaling.is_empty() && top.voters > 2;
@@ -68,7 +69,8 @@ fn value(setting: Setting, kind: Kind, spec: &RunSpec, s: &mut Stream) -> Option
         S::SlowRequest => (faulty, 200, Range(1, 5 * tick)),
         S::LeaderTimeout if s.permille(80) => return Some(0),
         S::LeaderTimeout => (true, 800, Range(shortest_timeout, shortest_timeout.max(3 * tick))),
-        S::ToleratesStalls => (true, 100, OFF),
+        // It has no effect.
+        S::ToleratesStalls => return None,
         S::ConnectFillCount => (throttled, 400, Range(2, 8)),
         S::ConnectDropIncrease => (drops && safety, 600, OneOf(&[0, 100_000, 400_000, 1_000_000])),
         S::ConnectDropDecrease => (drops, 600, OneOf(&[20_000, 300_000, 1_000_000])),
@@ -81,7 +83,7 @@ fn value(setting: Setting, kind: Kind, spec: &RunSpec, s: &mut Stream) -> Option
         S::AclEntries => (faulty, 450, OneOf(&[0, 1, 2, 12])),
         S::Identities => (faulty, 450, OneOf(&[0, 5, 6, 8])),
         // The limit is at least three of the longest requests.
-        S::InputBytes => (safety && spec.get(S::MaxBuffer).is_some(), 400, Range(1, 16_000)),
+        S::InputBytes => (safety && before.max_buffer.is_some(), 400, Range(1, 16_000)),
         S::WatchBytes => (safety, 100, Range(300, 20_000)),
         S::ProcessBytes => (faulty, 150, Range(64 << 20, 1 << 36)),
         S::BudgetBadArguments => (!limits.memory_budget.is_empty(), 500, ON),
@@ -93,13 +95,13 @@ fn value(setting: Setting, kind: Kind, spec: &RunSpec, s: &mut Stream) -> Option
         S::KeeperDialect => (top.xid64_clients == 0, 100, OFF),
         S::Emulate353 => (spec.has_ttl(), 150, ON),
         S::FourLetterWords | S::MultiAddress => (true, 200, ON),
-        S::LoneVoter if spec.joins() => (true, 1000, ON),
+        S::LoneVoter if before.joins(spec) => (true, 1000, ON),
         // No disk of a lone voter may be damaged.
         S::LoneVoter => (top.reconfig && safety && spec.faults.generate.is_empty(), 400, ON),
-        S::JoinResize => (spec.joins(), 1000, Range(3 * tick, 16 * tick)),
-        S::JoinStale => (spec.joins(), 700, Range(0, 12 * tick)),
-        S::JoinEvictions => (spec.joins(), 500, OneOf(&[30, 100, 200])),
-        S::JoinLostDisks => (spec.joins(), 600, OneOf(&[30, 100, 300])),
+        S::JoinResize => (before.joins(spec), 1000, Range(3 * tick, 16 * tick)),
+        S::JoinStale => (before.joins(spec), 700, Range(0, 12 * tick)),
+        S::JoinEvictions => (before.joins(spec), 500, OneOf(&[30, 100, 200])),
+        S::JoinLostDisks => (before.joins(spec), 600, OneOf(&[30, 100, 300])),
         S::SkipAcl => (!top.reconfig, 70, ON),
         S::EagerAclCheck => (true, 250, ON),
         S::DigestAuth => (faulty && !top.super_digest && !top.enforced_auth, 150, OFF),
@@ -108,7 +110,7 @@ fn value(setting: Setting, kind: Kind, spec: &RunSpec, s: &mut Stream) -> Option
         S::X509Super | S::SaslMayFail | S::SaslSuper => (top.sasl, 400, ON),
         S::EnsembleNames => (faulty, 200, OneOf(&[0, 1, 1])),
         S::QuorumServerRequires => (top.quorum_logins && !top.impostor, 400, OFF),
-        S::QuorumLoginServers => (spec.get(S::QuorumServerRequires).is_some(), 700, Range(0, spec.servers() as u64)),
+        S::QuorumLoginServers => (before.quorum_server_requires.is_some(), 700, Range(0, spec.servers() as u64)),
     };
     (is_possible && s.permille(permille)).then(|| match draw {
         Range(low, high) => in_range(s, low, high),
@@ -119,13 +121,12 @@ fn value(setting: Setting, kind: Kind, spec: &RunSpec, s: &mut Stream) -> Option
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::spec::generate::Version;
 
     #[test]
     fn every_setting_is_drawn_within_its_values() {
-        let specs: Vec<RunSpec> = (0..1500).map(|seed| RunSpec::generated(Version::V2, seed)).collect();
-        for setting in Setting::ALL {
-            let values: Vec<i64> = specs.iter().filter_map(|spec| spec.get(*setting)).collect();
+        let runs: Vec<_> = (0..1500).map(|seed| RunSettings::of(&RunSpec::generated(Version::V2, seed))).collect();
+        for setting in Setting::ALL.iter().filter(|setting| **setting != Setting::ToleratesStalls) {
+            let values: Vec<i64> = runs.iter().filter_map(|run| run.get(*setting)).collect();
             assert!(values.len() >= 10, "{setting:?}: {values:?}");
             assert!(values.iter().all(|value| RunSpec::default().set_setting(setting.name(), *value).is_ok()));
         }

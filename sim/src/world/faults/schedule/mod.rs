@@ -57,9 +57,9 @@ impl RunningSchedule {
         self.stream.between(low, high) as i64 * self.tick_ms
     }
 
-    /// Returns a random wait in which the ensemble works undisturbed. It is shorter from generator 2 on.
+    /// Returns a random wait in which the ensemble works undisturbed.
     fn pause(&mut self, world: &World<'_>, low: u64, high: u64) -> i64 {
-        self.ticks(low, high) / if world.spec.generator() > 1 { 4 } else { 1 }
+        self.ticks(low, high) / world.settings.generation.schedule_pause_divisor
     }
 
     /// Picks a power loss with a probability of `cuts_permille` per thousand, and a kill otherwise.
@@ -107,8 +107,8 @@ impl World<'_> {
         let mut stream = Stream::new(self.spec.seed, Purpose::Schedule, u64::from(f.id));
         let victim = f.node.as_deref().and_then(server).filter(|n| *n < self.nodes.len());
         let victim = victim.unwrap_or_else(|| stream.index(self.nodes.len()));
-        // The stages assume a syncLimit of five ticks. From generator 2 on, they keep pace with a shorter one.
-        let pace = if self.spec.generator() > 1 { self.spec.timing.sync_limit.min(5) } else { 5 };
+        // The stages assume a syncLimit of five ticks.
+        let pace = if self.settings.generation.paces_schedules { self.spec.timing.sync_limit.min(5) } else { 5 };
         let tick_ms = (self.spec.timing.tick_ms * pace / 5).max(1);
         let hold_ms = f.hold_ms.unwrap_or(10 * tick_ms).max(1);
         *self.faults.begun.entry(schedule.name()).or_default() += 1;
