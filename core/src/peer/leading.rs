@@ -108,7 +108,7 @@ impl LeaderState {
         let payload = ctx.history.copy_payload(&self.record);
         self.zab.propose(Record { zxid, payload }, ctx);
         if op == Opcode::CloseSession.code() {
-            if link.is_none() && ctx.effects.knobs.has(Knob::NoLocalChecks) {
+            if link.is_none() && self.zab.options.knobs.has(Knob::NoLocalChecks) {
                 // The leader's own client is then treated like a follower's, so the preparer must drop its writes.
                 ctx.out.event(Event::KnobUsed(Knob::NoLocalChecks));
             } else {

@@ -41,7 +41,7 @@ impl Replica {
             disk: Disk::new(&cfg).with_options(options),
             tree: DataTree::new(cfg.seed, cfg.features.ttl_forms()).planted(cfg.mutants),
             history: History::new(cfg.limits.window_count, cfg.limits.window_bytes),
-            effects: Effects::new(options),
+            effects: Effects::default(),
             snapshot: None,
             is_snapshot_wanted: false,
             digest_mismatches: 0,

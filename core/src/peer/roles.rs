@@ -22,6 +22,7 @@ use crate::peer::membership::Fact;
 use crate::peer::{Peer, Replica, Shutdown, State};
 use crate::session::SessionIdGenerator;
 use crate::wire::notification::{Vote, VoterState};
+use crate::zab::RoleOptions;
 use crate::zab::leader::{Leader, Mode, Phase};
 use crate::zab::learner::Learner;
 
@@ -163,7 +164,8 @@ impl Peer {
         // Only the zxid shows whether the leader is empty. The epoch in its vote may be its first one and not yet on
         // disk.
         let empty = vote.zxid <= Zxid::ZERO;
-        let mut learner = Learner::new(leader, address, observer, empty, &mut self.replica.ctx(now, out));
+        let (options, ctx) = (RoleOptions::of(&self.options), &mut self.replica.ctx(now, out));
+        let mut learner = Learner::with_options(leader, address, observer, empty, options, ctx);
         learner.master = master;
         self.state = State::Following(Box::new(learner));
     }
@@ -174,7 +176,8 @@ impl Peer {
         // The epoch that completes a reconfiguration must be higher than the epoch that proposed it.
         let proposed_in = inherited.as_ref().map_or(0, |next| Zxid(next.version).epoch());
         let ctx = &mut self.replica.ctx(now, out);
-        let mut zab = Leader::elected(self.role_history.highest_accepted_epoch.max(proposed_in), all_empty, ctx);
+        let max_accepted = self.role_history.highest_accepted_epoch.max(proposed_in);
+        let mut zab = Leader::elected_with(max_accepted, all_empty, RoleOptions::of(&self.options), ctx);
         zab.set_proposed_version(pending.map_or(Zxid::ZERO, |next| Zxid(next.version)));
         if self.joining.is_some() || self.election.as_ref().is_some_and(Election::has_heard_of_transactions) {
             zab.distrust_empty_voters();
@@ -194,7 +197,8 @@ impl Peer {
             return;
         }
         let ctx = &mut self.replica.ctx(now, out);
-        self.state = State::Leading(Box::new(LeaderState::new(Leader::standalone(ctx), &self.options, ctx)));
+        let zab = Leader::standalone_with(RoleOptions::of(&self.options), ctx);
+        self.state = State::Leading(Box::new(LeaderState::new(zab, &self.options, ctx)));
     }
 
     /// Applies the initial history and starts serving clients. Called when a leader has established its quorum or a

@@ -58,6 +58,19 @@ use history::History;
 #[doc(hidden)]
 pub use crate::compat::zab::*;
 
+/// The part of [`PeerOptions`] that a leader or learner is created with. The default has every option off.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct RoleOptions {
+    pub(crate) knobs: Knobs,
+    leader_timeout_ms: Millis,
+}
+
+impl RoleOptions {
+    pub(crate) const fn of(options: &PeerOptions) -> Self {
+        Self { knobs: options.knobs, leader_timeout_ms: options.leader_timeout_ms }
+    }
+}
+
 /// The server state that a leader or learner may use while it handles one input.
 #[derive(Debug)]
 pub struct Ctx<'a> {
@@ -162,9 +175,6 @@ pub struct Effects {
     /// The identities of the last forwarded request. The next request often has the same ones.
     #[serde(skip)]
     last_ids: Cache<Arc<[Id<'static>]>>,
-    pub(crate) knobs: Knobs,
-    /// See [`PeerOptions::leader_timeout_ms`].
-    pub(crate) leader_timeout_ms: Millis,
 }
 
 /// Statistics of the broadcast phase. They are used only for metrics.
@@ -194,11 +204,6 @@ pub struct PacketCounts {
 }
 
 impl Effects {
-    pub(crate) fn new(options: &PeerOptions) -> Self {
-        let PeerOptions { knobs, leader_timeout_ms, .. } = *options;
-        Self { knobs, leader_timeout_ms, ..Self::default() }
-    }
-
     /// Returns a shared copy of the identities of a forwarded request.
     fn share_ids(&mut self, ids: &[Id<'_>]) -> Arc<[Id<'static>]> {
         if self.last_ids[..] != *ids {

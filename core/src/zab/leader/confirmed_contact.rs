@@ -29,10 +29,10 @@ const PROMPT_ECHOES: u64 = 2;
 
 /// Returns the time between two PINGs, in ms. A learner's confirmed contact is up to two of them old, three behind an
 /// observer master, and the shortest sessions need contact within a tick.
-pub(super) fn ping_interval(ctx: &Ctx<'_>) -> Millis {
+pub(super) fn ping_interval(leader_timeout_ms: Millis, ctx: &Ctx<'_>) -> Millis {
     let timing = &ctx.cfg.timing;
     let interval = (timing.tick_ms / if timing.failover_hold_ms > 0 { 4 } else { 2 }).max(1);
-    match ctx.effects.leader_timeout_ms {
+    match leader_timeout_ms {
         0 => interval,
         timeout_ms => interval.min(heartbeat_interval(timeout_ms)),
     }
@@ -52,7 +52,7 @@ pub(super) struct Echoes {
 impl Handler {
     /// Queues a PING whose echo will confirm the leader's contact as of now.
     pub(super) fn ping_for_contact(&mut self, last_proposed: Zxid, heartbeats: &Heartbeats, ctx: &mut Ctx<'_>) {
-        let timeout = heartbeats.announcement(self, ctx);
+        let timeout = heartbeats.announcement(self);
         self.pings.0 += 1;
         self.send(ctx.out, kind::PING, last_proposed, timeout.as_ref().map(|bytes| &bytes[..]));
         if self.stage == Stage::Up && ctx.cfg.timing.failover_hold_ms > 0 {
@@ -77,7 +77,7 @@ impl Leader {
         let Some(&(_, sent)) = h.echoes.awaited.front().filter(|(ping, _)| *ping <= h.pings.1) else { return };
         h.echoes.awaited.pop_front();
         h.echoes.confirmed = Some(sent);
-        h.liveness.measure(ctx.now.mono_ms - sent, ctx);
+        h.liveness.measure(ctx.now.mono_ms - sent, self.options.leader_timeout_ms);
         self.contact.has_news = true;
         if !h.confirms_contact {
             return;

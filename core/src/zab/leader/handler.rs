@@ -143,6 +143,8 @@ pub struct Handler {
     pub pings: (u64, u64),
     /// The sequence number of the PING whose echo counts for the current confirmation round.
     pub confirm_at: Option<u64>,
+    /// Whether [`TinyLearnerQueues`](crate::knob::Knob::TinyLearnerQueues) is on.
+    pub(super) has_tiny_queue: bool,
     /// Whether the leader has closed the link, so that this handler is about to be dropped.
     pub closed: bool,
     /// The packet counts that the `observers` admin command reports.
@@ -195,6 +197,7 @@ impl Handler {
             early_acks: Vec::new(),
             pings: (0, 0),
             confirm_at: None,
+            has_tiny_queue: false,
             closed: false,
             packets: PacketCounts::default(),
             acks: Histogram::NONE,

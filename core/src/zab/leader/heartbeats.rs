@@ -22,6 +22,7 @@ const DECAY_DIVISOR: Millis = 64;
 /// The failure detection of one leadership.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(super) struct Heartbeats {
+    leader_timeout_ms: Millis,
     /// Whether learners may start pre-votes. A learner that cannot would go on serving after a fast election.
     is_active: bool,
     /// When the last periodic PINGs were sent.
@@ -31,8 +32,8 @@ pub(super) struct Heartbeats {
 }
 
 impl Heartbeats {
-    pub(super) const fn new(ctx: &Ctx<'_>) -> Self {
-        Self { is_active: ctx.effects.leader_timeout_ms > 0, sent_ms: ctx.now.mono_ms, doubt: None }
+    pub(super) const fn new(leader_timeout_ms: Millis, now: Millis) -> Self {
+        Self { leader_timeout_ms, is_active: leader_timeout_ms > 0, sent_ms: now, doubt: None }
     }
 }
 
@@ -47,21 +48,20 @@ pub(super) struct Liveness {
 }
 
 impl Liveness {
-    pub(super) fn measure(&mut self, round_trip_ms: Millis, ctx: &Ctx<'_>) {
+    pub(super) fn measure(&mut self, round_trip_ms: Millis, leader_timeout_ms: Millis) {
         let earlier = self.round_trip_ms.map_or(0, |ms| ms - ms / DECAY_DIVISOR - 1);
-        self.round_trip_ms = Some(round_trip_ms.min(ctx.effects.leader_timeout_ms).max(earlier));
+        self.round_trip_ms = Some(round_trip_ms.min(leader_timeout_ms).max(earlier));
     }
 
-    fn timeout_ms(&self, ctx: &Ctx<'_>) -> Millis {
-        let least = ctx.effects.leader_timeout_ms;
+    fn timeout_ms(&self, least: Millis) -> Millis {
         (least + ROUND_TRIPS * self.round_trip_ms.unwrap_or(least)).min(MAX_TIMEOUT_FACTOR * least)
     }
 }
 
 impl Heartbeats {
     /// Returns the data of a periodic PING for this learner.
-    pub(super) fn announcement(&self, h: &Handler, ctx: &Ctx<'_>) -> Option<[u8; 4]> {
-        let timeout_ms = if self.is_active { h.liveness.timeout_ms(ctx) } else { 0 };
+    pub(super) fn announcement(&self, h: &Handler) -> Option<[u8; 4]> {
+        let timeout_ms = if self.is_active { h.liveness.timeout_ms(self.leader_timeout_ms) } else { 0 };
         (h.liveness.pre_votes && h.stage == Stage::Up)
             .then(|| i32::try_from(timeout_ms).unwrap_or(i32::MAX).to_be_bytes())
     }
@@ -91,16 +91,17 @@ impl Leader {
 
     /// Counts the silence of each learner before the periodic PINGs, which were due at `due`.
     pub(super) fn count_silence(&mut self, due: Millis, ctx: &mut Ctx<'_>) {
-        let (now, interval) = (ctx.now.mono_ms, ping_interval(ctx));
+        let timeout_ms = self.options.leader_timeout_ms;
+        let (now, interval) = (ctx.now.mono_ms, ping_interval(timeout_ms, ctx));
         let previous = core::mem::replace(&mut self.heartbeats.sent_ms, now);
-        if ctx.effects.leader_timeout_ms == 0 {
+        if timeout_ms == 0 {
             return;
         }
         for h in self.handlers.values_mut() {
             let liveness = &mut h.liveness;
             let Some(round_trip_ms) = &mut liveness.round_trip_ms else { continue };
             // A process that runs late may do so again.
-            *round_trip_ms = (now - due).min(ctx.effects.leader_timeout_ms).max(*round_trip_ms);
+            *round_trip_ms = (now - due).min(timeout_ms).max(*round_trip_ms);
             liveness.silent_ms = if h.heard_ms >= previous { 0 } else { liveness.silent_ms + interval };
         }
         if self.mode == Mode::Ensemble {
@@ -117,9 +118,11 @@ impl Leader {
 
     /// Starts or ends the doubt about the quorum, and steps down if that has been silent for the whole timeout.
     pub(super) fn check_quorum(&mut self, ctx: &mut Ctx<'_>) {
+        let timeout_ms = self.options.leader_timeout_ms;
         let hears = |parts: Millis| {
             self.has_quorum(ctx.verifier, |h| {
-                h.heard_ms >= self.heartbeats.sent_ms || h.liveness.silent_ms * parts < h.liveness.timeout_ms(ctx)
+                h.heard_ms >= self.heartbeats.sent_ms
+                    || h.liveness.silent_ms * parts < h.liveness.timeout_ms(timeout_ms)
             })
         };
         let applies = self.heartbeats.is_active && self.mode == Mode::Ensemble && self.established();
@@ -127,7 +130,7 @@ impl Leader {
             self.heartbeats.doubt = None;
         } else if hears(1) || !self.has_quorum(ctx.verifier, |_| true) {
             // A follower that has only lost its connection has until the next check of liveness to come back.
-            self.heartbeats.doubt.get_or_insert((ctx.now.mono_ms, ctx.effects.leader_timeout_ms));
+            self.heartbeats.doubt.get_or_insert((ctx.now.mono_ms, timeout_ms));
         } else {
             self.contact.silence = true;
             ctx.effects.push(Effect::StepDown("no quorum has answered within quorate.leaderTimeout"));

@@ -132,7 +132,7 @@ impl Leader {
         h.beats = runs_quorate && flags & FLAG_HEARTBEATS != 0;
         h.confirms_contact = runs_quorate && flags & FLAG_CONTACT != 0 && ctx.cfg.timing.failover_hold_ms > 0;
         h.awaits_moves = runs_quorate && flags & FLAG_AWAITS_MOVES != 0;
-        h.liveness.pre_votes = runs_quorate && flags & FLAG_PRE_VOTE != 0 && ctx.effects.leader_timeout_ms > 0;
+        h.liveness.pre_votes = runs_quorate && flags & FLAG_PRE_VOTE != 0 && self.options.leader_timeout_ms > 0;
         if !h.liveness.pre_votes {
             self.stop_pre_votes(ctx);
         }

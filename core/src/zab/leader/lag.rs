@@ -76,22 +76,22 @@ pub(crate) enum Response {
     Packet(i32, Zxid, Vec<u8>),
 }
 
-fn queue_limit(ctx: &Ctx<'_>) -> usize {
-    let limit = ctx.cfg.limits.learner_queue_bytes;
-    if ctx.effects.knobs.has(Knob::TinyLearnerQueues) { limit.min(TINY_QUEUE_BYTES) } else { limit }
-}
-
-fn link_limit(ctx: &Ctx<'_>) -> usize {
-    queue_limit(ctx) / LINK_SHARE_DIVISOR
-}
-
 impl Handler {
+    fn queue_limit(&self, ctx: &Ctx<'_>) -> usize {
+        let limit = ctx.cfg.limits.learner_queue_bytes;
+        if self.has_tiny_queue { limit.min(TINY_QUEUE_BYTES) } else { limit }
+    }
+
+    fn link_limit(&self, ctx: &Ctx<'_>) -> usize {
+        self.queue_limit(ctx) / LINK_SHARE_DIVISOR
+    }
+
     /// Stops queueing transactions if the link is busy with more than the initial sync. Everything up to these zxids is
     /// queued.
     fn review_link(&mut self, proposed: Zxid, committed: Zxid, ctx: &mut Ctx<'_>) {
         plant!(ctx.cfg.mutants, SlowNetworkCountsAsSlowLearner => return);
-        if self.lag.is_none() && self.queued() > link_limit(ctx) + self.handed {
-            if ctx.effects.knobs.has(Knob::TinyLearnerQueues) {
+        if self.lag.is_none() && self.queued() > self.link_limit(ctx) + self.handed {
+            if self.has_tiny_queue {
                 ctx.out.event(Event::KnobUsed(Knob::TinyLearnerQueues));
             }
             self.lag = Some(Lag { proposed, committed, ..Lag::default() });
@@ -114,12 +114,13 @@ impl Handler {
         if self.observer {
             self.review_link(before, before, ctx);
         }
+        let limit = self.queue_limit(ctx);
         let Some(lag) = &mut self.lag else { return self.send_commit(ctx.out, record, new_leader) };
         lag.activations.extend(new_leader.map(|leader| (record.zxid, leader)));
         if lag.committed == before && record.zxid <= lag.proposed {
             // A bare COMMIT is small, and a designated leader needs it at once.
             self.send_missed(ctx.out, record);
-        } else if lag.end() == before && lag.kept_bytes < queue_limit(ctx) {
+        } else if lag.end() == before && lag.kept_bytes < limit {
             lag.keep(record);
         }
     }
@@ -169,14 +170,14 @@ impl Handler {
     fn send_from_memory(&mut self, from: Zxid, ctx: &mut Ctx<'_>) -> bool {
         let committed = ctx.history.committed();
         for record in ctx.history.after(from).take_while(|record| record.zxid <= committed) {
-            if self.undrained > link_limit(ctx) {
+            if self.undrained > self.link_limit(ctx) {
                 return false;
             }
             self.send_missed(ctx.out, record);
         }
         let Some(proposed) = self.lag.as_ref().map(|lag| lag.proposed).filter(|_| !self.observer) else { return true };
         for record in ctx.history.after(proposed) {
-            if self.undrained > link_limit(ctx) {
+            if self.undrained > self.link_limit(ctx) {
                 return false;
             }
             self.propose(ctx.out, record);
@@ -193,7 +194,7 @@ impl Leader {
     }
 
     fn catch_up(&self, h: &mut Handler, ctx: &mut Ctx<'_>) -> Result<(), CloseReason> {
-        let limit = link_limit(ctx);
+        let limit = h.link_limit(ctx);
         let has_room = |h: &Handler| h.stage == Stage::Up && h.undrained <= limit;
         while has_room(h)
             && let Some(record) = h.lag.as_mut().and_then(Lag::take_kept)

@@ -39,7 +39,7 @@ impl Leader {
             self.outstanding.iter_mut().for_each(|o| o.acks.remove(reconfig::verifier_for(change, o.zxid, ctx), sid));
         }
         let plan = plan(ctx.history, end, h.peer_last, h.ours, ctx.cfg.mutants);
-        if plan != SyncPlan::Snap && Self::prefers_snapshot(ctx) {
+        if plan != SyncPlan::Snap && self.prefers_snapshot(ctx) {
             ctx.out.event(Event::KnobUsed(Knob::NeedlessSnap));
             return self.start_snap(h, ctx);
         }
@@ -71,8 +71,8 @@ impl Leader {
     }
 
     /// Returns whether [`Knob::NeedlessSnap`] applies to a sync that starts now.
-    fn prefers_snapshot(ctx: &Ctx<'_>) -> bool {
-        ctx.effects.knobs.has(Knob::NeedlessSnap)
+    fn prefers_snapshot(&self, ctx: &Ctx<'_>) -> bool {
+        self.options.knobs.has(Knob::NeedlessSnap)
             && ctx.disk.newest_snapshot().is_some()
             && nth_random(ctx.cfg.seed, ctx.now.mono_ms.unsigned_abs()).is_multiple_of(3)
     }

@@ -32,7 +32,7 @@ use crate::knob::Knob;
 use crate::mutant::plant;
 use crate::quorum::Tally;
 use crate::wire::txnlog::Record;
-use crate::zab::{Ctx, Effect, log, log_is_full, payload_hash};
+use crate::zab::{Ctx, Effect, RoleOptions, log, log_is_full, payload_hash};
 use confirm::{ConfirmationQueue, SyncOrigin};
 use confirmed_contact::ping_interval;
 use contact::Contact;
@@ -111,6 +111,7 @@ struct Outstanding {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Leader {
     me: Sid,
+    pub(crate) options: RoleOptions,
     pub(crate) mode: Mode,
     /// Whether learners may forward the writes of Keeper's dialect.
     pub(crate) keeper_writes: bool,
@@ -152,6 +153,10 @@ impl Leader {
     /// whether every voter took part in the election and none has a history.
     #[must_use]
     pub fn elected(max_accepted: Epoch, all_empty: bool, ctx: &mut Ctx<'_>) -> Self {
+        Self::elected_with(max_accepted, all_empty, RoleOptions::default(), ctx)
+    }
+
+    pub(crate) fn elected_with(max_accepted: Epoch, all_empty: bool, options: RoleOptions, ctx: &mut Ctx<'_>) -> Self {
         if let Some(own) = ctx.cfg.ensemble.as_ref().and_then(|own| own.member(ctx.cfg.sid))
             && ctx.cfg.observer_port.is_some()
         {
@@ -159,7 +164,7 @@ impl Leader {
             ctx.out.push(Action::Event(Event::PortMoves { port: Port::Quorum, address: own.quorum_list() }));
         }
         ctx.out.push(Action::Listen(Port::Quorum));
-        let mut leader = Self::new(ctx, Phase::Gathering, Discovery::new(max_accepted, all_empty, ctx));
+        let mut leader = Self::new(options, ctx, Phase::Gathering, Discovery::new(max_accepted, all_empty, ctx));
         // Servers that elected this one connect immediately, and only this timeout reveals that they follow another.
         let timing = &ctx.cfg.timing;
         leader.deadline = ctx.now.mono_ms + timing.tick_ms * timing.sync_limit.min(timing.init_limit);
@@ -172,7 +177,11 @@ impl Leader {
     /// Creates the leader of a standalone server. It is established at once, in the epoch of its last zxid.
     #[must_use]
     pub fn standalone(ctx: &mut Ctx<'_>) -> Self {
-        let mut leader = Self::new(ctx, Phase::Broadcast, Discovery::new(0, false, ctx));
+        Self::standalone_with(RoleOptions::default(), ctx)
+    }
+
+    pub(crate) fn standalone_with(options: RoleOptions, ctx: &mut Ctx<'_>) -> Self {
+        let mut leader = Self::new(options, ctx, Phase::Broadcast, Discovery::new(0, false, ctx));
         leader.epoch = leader.initial.epoch();
         leader.last_proposed = leader.initial;
         ctx.history.commit_to(leader.initial);
@@ -182,8 +191,8 @@ impl Leader {
 
     /// Creates the leader side of an observer master, which proposes nothing and needs no quorum.
     #[must_use]
-    pub(crate) fn observer_master(epoch: Epoch, keeper_writes: bool, ctx: &Ctx<'_>) -> Self {
-        let mut leader = Self::new(ctx, Phase::Broadcast, Discovery::new(0, false, ctx));
+    pub(crate) fn observer_master(epoch: Epoch, keeper_writes: bool, options: RoleOptions, ctx: &Ctx<'_>) -> Self {
+        let mut leader = Self::new(options, ctx, Phase::Broadcast, Discovery::new(0, false, ctx));
         leader.mode = Mode::ObserverMaster;
         leader.epoch = epoch;
         leader.last_proposed = ctx.history.committed();
@@ -191,10 +200,11 @@ impl Leader {
         leader
     }
 
-    fn new(ctx: &Ctx<'_>, phase: Phase, discovery: Discovery) -> Self {
+    fn new(options: RoleOptions, ctx: &Ctx<'_>, phase: Phase, discovery: Discovery) -> Self {
         let initial = ctx.history.last();
         Self {
             me: ctx.cfg.sid,
+            options,
             mode: if ctx.cfg.ensemble.is_some() { Mode::Ensemble } else { Mode::Standalone },
             keeper_writes: ctx.cfg.features.keeper_writes,
             logs_moves_since: None,
@@ -209,10 +219,10 @@ impl Leader {
             last_proposed: Zxid::ZERO,
             sizes: ProposalSizes::NONE,
             confirm: ConfirmationQueue::default(),
-            next_ping: ctx.now.mono_ms + ping_interval(ctx),
+            next_ping: ctx.now.mono_ms + ping_interval(options.leader_timeout_ms, ctx),
             next_check: ctx.now.mono_ms + ctx.cfg.timing.tick_ms,
             contact: Contact::new(ctx.now.mono_ms),
-            heartbeats: heartbeats::Heartbeats::new(ctx),
+            heartbeats: heartbeats::Heartbeats::new(options.leader_timeout_ms, ctx.now.mono_ms),
             slow_ticks: 0,
             change: None,
             inherited: None,
@@ -285,7 +295,7 @@ impl Leader {
         plant!(ctx.cfg.mutants, LeaderCountsItselfBeforeFsync => let acks = self.own_ack(ctx));
         self.outstanding.push_back(Outstanding { zxid: record.zxid, since: ctx.now.mono_ms, acks });
         ctx.history.push(record);
-        if ctx.effects.knobs.has(Knob::EarlyStepDown) && self.is_early_end(ctx.cfg) {
+        if self.options.knobs.has(Knob::EarlyStepDown) && self.is_early_end(ctx.cfg) {
             ctx.out.event(Event::KnobUsed(Knob::EarlyStepDown));
             ctx.effects.push(Effect::StepDown("stepping down early, as a test has requested"));
         }
@@ -509,7 +519,9 @@ impl Leader {
     pub fn on_link(&mut self, link: LinkId, event: LinkEvent<'_>, ctx: &mut Ctx<'_>) {
         match event {
             LinkEvent::Opened { remote, .. } => {
-                self.handlers.insert(link, Box::new(Handler::new(link, remote, ctx.now.mono_ms)));
+                let mut h = Handler::new(link, remote, ctx.now.mono_ms);
+                h.has_tiny_queue = self.options.knobs.has(Knob::TinyLearnerQueues);
+                self.handlers.insert(link, Box::new(h));
             }
             LinkEvent::Proved { .. } => {}
             LinkEvent::Bytes(bytes) | LinkEvent::Messages { bytes, .. } => {
@@ -605,7 +617,7 @@ impl Leader {
         self.review_transfer(ctx);
         if now >= self.next_ping {
             self.count_silence(self.next_ping, ctx);
-            self.next_ping = now + ping_interval(ctx);
+            self.next_ping = now + ping_interval(self.options.leader_timeout_ms, ctx);
             let last = self.last_proposed;
             let in_round = self.confirm.in_round();
             self.ping_waiting(ctx);

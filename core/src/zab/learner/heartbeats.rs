@@ -10,7 +10,6 @@ use crate::ids::Millis;
 use crate::jute::Reader;
 use crate::suspicion::{Suspicion, heartbeat_interval};
 use crate::wire::packet::Packet;
-use crate::zab::Ctx;
 use crate::zab::extensions::LeaderExtension;
 
 /// The steps of the timeout. The first takes half of it, so that no timer fires while heartbeats arrive.
@@ -28,10 +27,10 @@ pub(super) struct Silence {
 
 impl Learner {
     /// Takes the timeout from a PING after UPTODATE, if it has one.
-    pub(super) fn read_timeout(&mut self, p: &Packet<'_>, ctx: &Ctx<'_>) {
+    pub(super) fn read_timeout(&mut self, p: &Packet<'_>) {
         if let Ok(timeout_ms) = Reader::new(p.data.unwrap_or_default()).i32()
             && self.leader_sends_timeout()
-            && ctx.effects.leader_timeout_ms > 0
+            && self.options.leader_timeout_ms > 0
         {
             self.silence.timeout_ms = Some(timeout_ms.max(0).into());
             let is_active = self.has_fast_detection();

@@ -39,7 +39,7 @@ use crate::zab::extensions::{
     FLAG_AWAITS_MOVES, FLAG_CLAIM, FLAG_CONTACT, FLAG_DOUBTFUL, FLAG_EMPTY, FLAG_HEARTBEATS, FLAG_PRE_VOTE,
     FLAG_SAMPLES, LeaderExtension, QUORATE_MARKER,
 };
-use crate::zab::{Ctx, Effect, log, log_is_full, packet_max, send_packet};
+use crate::zab::{Ctx, Effect, RoleOptions, log, log_is_full, packet_max, send_packet};
 use batches::Batches;
 use observer_master::ObserverMaster;
 use protect::Protection;
@@ -105,6 +105,7 @@ pub struct Learner {
     touches: TouchTable,
     /// The number of pending REVALIDATE requests per session. A client may reconnect before a response arrives.
     asked: BTreeMap<SessionId, u32>,
+    options: RoleOptions,
     /// Whether the first retries are quick. After a transfer or a fast election, the leader is about to listen.
     retries_quickly: bool,
     /// The next leader, as named by the current one, and the zxid to apply before following it.
@@ -132,6 +133,17 @@ impl Learner {
         leader_empty: bool,
         ctx: &mut Ctx<'_>,
     ) -> Self {
+        Self::with_options(leader, address, observer, leader_empty, RoleOptions::default(), ctx)
+    }
+
+    pub(crate) fn with_options(
+        leader: Sid,
+        address: alloc::sync::Arc<str>,
+        observer: bool,
+        leader_empty: bool,
+        options: RoleOptions,
+        ctx: &mut Ctx<'_>,
+    ) -> Self {
         let is_non_voter = ctx.cfg.features.reconfig && !ctx.verifier.is_voter(ctx.cfg.sid);
         let learner_kind = match (observer, ctx.cfg.storage.observer_sync) {
             (false, _) if is_non_voter => LearnerKind::Guest,
@@ -144,6 +156,7 @@ impl Learner {
             master: leader,
             address,
             learner_kind,
+            options,
             conn: None,
             stage: Stage::Connecting { retry_at: None },
             tries: 0,
@@ -165,7 +178,7 @@ impl Learner {
             acked: Zxid::ZERO,
             touches: TouchTable::new(),
             asked: BTreeMap::new(),
-            retries_quickly: ctx.effects.leader_timeout_ms > 0,
+            retries_quickly: options.leader_timeout_ms > 0,
             successor: None,
             relay: None,
             protection: Protection::default(),
@@ -303,7 +316,7 @@ impl Learner {
             (_, Some(_)) => FLAG_CONTACT,
             (_, None) => FLAG_CONTACT | FLAG_AWAITS_MOVES,
         };
-        let pre_vote = if ctx.effects.leader_timeout_ms > 0 { FLAG_PRE_VOTE } else { 0 };
+        let pre_vote = if self.options.leader_timeout_ms > 0 { FLAG_PRE_VOTE } else { 0 };
         data.put_i32(FLAG_HEARTBEATS | FLAG_CLAIM | FLAG_SAMPLES | history | failover | pre_vote);
         self.put_claim(&mut data, ctx);
         let packet_kind = if self.is_observer() { kind::OBSERVERINFO } else { kind::FOLLOWERINFO };
@@ -526,7 +539,7 @@ impl Learner {
             }
             PacketKind::Ping if self.is_synced() => {
                 Self::check_log_progress(ctx)?;
-                self.read_timeout(p, ctx);
+                self.read_timeout(p);
                 plant!(ctx.cfg.mutants, ObserverOmitsSessionActivity => if self.is_observer() {
                     self.touches.drain();
                 });

@@ -45,7 +45,7 @@ impl Learner {
             let address = own.list_with_port(port);
             ctx.out.push(Action::Event(Event::PortMoves { port: Port::Quorum, address }));
             ctx.out.push(Action::Listen(Port::Quorum));
-            let mut zab = Leader::observer_master(self.epoch, self.leader_prepares_keeper_writes(), ctx);
+            let mut zab = Leader::observer_master(self.epoch, self.leader_prepares_keeper_writes(), self.options, ctx);
             zab.logs_moves_since = self.leader_logs_moves_since();
             zab.relay_fast_detection(self.has_fast_detection());
             self.relay = Some(Box::new(ObserverMaster {
