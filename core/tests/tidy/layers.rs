@@ -79,8 +79,8 @@ const MODULES: &[(&str, Layers)] = &[
         "sim/cli",
         &[
             "args recording",
-            "bench seed_run",
-            "conclusion",
+            "seed_run",
+            "bench conclusion",
             "campaign exhaust reach report source",
             "authoring ci findings freeze picture",
             "attach minimise mutants shown",

@@ -12,7 +12,7 @@ pub(crate) struct Generation {
     pub(crate) tries_boundaries: bool,
     /// Whether a client gives up its session when it has had no connection for the session's timeout.
     pub(crate) gives_up_sessions: bool,
-    /// Whether each connection numbers its requests anew.
+    /// Whether each connection numbers its requests from the start.
     pub(crate) has_xids_per_connection: bool,
     /// Whether clients compute their SASL responses themselves, and may guess passwords.
     pub(crate) has_own_sasl_client: bool,
