@@ -341,11 +341,56 @@ pub(crate) fn impostor(spec: &RunSpec) -> Option<usize> {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::{Value, json};
+
     use super::*;
+    use crate::scenario::Scenario;
+
+    /// The settings in which the servers of a scenario may differ from the defaults, each group with its reason.
+    const DIFFERENCES: [&str; 4] = [
+        // Every server has its own, and the checks need the trace.
+        "sid ensemble seed trace",
+        // A simulated tick is short, and these are in proportion to it.
+        "tick_ms min_session_ms max_session_ms cnx_timeout_ms min_notification_ms max_notification_ms \
+         leader_connect_retry_ms observer_delay_ms sessionless_ms container_check_ms purge_interval_ms",
+        // A simulated history is small, and would never reach the server's sizes.
+        "epoch_len window_count window_bytes learner_queue_bytes client_output_bytes snap_chunk_bytes snap_count \
+         snapshot_log_permille small_snapshot snapshot_pace prealloc_bytes chunk_bytes",
+        // A scenario need not ask for TTL znodes, or for many clients.
+        "extended_types max_client_cnxns",
+    ];
+
+    /// Returns the names of the innermost fields that differ.
+    fn differing(name: &str, own: &Value, default: &Value) -> Vec<String> {
+        match (own, default) {
+            (Value::Object(own), Value::Object(_)) => {
+                own.iter().flat_map(|(name, value)| differing(name, value, &default[name])).collect()
+            }
+            _ => (own != default).then(|| name.to_owned()).into_iter().collect(),
+        }
+    }
+
+    #[test]
+    fn a_scenario_runs_the_default_server() {
+        for text in [
+            r#"{"schema": "quorate-scenario/1", "name": "plain", "expect": {"verdict": "pass"}}"#,
+            r#"{"schema": "quorate-scenario/2"}"#,
+            r#"{"schema": "quorate-scenario/2", "generator": 2}"#,
+        ] {
+            let spec = Scenario::parse("plain.json", text).expect("a valid scenario").spec;
+            let settings = RunSettings::of(&spec);
+            assert_eq!(peer_options(&spec, &settings), PeerOptions::default(), "{text}");
+            let mut config = peer_config(&spec, &settings, &ensemble(&spec), 0, 0, 0, Features::default());
+            config.timing.failover_hold_ms = spec.limits.failover_hold_ms;
+            let mut fields = differing("", &json!(config), &json!(PeerConfig::default()));
+            fields.retain(|field| !DIFFERENCES.iter().flat_map(|group| group.split(' ')).any(|known| known == field));
+            assert!(fields.is_empty(), "{text} changes {fields:?}");
+        }
+    }
 
     #[test]
     fn every_field_of_the_options_is_simulated() {
-        let options = serde_json::json!(PeerOptions::default());
+        let options = json!(PeerOptions::default());
         let mut fields: Vec<&String> = options.as_object().expect("a struct").keys().collect();
         fields.sort();
         assert_eq!(

@@ -186,14 +186,14 @@ fn a_sloppy_client_does_not_count_against_the_servers() {
 }
 
 #[test]
-fn a_client_that_forgets_its_last_zxid_may_read_an_older_tree() {
-    let lagging = r#""limits": {"failover_hold_ms": 0}, "settings": {"tolerates_stalls": false},
+fn a_client_that_forgets_its_last_zxid_reads_its_write_behind_a_slow_disk() {
+    let lagging = r#""limits": {"failover_hold_ms": 0},
         "faults": [{"at": "200ms", "do": "kill", "node": "s3", "for": "500ms"}]"#;
     let report = run(&file(lagging), |sim| {
         let first = sim.connect(1, 2)?;
         sim.send(first, &handshake(SessionId::NONE, [0; 16]));
         let granted = ConnectResponse::decode(&receive(sim, first)?.0[0]).unwrap();
-        // s3 has joined a leader, so it follows. It still serves, but applies nothing until its disk is done.
+        // s3 has joined a leader, so it follows.
         sim.inject(r#"{"do": "slow-disk", "node": "s3", "factor": 1000000}"#)?;
         let (mut write, mut read) = (Vec::new(), handshake(granted.session, granted.password));
         create("/a", 0).encode(1, &mut write);
@@ -203,7 +203,7 @@ fn a_client_that_forgets_its_last_zxid_may_read_an_older_tree() {
         let second = sim.connect(1, 3)?;
         sim.send(second, &read);
         let frames = receive(sim, second)?.0;
-        assert_eq!(ReplyHeader::decode(&mut Reader::new(&frames[1])).unwrap().err, ErrorCode::NoNode);
+        assert_eq!(ReplyHeader::decode(&mut Reader::new(&frames[1])).unwrap().err, ErrorCode::Ok);
         Ok(())
     });
     assert!(report.passed(), "{report}");
