@@ -185,6 +185,10 @@ fn sections(spec: &RunSpec) -> Value {
     file["limits"]["failover_hold_ms"] = spec.limits.failover_hold_ms.into();
     file["workload"]["unfinished"] = spec.workload.unfinished.into();
     file["checks"]["beyond_fault_model"] = spec.checks.beyond_fault_model.into();
+    // A file has the paths in `expect`, and the settings under their own keys.
+    if let Some(keys) = file["checks"].as_object_mut() {
+        keys.remove("znodes");
+    }
     named::raise(spec, &mut file);
     file
 }

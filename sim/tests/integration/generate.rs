@@ -118,6 +118,9 @@ fn assigning_the_weights_keeps_the_generator_and_the_settings() {
     let named = ["min_notification", "needless-snap"].map(|name| assigned.setting(name));
     assert_eq!((assigned.generator(), named), (2, [Some(50), Some(1)]));
     assert_eq!(digest(&assigned), digest(&inserted));
+    let (name, note, version) = ("a".into(), String::new(), String::new());
+    let text = Scenario { name, note, version, binary: 0, spec: assigned, expect: Expect::default() }.to_text();
+    assert!(text.contains(r#""min_notification": "50ms""#) && !text.contains(r#""checks""#), "{text}");
 
     for mut spec in specs(50) {
         let before = spec.clone();
