@@ -204,7 +204,7 @@ impl Scenario {
         let generated = |seed| {
             let mut spec =
                 RunSpec { mutant: self.spec.mutant.clone(), ..RunSpec::generated(Version::of(&self.spec), seed) };
-            spec.report_znodes(self.spec.checks.znodes.iter().cloned());
+            spec.checks.znodes.clone_from(&self.spec.checks.znodes);
             spec
         };
         // A saved run spells out what its seed generated, and names the build that wrote it.

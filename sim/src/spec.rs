@@ -150,8 +150,8 @@ pub struct Topology {
     /// majority of the groups. If the list is empty, a quorum is a simple majority of the voters.
     pub groups: Vec<String>,
     /// The weight of each voter in its group; the default is 1. A voter with weight 0 never becomes leader.
-    /// The other keys hold the named settings ([`RunSpec::setting`]), which a run of generator 2 keeps even if
-    /// this map is replaced.
+    /// The other keys hold the named settings ([`RunSpec::setting`]) and the generator's version, so insert a weight
+    /// instead of replacing the map.
     pub weights: BTreeMap<String, u64>,
     /// The disk contents before the first start, by server name (`s1`, …). An unlisted server gets an empty directory.
     pub initial: BTreeMap<String, InitialDisk>,
@@ -528,9 +528,8 @@ pub struct Checks {
     /// Whether an operator polls the servers and sends them harmless commands (L13). The audit log is on, too.
     #[serde(skip_serializing_if = "is_default")]
     pub monitoring: bool,
-    /// The paths of the znodes that the outcome reports ([`crate::check::answer::Results::znodes`]). In a run of
-    /// generator 2, one further entry is not a path but a copy of the named settings.
-    #[serde(skip_serializing_if = "settings::stored::lacks_copy")]
+    /// The paths of the znodes that the outcome reports ([`crate::check::answer::Results::znodes`]).
+    #[serde(skip)]
     pub znodes: Vec<String>,
 }
 

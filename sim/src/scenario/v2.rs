@@ -185,10 +185,6 @@ fn sections(spec: &RunSpec) -> Value {
     file["limits"]["failover_hold_ms"] = spec.limits.failover_hold_ms.into();
     file["workload"]["unfinished"] = spec.workload.unfinished.into();
     file["checks"]["beyond_fault_model"] = spec.checks.beyond_fault_model.into();
-    // A file has the paths in `expect`, and the settings under their own keys.
-    if let Some(keys) = file["checks"].as_object_mut() {
-        keys.remove("znodes");
-    }
     named::raise(spec, &mut file);
     file
 }
@@ -290,7 +286,7 @@ pub(super) fn parse(name: &str, plain: &str, value: &Value) -> Result<Scenario, 
     };
     let text = |value: &Value| value.as_str().map(String::from);
     spec.mutant = text(&file["build"]["mutant"]);
-    spec.report_znodes(expect.znodes.keys().cloned());
+    spec.checks.znodes = expect.znodes.keys().cloned().collect();
     let stem = std::path::Path::new(name).file_stem().map(|stem| stem.to_string_lossy().into_owned());
     let scenario = Scenario {
         name: text(&file["name"]).or(stem).unwrap_or_else(|| "scenario".into()),

@@ -109,30 +109,7 @@ fn weighted_run(give_weight: impl Fn(&mut RunSpec)) -> RunSpec {
 }
 
 #[test]
-fn assigning_the_weights_keeps_the_generator_and_the_settings() {
-    let digest = |spec: &RunSpec| quorate_sim::run(spec, &mut Checks::new(spec), Options::default()).digest;
-    let inserted = weighted_run(|spec| _ = spec.topology.weights.insert("s1".into(), 0));
-    let assigned = weighted_run(|spec| spec.topology.weights = [("s1".into(), 0)].into());
-    let saved: RunSpec = serde_json::from_str(&serde_json::to_string(&assigned).unwrap()).unwrap();
-    assert_eq!(saved, assigned);
-    let named = ["min_notification", "needless-snap"].map(|name| assigned.setting(name));
-    assert_eq!((assigned.generator(), named), (2, [Some(50), Some(1)]));
-    assert_eq!(digest(&assigned), digest(&inserted));
-    let (name, note, version) = ("a".into(), String::new(), String::new());
-    let text = Scenario { name, note, version, binary: 0, spec: assigned, expect: Expect::default() }.to_text();
-    assert!(text.contains(r#""min_notification": "50ms""#) && !text.contains(r#""checks""#), "{text}");
-
-    for mut spec in specs(50) {
-        let before = spec.clone();
-        spec.topology.weights.retain(|name, _| name.strip_prefix('s').is_some_and(|n| n.parse::<u32>().is_ok()));
-        assert_eq!(spec.kind(), before.kind(), "{}", spec.seed);
-        spec.set_setting("generator", 2).unwrap();
-        assert_eq!(spec, before);
-    }
-}
-
-#[test]
-fn a_program_can_still_change_the_settings_in_the_weights() {
+fn a_program_can_change_the_settings_in_the_weights() {
     let spec = weighted_run(|spec| {
         spec.topology.weights.remove("needless-snap");
         spec.topology.weights.insert("min_notification".into(), 7);

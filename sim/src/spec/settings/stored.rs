@@ -1,29 +1,15 @@
 //! Keeps the named settings in a [`RunSpec`], which gains no fields because callers can write it as a literal.
 //!
-//! They are in [`Topology::weights`], under names that no server has, where programs may read and change them. A
-//! program that assigns that map would lose them, and silently get a run of generator 1. A run of a later generator
-//! therefore has a copy in [`Checks::znodes`](crate::spec::Checks::znodes), as one entry that is not a path and so
-//! matches no znode. The copy counts only while the map names no generator.
-
-use std::collections::BTreeMap;
+//! They are in [`Topology::weights`], under names that no server has, where programs may read and change them.
 
 use quorate_core::knob::Knob;
 
 use super::{GENERATOR, RunSettings, Setting, values_of};
 use crate::spec::{RunSpec, Topology};
 
-/// The start of the copy, which continues with `name=value` pairs.
-const COPY: &str = "settings:";
-
-type Named = BTreeMap<String, u64>;
-
 /// Returns whether a key of [`Topology::weights`] names a setting, and not a server.
 pub(crate) fn is_setting(name: &str) -> bool {
     values_of(name).is_some()
-}
-
-pub(in crate::spec) fn lacks_copy(znodes: &[String]) -> bool {
-    !znodes.iter().any(|entry| entry.starts_with(COPY))
 }
 
 impl Topology {
@@ -41,8 +27,8 @@ impl Topology {
 
 impl RunSettings {
     pub(crate) fn of(spec: &RunSpec) -> Self {
-        let named = spec.named();
-        let mut settings = Self::new(generator(&named));
+        let named = &spec.topology.weights;
+        let mut settings = Self::new(spec.generator());
         for setting in Setting::ALL {
             if let Some(value) = named.get(setting.name()) {
                 settings.set(*setting, *value);
@@ -57,12 +43,10 @@ impl RunSettings {
         let generator = Some((GENERATOR, self.generation.version.into())).filter(|(_, version)| *version > 1);
         let values = Setting::ALL.iter().filter_map(|setting| Some((setting.name(), self.get(*setting)? as u64)));
         let knobs = self.each_knob().map(|knob| (knob.name(), 1));
-        spec.store(generator.into_iter().chain(values).chain(knobs).map(|(name, n)| (name.into(), n)).collect());
+        let weights = &mut spec.topology.weights;
+        weights.retain(|name, _| !is_setting(name));
+        weights.extend(generator.into_iter().chain(values).chain(knobs).map(|(name, n)| (name.into(), n)));
     }
-}
-
-fn generator(named: &Named) -> u32 {
-    named.get(GENERATOR).map_or(1, |version| *version as u32)
 }
 
 impl RunSpec {
@@ -70,7 +54,7 @@ impl RunSpec {
     /// scenario file. A duration is in ms, and a flag or a knob is 1 if it is on.
     #[must_use]
     pub fn setting(&self, name: &str) -> Option<i64> {
-        self.topology.weights.get(name).copied().or_else(|| self.named().remove(name)).map(|value| value as i64)
+        self.topology.weights.get(name).map(|value| *value as i64)
     }
 
     /// Gives a named setting a value. With the name `generator` and the value 2, the run follows the rules of
@@ -83,9 +67,7 @@ impl RunSpec {
             None => Err(format!("unknown setting {name:?}")),
             Some(values) if !values.contains(value) => Err(format!("the setting {name} cannot be {value}")),
             Some(_) => {
-                let mut named = self.named();
-                named.insert(name.into(), value.unsigned_abs());
-                self.store(named);
+                self.topology.weights.insert(name.into(), value.unsigned_abs());
                 Ok(())
             }
         }
@@ -94,12 +76,12 @@ impl RunSpec {
     /// Returns the version of the generator that this run comes from, or whose rules it follows.
     #[must_use]
     pub fn generator(&self) -> u32 {
-        generator(&self.named())
+        self.topology.weights.get(GENERATOR).map_or(1, |version| *version as u32)
     }
 
     /// Returns the names of the run's settings and knobs, without the generator's version.
     pub(crate) fn setting_names(&self) -> impl Iterator<Item = &'static str> + use<> {
-        let named = self.named();
+        let named = &self.topology.weights;
         let all = Setting::ALL.iter().map(|setting| setting.name()).chain(Knob::ALL.iter().map(|knob| knob.name()));
         let mut names: Vec<_> = all.filter(|name| named.contains_key(*name)).collect();
         names.sort_unstable();
@@ -107,37 +89,6 @@ impl RunSpec {
     }
 
     pub(crate) fn remove_setting(&mut self, name: &str) {
-        let mut named = self.named();
-        named.remove(name);
-        self.store(named);
-    }
-
-    /// Replaces the paths of the znodes that the outcome reports, and keeps the named settings.
-    pub(crate) fn report_znodes(&mut self, paths: impl IntoIterator<Item = String>) {
-        let named = self.named();
-        self.checks.znodes = paths.into_iter().collect();
-        self.store(named);
-    }
-
-    fn named(&self) -> Named {
-        let weights = &self.topology.weights;
-        let copy = self.checks.znodes.iter().find_map(|entry| entry.strip_prefix(COPY));
-        let pairs = copy.filter(|_| !weights.contains_key(GENERATOR)).unwrap_or_default().split(' ');
-        let copied = pairs.filter_map(|pair| {
-            let (name, value) = pair.split_once('=')?;
-            Some((name, value.parse().ok()?))
-        });
-        let all = copied.chain(weights.iter().map(|(name, value)| (name.as_str(), *value)));
-        all.filter(|(name, _)| is_setting(name)).map(|(name, value)| (name.into(), value)).collect()
-    }
-
-    fn store(&mut self, named: Named) {
-        self.checks.znodes.retain(|entry| !entry.starts_with(COPY));
-        if generator(&named) > 1 {
-            let pairs: Vec<String> = named.iter().map(|(name, value)| format!("{name}={value}")).collect();
-            self.checks.znodes.push(format!("{COPY} {}", pairs.join(" ")));
-        }
-        self.topology.weights.retain(|name, _| !is_setting(name));
-        self.topology.weights.extend(named);
+        self.topology.weights.remove(name);
     }
 }
