@@ -131,7 +131,7 @@ fn a_server_recovers_from_a_torn_write() {
     // The crash must come after the multis, and then waits a second for a write to tear.
     write_scenario(
         &dir,
-        r#""duration": "2s", "timing": {"tick": "2s", "session_timeout": "30s"},
+        r#""duration": "4s", "timing": {"tick": "2s", "session_timeout": "30s"},
         "topology": {"servers": 1, "clients": 1}, "limits": {"failover_hold_ms": 0}, "generator": 2,
         "faults": [{"at": "1500ms", "do": "crash", "node": "s1", "torn": true, "for": "100ms"}],
         "operations": [
@@ -184,7 +184,7 @@ fn the_story_names_the_failover() {
         &dir,
         r#""duration": "2s", "timing": {"tick": "2s"}, "topology": {"servers": 3, "clients": 1},
         "faults": [{"at": "0s", "do": "expire-session", "client": 1}, {"at": "100ms", "do": "kill", "node": "leader"}],
-        "settings": {"leader_timeout": "30s"}, "expect": {"lost_writes": 0, "sessions_expired": 1}"#,
+        "generator": 2, "settings": {"leader_timeout": "30s"}, "expect": {"lost_writes": 0, "sessions_expired": 1}"#,
     );
     let output = run(&dir, &["--json", "--scenario", "s.json"]);
     let result = outcome(&output);
@@ -199,7 +199,7 @@ fn an_operation_is_repeated_by_every_client() {
     let dir = TempDir::new("dev-repeats");
     write_scenario(
         &dir,
-        r#""duration": "200ms", "timing": {"tick": "2s", "session_timeout": "30s"},
+        r#""duration": "2s", "timing": {"tick": "2s", "session_timeout": "30s"},
         "topology": {"servers": 1, "clients": 2},
         "operations": [{"at": "0s", "client": "all", "do": "create", "path": "/n", "sequential": true, "size": 3,
           "repeat": {"times": 2, "every": "100ms"}}],
