@@ -10,7 +10,12 @@ use crate::contract::worlds::{Facts, World, rule};
 
 /// Returns test data whose bytes vary with their position, so that lost or reordered bytes are detected.
 pub(crate) fn pattern(length: usize) -> Vec<u8> {
-    (0..length).map(|i| (i / 251 + i) as u8).collect()
+    // Copying is much faster than computing every byte in an unoptimised build.
+    const PERIOD: usize = 251 * 256;
+    let period: Vec<u8> = (0..length.min(PERIOD)).map(|i| (i / 251 + i) as u8).collect();
+    let mut bytes = period.repeat(length.div_ceil(PERIOD));
+    bytes.truncate(length);
+    bytes
 }
 
 /// Returns a machine that accepts links and passes the events of the quorum port to `f`. It halts when the dialer tells
