@@ -1,5 +1,6 @@
 //! Scripted state machines that record their inputs and actions.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::mpsc::{Receiver, Sender, channel};
 
@@ -7,6 +8,10 @@ use quorate_core::error::DiskError;
 use quorate_core::event::{Action, DiskReply, Input, LinkEvent, Outbox, Port};
 use quorate_core::ids::{DiskOpId, LinkId, Millis, Now};
 use quorate_core::machine::Machine;
+
+/// The silence after which a close may be a reset. The real driver resets a quorum link after twice as long, but reads
+/// its clock at other moments.
+const SILENT_MS: Millis = 200;
 
 /// Addresses for a test case to connect to.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -34,6 +39,8 @@ pub(crate) enum Fact {
     Connect(LinkId),
     Send(LinkId, Vec<u8>),
     Close(LinkId),
+    /// A close of a link on which the other end has fallen silent. It may discard the bytes that are still queued.
+    CloseSilent(LinkId),
     Pause(LinkId),
     Resume(LinkId),
     Halt,
@@ -50,6 +57,7 @@ impl Fact {
             | Self::Connect(link)
             | Self::Send(link, _)
             | Self::Close(link)
+            | Self::CloseSilent(link)
             | Self::Pause(link)
             | Self::Resume(link) => Some(*link),
             Self::Started(_) | Self::Disk(..) | Self::Tick | Self::Halt => None,
@@ -65,19 +73,26 @@ pub(crate) struct Scripted {
     rule: Rule,
     addresses: Addresses,
     facts: Sender<Fact>,
+    /// When each link last received bytes.
+    heard: BTreeMap<LinkId, Millis>,
 }
 
 impl Scripted {
     pub(crate) fn new(rule: Rule, addresses: Addresses) -> (Self, Receiver<Fact>) {
         let (facts, all) = channel();
-        (Self { rule, addresses, facts }, all)
+        (Self { rule, addresses, facts, heard: BTreeMap::new() }, all)
     }
 
-    fn handle(&mut self, fact: Fact, out: &mut Outbox) {
+    fn handle(&mut self, now: Now, fact: Fact, out: &mut Outbox) {
+        if let Fact::Bytes(link, _) = fact {
+            self.heard.insert(link, now.mono_ms);
+        }
+        let is_silent = |link| self.heard.get(link).is_some_and(|at| now.mono_ms - at >= SILENT_MS);
         (self.rule)(&fact, out);
         let actions = out.actions().iter().filter_map(|action| match action {
             Action::Connect { link, .. } => Some(Fact::Connect(*link)),
             Action::Send { link, payload } => Some(Fact::Send(*link, out.bytes_of(payload).to_vec())),
+            Action::Close { link, .. } if is_silent(link) => Some(Fact::CloseSilent(*link)),
             Action::Close { link, .. } => Some(Fact::Close(*link)),
             Action::Pause(link) => Some(Fact::Pause(*link)),
             Action::Resume(link) => Some(Fact::Resume(*link)),
@@ -91,10 +106,10 @@ impl Scripted {
 }
 
 impl Machine for Scripted {
-    fn start(&mut self, _: Now, out: &mut Outbox) {
-        self.handle(Fact::Started(self.addresses.clone()), out);
+    fn start(&mut self, now: Now, out: &mut Outbox) {
+        self.handle(now, Fact::Started(self.addresses.clone()), out);
     }
-    fn step(&mut self, _: Now, input: Input<'_>, out: &mut Outbox) {
+    fn step(&mut self, now: Now, input: Input<'_>, out: &mut Outbox) {
         let fact = match input {
             Input::Tick => Fact::Tick,
             Input::Link { link, event: LinkEvent::Opened { port, remote } } => Fact::Opened(link, port, remote),
@@ -108,7 +123,7 @@ impl Machine for Scripted {
             Input::Admin(command) => panic!("unexpected admin command {command:?}"),
             Input::Login { link, .. } => panic!("unexpected authentication result on {link:?}"),
         };
-        self.handle(fact, out);
+        self.handle(now, fact, out);
     }
     fn next_deadline(&self) -> Option<Millis> {
         None

@@ -17,6 +17,8 @@ pub(crate) struct LinkHistory {
     pub(crate) close_reported: bool,
     /// Whether the machine closed the link itself.
     pub(crate) closed: bool,
+    /// Whether that close was a [`Fact::CloseSilent`].
+    may_reset: bool,
     /// The bytes queued while the link was open.
     pub(crate) sent: Vec<u8>,
     pub(crate) received: Vec<u8>,
@@ -93,6 +95,7 @@ pub(crate) fn check_links(facts: &[Fact]) -> BTreeMap<LinkId, LinkHistory> {
             }
             Fact::Send(_, bytes) if history.is_open() => history.sent.extend_from_slice(bytes),
             Fact::Close(_) => history.closed |= !history.is_over(),
+            Fact::CloseSilent(_) if !history.is_over() => (history.closed, history.may_reset) = (true, true),
             Fact::Pause(_) => history.paused = true,
             Fact::Resume(_) => history.paused = false,
             _ => {}
@@ -109,7 +112,7 @@ pub(crate) fn check_both_ends(one: &LinkHistory, other: &LinkHistory) {
             n <= from.sent.len() && to.received == from.sent[..n],
             "the {n} received bytes must be a prefix of the sent bytes"
         );
-        if from.closed && to.close_reported {
+        if from.closed && !from.may_reset && to.close_reported {
             assert_eq!(n, from.sent.len(), "a close must arrive after all sent bytes");
         }
         assert!(!(from.closed && to.opened && !to.is_over()), "the other end must be notified of a close");
