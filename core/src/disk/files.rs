@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::config::Compression;
 use crate::event::{Dir, FileName};
 use crate::ids::Zxid;
+use crate::wire::snapshot::Trailer;
 
 /// The names of the files in `version-2`, in `quorate` and in `dataDir` itself.
 pub(super) mod name {
@@ -146,6 +147,9 @@ pub(super) struct SnapFile {
     pub(super) read: bool,
     /// The highest zxid whose effects the snapshot may contain, as far as is known.
     pub(super) end: Zxid,
+    /// Whether the file records `end`. One from an older ZooKeeper does not, and may contain any transaction that was
+    /// logged while it was written. Valid only if the file has been written or read.
+    pub(super) bounded: bool,
     /// The offset at which the body ends. Valid only if the file is `trusted`.
     pub(super) body_end: u64,
 }
@@ -159,7 +163,23 @@ impl SnapFile {
             Some(_) => return None,
         };
         let zxid = parse_hex_zxid(digits)?;
-        Some(Self { name: data(name), zxid, bytes: len, packed, trusted: false, read: false, end: zxid, body_end: 0 })
+        Some(Self {
+            name: data(name),
+            zxid,
+            bytes: len,
+            packed,
+            trusted: false,
+            read: false,
+            end: zxid,
+            bounded: false,
+            body_end: 0,
+        })
+    }
+    /// Records what the file says after its body.
+    pub(super) fn note_trailer(&mut self, trailer: &Trailer) {
+        self.end = trailer.end(self.zxid);
+        self.bounded = trailer.bounded;
+        self.body_end = trailer.body_end;
     }
     /// Returns the number of bytes to read, unless the file is compressed and its uncompressed length is unknown.
     pub(super) fn length(&self) -> Option<u64> {

@@ -264,6 +264,7 @@ pub(super) fn inventory_entry(w: &SnapWriter, compression: Compression) -> SnapF
         trusted: true,
         read: false,
         end: w.zxid,
+        bounded: true,
         body_end: w.body_end(),
     }
 }

@@ -171,8 +171,7 @@ impl Disk {
             if let Some(trailer) = verdict {
                 snap.trusted = true;
                 snap.read = true;
-                snap.end = trailer.end(snap.zxid);
-                snap.body_end = trailer.body_end;
+                snap.note_trailer(&trailer);
             } else {
                 let text =
                     alloc::format!("{} is corrupt and does not count towards the snapshots to retain", name.name);

@@ -422,8 +422,7 @@ impl Disk {
         snap.trusted = true;
         snap.read = true;
         snap.bytes = r.loaded;
-        snap.body_end = trailer.body_end;
-        snap.end = trailer.end(zxid);
+        snap.note_trailer(&trailer);
         let stored = trailer.digest.filter(|(at, _)| *at == zxid).map(|(_, digest)| digest);
         let digest = ctx.sink.end_snapshot(zxid, stored);
         r.exact = stored == Some(digest) || (zxid == Zxid::ZERO && digest == TxnDigest::INITIAL);

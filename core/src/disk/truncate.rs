@@ -109,14 +109,28 @@ impl Disk {
         };
         let snap = &self.files.snaps[i];
         if snap.trusted {
-            let base = snap.zxid;
-            self.scan_for_truncation(base, io);
+            self.try_base(i, io);
             return;
         }
         let (name, length) = (snap.name.clone(), snap.length());
         let mut stream = Stream::new(self.files.next_stream(), name, 0, length, self.cfg.storage.chunk_bytes);
         stream.pump(io);
         cut.step = Step::Verify(i, stream, Box::new(FileDecoder::new()));
+    }
+
+    /// Continues from the verified snapshot at index `i`, or looks for an older one if it may contain too much.
+    fn try_base(&mut self, i: usize, io: &mut Io<'_>) {
+        let Some(cut) = &self.cut else { return };
+        let snap = &mut self.files.snaps[i];
+        if !snap.bounded {
+            snap.end = Zxid(i64::MAX);
+        }
+        if snap.end > cut.to {
+            self.choose_base(i, io);
+        } else {
+            let base = snap.zxid;
+            self.scan_for_truncation(base, io);
+        }
     }
 
     fn scan_for_truncation(&mut self, base: Zxid, io: &mut Io<'_>) {
@@ -188,16 +202,8 @@ impl Disk {
                     self.choose_base(i, io);
                     return;
                 };
-                let (to, snap) = (cut.to, &mut self.files.snaps[i]);
-                // A snapshot from another implementation that records no upper bound may contain any transaction logged
-                // while it was written.
-                snap.end = if trailer.bounded { trailer.end(snap.zxid) } else { Zxid(i64::MAX) };
-                if snap.end > to {
-                    self.choose_base(i, io);
-                } else {
-                    let base = snap.zxid;
-                    self.scan_for_truncation(base, io);
-                }
+                self.files.snaps[i].note_trailer(&trailer);
+                self.try_base(i, io);
             }
             Step::Scan(i, _, scanner) => {
                 let i = *i;

@@ -337,6 +337,21 @@ fn truncation_below_the_only_snapshot_is_refused_and_marks_damage() {
 }
 
 #[test]
+fn truncation_does_not_rest_on_a_loaded_snapshot_without_an_upper_bound() {
+    /// The bytes of the digest and the last zxid, which ZooKeeper 3.5 does not write.
+    const BOUNDS: usize = 54;
+    let mut rig = with_history(&config(), 5);
+    rig.snapshot(z(1, 2));
+    rig.settle().expect("no power loss is scheduled");
+    rig.store.edit(Dir::Data, "snapshot.100000002", |bytes| bytes.truncate(bytes.len() - BOUNDS));
+    let mut rig = Rig::recover(&config(), rig.store);
+    assert_eq!(rig.recovered().snapshot, z(1, 2));
+    assert!(truncate(&mut rig, z(1, 3)));
+    let r = Rig::recover(&config(), rig.store).recovered();
+    assert_eq!((r.last_logged, r.snapshot, r.health), (z(1, 3), z(0, 0), Health::Intact));
+}
+
+#[test]
 fn running_purge_does_not_disturb_a_truncation() {
     let mut rig = with_history(&config(), 1);
     for c in 2..=6 {
