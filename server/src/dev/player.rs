@@ -211,8 +211,13 @@ impl Shared {
         if self.sleep_until(start + source.duration) {
             self.cluster.proxy().clients().set_triggers(Vec::new());
             let heal = Request { action: Action::Heal { starts_servers: true }, lasts: None };
+            let steps_have_ended = || threads.iter().all(|thread| thread.is_finished());
+            if !steps_have_ended() {
+                // A step may be waiting for a quorum. Its fault then strikes later, and must be healed too.
+                let _ = perform(&self.cluster, &heal, ROLE_TIMEOUT);
+                self.wait_until(steps_have_ended);
+            }
             let _ = perform(&self.cluster, &heal, ROLE_TIMEOUT);
-            self.wait_until(|| threads.iter().all(|thread| thread.is_finished()));
             let deadline = Instant::now() + OPERATIONS_TIMEOUT;
             self.wait_until(|| {
                 self.clients_done.load(Ordering::SeqCst) == self.script.clients || Instant::now() > deadline
