@@ -138,8 +138,6 @@ impl FastLeaderElection {
     /// than a quorum.
     fn blocks_election(&self, now: Millis) -> bool {
         plant!(self.mutants(), UnreachableCandidateStays => return false);
-        // Withdrawing would hide this planted bug by releasing the server that adopted the wrong vote.
-        plant!(self.mutants(), ObserverTakesAnyVote => return false);
         self.vote.leader == self.me
             && self.quorum_since.is_none()
             && self.withdrawal.supported_since.is_some_and(|since| now - since >= self.contact_timeout())
