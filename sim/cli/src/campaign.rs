@@ -522,7 +522,7 @@ impl Summary {
             self.liveness_failures,
             self.panics
         );
-        if self.settings.twice || self.settings.connections == Connections::Both {
+        if self.settings.twice {
             let _ = write!(out, ", {} nondeterministic", self.nondeterministic);
         }
         if self.settings.scenario.is_some() {

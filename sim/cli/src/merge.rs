@@ -135,7 +135,6 @@ fn join(parts: Vec<(String, Summary)>) -> Result<Summary, String> {
                 let differs = [
                     ("version", a.version != b.version),
                     ("mutant", a.mutant != b.mutant),
-                    ("connections", a.connections != b.connections),
                     ("twice", a.twice != b.twice),
                     ("floors", a.floors != b.floors),
                     ("scenario", a.scenario.as_ref().map(|s| &s.hash) != b.scenario.as_ref().map(|s| &s.hash)),

@@ -83,11 +83,10 @@ impl DiagramInfo {
         });
         let mut seeded = RunSpec { mutant: spec.mutant.clone(), ..RunSpec::generated(Version::of(spec), spec.seed) };
         seeded.network.typed = spec.network.typed;
-        let connections = if spec.network.typed { " --connections typed" } else { "" };
         let command = match file.filter(|_| *spec != seeded) {
             Some(file) => format!("quorate sim replay {}{mutant}", crate::report::shell_word(file)),
             None => {
-                format!("quorate sim run --seed {} --generator {}{mutant}{connections}", spec.seed, spec.generator())
+                format!("quorate sim run --seed {} --generator {}{mutant}", spec.seed, spec.generator())
             }
         };
         let scenario = outcome.map(|outcome| {
