@@ -33,6 +33,13 @@ pub mod simulation;
 pub mod spec;
 mod world;
 
+/// What `quorate sim` needs, and what is not offered to users.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::scenario::reaches::cases;
+    pub use crate::search::variants::{control, variant};
+}
+
 /// Runs custom state machines in place of servers.
 #[doc(hidden)]
 pub mod machine {

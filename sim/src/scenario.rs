@@ -12,6 +12,7 @@ mod invariants;
 #[doc(hidden)]
 pub mod json_position;
 mod problem;
+pub(crate) mod reaches;
 mod script;
 mod strict;
 mod v1;
@@ -106,6 +107,8 @@ pub struct Expect {
     pub min_faults: Option<u64>,
     /// The planted bugs (catalogue ids) that this run must detect, each with a list of invariants of which one must be
     /// violated. This field does not enable the bugs; without them the run must give [`Expect::verdict`].
+    ///
+    /// The key `reaches` is no planted bug, but holds [`Expect::reaches`]. [`Expect::planted_bugs`] leaves it out.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub mutants: BTreeMap<String, Vec<String>>,
     /// The length of the longest outage in ms. This and the following fields exist only in schema 2.
@@ -338,7 +341,8 @@ impl Scenario {
     }
 
     /// Returns the differences between the outcome and the expectation. `binary` is the hash of this binary, or 0 if
-    /// unknown. The figures of the story are not in an outcome; [`Expect::unmet_figures`] compares those.
+    /// unknown. The figures of the story are not in an outcome; [`Expect::unmet_figures`] compares those, and
+    /// [`Expect::unreached`] the cases.
     #[must_use]
     pub fn differences(&self, outcome: &Outcome, binary: u64) -> Vec<Difference> {
         let e = &self.expect;

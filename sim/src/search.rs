@@ -1,5 +1,6 @@
-//! Searches over many runs: for every order of events, for a smaller failing run, and for seeds worth keeping.
+//! Searches over many runs: for every order of events, for a smaller or a nearby run, and for seeds worth keeping.
 
 pub mod corpus;
 pub mod exhaust;
 pub mod shrink;
+pub(crate) mod variants;

@@ -271,11 +271,11 @@ fn run(scenario: &Scenario, options: Options<'_>, application: Application<'_>) 
         sim.world.monitor.note(crate::report::Origin::World, format_args!("the application fails: {first_line}"));
     }
     let Simulation { world, own_faults, .. } = sim;
-    let outcome = world.conclude();
+    let (outcome, triggers) = world.conclude();
     if spec.faults.swarm || !spec.faults.generate.is_empty() {
         freeze_faults(&mut spec, &outcome);
         spec.faults.explicit.retain(|fault| !own_faults.contains(&fault.id));
     }
     let story = checks.0.story(outcome.end_ms);
-    Ok(Report::new(Scenario { spec, ..scenario.clone() }, failure, outcome, story))
+    Ok(Report::new(Scenario { spec, ..scenario.clone() }, failure, outcome, &triggers, story))
 }

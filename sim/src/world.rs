@@ -3,6 +3,7 @@
 
 pub(crate) mod application;
 mod auth;
+mod cases;
 mod claims;
 mod client;
 mod clients;
@@ -189,15 +190,12 @@ pub fn run<'a>(spec: &'a RunSpec, check: &'a mut dyn Check, options: Options<'a>
     run_counted(spec, check, options).0
 }
 
-/// Like [`run`], but also returns how often the run triggered each rule, knob and exception.
+/// Like [`run`], but also returns how often the run triggered each rule, knob, exception and case.
 pub fn run_counted<'a>(spec: &'a RunSpec, check: &'a mut dyn Check, options: Options<'a>) -> (Outcome, Triggers) {
     let mut world = World::new(spec, check, options);
     world.prepare();
     world.catch_panic(World::run);
-    let mut triggers = std::mem::take(&mut world.triggers);
-    world.protocol.iter().for_each(|protocol| protocol.count(&mut triggers));
-    world.exceptions.count(&mut triggers);
-    world.monitor.check().count_exceptions(&mut triggers);
+    let triggers = world.take_triggers();
     (world.outcome(), triggers)
 }
 
@@ -400,6 +398,15 @@ impl<'a> World<'a> {
             SimEvent::Heal => self.heal(),
             SimEvent::CheckLiveness => self.check_liveness(),
         }
+    }
+
+    fn take_triggers(&mut self) -> Triggers {
+        let mut triggers = std::mem::take(&mut self.triggers);
+        triggers.merge(self.monitor.cases.finish());
+        self.protocol.iter().for_each(|protocol| protocol.count(&mut triggers));
+        self.exceptions.count(&mut triggers);
+        self.monitor.check().count_exceptions(&mut triggers);
+        triggers
     }
 
     fn outcome(mut self) -> Outcome {

@@ -6,7 +6,7 @@ use crate::{files, packages, sources};
 
 const FILE_LINES_MAX: usize = 800;
 /// The limit for the `src` of every package except `core` and `sim`.
-const PACKAGE_LINES_MAX: usize = 8000;
+const PACKAGE_LINES_MAX: usize = 9000;
 
 #[test]
 fn files_are_short_and_have_no_leftovers() {

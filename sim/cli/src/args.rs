@@ -12,7 +12,7 @@ use clap::{Args, Subcommand, ValueEnum};
 use quorate_support::{args_from, duration};
 use serde::{Deserialize, Serialize};
 
-pub use authoring::{Convert, New, Schema};
+pub use authoring::{Convert, New, Renew, Schema};
 pub use seeds::SeedOptions;
 
 /// The default seeds of `sim mutants`. They are far from the seeds that developers and tests fuzz, and fixed so that
@@ -21,28 +21,17 @@ const DEFAULT_SEEDS: &str = "1000000..2000000";
 const DEFAULT_BUDGET: Duration = Duration::from_secs(600);
 const DEFAULT_TRIALS: u64 = 200;
 
-/// How simulated servers exchange messages. The choice must not affect the result of a run.
+/// The values of `--connections`, which has no effect.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Connections {
     /// Servers receive bytes and decode them
     #[default]
     Encoded,
-    /// Servers receive decoded messages along with the bytes, and skip decoding
+    /// Has no effect
     Typed,
-    /// Run with encoded and then with typed connections; the run digests must be equal
+    /// Has no effect
     Both,
-}
-
-impl Connections {
-    /// Returns the value of [`quorate_sim::spec::Network::typed`] for each run of a seed.
-    pub(crate) const fn typed_modes(self) -> &'static [bool] {
-        match self {
-            Self::Encoded => &[false],
-            Self::Typed => &[true],
-            Self::Both => &[false, true],
-        }
-    }
 }
 
 /// A half-open range of seeds.
@@ -114,6 +103,8 @@ pub enum SimCommand {
     Merge(Merge),
     /// Enable each planted bug in turn and check that some seed detects it
     Mutants(Mutants),
+    /// Renew the scenario files, the corpus and the table of planted bugs after a change of the protocol
+    Renew(Renew),
     /// Explore every order of events in a small ensemble, within given bounds
     #[command(after_help = help::EXHAUST_HELP)]
     Exhaust(Exhaust),
@@ -189,7 +180,7 @@ pub struct SimBench {
     /// Print the result as a JSON object
     #[arg(long)]
     pub json: bool,
-    /// Skip decoding of messages between servers, as with `fuzz --connections typed`
+    /// Has no effect
     #[arg(long)]
     pub typed: bool,
     /// Exit with 1 if a threshold is missed; the thresholds assume the build made by `.ci/release`
@@ -206,7 +197,7 @@ pub struct Common {
     /// Enable this planted bug (requires a build with `--features mutants`)
     #[arg(long, value_name = "ID")]
     pub mutant: Option<String>,
-    /// How servers exchange messages; this does not affect a seed's run digest
+    /// Has no effect; use `fuzz --twice` to check determinism
     #[arg(long, value_enum, default_value_t)]
     pub connections: Connections,
     /// Directory for the scenario files of failing seeds

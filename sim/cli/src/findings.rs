@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 use quorate_sim::report::story::Story;
 use quorate_sim::scenario::{Difference, Figures, Scenario};
 use quorate_sim::spec::Generate;
-use quorate_sim::{Outcome, RunSpec, Violation};
+use quorate_sim::trigger::Triggers;
+use quorate_sim::{Options, Outcome, RunSpec, Violation};
 
 use crate::report;
 use crate::seed_run::{self, RunResult, UNEXPECTED};
@@ -40,12 +41,26 @@ pub fn save_failure(ran: &RunResult, spec: &RunSpec, out: &Path) -> Option<PathB
 /// is enabled, that entry is the expectation.
 #[must_use]
 pub fn differences(scenario: &Scenario, ran: &RunResult) -> Vec<Difference> {
+    // A result has no counters, so the run is repeated for them.
+    let counts = (!scenario.expect.reaches().is_empty()).then(|| seed_run::count(&ran.spec, Options::default()).1);
+    compare(scenario, ran, &counts.unwrap_or_default())
+}
+
+/// Like [`differences`], for a run whose counters are known.
+pub(crate) fn compare(scenario: &Scenario, ran: &RunResult, triggers: &Triggers) -> Vec<Difference> {
     let planted = scenario.spec.mutant.as_deref().zip(ran.outcome.as_ref());
     if let Some(differences) = planted.and_then(|(id, outcome)| scenario.differences_with(id, outcome)) {
         return differences;
     }
     match &ran.outcome {
-        Some(outcome) => unmet_expectations(scenario, outcome, &ran.story),
+        Some(outcome) => {
+            let mut unmet = unmet_expectations(scenario, outcome, &ran.story);
+            // An unexpected failure ends the run early, so the cases that it has missed would only distract from it.
+            if !ran.failed() || ran.verdict == scenario.expect.verdict {
+                unmet.extend(scenario.expect.unreached(triggers));
+            }
+            unmet
+        }
         None if scenario.expect.verdict == ran.verdict => Vec::new(),
         None => {
             let what = format!("expected {}, got {}", scenario.expect.verdict, ran.verdict);

@@ -65,6 +65,7 @@ impl Frozen {
         scenario.expect = Expect { verdict, invariant, before_tick, trace_hash, ..from.expect.clone() };
         if from.spec.mutant.is_some() {
             scenario.expect.mutants.clear();
+            scenario.expect.set_reaches(from.expect.reaches().to_vec());
         }
         // The frozen list has the operations in the order in which they were sent, and lacks those that never were.
         let positions = &first.outcome.as_ref()?.results.recorded;

@@ -20,6 +20,7 @@ pub mod mutants;
 pub mod picture;
 pub mod reach;
 pub mod recording;
+pub mod renew;
 pub mod replay;
 pub mod report;
 mod scenario_run;
@@ -60,6 +61,7 @@ fn execute(command: &SimCommand, seeds: &SeedOptions) -> SimExit {
         SimCommand::Attach => attach::attach(),
         SimCommand::Merge(o) => merge::merge(o),
         SimCommand::Mutants(o) => mutants::mutants(o),
+        SimCommand::Renew(o) => renew::renew(o),
         SimCommand::Exhaust(o) => exhaust::exhaust(o),
         SimCommand::Bench(o) => bench::bench(o),
         SimCommand::WithSeedOptions(command, seeds) => execute(command, seeds),

@@ -219,7 +219,9 @@ pub fn minimise(from: &Scenario, name: &str, bounds: &Bounds, stop: &Stop) -> Re
     let began = Instant::now();
     let frozen = Frozen::new(from).ok_or("the run panics without producing an outcome, so it cannot be minimised")?;
     if let Some(missed) = Missed::of(from, &frozen.first) {
-        return minimise_missed(&missed, name, began, bounds, stop);
+        let mut small = minimise_missed(&missed, name, began, bounds, stop)?;
+        keep_cases(from, &mut small.scenario);
+        return Ok(small);
     }
     let (ran, spec) = (&frozen.again, &frozen.scenario.spec);
     if ran.verdict == DETERMINISM {
@@ -241,10 +243,18 @@ pub fn minimise(from: &Scenario, name: &str, bounds: &Bounds, stop: &Stop) -> Re
     let (small, outcome) = shrink(spec, outcome, &mut search);
     let runs = search.runs.into_inner();
     let after = Size::of(&small, &outcome);
-    let scenario = scenario(&from.name, name, &goal, small, &outcome);
+    let mut scenario = scenario(&from.name, name, &goal, small, &outcome);
+    keep_cases(from, &mut scenario);
     let replays = replays(&scenario, &goal);
     let Goal { invariant, bug, .. } = goal;
     Ok(Minimised { scenario, invariant, bug, before, after, runs, took: began.elapsed(), replays })
+}
+
+/// Gives `small` those cases of `from` that it still reaches.
+fn keep_cases(from: &Scenario, small: &mut Scenario) {
+    let (_, triggers) = seed_run::count(&small.spec, quorate_sim::Options::default());
+    let is_reached = |case: &&String| triggers.iter().any(|(_, name, _)| name == *case);
+    small.expect.set_reaches(from.expect.reaches().iter().filter(is_reached).cloned());
 }
 
 /// Removes the steps without which the run still misses an expectation.
@@ -414,6 +424,9 @@ pub(crate) fn run_with(options: &Minimise, generator: Option<Version>) -> SimExi
         return SimExit::Usage;
     }
     print(&if options.json { small.json(&file) } else { small.words(&file) });
+    for case in from.expect.reaches().iter().filter(|case| !small.scenario.expect.reaches().contains(case)) {
+        eprintln!("note: {}: the smaller run does not reach {case}, so the file does not expect it", file.display());
+    }
     if !small.replays {
         eprintln!("error: {}: replaying the minimised scenario does not reproduce the result", file.display());
         return SimExit::Determinism;

@@ -61,6 +61,8 @@ pub struct RunJson<'a> {
     /// For a replay, notes about the file, such as tolerated differences.
     #[serde(skip_serializing_if = "Option::is_none")]
     note: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cases: Option<&'a [&'a str]>,
     story: &'a Story,
     /// Whether the story's count of lost writes is complete.
     lost_writes_known: bool,
@@ -97,6 +99,17 @@ pub struct Replayed {
 /// Returns the result of a run as one line of JSON, including the newline.
 #[must_use]
 pub fn json(ran: &RunResult, mutant: Option<&str>, file: Option<&Path>, replayed: Option<Replayed>) -> String {
+    json_with_cases(ran, mutant, file, replayed, None)
+}
+
+/// Like [`json`], with the names of the cases that the run has reached.
+pub(crate) fn json_with_cases(
+    ran: &RunResult,
+    mutant: Option<&str>,
+    file: Option<&Path>,
+    replayed: Option<Replayed>,
+    cases: Option<&[&str]>,
+) -> String {
     let (differences, idle_faults, note) =
         replayed.map_or((None, None, None), |r| (Some(r.differences), Some(r.idle_faults), r.note));
     let (o, v) = (ran.outcome.as_ref(), ran.violation.as_ref());
@@ -126,6 +139,7 @@ pub fn json(ran: &RunResult, mutant: Option<&str>, file: Option<&Path>, replayed
         differences,
         idle_faults,
         note,
+        cases,
         story: &ran.story,
         lost_writes_known: ran.story.knows_lost_writes(),
     };

@@ -1,5 +1,6 @@
 //! Replays one scenario file and compares the run with what the file expects.
 
+use std::cell::OnceCell;
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
@@ -8,6 +9,7 @@ use quorate_sim::report::plain_text;
 use quorate_sim::report::story::duration_text;
 use quorate_sim::scenario::{Difference, Locator, Scenario};
 use quorate_sim::spec::FaultKind;
+use quorate_sim::trigger::{TriggerKind, Triggers};
 use quorate_support::exit::SimExit;
 
 use crate::args::Replay;
@@ -26,6 +28,7 @@ pub(crate) struct ScenarioRun {
     differences: Vec<String>,
     idle_faults: Vec<String>,
     notes: Vec<String>,
+    cases: Vec<&'static str>,
     diagram_written: bool,
 }
 
@@ -52,20 +55,25 @@ impl ScenarioRun {
         let (scenario, text) = source::read(file, bytes, options.mutant.as_deref())?;
         let locator = Locator::new(&file.display().to_string(), text);
         let place = |d: Difference| locator.problem(d.field, d.what).to_string();
-        let spec = &scenario.spec;
+        let (spec, counted) = (&scenario.spec, OnceCell::new());
+        let triggers = || counted.get_or_init(Triggers::default);
         let compare = |ran: &RunResult| -> (Vec<_>, Vec<_>) {
             let is_tolerated = |difference: &Difference| {
                 !options.strict
                     && ran.outcome.as_ref().is_some_and(|o| scenario.tolerates(difference, o, seed_run::binary()))
             };
-            findings::differences(&scenario, ran).into_iter().partition(is_tolerated)
+            findings::compare(&scenario, ran, triggers()).into_iter().partition(is_tolerated)
         };
         let (ran, diagram_written) = run_and_compare(
             spec,
             &scenario.name,
             Some(file),
             &options.shown,
-            |shown| seed_run::run_with_options(spec, shown),
+            |shown| {
+                let (ran, triggers) = seed_run::count(spec, shown);
+                counted.get_or_init(|| triggers);
+                ran
+            },
             |ran| !compare(ran).1.is_empty(),
         );
         let (tolerated, differences) = compare(&ran);
@@ -78,6 +86,7 @@ impl ScenarioRun {
             differences: differences.into_iter().map(place).collect(),
             idle_faults: ran.outcome.iter().flat_map(|outcome| scenario.idle(outcome)).map(place).collect(),
             notes: notes(&scenario, &ran).map(place).chain(tolerated).collect(),
+            cases: triggers().iter().filter(|(kind, ..)| *kind == TriggerKind::Case).map(|(_, name, _)| name).collect(),
             ran,
             diagram_written,
         })
@@ -93,7 +102,13 @@ impl ScenarioRun {
         let note = (!self.notes.is_empty()).then(|| self.notes.join("\n"));
         let replayed =
             report::Replayed { differences: self.differences.clone(), idle_faults: self.idle_faults.clone(), note };
-        report::json(&self.ran, self.ran.spec.mutant.as_deref(), Some(&self.file), Some(replayed))
+        report::json_with_cases(
+            &self.ran,
+            self.ran.spec.mutant.as_deref(),
+            Some(&self.file),
+            Some(replayed),
+            Some(&self.cases),
+        )
     }
 
     /// Returns the result with the story of the run.

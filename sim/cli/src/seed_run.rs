@@ -107,7 +107,13 @@ pub fn run(spec: &RunSpec, trace: Option<&mut dyn FnMut(&str)>, record: bool) ->
 /// Runs `spec` with the given output options. If `spec.checks.twice` is set, repeats the run and reports a violation
 /// unless the run digests match.
 pub fn run_with_options(spec: &RunSpec, options: Options<'_>) -> RunResult {
-    run_counted(spec, options, &mut Triggers::default())
+    count(spec, options).0
+}
+
+/// Like [`run_with_options`], and also returns what the run has triggered.
+pub(crate) fn count(spec: &RunSpec, options: Options<'_>) -> (RunResult, Triggers) {
+    let mut triggers = Triggers::default();
+    (run_counted(spec, options, &mut triggers), triggers)
 }
 
 fn run_counted(spec: &RunSpec, options: Options<'_>, triggers: &mut Triggers) -> RunResult {

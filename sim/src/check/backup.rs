@@ -19,7 +19,9 @@ use quorate_core::peer::Peer;
 use self::audit::{Audit, PRUNE};
 use self::process::{Outcome, Process, Server};
 use self::store::SimStore;
+use super::case::Case;
 use super::proposals::{ProposalTree, ROOT};
+use super::trigger::Triggers;
 use super::{BrokenInvariant, Checked, broken};
 use crate::base::clock::WALL_START_MS;
 use crate::base::rng::{Purpose, Stream};
@@ -77,6 +79,7 @@ pub(super) struct Backup {
     /// The first violation. It is reported at the end, because any other violation would be closer to the cause.
     violation: Option<BrokenInvariant>,
     pub(super) restores: u64,
+    pub(super) cases: Triggers,
 }
 
 fn fails<T>(what: &str, why: impl Into<String>) -> Result<T, BrokenInvariant> {
@@ -131,6 +134,7 @@ impl Backup {
             ttl_forms: TtlForms::Extended,
             violation: None,
             restores: 0,
+            cases: Triggers::default(),
         }
     }
 
@@ -197,7 +201,9 @@ impl Backup {
         if self.random.permille(80) && (self.processes.is_empty() || !self.store.has_lock()) {
             settings.writer_name = PRUNE.into();
             // The checks of the store and of the reported points judge its result.
+            let version = self.store.version();
             let _ = prune(&self.store, &settings, now, false, &mut Vec::new());
+            self.cases.reach_if(Case::BackupPrunesInSteps, self.store.version() > version + 1);
             return;
         }
         (settings.follow, settings.snapshot) = (self.random.permille(500), self.random.permille(100));
@@ -210,7 +216,7 @@ impl Backup {
         self.has_lacked_proof |= !server.can_prove(self.processes.iter().filter_map(Process::position));
         self.store.audit(|audit, _| audit.may_have_gap |= self.settings.new_history);
         for mut process in std::mem::take(&mut self.processes) {
-            let mut is_alive = true;
+            let (mut is_alive, snapshots) = (true, self.snapshots);
             while let Some(outcome) = process.run(now, server, &self.store, &mut self.random, &mut self.snapshots)? {
                 match outcome {
                     Outcome::Reported(point) => {
@@ -224,6 +230,8 @@ impl Backup {
                     }
                 }
             }
+            let is_repeated = self.snapshots > snapshots && process.unlisted_snapshots > 0 && !process.follows;
+            self.cases.reach_if(Case::BackupRepeatsSnapshot, is_repeated && process.has_listed_snapshot());
             self.processes.extend(is_alive.then_some(process));
         }
         for (after, zxid) in self.store.audit(|audit, _| std::mem::take(&mut audit.epoch_changes)).unwrap_or_default() {

@@ -26,8 +26,8 @@ fn length(bytes: &[u8], at: usize) -> Option<usize> {
 /// The fixed-size fields of a notification.
 pub(crate) struct Ballot {
     pub(crate) is_looking: bool,
-    leader: Sid,
-    zxid: Zxid,
+    pub(crate) leader: Sid,
+    pub(crate) zxid: Zxid,
     epoch: Epoch,
     /// The offset of the round in the bytes.
     pub(crate) round_at: usize,

@@ -45,6 +45,7 @@ pub mod answer;
 pub(crate) mod assertion;
 mod backup;
 pub(crate) mod ballot;
+pub(crate) mod case;
 mod clients;
 pub mod coverage;
 pub(crate) mod durability;
@@ -778,5 +779,6 @@ impl Check for Checks {
 
     fn count_exceptions(&self, triggers: &mut Triggers) {
         self.proposals.exceptions.count(triggers);
+        triggers.merge(&self.backup.cases);
     }
 }

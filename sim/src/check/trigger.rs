@@ -1,9 +1,11 @@
-//! Counts how often runs trigger each rule of the protocol monitor, each knob and each exception to a check.
+//! Counts how often runs trigger each rule of the protocol monitor, each knob, each exception and each case.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
 use std::panic::RefUnwindSafe;
+
+use super::case::Case;
 
 macro_rules! exceptions {
     ($($variant:ident $name:literal $reason:literal,)*) => {
@@ -88,6 +90,8 @@ pub enum TriggerKind {
     Knob,
     /// An exception that kept a check from failing.
     Exception,
+    /// A situation that scenario files can ask for, and that no rule singles out.
+    Case,
 }
 
 /// The counts of one or more runs. What was never triggered is absent.
@@ -99,6 +103,17 @@ impl Triggers {
     pub fn add(&mut self, kind: TriggerKind, name: &'static str, count: u64) {
         if count > 0 {
             *self.0.entry((kind, name)).or_default() += count;
+        }
+    }
+
+    pub(crate) fn reach(&mut self, case: Case) {
+        self.add(TriggerKind::Case, case.name(), 1);
+    }
+
+    #[inline]
+    pub(crate) fn reach_if(&mut self, case: Case, applies: bool) {
+        if applies {
+            self.reach(case);
         }
     }
 

@@ -201,6 +201,7 @@ impl Expect {
     /// Returns whether there are expectations that schema 1 cannot express.
     pub(super) fn needs_schema_2(&self) -> bool {
         let figures = [self.longest_outage_ms, self.lost_writes, self.acknowledged_writes, self.sessions_expired];
-        figures.iter().chain([&self.leader_changes]).any(Option::is_some) || self.znodes.len() + self.answers.len() > 0
+        figures.iter().chain([&self.leader_changes]).any(Option::is_some)
+            || self.znodes.len() + self.answers.len() + self.reaches().len() > 0
     }
 }

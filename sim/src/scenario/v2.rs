@@ -288,7 +288,7 @@ pub(super) fn parse(name: &str, plain: &str, value: &Value) -> Result<Scenario, 
     spec.mutant = text(&file["build"]["mutant"]);
     spec.checks.znodes = expect.znodes.keys().cloned().collect();
     let stem = std::path::Path::new(name).file_stem().map(|stem| stem.to_string_lossy().into_owned());
-    let scenario = Scenario {
+    let mut scenario = Scenario {
         name: text(&file["name"]).or(stem).unwrap_or_else(|| "scenario".into()),
         note: text(&file["note"]).unwrap_or_default(),
         version: text(&file["build"]["version"]).unwrap_or_default(),
@@ -297,6 +297,8 @@ pub(super) fn parse(name: &str, plain: &str, value: &Value) -> Result<Scenario, 
         expect,
     };
     check_settings(&scenario, &value["workload"]["mix"], &mut reader);
+    // These are kept among the planted bugs, so they are added after those have been checked.
+    expect::lower_cases(&file["expect"], &mut scenario.expect, &mut reader);
     let problems = problems(name, plain, &reader);
     if problems.is_empty() { Ok(scenario) } else { Err(Problems(problems)) }
 }

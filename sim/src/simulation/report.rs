@@ -5,6 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::check::observe::{Outcome, Verdict, Violation};
+use crate::check::trigger::Triggers;
 use crate::report::plain_text;
 use crate::report::story::Story;
 use crate::scenario::{Figures, Scenario, VERSION};
@@ -55,9 +56,16 @@ pub struct Report {
 }
 
 impl Report {
-    pub(super) fn new(scenario: Scenario, failure: Option<Failure>, outcome: Outcome, story: Story) -> Self {
+    pub(super) fn new(
+        scenario: Scenario,
+        failure: Option<Failure>,
+        outcome: Outcome,
+        triggers: &Triggers,
+        story: Story,
+    ) -> Self {
         let unmet = || {
-            let unmet = scenario.expect.unmet(&Figures::from(&story), &outcome.results.znodes);
+            let mut unmet = scenario.expect.unmet(&Figures::from(&story), &outcome.results.znodes);
+            unmet.extend(scenario.expect.unreached(triggers));
             let text = unmet.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ");
             Some(Failure::new(&unmet.first()?.field, text)).filter(|_| outcome.violation.is_none())
         };

@@ -7,6 +7,7 @@ use super::World;
 use crate::base::time::Micros;
 use crate::check::fact::Origin;
 use crate::check::observe::{Obs, Outcome};
+use crate::check::trigger::Triggers;
 use crate::model::Settings;
 use crate::world::client::{Observer, ObserverCtx, Relayed};
 use crate::world::network::ConnId;
@@ -157,7 +158,7 @@ impl World<'_> {
 
     /// Checks that the ensemble recovers after the application has ended, because a stuck application may be the
     /// servers' fault.
-    pub(crate) fn conclude(mut self) -> Outcome {
+    pub(crate) fn conclude(mut self) -> (Outcome, Triggers) {
         self.application.misuse = None;
         self.read_znodes();
         self.heal_for_application();
@@ -166,7 +167,8 @@ impl World<'_> {
             !world.must_recover() || unmet().is_none_or(|unmet| !matches!(unmet.invariant, "L1" | "L2" | "L7"))
         });
         self.on_behalf(Self::finish);
-        self.outcome()
+        let triggers = self.take_triggers();
+        (self.outcome(), triggers)
     }
 
     /// Returns each client with a request that a running server has not answered, and since when it has waited.

@@ -86,6 +86,7 @@ impl World<'_> {
             self.faults.mark_effective(self.nodes[n].active_faults.full_by);
             self.monitor.observe(Obs::Disk { node: n, fault: DiskFault::Full, log });
         }
+        self.monitor.cases.on_disk_result(n, &self.nodes[n].disk, &op, result.as_ref().err());
         if result.is_ok() {
             self.nodes[n].durability.done(&op);
         }

@@ -16,6 +16,7 @@ use crate::check::observe::{Check, Obs, Observation, Violation};
 use crate::disk::SimDisk;
 use crate::report::Reporter;
 use crate::spec::RunSpec;
+use crate::world::cases::Cases;
 use requests::RequestTriggers;
 
 /// Passes observations to the checks, the coverage recorder and the reporter, and holds the run digest.
@@ -29,12 +30,23 @@ pub(crate) struct Monitor<'a> {
     pub(crate) violation: Option<Violation>,
     pub(crate) coverage: Option<Recorder>,
     pub(crate) requests: RequestTriggers,
+    pub(crate) cases: Cases,
 }
 
 impl<'a> Monitor<'a> {
     pub(crate) fn new(check: &'a mut dyn Check, reporter: Option<Reporter<'a>>, spec: &RunSpec) -> Self {
         let (digest, requests) = (Digest::new(spec.seed), RequestTriggers::new(spec));
-        Self { check, reporter, digest, seq: 0, now: 0, violation: None, coverage: None, requests }
+        Self {
+            check,
+            reporter,
+            digest,
+            seq: 0,
+            now: 0,
+            violation: None,
+            coverage: None,
+            requests,
+            cases: Cases::new(spec),
+        }
     }
 
     /// Returns the virtual time in ms.
@@ -46,6 +58,7 @@ impl<'a> Monitor<'a> {
     pub(crate) fn observe(&mut self, what: Obs<'_>) -> u64 {
         self.seq += 1;
         self.requests.observe(&what);
+        self.cases.observe(self.now, &what);
         if let Some(coverage) = &mut self.coverage {
             match what {
                 Obs::Server { node, event } => coverage.event(node, event),

@@ -200,13 +200,15 @@ impl Network {
 
     /// Returns whether a fault blocks traffic from one host to another on this port.
     pub(crate) fn blocked(&mut self, from: u32, to: u32, port: Port) -> bool {
-        if self.blocks.is_empty() || self.healed(from, to) {
-            return false;
-        }
-        let fits = |b: &&Block| b.from[from as usize] && b.to[to as usize] && b.port.is_none_or(|only| only == port);
-        let Some(block) = self.blocks.iter().find(fits) else { return false };
-        self.faults_hit.insert(block.id);
+        let Some(id) = self.blocked_by(from, to, port) else { return false };
+        self.faults_hit.insert(id);
         true
+    }
+
+    /// Returns the id of the fault that would block this traffic.
+    pub(crate) fn blocked_by(&self, from: u32, to: u32, port: Port) -> Option<u32> {
+        let fits = |b: &&Block| b.from[from as usize] && b.to[to as usize] && b.port.is_none_or(|only| only == port);
+        self.blocks.iter().find(fits).filter(|_| !self.healed(from, to)).map(|block| block.id)
     }
 
     fn healed(&self, from: u32, to: u32) -> bool {

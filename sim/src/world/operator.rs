@@ -7,6 +7,7 @@
 use quorate_core::event::{Dir, Event, FileName};
 use quorate_core::ids::Zxid;
 
+use crate::check::case::Case;
 use crate::check::observe::Down;
 use crate::spec::quorum::Quorum;
 use crate::spec::{Fault, RunSpec};
@@ -88,6 +89,7 @@ impl World<'_> {
             self.nodes[n].disk.install(&FileName::new(Dir::Base, "initialize"), &[]);
             self.monitor.note_of(n, format_args!("an operator creates the file initialize"));
         }
+        self.triggers.reach(Case::OperatorInitialises);
         true
     }
 
@@ -108,6 +110,7 @@ impl World<'_> {
         if !self.progress.healed.iter().any(has_all) {
             return false;
         }
+        self.triggers.reach(Case::OperatorReplacesDisk);
         self.apply_storage_fault(0, n, Fault::Wipe);
         self.nodes[n].booting = false;
         true

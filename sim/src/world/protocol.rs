@@ -16,6 +16,7 @@ use quorate_core::event::{Action, Input, LinkEvent, Port};
 use quorate_core::ids::LinkId;
 
 use super::World;
+use super::cases::Scene;
 use crate::check::trigger::{TriggerKind, Triggers};
 use crate::spec::{RunSettings, RunSpec};
 use packets::{Packet, Packets};
@@ -106,6 +107,8 @@ pub(super) enum Step<'a> {
 #[derive(Debug)]
 struct Judge {
     counts: [Vec<u64>; TABLES.len()],
+    /// The cases that only the monitor can recognise.
+    cases: Triggers,
     violation: Option<(&'static ProtocolRule, String)>,
 }
 
@@ -159,7 +162,11 @@ impl Protocol {
     pub(super) fn new(spec: &RunSpec, settings: &RunSettings) -> Option<Box<Self>> {
         let servers = spec.servers();
         let areas = Areas {
-            judge: Judge { counts: TABLES.map(|table| vec![0; table.len()]), violation: None },
+            judge: Judge {
+                counts: TABLES.map(|table| vec![0; table.len()]),
+                cases: Triggers::default(),
+                violation: None,
+            },
             election: election::Monitor::new(servers),
             membership: membership::Monitor::new(servers),
             broadcast: broadcast::Monitor::new(servers),
@@ -178,6 +185,7 @@ impl Protocol {
         for (rule, count) in protocol_rules().zip(self.areas.judge.counts.iter().flatten()) {
             triggers.add(TriggerKind::Rule, rule.name, *count);
         }
+        triggers.merge(&self.areas.judge.cases);
     }
 
     fn observe(&mut self, world: &World<'_>, n: usize, step: &Step<'_>) {
@@ -207,12 +215,25 @@ impl World<'_> {
         if !is_server || !self.config_overrides.is_empty() {
             return;
         }
+        self.count_cases(n, step);
         let Some(mut protocol) = self.protocol.take() else { return };
         protocol.observe(self, n, step);
         if let Some((rule, happened)) = protocol.areas.judge.violation.take() {
             self.unjustified(n, rule.invariant, &happened, &format!("{} (rule {})", rule.text, rule.name));
         }
         self.protocol = Some(protocol);
+    }
+
+    fn count_cases(&mut self, n: usize, step: &Step<'_>) {
+        let (spec, now, voters) = (self.spec, self.now, self.operator.voters());
+        let (scene, cases) = (Scene { spec, now, nodes: &self.nodes, net: &self.net, voters }, &mut self.monitor.cases);
+        match *step {
+            Step::Started => cases.on_start(&scene, n),
+            Step::Stopped => cases.on_stop(&scene, n),
+            Step::Input(input) => cases.on_input(&scene, n, input),
+            Step::Action(action, _) => cases.on_action(&scene, n, action),
+            _ => {}
+        }
     }
 
     /// Lets server `n` check itself after some of its turns.

@@ -10,3 +10,4 @@ pub(super) const ATTACH_HELP: &str = include_str!("help/attach.txt").trim_ascii_
 pub(super) const MERGE_HELP: &str = include_str!("help/merge.txt").trim_ascii_end();
 pub(super) const EXHAUST_HELP: &str = include_str!("help/exhaust.txt").trim_ascii_end();
 pub(super) const MUTANTS_EXAMPLES: &str = include_str!("help/mutants.txt").trim_ascii_end();
+pub(super) const RENEW_HELP: &str = include_str!("help/renew.txt").trim_ascii_end();

@@ -49,7 +49,8 @@ impl Coverage {
             match kind {
                 TriggerKind::Rule => add(&mut self.rules, name, count),
                 TriggerKind::Knob => add(&mut self.knobs, name, count),
-                _ => add(&mut self.exceptions, name, count),
+                TriggerKind::Exception => add(&mut self.exceptions, name, count),
+                _ => {}
             }
         }
     }

@@ -3,3 +3,4 @@
 
 mod campaign;
 mod freeze;
+mod reaches;

@@ -208,6 +208,8 @@ pub(super) struct Process {
     pub(super) goal: Option<Point>,
     /// The snapshot that was too old when the process started.
     pub(super) outdated_snapshot: Option<Zxid>,
+    /// The number of snapshots that were downloaded, and then not listed.
+    pub(super) unlisted_snapshots: u32,
     steps: u32,
 }
 
@@ -235,6 +237,7 @@ impl Process {
             has_unsaved,
             goal,
             outdated_snapshot,
+            unlisted_snapshots: 0,
             steps,
         }
     }
@@ -250,7 +253,9 @@ impl Process {
         }
         self.is_stopped |= matches!(event, Event::Stop);
         let (version, transactions) = (store.version(), self.job.summary().transactions);
+        let has_download = matches!(event, Event::Snapshot(Ok(Some(_))));
         self.exit = self.job.step(now, store, event, requests).map(|result| result.map(Some));
+        self.unlisted_snapshots += u32::from(has_download && !self.has_listed_snapshot());
         self.has_unsaved |= self.job.summary().transactions > transactions;
         if store.version() != version {
             (self.stored_at, self.has_unsaved) = (Some(now.mono_ms), false);
@@ -267,6 +272,10 @@ impl Process {
             return self.job.check_invariants().or_else(|broken| fails("is inconsistent", broken.to_string()));
         }
         Ok(())
+    }
+
+    pub(super) fn has_listed_snapshot(&self) -> bool {
+        self.job.summary().snapshots > 0
     }
 
     /// Returns the last transaction that the open feed has passed.

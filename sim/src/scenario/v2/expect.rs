@@ -7,6 +7,7 @@ use super::operations::path_error;
 use super::read::Reader;
 use super::shape::{Shape, Unit, key};
 use crate::scenario::invariants::OTHERS;
+use crate::scenario::reaches;
 use crate::scenario::validate::VERDICTS;
 use crate::scenario::{Expect, INVARIANTS, Range};
 
@@ -56,6 +57,7 @@ pub(super) fn shape() -> Shape {
     let at_most = |range: &Value| range["min"].is_null().then(|| range["max"].clone());
     let outage = time.clone().mapped(|ms| json!({"max": ms}), at_most).or(range(&time));
     let invariant = Shape::words("invariant", INVARIANTS.iter().chain(OTHERS).copied()).named("Invariant");
+    let case = Shape::words("case", reaches::counters().map(|(name, _)| name)).named("Case");
     Shape::Object(vec![
         key("verdict", Shape::words("verdict", VERDICTS.iter().copied()), "How the run ends."),
         key("longest_outage", outage, "The longest outage: at most this duration, or between min and max."),
@@ -70,6 +72,7 @@ pub(super) fn shape() -> Shape {
         key("min_commits", number.clone(), "The smallest number of committed transactions."),
         key("min_leader_changes", number.clone(), "The smallest number of leaders after the first one."),
         key("min_faults", number, "The smallest number of faults that have an effect."),
+        key("reaches", case.list(), "The cases, protocol rules, knobs or exceptions that the run must reach."),
         key("mutants", Shape::map(planted_bug(), invariant.list()), "Planted bugs, with invariants that they violate."),
     ])
 }
@@ -80,6 +83,7 @@ pub(super) fn lower(section: &Value, reader: &mut Reader) -> Expect {
     let figures =
         FIGURES.map(|(name, _)| keys.remove(name).and_then(|range| serde_json::from_value::<Range>(range).ok()));
     let znodes = keys.remove("znodes").and_then(|znodes| serde_json::from_value(znodes).ok());
+    keys.remove("reaches");
     keys.entry("verdict").or_insert("pass".into());
     let mut expect =
         Expect { znodes: znodes.unwrap_or_default(), ..serde_json::from_value(keys.into()).unwrap_or_default() };
@@ -101,10 +105,22 @@ pub(super) fn lower(section: &Value, reader: &mut Reader) -> Expect {
     expect
 }
 
+/// Adds the cases of the lowered section.
+pub(super) fn lower_cases(section: &Value, expect: &mut Expect, reader: &mut Reader) {
+    let names = section["reaches"].as_array();
+    if names.is_some_and(Vec::is_empty) && reader.is_clean("expect") {
+        reader.reject("expect.reaches", "list at least one case, or remove the key");
+    }
+    expect.set_reaches(names.into_iter().flatten().filter_map(Value::as_str).map(String::from));
+}
+
 /// Returns the lowered form of the expectations, which the writer turns into text.
 pub(super) fn raise(expect: &Expect) -> Value {
-    let mut section = json!(expect);
+    let cases = json!(Some(expect.reaches()).filter(|names| !names.is_empty()));
     let mut expect = expect.clone();
+    expect.set_reaches([]);
+    let mut section = json!(expect);
+    section["reaches"] = cases;
     for (name, field) in FIGURES {
         if let Some(range) = field(&mut expect) {
             section[name] = json!(range);

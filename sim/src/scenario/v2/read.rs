@@ -103,11 +103,15 @@ fn expected(shape: &Shape) -> String {
     }
 }
 
+/// The most valid words that a message lists.
+const MAX_LISTED: usize = 300;
+
 /// Ends a message about an unknown word with the likely meaning, or else with all valid words.
 fn advice(word: &str, known: &[&str], elsewhere: Option<String>) -> String {
     match (closest(word, known.iter().copied()), elsewhere) {
         (_, Some(elsewhere)) => elsewhere,
         (Some(meant), None) => format!("did you mean {meant:?}?"),
+        (None, None) if known.len() > MAX_LISTED => "`quorate sim schema` lists the valid words".into(),
         (None, None) => format!("expected one of {}", known.join(", ")),
     }
 }

@@ -17,6 +17,7 @@ use super::receive::decode_request;
 use super::{Client, ClientCtx, PendingRequest, State};
 use crate::base::time::Micros;
 use crate::base::time::NEVER;
+use crate::check::case::Case;
 use crate::check::fact::Origin;
 use crate::check::observe::Obs;
 use crate::world::network::ConnId;
@@ -179,6 +180,7 @@ fn observe_frame(
             if err == ErrorCode::Ok {
                 ctx.monitor.observe(Obs::Ponged { conn, client, zxid });
             }
+            ctx.monitor.cases.counts.reach_if(Case::PingRejected, err != ErrorCode::Ok);
             return true;
         }
         _ => {}

@@ -7,6 +7,7 @@ use quorate_core::ids::{LinkId, SessionId};
 use quorate_core::wire::records::op;
 
 use super::{Context, Rule, int_at, long_at};
+use crate::check::case::Case;
 
 /// The first bytes of a connect request, which include its session id.
 const HEAD_LEN: usize = 29;
@@ -151,7 +152,7 @@ impl Clients {
         });
     }
 
-    pub(super) fn event(&mut self, event: &Event, cx: &Context<'_, '_>) {
+    pub(super) fn event(&mut self, event: &Event, cx: &mut Context<'_, '_>) {
         if matches!(event, Event::Recovered { .. }) {
             // A standalone server has applied the rest of its log by now.
             let is_member = cx.peer.config().ensemble.is_some();
@@ -160,6 +161,8 @@ impl Clients {
             self.next_id = own.map(|session| (session.0 & SEQUENCE) + 1).fold(self.next_id.max(by_clock), i64::max);
         } else {
             // The clients of held connections could not ping. A connection is held only after its handshake.
+            let is_unfinished = |conn: &Connection| conn.stage != Stage::Live && conn.session.is_some();
+            cx.judge.cases.reach_if(Case::UnfinishedHandshake, self.connections.values().any(is_unfinished));
             let held = self.connections.values().filter(|conn| conn.stage == Stage::Live);
             self.active = held.filter_map(|conn| Some((conn.session?, conn.timeout))).collect();
         }

@@ -1,0 +1,70 @@
+//! The cases that a scenario exists for (`expect.reaches`).
+//!
+//! Callers can write an [`Expect`] as a literal, so it gains no field. The names are kept in [`Expect::mutants`], under
+//! a key that no planted bug has. Only this module knows that.
+
+use quorate_core::knob::Knob;
+
+use super::{Difference, Expect};
+use crate::check::case::Case;
+use crate::check::trigger::{Exception, Triggers};
+use crate::world::protocol::protocol_rules;
+
+const KEY: &str = "reaches";
+
+/// Returns the name and the description of each case.
+pub fn cases() -> impl Iterator<Item = (&'static str, &'static str)> {
+    Case::ALL.iter().map(|case| (case.name(), case.text()))
+}
+
+/// Returns each name that a run counts, with what it stands for.
+pub(super) fn counters() -> impl Iterator<Item = (&'static str, &'static str)> {
+    let rules = protocol_rules().map(|rule| (rule.name, "a step to which this protocol rule applies"));
+    let knobs = Knob::ALL.iter().map(|knob| (knob.name(), "a server uses this knob"));
+    let exceptions = Exception::ALL.iter().map(|exception| (exception.name(), "a check makes this exception"));
+    cases().chain(rules).chain(knobs).chain(exceptions)
+}
+
+impl Expect {
+    /// Returns the names of the cases, rules, knobs and exceptions that the run must reach.
+    #[must_use]
+    pub fn reaches(&self) -> &[String] {
+        self.mutants.get(KEY).map_or(&[], Vec::as_slice)
+    }
+
+    /// Replaces [`Expect::reaches`].
+    pub fn set_reaches(&mut self, names: impl IntoIterator<Item = String>) {
+        let names: Vec<String> = names.into_iter().collect();
+        self.mutants.remove(KEY);
+        self.mutants.extend((!names.is_empty()).then(|| (KEY.to_owned(), names)));
+    }
+
+    /// Returns the ids of the planted bugs that the run must detect.
+    pub fn planted_bugs(&self) -> impl Iterator<Item = &str> {
+        self.mutants.keys().map(String::as_str).filter(|id| *id != KEY)
+    }
+
+    /// Returns a difference for each name in [`Expect::reaches`] that [`crate::run_counted`] has not counted.
+    #[must_use]
+    pub fn unreached(&self, triggers: &Triggers) -> Vec<Difference> {
+        let missed = self.reaches().iter().enumerate().filter(|(_, name)| triggers.iter().all(|(_, n, _)| n != *name));
+        let describe = |(i, name): (usize, &String)| {
+            let text = counters().find(|(known, _)| known == name).map_or("an unknown name", |(_, text)| text);
+            Difference { field: format!("expect.{KEY}[{i}]"), what: format!("the run missed {name} ({text})") }
+        };
+        missed.map(describe).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    #[test]
+    fn no_two_counters_share_a_name() {
+        let mut names = BTreeSet::new();
+        for (name, _) in super::counters() {
+            assert!(names.insert(name), "{name}");
+        }
+    }
+}
