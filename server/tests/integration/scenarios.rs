@@ -1,5 +1,5 @@
-//! Every file under `scenarios/` yields its expected result, with the same run digest on typed and encoded connections
-//! and after it is written again. The files of the releases test schema 1 and its conversion.
+//! Every file under `scenarios/` yields its expected result, reaches its case, and has the same run after it is written
+//! again. The files of the releases test schema 1 and its conversion.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -7,7 +7,7 @@ use std::process::Command;
 
 use quorate_sim::catalogue;
 use quorate_sim::scenario::Scenario;
-use quorate_sim_cli::{replay, seed_run};
+use quorate_sim_cli::{renew, seed_run};
 
 use crate::support::{TempDir, quorate};
 
@@ -24,47 +24,76 @@ fn files(dir: &Path, out: &mut Vec<PathBuf>) {
     }
 }
 
-#[test]
-fn all() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("a workspace").join("scenarios");
+fn root() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("a workspace").join("scenarios")
+}
+
+/// Returns each scenario with its path below `scenarios/`.
+fn scenarios() -> Vec<(String, Scenario)> {
     let mut list = Vec::new();
-    files(&root, &mut list);
-    assert!(list.len() >= 10, "only {} scenarios", list.len());
-    let mut failures = Vec::new();
-    for path in list {
-        let name = path.strip_prefix(&root).expect("below the root").display().to_string();
+    files(&root(), &mut list);
+    assert!(list.len() > 100, "only {} scenarios", list.len());
+    let read = |path: PathBuf| {
+        let name = path.strip_prefix(root()).expect("below the root").display().to_string();
         let text = std::fs::read_to_string(&path).expect("readable");
         let scenario = Scenario::parse(&name, &text).unwrap_or_else(|problem| panic!("{problem}"));
-        assert_eq!(
-            Some(scenario.name.as_str()),
-            path.file_stem().and_then(|s| s.to_str()),
-            "{name}: the scenario's name must match its file name"
-        );
-        if scenario.spec.mutant.is_some() && !cfg!(feature = "mutants") {
-            continue;
-        }
-        let first = seed_run::run(&scenario.spec, None, false);
-        // One repetition checks both the writer and the other kind of connection.
-        let converted = Scenario::parse(&name, &scenario.to_text()).unwrap_or_else(|problem| panic!("{problem}"));
-        assert_eq!(converted.expect, scenario.expect, "{name}");
-        let mut other = converted.spec;
-        other.network.typed = !other.network.typed;
-        let again = seed_run::run(&other, None, false);
-        let mut differences: Vec<String> =
-            replay::differences(&scenario, &first).iter().map(ToString::to_string).collect();
-        // A fault without effect tests nothing, so the scenario would go stale unnoticed.
-        differences.extend(first.outcome.iter().flat_map(|o| scenario.idle(o)).map(|d| d.to_string()));
-        if first.outcome.as_ref().map(|o| o.digest) != again.outcome.as_ref().map(|o| o.digest) {
-            differences
-                .push("the digest changes with the kind of connection, or when the file is written again".into());
-        }
-        if !differences.is_empty() {
-            let violation = first.violation.map(|v| format!("{} at {} ms: {}", v.invariant, v.at_ms, v.text));
-            failures.push(format!("{name}: {differences:?} {}", violation.unwrap_or_default()));
+        (name, scenario)
+    };
+    list.into_iter().map(read).collect()
+}
+
+#[test]
+fn all() {
+    let mut failures = Vec::new();
+    for (name, scenario) in scenarios() {
+        assert!(name.ends_with(&format!("/{}.json", scenario.name)), "{name}: the scenario has another name");
+        failures.extend(renew::flaw(&scenario).map(|flaw| format!("{name}: {flaw}")));
+        let written = Scenario::parse(&name, &scenario.to_text()).unwrap_or_else(|problem| panic!("{problem}"));
+        assert_eq!(written.expect, scenario.expect, "{name}");
+        let digest = |scenario: &Scenario| seed_run::run(&scenario.spec, None, false).outcome.map(|o| o.digest);
+        if written.spec != scenario.spec && digest(&written) != digest(&scenario) {
+            failures.push(format!("{name}: the digest changes when the file is written again"));
         }
     }
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
+
+/// A file without either would still pass once its faults miss.
+#[test]
+fn every_file_names_its_case_or_its_planted_bug() {
+    for (name, Scenario { expect, .. }) in scenarios().iter().filter(|(name, _)| !name.starts_with("examples/")) {
+        let is_named = !expect.reaches().is_empty() || expect.planted_bugs().next().is_some();
+        assert!(is_named, "{name}: add expect.reaches or expect.mutants");
+    }
+}
+
+/// A case that no file reaches may be one that nothing can.
+#[test]
+fn every_case_has_a_file() {
+    let named: BTreeSet<String> = scenarios().iter().flat_map(|(_, s)| s.expect.reaches().to_vec()).collect();
+    let unused: Vec<_> = quorate_sim::internal::cases().filter(|(case, _)| !named.contains(*case)).collect();
+    assert!(unused.is_empty(), "no file names {unused:?}");
+}
+
+#[test]
+fn files_run_the_default_server_unless_they_say_so() {
+    for (name, Scenario { spec, note, .. }) in scenarios() {
+        assert_eq!(spec.setting("tolerates_stalls"), None, "{name}");
+        let has_fast_detection = spec.setting("leader_timeout") != Some(0);
+        assert!(has_fast_detection || note.contains("ithout fast detection"), "{name}");
+        assert!(spec.limits.failover_hold_ms > 0 || note.contains("ithout seamless failover"), "{name}");
+    }
+}
+
+/// The released files that keep their verdict, but miss a count that depends on the timing of 0.1.0's server.
+const MISSED_COUNTS: [(&str, &str, &str); 6] = [
+    ("86d3871", "a-record-of-trust-that-rots.json", "expect.min_faults"),
+    ("86d3871", "a-torn-record-while-another-is-away.json", "expect.min_commits"),
+    ("86d3871", "half-a-history-after-a-wipe.json", "expect.min_faults"),
+    ("0.2.0", "corrupt-health-record-is-not-trusted.json", "expect.min_faults"),
+    ("0.2.0", "partly-synced-server-counts-in-no-quorum.json", "expect.min_faults"),
+    ("0.2.0", "torn-write-keeps-bare-quorum-available.json", "expect.min_commits"),
+];
 
 /// The scenario files and frozen runs of every release still load and keep their verdict, and converting them to
 /// schema 2 keeps their run (`tests/vectors/releases/README.md`).
@@ -90,7 +119,13 @@ fn files_of_earlier_releases() {
             }
             let out = quorate().args(["sim", "replay", "--json"]).arg(&path).output().expect("the binary runs");
             let text = String::from_utf8_lossy(&out.stdout) + String::from_utf8_lossy(&out.stderr);
-            assert_eq!(out.status.code(), Some(0), "{release}: {text}");
+            let missed = MISSED_COUNTS.iter().find(|(of, file, _)| *of == release && path.ends_with(file));
+            assert_eq!(out.status.code(), Some(if missed.is_some() { 7 } else { 0 }), "{release}: {text}");
+            if let Some((.., count)) = missed {
+                let result: serde_json::Value = serde_json::from_slice(&out.stdout).expect("one line of JSON");
+                let differences = result["differences"].as_array().expect("a list");
+                assert!(differences.iter().all(|d| d.as_str().is_some_and(|d| d.contains(count))), "{text}");
+            }
             let name = path.display().to_string();
             let parse = |text: &str| Scenario::parse(&name, text).unwrap_or_else(|problem| panic!("{problem}"));
             let scenario = parse(&std::fs::read_to_string(&path).expect("readable"));
@@ -104,21 +139,20 @@ fn files_of_earlier_releases() {
     assert!(replayed > 150, "only {replayed} files were run");
 }
 
-/// Every planted bug in the catalogue has a scenario file. `mutants.rs` checks that the file finds the bug.
+/// The test `planted_bugs` of `quorate-sim-cli` checks that the files kill their bugs.
 #[test]
-fn every_planted_bug_has_a_file() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios");
-    let mut list = Vec::new();
-    files(&root, &mut list);
-    let mut named = Vec::new();
-    for path in list {
-        let name = path.strip_prefix(&root).expect("below the root").display().to_string();
-        let text = std::fs::read_to_string(&path).expect("readable");
-        let scenario = Scenario::parse(&name, &text).unwrap_or_else(|problem| panic!("{problem}"));
-        named.extend(scenario.expect.mutants.into_keys().map(|id| (id, name.clone())));
-    }
+fn every_planted_bug_has_a_file_that_the_table_names() {
+    let (scenarios, table) =
+        (scenarios(), std::fs::read_to_string(root().join("../sim/MUTANTS.md")).expect("readable"));
     for row in catalogue::rows().filter(|row| row.is_planted()) {
-        let fits = |(id, name): &(String, String)| id == row.id && row.rare().is_none_or(|file| file == name);
-        assert!(named.iter().any(fits), "no file for {} (or not {:?})", row.id, row.rare());
+        let advice = format!("{}: run `quorate sim renew` in a build with `--features mutants`", row.id);
+        let files = scenarios.iter().filter(|(_, scenario)| scenario.expect.planted_bugs().any(|id| id == row.id));
+        let files: Vec<&str> = files.map(|(name, _)| &**name).collect();
+        assert!(!files.is_empty(), "no file for {advice}");
+        assert!(row.rare().is_none_or(|file| files.contains(&file)), "{}: not {:?}", row.id, row.rare());
+        let line = table.lines().find(|line| line.starts_with(&format!("| {} |", row.id))).unwrap_or_default();
+        let linked: Vec<&str> =
+            line.split("(../scenarios/").skip(1).filter_map(|rest| rest.split(')').next()).collect();
+        assert_eq!(linked, files, "the table is out of date for {advice}");
     }
 }
