@@ -50,15 +50,14 @@ kerberos_headers() {
     fi
 }
 
-# Fails unless the program $1, and the program $2 with the remaining arguments, do the same in the runs of both generators.
+# Fails unless the programs $1 and $2 do the same in the runs of both generators.
 same_digests() {
     local first=$1 second=$2 run dir
-    shift 2
     dir=$(mktemp -d)
     for run in 2:0..200 1:7000000..7000030; do
         local seeds=(--generator "${run%:*}" --seeds "${run#*:}" --jobs 2)
         "$first" sim fuzz "${seeds[@]}" --digests "$dir/first"
-        "$second" sim fuzz "${seeds[@]}" --digests "$dir/second" "$@"
+        "$second" sim fuzz "${seeds[@]}" --digests "$dir/second"
         diff "$dir/first" "$dir/second"
     done
     rm -r "$dir"
