@@ -77,9 +77,11 @@ fn defaults_are_those_of_the_library() {
     // Programs match on the library's error, and older clients crash on it.
     options.budget_error = BudgetError::BadArguments;
     assert_eq!(c.peer_options(), options);
-    // The budgets follow the memory of the machine.
-    config.limits.memory = c.peer.limits.memory;
-    config.limits.fairness = c.peer.limits.fairness.clone();
+    // The seed is random, and the budgets follow the memory of the machine.
+    config.seed = c.peer.seed;
+    config.limits.window_bytes = c.peer.limits.window_bytes;
+    config.limits.learner_queue_bytes = c.peer.limits.learner_queue_bytes;
+    config.limits.memory = c.peer.limits.memory.clone();
     assert_eq!(serde_json::json!(c.peer), serde_json::json!(config));
 }
 
