@@ -99,11 +99,11 @@ fn a_file_with_only_a_seed_is_the_run_of_that_seed() {
 }
 
 #[test]
-fn only_a_file_of_generator_2_has_seamless_failover_by_default() {
+fn every_file_has_seamless_failover_by_default() {
     let hold_ms = |text: &str| parse(text).spec.limits.failover_hold_ms;
     assert_eq!(
         [r#""faults": []"#, r#""generator": 1"#, r#""generator": 2"#].map(|keys| hold_ms(&file(keys))),
-        [0, 0, 2000]
+        [2000; 3]
     );
     assert_eq!(hold_ms(&output_text(&run_sim(&["new"]))), 2000);
 }

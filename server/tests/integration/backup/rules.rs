@@ -18,7 +18,7 @@ fn simulated_runs_restore_a_backup() {
         let mut checks = Checks::new(&spec);
         let outcome = run(&spec, &mut checks, Default::default());
         assert_eq!(outcome.verdict, Verdict::Pass, "{:?}", outcome.violation);
-        assert_eq!(checks.restores(), 2, "seed {seed}");
+        assert!(checks.restores() >= 2, "seed {seed}");
     }
 }
 

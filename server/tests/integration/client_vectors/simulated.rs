@@ -9,7 +9,7 @@ use quorate_core::ids::Millis;
 use quorate_sim::RunSpec;
 use quorate_sim::conversation::{Conversation, Link};
 use quorate_sim::observe::NoCheck;
-use quorate_sim::spec::{Timing, Topology};
+use quorate_sim::spec::{Limits, Timing, Topology};
 
 use crate::client_vectors::Deployment;
 use crate::client_vectors::deviations::Deviation;
@@ -66,6 +66,7 @@ pub(crate) fn with_servers<T>(
             epoch_len: 1 << 20,
             ..Timing::default()
         },
+        limits: Limits { failover_hold_ms: timing.failover_hold_ms, ..Limits::default() },
         ..RunSpec::default()
     };
     // The simulator's invariant checks are off, because they need to know which client sent which request.

@@ -153,7 +153,7 @@ fn a_scenario_is_played_and_its_expectations_are_checked() {
     write_scenario(
         &dir,
         r#""duration": "4s", "timing": {"tick": "2s"}, "topology": {"servers": 3, "clients": 1},
-        "settings": {"leader_timeout": "30s"}, "faults": [{"at": "0s", "do": "drop-reply", "path": "/b"}],
+        "generator": 2, "settings": {"leader_timeout": "30s"}, "faults": [{"at": "0s", "do": "drop-reply", "path": "/b"}],
         "operations": [
           {"at": "0s", "do": "create", "path": "/a", "data": "x", "expect": "ok"},
           {"at": "100ms", "do": "get", "path": "/a", "expect": {"data": "y"}},
