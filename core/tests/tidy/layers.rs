@@ -145,7 +145,7 @@ const MODULES: &[(&str, Layers)] = &[
             "link",
         ],
     ),
-    ("server/recording", &["codec images", "legacy", "format", "digest read", "writer", "parts"]),
+    ("server/recording", &["codec images", "legacy", "format", "digest read", "writer", "parts samples"]),
     ("server/metrics", &["names window", "own", "exposition"]),
     ("server/daemon", &["audit kerberos member_files memory visibility", "status", "events", "host", "http notify"]),
     (

@@ -11,9 +11,6 @@
 //! Format 5 adds the admin commands `Sync`, `DesiredSize` and `Leave` to format 4. Version 0.2.0 wrote them under the
 //! number 4, so they are read in any format.
 
-#[cfg(test)]
-mod samples;
-
 use std::net::{IpAddr, SocketAddr};
 
 use bytes::Bytes;

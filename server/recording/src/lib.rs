@@ -19,6 +19,8 @@ mod images;
 mod legacy;
 pub mod parts;
 pub mod read;
+#[cfg(test)]
+mod samples;
 mod writer;
 
 use std::io;

@@ -113,7 +113,7 @@ cases! {
     RestartedCatchesUp "restarted-learner-catches-up" "a learner has restarted, and gets transactions that it has missed",
     ObserverCatchesUp "observer-catches-up" "an observer has kept running, and gets transactions that it has missed",
     ServedFromLog "learner-served-from-log" "a leader reads its log for a learner that is already synced",
-    DigestMismatch "digest-mismatch" "a server finds that its tree differs from the leader's",
+    DigestMismatch "tree-differs" "a server finds that its tree differs from the leader's",
     MixedDigests "mixed-digests" "a learner syncs with a leader, and only one of them has tree digests",
     Conflict "history-conflict" "a leader and a learner report conflicting histories",
 

@@ -148,16 +148,25 @@ fn cached_steps_equal_executed_steps() {
 #[test]
 fn server_recovers_after_losing_its_leader_during_truncation() {
     let bounds = bounds(1, 2);
-    let mut state = State::start(&bounds, None, false).expect("starts");
-    let path = "write s3, crash s3 keep, deliver s3 s1, deliver s3 s2, restart s3, deliver s3 s2, disk s2 log, \
-        deliver s2 s3, disk s3 log, deliver s3 s2, deliver s2 s3, time, deliver s1 s2, deliver s2 s1, disk s1 log, \
-        deliver s1 s2, disk s2 log, deliver s2 s1, disk s1 log, deliver s1 s2, deliver s2 s1, deliver s1 s2, time, \
-        deliver s3 s2, deliver s2 s3, deliver s3 s2, deliver s2 s3, crash s2 lose, deliver s2 s1, deliver s2 s3";
-    for choice in path.split(", ") {
-        let choice: Choice = choice.parse().expect("a choice");
-        assert!(state.allows(choice), "{choice}");
+    let mut state = State::start(&bounds, None, true).expect("starts");
+    let take = |state: &mut State, path: &str| {
+        for choice in path.split(", ") {
+            let choice: Choice = choice.parse().expect("a choice");
+            assert!(state.allows(choice), "{choice}");
+            state.take(choice).expect("no invariant is violated");
+        }
+    };
+    take(&mut state, "write s3, crash s3 keep");
+    // The others elect a leader before s3 returns with its uncommitted write.
+    while !state.take_trace().iter().any(|line| line.contains("kind: Trunc")) {
+        let choices = state.choices().into_iter().filter(|choice| !matches!(choice, Choice::Crash { .. }));
+        let choice =
+            choices.min_by_key(|choice| matches!(choice, Choice::Restart { .. })).expect("a truncation is due");
         state.take(choice).expect("no invariant is violated");
     }
+    take(&mut state, "deliver s2 s3");
+    assert!(state.allows(Choice::Disk { node: 2, bulk: false }), "the truncation waits for an fsync");
+    take(&mut state, "crash s2 lose, deliver s2 s1, deliver s2 s3");
     let rest = std::iter::from_fn(|| {
         let choice = state.choices().first().copied()?;
         state.take(choice).expect("no invariant is violated");

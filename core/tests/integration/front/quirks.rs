@@ -55,8 +55,8 @@ fn every_row_has_a_test() {
             let (file, name) = test.split_once("::").expect("file::name");
             let path = match file {
                 "client_vectors" => "../server/tests/integration/client_vectors/mod.rs".to_owned(),
-                "prepare" => "tests/prepare.rs".to_owned(),
-                _ => format!("tests/front/{file}.rs"),
+                "prepare" => "tests/integration/prepare.rs".to_owned(),
+                _ => format!("tests/integration/front/{file}.rs"),
             };
             let path = format!("{}/{path}", env!("CARGO_MANIFEST_DIR"));
             let text = std::fs::read_to_string(path).expect("the test file is readable");

@@ -77,8 +77,8 @@ fn defaults_are_those_of_the_library() {
     // Programs match on the library's error, and older clients crash on it.
     options.budget_error = BudgetError::BadArguments;
     assert_eq!(c.peer_options(), options);
-    // The seed is random, and the budgets follow the memory of the machine.
-    config.seed = c.peer.seed;
+    // Each server has its own id and seed, and the budgets follow the memory of the machine.
+    (config.sid, config.seed) = (c.peer.sid, c.peer.seed);
     config.limits.window_bytes = c.peer.limits.window_bytes;
     config.limits.learner_queue_bytes = c.peer.limits.learner_queue_bytes;
     config.limits.memory = c.peer.limits.memory.clone();

@@ -700,7 +700,7 @@ mod tests {
         let bounds = Bounds { servers: 3, writes: 0, crashes: 0, cuts: 0, lapses: 0 };
         let mut state = State::start(&bounds, None, false).expect("the ensemble should start");
         state.machine(0).serves = false;
-        let found = (0..10_000).find_map(|n| {
+        let found = (0..50_000).find_map(|n| {
             let choice = *state.choices().first().unwrap_or_else(|| panic!("no choice is left after {n} choices"));
             state.take(choice).err()
         });

@@ -9,8 +9,8 @@ use quorate_core::event::{AdminCommand, DiskReply, Input, LinkEvent, Port, Resol
 use quorate_core::ids::{DiskOpId, LinkId, Now, Position, Sid, Zxid};
 use quorate_core::sasl::{Answer, Token};
 
-use super::{Call, FORMAT, Header, StartPoint, frame_head, get_call, put_call};
 use crate::codec::Reader;
+use crate::format::{Call, FORMAT, Header, StartPoint, frame_head, get_call, put_call};
 use crate::read::Recording;
 
 const FIRST_SAMPLED_FORMAT: u8 = 5;
