@@ -78,9 +78,10 @@ fn search_reconfiguration(
     (search(&start, &Root::whole(), &all), all.total.get())
 }
 
+/// The suite `exhaust` of `.ci/long` adds a write to the first of these, and a crash to the last.
 #[test]
 fn reconfiguration_in_every_order() {
-    for (change, writes, crashes) in [("vvv:vv-", 1, 0), ("vvo:vvv", 1, 0), ("vv-:vvv", 0, 1)] {
+    for (change, writes, crashes) in [("vvv:vv-", 0, 0), ("vvo:vvv", 1, 0), ("vv-:vvv", 1, 0)] {
         let (found, done) = search_reconfiguration(change, writes, crashes, None);
         assert!(found.is_none(), "{change}: {found:?}");
         assert!((done.covered - 1.0).abs() < 1e-9 && done.states > 100, "{change}: {done:?}");

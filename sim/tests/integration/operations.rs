@@ -10,8 +10,12 @@ use quorate_sim::freeze::freeze;
 use quorate_sim::scenario::Scenario;
 use quorate_sim::{Options, RunSpec, Verdict, run};
 
-/// A range of seeds whose runs together cover every operation.
+/// A range of seeds whose runs together cover every operation, with [`WITHOUT_QUORUM`].
 const SEEDS: std::ops::Range<u64> = 0..300;
+/// A run in which the quorum is away for so long that clients open new sessions on a read-only server.
+const WITHOUT_QUORUM: &str = r#"{"schema": "quorate-scenario/2", "generator": 2, "topology": {"read_only": true},
+    "faults": [{"at": "1s", "do": "kill", "node": "s2", "for": "8s"},
+               {"at": "1s", "do": "kill", "node": "s3", "for": "8s"}]}"#;
 
 /// The operations that must be checked, each with the result codes that must occur for it (docs/protocol/client.md 3,
 /// 4).
@@ -85,8 +89,9 @@ const ERRORS: &[i32] = &[-119, -124, -125];
 #[test]
 fn every_operation_is_sent_and_checked() {
     let mut checked: BTreeMap<(&'static str, i32), u64> = BTreeMap::new();
-    for seed in SEEDS {
-        let spec = RunSpec::seeded(seed);
+    let without_quorum = Scenario::parse("without-quorum", WITHOUT_QUORUM).expect("a valid scenario").spec;
+    for spec in SEEDS.map(RunSpec::seeded).chain([without_quorum]) {
+        let seed = spec.seed;
         let mut checks = Checks::new(&spec);
         let outcome = run(&spec, &mut checks, Options::default());
         assert_ne!(outcome.verdict, Verdict::Violation, "seed {seed}: {:?}", outcome.violation);

@@ -126,12 +126,12 @@ fn trace_lines_have_the_documented_columns() {
             continue;
         }
         assert!(columns[3].contains('/'), "{line}");
-        // A transaction is applied only after it is durable in the log.
+        // A transaction is applied only after it is logged and committed.
         let zxid = |i: usize| {
             let (epoch, counter) = columns[i].split_once('.').expect("epoch.counter");
             (epoch.parse::<u32>().expect("a number"), counter.parse::<u32>().expect("a number"))
         };
-        assert!(zxid(7) <= zxid(5) && zxid(7) <= zxid(6), "{line}");
+        assert!(zxid(7) <= zxid(4) && zxid(7) <= zxid(6), "{line}");
         applied += u32::from(zxid(7) > (0, 0));
     }
     assert!(applied > 100);

@@ -153,7 +153,9 @@ fn each_reconfigure_value_changes_the_run() {
         let mut spec = fault_free(3);
         // Apply the fault to every voter, so that it affects the next leader too.
         spec.topology.voters = 3;
-        let at = At::Tick { tick: 50 };
+        // With this many clients, one tries to connect to that leader.
+        spec.topology.clients = 12;
+        let at = At::Tick { tick: 20 };
         let explicit = (1..=3).map(|n| FaultSpec { value, ..fault(n, at.clone(), kind, &format!("s{n}")) });
         spec.faults.explicit = explicit.collect();
         let outcome = run(&spec);

@@ -24,7 +24,9 @@ fn frozen(from: &Scenario) -> Frozen {
     );
     assert_eq!((spec.workload.generate.ops, spec.workload.generate.min_commits), (0, 0), "{}", from.name);
     assert!(spec.timing.snap_count > 0 && spec.timing.window > 0 && spec.timing.epoch_len > 0, "{}", from.name);
-    let read = Scenario::parse(&from.name, &text).unwrap_or_else(|problem| panic!("{problem}"));
+    let mut read = Scenario::parse(&from.name, &text).unwrap_or_else(|problem| panic!("{problem}"));
+    // Schema 2 omits the mix of a workload that generates nothing.
+    read.spec.workload.generate.mix.clone_from(&spec.workload.generate.mix);
     assert_eq!(
         (&read, read.to_json()),
         (&frozen.scenario, text),
