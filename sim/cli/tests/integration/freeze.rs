@@ -24,9 +24,7 @@ fn frozen(from: &Scenario) -> Frozen {
     );
     assert_eq!((spec.workload.generate.ops, spec.workload.generate.min_commits), (0, 0), "{}", from.name);
     assert!(spec.timing.snap_count > 0 && spec.timing.window > 0 && spec.timing.epoch_len > 0, "{}", from.name);
-    let mut read = Scenario::parse(&from.name, &text).unwrap_or_else(|problem| panic!("{problem}"));
-    // Schema 2 omits the mix of a workload that generates nothing.
-    read.spec.workload.generate.mix.clone_from(&spec.workload.generate.mix);
+    let read = Scenario::parse(&from.name, &text).unwrap_or_else(|problem| panic!("{problem}"));
     assert_eq!(
         (&read, read.to_json()),
         (&frozen.scenario, text),
@@ -76,7 +74,9 @@ fn freezing_a_scenario_file_is_idempotent() {
         "network/partitioned-leader-commits-nothing",
         "disk/whole-ensemble-power-loss",
     ] {
-        let from = source::file(&root.join(format!("{name}.json")), None).expect("a scenario");
+        let mut from = source::file(&root.join(format!("{name}.json")), None).expect("a scenario");
+        // Cases need schema 2, which keeps the run, but not the exact form of its operations.
+        from.expect.set_reaches([]);
         let first = frozen(&from);
         let again = frozen(&first.scenario);
         assert_eq!(again.scenario.spec, first.scenario.spec, "{name}: freezing a second time changed the spec");
