@@ -362,12 +362,13 @@ fn quorum(bytes: &[u8], up: &mut bool, reading: &mut DecodeState, decoded: &mut 
         Ok(None) => return None,
         Err(_) => return unknown(reading, bytes),
     };
-    if !(kind::REQUEST..=kind::INFORM_AND_ACTIVATE).contains(&packet.kind) {
+    let is_extension = (kind::TRANSFEREE..=kind::CONTACT).contains(&packet.kind);
+    if !is_extension && !(kind::REQUEST..=kind::INFORM_AND_ACTIVATE).contains(&packet.kind) {
         return unknown(reading, bytes);
     }
     *reading = DecodeState::Messages;
     let class = match packet.kind {
-        kind::PING => Class::Ping,
+        kind::PING | kind::CONTACT => Class::Ping,
         kind::REQUEST | kind::SYNC | kind::REVALIDATE => Class::Broadcast,
         kind::PROPOSAL | kind::ACK | kind::COMMIT | kind::INFORM if *up => Class::Broadcast,
         _ => Class::Sync,
@@ -396,7 +397,7 @@ fn describe_packet(packet: &Packet<'_>) -> String {
             Some(request) => format!("{name} {request}"),
             None => name.to_owned(),
         },
-        (kind::PING | kind::SYNC | kind::REVALIDATE | kind::UPTODATE, _) => name.to_owned(),
+        (kind::PING | kind::CONTACT | kind::SYNC | kind::REVALIDATE | kind::UPTODATE, _) => name.to_owned(),
         (kind::NEWLEADER | kind::LEADERINFO | kind::FOLLOWERINFO | kind::OBSERVERINFO, _) => {
             format!("{name} epoch {}", packet.zxid.epoch())
         }

@@ -139,12 +139,12 @@ fn trace_lines_have_the_documented_columns() {
     assert_eq!(established.split_whitespace().collect::<Vec<_>>()[2..4], ["leading", "1/1"]);
     assert!(!lines.iter().any(|l| l.contains(" receives ")));
     let with = fault_free_trace(true);
-    // A line can list several messages that travel together, and only counts the later ones.
+    // A line can list several messages that travel together.
     for words in [
         [" sends ", "PROPOSAL 1.1", " to s"],
         [" receives ", "PROPOSAL 1.1", " from s"],
         [" receives ", "ACK 1.1", " from s"],
-        [" receives ", "COMMIT 1.", " from s"],
+        [" receives ", "COMMIT 1.1", " from s"],
     ] {
         assert!(with.iter().any(|l| words.iter().all(|word| l.contains(word))), "{words:?}");
     }
