@@ -25,12 +25,14 @@ fn frozen(from: &Scenario) -> Frozen {
     assert_eq!((spec.workload.generate.ops, spec.workload.generate.min_commits), (0, 0), "{}", from.name);
     assert!(spec.timing.snap_count > 0 && spec.timing.window > 0 && spec.timing.epoch_len > 0, "{}", from.name);
     let read = Scenario::parse(&from.name, &text).unwrap_or_else(|problem| panic!("{problem}"));
-    assert_eq!(
-        (&read, read.to_json()),
-        (&frozen.scenario, text),
-        "{}: the scenario must survive a JSON round trip",
-        from.name
-    );
+    assert_eq!(read.to_json(), text, "{}: the text must survive a JSON round trip", from.name);
+    if text.contains("quorate-scenario/1") {
+        assert_eq!(read, frozen.scenario, "{}: the scenario must survive a JSON round trip", from.name);
+    } else {
+        // Schema 2 keeps the run, but not the exact form of its workload.
+        let digest = quorate_sim_cli::seed_run::run(&read.spec, None, false).outcome.map(|outcome| outcome.digest);
+        assert_eq!(digest, frozen.again.outcome.as_ref().map(|outcome| outcome.digest), "{}", from.name);
+    }
     Scenario::parse(&from.name, &read.to_text()).unwrap_or_else(|problem| panic!("{problem}"));
     let brief = Scenario::parse(&from.name, &read.to_brief_json()).unwrap_or_else(|problem| panic!("{problem}"));
     assert_eq!(brief, read, "{}: fields omitted from the brief JSON must have their defaults", from.name);
@@ -74,9 +76,7 @@ fn freezing_a_scenario_file_is_idempotent() {
         "network/partitioned-leader-commits-nothing",
         "disk/whole-ensemble-power-loss",
     ] {
-        let mut from = source::file(&root.join(format!("{name}.json")), None).expect("a scenario");
-        // Cases need schema 2, which keeps the run, but not the exact form of its operations.
-        from.expect.set_reaches([]);
+        let from = source::file(&root.join(format!("{name}.json")), None).expect("a scenario");
         let first = frozen(&from);
         let again = frozen(&first.scenario);
         assert_eq!(again.scenario.spec, first.scenario.spec, "{name}: freezing a second time changed the spec");
