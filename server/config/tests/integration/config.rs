@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use quorate_config::{Environment, ServerConfig, from_arguments, load};
-use quorate_core::config::{BudgetError, DigestAlgorithm, MemberKind, PeerConfig, PeerOptions};
+use quorate_core::config::{DigestAlgorithm, MemberKind};
 use quorate_core::ids::{LinkId, Sid};
 use quorate_core::sasl::{Account, Answer, CredentialStore, NonceGenerator, Realm, Side, Step, Token};
 use quorate_support::exit::Exit;
@@ -58,7 +58,7 @@ fn read(text: &str, myid: Option<&str>, environment: &Environment) -> Result<Ser
     }
 }
 
-fn good(text: &str) -> ServerConfig {
+pub(crate) fn good(text: &str) -> ServerConfig {
     read(text, None, &Environment::default()).unwrap()
 }
 
@@ -68,22 +68,6 @@ fn bad(text: &str) -> String {
 
 const THREE: &str = "dataDir=DATA\ninitLimit=5\nsyncLimit=2\nserver.1=a:2888:3888;2181\nserver.2=b:2888:3888;2181\n\
                      server.3=c:2888:3888:observer;2181\nserver.4=d:2888:3888;2181\n";
-
-/// Transcripts, simulations and embedded servers start from the library's defaults, so those must be the server's.
-#[test]
-fn defaults_are_those_of_the_library() {
-    let c = good("dataDir=DATA\nclientPort=2181\n");
-    let (mut config, mut options) = (PeerConfig::default(), PeerOptions::default());
-    // Programs match on the library's error, and older clients crash on it.
-    options.budget_error = BudgetError::BadArguments;
-    assert_eq!(c.peer_options(), options);
-    // Each server has its own id and seed, and the budgets follow the memory of the machine.
-    (config.sid, config.seed) = (c.peer.sid, c.peer.seed);
-    config.limits.window_bytes = c.peer.limits.window_bytes;
-    config.limits.learner_queue_bytes = c.peer.limits.learner_queue_bytes;
-    config.limits.memory = c.peer.limits.memory.clone();
-    assert_eq!(serde_json::json!(c.peer), serde_json::json!(config));
-}
 
 #[test]
 fn minimal_file_is_standalone_with_zookeeper_defaults() {
@@ -459,20 +443,6 @@ fn malformed_property_values_warn() {
     }
     // Java parses system properties with a leading zero as octal.
     assert_eq!(good("dataDir=DATA\nclientPort=1\nsnapCount=0100\ntickTime=0100").peer.storage.snap_count, 64);
-}
-
-#[test]
-fn an_accepted_option_takes_effect() {
-    let mut config = good("dataDir=DATA\nclientPort=1\nquorate.leaderTimeout=0x3e8\nquorate.keeper.enabled=FALSE");
-    let options = config.peer_options();
-    assert_eq!((options.leader_timeout_ms, options.keeper_dialect), (1000, false));
-    // A program can set these keys only through the properties.
-    config.properties.insert("zookeeper.quorate.leaderTimeout".into(), "70".into());
-    assert_eq!(config.peer_options().leader_timeout_ms, 70);
-
-    let join = "dataDir=DATA\nquorate.join=127.0.0.1:2881:3881,127.0.0.1:2882:3882\nquorate.join.id=0x2";
-    let config = good(&format!("{join}\nquorate.join.size=kubernetes:zk"));
-    assert_eq!((config.peer.sid, config.joins(), config.stateful_set().as_deref()), (Sid(2), true, Some("zk")));
 }
 
 #[test]

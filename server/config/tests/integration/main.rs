@@ -4,4 +4,5 @@
 mod config;
 mod member_files;
 mod member_lines;
+mod options;
 mod table;
