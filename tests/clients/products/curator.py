@@ -1,8 +1,8 @@
 """Curator's own test suites, unmodified, against real server processes.
 
-`programs/ZooKeeperServerEmbeddedAdapter.java` replaces the class through which Curator starts its servers. With
-`--server java` nothing is replaced, and the suites embed ZooKeeper 3.9.6. `CURATOR_CLASSES` selects classes by their
-simple names, separated by commas.
+`programs/ZooKeeperServerEmbeddedAdapter.java` replaces the class through which Curator starts its servers, and starts
+those of the Java test kit instead. With `--server java` nothing is replaced, and the suites embed ZooKeeper 3.9.6.
+`CURATOR_CLASSES` selects classes by their simple names, separated by commas.
 """
 
 from __future__ import annotations
@@ -21,6 +21,9 @@ from .jvm import Jvm
 from .process import Process
 
 VERSION = "5.9.0"
+KIT = Path(__file__).resolve().parents[3] / "packaging/java/src/main/java/quorate/test"
+# The rest of the kit needs a newer JUnit than Curator's suites.
+KIT_CLASSES = ("TestingCluster", "Server", "Child", "Program")
 # The number of tests that each suite runs, so that a class that is not found cannot pass unnoticed.
 SUITES = {"client": 27, "framework": 263, "recipes": 286}
 ARTIFACTS = (
@@ -53,8 +56,9 @@ IN_SERVER_JVM = {
 # Curator's own build also tries a test three times.
 ATTEMPTS = 3
 # In testDisconnectReconnectEventDoesNotFireValueWatcher an assertion races with a background read. On a busy machine it
-# fails every third attempt or so, with either server.
-MORE_ATTEMPTS = {"TestSharedCount": 10}
+# fails every third attempt or so, with either server. Under load, testRemoveWithChroot often removes a server before
+# the third has joined, which the leader rightly refuses.
+MORE_ATTEMPTS = {"TestSharedCount": 10, "TestReconfiguration": 10}
 # The tests mostly wait, so several classes run at a time, each in its own JVM and network.
 CLASSES_AT_ONCE = 3
 LIMIT_S = 2 * 3600
@@ -84,10 +88,13 @@ def prepare(context: Context) -> Jvm:
     if kinds == {"java"}:
         jvm.compile("CuratorRunner.java")
     else:
-        jvm.compile("CuratorRunner.java", "ZooKeeperServerEmbeddedAdapter.java")
+        kit = [str(KIT / f"{name}.java") for name in KIT_CLASSES]
+        jvm.compile("CuratorRunner.java", "ZooKeeperServerEmbeddedAdapter.java", *kit)
+        # The kit calls it as `server serve FILE`.
         script = context.directory / "server"
-        script.write_text(f"#!/bin/sh\nexec {server_command(context, '$1')}\n")
+        script.write_text(f"#!/bin/sh\nRUST_LOG=info exec {server_command(context, '$2')}\n")
         script.chmod(0o755)
+        jvm.options.append(f"-Dquorate.bin={script.resolve()}")
     return jvm
 
 
