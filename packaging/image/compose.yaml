@@ -16,7 +16,10 @@ x-server: &server
     start_period: 30s
   environment:
     # Each server finds its id by its host name.
-    QUORATE_JOIN: zoo1,zoo2,zoo3
+    QUORATE_JOIN: &members zoo1,zoo2,zoo3
+  # An image without --join rejects this command. It would ignore the variable, and serve alone.
+  command: [quorate, serve, /conf/zoo.cfg, --join, *members]
+  user: zookeeper
 
 services:
   zoo1:

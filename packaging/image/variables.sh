@@ -259,16 +259,46 @@ read_settings() {
     [[ -z ${QUORATE_CONFIG-} ]] || extra+=("$QUORATE_CONFIG")
 }
 
-# Sets the array `members` from ZOO_SERVERS.
+# Sets the array `members`.
 read_members() {
-    local client_port words word numbered=0 position=0
+    local client_port stored=$ZOO_DATA_DIR/quorate/members
     variable client_port ZOO_PORT_NUMBER ZOO_PORT
-    if $joins; then
-        [[ -z ${ZOO_SERVERS-} ]] || warn 'ZOO_SERVERS has no effect, because the server joins by itself'
-        members=()
-        [[ -z $client_port ]] || settings+=("clientPort=$client_port")
+    if ! $joins; then
+        if [[ -z ${ZOO_SERVERS-} && -f $stored.cfg && $(grep -c '^server\.' "$stored.cfg") -gt 1 ]]; then
+            refuse "this server has joined an ensemble, and must not serve alone; set QUORATE_JOIN, or set" \
+                "ZOO_SERVERS to the lines in $stored.cfg (docs/installing.md, \"From QUORATE_JOIN to ZOO_SERVERS\")"
+        fi
+        parse_servers
         return
     fi
+    # A member that adopts --join learns its ensemble from the server lines, and then stores it.
+    if [[ -n ${ZOO_SERVERS-} && -e $ZOO_DATA_DIR/version-2/currentEpoch && ! -s $stored ]]; then
+        parse_servers
+        replace_wildcard_host
+        return
+    fi
+    [[ -z ${ZOO_SERVERS-} ]] || warn 'ZOO_SERVERS has no effect, because the server joins by itself'
+    members=()
+    [[ -z $client_port ]] || settings+=("clientPort=$client_port")
+}
+
+# Users of the official image give each server the host 0.0.0.0 in its own line. A server that joins passes its lines on
+# to others, so it gets its host from QUORATE_JOIN, and listens on all addresses as before.
+replace_wildcard_host() {
+    local i entry=${QUORATE_JOIN-}
+    entry=${entry//\{ordinal\}/$((id - 1))} entry=${entry//\{id\}/$id}
+    [[ $(cut -d , -f "$id" <<<"$entry") =~ ^\ *(\[.*\]|[^:\ ]+) ]] || return 0
+    entry=${BASH_REMATCH[1]}
+    for i in "${!members[@]}"; do
+        [[ ${members[i]} =~ ^server\.$id=(0\.0\.0\.0|\[::\])(:.*) ]] || continue
+        members[i]=server.$id=$entry${BASH_REMATCH[2]}
+        settings+=(quorumListenOnAllIPs=true)
+    done
+}
+
+# Sets the array `members` from ZOO_SERVERS and $client_port.
+parse_servers() {
+    local words word numbered=0 position=0
     read -r -d '' -a words <<<"${ZOO_SERVERS:-server.1=localhost:2888:3888;${client_port:-2181}}" || :
     [[ ${#words[@]} -gt 0 ]] || words=("server.1=localhost:2888:3888;${client_port:-2181}")
     if [[ ${words[0]} == *=* ]]; then
