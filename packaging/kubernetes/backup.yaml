@@ -5,9 +5,16 @@ apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
   name: quorate-backup
-  annotations: {helm.sh/resource-policy: keep}
+  labels:
+    app: quorate-backup
+    app.kubernetes.io/component: backup
+    app.kubernetes.io/instance: quorate
+    app.kubernetes.io/name: quorate
+    app.kubernetes.io/version: 0.2.0
+  annotations:
+    helm.sh/resource-policy: keep
 spec:
-  accessModes: [ReadWriteOnce]
+  accessModes: ["ReadWriteOnce"]
   resources:
     requests: {storage: 20Gi}
 ---
@@ -15,7 +22,12 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: quorate-backup
-  labels: {app: quorate-backup}
+  labels:
+    app: quorate-backup
+    app.kubernetes.io/component: backup
+    app.kubernetes.io/instance: quorate
+    app.kubernetes.io/name: quorate
+    app.kubernetes.io/version: 0.2.0
 spec:
   # A destination has one writer, so the old pod must end before the new one starts.
   replicas: 1
@@ -24,7 +36,11 @@ spec:
     matchLabels: {app: quorate-backup}
   template:
     metadata:
-      labels: {app: quorate-backup}
+      labels:
+        app: quorate-backup
+        app.kubernetes.io/component: backup
+        app.kubernetes.io/instance: quorate
+        app.kubernetes.io/name: quorate
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -38,7 +54,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: backup
-          image: "quorate:latest"
+          image: "quorate:0.2.0"
           imagePullPolicy: IfNotPresent
           command: [quorate, backup, $(BACKUP), --follow, --keep-for, 7d, --admin, $(ADMIN)]
           env:
@@ -49,13 +65,17 @@ spec:
             - name: QUORATE_LOGIN
               valueFrom:
                 secretKeyRef: {name: "quorate", key: login}
+            # For an online restore.
+            - {name: SERVERS, value: "quorate-0.quorate-members:2181,quorate-1.quorate-members:2181,quorate-2.quorate-members:2181"}
           # The variables of docs/object-storage.md.
           envFrom:
             - secretRef: {name: "quorate-backup-s3", optional: true}
           securityContext:
             allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
             readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
           resources:
             requests:
               cpu: 50m
@@ -66,6 +86,6 @@ spec:
             - {name: scratch, mountPath: /tmp}
       volumes:
         - name: backup
-          persistentVolumeClaim: {claimName: quorate-backup}
+          persistentVolumeClaim: {claimName: "quorate-backup"}
         - name: scratch
           emptyDir: {}

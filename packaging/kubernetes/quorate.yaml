@@ -1,11 +1,16 @@
-# A three-server ensemble (docs/kubernetes.md). Clients connect to quorate:2181.
+# A three-server ensemble on three nodes (docs/kubernetes.md). Clients connect to quorate:2181.
 # packaging/kubernetes/generate writes this file from the chart.
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: quorate
-  labels: {app: quorate}
+  labels:
+    app: quorate
+    app.kubernetes.io/component: server
+    app.kubernetes.io/instance: quorate
+    app.kubernetes.io/name: quorate
+    app.kubernetes.io/version: 0.2.0
 spec:
   podSelector:
     matchLabels: {app: quorate}
@@ -20,6 +25,8 @@ spec:
             matchLabels: {app: quorate-backup}
       ports:
         - port: 8080
+        # For an online restore.
+        - port: 2181
     - ports:
         - port: 2181
     - ports:
@@ -29,7 +36,12 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: quorate
-  labels: {app: quorate}
+  labels:
+    app: quorate
+    app.kubernetes.io/component: server
+    app.kubernetes.io/instance: quorate
+    app.kubernetes.io/name: quorate
+    app.kubernetes.io/version: 0.2.0
 spec:
   maxUnavailable: 1
   selector:
@@ -38,15 +50,25 @@ spec:
 apiVersion: v1
 kind: ServiceAccount
 metadata:
-  name: quorate
-  labels: {app: quorate}
+  name: "quorate"
+  labels:
+    app: quorate
+    app.kubernetes.io/component: server
+    app.kubernetes.io/instance: quorate
+    app.kubernetes.io/name: quorate
+    app.kubernetes.io/version: 0.2.0
 ---
 # The servers may read the number of their own replicas, and nothing else.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: quorate
-  labels: {app: quorate}
+  labels:
+    app: quorate
+    app.kubernetes.io/component: server
+    app.kubernetes.io/instance: quorate
+    app.kubernetes.io/name: quorate
+    app.kubernetes.io/version: 0.2.0
 rules:
   - apiGroups: [apps]
     resources: [statefulsets/scale]
@@ -57,28 +79,45 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: quorate
-  labels: {app: quorate}
+  labels:
+    app: quorate
+    app.kubernetes.io/component: server
+    app.kubernetes.io/instance: quorate
+    app.kubernetes.io/name: quorate
+    app.kubernetes.io/version: 0.2.0
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: quorate}
 subjects:
-  - {kind: ServiceAccount, name: quorate}
+  - {kind: ServiceAccount, name: "quorate"}
 ---
 apiVersion: v1
 kind: Service
 metadata:
   name: quorate
-  labels: {app: quorate}
+  labels:
+    app: quorate
+    app.kubernetes.io/component: server
+    app.kubernetes.io/instance: quorate
+    app.kubernetes.io/name: quorate
+    app.kubernetes.io/version: 0.2.0
 spec:
   type: ClusterIP
   selector: {app: quorate}
   ports:
-    - {name: client, port: 2181}
+    - name: client
+      port: 2181
+      targetPort: client
 ---
 # Gives each server a DNS name, such as quorate-0.quorate-members.
 apiVersion: v1
 kind: Service
 metadata:
   name: quorate-members
-  labels: {app: quorate}
+  labels:
+    app: quorate
+    app.kubernetes.io/component: server
+    app.kubernetes.io/instance: quorate
+    app.kubernetes.io/name: quorate
+    app.kubernetes.io/version: 0.2.0
 spec:
   clusterIP: None
   # The servers must resolve each other's names to form a quorum, before any of them is ready.
@@ -95,14 +134,19 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: quorate
-  labels: {app: quorate}
+  labels:
+    app: quorate
+    app.kubernetes.io/component: server
+    app.kubernetes.io/instance: quorate
+    app.kubernetes.io/name: quorate
+    app.kubernetes.io/version: 0.2.0
 spec:
   serviceName: quorate-members
   # The servers read this number from the API, so changing it restarts none of them.
   replicas: 3
   # An ensemble is founded only when all of its pods run, so they cannot start one at a time.
   podManagementPolicy: Parallel
-  updateStrategy: {type: RollingUpdate}
+  updateStrategy: {"type":"RollingUpdate"}
   minReadySeconds: 10
   selector:
     matchLabels: {app: quorate}
@@ -110,8 +154,11 @@ spec:
     metadata:
       labels:
         app: quorate
+        app.kubernetes.io/component: server
+        app.kubernetes.io/instance: quorate
+        app.kubernetes.io/name: quorate
     spec:
-      serviceAccountName: quorate
+      serviceAccountName: "quorate"
       automountServiceAccountToken: true
       # Covers the preStop hook's maximum wait plus the server's shutdown.
       terminationGracePeriodSeconds: 300
@@ -126,21 +173,21 @@ spec:
           type: RuntimeDefault
       affinity:
         podAntiAffinity:
-          preferredDuringSchedulingIgnoredDuringExecution:
-            - weight: 100
-              podAffinityTerm:
-                topologyKey: kubernetes.io/hostname
-                labelSelector:
-                  matchLabels: {app: quorate}
+          requiredDuringSchedulingIgnoredDuringExecution:
+          - labelSelector:
+              matchLabels:
+                app: quorate
+            topologyKey: kubernetes.io/hostname
       containers:
         - name: quorate
-          image: "quorate:latest"
+          image: "quorate:0.2.0"
           imagePullPolicy: IfNotPresent
-          # An image from before --join rejects the option. It would ignore the variable, and start standalone.
-          args: [quorate, serve, /conf/zoo.cfg, --join, $(QUORATE_JOIN)]
           env:
             - {name: QUORATE_JOIN, value: "quorate-{ordinal}.quorate-members"}
             - {name: QUORATE_JOIN_SIZE, value: kubernetes}
+            # With these, a program that does not know --join refuses this zoo.cfg instead of serving alone.
+            - {name: ZOO_RECONFIG_ENABLED, value: "true"}
+            - {name: ZOO_STANDALONE_ENABLED, value: "false"}
             # The super user, as super:PASSWORD.
             - name: QUORATE_LOGIN
               valueFrom:
@@ -151,6 +198,8 @@ spec:
             # A pod's own DNS name may not resolve yet when it starts.
             - {name: ZOO_LISTEN_ALLIPS_ENABLED, value: "true"}
             - {name: ZOO_ENABLE_PROMETHEUS_METRICS, value: "true"}
+          # An image from before --join rejects the option. It would ignore the variable, and start standalone.
+          args: [quorate, serve, /conf/zoo.cfg, --join, $(QUORATE_JOIN)]
           ports:
             - {name: client, containerPort: 2181}
             - {name: quorum, containerPort: 2888}
@@ -159,22 +208,28 @@ spec:
             - {name: metrics, containerPort: 7000}
           # Restarts a server that is hung. A server without a quorum still passes this probe.
           livenessProbe:
-            httpGet: {path: /commands/health, port: admin}
+            httpGet:
+              path: /commands/health
+              port: admin
             timeoutSeconds: 5
           # Only a synchronised voter is ready. Clients are routed to such servers, and rolling updates wait for them.
           readinessProbe:
-            httpGet: {path: /commands/ready, port: admin}
-            timeoutSeconds: 5
-            periodSeconds: 5
             failureThreshold: 2
+            httpGet:
+              path: /commands/ready
+              port: admin
+            periodSeconds: 5
+            timeoutSeconds: 5
           lifecycle:
             preStop:
               exec:
                 command: [quorate, may-stop, --config, /conf/zoo.cfg, --wait, 280s]
           securityContext:
             allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
             readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
           resources:
             limits:
               memory: 1Gi
@@ -189,10 +244,11 @@ spec:
       volumes:
         - name: scratch
           emptyDir: {}
+  # Kubernetes does not let these change, so they lack the labels of the other objects.
   volumeClaimTemplates:
     - metadata:
         name: data
       spec:
-        accessModes: [ReadWriteOnce]
+        accessModes: ["ReadWriteOnce"]
         resources:
           requests: {storage: 10Gi}

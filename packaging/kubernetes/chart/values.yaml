@@ -6,11 +6,32 @@ replicaCount: 3
 # The name of the StatefulSet and of the clients' Service. It cannot change after the installation. The default is the
 # name of the release, followed by -quorate unless it contains that word.
 fullnameOverride: ""
+# Replaces the word quorate in that default, and in the label app.kubernetes.io/name.
+nameOverride: ""
+
+# For every object and pod, but not for the servers' claims.
+commonLabels: {}
+commonAnnotations: {}
+
+# These are shared with a parent chart.
+global:
+  # Replaces the image's registry.
+  imageRegistry: ""
+  # In addition to image.pullSecrets.
+  imagePullSecrets: []
+  # For new claims without a storageClass of their own. defaultStorageClass has the same meaning.
+  storageClass: ""
+
+# The pods keep their volumes and configuration, but run no server and no backup. Follow docs/kubernetes-recovery.md.
+maintenance:
+  enabled: false
 
 image:
   # Build it with packaging/image/build, and push it to your registry.
+  registry: ""
   repository: quorate
-  tag: latest
+  # The default is the chart's appVersion.
+  tag: ""
   # A digest, as sha256:..., takes precedence over the tag.
   digest: ""
   pullPolicy: IfNotPresent
@@ -19,19 +40,34 @@ image:
 
 # Keys of zoo.cfg (docs/configuration.md). They override the chart's own, and are not secret.
 config: {}
+# These values of Bitnami's chart work too, and `config` overrides them: tickTime, initLimit, syncLimit, preAllocSize,
+# snapCount, maxClientCnxns, maxSessionTimeout, fourlwCommandsWhitelist, autopurge.purgeInterval (24),
+# autopurge.snapRetainCount, logLevel and jvmFlags.
 
 resources:
   requests: {cpu: 100m, memory: 1Gi}
   # The tree may take a quarter of this limit (docs/memory.md).
   limits: {memory: 1Gi}
 
-# Kubernetes does not let these change after the installation.
+# Kubernetes does not let these change after the installation. To grow volumes, see docs/kubernetes.md.
 persistence:
   # Without a volume, the data is lost when all pods are replaced at once.
   enabled: true
-  # Empty for the cluster's default.
+  # Empty for the cluster's default, and "-" for volumes without a class.
   storageClass: ""
   size: 10Gi
+  accessModes: [ReadWriteOnce]
+  labels: {}
+  annotations: {}
+  selector: {}
+  # For a single server. Several servers use the claims data-NAME-0, data-NAME-1 and so on, if those exist.
+  existingClaim: ""
+
+# Delete removes the claims together with the StatefulSet, or with their pods when it shrinks. replicaCount: 0 always
+# keeps them, but `kubectl scale --replicas=0` does not.
+persistentVolumeClaimRetentionPolicy: {}
+#  whenDeleted: Retain
+#  whenScaled: Retain
 
 auth:
   # A Secret whose key `login` is super:PASSWORD, for `quorate members` and backups. The default is the Secret with the
@@ -68,12 +104,34 @@ tls:
 service:
   type: ClusterIP
   annotations: {}
+  ports: {client: 2181, tls: 3181}
+  nodePorts: {client: "", tls: ""}
+  # These go into the Service as they are.
+  clusterIP: ""
+  loadBalancerIP: ""
+  loadBalancerSourceRanges: []
+  externalTrafficPolicy: ""
+  sessionAffinity: ""
+  headless:
+    annotations: {}
   # Leaves the plaintext port 2181 out of the Service, and closes it to clients in the network policy.
   disableBaseClientPort: false
 
 pdb:
   create: true
   maxUnavailable: 1
+  # Replaces maxUnavailable.
+  minAvailable: ""
+
+serviceAccount:
+  create: true
+  # The default is the StatefulSet's name, or `default` if the chart creates none.
+  name: ""
+  annotations: {}
+
+rbac:
+  # Without the chart's Role, the service account needs another that allows `get` on this StatefulSet's `scale`.
+  create: true
 
 # Opens the quorum, election and admin ports only to the servers and their backup.
 networkPolicy:
@@ -88,18 +146,25 @@ metrics:
   enabled: true
   serviceMonitor:
     enabled: false
+    namespace: ""
     interval: 30s
+    scrapeTimeout: ""
+    honorLabels: false
     additionalLabels: {}
+    relabelings: []
+    metricRelabelings: []
   # The rules cover all releases that one Prometheus scrapes, so enable them in only one.
   prometheusRule:
     enabled: false
+    namespace: ""
     additionalLabels: {}
 
 # Runs `quorate backup --follow` (docs/backup.md), which needs the super user of auth.existingSecret.
 backup:
   enabled: false
   keepFor: 7d
-  # An s3://, gs:// or az:// address. If it is empty, the backup gets a volume, which `helm uninstall` keeps.
+  # An s3://, gs:// or az:// address, or a directory below /backup on a volume, which `helm uninstall` keeps. The
+  # default is /backup/quorate.
   destination: ""
   # A Secret with the variables of docs/object-storage.md. The default is NAME-backup-s3, if it exists.
   existingSecret: ""
@@ -108,19 +173,34 @@ backup:
   persistence:
     storageClass: ""
     size: 20Gi
+    existingClaim: ""
+  podLabels: {}
+  podAnnotations: {}
   resources:
     requests: {cpu: 50m, memory: 64Mi}
 
-# soft prefers a node for each server, and hard requires it. `affinity` replaces this rule.
-podAntiAffinityPreset: soft
+# hard requires a node for each server. soft lets servers share a node, whose failure can then cost the quorum. The
+# default is hard, except that `helm upgrade` keeps soft for a StatefulSet that has no such requirement.
+# podAntiAffinityPreset: hard
+
+# Its podAntiAffinity replaces the preset.
 affinity: {}
 nodeSelector: {}
 tolerations: []
 topologySpreadConstraints: []
 priorityClassName: ""
+schedulerName: ""
+hostAliases: []
+dnsPolicy: ""
+dnsConfig: {}
+updateStrategy: {type: RollingUpdate}
 podLabels: {}
 podAnnotations: {}
-# On OpenShift, set the three ids to null.
+# Each probe takes `enabled`, and the delay, period, timeout and thresholds of a Kubernetes probe.
+livenessProbe: {}
+readinessProbe: {}
+startupProbe: {enabled: false}
+# On OpenShift, set the three ids to null. `enabled: false` omits a security context.
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 1000
@@ -129,6 +209,15 @@ podSecurityContext:
   # Otherwise every start would make all files readable by the group.
   fsGroupChangePolicy: OnRootMismatch
   seccompProfile: {type: RuntimeDefault}
+# In addition to a read-only root, no capabilities and no privilege escalation.
+containerSecurityContext: {}
 extraEnvVars: []
+# The names of a ConfigMap and of a Secret with more variables.
+extraEnvVarsCM: ""
+extraEnvVarsSecret: ""
 extraVolumes: []
 extraVolumeMounts: []
+# More containers for the servers' pods, and more objects. Helm evaluates templates in them.
+initContainers: []
+sidecars: []
+extraDeploy: []

@@ -1,5 +1,11 @@
+{{- /*
+`helm upgrade --reuse-values` replaces values.yaml with the values of the release's former chart. The templates
+therefore accept the absence of every value that chart 0.2.0 lacks, as in (.Values.maintenance).enabled.
+*/ -}}
+
 {{- define "quorate.name" -}}
-{{- $name := .Values.fullnameOverride | default (ternary .Release.Name (printf "%s-quorate" .Release.Name) (contains "quorate" .Release.Name)) -}}
+{{- $chart := .Values.nameOverride | default "quorate" -}}
+{{- $name := .Values.fullnameOverride | default (ternary .Release.Name (printf "%s-%s" .Release.Name $chart) (contains $chart .Release.Name)) -}}
 {{- /* Kubernetes appends 11 characters to a StatefulSet's name for a label of at most 63. */ -}}
 {{- if not (regexMatch "^[a-z][-a-z0-9]{0,51}$" $name) -}}
 {{- fail (printf "%q cannot name a StatefulSet and a Service: set fullnameOverride to at most 52 letters, digits and hyphens, starting with a letter" $name) -}}
@@ -7,120 +13,130 @@
 {{- $name -}}
 {{- end -}}
 
-{{- define "quorate.image" -}}
-{{- with .Values.image -}}
-image: {{ ternary (printf "%s:%s" .repository .tag) (printf "%s@%s" .repository .digest) (empty .digest) | quote }}
-imagePullPolicy: {{ .pullPolicy }}
+{{- define "quorate.serviceAccount" -}}
+{{- $account := .Values.serviceAccount | default dict -}}
+{{- $account.name | default (ternary (include "quorate.name" .) "default" (dig "create" true $account)) -}}
 {{- end -}}
+
+{{- /*
+The labels and annotations of an object or a pod. Takes `root`, and optionally `component`, `labels`, `annotations` and
+`isPod`. Selectors use only the label `app`, because those of a StatefulSet and a Deployment cannot change.
+*/ -}}
+{{- define "quorate.metadata" -}}
+{{- $root := .root -}}
+{{- $component := .component | default "server" -}}
+{{- $labels := dict "app.kubernetes.io/name" ($root.Values.nameOverride | default "quorate") "app.kubernetes.io/instance" $root.Release.Name "app.kubernetes.io/component" $component -}}
+{{- /* On a pod, these would restart the servers when only the chart changes. */ -}}
+{{- if not .isPod -}}
+{{- $_ := set $labels "app.kubernetes.io/version" $root.Chart.AppVersion -}}
+{{- $_ := set $labels "app.kubernetes.io/managed-by" $root.Release.Service -}}
+{{- $_ := set $labels "helm.sh/chart" (printf "%s-%s" $root.Chart.Name $root.Chart.Version | replace "+" "_") -}}
+{{- end -}}
+{{- $app := printf "%s%s" (include "quorate.name" $root) (ternary "-backup" "" (eq $component "backup")) -}}
+labels: {{- mergeOverwrite $labels ($root.Values.commonLabels | default dict) (.labels | default dict) (dict "app" $app) | toYaml | nindent 2 }}
+{{- with mergeOverwrite (dict) ($root.Values.commonAnnotations | default dict) (.annotations | default dict) }}
+annotations: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end -}}
+
+{{- /* Copies those of `keys` that are set in `from`, each on a new line. */ -}}
+{{- define "quorate.fields" -}}
+{{- range $key := .keys }}
+{{- with get ($.from | default dict) $key }}
+{{- dict $key . | toYaml | nindent $.indent }}
+{{- end }}
+{{- end }}
+{{- end -}}
+
+{{- define "quorate.image" -}}
+{{- $image := .Values.image -}}
+{{- $path := splitList "/" $image.repository -}}
+{{- with (.Values.global).imageRegistry | default $image.registry -}}
+{{- $hasRegistry := and (rest $path) (regexMatch "[.:]|^localhost$" (first $path)) -}}
+{{- $path = prepend (ternary (rest $path) $path (not (empty $hasRegistry))) . -}}
+{{- end -}}
+{{- $version := empty $image.digest | ternary (printf ":%s" ($image.tag | default .Chart.AppVersion)) (printf "@%s" $image.digest) -}}
+image: {{ printf "%s%s" (join "/" $path) $version | quote }}
+imagePullPolicy: {{ $image.pullPolicy }}
 {{- end -}}
 
 {{- /* The part of a pod's specification that the servers and the backup share. */ -}}
 {{- define "quorate.pod" -}}
 enableServiceLinks: false
-securityContext: {{- toYaml .Values.podSecurityContext | nindent 2 }}
-{{- with .Values.image.pullSecrets }}
+{{- with .Values.podSecurityContext }}
+{{- if dig "enabled" true . }}
+securityContext: {{- omit . "enabled" | toYaml | nindent 2 }}
+{{- end }}
+{{- end }}
+{{- with concat ((.Values.global).imagePullSecrets | default list) (.Values.image.pullSecrets | default list) }}
 imagePullSecrets:
   {{- range . }}
-  - name: {{ quote . }}
+  - {{ kindIs "string" . | ternary (dict "name" .) . | toYaml }}
   {{- end }}
 {{- end }}
-{{- range $key := list "nodeSelector" "tolerations" }}
-{{- with get $.Values $key }}
-{{ $key }}: {{- toYaml . | nindent 2 }}
-{{- end }}
-{{- end }}
+{{- include "quorate.fields" (dict "from" .Values "indent" 0 "keys" (list "nodeSelector" "tolerations" "schedulerName" "hostAliases" "dnsPolicy" "dnsConfig")) }}
 {{- end -}}
 
 {{- define "quorate.containerSecurity" -}}
-securityContext:
-  allowPrivilegeEscalation: false
-  readOnlyRootFilesystem: true
-  capabilities: {drop: [ALL]}
+{{- $own := .Values.containerSecurityContext | default dict -}}
+{{- $context := dict "allowPrivilegeEscalation" false "readOnlyRootFilesystem" true "capabilities" (dict "drop" (list "ALL")) -}}
+securityContext: {{- dig "enabled" true $own | ternary (mergeOverwrite $context (omit $own "enabled")) (dict) | toYaml | nindent 2 }}
 {{- end -}}
 
+{{- /*
+The specification of a claim. Takes `root`, `persistence`, and `existing`, the specification that the cluster has. A
+storage class cannot change, so a global one applies only to a new claim.
+*/ -}}
 {{- define "quorate.claim" -}}
-accessModes: [ReadWriteOnce]
-{{- with .storageClass }}
-storageClassName: {{ quote . }}
+{{- $class := (.root.Values.global).storageClass | default (.root.Values.global).defaultStorageClass -}}
+{{- if and $class .existing -}}
+{{- $class = hasKey .existing "storageClassName" | ternary (.existing.storageClassName | default "-") "" -}}
+{{- end -}}
+accessModes: {{ .persistence.accessModes | default (list "ReadWriteOnce") | toJson }}
+{{- with .persistence.storageClass | default $class }}
+storageClassName: {{ eq . "-" | ternary "" . | quote }}
 {{- end }}
+{{- include "quorate.fields" (dict "from" .persistence "indent" 0 "keys" (list "selector")) }}
 resources:
-  requests: {storage: {{ .size }}}
+  requests: {storage: {{ .persistence.size }}}
 {{- end -}}
 
-{{- /* The value of a variable. Kubernetes would expand $(NAME) in it, and takes $$ for $. */ -}}
-{{- define "quorate.literal" -}}
-{{- replace "$" "$$" . | quote -}}
-{{- end -}}
-
-{{- /* The variables from which the image's entrypoint writes zoo.cfg (docs/installing.md#container-image). */ -}}
-{{- define "quorate.variables" -}}
+{{- /*
+Whether two servers may share a node: `hard` or `soft`. An installed StatefulSet that allows it keeps doing so by default,
+because its cluster may have too few nodes, or its volumes may be tied to one.
+*/ -}}
+{{- define "quorate.antiAffinity" -}}
 {{- $name := include "quorate.name" . -}}
-- {name: QUORATE_JOIN, value: "{{ $name }}-{ordinal}.{{ $name }}-members"}
-- {name: QUORATE_JOIN_SIZE, value: kubernetes}
-# The super user, as super:PASSWORD.
-- name: QUORATE_LOGIN
-  valueFrom:
-    secretKeyRef: {name: {{ .Values.auth.existingSecret | default $name | quote }}, key: login, optional: {{ empty .Values.auth.existingSecret }}}
-# Keep snapshots and transaction logs on the same volume.
-- {name: ZOO_DATA_LOG_DIR, value: /data}
-- {name: ZOO_AUTOPURGE_PURGEINTERVAL, value: "24"}
-# A pod's own DNS name may not resolve yet when it starts.
-- {name: ZOO_LISTEN_ALLIPS_ENABLED, value: "true"}
-{{- if .Values.metrics.enabled }}
-- {name: ZOO_ENABLE_PROMETHEUS_METRICS, value: "true"}
+{{- $existing := lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "spec" "template" dict -}}
+{{- /* To grow volumes, the user deletes the StatefulSet and keeps its pods. */ -}}
+{{- if and .Release.IsUpgrade (empty $existing) -}}
+{{- $existing = lookup "v1" "Pod" .Release.Namespace (printf "%s-0" $name) -}}
+{{- end -}}
+{{- $required := dig "spec" "affinity" "podAntiAffinity" "requiredDuringSchedulingIgnoredDuringExecution" list $existing -}}
+{{- .Values.podAntiAffinityPreset | default (ternary "hard" "soft" (or (empty $existing) (not (empty $required)))) -}}
+{{- end -}}
+
+{{- define "quorate.affinity" -}}
+{{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (dict "app" (include "quorate.name" .))) -}}
+{{- $hard := dict "requiredDuringSchedulingIgnoredDuringExecution" (list $term) -}}
+{{- $soft := dict "preferredDuringSchedulingIgnoredDuringExecution" (list (dict "weight" 100 "podAffinityTerm" $term)) -}}
+{{- $affinity := deepCopy (.Values.affinity | default dict) -}}
+{{- if not (hasKey $affinity "podAntiAffinity") -}}
+{{- $_ := set $affinity "podAntiAffinity" (eq (include "quorate.antiAffinity" .) "hard" | ternary $hard $soft) -}}
+{{- end -}}
+{{- toYaml $affinity -}}
+{{- end -}}
+
+{{- /* A probe of the admin server. Takes `name`, `command`, `defaults` and the user's `values`. */ -}}
+{{- define "quorate.probe" -}}
+{{- $probe := mergeOverwrite .defaults (.values | default dict) -}}
+{{- if dig "enabled" true $probe }}
+{{- $_ := set $probe "httpGet" (dict "path" (printf "/commands/%s" .command) "port" "admin") }}
+{{- dict .name (omit $probe "enabled") | toYaml | nindent 10 }}
 {{- end }}
-{{- with .Values.auth.client }}
-{{- if .enabled }}
-- {name: ZOO_ENABLE_AUTH, value: "true"}
-- {name: ZOO_SERVER_USERS, value: {{ include "quorate.literal" .serverUsers }}}
-- name: ZOO_SERVER_PASSWORDS
-  valueFrom:
-    secretKeyRef: {name: {{ quote .existingSecret }}, key: server-password}
-{{- if .clientUser }}
-- {name: ZOO_CLIENT_USER, value: {{ include "quorate.literal" .clientUser }}}
-- name: ZOO_CLIENT_PASSWORD
-  valueFrom:
-    secretKeyRef: {name: {{ quote .existingSecret }}, key: client-password}
-- {name: CLIENT_JVMFLAGS, value: -Djava.security.auth.login.config=/conf/zoo_jaas.conf}
-{{- end }}
-{{- end }}
-{{- end }}
-{{- if .Values.auth.quorum.enabled }}
-- {name: ZOO_ENABLE_QUORUM_AUTH, value: "true"}
-- {name: ZOO_QUORUM_SERVER_USERS, value: quorum}
-- {name: ZOO_QUORUM_LEARNER_USER, value: quorum}
-{{- range list "ZOO_QUORUM_SERVER_PASSWORDS" "ZOO_QUORUM_LEARNER_PASSWORD" }}
-- name: {{ . }}
-  valueFrom:
-    secretKeyRef: {name: {{ quote $.Values.auth.quorum.existingSecret }}, key: quorum-password}
-{{- end }}
-{{- end }}
-{{- range $kind, $tls := .Values.tls }}
-{{- if $tls.enabled }}
-- {name: ZOO_TLS_{{ upper $kind }}_ENABLE, value: "true"}
-- {name: ZOO_TLS_{{ upper $kind }}_KEYSTORE_FILE, value: /tls/{{ $kind }}/tls.crt}
-- {name: ZOO_TLS_{{ upper $kind }}_TRUSTSTORE_FILE, value: /tls/{{ $kind }}/ca.crt}
-{{- end }}
-{{- end }}
-{{- if .Values.tls.client.enabled }}
-# The servers and their backup still use the plaintext ports.
-- {name: ZOO_PORT_NUMBER, value: "2181"}
-- {name: ZOO_TLS_CLIENT_AUTH, value: {{ .Values.tls.client.auth }}}
-{{- end }}
-{{- $config := deepCopy .Values.config }}
-{{- if and .Values.tls.quorum.enabled (not (hasKey $config "sslQuorumReloadCertFiles")) }}
-{{- $_ := set $config "sslQuorumReloadCertFiles" true }}
-{{- end }}
-{{- with $config }}
-{{- $lines := list }}
-{{- range $key, $value := . }}
-{{- /* Helm reads a number as a float, and would print a large one with an exponent. */ -}}
-{{- $text := ternary (int64 $value) $value (kindIs "float64" $value) | toString | replace "\\" "\\\\" }}
-{{- $lines = append $lines (printf "%s=%s" $key $text) }}
-{{- end }}
-- {name: QUORATE_CONFIG, value: {{ include "quorate.literal" (join "\n" $lines) }}}
-{{- end }}
-{{- with .Values.extraEnvVars }}
-{{ toYaml . }}
-{{- end }}
+{{- end -}}
+
+{{- /* The command of a container in maintenance mode. A first process ignores SIGTERM unless it has a handler. */ -}}
+{{- define "quorate.idle" -}}
+[bash, -c, 'trap "exit 0" TERM; echo "Maintenance mode: this pod runs nothing (docs/kubernetes-recovery.md)."; sleep infinity & wait']
 {{- end -}}

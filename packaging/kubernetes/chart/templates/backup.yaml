@@ -5,21 +5,27 @@
 {{- $admins = append $admins (printf "%s-%d.%s-members:8080" $name . $name) }}
 {{- end }}
 {{- with .Values.backup }}
-{{- if not .destination }}
+{{- $destination := .destination | default "/backup/quorate" }}
+{{- $hasVolume := hasPrefix "/" $destination }}
+{{- if and .persistence.existingClaim (not $hasVolume) }}
+{{- fail "backup.persistence.existingClaim has no use with a backup.destination in object storage: unset one of them" }}
+{{- end }}
+{{- if and $hasVolume (not .persistence.existingClaim) }}
+{{- $existing := lookup "v1" "PersistentVolumeClaim" $.Release.Namespace (printf "%s-backup" $name) }}
 ---
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
   name: {{ $name }}-backup
-  annotations: {helm.sh/resource-policy: keep}
-spec: {{- include "quorate.claim" .persistence | nindent 2 }}
+  {{- include "quorate.metadata" (dict "root" $ "component" "backup" "annotations" (dict "helm.sh/resource-policy" "keep")) | nindent 2 }}
+spec: {{- include "quorate.claim" (dict "root" $ "persistence" .persistence "existing" $existing.spec) | nindent 2 }}
 {{- end }}
 ---
 apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: {{ $name }}-backup
-  labels: {app: {{ $name }}-backup}
+  {{- include "quorate.metadata" (dict "root" $ "component" "backup") | nindent 2 }}
 spec:
   # A destination has one writer, so the old pod must end before the new one starts.
   replicas: 1
@@ -28,7 +34,7 @@ spec:
     matchLabels: {app: {{ $name }}-backup}
   template:
     metadata:
-      labels: {app: {{ $name }}-backup}
+      {{- include "quorate.metadata" (dict "root" $ "component" "backup" "isPod" true "labels" .podLabels "annotations" .podAnnotations) | nindent 6 }}
     spec:
       {{- with .serviceAccountName }}
       serviceAccountName: {{ quote . }}
@@ -38,30 +44,39 @@ spec:
       containers:
         - name: backup
           {{- include "quorate.image" $ | nindent 10 }}
+          {{- if ($.Values.maintenance).enabled }}
+          command: {{ include "quorate.idle" $ }}
+          {{- else }}
           command: [quorate, backup, $(BACKUP), --follow, --keep-for, {{ .keepFor }}, --admin, $(ADMIN)]
+          {{- end }}
           env:
             # A directory, or an s3://, gs:// or az:// address.
-            - {name: BACKUP, value: {{ .destination | default "/backup/quorate" | include "quorate.literal" }}}
+            - {name: BACKUP, value: {{ include "quorate.literal" $destination }}}
             - name: ADMIN
               value: {{ join "," $admins }}
             - name: QUORATE_LOGIN
               valueFrom:
                 secretKeyRef: {name: {{ $.Values.auth.existingSecret | default $name | quote }}, key: login}
+            # For an online restore.
+            - {name: SERVERS, value: {{ join "," $admins | replace ":8080" ":2181" | quote }}}
+            {{- if and $.Values.auth.client.enabled $.Values.auth.client.clientUser }}
+            {{- include "quorate.clientUser" $.Values.auth.client | nindent 12 }}
+            {{- end }}
           # The variables of docs/object-storage.md.
           envFrom:
             - secretRef: {name: {{ .existingSecret | default (printf "%s-backup-s3" $name) | quote }}, optional: {{ empty .existingSecret }}}
           {{- include "quorate.containerSecurity" $ | nindent 10 }}
           resources: {{- toYaml .resources | nindent 12 }}
           volumeMounts:
-            {{- if not .destination }}
+            {{- if $hasVolume }}
             - {name: backup, mountPath: /backup}
             {{- end }}
             # A snapshot for object storage is checked here before it is uploaded.
             - {name: scratch, mountPath: /tmp}
       volumes:
-        {{- if not .destination }}
+        {{- if $hasVolume }}
         - name: backup
-          persistentVolumeClaim: {claimName: {{ $name }}-backup}
+          persistentVolumeClaim: {claimName: {{ .persistence.existingClaim | default (printf "%s-backup" $name) | quote }}}
         {{- end }}
         - name: scratch
           emptyDir: {}

@@ -9,18 +9,26 @@ apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
   name: {{ $name }}
-  labels: {{- merge (dict "app" $name) .additionalLabels | toYaml | nindent 4 }}
+  {{- include "quorate.fields" (dict "from" . "indent" 2 "keys" (list "namespace")) }}
+  {{- include "quorate.metadata" (dict "root" $ "labels" .additionalLabels) | nindent 2 }}
 spec:
   selector:
     matchLabels: {app: {{ $name }}}
+  {{- if .namespace }}
+  namespaceSelector:
+    matchNames: [{{ quote $.Release.Namespace }}]
+  {{- end }}
   endpoints:
     - port: metrics
-      interval: {{ .interval }}
+      {{- include "quorate.fields" (dict "from" . "indent" 6 "keys" (list "interval" "scrapeTimeout" "honorLabels" "metricRelabelings")) }}
       # The labels that the alert rules and the dashboard expect.
       relabelings:
         - {targetLabel: job, replacement: quorate}
         - {targetLabel: ensemble, replacement: "{{ $.Release.Namespace }}/{{ $name }}"}
         - {targetLabel: instance, sourceLabels: [__meta_kubernetes_pod_name]}
+        {{- with .relabelings }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
 {{- end }}
 {{- end }}
 {{- with .Values.metrics.prometheusRule }}
@@ -30,7 +38,8 @@ apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
   name: {{ $name }}
-  labels: {{- merge (dict "app" $name) .additionalLabels | toYaml | nindent 4 }}
+  {{- include "quorate.fields" (dict "from" . "indent" 2 "keys" (list "namespace")) }}
+  {{- include "quorate.metadata" (dict "root" $ "labels" .additionalLabels) | nindent 2 }}
 spec: {{- $.Files.Get "alerts.yml" | nindent 2 }}
 {{- end }}
 {{- end }}

@@ -4,7 +4,7 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: {{ $name }}
-  labels: {app: {{ $name }}}
+  {{- include "quorate.metadata" (dict "root" $) | nindent 2 }}
 spec:
   podSelector:
     matchLabels: {app: {{ $name }}}
@@ -19,6 +19,8 @@ spec:
             matchLabels: {app: {{ $name }}-backup}
       ports:
         - port: 8080
+        # For an online restore.
+        - port: 2181
     - ports:
         {{- if not .Values.service.disableBaseClientPort }}
         - port: 2181

@@ -1,16 +1,23 @@
 {{- $name := include "quorate.name" . -}}
+{{- $account := .Values.serviceAccount | default dict -}}
+{{- if dig "create" true $account }}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
-  name: {{ $name }}
-  labels: {app: {{ $name }}}
+  name: {{ include "quorate.serviceAccount" . | quote }}
+  {{- include "quorate.metadata" (dict "root" $ "annotations" $account.annotations) | nindent 2 }}
+{{- if hasKey $account "automountServiceAccountToken" }}
+automountServiceAccountToken: {{ $account.automountServiceAccountToken }}
+{{- end }}
+{{- end }}
+{{- if dig "create" true (.Values.rbac | default dict) }}
 ---
 # The servers may read the number of their own replicas, and nothing else.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: {{ $name }}
-  labels: {app: {{ $name }}}
+  {{- include "quorate.metadata" (dict "root" $) | nindent 2 }}
 rules:
   - apiGroups: [apps]
     resources: [statefulsets/scale]
@@ -21,7 +28,8 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: {{ $name }}
-  labels: {app: {{ $name }}}
+  {{- include "quorate.metadata" (dict "root" $) | nindent 2 }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}}
 subjects:
-  - {kind: ServiceAccount, name: {{ $name }}}
+  - {kind: ServiceAccount, name: {{ include "quorate.serviceAccount" . | quote }}}
+{{- end }}

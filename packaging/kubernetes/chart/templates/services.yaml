@@ -1,24 +1,32 @@
 {{- $name := include "quorate.name" . -}}
-{{- if and .Values.service.disableBaseClientPort (not .Values.tls.client.enabled) }}
+{{- $service := .Values.service -}}
+{{- if and $service.disableBaseClientPort (not .Values.tls.client.enabled) }}
 {{- fail "service.disableBaseClientPort leaves no port for clients: set tls.client.enabled too" }}
 {{- end -}}
 apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}
-  labels: {app: {{ $name }}}
-  {{- with .Values.service.annotations }}
-  annotations: {{- toYaml . | nindent 4 }}
-  {{- end }}
+  {{- include "quorate.metadata" (dict "root" $ "annotations" $service.annotations) | nindent 2 }}
 spec:
-  type: {{ .Values.service.type }}
+  {{- include "quorate.fields" (dict "from" $service "indent" 2 "keys" (list "type" "clusterIP" "loadBalancerIP" "loadBalancerSourceRanges" "externalTrafficPolicy" "sessionAffinity")) }}
   selector: {app: {{ $name }}}
   ports:
-    {{- if not .Values.service.disableBaseClientPort }}
-    - {name: client, port: 2181}
+    {{- if not $service.disableBaseClientPort }}
+    - name: client
+      port: {{ ($service.ports).client | default 2181 }}
+      targetPort: client
+      {{- with ($service.nodePorts).client }}
+      nodePort: {{ . }}
+      {{- end }}
     {{- end }}
     {{- if .Values.tls.client.enabled }}
-    - {name: client-tls, port: 3181}
+    - name: client-tls
+      port: {{ ($service.ports).tls | default 3181 }}
+      targetPort: client-tls
+      {{- with ($service.nodePorts).tls }}
+      nodePort: {{ . }}
+      {{- end }}
     {{- end }}
 ---
 # Gives each server a DNS name, such as {{ $name }}-0.{{ $name }}-members.
@@ -26,7 +34,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}-members
-  labels: {app: {{ $name }}}
+  {{- include "quorate.metadata" (dict "root" $ "annotations" ($service.headless).annotations) | nindent 2 }}
 spec:
   clusterIP: None
   # The servers must resolve each other's names to form a quorum, before any of them is ready.
