@@ -57,11 +57,14 @@ class Container:
         variables = [f"{name}={value}" for name, value in self.spec.environment.items()]
         return [*identity.split(), "/usr/bin/env", "-i", *variables, *command]
 
+    def enter(self, command):
+        """Returns the words that run a command in the container."""
+        return ["nsenter", f"--target={self.pid}", "--mount", "--uts", "--net", "--pid", *self._as_user(command)]
+
     def spawn(self, command):
         """Starts another process in the container, which ends with the container at the latest."""
-        words = ["nsenter", f"--target={self.pid}", "--mount", "--uts", "--net", "--pid", *self._as_user(command)]
         return subprocess.Popen(
-            words, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
+            self.enter(command), stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
         )
 
     def is_running(self):

@@ -1,4 +1,4 @@
-"""etcd, the API server, the controllers and the scheduler of a cluster with one node."""
+"""etcd, the API server, the controllers and the scheduler of a cluster whose nodes are all this machine."""
 
 import base64
 import json
@@ -15,9 +15,10 @@ from pathlib import Path
 
 from clients.harness import until
 
-# The address of the node, from which the tests and the probes connect.
+# The address of the nodes, from which the tests and the probes connect.
 NODE = "10.99.0.1"
 API_HOST, API_PORT = "10.99.0.2", 6443
+NODES = 5
 CONTROLLERS = (
     "statefulset,deployment,replicaset,garbagecollector,persistentvolume-binder,pvc-protection,serviceaccount,"
     "disruption,endpointslice,root-ca-cert-publisher"
@@ -88,9 +89,13 @@ class ControlPlane:
         )
         capacity = {"cpu": "8", "memory": "16Gi", "ephemeral-storage": "100Gi", "pods": "30"}
         ready = {"type": "Ready", "status": "True"}
-        metadata = {"name": "node", "labels": {"kubernetes.io/hostname": "node"}}
-        node = {"metadata": metadata, "status": {"capacity": capacity, "conditions": [ready]}}
-        assert self.call("/api/v1/nodes", node)[0] == 201
+        for name in (f"node-{number}" for number in range(NODES)):
+            metadata = {"name": name, "labels": {"kubernetes.io/hostname": name}}
+            node = {"metadata": metadata, "status": {"capacity": capacity, "conditions": [ready]}}
+            assert self.call("/api/v1/nodes", node)[0] == 201
+        metadata = {"name": "standard", "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}}
+        storage = {"metadata": metadata, "provisioner": "stand-in", "allowVolumeExpansion": True}
+        assert self.call("/apis/storage.k8s.io/v1/storageclasses", storage)[0] == 201
 
     def _start(self, line):
         words = line.split()

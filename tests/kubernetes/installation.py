@@ -2,6 +2,7 @@
 
 import json
 import re
+import shlex
 import socket
 import threading
 import time
@@ -10,13 +11,28 @@ import urllib.request
 from pathlib import Path
 
 from clients.harness import Context, Options, until
+from clients.manual.runbook import blocks
 from clients.writer import Writer, check_none_lost, connect
 from control_plane import sh
 
 ROOT = Path(__file__).resolve().parents[2]
 CHART = "packaging/kubernetes/chart"
+# The first release with a chart.
+CHART_RELEASE = "b66e0f1f"
+ONE_NODE = r"--set 'nodeSelector.kubernetes\.io/hostname=node-0'"
+LOGIN = "kubectl create secret generic quorate --from-literal=login=super:secret"
 # A bound against hanging. It is shorter than the wait of the preStop hook, so that a hook that gives up fails a test.
 TIMEOUT_S = 180
+# `kubectl exec` needs a real kubelet. This function takes its place, with one case for each running container.
+KUBECTL = """kubectl() {{
+    [[ $1 == exec ]] || {{ command kubectl "$@"; return; }}
+    [[ $2 != -i ]] || shift
+    case "$2 $3" in
+        {cases}
+        *) echo "no running container: $*" >&2; return 1 ;;
+    esac
+}}
+"""
 
 
 def word(pod, text):
@@ -45,20 +61,27 @@ def voters(pod):
 
 class Installation:
     def __init__(self, kubelet, namespace):
-        self.kubelet, self.namespace = kubelet, namespace
+        self.kubelet = kubelet
         self.directory = kubelet.directory / namespace
         self.context = Context(namespace, self.directory, Options([], "", 0, 0))
         # The name of the StatefulSet and of the Service.
         self.name = "quorate"
         self.client_options, self.writer = {}, None
+        # The acknowledged writes of the writers that have stopped.
+        self.earlier_writes = []
         # The number of acknowledged writes that every pod has had, and that no serving pod may ever lack again.
         self._settled_writes = 0
         self._stopped = threading.Event()
         self.directory.mkdir()
+        self.create_namespace(namespace)
+        threading.Thread(target=self._watch_trees, daemon=True).start()
+
+    def create_namespace(self, namespace):
+        """Creates a namespace, in which the test continues."""
+        self.namespace = namespace
         sh(f"""kubectl create namespace {namespace}
             kubectl label namespace {namespace} pod-security.kubernetes.io/enforce=restricted
             kubectl config set-context --current --namespace {namespace}""")
-        threading.Thread(target=self._watch_trees, daemon=True).start()
 
     def close(self):
         self._stopped.set()
@@ -70,6 +93,20 @@ class Installation:
     def run(self, script):
         self.context.say(script.strip())
         return sh(script, ROOT)
+
+    def follow(self, script):
+        """Runs commands of the manual, which may use `kubectl exec` and the manual's shell function."""
+        targets = {pod.name: pod for pod in self.pods.values()} | {f"deploy/{self.name}-backup": self.backup}
+        cases = [
+            f'"{target} --") {shlex.join(pod.container.enter([]))} "${{@:4}}" ;;'
+            for target, pod in targets.items()
+            if pod and pod.container
+        ]
+        self.context.say(script.strip())
+        function = blocks("kubernetes-recovery.md", "Maintenance mode")[-1]
+        output = sh(KUBECTL.format(cases="\n".join(cases)) + function + script, ROOT)
+        self.context.say(output)
+        return output
 
     def install(self, options=""):
         self.run(f"helm install quorate {CHART} {options}")
@@ -89,6 +126,12 @@ class Installation:
         """The pods of the StatefulSet, by their ordinals."""
         pods = [pod for pod in list(self.kubelet.pods.values()) if pod.namespace == self.namespace]
         return {int(found[1]): pod for pod in pods if (found := re.fullmatch(rf"{self.name}-(\d+)", pod.name))}
+
+    @property
+    def backup(self):
+        """The pod of the backup, if it runs."""
+        pods = (pod for pod in list(self.kubelet.pods.values()) if pod.container and not pod.is_deleted)
+        return next((pod for pod in pods if pod.name.startswith(f"{self.name}-backup-")), None)
 
     def is_rolled_out(self, replicas):
         """Whether exactly this many pods exist, all of them ready and from the current template."""
@@ -112,9 +155,10 @@ class Installation:
     def verify(self):
         """Starts the writer if need be, and checks that writes go on and that each pod has all of them."""
         service = f"{self.name}.{self.namespace}.svc.cluster.local:2181"
-        self.writer = self.writer or Writer(self.context, service, **self.client_options)
+        parent = f"/after-{len(self.earlier_writes)}"
+        self.writer = self.writer or Writer(self.context, service, parent, **self.client_options)
         self.writer.progress()
-        writes = list(self.writer.acknowledged)
+        writes = self.earlier_writes + self.writer.acknowledged
         running = [pod for pod in self.pods.values() if pod.container]
         for pod in running:
             reader = connect(self.context, f"{pod.address}:2181", **self.client_options)
@@ -124,6 +168,21 @@ class Installation:
         pause_s = max(later - earlier for earlier, later in zip(times, times[1:], strict=False))
         self.context.say(f"{len(running)} pods have all {len(writes)} writes; longest pause {pause_s:.1f} s")
         self._settled_writes = len(writes)
+
+    def stop_writer(self):
+        """Stops the writer until the next check, and waits until every pod has all of its writes."""
+        self.writer.stop()
+        self.writer.client.stop()
+        self.earlier_writes += self.writer.acknowledged
+        self.writer = None
+        for pod in self.pods.values():
+            reader = connect(self.context, f"{pod.address}:2181", **self.client_options)
+            check_none_lost(reader, self.earlier_writes)
+            reader.stop()
+
+    def allow_empty_trees(self):
+        """Lets pods serve without the writes, until the next check."""
+        self._settled_writes = 0
 
     def _watch_trees(self):
         while not self._stopped.wait(0.3):
@@ -147,6 +206,9 @@ class Installation:
     def await_replacement(self, *old):
         names = {pod.name for pod in old}
         self.until("new pods", lambda: names <= {pod.name for pod in self.pods.values() if pod not in old})
+
+    def await_backup(self):
+        self.until("a backup", lambda: self.backup and "following" in self.backup.log.read_text())
 
     def await_cause(self, ordinal, text):
         """Waits until a pod is not ready, and both its readiness and its log give this cause."""

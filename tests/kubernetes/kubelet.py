@@ -77,7 +77,14 @@ class Kubelet:
             del self.pods[pod.uid]
 
     def _provision(self, claim):
+        """Creates a volume for the claim, unless one is reserved for it."""
+        reserved = {key: claim["metadata"][key] for key in ("namespace", "name")}
+        for volume in self.api.call("/api/v1/persistentvolumes")[1]["items"]:
+            reference = volume["spec"]["claimRef"]
+            if reserved.items() <= reference.items() and reference.get("uid") in (None, claim["metadata"]["uid"]):
+                return
         spec = {
+            "storageClassName": claim["spec"]["storageClassName"],
             "capacity": claim["spec"]["resources"]["requests"],
             "accessModes": claim["spec"]["accessModes"],
             "hostPath": {"path": "/unused"},

@@ -241,9 +241,10 @@ class Pod:
 
     def _volume(self, volume):
         if claim := volume.get("persistentVolumeClaim"):
-            if not (found := self.kubelet.find("claim", self.namespace, claim["claimName"])):
+            found = self.kubelet.find("claim", self.namespace, claim["claimName"])
+            if not found or "volumeName" not in found["spec"]:
                 raise Missing(claim)
-            return self._shared(self.kubelet.directory / "volumes" / found["metadata"]["uid"])
+            return self._shared(self.kubelet.directory / "volumes" / found["spec"]["volumeName"])
         path = self._shared(self.directory / "volumes" / volume["name"])
         (source,) = (value for key, value in volume.items() if key != "name")
         for name, data in self._files(volume).items():

@@ -5,9 +5,8 @@ import ssl
 import urllib.request
 
 from control_plane import issue_certificate
-from installation import CHART, admin, voters, word
-
-LOGIN = "kubectl create secret generic quorate --from-literal=login=super:secret"
+from installation import CHART, LOGIN, admin, voters, word
+from procedures import restore_online
 
 
 def test_scaling(site):
@@ -24,7 +23,7 @@ def test_scaling(site):
     site.settle(3)
 
 
-def test_maintenance(site):
+def test_restarts_and_evictions(site):
     site.install()
     site.settle(3)
     assert "Voters: 3. Desired: 3" in site.quorate(1, "status")
@@ -124,10 +123,10 @@ def test_tls_authentication_and_backup(site):
     renewed = store_certificate("renewed")
     site.until("the renewed certificate", lambda: presents(renewed, 3181))
 
-    (backup,) = (pod for pod in site.kubelet.pods.values() if pod.name.startswith("quorate-backup-"))
-    site.until("a backup", lambda: "following" in backup.log.read_text())
-    code, output = backup.execute("quorate backup verify /backup/quorate".split())
+    site.await_backup()
+    code, output = site.backup.execute("quorate backup verify /backup/quorate".split())
     assert code == 0, output
+    restore_online(site, '--sasl-users <(echo "$ZOO_CLIENT_USER=$ZOO_CLIENT_PASSWORD")')
 
     # A pod with another password is not admitted.
     site.run("""kubectl patch secret passwords -p '{"stringData": {"quorum-password": "wrong"}}'""")
