@@ -10,11 +10,12 @@ EXAMPLES = Path(__file__).parents[3] / "docs/examples"
 
 @pytest.fixture
 def run(pytester):
-    """Writes a test module, and runs pytest on it."""
+    """Writes a test module, and runs pytest on it. Only with `confirm` does a new process replay each failure."""
 
-    def write_and_run(source, *arguments):
+    def write_and_run(source, *arguments, confirm=False):
         pytester.makepyfile(test_app="import pytest\n" + textwrap.dedent(source))
-        return pytester.runpytest("-p", "no:cacheprovider", *arguments)
+        options = () if confirm else ("-o", "quorate_confirm=false")
+        return pytester.runpytest("-p", "no:cacheprovider", *options, *arguments)
 
     return write_and_run
 

@@ -42,7 +42,10 @@ def await_exit(pytester):
         ("seeds=[]", "at least one seed"),
         ("seeds=[1, -1]", "only whole numbers from 0"),
         ("duration='5s'", "duration must be a positive number of seconds"),
-        ("faults=['kill']", "faults must be True or False"),
+        ("faults='kill'", "faults must be True or False, or a list"),
+        ("faults=['kil']", "seeds have no fault 'kil'; choose from drop-reply, "),
+        ("faults_from=2", "faults_from must be one of 'test', "),
+        ("crashes=True", "crashes must be a whole number"),
         ("scenario='a.json', servers=5", "a scenario file sets servers"),
     ],
 )

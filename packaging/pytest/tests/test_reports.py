@@ -2,6 +2,7 @@
 
 import re
 import shlex
+from pathlib import Path
 
 import pytest
 
@@ -17,7 +18,7 @@ def test_a_failure_is_minimised_saved_and_replayed_in_a_new_process(pytester, ex
         ["E * assert 3? == 30", "Seed * failed*Minimised from * to 1 in *", "The application failed. Quorate kept*"]
     )
     (diagram,) = examples.glob("quorate-failures/test_counter-*.html")
-    assert "--quorate-replay" in diagram.read_text()
+    assert "--quorate-replay" in diagram.read_text() and "new process" not in found.stdout.str()
 
     monkeypatch.setenv("PYTHONHASHSEED", "4711")
     command = shlex.split(re.search(r"replay +pytest (.*)", found.stdout.str())[1])
@@ -25,16 +26,16 @@ def test_a_failure_is_minimised_saved_and_replayed_in_a_new_process(pytester, ex
     replayed.assert_outcomes(failed=1)
     assert digest(replayed) == digest(found)
     # The file's name selects its test.
-    pytester.runpytest(command[-1]).assert_outcomes(failed=1, deselected=4)
+    pytester.runpytest(command[-1]).assert_outcomes(failed=1, deselected=6)
 
     pinned = f'scenario="quorate-failures/{diagram.stem}.json"'
     (examples / "test_kept.py").write_text((examples / "test_counter.py").read_text().replace("seeds=200", pinned))
-    assert digest(pytester.runpytest("test_kept.py")) == digest(found)
+    assert digest(pytester.runpytest("test_kept.py", "-o", "quorate_confirm=false")) == digest(found)
 
 
 def test_old_kazoo_runs_too(pytester, examples, old_kazoo):
     result = pytester.runpytest_subprocess("-k", "correct", "--quorate-seeds=3", "-W", "error::pytest.PytestWarning")
-    result.assert_outcomes(passed=2, deselected=3)
+    result.assert_outcomes(passed=3, deselected=4)
 
 
 def test_each_seed_has_fresh_fixtures_and_only_the_reported_run_has_output(run):
@@ -123,19 +124,21 @@ def test_an_assertion_outside_the_test_function_fails_the_test(run, start):
 @pytest.mark.parametrize(
     ("statement", "message"),
     [
-        ("threading.Thread(target=print).start()", "a real thread would not replay*sim.spawn*"),
+        ("multiprocessing.pool.ThreadPool(1)", "multiprocessing and ProcessPoolExecutor are not simulated*"),
+        ("asyncio.new_event_loop()", "asyncio is not simulated*"),
+        ("select.select([], [], [], 1)", "select.select() would wait in real time*"),
+        ("sim.client().command(b'mntr')", "the four-letter word mntr is not simulated*"),
         ("socket.socket()", "a real socket would not replay*"),
         ("sim.client(use_ssl=True)", "the simulator has no TLS*"),
         ("sim.client(handler=object())", "object is not simulated*"),
         ("while True: time.time()", "simulated time has stood still for 0.3 s*"),
-        ("REAL.acquire(); REAL.acquire()", "simulated time has stood still for 0.3 s*"),
+        ("os.read(os.pipe()[0], 1)", "simulated time has stood still for 0.3 s*"),
     ],
-    ids=["thread", "socket", "tls", "handler", "loop", "lock"],
+    ids=["pool", "asyncio", "select", "word", "socket", "tls", "handler", "loop", "pipe"],
 )
 def test_what_is_not_simulated_is_reported_as_such(run, pytester, statement, message):
     source = f"""
-        import socket, threading, time
-        REAL = threading.Lock()
+        import asyncio, multiprocessing.pool, os, select, socket, time
 
         def test_it(sim):
             try:
@@ -179,15 +182,79 @@ def test_a_test_that_meets_no_fault_gets_a_warning(run):
     result.stdout.fnmatch_lines(["*NoFaultWarning: no fault had an effect*"])
 
 
+def test_faults_do_not_count_for_a_test_that_never_connects(run):
+    result = run("def test_it(sim): sim.sleep(15)", "--quorate-seeds=4..5")
+    result.stdout.fnmatch_lines(["*NoFaultWarning: *has not opened a connection", "*1 seed passed with 0 faults*"])
+
+
+def test_a_client_that_outlives_its_run_is_named(run):
+    result = run("""
+        import functools
+        from kazoo.client import KazooClient
+
+        @functools.cache
+        def connection():
+            zk = KazooClient()
+            zk.start()
+            return zk
+
+        @pytest.mark.quorate(faults=False)
+        def test_it(sim): connection().ensure_path("/a")
+    """)
+    result.assert_outcomes(failed=1)
+    result.stdout.fnmatch_lines(["E *NotSimulated: the KazooClient from test_app.py:8 has outlived its run*"])
+    assert "The application failed" not in result.stdout.str()
+
+
+def test_a_failure_that_a_new_process_does_not_have_gets_no_replay(run, pytester):
+    source = """
+        runs = []
+
+        @pytest.mark.quorate(faults=False)
+        def test_it(sim):
+            runs.append(1)
+            assert len(runs) == 1
+    """
+    result = run(source, confirm=True)
+    result.assert_outcomes(failed=1)
+    result.stdout.fnmatch_lines(["Seed 1 failed*", "The failure did not recur in a new process*", "*outlives a run*"])
+    assert "The application failed" not in result.stdout.str() and "--quorate-replay" not in result.stdout.str()
+    assert not list(pytester.path.glob("quorate-failures/*.html"))
+
+
+def test_a_replay_has_the_options_of_the_project(run, pytester):
+    pytester.makeini("[pytest]\naddopts = --quorate-seeds=1")
+    pytester.makeconftest("def pytest_addoption(parser): parser.addoption('--mode')")
+    source = """
+        @pytest.mark.quorate(faults=False)
+        def test_it(sim, pytestconfig): assert pytestconfig.option.mode != "broken"
+    """
+    result = run(source, "--mode", "broken", "-k", "it", confirm=True)
+    result.stdout.fnmatch_lines(["It fails without any fault.*", "  replay *cacheprovider --mode broken --quorate-re*"])
+    assert "new process" not in result.stdout.str()
+
+
+@pytest.mark.parametrize(
+    ("test", "symptom"),
+    [("test_counter", "assert 31 == 30"), ("test_one_client_holds_the_lock", "two clients hold the lock")],
+)
+def test_a_failure_that_version_0_2_has_saved_replays(pytester, examples, test, symptom):
+    (file,) = Path(__file__).parent.glob(f"saved-0.2/{test}-*.json")
+    result = pytester.runpytest(f"--quorate-replay={file}")
+    result.assert_outcomes(failed=1, deselected=6)
+    assert symptom in result.stdout.str()
+
+
 def test_randomness_follows_the_seed_and_is_real_again_afterwards(run, pytester):
     source = """
         import os, random, secrets, threading, time
-        from uuid import uuid4
+        from uuid import uuid1, uuid4
         REAL = (time.time, os.urandom, threading.Lock, threading.Thread.start)
 
         @pytest.mark.quorate(seeds=[7, 8, 7], faults=False)
         def test_it(sim):
             sim.client().create(f"/{uuid4()}-{random.random()}-{secrets.token_hex()}-{time.time()}")
+            sim.note(f"{uuid1()} {random.Random().random()}")
 
         def test_afterwards():
             assert (time.time, os.urandom, threading.Lock, threading.Thread.start) == REAL
@@ -235,6 +302,7 @@ def test_an_own_fixture_named_sim_is_left_alone(run):
 
 
 def test_parallel_workers_report_failures_and_summaries(pytester, examples):
-    result = pytester.runpytest_subprocess("-n", "1", "-k", "counter or (every and correct)", "--quorate-seeds=10")
+    result = pytester.runpytest_subprocess("-n", "1", "-k", "counter or (gets and correct)", "--quorate-seeds=10")
     result.assert_outcomes(passed=1, failed=1)
     result.stdout.fnmatch_lines(["  replay    pytest test_counter.py::test_counter *", "*: 10 seeds passed with *"])
+    assert "new process" not in result.stdout.str()

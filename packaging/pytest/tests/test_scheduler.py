@@ -1,28 +1,12 @@
 import contextlib
-import math
 import queue
 import threading
 import time
 
 import pytest
+from scheduling import scheduled
 
-from pytest_quorate import stdlib
-from pytest_quorate.errors import Abort, Stuck
-from pytest_quorate.scheduler import Scheduler
-
-
-@contextlib.contextmanager
-def scheduled(seed=0):
-    """A scheduler without a simulator: time jumps to the next timeout."""
-
-    def advance(until_us):
-        if until_us == math.inf:
-            raise Stuck("nothing can happen")
-        scheduler.now_us = until_us
-
-    scheduler = Scheduler(seed, advance)
-    with stdlib.patched(stdlib.patches(), seed), contextlib.closing(scheduler):
-        yield scheduler
+from pytest_quorate.errors import Abort
 
 
 def order_of_tasks(seed):

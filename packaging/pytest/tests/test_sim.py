@@ -1,8 +1,11 @@
 """What a test sees inside the simulation."""
 
+import datetime
 import os
+import socket
 import threading
 import time
+import types
 from time import monotonic, sleep
 
 import pytest
@@ -16,6 +19,12 @@ from pytest_quorate import FaultError
 pytestmark = [pytest.mark.quorate(seeds=2, faults=False), pytest.mark.filterwarnings("error")]
 
 RETRY_FROM_BEFORE_THE_RUN = KazooRetry(max_tries=-1)
+CLIENT_FROM_BEFORE_THE_RUN = KazooClient(connection_retry={"max_tries": -1})
+
+
+@pytest.fixture(scope="module")
+def module_lock():
+    return types.SimpleNamespace(lock=threading.RLock())
 
 
 @pytest.fixture
@@ -53,6 +62,42 @@ def test_a_client_that_the_application_creates_is_simulated(zk, options):
     own.create("/own", b"data")
     zk.sync("/own")
     assert zk.get("/own")[0] == b"data"
+
+
+def test_a_subclass_of_the_handler_keeps_its_methods(sim):
+    calls = []
+
+    class Tuned(SequentialThreadingHandler):
+        def create_connection(self, *args, **options):
+            calls.append("connect")
+            connection = super().create_connection(*args, **{**options, "timeout": 1})
+            connection.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+            return connection
+
+    assert sim.client(handler=Tuned(), connection_retry=KazooRetry(sleep_func=time.sleep)).create("/a")
+    assert calls == ["connect"]
+
+
+def test_a_client_from_before_the_run_can_start_in_it():
+    CLIENT_FROM_BEFORE_THE_RUN.start()
+    assert CLIENT_FROM_BEFORE_THE_RUN.create("/a")
+    CLIENT_FROM_BEFORE_THE_RUN.stop()
+    CLIENT_FROM_BEFORE_THE_RUN.close()
+
+
+def test_a_lease_expires_and_the_servers_have_a_version(sim, zk):
+    def lease(name):
+        return zk.NonBlockingLease("/lease", datetime.timedelta(seconds=3), identifier=name)
+
+    assert lease("a") and not lease("b")
+    sim.sleep(4)
+    assert lease("b")
+    assert zk.server_version() >= (3, 9) and zk.command() == "imok"
+
+
+def test_the_lock_of_a_wider_fixture_is_simulated(sim, module_lock):
+    with module_lock.lock:
+        assert not sim.spawn(module_lock.lock.acquire, timeout=1).result()
 
 
 def test_a_watcher_can_set_a_threading_event(sim, zk):

@@ -13,7 +13,7 @@ import pytest
 from _pytest.runner import runtestprotocol
 
 from . import stacks
-from .errors import Abort, NotSimulated, SimulatorError, Stuck
+from .errors import Abort, NotSimulated, Rehearsed, SimulatorError, Stuck
 from .run import Run
 from .simulator import Message
 
@@ -85,7 +85,7 @@ class Attempt:
         """Makes the first error of any task the result of this phase, and drops those that follow from it."""
         if self.run is None:
             return
-        if call.excinfo is not None:
+        if call.excinfo is not None and not call.excinfo.errisinstance(Rehearsed):
             self.run.scheduler.fail(call.excinfo.value)
         if isinstance(self.error, KeyboardInterrupt | pytest.exit.Exception):
             raise self.error

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import contextlib
+import dataclasses
 import functools
 import os
 import re
-import shlex
 import sys
 import zlib
 from collections.abc import Callable
@@ -15,7 +15,7 @@ from time import monotonic
 
 import pytest
 
-from . import report, settings, stdlib
+from . import captured, faults, replay, report, settings, stdlib
 from .attempt import Attempt
 from .errors import NoFaultWarning, NondeterminismWarning, SimulatorError
 from .run import Run
@@ -39,8 +39,12 @@ class Campaign:
         self._settings = options
         self._simulator = Simulator(functools.partial(settings.program, item.config))
         self._began = monotonic()
-        self._patches: list[stdlib.Patch] = []
-        self._patched_modules = 0
+        self._references: list[captured.Reference] = []
+        self._searched_modules = 0
+        #: Whether the setup takes simulated time. That is assumed until a rehearsal has shown otherwise.
+        self._must_rehearse = bool(options.kinds) and options.faults_from != "fixtures"
+        #: How long the faults of the current seed wait for the setup. None means that they never begin.
+        self._delay_us: int | None = 0
         self._latest: Attempt
 
     def execute(self) -> list[pytest.TestReport]:
@@ -55,10 +59,10 @@ class Campaign:
             self._simulator.close()
 
     def _search(self) -> Attempt:
-        first, faults, passed = None, 0, 0
+        first, met, passed, has_connected, has_set_up = None, 0, 0, False, False
         for seed in self._settings.seeds:
             self._show_progress(f"{report.count(passed, 'seed')} passed")
-            attempt = self._judge(self._start(seed))
+            attempt = self._try(seed)
             if not attempt.finished or self._config.getoption("setuponly", False):
                 if attempt.run is not None and any(entry.failed for entry in attempt.reports):
                     report.append(attempt.reports, f"This happened with seed {attempt.run.seed}.")
@@ -66,22 +70,53 @@ class Campaign:
             self._write_digest(attempt)
             if attempt.finished["verdict"] != "passed":
                 return self._explain(attempt, seed, passed)
-            first = first or attempt
-            faults += attempt.finished["faults"]
+            assert attempt.run is not None
+            if first is None:
+                first, repeat = attempt, self._start(seed)
+            # The simulator also counts the faults on servers that no client has used.
+            met += attempt.run.processes.kills + (attempt.finished["faults"] if attempt.run.network.was_used else 0)
+            has_connected |= attempt.run.network.was_used
+            has_set_up |= attempt.run.setup_ended_us is not None
             passed += 1
         assert first is not None
-        met = report.count(faults, "fault")
-        self.summary = f"{report.count(passed, 'seed')} passed with {met} in {monotonic() - self._began:.1f} s"
+        took_s = monotonic() - self._began
+        self.summary = f"{report.count(passed, 'seed')} passed with {report.count(met, 'fault')} in {took_s:.1f} s"
         if self._config.getoption("quorate_replay"):
             self.summary += f"; digest {attempt.finished['digest']}"
             return attempt
-        second = self._judge(self._start(self._settings.seeds[0]), is_quiet=True)
+        second = self._judge(repeat, is_quiet=True)
         if not second.finished:
             return second
         if difference := report.difference(first, second):
             self._warn(attempt, NondeterminismWarning(difference))
-        if faults == 0 and self._settings.start.get("faults", True):
-            self._warn(attempt, NoFaultWarning("no fault had an effect; give the test more seeds, or more to do"))
+        if met == 0 and (self._settings.start.get("faults", True) or self._settings.crashes):
+            advice = "give the test more seeds, or more to do"
+            if not has_connected:
+                advice = "the test has not opened a connection"
+            elif not has_set_up:
+                advice = "the test has not called sim.start_faults()"
+            self._warn(attempt, NoFaultWarning(f"no fault had an effect; {advice}"))
+        return attempt
+
+    def _try(self, seed: int | None) -> Attempt:
+        """Runs a seed. If the setup takes time, a rehearsal first shows how long the faults must wait."""
+        if self._must_rehearse:
+            quiet = self._settings.start | {"seed": seed, "faults": False}
+            rehearsal = self._attempt(lambda: self._simulator.ask("start", "started", **quiet), True, is_rehearsal=True)
+            run = rehearsal.run
+            if run is None or (run.setup_ended_us is None and not rehearsal.can_be_judged):
+                return rehearsal
+            if isinstance(rehearsal.error, SimulatorError):
+                return rehearsal
+            self._finish(rehearsal, "finished")
+            self._delay_us = None if run.setup_ended_us is None else run.setup_ended_us - run.started_us
+            self._must_rehearse = self._delay_us != 0
+            return self._judge(self._start(seed))
+        attempt = self._judge(self._start(seed))
+        run = attempt.run
+        if run and attempt.finished and self._settings.kinds and run.setup_ended_us != run.started_us:
+            self._must_rehearse = True
+            return self._try(seed)
         return attempt
 
     def _explain(self, failed: Attempt, seed: int | None, passed: int) -> Attempt:
@@ -107,7 +142,7 @@ class Campaign:
             if isinstance(smallest, Attempt):
                 return smallest
             self._simulator.ask("save", "saved", file=file)
-            command = self._replay_command(file)
+            command = replay.command(self._item, self._shown(self._item.path), self._shown(file))
             final = self._judge(
                 lambda: self._simulator.ask("start", "started", file=file, diagram=diagram, command=command)
             )
@@ -116,11 +151,35 @@ class Campaign:
         if final.finished.get("digest") != smallest["digest"] or final.finished["verdict"] == "passed":
             return self._tell(failed, heading, f"The minimised run does not repeat. {report.CAUSES}")
         sizes = f"{report.count(failed.finished['listed_faults'], 'fault')} to {smallest['listed_faults']}"
-        return self._tell(
-            final,
-            f"{heading} Minimised from {sizes} in {report.count(smallest['runs'], 'run')}.",
-            f"  scenario  {self._shown(file)}\n  diagram   {self._shown(diagram)}\n  replay    {command}",
-        )
+        lines = [f"  scenario  {self._shown(file)}", f"  diagram   {self._shown(diagram)}", f"  replay    {command}"]
+        if self._config.getini("quorate_confirm"):
+            self._show_progress("replaying in a new process")
+            has_passed, remark = replay.confirm(self._config, command, final.finished["digest"])
+            if has_passed:
+                # The diagram shows the command.
+                diagram.unlink()
+                return self._tell(failed, heading, f"{lines[0]}\n{report.CAUSES}", report.UNCONFIRMED)
+            lines.append(remark)
+        lines.insert(0, self._blame(final, file))
+        heading += f" Minimised from {sizes} in {report.count(smallest['runs'], 'run')}."
+        return self._tell(final, heading, "\n".join(filter(None, lines)))
+
+    def _blame(self, final: Attempt, file: Path) -> str:
+        """Says if the failure needs no fault. The minimiser has tried to remove all faults but the crashes."""
+        assert final.run is not None
+        if final.finished["verdict"] != "application-failed":
+            return ""
+        needs_faults = final.finished["listed_faults"] or final.run.has_injected
+        if final.run.processes.crashes:
+            options = self._settings
+            self._settings = dataclasses.replace(options, crashes=0)
+            control = self._judge(lambda: self._simulator.ask("start", "started", file=file), is_quiet=True)
+            self._settings = options
+            if not (control.failure and final.failure and control.failure["kind"] == final.failure["kind"]):
+                return "The failure needs the crash of a client."
+            if needs_faults:
+                return "The failure does not need the crash of a client."
+        return "" if needs_faults else report.WITHOUT_FAULTS
 
     def _minimise(self) -> Message | Attempt:
         """Plays the simulator's candidates. Returns its result, or the attempt that has ended the test."""
@@ -135,7 +194,13 @@ class Campaign:
 
     def _start(self, seed: int | None) -> Callable[[], Message]:
         fields = self._settings.start | ({} if seed is None else {"seed": seed})
-        return lambda: self._simulator.ask("start", "started", **fields)
+        kinds, delay_us = self._settings.kinds, self._delay_us
+
+        def start() -> Message:
+            chosen = {"scenario": faults.scenario(self._simulator, fields, kinds, delay_us)} if kinds else fields
+            return self._simulator.ask("start", "started", **chosen)
+
+        return start
 
     def _judge(self, start: Callable[[], Message], is_quiet: bool = False) -> Attempt:
         attempt = self._attempt(start, is_quiet)
@@ -143,13 +208,15 @@ class Campaign:
             attempt.finished = self._finish(attempt, "finished")
         return attempt
 
-    def _attempt(self, start: Callable[[], Message], is_quiet: bool) -> Attempt:
+    def _attempt(self, start: Callable[[], Message], is_quiet: bool, is_rehearsal: bool = False) -> Attempt:
         def begin(resources: contextlib.ExitStack) -> Run:
-            # An import may have bound more names to the real clock.
-            if self._patched_modules != len(sys.modules):
-                self._patches, self._patched_modules = stdlib.patches(), len(sys.modules)
-            run = Run(self._simulator, start(), self._settings.timeout_s)
-            resources.enter_context(run.active(self._patches, settings.block_timeout_s(self._config)))
+            # An import may have stored more clocks and locks. Fixtures of wider scopes have been set up by now.
+            if self._searched_modules != len(sys.modules):
+                roots = [getattr(self._item, name, None) for name in ("funcargs", "instance")]
+                roots.append(getattr(getattr(self._item, "callspec", None), "params", None))
+                self._references, self._searched_modules = stdlib.patches(roots), len(sys.modules)
+            run = Run(self._simulator, start(), self._settings, is_rehearsal)
+            resources.enter_context(run.active(self._references, settings.block_timeout_s(self._config)))
             return run
 
         self._latest = Attempt(self._item, begin, is_quiet)
@@ -159,8 +226,8 @@ class Campaign:
     def _finish(self, attempt: Attempt, *replies: str) -> Message:
         return self._simulator.ask("finish", *replies, **({"failure": attempt.failure} if attempt.failure else {}))
 
-    def _tell(self, attempt: Attempt, heading: str, ending: str = "") -> Attempt:
-        text = f"{heading}\n{report.story(attempt)}\n{ending}".rstrip()
+    def _tell(self, attempt: Attempt, heading: str, ending: str = "", verdict: str | None = None) -> Attempt:
+        text = f"{heading}\n{report.story(attempt, verdict)}\n{ending}".rstrip()
         # An exception that a fault of Quorate has caused would blame the application.
         is_own = attempt.finished["verdict"] == "application-failed"
         (report.append if is_own else report.replace)(attempt.reports, text)
@@ -193,10 +260,3 @@ class Campaign:
     def _shown(self, file: Path) -> str:
         here = self._config.invocation_params.dir
         return os.fspath(file.relative_to(here) if file.is_relative_to(here) else file)
-
-    def _replay_command(self, file: Path) -> str:
-        test = f"{self._shown(self._item.path)}::{self._item.nodeid.partition('::')[2]}"
-        words = ["pytest", test, f"--quorate-replay={self._shown(file)}"]
-        if program := self._config.getoption("quorate_bin"):
-            words.append(f"--quorate-bin={program}")
-        return shlex.join(words)

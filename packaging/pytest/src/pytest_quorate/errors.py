@@ -12,11 +12,15 @@ class Stuck(Abort):
 
 
 class NotSimulated(Abort):
-    """The application has used something that the simulator does not control, such as a thread or a socket."""
+    """The application has used something that the simulator does not control, such as a socket."""
 
 
 class SimulatorError(Abort):
     """The simulator has refused a request, or has ended. This says nothing about the application."""
+
+
+class Rehearsed(BaseException):
+    """Skips the rest of a test that has only run to show when its setup ends."""
 
 
 class FaultError(Exception):

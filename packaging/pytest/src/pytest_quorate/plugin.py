@@ -37,17 +37,24 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         "real seconds for which a task may keep simulated time from passing; 0 means no limit (default: 20)",
         default="20",
     )
+    parser.addini(
+        "quorate_confirm",
+        "replay each failure in a new process before reporting it (default: true)",
+        type="bool",
+        default=True,
+    )
 
 
 def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line(
         "markers",
-        "quorate(seeds=100, servers=3, clients=3, duration=15, session_timeout=4, faults=True, timeout=60,"
-        " scenario=FILE): run the test in Quorate's simulator, once for each seed",
+        "quorate(seeds=100, servers=3, clients=3, duration=15, session_timeout=4, faults=True, faults_from='test',"
+        " crashes=0, timeout=60, scenario=FILE): run the test in Quorate's simulator, once for each seed",
     )
     settings.block_timeout_s(config)
     if replay := config.getoption("quorate_replay"):
-        if config.getoption("quorate_seeds"):
+        # A project's `addopts` must not keep its failures from being replayed.
+        if any(str(word).startswith("--quorate-seeds") for word in config.invocation_params.args):
             raise pytest.UsageError("--quorate-replay uses the seed of its file; remove --quorate-seeds")
         if not Path(replay).is_file():
             raise pytest.UsageError(f"--quorate-replay: {replay} is not a file")
@@ -94,6 +101,14 @@ def pytest_runtest_protocol(item: pytest.Item, nextitem: pytest.Item | None) -> 
         item.ihook.pytest_runtest_logreport(report=report)
     item.ihook.pytest_runtest_logfinish(nodeid=item.nodeid, location=item.location)
     return True
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_call(item: pytest.Item) -> None:
+    current = item.stash.get(attempt.CURRENT, None)
+    if current is not None and current.run is not None:
+        current.run.is_in_test = True
+        current.run.reach("test", may_skip_the_rest=True)
 
 
 @pytest.hookimpl(wrapper=True, tryfirst=True)

@@ -15,8 +15,12 @@ HEADINGS = {
     "inconclusive": "The scenario's faults left the ensemble no way to recover, so the application was not judged.",
 }
 CAUSES = (
-    "Usual causes are state that outlives a run, datetime.now(), an unseeded random.Random(), a path from tmp_path, "
-    "and the order of a set of objects."
+    "Usual causes are state that outlives a run, such as a global, a path from tmp_path, os.getpid(), and the order "
+    "of a set, which for strings depends on PYTHONHASHSEED."
+)
+UNCONFIRMED = "The failure did not recur in a new process, so no fault is blamed and there is no replay."
+WITHOUT_FAULTS = (
+    "It fails without any fault. If the test passes on real servers, it uses something that is not simulated."
 )
 
 
@@ -24,18 +28,18 @@ def count(number: int, noun: str) -> str:
     return f"{number} {noun}{'' if number == 1 else 's'}"
 
 
-def story(attempt: Attempt) -> str:
+def story(attempt: Attempt, verdict: str | None = None) -> str:
     """Says who failed, and what happened in the run."""
     assert attempt.run is not None
     finished = attempt.finished
-    lines = [HEADINGS[finished["verdict"]]]
+    lines = [verdict or HEADINGS[finished["verdict"]]]
     if violation := finished["violation"]:
         lines.append(f"  {violation['invariant']}: {violation['text']}")
     elif attempt.error is None:
         lines.append(f"  {finished['failure']['text']}")
     lines.append(finished["story"].rstrip())
-    notes = attempt.run.notes[-NOTES_MAX:]
-    lines += [f"  {'' if index else 'notes':<10}{note}" for index, note in enumerate(notes)]
+    for label, entries in (("clients", attempt.run.processes.history), ("notes", attempt.run.notes)):
+        lines += [f"  {'' if index else label:<10}{entry}" for index, entry in enumerate(entries[-NOTES_MAX:])]
     lines.append(f"  digest    {finished['digest']}")
     return "\n".join(lines)
 

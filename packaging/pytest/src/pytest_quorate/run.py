@@ -4,47 +4,71 @@ from __future__ import annotations
 
 import contextlib
 import itertools
+import logging
 import math
 import os
 from collections.abc import Iterator
 
 import pytest
 
-from . import handler, stacks, stdlib, watchdog
-from .errors import FaultError, Stuck
+from . import captured, handler, stacks, stdlib, watchdog
+from .errors import FaultError, Rehearsed, Stuck
 from .network import Action, Network
+from .processes import Processes
 from .scheduler import Scheduler
+from .settings import Settings
 from .simulator import Message, Simulator
 
 
 class Run:
-    """Passes time and events between the simulator and the tasks. `started` is the simulator's first message."""
+    """Passes time and events between the simulator and the tasks. `started` is the simulator's first message.
 
-    def __init__(self, simulator: Simulator, started: Message, timeout_s: float) -> None:
+    A rehearsal has no faults, and only shows when the test's setup ends.
+    """
+
+    def __init__(self, simulator: Simulator, started: Message, settings: Settings, is_rehearsal: bool) -> None:
         self.seed = int(started["seed"], 16)
         self.clients: int = started["clients"]
         self.is_healed = False
+        self.is_in_test = False
+        self.has_injected = False
         self.notes: list[str] = []
+        self.started_us: int = started["now_us"]
+        self.setup_ended_us: int | None = None
+        self.faults_from = settings.faults_from
         self.scheduler = Scheduler(self.seed, self._advance)
         self.scheduler.now_us = started["now_us"]
         self.network = Network(self.scheduler, simulator, started["servers"], self.seed)
+        self.processes = Processes(self.scheduler, self.network, self.seed, lambda: self.is_healed)
         self._simulator = simulator
-        self._timeout_s = timeout_s
-        self._deadline_us: int = started["heal_us"] + round(timeout_s * 1e6)
+        self._crashes = 0 if is_rehearsal else settings.crashes
+        self._is_rehearsal = is_rehearsal
+        self._timeout_s = settings.timeout_s
+        self._deadline_us: int = started["heal_us"] + round(self._timeout_s * 1e6)
         self._hosts = itertools.cycle(range(1, self.clients + 1))
 
     @contextlib.contextmanager
-    def active(self, patches: list[stdlib.Patch], block_timeout_s: float) -> Iterator[None]:
+    def active(self, references: list[captured.Reference], block_timeout_s: float) -> Iterator[None]:
         """Puts the calling code into the simulation, and unwinds all tasks afterwards."""
-        patches = patches + handler.patches(self.scheduler, self._new_handler)
         with (
             pytest.MonkeyPatch.context() as environment,
-            stdlib.patched(patches, self.seed),
+            stdlib.patched(references, self.seed, handler.patches(self.scheduler, self.network, self.next_host)),
             watchdog.watch(self.scheduler, self._simulator, block_timeout_s),
-            contextlib.closing(self.scheduler),
+            contextlib.ExitStack() as ending,
         ):
+            ending.callback(self._unwind)
             environment.setitem(os.environ, "QUORATE_CONNECT", self.network.hosts)
+            self.reach("fixtures")
             yield
+
+    def reach(self, point: str, may_skip_the_rest: bool = False) -> None:
+        """Ends the setup, if the marker's `faults_from` names this point."""
+        if point == self.faults_from and self.setup_ended_us is None:
+            self.setup_ended_us = self.scheduler.now_us
+            self.processes.allow_crashes(self._crashes)
+        is_over = self._is_rehearsal and self.setup_ended_us is not None
+        if is_over and may_skip_the_rest and self.scheduler.current is self.scheduler.main:
+            raise Rehearsed
 
     def next_host(self) -> int:
         """Returns the calling task's client or, for the test itself, each client in turn."""
@@ -59,6 +83,9 @@ class Run:
     def inject(self, fault: Message) -> None:
         if self.is_healed or self.scheduler.has_ended:
             raise FaultError("the faults have ended; inject before sim.heal() or sim.run(), or raise `duration`")
+        self.has_injected = True
+        if self.processes.inject(fault, self.clients):
+            return
         self.network.actions.append(Action(self.scheduler.now_us, f"the test injected {fault}"))
         if not self._simulator.ask("inject", "injected", fault=fault)["hit"]:
             raise FaultError(f"{fault} selects no server or client now")
@@ -67,8 +94,14 @@ class Run:
         self.network.act("the test ended the faults", "heal")
         self.scheduler.wait(lambda: self.is_healed)
 
-    def _new_handler(self) -> handler.Handler:
-        return handler.Handler(self.scheduler, self.network, self.next_host())
+    def _unwind(self) -> None:
+        # Pools and applications log the exception that cancels their tasks.
+        level = logging.root.manager.disable
+        logging.disable()
+        try:
+            self.scheduler.close()
+        finally:
+            logging.disable(level)
 
     def _advance(self, until_us: float) -> None:
         if self.scheduler.now_us >= self._deadline_us:

@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
+import itertools
 import math
 import random
-import threading
+from _thread import get_ident
 from collections.abc import Callable
 from types import FrameType
 from typing import Any, ClassVar, Generic, NoReturn, TypeVar
 
 from greenlet import GreenletExit, getcurrent, greenlet
 
-from .errors import Abort
+from .errors import Abort, FaultError
 
 T = TypeVar("T")
 
@@ -30,27 +31,33 @@ def _always() -> bool:
 class Task(Generic[T]):
     """What a thread is outside the simulation. An exception that ends a task fails the test."""
 
-    def __init__(self, scheduler: Scheduler, name: str, host: int | None, stack: greenlet) -> None:
+    def __init__(self, scheduler: Scheduler, name: str, host: int | None, process: Task[Any] | None) -> None:
         self.name = name
         #: The number of the client whose pauses stop this task.
         self.host = host
+        #: The first task of this task's process. It is None in the test's own process, which cannot be killed.
+        self.process = process
         self._scheduler = scheduler
-        self._stack = stack
+        self._stack = getcurrent()
+        self._ident = get_ident()
+        self._is_alive = True
         self._condition: Callable[[], object] = _always
         self._deadline_us: float = math.inf
         self._cancellations = 0
         self._result: T
 
     def is_alive(self) -> bool:
-        return not self._stack.dead
+        return self._is_alive
 
     def join(self, timeout: float | None = None) -> None:
         """Waits until the task has ended, or for `timeout` simulated seconds."""
-        self._scheduler.wait(lambda: self._stack.dead, timeout)
+        self._scheduler.wait(lambda: not self._is_alive, timeout)
 
     def result(self) -> T:
         """Waits until the task has ended, and returns what its function returned."""
         self.join()
+        if not hasattr(self, "_result"):
+            raise FaultError(f"{self.name} has no result, because it was killed; `for_` starts it again")
         return self._result
 
 
@@ -67,17 +74,19 @@ class Scheduler:
     def running(cls) -> Scheduler | None:
         """Returns the scheduler of the calling thread. Other threads, such as a debugger's, are not simulated."""
         scheduler = cls._running
-        return scheduler if scheduler is not None and scheduler._thread == threading.get_ident() else None
+        return scheduler if scheduler is not None and scheduler._thread == get_ident() else None
 
     def __init__(self, seed: int, advance: Callable[[float], None]) -> None:
         self.now_us = 0
         self.paused: set[int] = set()
         #: What has ended the run. From then on, every wait raises.
         self.error: BaseException | None = None
-        self._thread = threading.get_ident()
-        self.main: Task[None] = Task(self, "the test", None, getcurrent())
+        self._thread = get_ident()
+        self.main: Task[None] = Task(self, "the test", None, None)
         self.current: Task[Any] = self.main
         self._tasks: list[Task[Any]] = [self.main]
+        self._killed: list[tuple[Task[Any], greenlet]] = []
+        self._idents = itertools.count(1)
         self._random = random.Random(seed)
         self._advance = advance
         self._hub = greenlet(self._loop)
@@ -88,7 +97,20 @@ class Scheduler:
     def has_ended(self) -> bool:
         return self._closed or self.error is not None
 
-    def spawn(self, function: Callable[[], T], name: str, host: int | None) -> Task[T]:
+    @property
+    def tasks(self) -> list[Task[Any]]:
+        return list(self._tasks)
+
+    def spawn(
+        self, function: Callable[[], T], name: str, host: int | None, process: Task[Any] | None = None
+    ) -> Task[T]:
+        task: Task[T] = Task(self, name, host, process)
+        self.start(task, function)
+        return task
+
+    def start(self, task: Task[T], function: Callable[[], T]) -> None:
+        """Gives a new or a killed task a stack on which it calls the function."""
+
         def body() -> None:
             __tracebackhide__ = True
             try:
@@ -96,12 +118,29 @@ class Scheduler:
             except BaseException as error:
                 if not self._closed:
                     self.fail(error)
-            self._tasks.remove(task)
+            task._is_alive = False
+            if not self._closed:
+                self._tasks.remove(task)
 
-        task: Task[T] = Task(self, name, host, greenlet(body, self._hub))
+        task._stack, task._ident, task._is_alive = greenlet(body, self._hub), next(self._idents), True
+        task._condition, task._deadline_us = _always, math.inf
         if not self._closed:
             self._tasks.append(task)
-        return task
+
+    def kill(self, process: Task[Any]) -> None:
+        """Stops the tasks of a process where they wait, so that no `finally` runs before the run has ended.
+
+        A caller that belongs to the process must call `stop_if_killed` next.
+        """
+        for task in self.tasks:
+            if task.process is process:
+                task._is_alive = False
+                self._tasks.remove(task)
+                self._killed.append((task, task._stack))
+
+    def stop_if_killed(self) -> None:
+        if any(stack is getcurrent() for _, stack in self._killed):
+            self._hub.switch()
 
     def wait(self, condition: Callable[[], object], timeout: float | None = None) -> bool:
         """Lets other tasks run until the condition holds, or for `timeout` seconds. Returns whether it holds."""
@@ -118,7 +157,7 @@ class Scheduler:
         if self._closed and task is not self.main:
             task._cancellations += 1
             if task._cancellations > CANCELLATIONS_MAX:
-                _abandoned.append(task._stack)
+                _abandoned.append(getcurrent())
                 self.main._stack.switch()
             raise GreenletExit
         if self.has_ended:
@@ -150,13 +189,15 @@ class Scheduler:
     def close(self) -> None:
         """Unwinds all tasks but the first, which must be the caller."""
         self._closed = True
-        for task in self._tasks[1:]:
-            if task._stack:
+        for task, stack in [(task, task._stack) for task in self._tasks[1:]] + self._killed:
+            if stack:
                 self.current = task
-                task._stack.parent = self.main._stack
-                task._stack.throw()
+                stack.parent = self.main._stack
+                stack.throw()
+            task._is_alive = False
         self.current = self.main
         self._tasks.clear()
+        self._killed.clear()
         self._hub.throw()
         Scheduler._running = None
 

@@ -13,13 +13,18 @@ from dataclasses import dataclass
 
 import pytest
 
+from . import faults
 from .errors import SimulatorError
 from .simulator import Message
 
 SEEDS = 100
 SEED_END = 2**64
 TIMEOUT_S = 60.0
-KEYS = ("seeds", "servers", "clients", "duration", "session_timeout", "faults", "timeout", "scenario")
+FAULTS_FROM = ("test", "fixtures", "start_faults")
+KEYS = (
+    *("seeds", "servers", "clients", "duration", "session_timeout"),
+    *("faults", "faults_from", "crashes", "timeout", "scenario"),
+)
 
 
 @dataclass(frozen=True)
@@ -28,6 +33,11 @@ class Settings:
     seeds: Sequence[int | None]
     #: The fields of the simulator's `start`, without the seed.
     start: Message
+    #: The kinds of fault that a seed may inject. It is empty if there are none, or if a file lists the faults.
+    kinds: Sequence[str]
+    faults_from: str
+    #: The most times that a seed kills a client's process.
+    crashes: int
     timeout_s: float
 
 
@@ -71,11 +81,29 @@ def of_test(item: pytest.Item) -> Settings:
     timeout_s = _seconds("timeout", given.get("timeout", TIMEOUT_S))
     start = _start(item, given)
     seeds = _seeds(given.get("seeds", SEEDS))
+    kinds = _kinds(given.get("faults", True))
+    crashes = 0 if given.get("crashes", 0) == 0 else _count("crashes", given["crashes"])
+    faults_from = given.get("faults_from", FAULTS_FROM[0])
+    if faults_from not in FAULTS_FROM:
+        raise ValueError(f"faults_from must be one of {', '.join(map(repr, FAULTS_FROM))}, not {faults_from!r}")
+
+    chosen: Sequence[int | None] = item.config.getoption("quorate_seeds") or seeds
     if replay := item.config.getoption("quorate_replay"):
-        return Settings([None], {"file": item.config.invocation_params.dir / replay}, timeout_s)
-    if "scenario" in given and "seeds" not in given:
-        return Settings([None], start, timeout_s)
-    return Settings(item.config.getoption("quorate_seeds") or seeds, start, timeout_s)
+        chosen, start = [None], {"file": item.config.invocation_params.dir / replay}
+    elif "scenario" in given and "seeds" not in given:
+        chosen = [None]
+    return Settings(chosen, start, () if "file" in start else kinds, faults_from, crashes, timeout_s)
+
+
+def _kinds(value: object) -> Sequence[str]:
+    if isinstance(value, bool):
+        return faults.DEFAULT_KINDS if value else ()
+    if not isinstance(value, list | tuple | set):
+        raise ValueError("faults must be True or False, or a list of kinds such as ['drop-reply', 'kill']")
+    for kind in value:
+        if kind not in faults.KINDS:
+            raise ValueError(f"faults: seeds have no fault {kind!r}; choose from {', '.join(faults.KINDS)}")
+    return list(value)
 
 
 def _start(item: pytest.Item, given: Message) -> Message:
@@ -84,13 +112,11 @@ def _start(item: pytest.Item, given: Message) -> Message:
         if key in given:
             start[f"{key}_us"] = round(_seconds(key, given[key]) * 1e6)
     if "faults" in given:
-        if not isinstance(given["faults"], bool):
-            raise ValueError("faults must be True or False; list faults in a `scenario`, or call sim.fault()")
-        start["faults"] = given["faults"]
+        start["faults"] = bool(given["faults"])
     if "scenario" not in given:
         return start
     if start:
-        raise ValueError("a scenario file sets servers, timing and faults; keep only `seeds` and `timeout` with it")
+        raise ValueError("a scenario file sets servers, timing and faults; remove those arguments")
     if not isinstance(given["scenario"], str | os.PathLike):
         raise ValueError("scenario must be the path of a file, relative to the test's directory")
     return {"file": item.path.parent / given["scenario"]}

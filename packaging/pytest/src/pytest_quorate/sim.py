@@ -8,6 +8,7 @@ from typing import Any, ParamSpec, TypeVar
 
 from kazoo.client import KazooClient
 
+from .errors import FaultError
 from .handler import name_of
 from .run import Run
 from .scheduler import Task
@@ -57,15 +58,18 @@ class Sim:
             __tracebackhide__ = True
             return work(self.client(**options))
 
-        tasks = [self._scheduler.spawn(connect_and_work, name_of(work), host) for host in range(1, count + 1)]
+        self._run.reach("test")
+        tasks = [self._run.processes.start(connect_and_work, name_of(work), host) for host in range(1, count + 1)]
         results = [task.result() for task in tasks]
         self.heal()
         return results
 
     def spawn(self, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Task[T]:
-        """Starts a task on the caller's client or, if the test itself calls, on the next client."""
-        call = functools.partial(function, *args, **kwargs)
-        return self._scheduler.spawn(call, name_of(function), self._run.next_host())
+        """Starts a task in the caller's process or, if the test itself calls, a process on the next client."""
+        call, name, host = functools.partial(function, *args, **kwargs), name_of(function), self._run.next_host()
+        if process := self._scheduler.current.process:
+            return self._scheduler.spawn(call, name, host, process)
+        return self._run.processes.start(call, name, host)
 
     def sleep(self, seconds: float) -> None:
         """The same as `time.sleep` during the test."""
@@ -75,6 +79,13 @@ class Sim:
         """Polls the condition. If it never holds, the test fails as stuck."""
         while not condition():
             self.sleep(POLL_INTERVAL_S)
+
+    def start_faults(self) -> None:
+        """Ends the test's setup, during which the seed injects nothing. Only the first call counts."""
+        __tracebackhide__ = True
+        if self._run.faults_from != "start_faults":
+            raise FaultError('the faults do not wait for this call; add faults_from="start_faults" to the marker')
+        self._run.reach("start_faults", may_skip_the_rest=self._run.is_in_test)
 
     def fault(self, name: str, **fields: object) -> None:
         """Injects a fault of a scenario file now, such as `fault("kill", node="leader", for_="2s")`."""

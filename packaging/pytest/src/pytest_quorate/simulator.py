@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import json
+import re
 import subprocess
 import tempfile
 from collections.abc import Callable
@@ -26,6 +28,15 @@ class Simulator:
         self._process: subprocess.Popen[bytes] | None = None
         self._stderr: IO[bytes]
         self._resources = contextlib.ExitStack()
+
+    @functools.cached_property
+    def zookeeper_version(self) -> str:
+        """The version of ZooKeeper that the program's servers report."""
+        command = [self._program(), "--version"]
+        output = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True).stdout
+        if match := re.search(r"ZooKeeper ([\d.]+)", output):
+            return match[1]
+        raise SimulatorError(f"`{command[0]} --version` names no version of ZooKeeper: {output!r}", pytrace=False)
 
     def tell(self, do: str, **fields: object) -> None:
         """Queues a command that has no reply."""

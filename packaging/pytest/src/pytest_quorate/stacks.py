@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 import traceback
 from pathlib import Path
 from types import FrameType
@@ -35,6 +36,14 @@ def describe_tasks(scheduler: Scheduler) -> str:
         else:
             stacks.append(f"{title}:\n{''.join(traceback.StackSummary.extract(reversed(frames)).format())}\n")
     return "".join(stacks + loops)
+
+
+def caller() -> str:
+    """Returns the application's line that has led to this call."""
+    for frame, line in traceback.walk_stack(sys._getframe()):
+        if _package(frame) not in (*MACHINERY, *WAITS, "kazoo"):
+            return f"{Path(frame.f_code.co_filename).name}:{line}"
+    return "sim.run()"
 
 
 def origin(error: BaseException) -> str:

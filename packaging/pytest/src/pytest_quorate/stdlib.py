@@ -1,58 +1,39 @@
-"""Replaces the standard library's clocks, randomness, locks and host names during a run, and refuses real I/O.
-
-A replacement acts as the original outside a run, because a module that the test imports may keep a reference to it.
-"""
+"""Replaces the standard library's clocks, threads, randomness and host names during a run, and refuses real I/O."""
 
 from __future__ import annotations
 
+import _thread
+import asyncio
 import contextlib
-import functools
+import gc
+import importlib
 import os
 import random
+import select
 import socket
+import subprocess
 import sys
-import threading
+import tempfile
 import time
-from collections.abc import Callable, Iterator
-from types import ModuleType
-from typing import Any, NoReturn
+import uuid
+from collections.abc import Iterable, Iterator, Sequence
+from types import ModuleType, SimpleNamespace
+from typing import Any
 
 import pytest
 
-from . import locks
-from .errors import NotSimulated
+from . import captured, clocks, threads
+from .patching import Patch, refuse, simulate
 from .scheduler import Scheduler
-
-# The wall clock starts where that of the simulated servers does, at 2026-01-01T00:00:00Z.
-EPOCH_US = 1_767_225_600_000_000
-# These keep the real clock under the names that they have imported.
-TOOLS = ("_pytest", "pytest", "pluggy", "xdist", "execnet", "coverage", "pydev", "_pydev", "debugpy")
-# The parts of the standard library whose imported names matter: for timeouts, and for `SystemRandom` and `secrets`.
-SIMULATED_STDLIB = ("queue", "random", "sched", "threading")
-
-#: An object, the name of one of its attributes, and the value that the attribute has during a run.
-Patch = tuple[object, str, object]
 
 # Separate from `random`, so that an application which seeds that module still gets distinct UUIDs.
 _entropy = random.Random()
-
-
-def _simulated(real: Callable[..., Any], replacement: Callable[..., Any]) -> Callable[..., Any]:
-    @functools.wraps(real)
-    def dispatch(*args: Any, **kwargs: Any) -> Any:
-        __tracebackhide__ = True
-        scheduler = Scheduler.running()
-        return real(*args, **kwargs) if scheduler is None else replacement(scheduler, *args, **kwargs)
-
-    return dispatch
-
-
-def _refusal(message: str) -> Callable[..., NoReturn]:
-    def refuse(scheduler: Scheduler, *_args: object, **_kwargs: object) -> NoReturn:
-        __tracebackhide__ = True
-        scheduler.abort(NotSimulated(message))
-
-    return refuse
+# Seeds the generators that the application creates without a seed.
+_seeds = random.Random()
+_seed = random.Random.seed
+_GLOBAL_RANDOM: random.Random = vars(random)["_inst"]
+_IMPORTS = importlib.import_module("importlib._bootstrap")
+_find_and_load = _IMPORTS._find_and_load
 
 
 def _host_name(scheduler: Scheduler, name: str = "") -> str:
@@ -63,64 +44,77 @@ def _addresses(_: Scheduler, host: str, port: int, *_args: object, **_kwargs: ob
     return [(socket.AF_INET, socket.SOCK_STREAM, socket.IPPROTO_TCP, "", (host, port))]
 
 
-REAL_SLEEP = time.sleep
-sleep = _simulated(time.sleep, Scheduler.sleep)
-
-_FUNCTIONS: list[tuple[object, str, Callable[..., Any]]] = [
-    (time, "time", lambda scheduler: (EPOCH_US + scheduler.now_us) / 1e6),
-    (time, "time_ns", lambda scheduler: (EPOCH_US + scheduler.now_us) * 1000),
-    (time, "monotonic", lambda scheduler: scheduler.now_us / 1e6),
-    (time, "monotonic_ns", lambda scheduler: scheduler.now_us * 1000),
-    (time, "perf_counter", lambda scheduler: scheduler.now_us / 1e6),
-    (time, "perf_counter_ns", lambda scheduler: scheduler.now_us * 1000),
-    (os, "urandom", lambda _, size: _entropy.randbytes(size)),
-    (socket, "gethostname", _host_name),
-    (socket, "getfqdn", _host_name),
-    (socket, "gethostbyname", _host_name),
-    (socket, "getaddrinfo", _addresses),
-    (
-        threading.Thread,
-        "start",
-        _refusal("a real thread would not replay; start a task with sim.spawn() or client.handler.spawn() instead"),
-    ),
-    (
-        socket.socket,
-        "__init__",
-        _refusal("a real socket would not replay; only kazoo's connections are simulated, so mock other services"),
-    ),
-]
-_PATCHES: list[Patch] = [
-    (time, "sleep", sleep),
-    (threading, "Lock", locks.Lock),
-    (threading, "RLock", locks.RLock),
-    (threading, "_allocate_lock", locks.Lock),
-    *((owner, name, _simulated(getattr(owner, name), function)) for owner, name, function in _FUNCTIONS),
-]
-_BY_ORIGINAL = {id(getattr(owner, name)): new for owner, name, new in _PATCHES if isinstance(owner, ModuleType)}
-
-
-def patches() -> list[Patch]:
-    """Returns the replacements, also for the names that modules have bound with `from time import sleep`."""
-    found = list(_PATCHES)
-    for name, module in list(sys.modules.items()):
-        package = name.partition(".")[0]
-        is_exempt = package.startswith(TOOLS) or package in sys.stdlib_module_names
-        if type(module) is ModuleType and (package in SIMULATED_STDLIB or not is_exempt):
-            names = list(vars(module).items())
-            found += [(module, key, _BY_ORIGINAL[id(value)]) for key, value in names if id(value) in _BY_ORIGINAL]
-    return found
+def _seed_generator(_: Scheduler, generator: random.Random, a: Any = None, version: int = 2) -> None:
+    _seed(generator, _seeds.getrandbits(64) if a is None else a, version)
 
 
 @contextlib.contextmanager
-def patched(replacements: list[Patch], seed: int) -> Iterator[None]:
-    """Applies the replacements, and seeds every source of randomness."""
-    state = random.getstate()
-    random.seed(f"random {seed}")
-    _entropy.seed(f"entropy {seed}")
-    try:
-        with pytest.MonkeyPatch.context() as patch:
-            for owner, name, value in replacements:
-                patch.setattr(owner, name, value, raising=False)
-            yield
-    finally:
-        random.setstate(state)
+def _seeded(label: object) -> Iterator[None]:
+    with contextlib.ExitStack() as undo:
+        for name, generator in (("random", _GLOBAL_RANDOM), ("entropy", _entropy), ("seeds", _seeds)):
+            undo.callback(generator.setstate, generator.getstate())
+            generator.seed(f"{name} {label}")
+        yield
+
+
+def _import(_: Scheduler, name: str, *args: object) -> object:
+    """Only the first run of a process imports a module, so the import must not use up that run's random numbers."""
+    __tracebackhide__ = True
+    with contextlib.nullcontext() if name in sys.modules else _seeded(name):
+        return _find_and_load(name, *args)
+
+
+_PATCHES: list[Patch] = [
+    *clocks.PATCHES,
+    *threads.PATCHES,
+    simulate(os, "urandom", lambda _, size: _entropy.randbytes(size)),
+    simulate(random.Random, "seed", _seed_generator),
+    simulate(random, "seed", lambda scheduler, *args, **named: _GLOBAL_RANDOM.seed(*args, **named)),
+    simulate(socket, "gethostname", _host_name),
+    simulate(socket, "getfqdn", _host_name),
+    simulate(socket, "gethostbyname", _host_name),
+    simulate(socket, "getaddrinfo", _addresses),
+    refuse(
+        socket.socket,
+        "__init__",
+        "a real socket would not replay; only kazoo's connections are simulated, so mock other services",
+    ),
+    refuse(select, "select", "select.select() would wait in real time; wait for a threading.Event instead"),
+    *(refuse(owner, "new_event_loop", "asyncio is not simulated; use threads") for owner in (asyncio, asyncio.events)),
+]
+_REPLACEMENTS = {id(getattr(owner, name)): new for owner, name, new in _PATCHES if isinstance(owner, ModuleType)}
+_PATCHES += [
+    simulate(_IMPORTS, "_find_and_load", _import),
+    # The locks of imports stay real, so they must belong to the real thread.
+    (_IMPORTS, "_thread", SimpleNamespace(**vars(_thread))),
+    # A child process takes real time.
+    (subprocess, "time", SimpleNamespace(**vars(time))),
+    # Without these, `uuid1` asks the operating system for the time and for a network address.
+    (uuid, "_generate_time_safe", None),
+    (uuid, "_last_timestamp", None),
+    (uuid, "_node", 0x020000000001),
+]
+
+
+def patches(roots: Iterable[object] = ()) -> list[captured.Reference]:
+    """Returns the places in modules and in `roots` that hold something which a run must replace."""
+    # The first temporary name creates a generator, which must not take its seed from a run.
+    tempfile.mktemp()
+    return captured.find(_REPLACEMENTS, roots)
+
+
+@contextlib.contextmanager
+def patched(references: list[captured.Reference], seed: int, more: Sequence[Patch] = ()) -> Iterator[None]:
+    """Applies all replacements, and seeds every source of randomness."""
+    with contextlib.ExitStack() as undo:
+        undo.enter_context(_seeded(seed))
+        # A collection would run finalisers at times that the seed does not determine.
+        if gc.isenabled():
+            gc.disable()
+            undo.callback(gc.enable)
+        undo.enter_context(clocks.simulated_dates())
+        undo.enter_context(captured.swapped(references, _REPLACEMENTS))
+        patch = undo.enter_context(pytest.MonkeyPatch.context())
+        for owner, name, value in [*_PATCHES, *undo.enter_context(threads.fresh()), *more]:
+            patch.setattr(owner, name, value, raising=False)
+        yield

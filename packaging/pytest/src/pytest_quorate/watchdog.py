@@ -29,7 +29,7 @@ def watch(scheduler: Scheduler, simulator: Simulator, limit_s: float) -> Iterato
             scheduler.abort(
                 NotSimulated(
                     f"simulated time has stood still for {limit_s:g} s (quorate_block_timeout). A task loops without"
-                    " waiting, or waits for something real, such as a lock that was created before the test"
+                    " waiting, or waits for something real, such as a pipe, a process or a thread from before the test"
                 )
             )
         seen_us = scheduler.now_us

@@ -23,8 +23,9 @@ def check_found(result, symptom):
         ("test_counter.py", " == 30"),
         ("test_locks.py::test_every_client_gets_the_lock[naive]", "the application is stuck"),
         ("test_locks.py::test_one_client_holds_the_lock[naive]", "two clients hold the lock"),
+        ("test_worker.py::test_every_job_is_done[naive]", "The failure needs the crash of a client."),
     ],
-    ids=["counter", "lost-reply", "expired-session"],
+    ids=["counter", "lost-reply", "expired-session", "crash"],
 )
 def test_seeds_find_the_bugs_of_the_examples(pytester, examples, test, symptom):
     check_found(pytester.runpytest_subprocess(test), symptom)
@@ -36,10 +37,10 @@ def test_seeds_find_the_deadlock_of_kazoo_2_8(pytester, old_kazoo):
     check_found(pytester.runpytest_subprocess("test_recipes.py::test_read_write_lock"), "in _inner_acquire")
 
 
-def test_the_correct_lock_passes(pytester, examples):
+def test_the_correct_lock_and_worker_pass(pytester, examples):
     result = pytester.runpytest_subprocess("-k", "correct", SEEDS, "-W", "error::pytest.PytestWarning")
-    result.assert_outcomes(passed=2)
-    assert result.stdout.str().count("1000 seeds passed") == 2
+    result.assert_outcomes(passed=3)
+    assert result.stdout.str().count("1000 seeds passed") == 3
 
 
 def test_digests_are_equal_under_different_hash_seeds(pytester, monkeypatch):
