@@ -10,6 +10,7 @@ from kazoo.exceptions import KazooException, NoNodeError
 from kazoo.recipe.cache import TreeCache
 
 from pytest_quorate import Stuck
+from pytest_quorate.faults import KINDS
 
 pytestmark = [pytest.mark.quorate(seeds=100), pytest.mark.filterwarnings("error::pytest.PytestWarning")]
 
@@ -197,6 +198,7 @@ def test_lease_has_one_holder(sim):
     (Stuck, ValueError),
     "after an expiry, a partitioner keeps a lock in the next session, or does not find itself among the members",
 )
+@pytest.mark.quorate(faults=KINDS)  # The expiry must come within a short wait, which few pauses achieve.
 def test_partitioner_divides_the_set(sim):
     def serve():
         zk = sim.client()

@@ -15,7 +15,7 @@ LEASE_S = TTL_S / 2
 
 @pytest.mark.quorate(session_timeout=TTL_S, faults_from="start_faults", crashes=1)
 def test_there_is_one_primary(sim):
-    leases = {}
+    leases, starts = {}, []
 
     def cycle(store, name):
         began = time.monotonic()
@@ -26,11 +26,14 @@ def test_there_is_one_primary(sim):
         else:
             leads = cluster.leader.name == name and store.update_leader(cluster, None)
         if leads and time.monotonic() < began + LEASE_S:
-            assert all(end < time.monotonic() for other, end in leases.items() if other != name), "two primaries"
+            for other, end in leases.items():
+                which = "a restarted" if starts.count(other) > 1 else "the"
+                assert other == name or end < time.monotonic(), f"{which} primary has lost its lock early"
             leases[name] = began + LEASE_S
 
     def member():
         name = socket.gethostname()
+        starts.append(name)
         config = {"name": name, "scope": "db", "hosts": sim.hosts, "ttl": TTL_S, "loop_wait": LOOP_S}
         store = ZooKeeper({**config, "retry_timeout": 3}, Null())
         while True:
