@@ -9,6 +9,7 @@
 //! | `resize` | which reconfiguration a leader proposes |
 //! | `leave` | whether a server above the desired size has been removed for good |
 
+pub(crate) mod advice;
 pub(crate) mod leave;
 pub(crate) mod probes;
 pub(crate) mod report;
@@ -21,7 +22,13 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 pub use crate::config::MAX_SIZE;
+use crate::config::{Ensemble, JoinOptions, Member};
 use crate::ids::Sid;
+use crate::mutant::{Mutants, plant};
+use advice::Advice;
+
+/// The only server that founds an ensemble, so that servers which read different sizes cannot found two.
+pub(crate) const FOUNDER: Sid = Sid(1);
 
 /// The znode that holds the replicated size as a decimal number. Creating it needs a permission on its parent, which
 /// initially only the super user has.
@@ -44,6 +51,27 @@ pub struct JoinStatus {
     pub leaving: bool,
     /// What the server waits for, and what an operator can do about it.
     pub waiting_for: Option<String>,
+}
+
+/// Returns whether a restore brings back the znode at `path`. Those below `/zookeeper/config`, such as [`SIZE_NODE`],
+/// control the present servers, and are no part of the data.
+#[must_use]
+pub fn is_restored(path: &str, mutants: Mutants) -> bool {
+    plant!(mutants, SizeIsRestored => return true);
+    !path.starts_with("/zookeeper/config/")
+}
+
+/// Explains why a server with these options cannot continue with the `stored` members, if it cannot.
+#[must_use]
+pub fn stored_elsewhere(options: &JoinOptions, stored: &Ensemble) -> Option<Advice> {
+    let conflict = options.list.foreign_reason(stored, options.own.sid)?;
+    Some(Advice::StoredElsewhere { conflict, line: server_line(&options.own) })
+}
+
+/// Returns the line `server.N=…` of a member.
+pub(crate) fn server_line(member: &Member) -> String {
+    let text = Ensemble { members: alloc::vec![member.clone()], version: 0 }.text();
+    text.lines().next().unwrap_or_default().into()
 }
 
 /// Returns the ids of the servers that an ensemble of this size consists of.

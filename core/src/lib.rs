@@ -61,6 +61,8 @@ mod hash;
 #[doc(hidden)]
 pub mod histogram;
 pub mod ids;
+#[doc(hidden)]
+pub mod internal;
 mod invariant;
 #[doc(hidden)]
 pub mod join;

@@ -459,6 +459,12 @@ planted! {
     J02 StopWithoutConfirmation,
     /// A voter is removed because it stops.
     J03 RemovalOnStop,
+    /// An ensemble grows whatever the founder's initial size is, and never probes the founder.
+    J04 FounderIsForgotten,
+    /// A server takes the configuration of another ensemble.
+    J05 ForeignConfigurationIsAdopted,
+    /// A restore brings back the desired size.
+    J06 SizeIsRestored,
 }
 
 /// The former name of [`Planted`].

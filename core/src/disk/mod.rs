@@ -15,7 +15,7 @@ mod io;
 mod lineage;
 mod local_snapshot;
 mod log;
-mod members;
+pub(crate) mod members;
 mod preserve;
 mod provenance;
 mod purge;

@@ -146,7 +146,8 @@ impl Disk {
         provenance.truncate(last);
         provenance.verify(is_trusted, checksum_at);
         let restored = file.is_restored.then(|| Identity::of_restored(file.base.0, file.base.1));
-        provenance.identity = provenance.identity.or(restored).or(of_tree);
+        let of_members = self.members.as_ref().and_then(|members| members.identity);
+        provenance.identity = provenance.identity.or(restored).or(of_members).or(of_tree);
         provenance
     }
 

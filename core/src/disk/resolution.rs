@@ -123,7 +123,8 @@ impl Disk {
         let mut unlink: Vec<DiskOp> = history.chain(rest).chain(members).map(DiskOp::Unlink).collect();
         unlink.extend([Dir::Log, Dir::Data, Dir::Side].map(DiskOp::FsyncDir));
         // No quorum relies on an observer's accepted epoch, and one from the other history could lock it out.
-        let votes = self.cfg.ensemble.as_ref().is_some_and(|e| e.is_voter(self.cfg.sid));
+        // A server with `--join` starts without voters, and may be one.
+        let votes = self.cfg.ensemble.as_ref().is_some_and(|e| e.is_voter(self.cfg.sid) || e.voters().next().is_none());
         let accepted = if votes { self.state.accepted } else { 0 };
         self.state =
             StateRecord { accepted, ids: self.state.ids, trust: Trust::Trusted, fresh: true, ..StateRecord::default() };

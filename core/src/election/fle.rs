@@ -11,8 +11,8 @@
 //!   LEADING. After a wait, fewer reports are enough, because the other followers may be unreachable.
 //!
 //! Unlike in ZooKeeper, a server that may have lost acknowledged data abstains, so that it cannot help to elect a
-//! leader that lacks committed transactions. A damaged server never votes. An empty server votes only if no server is
-//! known to have data, or if every voter is taking part.
+//! leader that lacks committed transactions. A damaged server never votes, and the `Census` decides whether an empty
+//! one does.
 
 mod invariants;
 mod joining;
@@ -34,7 +34,7 @@ use crate::election::links::{Announcement, ReceivedNotification};
 use crate::ids::{Epoch, Millis, Sid, Zxid};
 use crate::knob::Knobs;
 use crate::mutant::{Mutants, plant};
-use crate::quorum::{Tally, Verifier};
+use crate::quorum::{Census, Tally, Verifier};
 use crate::wire::notification::{Vote, VoterState};
 use new_voter::Candidacy;
 use withdrawal::Withdrawal;
@@ -114,12 +114,7 @@ pub struct FastLeaderElection {
     without_history: BySid<ReceivedNotification>,
     /// The latest notification from each other voter that is LOOKING and has a history or votes for a server with one.
     with_history: BySid<ReceivedNotification>,
-    /// Whether every voter has reported LOOKING in this election, so that no absent server can have a newer history.
-    all_voted: bool,
-    /// Whether any server has ever reported data. If so, an empty server abstains.
-    saw_history: bool,
-    /// Whether an empty server may lead, and so start a new history.
-    may_start_history: bool,
+    pub(super) census: Census,
     /// The time since which a quorum has shared this server's vote. It starts the finalise wait.
     quorum_since: Option<Millis>,
     interval: Millis,
@@ -178,9 +173,7 @@ impl FastLeaderElection {
             same_round: BTreeMap::new(),
             without_history: BySid::default(),
             with_history: BySid::default(),
-            all_voted: false,
-            saw_history: false,
-            may_start_history: true,
+            census: Census::default(),
             quorum_since: None,
             interval: timing.min_notification_ms,
             resend_at: 0,
@@ -234,7 +227,9 @@ impl FastLeaderElection {
 
     /// Returns whether this server's vote counts: it is a voter, and its history can be trusted.
     fn can_vote(&self) -> bool {
-        self.verifier.is_voter(self.me) && !self.own.damaged && !(self.own.empty && self.saw_history && !self.all_voted)
+        self.verifier.is_voter(self.me)
+            && !self.own.damaged
+            && (!self.own.empty || self.census.lets_empty_server_vote())
     }
 
     /// Returns whether every voter, including this one, is LOOKING without a history, as after an interrupted first
@@ -266,7 +261,7 @@ impl FastLeaderElection {
             self.without_history.clear();
             self.with_history.clear();
         }
-        self.all_voted = self.all_voters_looking();
+        self.census.restart(self.all_voters_looking());
         self.round = self.round.saturating_add(1);
         self.own = own;
         self.seen.clear();
@@ -467,7 +462,6 @@ impl FastLeaderElection {
         let data = n.vote.zxid > Zxid::ZERO
             || (n.state == VoterState::Looking && n.vote.epoch > 0 && n.vote.zxid != Zxid::ZERO);
         let before = self.can_vote();
-        self.saw_history |= data;
         if n.state == VoterState::Looking
             && n.vote.zxid <= Zxid::ZERO
             && n.vote.leader != NO_CANDIDATE
@@ -483,7 +477,7 @@ impl FastLeaderElection {
                 self.with_history.remove(n.sid);
             }
         }
-        self.all_voted |= self.all_voters_looking();
+        self.census.record(data, self.all_voters_looking());
         if self.round == 0 || !self.looking() || before == self.can_vote() {
             return EligibilityChange::None;
         }
@@ -620,16 +614,12 @@ impl FastLeaderElection {
         };
         let starts_history = self.own.empty && decision.vote.zxid <= Zxid::ZERO;
         let waits = (starts_history && self.verifier.voters().iter().any(may_have_data))
-            || (starts_history && !self.may_start_history && decision.leader == self.me)
+            || (starts_history && !self.census.lets_history_begin() && decision.leader == self.me)
             || (self.restricted_to.is_some() && decision.leader == self.me);
         if waits {
             self.quorum_since = Some(now);
         }
         waits
-    }
-
-    pub(super) const fn guard_history(&mut self, may_start_history: bool) {
-        (self.saw_history, self.may_start_history) = (true, may_start_history);
     }
 
     pub(super) const fn restrict_vote(&mut self, server: Option<Sid>) {
@@ -649,7 +639,7 @@ impl FastLeaderElection {
         let list = |sids: Vec<Sid>| sids.iter().map(|sid| format!("{sid}")).collect::<Vec<_>>().join(", ");
         let empty: Vec<Sid> = voters.iter().copied().filter(lacks_data).collect();
         let absent: Vec<Sid> = voters.iter().copied().filter(|sid| !heard(sid)).collect();
-        let all_empty = !self.saw_history && self.own.zxid <= Zxid::ZERO;
+        let all_empty = !self.census.suspects_loss() && self.own.zxid <= Zxid::ZERO;
         let leader_exists = self.seen.iter().any(|(sid, seen)| seen.state != VoterState::Looking && !heard(&sid));
         // Without a majority, there would be no leader in any case.
         let too_few = voters.len() - absent.len() < self.verifier.majority();

@@ -4,6 +4,7 @@
 //! smaller id connects only to send its handshake, which prompts the other server to connect back. Notifications are
 //! not queued: a flag records that one is due, and the current state is sent once the connection is free.
 
+mod affiliation;
 mod greeting;
 mod invariants;
 mod pre_vote;
@@ -24,10 +25,11 @@ use crate::event::{CloseCause, Event, LinkEvent, Outbox, Port};
 use crate::hash::IdMap;
 use crate::ids::{LinkId, Millis, Now, Sid};
 use crate::jute::Reader;
+use crate::lineage::EnsembleId;
 use crate::mutant::{Mutants, plant};
 use crate::quorum::Verifier;
 use crate::wire::inbuf::InBuf;
-use crate::wire::notification::PreVote;
+use crate::wire::notification::{Affiliation, PreVote};
 use crate::wire::notification::{ElectionHandshake, FRAME_MAX, Notification, Vote, VoterState};
 
 #[doc(hidden)]
@@ -98,6 +100,10 @@ struct Remote {
     /// The address from the server's handshake, if the configuration has a different one or none. It is used for one
     /// connection.
     address: Option<Arc<str>>,
+    /// The ensemble that the server has named on the established connection.
+    affiliation: Option<EnsembleId>,
+    /// Whether the server's last notification on that connection said that it has a leader.
+    has_leader: bool,
 }
 
 /// The maximum number of times that the timeout of a silent connection is doubled.
@@ -230,6 +236,8 @@ pub struct Links {
     next: Option<Millis>,
     /// The pre-votes that the current input has brought.
     pre_votes: Vec<(Sid, PreVote)>,
+    /// The ensemble that this server names. Only one with `--join` does.
+    affiliation: Option<EnsembleId>,
 }
 
 impl Links {
@@ -252,6 +260,7 @@ impl Links {
             greeting: BTreeMap::new(),
             next: None,
             pre_votes: Vec::new(),
+            affiliation: None,
         }
     }
 
@@ -529,10 +538,12 @@ impl Links {
         if let Some(old) = self.remotes.get(sid).and_then(|r| r.channel) {
             self.drop_link(old, CloseReason::Replaced, ctx.out);
         }
+        let sent = self.introduce(link, ctx.out);
         let remote = self.remotes.or_default(sid);
         remote.dialing = remote.dialing.filter(|d| *d != link);
         remote.channel = Some(link);
-        remote.undrained = 0;
+        (remote.affiliation, remote.has_leader) = (None, false);
+        remote.undrained = sent;
         remote.heard_ms = ctx.now.mono_ms;
         remote.redial_at = None;
         remote.unreachable = false;
@@ -603,7 +614,11 @@ impl Links {
                 let Some(len) = frame_len(buf)? else { return Ok(0) };
                 // A frame that is ignored counts as silence: after a corrupted length, every later frame may be one.
                 if let Some(n) = Notification::decode(&buf[4..len]).map_err(CloseReason::Undecodable)? {
-                    deliver(sid, &n);
+                    self.remotes.or_default(sid).has_leader = n.state != VoterState::Looking;
+                    deliver(sid, &Notification { config: n.config.filter(|_| !self.is_foreign(sid)), ..n });
+                } else if let Some(Affiliation(id)) = Affiliation::decode(&buf[4..len]) {
+                    self.remotes.or_default(sid).affiliation = id;
+                    return Ok(len);
                 } else if let Some(pre_vote) = PreVote::decode(&buf[4..len]) {
                     self.pre_votes.push((sid, pre_vote));
                 } else {

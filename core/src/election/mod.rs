@@ -26,12 +26,13 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use crate::config::PeerOptions;
-use crate::config::{Configuration, PeerConfig};
+use crate::config::{Configuration, PeerConfig, Timing};
 use crate::event::{Action, Event, LinkEvent, Outbox, Port};
 use crate::ids::{Epoch, LinkId, Millis, Now, Sid, Zxid, earlier};
 use crate::knob::Knob;
+use crate::lineage::EnsembleId;
 use crate::mutant::plant;
-use crate::quorum::Verifier;
+use crate::quorum::{Census, Founding, Verifier};
 use crate::wire::notification::{ElectionHandshake, Notification, Vote, VoterState};
 pub use fle::Decision;
 use fle::{FastLeaderElection, Reaction};
@@ -305,9 +306,28 @@ impl Election {
         self.fle.restrict_vote(server);
     }
 
-    /// Makes an empty server vote only together with all voters, and lead only if it `may_start_history`.
-    pub(crate) const fn guard_history(&mut self, may_start_history: bool) {
-        self.fle.guard_history(may_start_history);
+    /// Sets what a server with `--join` knows about its ensemble.
+    pub(crate) fn set_ensemble(&mut self, id: Option<EnsembleId>, founding: Founding, out: &mut Outbox) {
+        self.fle.census.set_founding(founding);
+        self.links.identify(id, out);
+    }
+
+    /// Makes this server as silent as one that has not found its ensemble yet, until its next election.
+    pub(crate) fn forget_ensemble(&mut self, timing: &Timing, out: &mut Outbox) {
+        let (knobs, is_fast) = (self.fle.knobs, self.fle.is_fast);
+        self.fle = FastLeaderElection::new(self.fle.me(), self.fle.quorums().clone(), timing);
+        (self.fle.knobs, self.fle.is_fast) = (knobs, is_fast);
+        self.links.identify(None, out);
+    }
+
+    /// Returns each connected server of another ensemble, and whether it has a leader.
+    pub(crate) fn foreigners(&self) -> impl Iterator<Item = (Sid, bool)> {
+        self.links.foreigners()
+    }
+
+    /// Returns what the election that ended with `decision` has found out about the data of the voters.
+    pub(crate) fn census(&self, decision: &Decision) -> Census {
+        self.fle.census.concluded(decision.nothing_anywhere, self.has_heard_of_transactions())
     }
 
     /// Gives up an accepted connection if `is_wanted` accepts the start of its handshake. Returns those bytes.

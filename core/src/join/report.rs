@@ -12,10 +12,13 @@ use serde::{Deserialize, Serialize};
 use crate::config::{Configuration, Ensemble, JoinOptions, Member, SizeSource};
 use crate::ids::Sid;
 use crate::jute::{Put as _, Reader, frame};
+use crate::lineage::{EnsembleId, Identity, put_identity, read_identity};
 use crate::wire::notification::{Notification, VoterState};
 
-/// Starts a report in format 1. It is no valid state of a notification, so a server without `--join` skips the frame.
+/// Starts a report. It is no valid state of a notification, so a server without `--join` skips the frame.
 const MAGIC: i32 = 0x5152_4a31;
+/// Starts the fields that format 2 appends.
+const FORMAT_2: i32 = 2;
 
 /// The latest response of each probed server, or `None` if its latest probe failed. A server is absent until its first
 /// probe has ended.
@@ -33,6 +36,10 @@ pub(crate) struct Report {
     /// Whether the server has data or has had a leader.
     pub(crate) has_history: bool,
     pub(crate) stage: Stage,
+    /// The ensemble of the server's data and configuration, if it knows.
+    pub(crate) identity: Option<Identity>,
+    /// The size with which the server would found an ensemble. It has none if the size is external.
+    pub(crate) initial_size: Option<u32>,
 }
 
 /// How far a server has come in finding its ensemble.
@@ -42,7 +49,7 @@ pub(crate) enum Stage {
     Loading,
     /// The server has no configuration.
     Unconfigured,
-    /// The server's data belongs to another ensemble.
+    /// The server's stored members contradict its list.
     Foreign,
     Configured(Known),
 }
@@ -72,6 +79,15 @@ impl Report {
         if let Stage::Configured(known) = &self.stage { Some(known) } else { None }
     }
 
+    pub(crate) fn is_serving(&self) -> bool {
+        self.known().is_some_and(|known| known.is_serving)
+    }
+
+    /// Returns whether the server is known to belong to another ensemble than this one.
+    pub(crate) fn is_foreign_to(&self, ensemble: Option<Identity>) -> bool {
+        EnsembleId::differ(self.identity.map(|theirs| theirs.id), ensemble.map(|ours| ours.id))
+    }
+
     /// Appends the report as a frame of the election port.
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         let own = self.own.clone().map(|own| Ensemble { members: vec![own], version: 0 }.text());
@@ -91,6 +107,9 @@ impl Report {
                 [is_serving, is_final, is_durable].into_iter().for_each(|flag| body.put_bool(*flag));
             }
         }
+        body.put_i32(FORMAT_2);
+        put_identity(&mut body, self.identity);
+        body.put_i32(self.initial_size.unwrap_or(0) as i32);
         frame(out, |out| {
             out.extend_from_slice(&body);
             out.put_i32(crc32fast::hash(&body) as i32);
@@ -118,7 +137,11 @@ impl Report {
             }),
             _ => return None,
         };
-        Some(Self { own, settings, is_available, has_history, stage })
+        let (identity, initial_size) = match r.i32() {
+            Ok(FORMAT_2..) => (read_identity(&mut r)?, u32::try_from(r.i32().ok()?).ok().filter(|size| *size > 0)),
+            _ => (None, None),
+        };
+        Some(Self { own, settings, is_available, has_history, stage, identity, initial_size })
     }
 
     /// Reads the notification with which a server without `--join` greets a probe, as during a rolling restart that
@@ -131,7 +154,15 @@ impl Report {
             is_final: false,
             is_durable: false,
         };
-        Some(Self { own: None, settings: 0, is_available: false, has_history: true, stage: Stage::Configured(known) })
+        Some(Self {
+            own: None,
+            settings: 0,
+            is_available: false,
+            has_history: true,
+            stage: Stage::Configured(known),
+            identity: None,
+            initial_size: None,
+        })
     }
 }
 

@@ -3,13 +3,12 @@
 //! Only the size removes a server. One that is down or stopping stays a voter, because it usually comes back.
 
 use alloc::collections::BTreeMap;
-use alloc::format;
-use alloc::string::String;
 use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use super::{desired, is_desired, servers};
+use super::advice::Advice;
+use super::{FOUNDER, desired, is_desired};
 use crate::config::{Ensemble, Member, MemberKind};
 use crate::ids::{Millis, Sid};
 
@@ -18,6 +17,8 @@ const STABLE_TICKS: Millis = 2;
 /// The ticks for which a server waits for the other new ones. One change from 1 to 3 voters avoids the ensemble of 2,
 /// which any failure stops.
 const GROUP_TICKS: Millis = 10;
+/// The number of lost disks that never lead to a second founding, if any voter is left.
+const LOST_DISKS: u32 = 2;
 
 /// A learner that has asked the leader to become a voter, or to correct its line.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -36,8 +37,7 @@ pub(crate) enum Resize {
     Done,
     /// It proposes these members.
     Propose(Vec<Member>),
-    /// It waits, for this reason.
-    Wait(String),
+    Wait(Advice),
 }
 
 /// What a leader knows about its learners.
@@ -47,6 +47,26 @@ pub(crate) struct Progress<'a> {
     pub(crate) applicants: &'a BTreeMap<Sid, Applicant>,
     /// Returns whether the leader and its synced followers are a quorum of a configuration.
     pub(crate) has_quorum: &'a dyn Fn(&Ensemble) -> bool,
+    pub(crate) founder: Founder,
+}
+
+/// What a leader knows about the size with which the founder would found another ensemble.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Founder {
+    /// It would read the desired size.
+    ReadsSize,
+    Silent,
+    InitialSize(u32),
+}
+
+/// Explains why an ensemble of `size` is not safe if its founder has this `initial` size.
+///
+/// A founder without data knows only its own list and size, and founds an ensemble if that many servers are empty. They
+/// must be more than the ensemble can lose, or the others would continue beside them.
+#[must_use]
+pub fn founds_again(initial: u32, size: u32) -> Option<Advice> {
+    let is_safe = initial >= size || (initial > size / 2 && initial > LOST_DISKS);
+    (!is_safe).then_some(Advice::FoundsAgain { initial, size })
 }
 
 /// Returns whether the `active` configuration lists this voter with other client ports than it has.
@@ -74,7 +94,7 @@ pub(crate) fn decide(active: &Ensemble, size: u32, progress: &Progress<'_>) -> R
         return Resize::Done;
     }
     if active.members.iter().any(|member| member.group.is_some()) {
-        return Resize::Wait("an ensemble with groups is not resized; use `quorate cli reconfig`".into());
+        return Resize::Wait(Advice::Groups);
     }
     let synced_for = |ticks: Millis| {
         let applicants = missing.iter().filter_map(|sid| progress.applicants.get(sid));
@@ -83,7 +103,16 @@ pub(crate) fn decide(active: &Ensemble, size: u32, progress: &Progress<'_>) -> R
     let adds = synced_for(STABLE_TICKS).count() == missing.len() || synced_for(GROUP_TICKS).next().is_some();
     let added: Vec<&Member> = synced_for(STABLE_TICKS).filter(|_| adds).map(|a| &a.line).collect();
     if added.is_empty() && !shrinks {
-        return Resize::Wait(format!("waiting for {} to start with --join and to be in sync", servers(&missing)));
+        return Resize::Wait(Advice::NoApplicants(missing));
+    }
+    let has_founder = active.is_voter(FOUNDER) || added.iter().any(|line| line.sid == FOUNDER);
+    let danger = match progress.founder {
+        Founder::ReadsSize => None,
+        Founder::Silent => Some(Advice::FounderSilent),
+        Founder::InitialSize(initial) => founds_again(initial, size),
+    };
+    if let Some(advice) = danger.filter(|_| has_founder && !added.is_empty()) {
+        return Resize::Wait(advice);
     }
     let kept = active.members.iter().filter(|member| !is_surplus(member));
     let members: BTreeMap<Sid, &Member> = kept.chain(added).map(|member| (member.sid, member)).collect();
@@ -91,6 +120,6 @@ pub(crate) fn decide(active: &Ensemble, size: u32, progress: &Progress<'_>) -> R
     if next.voters().next().is_some() && (progress.has_quorum)(&next) {
         Resize::Propose(next.members)
     } else {
-        Resize::Wait(format!("waiting for a majority of the {size} desired servers to be in sync"))
+        Resize::Wait(Advice::NoMajority(size))
     }
 }

@@ -9,27 +9,39 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use super::advice::Advice;
 use super::report::{Known, Report, Responses, Stage, checksum};
-use super::{desired, is_desired, servers};
+use super::{FOUNDER, desired, is_desired, server_line};
 use crate::config::{Configuration, Ensemble, JoinOptions, MAX_SIZE};
 use crate::ids::Sid;
+use crate::lineage::{EnsembleId, Identity};
 use crate::mutant::{Mutants, plant};
 
-/// The only server that founds an ensemble, so that servers which read different sizes cannot found two.
-const FOUNDER: Sid = Sid(1);
 /// The least number of a pattern's servers that are probed. After a scale-down, the only copy of the data may be on a
 /// server above the size.
 const MIN_PROBED: u32 = 7;
 
+/// What a server without a configuration knows about itself.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Newcomer<'a> {
+    pub(crate) options: &'a JoinOptions,
+    /// The desired size, if it is known.
+    pub(crate) size: Option<u32>,
+    /// The ensemble of its data, if it has any: it was standalone, or has been restored.
+    pub(crate) identity: Option<Identity>,
+    /// The server whose history `quorate members resolve` has kept in place of this one's.
+    pub(crate) awaited: Option<Sid>,
+    pub(crate) mutants: Mutants,
+}
+
 /// What a server without a configuration does.
 #[derive(Clone, Debug)]
 pub(crate) enum Start {
-    /// It takes the configuration that this server has reported.
-    Adopt(Sid, Arc<Configuration>),
-    /// It founds an ensemble with these members.
-    Found(Ensemble),
-    /// It waits, for this reason.
-    Wait(String),
+    /// It takes the configuration that this server has reported, and the identity of its ensemble.
+    Adopt(Sid, Arc<Configuration>, Option<Identity>),
+    /// It founds an ensemble with these members. That has an identity if one of them brings data.
+    Found(Ensemble, Option<Identity>),
+    Wait(Advice),
 }
 
 /// Returns the election addresses of the listed servers whose responses [`decide`] needs. Those above the size
@@ -45,94 +57,137 @@ pub(crate) fn targets(options: &JoinOptions, size: Option<u32>, responses: &Resp
     others.map(|entry| (entry.sid, entry.election.clone())).collect()
 }
 
-/// Decides from the desired size, if it is known, and from the responses of the other servers.
-pub(crate) fn decide(options: &JoinOptions, size: Option<u32>, responses: &Responses, mutants: Mutants) -> Start {
-    let me = options.own.sid;
+/// Decides from the responses of the other servers.
+pub(crate) fn decide(own: &Newcomer<'_>, responses: &Responses) -> Start {
+    match own.awaited {
+        Some(kept) => follow_kept(own, kept, responses),
+        None => find_or_found(own, responses),
+    }
+    .unwrap_or_else(Start::Wait)
+}
+
+/// Takes the configuration of the server that an operator has chosen. Other servers may still have the discarded one.
+fn follow_kept(own: &Newcomer<'_>, kept: Sid, responses: &Responses) -> Result<Start, Advice> {
+    let may_lead = |(sid, _, known): &(Sid, &Report, &Known)| *sid == kept && known.active.is_voter(kept);
+    let (sid, report, known) = configured(responses).find(may_lead).ok_or(Advice::Kept(kept))?;
+    check_addresses(own.options, sid, report, known)?;
+    Ok(Start::Adopt(sid, known.active.clone(), report.identity))
+}
+
+fn find_or_found(own: &Newcomer<'_>, responses: &Responses) -> Result<Start, Advice> {
+    let (options, me) = (own.options, own.options.own.sid);
+    let identity = choose_ensemble(own, responses)?;
     // An initial configuration that only an empty server knows may be one that the founder has since lost.
     // It counts only while the founder has it on disk, or the founder could start a second one.
     let is_usable = |(sid, report, known): &(Sid, &Report, &Known)| {
-        known.active.version > 0 || report.has_history || me == FOUNDER || (*sid == FOUNDER && known.is_durable)
+        let is_settled =
+            known.active.version > 0 || report.has_history || me == FOUNDER || (*sid == FOUNDER && known.is_durable);
+        is_settled && !report.is_foreign_to(identity)
     };
-    let configured = reports(responses).filter_map(|(sid, report)| Some((sid, report, report.known()?)));
-    let best = configured.filter(is_usable).max_by_key(|(.., known)| (known.is_serving, known.active.version));
+    let best =
+        configured(responses).filter(is_usable).max_by_key(|(.., known)| (known.is_serving, known.active.version));
     if let Some((sid, report, known)) = best {
-        let in_members = || known.active.members.iter().find_map(|member| options.list.conflict_with(member));
-        if let Some(conflict) = misplaced(options, sid, report).or_else(in_members) {
-            return disagreement(sid, &conflict);
-        }
+        check_addresses(options, sid, report, known)?;
         if known.is_serving {
-            return Start::Adopt(sid, known.active.clone());
+            return Ok(Start::Adopt(sid, known.active.clone(), identity));
         }
     }
-    let Some(size) = size.filter(|size| *size > 0) else {
-        return Start::Wait("waiting for the desired size, or for a server that has a leader".into());
-    };
+    let size = own.size.filter(|size| *size > 0).ok_or(Advice::NoSize)?;
     // Without a leader, the newest configuration may be on a server that no older one lists.
     let voters = best.iter().flat_map(|(.., known)| known.active.voters().map(|voter| voter.sid));
     let needed: BTreeSet<Sid> = desired(size).chain(voters).filter(|sid| *sid != me).collect();
-    let stage = |sid: &Sid| responses.get(sid)?.as_ref().map(|report| &report.stage);
-    if let Some(sid) = needed.iter().find(|sid| matches!(stage(sid), Some(Stage::Foreign))) {
-        return Start::Wait(format!("waiting for server {sid}, whose data belongs to another ensemble"));
+    let report = |sid: &Sid| responses.get(sid)?.as_ref();
+    let is_in_the_way =
+        |report: &Report| matches!(report.stage, Stage::Foreign) || (best.is_none() && report.is_foreign_to(identity));
+    let foreign: Vec<Sid> = needed.iter().copied().filter(|sid| report(sid).is_some_and(is_in_the_way)).collect();
+    if !foreign.is_empty() {
+        return Err(Advice::Foreigners(foreign));
     }
-    let silent: Vec<Sid> = needed.into_iter().filter(|sid| matches!(stage(sid), None | Some(Stage::Loading))).collect();
-    plant!(mutants, FoundingOnMajority => let silent =
+    let is_silent = |sid: &Sid| report(sid).is_none_or(|report| matches!(report.stage, Stage::Loading));
+    let silent: Vec<Sid> = needed.into_iter().filter(is_silent).collect();
+    plant!(own.mutants, FoundingOnMajority => let silent =
         if best.is_none() && silent.len() * 2 < size as usize { Vec::new() } else { silent });
     match best {
-        _ if !silent.is_empty() => Start::Wait(format!(
-            "waiting for a response from {}, which may have the ensemble's data. Start each one, and check that its \
-             election port is reachable and accepts this server's certificate or password",
-            servers(&silent)
-        )),
-        Some((sid, _, known)) => Start::Adopt(sid, known.active.clone()),
-        None => found(options, size, responses),
+        _ if !silent.is_empty() => Err(Advice::Silent(silent)),
+        Some((sid, _, known)) => Ok(Start::Adopt(sid, known.active.clone(), identity)),
+        None => Ok(Start::Found(found(options, size, responses)?, identity)),
     }
 }
 
-/// Decides once every desired server has responded, and none has a configuration.
-fn found(options: &JoinOptions, size: u32, responses: &Responses) -> Start {
-    for (sid, report) in reports(responses) {
-        if !is_desired(sid, size) {
+/// Returns the identity of the ensemble that this server belongs in, if any server knows one. A server with data stays
+/// with its own. Otherwise an ensemble with a leader comes first, and one that only former members remember comes last.
+fn choose_ensemble(own: &Newcomer<'_>, responses: &Responses) -> Result<Option<Identity>, Advice> {
+    plant!(own.mutants, ForeignConfigurationIsAdopted => return Ok(own.identity));
+    if own.identity.is_some() {
+        let rival =
+            configured(responses).find(|(_, report, known)| known.is_serving && report.is_foreign_to(own.identity));
+        return rival.map_or(Ok(own.identity), |(sid, ..)| Err(Advice::Outsider(sid)));
+    }
+    let rank = |sid: Sid, report: &Report| match &report.stage {
+        Stage::Configured(known) => (known.is_serving, known.is_serving || known.active.is_voter(sid)),
+        Stage::Unconfigured => (false, report.has_history),
+        Stage::Loading | Stage::Foreign => (false, false),
+    };
+    let named = reports(responses).filter_map(|(sid, report)| Some((rank(sid, report), sid, report.identity?)));
+    let mut named: Vec<_> = named.collect();
+    let Some((first, _, identity)) = named.iter().copied().max() else { return Ok(None) };
+    named.retain(|(rank, ..)| *rank == first);
+    if named.iter().any(|(.., other)| EnsembleId::differ(Some(other.id), Some(identity.id))) {
+        return Err(Advice::SeveralEnsembles(named.into_iter().map(|(_, sid, _)| sid).collect()));
+    }
+    Ok(Some(identity))
+}
+
+/// Returns the first members, once every desired server has responded and none has a configuration.
+fn found(options: &JoinOptions, size: u32, responses: &Responses) -> Result<Ensemble, Advice> {
+    for (server, report) in reports(responses) {
+        if !is_desired(server, size) {
             if report.has_history || matches!(report.stage, Stage::Loading) {
-                return Start::Wait(format!(
-                    "waiting for server {sid}, which is above the size of {size} and may have data. Raise the size \
-                     to {sid}, or stop that server"
-                ));
+                return Err(Advice::DataAboveSize { server, size });
             }
-        } else if let Some(conflict) = misplaced(options, sid, report) {
-            return disagreement(sid, &conflict);
+        } else if let Some(conflict) = misplaced(options, server, report) {
+            return Err(Advice::Disagreement { server, conflict });
         } else if report.settings != checksum(options) {
-            return disagreement(sid, "it has another list or another size");
+            return Err(Advice::Disagreement { server, conflict: "it has another list or another size".into() });
         } else if !report.is_available {
-            return Start::Wait(format!("waiting for server {sid}, which is stopping or has not read the size"));
+            return Err(Advice::Unavailable(server));
         }
     }
     if options.own.sid != FOUNDER {
-        return Start::Wait(format!("waiting for server {FOUNDER} to found the ensemble"));
+        return Err(Advice::NotFounded);
     }
     if targets(options, Some(size), responses).keys().any(|sid| !responses.contains_key(sid)) {
-        return Start::Wait(format!("checking that no server above the size of {size} has data"));
+        return Err(Advice::Checking(size));
     }
     let line = |sid: Sid| match responses.get(&sid) {
         _ if sid == FOUNDER => Some(options.own.clone()),
         Some(Some(report)) => report.own.clone(),
         _ => options.list.entry(sid).cloned(),
     };
-    Start::Found(Ensemble { members: desired(size).filter_map(line).collect(), version: 0 })
+    Ok(Ensemble { members: desired(size).filter_map(line).collect(), version: 0 })
 }
 
 fn reports(responses: &Responses) -> impl Iterator<Item = (Sid, &Report)> {
     responses.iter().filter_map(|(sid, report)| Some((*sid, report.as_ref()?)))
 }
 
+fn configured(responses: &Responses) -> impl Iterator<Item = (Sid, &Report, &Known)> {
+    reports(responses).filter_map(|(sid, report)| Some((sid, report, report.known()?)))
+}
+
+/// Checks that the list agrees with `server`, and with the members that it has reported.
+fn check_addresses(options: &JoinOptions, server: Sid, report: &Report, known: &Known) -> Result<(), Advice> {
+    let (own, mut members) = (&options.own, known.active.members.iter());
+    let other = || members.find_map(|member| options.list.conflict_with(member).filter(|_| member.sid != own.sid));
+    if let Some(conflict) = misplaced(options, server, report).or_else(other) {
+        return Err(Advice::Disagreement { server, conflict });
+    }
+    let moved = known.active.member(own.sid).and_then(|member| options.list.conflict_with(member));
+    moved.map_or(Ok(()), |conflict| Err(Advice::NewAddress { server, conflict, line: server_line(own) }))
+}
+
 /// Explains why the server that has responded at position `sid` is not the one that the list has there, if it is not.
 fn misplaced(options: &JoinOptions, sid: Sid, report: &Report) -> Option<String> {
     let own = report.own.as_ref()?;
     if own.sid == sid { options.list.conflict_with(own) } else { Some(format!("it calls itself server {}", own.sid)) }
-}
-
-fn disagreement(sid: Sid, conflict: &str) -> Start {
-    Start::Wait(format!(
-        "the list of this server disagrees with server {sid}: {conflict}. Start all servers with the same --join and \
-         --size"
-    ))
 }

@@ -2,16 +2,17 @@
 
 use alloc::collections::BTreeMap;
 use alloc::format;
-use alloc::string::String;
+use alloc::string::{String, ToString as _};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::report::{Known, Report, Responses, Stage, checksum};
-use super::resize::{Applicant, Progress, Resize};
-use super::start::Start;
+use super::resize::{Applicant, Founder, Progress, Resize};
+use super::start::{Newcomer, Start};
 use super::{leave, resize, start};
 use crate::config::{Configuration, Ensemble, JoinOptions, Member, MemberList, SizeSource};
 use crate::ids::{Millis, Sid};
+use crate::lineage::Identity;
 use crate::mutant::Mutants;
 
 fn options(list: &str, me: i64) -> JoinOptions {
@@ -31,7 +32,15 @@ fn members(ids: &[i64], version: i64) -> Arc<Configuration> {
 
 fn empty(id: i64) -> Report {
     let settings = checksum(&options(LIST, id));
-    Report { own: Some(line(id)), settings, is_available: true, has_history: false, stage: Stage::Unconfigured }
+    Report {
+        own: Some(line(id)),
+        settings,
+        is_available: true,
+        has_history: false,
+        stage: Stage::Unconfigured,
+        identity: None,
+        initial_size: None,
+    }
 }
 
 fn member(id: i64, active: &Arc<Configuration>, edit: fn(&mut Known)) -> Report {
@@ -47,11 +56,55 @@ fn responses(reports: &[Report]) -> Responses {
 }
 
 fn start_of(me: i64, size: Option<u32>, responses: &Responses) -> String {
-    match start::decide(&options(LIST, me), size, responses, Mutants::default()) {
-        Start::Adopt(sid, members) => format!("adopt {:x} from {sid}", members.version),
-        Start::Found(members) => format!("found {}", members.members.len()),
-        Start::Wait(reason) => reason,
+    start_with(me, size, responses, |_| {})
+}
+
+fn start_with(me: i64, size: Option<u32>, responses: &Responses, edit: fn(&mut Newcomer<'_>)) -> String {
+    let options = &options(LIST, me);
+    let mut own = Newcomer { options, size, identity: None, awaited: None, mutants: Mutants::default() };
+    edit(&mut own);
+    match start::decide(&own, responses) {
+        Start::Adopt(sid, members, _) => format!("adopt {:x} from {sid}", members.version),
+        Start::Found(members, _) => format!("found {}", members.members.len()),
+        Start::Wait(advice) => advice.to_string(),
     }
+}
+
+const OURS: Option<Identity> = Some(Identity::of_founding(2, 0));
+const THEIRS: Option<Identity> = Some(Identity::of_founding(1, 0));
+
+fn of(identity: Option<Identity>, report: Report) -> Report {
+    Report { identity, ..report }
+}
+
+#[test]
+fn the_newer_configuration_of_another_ensemble_is_not_adopted() {
+    let (ours, theirs) = (members(&[1, 2, 3], 5), members(&[1], 9));
+    let mut reports = Vec::from([empty(2), of(OURS, member(3, &ours, |_| {})), of(THEIRS, member(4, &theirs, |_| {}))]);
+    assert_eq!(start_of(1, Some(3), &responses(&reports)), "adopt 5 from 3");
+    reports[2] = of(THEIRS, member(4, &members(&[1, 4], 9), |_| {}));
+    assert!(start_of(1, Some(3), &responses(&reports)).starts_with("servers 3, 4 have the data of different"));
+    reports[1] = of(OURS, member(3, &ours, |k| k.is_serving = true));
+    assert_eq!(start_of(1, Some(3), &responses(&reports)), "adopt 5 from 3");
+}
+
+#[test]
+fn a_server_with_data_joins_only_the_ensemble_of_that_data() {
+    let restored = |reports: &[Report]| start_with(1, Some(2), &responses(reports), |own| own.identity = OURS);
+    let old = members(&[1, 2], 5);
+    assert_eq!(restored(&[of(OURS, Report { has_history: true, ..empty(2) })]), "found 2");
+    assert!(restored(&[of(THEIRS, member(2, &old, |_| {}))]).starts_with("the data of server 2 belongs to another"));
+    assert!(
+        restored(&[of(THEIRS, member(2, &old, |k| k.is_serving = true))]).starts_with("the data directory belongs")
+    );
+}
+
+#[test]
+fn after_a_resolution_only_the_kept_server_counts() {
+    let resolved = |reports: &[Report]| start_with(1, Some(3), &responses(reports), |own| own.awaited = Some(Sid(2)));
+    let discarded = member(3, &members(&[1, 3], 9), |k| k.is_serving = true);
+    assert!(resolved(&[member(2, &members(&[1], 5), |_| {}), discarded.clone()]).starts_with("waiting for server 2"));
+    assert_eq!(resolved(&[member(2, &members(&[1, 2, 4], 5), |_| {}), discarded]), "adopt 5 from 2");
 }
 
 #[test]
@@ -99,13 +152,24 @@ fn an_ensemble_at_other_addresses_is_not_joined() {
     let other = Configuration::new(Ensemble { members: Vec::from([options("x", 1).own, line(2)]), version: 5 });
     let reason = start_of(1, Some(3), &responses(&[member(2, &other, |k| k.is_serving = true)]));
     assert!(reason.contains("server 1 is at x:2888, but this server's list has a:2888"), "{reason}");
+    assert!(reason.contains("`quorate members add 'server.1=a:2888:3888:participant'`"), "{reason}");
 }
 
 /// Returns the voters that a leader proposes at tick 20, if each of `synced` has been in sync since the given tick.
 fn resized(voters: &[i64], size: u32, synced: &[(i64, Millis)], has_quorum: bool) -> Option<Vec<i64>> {
+    resized_with(Founder::ReadsSize, voters, size, synced, has_quorum)
+}
+
+fn resized_with(
+    founder: Founder,
+    voters: &[i64],
+    size: u32,
+    synced: &[(i64, Millis)],
+    has_quorum: bool,
+) -> Option<Vec<i64>> {
     let applicant = |(id, since): &(i64, Millis)| Applicant { line: line(*id), until: 99, synced_since: Some(*since) };
     let applicants: BTreeMap<Sid, Applicant> = synced.iter().map(|of| (Sid(of.0), applicant(of))).collect();
-    let progress = Progress { now: 20, tick_ms: 1, applicants: &applicants, has_quorum: &|_| has_quorum };
+    let progress = Progress { now: 20, tick_ms: 1, applicants: &applicants, has_quorum: &|_| has_quorum, founder };
     match resize::decide(&members(voters, 5), size, &progress) {
         Resize::Propose(members) => Some(members.iter().map(|member| member.sid.0).collect()),
         Resize::Done | Resize::Wait(_) => None,
@@ -121,6 +185,18 @@ fn servers_are_added_together_once_they_have_stayed_in_sync() {
 }
 
 #[test]
+fn an_ensemble_grows_only_if_its_founder_cannot_found_another() {
+    let grows = |founder, voters, size| resized_with(founder, voters, size, &[(2, 0), (3, 0), (4, 0), (5, 0)], true);
+    for (initial, size, is_safe) in [(1, 2, false), (1, 3, false), (2, 2, true), (2, 3, false), (3, 5, true)] {
+        assert_eq!(grows(Founder::InitialSize(initial), &[1], size).is_some(), is_safe, "{initial} to {size}");
+    }
+    assert!(resize::founds_again(3, 6).is_some());
+    assert_eq!(grows(Founder::Silent, &[1, 2, 3], 5), None);
+    assert_eq!(grows(Founder::Silent, &[2], 3), Some(Vec::from([2, 3])), "the founder gets no vote");
+    assert_eq!(grows(Founder::Silent, &[1, 2, 3, 4, 5], 3), Some(Vec::from([1, 2, 3])), "shrinking is safe");
+}
+
+#[test]
 fn servers_above_the_size_are_removed_together_if_the_rest_has_a_quorum() {
     assert_eq!(resized(&[1, 2, 3, 4, 5], 1, &[], true), Some(Vec::from([1])));
     assert_eq!(resized(&[1, 2, 3, 4, 5], 3, &[], false), None);
@@ -130,10 +206,12 @@ fn servers_above_the_size_are_removed_together_if_the_rest_has_a_quorum() {
 #[test]
 fn a_removal_needs_the_leader_and_a_majority_that_has_stored_it() {
     let (old, new) = (members(&[1, 2, 3, 4, 5], 5), members(&[1, 2, 3], 9));
-    let confirmed =
-        |own, reports: &[Report]| leave::confirmed_removal(Sid(5), own, 3, &responses(reports), Mutants::default());
+    let confirmed = |own, reports: &[Report]| {
+        leave::confirmed_removal(Sid(5), own, OURS, 3, &responses(reports), Mutants::default())
+    };
     let (leader, follower) = (member(1, &new, |k| k.is_final = true), member(2, &new, |_| {}));
     assert_eq!(confirmed(Some(5), &[leader.clone(), follower.clone()]), Some(9));
+    assert_eq!(confirmed(Some(5), &[of(THEIRS, leader.clone()), of(THEIRS, follower.clone())]), None);
     assert_eq!(confirmed(Some(12), &[leader.clone(), follower.clone()]), None, "it has been added again");
     assert_eq!(confirmed(Some(5), &[leader.clone(), member(2, &new, |k| k.is_durable = false)]), None);
     assert_eq!(confirmed(Some(5), &[leader, member(2, &old, |_| {})]), None);
@@ -144,14 +222,18 @@ fn a_removal_needs_the_leader_and_a_majority_that_has_stored_it() {
 }
 
 #[test]
-fn format_1_of_a_report_stays_readable() {
-    let sample = include_bytes!("../../tests/vectors/join-report-1");
-    let mut encoded = Vec::new();
-    member(2, &members(&[1, 2], 0x1_0000_0005), |k| k.is_serving = true).encode(&mut encoded);
-    assert_eq!(encoded, sample);
-    encoded.clear();
-    Report::decode(&sample[4..]).expect("a report").encode(&mut encoded);
-    assert_eq!(encoded, sample);
+fn both_formats_of_a_report_stay_readable() {
+    let encoded = |report: &Report| {
+        let mut bytes = Vec::new();
+        report.encode(&mut bytes);
+        bytes
+    };
+    let first = Report::decode(&include_bytes!("../../tests/vectors/join-report-1")[4..]).expect("a report");
+    assert_eq!(encoded(&first), encoded(&member(2, &members(&[1, 2], 0x1_0000_0005), |k| k.is_serving = true)));
+    let sample = include_bytes!("../../tests/vectors/join-report-2");
+    let second = Report::decode(&sample[4..]).expect("a report");
+    assert_eq!((second.identity.map(|it| it.id.bits()), second.initial_size), (Some(0x0123_4567_89ab_cdef), Some(3)));
+    assert_eq!(encoded(&second), sample);
     for at in 4..sample.len() {
         let mut corrupt = sample.to_vec();
         corrupt[at] ^= 1;

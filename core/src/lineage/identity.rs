@@ -1,7 +1,8 @@
 //! The identity of an ensemble (docs/recovery.md, "The ensemble's identity").
 //!
-//! It is computed from replicated data, so that servers arrive at the same value even if their leader is ZooKeeper or
-//! an earlier version. From then on it is stored, and a leader passes it to its learners.
+//! With `--join`, the founder chooses it. Otherwise it is computed from replicated data, so that servers arrive at the
+//! same value even if their leader is ZooKeeper or an earlier version. From then on it is stored, and a leader passes
+//! it to its learners.
 
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
@@ -18,6 +19,21 @@ use crate::jute::{Put as _, Reader};
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub struct EnsembleId(u64);
+
+impl EnsembleId {
+    /// Returns whether both ids are known, and are those of different ensembles.
+    pub(crate) fn differ(one: Option<Self>, other: Option<Self>) -> bool {
+        one.zip(other).is_some_and(|(one, other)| one != other)
+    }
+
+    pub(crate) const fn bits(self) -> i64 {
+        self.0 as i64
+    }
+
+    pub(crate) const fn from_bits(bits: i64) -> Self {
+        Self(bits as u64)
+    }
+}
 
 impl fmt::Display for EnsembleId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -42,7 +58,7 @@ impl TryFrom<String> for EnsembleId {
 /// An ensemble's id and its age. If two servers with one history disagree, the smaller value is the older, and wins.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 pub(crate) struct Identity {
-    /// The zxid that created the znode from which the id was computed, or zero after a restore.
+    /// The zxid that created the znode from which the id was computed, or zero after a founding or a restore.
     since: Zxid,
     pub(crate) id: EnsembleId,
 }
@@ -51,6 +67,12 @@ impl Identity {
     /// Returns the identity that derives from the znode with this creation zxid and time.
     pub(crate) const fn of_znode(czxid: Zxid, ctime: Millis) -> Self {
         Self { since: czxid, id: EnsembleId(nth_random(ctime as u64, czxid.0 as u64)) }
+    }
+
+    /// Returns the identity of an ensemble that is founded at this time, with this checksum of its list. Ids are
+    /// public, so the server's seed has no part in it.
+    pub(crate) const fn of_founding(wall_ms: Millis, list: u32) -> Self {
+        Self { since: Zxid::ZERO, id: EnsembleId(nth_random(wall_ms as u64, list as u64)) }
     }
 
     /// Returns the identity of an ensemble that starts from the restored snapshot with this zxid and tree digest.
@@ -62,11 +84,11 @@ impl Identity {
 pub(crate) fn put_identity(out: &mut Vec<u8>, identity: Option<Identity>) {
     out.put_bool(identity.is_some());
     out.put_i64(identity.map_or(0, |identity| identity.since.0));
-    out.put_i64(identity.map_or(0, |identity| identity.id.0 as i64));
+    out.put_i64(identity.map_or(0, |identity| identity.id.bits()));
 }
 
 /// Returns `None` if the bytes end too early.
 pub(crate) fn read_identity(r: &mut Reader<'_>) -> Option<Option<Identity>> {
-    let (known, since, id) = (r.bool().ok()?, Zxid(r.i64().ok()?), EnsembleId(r.i64().ok()? as u64));
+    let (known, since, id) = (r.bool().ok()?, Zxid(r.i64().ok()?), EnsembleId::from_bits(r.i64().ok()?));
     Some(known.then_some(Identity { since, id }))
 }

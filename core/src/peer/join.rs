@@ -3,25 +3,25 @@
 //! Such a server has no server lines to fall back on, so it stores each configuration that becomes active in
 //! `quorate/members`. Until it has one, it stays out of elections.
 
+mod members;
 mod status;
 
 use alloc::collections::BTreeMap;
 use alloc::format;
-use alloc::string::String;
+use alloc::string::{String, ToString as _};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::config::{Configuration, Ensemble, JoinOptions, MAX_SIZE, Member, PeerConfig, SizeSource};
-use crate::event::{Event, Health, JoinEvent, LinkEvent, Outbox, Role};
-use crate::ids::{LinkId, Millis, Now, Sid, Zxid};
+use crate::event::{Event, JoinEvent, LinkEvent, Outbox, Role};
+use crate::ids::{LinkId, Millis, Now, Sid};
+use crate::join::advice::Advice;
 use crate::join::probes::{Probes, is_probe};
 use crate::join::report::{Known, Report, Stage, checksum};
-use crate::join::resize::{Applicant, Progress, Resize};
-use crate::join::start::Start;
-use crate::join::{SIZE_NODE, is_desired, leave, resize, start};
+use crate::join::resize::{Applicant, Founder, Progress, Resize};
+use crate::join::{FOUNDER, SIZE_NODE, desired, is_desired, leave, resize, start};
 use crate::mutant::plant;
 use crate::peer::membership::Fact;
 use crate::peer::{Peer, Shutdown, State};
@@ -30,12 +30,19 @@ use crate::zab::leader::Leader;
 /// The longest time in ms between two rounds of probes and decisions. With short ticks it is half a tick.
 const MAX_ROUND_MS: Millis = 500;
 
+fn round_ms(cfg: &PeerConfig) -> Millis {
+    (cfg.timing.tick_ms / 2).clamp(1, MAX_ROUND_MS)
+}
+
 /// Whether a server knows its ensemble.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 enum Members {
     Unknown,
-    /// The data belongs to another ensemble, for this reason.
-    Foreign(String),
+    /// The stored configuration of this version contradicts the list.
+    Elsewhere {
+        advice: Advice,
+        version: i64,
+    },
     Known,
 }
 
@@ -62,7 +69,11 @@ pub(super) struct Joining {
     removed_in: Option<i64>,
     /// On a leader: the learners that want to become voters.
     applicants: BTreeMap<Sid, Applicant>,
-    waiting_for: Option<String>,
+    /// The servers of other ensembles that have probed this one: whether each has a leader, and when to forget it.
+    foreign_callers: BTreeMap<Sid, (bool, Millis)>,
+    /// When this server last had a leader, or began to look for one.
+    served_ms: Millis,
+    advice: Option<Advice>,
     pub(super) next_round: Millis,
 }
 
@@ -77,9 +88,23 @@ impl Joining {
             leaving: Leaving::No,
             removed_in: None,
             applicants: BTreeMap::new(),
-            waiting_for: None,
+            foreign_callers: BTreeMap::new(),
+            served_ms: now.mono_ms,
+            advice: None,
             next_round: now.mono_ms,
         }
+    }
+
+    const fn initial_size(&self) -> Option<u32> {
+        if let SizeSource::Replicated { initial } = self.options.size { Some(initial) } else { None }
+    }
+
+    /// Returns what a leader knows about the founder's initial size.
+    fn founder(&self) -> Founder {
+        let Some(own) = self.initial_size() else { return Founder::ReadsSize };
+        let reported = || self.probes.responses().get(&FOUNDER)?.as_ref()?.initial_size;
+        let initial = if self.options.own.sid == FOUNDER { Some(own) } else { reported() };
+        initial.map_or(Founder::Silent, Founder::InitialSize)
     }
 
     /// Returns the size by which members may be changed: none after a failed read, and never 0.
@@ -122,55 +147,6 @@ impl Joining {
 }
 
 impl Peer {
-    /// Returns whether this server must stay out of elections, because it does not know its ensemble.
-    pub(super) fn awaits_members(&self) -> bool {
-        self.joining.as_ref().is_some_and(|joining| joining.members != Members::Known)
-    }
-
-    /// Returns the active configuration, unless it only stands in until the server has found its ensemble.
-    fn known_members(&self) -> Option<&Arc<Configuration>> {
-        self.membership.active().filter(|_| !self.awaits_members())
-    }
-
-    fn has_history(&self) -> bool {
-        let disk = &self.replica.disk;
-        let has_lost_data = matches!(disk.health(), Health::Doubtful | Health::Damaged);
-        self.replica.history.last() > Zxid::ZERO || disk.current_epoch() > 0 || has_lost_data
-    }
-
-    /// Activates the newest configuration that recovery has found. Server lines count only together with a history,
-    /// because an empty server must not start one from them.
-    pub(super) fn recover_joined_members(&mut self, out: &mut Outbox) {
-        let Some(joining) = &self.joining else { return };
-        let was_known = joining.members == Members::Known;
-        let has_voters = |members: &Arc<Configuration>| members.voters().next().is_some();
-        let in_tree = || Configuration::read(Bytes::copy_from_slice(self.replica.tree.committed_config()?));
-        let active =
-            self.membership.active().cloned().filter(|own| has_voters(own) && (was_known || self.has_history()));
-        let stored = self.replica.disk.unlogged_members().active.and_then(Configuration::read);
-        let found = active.or_else(in_tree).into_iter().chain(stored).filter(has_voters);
-        let Some(newest) = found.max_by_key(|members| members.version) else { return };
-        match joining.options.list.foreign_reason(&newest, self.replica.cfg.sid).filter(|_| !was_known) {
-            Some(reason) => self.joining.iter_mut().for_each(|j| j.members = Members::Foreign(reason.clone())),
-            None => self.take_members(newest, out),
-        }
-    }
-
-    fn take_members(&mut self, members: Arc<Configuration>, out: &mut Outbox) {
-        self.joining.iter_mut().for_each(|joining| joining.members = Members::Known);
-        self.replica.disk.store_active_members(members.text().clone(), out);
-        if self.membership.active().is_none_or(|own| own.text() != members.text()) {
-            self.observe(Fact::Joined(members), out);
-        }
-    }
-
-    /// Keeps an empty server from starting a second history in the next election.
-    pub(super) fn guard_history(&mut self) {
-        if let (Some(_), Some(election), Some(active)) = (&self.joining, &mut self.election, self.membership.active()) {
-            election.guard_history(active.version == 0);
-        }
-    }
-
     /// Handles a link event if it belongs to a probe. Returns whether it did.
     pub(super) fn on_probe_link(&mut self, now: Now, link: LinkId, event: &LinkEvent<'_>, out: &mut Outbox) -> bool {
         let (Some(joining), Some(election)) = (&mut self.joining, &mut self.election) else { return false };
@@ -193,7 +169,7 @@ impl Peer {
         let joining = self.joining.as_ref()?;
         let stage = match (&joining.members, self.known_members()) {
             _ if self.state.is_recovering() => Stage::Loading,
-            (Members::Foreign(_), _) => Stage::Foreign,
+            (Members::Elsewhere { .. }, _) => Stage::Foreign,
             (_, None) => Stage::Unconfigured,
             (_, Some(active)) => Stage::Configured(Known {
                 active: active.clone(),
@@ -211,12 +187,16 @@ impl Peer {
             is_available: is_staying && joining.size.map_or(is_voter, |size| is_desired(me, size)),
             has_history: self.has_history(),
             stage,
+            identity: self.identity(),
+            initial_size: joining.initial_size(),
         })
     }
 
     /// Takes note of the report of a server that has probed this one.
     fn on_probed(&mut self, now: Now, report: Report, out: &mut Outbox) {
         let (is_leader, timing) = (self.role() == Role::Leading, &self.replica.cfg.timing);
+        let (is_foreign, until) =
+            (report.is_foreign_to(self.identity()), now.mono_ms + timing.tick_ms * timing.sync_limit);
         let (Some(joining), Some(line)) = (&mut self.joining, report.own.clone()) else { return };
         let sid = line.sid;
         if sid == self.replica.cfg.sid
@@ -225,14 +205,19 @@ impl Peer {
         {
             return;
         }
+        let is_call = report.known().is_some() && !joining.probes.responses().contains_key(&sid);
         let earlier = joining.applicants.remove(&sid).filter(|earlier| earlier.line == line);
-        if is_leader && report.is_available && report.known().is_some_and(|known| known.is_serving) {
-            let until = now.mono_ms + timing.tick_ms * timing.sync_limit;
+        joining.foreign_callers.remove(&sid);
+        if is_foreign {
+            joining.foreign_callers.insert(sid, (report.is_serving(), until));
+        }
+        if is_leader && report.is_available && report.is_serving() && !is_foreign {
             joining
                 .applicants
                 .insert(sid, Applicant { line, until, synced_since: earlier.and_then(|a| a.synced_since) });
-        } else if !report.is_available && joining.members == Members::Unknown {
-            // The sender may stop on this server's response, so its earlier offer must not found an ensemble.
+        } else if joining.members == Members::Unknown && (!report.is_available || (is_call && report.has_history)) {
+            // The sender may stop on this server's response, so its earlier offer must not found an ensemble. Or it
+            // belongs to an ensemble that this server's list does not cover.
             joining.probes.replace(sid, report, out);
         }
     }
@@ -257,8 +242,13 @@ impl Peer {
 
     /// Reads the replicated size, takes the decisions that are due, and probes the servers that they depend on.
     pub(super) fn run_join_round(&mut self, now: Now, out: &mut Outbox) {
+        let is_serving = self.serves_with_leader();
         let Some(joining) = &mut self.joining else { return };
-        joining.next_round = now.mono_ms + (self.replica.cfg.timing.tick_ms / 2).clamp(1, MAX_ROUND_MS);
+        joining.next_round = now.mono_ms + round_ms(&self.replica.cfg);
+        joining.foreign_callers.retain(|_, (_, until)| *until > now.mono_ms);
+        if is_serving || self.state.is_recovering() {
+            joining.served_ms = now.mono_ms;
+        }
         if let (SizeSource::Replicated { initial }, false) = (joining.options.size, self.state.is_recovering()) {
             let stored = self.replica.tree.node(SIZE_NODE).map(|node| parse_size(node.data().unwrap_or_default()));
             joining.set_size(
@@ -266,15 +256,20 @@ impl Peer {
                 out,
             );
         }
+        if let Some(active) = self.known_members().filter(|_| is_serving) {
+            // The identity may have come from the leader, or from the first znode.
+            self.replica.store_active_members(active.text().clone(), out);
+            self.brief_election(out);
+        }
         let of_start = self.act_on_responses(now, out);
         let of_resize = self.resize(now, out);
-        let (targets, reason) = (self.probe_targets(), self.waiting_reason(now, of_start.or(of_resize)));
+        let (targets, advice) = (self.probe_targets(), self.current_advice(now, of_start.or(of_resize)));
         let Some(joining) = &mut self.joining else { return };
         joining.probes.run(&targets, now.mono_ms, out);
-        if let Some(reason) = reason.clone().filter(|_| reason != joining.waiting_for) {
-            out.event(Event::Join(JoinEvent::Waiting(reason)));
+        if let Some(advice) = advice.as_ref().filter(|_| advice != joining.advice) {
+            out.event(Event::Join(JoinEvent::Waiting(advice.to_string())));
         }
-        joining.waiting_for = reason;
+        joining.advice = advice;
     }
 
     /// Returns the election addresses of the servers whose reports this server needs, or that need its report.
@@ -294,42 +289,49 @@ impl Peer {
             }
             _ => {}
         }
+        let called = active
+            .map_or(self.replica.awaited_server(), |active| self.calls_founder(joining, active).then_some(FOUNDER));
+        let member =
+            called.and_then(|sid| joining.options.list.entry(sid).or_else(|| self.membership.active()?.member(sid)));
+        targets.extend(member.map(|member| (member.sid, member.election_list())));
         targets
     }
 
+    /// Returns whether this server must probe the founder. One that has lost its disk may not have this server in its
+    /// list, and must hear of the ensemble before it founds another. Before a resize, its initial size is needed too.
+    fn calls_founder(&self, joining: &Joining, active: &Ensemble) -> bool {
+        plant!(self.replica.cfg.mutants, FounderIsForgotten => return false);
+        let grows = joining.usable_size().is_some_and(|size| desired(size).any(|sid| !active.is_voter(sid)));
+        let needs_call = match self.state.elected_leader() {
+            Some(zab) => grows || zab.handlers.values().all(|h| h.sid != Some(FOUNDER)),
+            None => self.state.is_looking(),
+        };
+        needs_call && self.replica.cfg.sid != FOUNDER && joining.initial_size().is_some()
+    }
+
     fn takes_decisions(&self) -> bool {
-        let is_foreign = self.joining.as_ref().is_some_and(|joining| matches!(joining.members, Members::Foreign(_)));
-        !self.state.is_recovering() && self.shutdown == Shutdown::No && !is_foreign
+        !self.state.is_recovering() && self.shutdown == Shutdown::No
     }
 
     /// Takes the decisions that depend on probes. Returns why the server still has no configuration, if it waits.
-    fn act_on_responses(&mut self, now: Now, out: &mut Outbox) -> Option<String> {
+    fn act_on_responses(&mut self, now: Now, out: &mut Outbox) -> Option<Advice> {
         self.review_removal(out);
-        let joining = self.joining.as_ref().filter(|_| self.awaits_members() && self.takes_decisions())?;
-        let (size, mutants) = (joining.usable_size(), self.replica.cfg.mutants);
-        let (event, members) = match start::decide(&joining.options, size, joining.probes.responses(), mutants) {
-            Start::Wait(reason) => return Some(reason),
-            Start::Adopt(sid, members) => (JoinEvent::Adopted(sid), members),
-            Start::Found(members) => (JoinEvent::Founded(members.members.len() as u32), Configuration::new(members)),
-        };
-        out.event(Event::Join(event));
-        self.take_members(members, out);
-        self.joining.iter_mut().for_each(|joining| joining.waiting_for = None);
-        self.start_election_when_idle(now, out);
-        None
+        self.find_members(now, out)
     }
 
     /// Updates whether this server's removal is confirmed, and lets it stop once the ensemble does not need it.
     fn review_removal(&mut self, out: &mut Outbox) {
         let (me, mutants, active) = (self.replica.cfg.sid, self.replica.cfg.mutants, self.known_members().cloned());
+        let (identity, is_outsider) = (self.identity(), self.is_outsider());
         let Some(joining) = &mut self.joining else { return };
         let is_added_after =
             |version: &mut i64| active.as_ref().is_some_and(|a| a.version > *version && a.is_voter(me));
         joining.removed_in.take_if(is_added_after);
-        let above = joining.exceeded_size().filter(|_| !matches!(joining.members, Members::Foreign(_)));
+        let above =
+            joining.exceeded_size().filter(|_| !is_outsider && !matches!(joining.members, Members::Elsewhere { .. }));
         if let Some(size) = above.filter(|_| joining.removed_in.is_none() && !self.state.is_recovering()) {
             let own = active.as_ref().map(|active| active.version);
-            joining.removed_in = leave::confirmed_removal(me, own, size, joining.probes.responses(), mutants);
+            joining.removed_in = leave::confirmed_removal(me, own, identity, size, joining.probes.responses(), mutants);
         }
         if joining.leaving == Leaving::Requested && (above.is_none() || joining.removed_in.is_some()) {
             joining.leaving = Leaving::Granted;
@@ -344,7 +346,7 @@ impl Peer {
     }
 
     /// On a leader, proposes the next step towards the desired voters. Returns why it cannot, if one is due.
-    fn resize(&mut self, now: Now, out: &mut Outbox) -> Option<String> {
+    fn resize(&mut self, now: Now, out: &mut Outbox) -> Option<Advice> {
         let may_resize = self.may_resize() && self.takes_decisions();
         let (joining, active) = (self.joining.as_mut()?, self.membership.active()?);
         let Some(zab) = self.state.elected_leader() else {
@@ -365,16 +367,19 @@ impl Peer {
             return None;
         }
         let size = joining.usable_size()?;
+        let founder = joining.founder();
+        plant!(self.replica.cfg.mutants, FounderIsForgotten => let founder = Founder::ReadsSize);
         let ctx = &self.replica.ctx(now, out);
         let progress = Progress {
             now: now.mono_ms,
             tick_ms: ctx.cfg.timing.tick_ms,
             applicants: &joining.applicants,
             has_quorum: &|members| zab.is_synced_with(members, ctx),
+            founder,
         };
         match resize::decide(active, size, &progress) {
             Resize::Done => {}
-            Resize::Wait(reason) => return Some(reason),
+            Resize::Wait(advice) => return Some(advice),
             Resize::Propose(members) => self.propose_members(now, members, out),
         }
         None

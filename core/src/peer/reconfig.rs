@@ -37,7 +37,7 @@ impl Peer {
                     replica.cfg.ensemble = Some(next);
                     if !state.is_recovering() {
                         if joining.is_some() {
-                            replica.disk.store_active_members(text.clone(), out);
+                            replica.store_active_members(text.clone(), out);
                         }
                         out.event(Event::MembersInForce { version, text });
                     }

@@ -1,9 +1,10 @@
 //! The state that outlives every role.
 
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::config::{MemberKind, PeerConfig, PeerOptions};
-use crate::disk::Disk;
+use crate::disk::{Disk, UnloggedMembers};
 use crate::event::Outbox;
 use crate::hash::indexed;
 use crate::ids::{Now, Sid, Zxid};
@@ -68,6 +69,12 @@ impl Replica {
     /// Returns the server whose history this one waits for after `quorate members resolve`.
     pub(super) fn awaited_server(&self) -> Option<Sid> {
         self.disk.awaited_history().map(|(server, _)| server)
+    }
+
+    /// Stores the active configuration of a server with `--join`, and keeps the proposed one.
+    pub(super) fn store_active_members(&mut self, text: Bytes, out: &mut Outbox) {
+        let (active, identity) = (Some(text), self.history.provenance().identity);
+        self.disk.write_unlogged_members(UnloggedMembers { active, identity, ..self.disk.unlogged_members() }, out);
     }
 }
 

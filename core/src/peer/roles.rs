@@ -8,7 +8,6 @@ use alloc::vec::Vec;
 
 use crate::config::{Member, MemberKind, PeerConfig};
 use crate::disk::Recovered;
-use crate::election::Election;
 use crate::election::{Decision, OwnHistory};
 use crate::event::{Event, Halt, Health, Outbox, Role};
 use crate::failover::Fallback;
@@ -20,6 +19,7 @@ use crate::peer::backoff::Delay;
 use crate::peer::leading::LeaderState;
 use crate::peer::membership::Fact;
 use crate::peer::{Peer, Replica, Shutdown, State};
+use crate::quorum::Census;
 use crate::session::SessionIdGenerator;
 use crate::wire::notification::{Vote, VoterState};
 use crate::zab::RoleOptions;
@@ -87,7 +87,7 @@ impl Peer {
         self.role_history.elections += 1;
         self.backoff.clear();
         self.observe(Fact::Voting, out);
-        self.guard_history();
+        self.brief_election(out);
         if self.join_successor(now, out) {
             return;
         }
@@ -140,7 +140,7 @@ impl Peer {
 
     /// Takes the role that the election result assigns to this server. Does nothing if there is no result yet.
     pub(super) fn on_election_result(&mut self, now: Now, decision: Option<Decision>, out: &mut Outbox) {
-        let Some(Decision { leader, vote, nothing_anywhere, .. }) = decision else { return };
+        let Some(decision @ Decision { leader, vote, .. }) = decision else { return };
         let (State::Looking { since, read_only }, Some(election)) = (&self.state, &mut self.election) else { return };
         if *read_only {
             self.clients.with(&mut self.replica.ctx(now, out), Front::stop_serving);
@@ -149,7 +149,8 @@ impl Peer {
         out.event(Event::Elected { leader, took_ms: self.role_history.last_election_ms });
         if leader == self.replica.cfg.sid {
             election.settle(VoterState::Leading, vote);
-            return self.start_leading(now, nothing_anywhere, out);
+            let census = election.census(&decision);
+            return self.start_leading(now, census, out);
         }
         // A leader that was elected under a proposed configuration may not be in the active one.
         let listed = self.membership.active().and_then(|own| own.member(leader)).map(Member::quorum_list);
@@ -170,18 +171,15 @@ impl Peer {
         self.state = State::Following(Box::new(learner));
     }
 
-    fn start_leading(&mut self, now: Now, all_empty: bool, out: &mut Outbox) {
+    fn start_leading(&mut self, now: Now, census: Census, out: &mut Outbox) {
         let log = self.replica.log();
         let (pending, inherited) = (self.membership.pending(&log), self.membership.inherited(&log));
         // The epoch that completes a reconfiguration must be higher than the epoch that proposed it.
         let proposed_in = inherited.as_ref().map_or(0, |next| Zxid(next.version).epoch());
         let ctx = &mut self.replica.ctx(now, out);
         let max_accepted = self.role_history.highest_accepted_epoch.max(proposed_in);
-        let mut zab = Leader::elected_with(max_accepted, all_empty, RoleOptions::of(&self.options), ctx);
+        let mut zab = Leader::elected_with(max_accepted, census, RoleOptions::of(&self.options), ctx);
         zab.set_proposed_version(pending.map_or(Zxid::ZERO, |next| Zxid(next.version)));
-        if self.joining.is_some() || self.election.as_ref().is_some_and(Election::has_heard_of_transactions) {
-            zab.distrust_empty_voters();
-        }
         zab.inherited = inherited.map(|next| next.text().clone());
         self.state = State::Leading(Box::new(LeaderState::new(zab, &self.options, ctx)));
     }

@@ -15,7 +15,7 @@ use crate::election::Election;
 use crate::event::{Event, Health, Outbox, Resolution};
 use crate::failover::Fallback;
 use crate::ids::{Epoch, Millis, Now, Sid};
-use crate::lineage::{Claim, EnsembleId, Evidence, Lineage};
+use crate::lineage::{Claim, EnsembleId, Evidence, Identity, Lineage};
 use crate::peer::backoff::{Backoff, Delay};
 use crate::peer::{Peer, Replica, Shutdown, State};
 use crate::wire::notification::VoterState;
@@ -171,6 +171,7 @@ impl Peer {
         self.standoff.end();
         self.backoff.clear();
         if resolution == Resolution::Keep
+            && !self.take_over(out)
             && self.replica.disk.health() == Health::Intact
             && self.replica.awaited_server().is_none()
         {
@@ -184,7 +185,7 @@ impl Peer {
         self.replica.disk.resolve(resolution, out);
         self.leave_role(now, out);
         self.clients.close_connections(Fallback::Snapshot, &mut self.replica.ctx(now, out));
-        if let Some(election) = &mut self.election {
+        if let Some(election) = self.election.as_mut().filter(|election| election.announcement().round > 0) {
             // The vote for the old history must not count while the disk is being read.
             election.settle(VoterState::Following, election.current());
         }
@@ -221,7 +222,8 @@ impl Peer {
         let has_joined =
             |sid: Sid| matches!(&self.state, State::Leading(p) if p.zab.handlers.values().any(|h| h.sid == Some(sid)));
         let learners = self.standoff.learners.iter().filter(|(sid, seen)| is_recent(**seen) && !has_joined(**sid));
-        learners.map(|(sid, _)| *sid).chain(self.standoff.conflict.map(|conflict| conflict.learner)).collect()
+        let own = (self.standoff.is_in_conflict() || self.is_outsider()).then_some(self.replica.cfg.sid);
+        learners.map(|(sid, _)| *sid).chain(own).collect()
     }
 
     /// Describes this server's history for `quorate members resolve`.
@@ -244,12 +246,15 @@ impl Peer {
         self.replica.history.evidence()
     }
 
-    /// Returns the identity of the ensemble whose history this server has. There is none during recovery, and before
-    /// the first znode is created.
+    /// Returns the identity of the ensemble whose history this server has. There is none during recovery. Unless
+    /// the ensemble was founded with `--join`, there is none before the first znode is created either.
     #[must_use]
     pub fn ensemble_id(&self) -> Option<EnsembleId> {
-        let identity = self.replica.history.provenance().identity.filter(|_| !self.state.is_recovering());
-        identity.map(|identity| identity.id)
+        self.identity().map(|identity| identity.id)
+    }
+
+    pub(super) fn identity(&self) -> Option<Identity> {
+        self.replica.history.provenance().identity.filter(|_| !self.state.is_recovering())
     }
 }
 

@@ -7,6 +7,7 @@
 //! A [`Verifier`] holds the rules of a configuration, and a [`Tally`] counts servers against them. Neither knows about
 //! roles.
 
+mod census;
 mod invariants;
 mod joint;
 
@@ -18,6 +19,7 @@ use serde::{Deserialize, Serialize};
 use crate::config::Ensemble;
 use crate::ids::Sid;
 use crate::mutant::{Mutants, plant};
+pub(crate) use census::{Census, Founding, LeaderData};
 
 /// Decides which sets of servers are a quorum of one configuration.
 #[derive(Clone, Debug, Serialize, Deserialize)]

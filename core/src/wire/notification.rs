@@ -9,6 +9,7 @@ use crate::error::DecodeError;
 use crate::ids::Epoch;
 use crate::ids::{Sid, Zxid};
 use crate::jute::{Put, Reader, frame};
+use crate::lineage::EnsembleId;
 pub use crate::message::{Vote, VoterState};
 
 #[doc(hidden)]
@@ -173,6 +174,33 @@ impl PreVote {
     pub(crate) fn decode(payload: &[u8]) -> Option<Self> {
         let mut r = Reader::new(payload.strip_prefix(&Self::STATE.to_be_bytes())?);
         Some(Self { leader: Sid(r.i64().ok()?), epoch: r.i64().ok()? })
+    }
+}
+
+/// Quorate extension: names the ensemble that the sender's configuration is of, if it knows (docs/protocol/quorum.md
+/// 19). Like a [`PreVote`], it has the form of a notification with an unknown state.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct Affiliation(pub(crate) Option<EnsembleId>);
+
+impl Affiliation {
+    const STATE: i32 = 0x5152_4931;
+
+    /// Appends the length-prefixed frame. Notifications have no checksum, so the id is followed by its complement.
+    pub(crate) fn encode(self, out: &mut Vec<u8>) {
+        let fields = self.0.map(EnsembleId::bits).map_or([0; 3], |bits| [bits, !bits, 0]);
+        frame(out, |out| {
+            out.put_i32(Self::STATE);
+            fields.into_iter().for_each(|field| out.put_i64(field));
+        });
+    }
+
+    /// Decodes the payload of a frame, if it is an intact affiliation.
+    pub(crate) fn decode(payload: &[u8]) -> Option<Self> {
+        let mut r = Reader::new(payload.strip_prefix(&Self::STATE.to_be_bytes())?);
+        match (r.i64().ok()?, r.i64().ok()?) {
+            (0, 0) => Some(Self(None)),
+            (bits, complement) => (complement == !bits).then(|| Self(Some(EnsembleId::from_bits(bits)))),
+        }
     }
 }
 

@@ -39,7 +39,7 @@ const MODULES: &[(&str, Layers)] = &[
             "backup request",
             "election front join quorum_auth zab",
             "peer",
-            "machine memory",
+            "internal machine memory",
         ],
     ),
     (
@@ -129,7 +129,7 @@ const MODULES: &[(&str, Layers)] = &[
             "build",
             "join logins paths removed schemes tls",
             "data_dir membership table",
-            "client http reference",
+            "client http reference stored",
             "client_tls",
         ],
     ),

@@ -1,14 +1,16 @@
 //! What a server with `--join` reports about its membership.
 
-use alloc::format;
-use alloc::string::String;
+use alloc::collections::BTreeMap;
+use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 
 use super::{Joining, Leaving, Members};
 use crate::config::{Ensemble, SizeSource};
 use crate::event::Health;
 use crate::ids::{Now, Sid};
-use crate::join::{JoinStatus, is_desired, servers};
+use crate::join::advice::Advice;
+use crate::join::{FOUNDER, JoinStatus, is_desired, resize};
+use crate::mutant::plant;
 use crate::peer::{Peer, State};
 
 /// An election that takes this many ticks is explained.
@@ -29,74 +31,83 @@ impl Peer {
             size_error: joining.size_error.clone(),
             voters,
             leaving: joining.leaving != Leaving::No,
-            waiting_for: joining.waiting_for.clone(),
+            waiting_for: self.advice().map(Advice::to_string),
         })
+    }
+
+    pub(crate) fn advice(&self) -> Option<&Advice> {
+        self.joining.as_ref()?.advice.as_ref()
+    }
+
+    /// Returns whether this server stays out, because the servers around it are an ensemble with other data.
+    pub(in crate::peer) fn is_outsider(&self) -> bool {
+        matches!(self.advice(), Some(Advice::Outsider(_))) && !self.serves_with_leader()
     }
 
     /// Explains why a server with `--join` has no leader, if its membership is the reason.
     pub(in crate::peer) fn join_obstacle(&self) -> Option<String> {
-        let is_leaderless = matches!(self.state, State::Looking { .. }) || self.awaits_members();
-        self.joining.as_ref().filter(|_| is_leaderless)?.waiting_for.clone()
+        let is_leaderless = matches!(self.state, State::Looking { .. }) || self.awaits_members() || self.is_outsider();
+        self.advice().filter(|_| is_leaderless).map(Advice::to_string)
     }
 
     /// Returns what this server waits for. `of_decision` is the reason that its latest decision gave.
-    pub(super) fn waiting_reason(&self, now: Now, of_decision: Option<String>) -> Option<String> {
+    pub(super) fn current_advice(&self, now: Now, of_decision: Option<Advice>) -> Option<Advice> {
         let joining = self.joining.as_ref()?;
-        if let Members::Foreign(reason) = &joining.members {
-            return Some(format!(
-                "the data directory belongs to another ensemble, in which {reason}. Nothing was changed. Correct \
-                 --join, or start this server with its own volume or an empty one"
-            ));
+        if let Members::Elsewhere { advice, .. } = &joining.members {
+            return Some(advice.clone());
         }
         let Some(active) = self.known_members() else { return of_decision };
-        if let State::Looking { since, .. } = self.state {
-            let is_stalled = now.mono_ms - since >= STALLED_TICKS * self.replica.cfg.timing.tick_ms;
-            return self.stall_reason(joining, active).filter(|_| is_stalled);
+        let foreigners = self.foreigners(joining);
+        let named = (!foreigners.is_empty()).then(|| Advice::Foreigners(foreigners.keys().copied().collect()));
+        if self.serves_with_leader() {
+            plant!(self.replica.cfg.mutants, FounderIsForgotten => return named.or(of_decision));
+            return named.or(of_decision).or_else(|| joining.own_advice(active));
         }
-        of_decision.or_else(|| joining.own_reason(active)).filter(|_| self.serves_with_leader())
+        if now.mono_ms - joining.served_ms < STALLED_TICKS * self.replica.cfg.timing.tick_ms {
+            return None;
+        }
+        let outsider = foreigners.iter().find(|(_, has_leader)| **has_leader).map(|(sid, _)| Advice::Outsider(*sid));
+        let is_stalled = matches!(self.state, State::Looking { since, .. }
+            if now.mono_ms - since >= STALLED_TICKS * self.replica.cfg.timing.tick_ms);
+        outsider.or_else(|| self.stall_advice(joining, active).or(named).filter(|_| is_stalled))
     }
 
-    fn stall_reason(&self, joining: &Joining, active: &Ensemble) -> Option<String> {
+    /// Returns each server of another ensemble that is in contact with this one, and whether it has a leader.
+    fn foreigners(&self, joining: &Joining) -> BTreeMap<Sid, bool> {
+        let responded = joining.probes.responses().iter().filter_map(|(sid, report)| Some((*sid, report.as_ref()?)));
+        let responded = responded.filter(|(_, report)| report.is_foreign_to(self.identity()));
+        let called = joining.foreign_callers.iter().map(|(sid, (has_leader, _))| (*sid, *has_leader));
+        let connected = self.election.iter().flat_map(|election| election.foreigners());
+        called.chain(connected).chain(responded.map(|(sid, report)| (sid, report.is_serving()))).collect()
+    }
+
+    fn stall_advice(&self, joining: &Joining, active: &Ensemble) -> Option<Advice> {
         let (voters, size) = (voters(active), joining.size.filter(|size| *size > 0));
         let surplus: Vec<Sid> =
             voters.iter().copied().filter(|sid| size.is_some_and(|n| !is_desired(*sid, n))).collect();
-        if let Some(last) = surplus.last() {
-            return Some(format!(
-                "no quorum: the voters still include {}, above the desired size. Scale back up to {last}, or start \
-                 what is stopped; shrink again once all servers are ready",
-                servers(&surplus)
-            ));
+        if !surplus.is_empty() {
+            return Some(Advice::Surplus(surplus));
         }
         let is_explained = self.election.as_ref().is_some_and(|election| election.stall_reason().is_some());
-        (self.replica.disk.health() == Health::Empty && !is_explained).then(|| {
-            format!(
-                "no quorum: this server is empty, so it waits for a leader or for all voters ({}). If no voter has \
-                 its data any more, restore a backup, or run `quorate members force` on a server that has a copy",
-                servers(&voters)
-            )
-        })
+        (self.replica.disk.health() == Health::Empty && !is_explained).then_some(Advice::Empty(voters))
     }
 }
 
 impl Joining {
     /// Returns what a server that has a leader waits for on its own behalf.
-    fn own_reason(&self, active: &Ensemble) -> Option<String> {
-        let me = self.options.own.sid;
-        let grow = match self.options.size {
-            SizeSource::External => format!("raise the size to {me}"),
-            SizeSource::Replicated { .. } => format!("run `quorate members resize {me}`"),
-        };
+    fn own_advice(&self, active: &Ensemble) -> Option<Advice> {
+        let (server, source) = (self.options.own.sid, self.options.size);
         Some(match (self.exceeded_size(), self.usable_size()) {
-            (Some(size), _) if self.removed_in.is_some() => {
-                format!("this server is above the size of {size} and has no vote. Stop it, or {grow}")
+            (Some(size), _) if self.removed_in.is_some() => Advice::Removed { server, size, source },
+            (Some(size), _) => Advice::Removal(size),
+            // An earlier version, or `quorate members add`, may have grown the ensemble without this check.
+            _ if active.is_voter(server) => {
+                let initial = self.initial_size().filter(|_| server == FOUNDER)?;
+                resize::founds_again(initial, active.voters().count() as u32)?
             }
-            (Some(size), _) => {
-                format!("waiting for the leader to remove this server, which is above the size of {size}")
-            }
-            _ if active.is_voter(me) => return None,
-            (None, Some(_)) => "waiting for the leader to make this server a voter".into(),
-            (None, None) if self.size_error.is_some() => "waiting for the desired size, to become a voter".into(),
-            (None, None) => format!("this server follows without a vote. To make it a voter, {grow}"),
+            (None, Some(_)) => Advice::Promotion,
+            (None, None) if self.size_error.is_some() => Advice::SizeUnreadable,
+            (None, None) => Advice::NoVote { server, source },
         })
     }
 }

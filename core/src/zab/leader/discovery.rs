@@ -7,6 +7,7 @@
 //! Unlike ZooKeeper, Quorate requires that quorum to consist of voters with intact disks, because a voter that has lost
 //! data may have forgotten a transaction that it acknowledged. Without such a quorum, every voter must respond.
 
+use alloc::format;
 use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
@@ -17,7 +18,7 @@ use crate::ids::{Epoch, LinkId, Sid, Zxid};
 use crate::invariant::{Checked, invariant};
 use crate::jute::Put;
 use crate::mutant::plant;
-use crate::quorum::{Tally, Verifier};
+use crate::quorum::{Census, LeaderData, Tally, Verifier};
 use crate::wire::packet::kind;
 use crate::zab::extensions::LeaderExtension;
 use crate::zab::leader::handler::{Handler, Stage};
@@ -34,18 +35,15 @@ pub(crate) const UNTRUSTED: &str = "a quorum of voters is running, but too few o
 pub(super) struct Discovery {
     /// The highest accepted epoch reported so far.
     pub(super) highest_accepted_epoch: Epoch,
-    /// Whether no voter has a history. If so, empty voters count.
-    nothing_anywhere: bool,
-    /// Whether empty voters do not count, because another voter has transactions or the servers run with `--join`.
-    distrusts_empty: bool,
-    /// The health of the leader's own disk.
-    health: Health,
-    /// The leader's current epoch and last zxid. No voter may be ahead of them.
-    summary: (Epoch, Zxid),
+    census: Census,
+    /// The leader's own data. No voter may be ahead of it.
+    own: LeaderData,
     /// The version of the proposed configuration; zero if there is none.
     proposed: Zxid,
     /// The voters that connected before the epoch was chosen, including the leader.
     heard: Tally,
+    /// Those of them that cannot have lost their accepted epoch.
+    remembering: Tally,
     /// The voters that have accepted the new epoch.
     pub(super) promised: Tally,
     /// The voters that have accepted the new epoch and whose history is intact.
@@ -59,22 +57,30 @@ pub(super) struct Discovery {
 
 impl Discovery {
     /// Starts discovery. [`Leader::elected`] describes the arguments.
-    pub(super) fn new(max_accepted: Epoch, nothing_anywhere: bool, ctx: &Ctx<'_>) -> Self {
-        let mut heard = Tally::new();
-        heard.add(ctx.verifier, ctx.cfg.sid);
-        Self {
+    pub(super) fn new(max_accepted: Epoch, census: Census, ctx: &Ctx<'_>) -> Self {
+        let own = LeaderData { health: ctx.disk.health(), epoch: ctx.disk.current_epoch(), zxid: ctx.history.last() };
+        let mut discovery = Self {
             highest_accepted_epoch: ctx.disk.accepted_epoch().max(max_accepted),
-            nothing_anywhere,
-            distrusts_empty: false,
-            health: ctx.disk.health(),
-            summary: (ctx.disk.current_epoch(), ctx.history.last()),
+            census,
+            own,
             proposed: Zxid::ZERO,
-            heard,
+            heard: Tally::new(),
+            remembering: Tally::new(),
             promised: Tally::new(),
             sound: Tally::new(),
             without: Tally::new(),
             is_accepted: false,
             is_current: false,
+        };
+        discovery.hear(ctx.cfg.sid, own.health == Health::Empty, ctx.disk.accepted_epoch(), ctx.verifier);
+        discovery
+    }
+
+    /// Counts a voter that has reported its `accepted` epoch. An empty one that has any has learned it since its loss.
+    fn hear(&mut self, sid: Sid, is_empty: bool, accepted: Epoch, verifier: &Verifier) {
+        self.heard.add(verifier, sid);
+        if !is_empty || accepted > 0 {
+            self.remembering.add(verifier, sid);
         }
     }
 
@@ -86,7 +92,7 @@ impl Discovery {
     fn is_behind(&self, sid: Sid, current: Epoch, last: Zxid, verifier: &Verifier) -> bool {
         let is_exempt = verifier.active().weight(sid) == 0 && last < self.proposed;
         plant!(verifier.mutants(), UnawareNewVoterHasASay => let is_exempt = false);
-        (current, last) > self.summary && !is_exempt
+        (current, last) > (self.own.epoch, self.own.zxid) && !is_exempt
     }
 
     /// Counts a voter that has accepted the epoch. `intact` is whether its history can be trusted.
@@ -108,25 +114,16 @@ impl Discovery {
     /// taken over, before any learner connects.
     pub(super) fn recount(&mut self, old: &Verifier, new: &Verifier) {
         self.heard = self.heard.under(old, new);
+        self.remembering = self.remembering.under(old, new);
     }
 
     /// Clears the tallies at the end of a phase, so that servers that differ only in who responded have equal states.
     fn clear_tallies(&mut self) {
         self.heard = Tally::new();
+        self.remembering = Tally::new();
         self.promised = Tally::new();
         self.sound = Tally::new();
         self.without = Tally::new();
-    }
-
-    /// Returns whether the leader has no history, or no voter has one.
-    fn is_empty(&self) -> bool {
-        self.summary == (0, Zxid::ZERO) || (self.nothing_anywhere && self.summary.1 <= Zxid::ZERO)
-    }
-
-    /// Returns whether empty voters count. Until the leader has a transaction, any epoch is treated as the ensemble's
-    /// first start.
-    fn counts_empty_voters(&self) -> bool {
-        !self.distrusts_empty && (self.is_empty() || (self.health == Health::Intact && self.summary.1 <= Zxid::ZERO))
     }
 }
 
@@ -136,17 +133,12 @@ impl Leader {
         self.discovery.proposed = version;
     }
 
-    /// Makes empty voters count only if every voter responds, even if this leader has no transaction. It may have
-    /// missed all of them, and the empty voters may have lost them.
-    pub(crate) const fn distrust_empty_voters(&mut self) {
-        self.discovery.distrusts_empty = true;
-    }
-
     pub(super) fn choose_epoch(&mut self, ctx: &mut Ctx<'_>) {
         if self.phase != Phase::Gathering || !self.discovery.heard.is_quorum(ctx.verifier) {
             return;
         }
-        self.epoch = self.discovery.highest_accepted_epoch + 1;
+        let Discovery { highest_accepted_epoch, census, own, remembering, .. } = &self.discovery;
+        self.epoch = highest_accepted_epoch + census.epochs_to_skip(*own, remembering.is_quorum(ctx.verifier)) + 1;
         plant!(ctx.cfg.mutants, NewEpochFromOwnPromiseOnly => self.epoch = ctx.disk.accepted_epoch() + 1);
         if self.epoch >= i64::from(i32::MAX) {
             ctx.out.event(Event::Warning("cannot lead: the epoch number has reached its maximum".into()));
@@ -166,7 +158,7 @@ impl Leader {
         if self.phase != Phase::Promising || self.discovery.is_accepted {
             return;
         }
-        let intact = self.discovery.health == Health::Intact || self.discovery.is_empty();
+        let intact = self.discovery.census.counts_leader(self.discovery.own);
         self.discovery.promise(self.me, intact, ctx.verifier);
         self.discovery.is_accepted = true;
         ctx.effects.push(Effect::EpochKnown(self.epoch));
@@ -220,7 +212,7 @@ impl Leader {
         {
             self.record_accepted_epoch(h.accepted);
             if !h.observer {
-                self.discovery.heard.add(ctx.verifier, sid);
+                self.discovery.hear(sid, h.empty, h.accepted, ctx.verifier);
             }
         }
         h.stage = Stage::EpochPending;
@@ -284,7 +276,7 @@ impl Leader {
             && last != Zxid::NONE
         {
             if self.discovery.is_behind(sid, current, last, ctx.verifier) {
-                if self.discovery.health != Health::Intact {
+                if self.discovery.own.health != Health::Intact {
                     // This leader is waiting for every voter. That voter cannot follow it, but could lead.
                     ctx.effects.push(Effect::StepDown(
                         "a voter has a newer history than this leader, whose own data may be incomplete",
@@ -292,7 +284,7 @@ impl Leader {
                 }
                 return Err(CloseReason::Misbehaved(CloseCause::NewerHistory.text()));
             }
-            if !empty || self.discovery.counts_empty_voters() {
+            if !empty || self.discovery.census.counts_empty_voters(self.discovery.own) {
                 self.discovery.promise(sid, !h.doubtful, ctx.verifier);
             }
         }
@@ -312,6 +304,14 @@ impl Leader {
     fn try_start_epoch(&mut self, ctx: &mut Ctx<'_>) {
         if self.phase != Phase::Promising || !self.discovery.has_enough_acks(ctx.verifier) {
             return;
+        }
+        let Discovery { own, sound, without, .. } = &self.discovery;
+        if own.epoch > 0 && own.zxid > Zxid::ZERO && !sound.is_quorum(ctx.verifier) && !without.is_empty() {
+            ctx.out.event(Event::Warning(format!(
+                "too many voters have lost their data for the others to be a quorum. The ensemble continues with this \
+                 server's history, up to {}. Later writes that only the lost disks had are gone",
+                own.zxid
+            )));
         }
         self.discovery.clear_tallies();
         ctx.disk.write_current(self.epoch, ctx.out);

@@ -30,7 +30,7 @@ use crate::hash::nth_random;
 use crate::ids::{Epoch, LinkId, Millis, SessionId, Sid, Zxid};
 use crate::knob::Knob;
 use crate::mutant::plant;
-use crate::quorum::Tally;
+use crate::quorum::{Census, Tally};
 use crate::wire::txnlog::Record;
 use crate::zab::{Ctx, Effect, RoleOptions, log, log_is_full, payload_hash};
 use confirm::{ConfirmationQueue, SyncOrigin};
@@ -153,10 +153,10 @@ impl Leader {
     /// whether every voter took part in the election and none has a history.
     #[must_use]
     pub fn elected(max_accepted: Epoch, all_empty: bool, ctx: &mut Ctx<'_>) -> Self {
-        Self::elected_with(max_accepted, all_empty, RoleOptions::default(), ctx)
+        Self::elected_with(max_accepted, Census::default().concluded(all_empty, false), RoleOptions::default(), ctx)
     }
 
-    pub(crate) fn elected_with(max_accepted: Epoch, all_empty: bool, options: RoleOptions, ctx: &mut Ctx<'_>) -> Self {
+    pub(crate) fn elected_with(max_accepted: Epoch, census: Census, options: RoleOptions, ctx: &mut Ctx<'_>) -> Self {
         if let Some(own) = ctx.cfg.ensemble.as_ref().and_then(|own| own.member(ctx.cfg.sid))
             && ctx.cfg.observer_port.is_some()
         {
@@ -164,7 +164,7 @@ impl Leader {
             ctx.out.push(Action::Event(Event::PortMoves { port: Port::Quorum, address: own.quorum_list() }));
         }
         ctx.out.push(Action::Listen(Port::Quorum));
-        let mut leader = Self::new(options, ctx, Phase::Gathering, Discovery::new(max_accepted, all_empty, ctx));
+        let mut leader = Self::new(options, ctx, Phase::Gathering, Discovery::new(max_accepted, census, ctx));
         // Servers that elected this one connect immediately, and only this timeout reveals that they follow another.
         let timing = &ctx.cfg.timing;
         leader.deadline = ctx.now.mono_ms + timing.tick_ms * timing.sync_limit.min(timing.init_limit);
@@ -181,7 +181,7 @@ impl Leader {
     }
 
     pub(crate) fn standalone_with(options: RoleOptions, ctx: &mut Ctx<'_>) -> Self {
-        let mut leader = Self::new(options, ctx, Phase::Broadcast, Discovery::new(0, false, ctx));
+        let mut leader = Self::new(options, ctx, Phase::Broadcast, Discovery::new(0, Census::default(), ctx));
         leader.epoch = leader.initial.epoch();
         leader.last_proposed = leader.initial;
         ctx.history.commit_to(leader.initial);
@@ -192,7 +192,7 @@ impl Leader {
     /// Creates the leader side of an observer master, which proposes nothing and needs no quorum.
     #[must_use]
     pub(crate) fn observer_master(epoch: Epoch, keeper_writes: bool, options: RoleOptions, ctx: &Ctx<'_>) -> Self {
-        let mut leader = Self::new(options, ctx, Phase::Broadcast, Discovery::new(0, false, ctx));
+        let mut leader = Self::new(options, ctx, Phase::Broadcast, Discovery::new(0, Census::default(), ctx));
         leader.mode = Mode::ObserverMaster;
         leader.epoch = epoch;
         leader.last_proposed = ctx.history.committed();

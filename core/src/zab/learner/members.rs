@@ -44,7 +44,7 @@ impl Learner {
             ctx.effects.push(Effect::ConfigurationOffered(text.clone()));
         }
         plant!(ctx.cfg.mutants, ConfigurationOfNewLeaderIsNotStored => return);
-        ctx.disk.write_unlogged_members(UnloggedMembers { active, proposed }, ctx.out);
+        ctx.disk.write_unlogged_members(UnloggedMembers { active, proposed, identity: stored.identity }, ctx.out);
     }
 
     /// Returns whether a ZooKeeper leader has started its epoch by completing a reconfiguration that removes or moves

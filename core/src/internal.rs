@@ -1,0 +1,13 @@
+//! What Quorate's own packages need, and what is not offered to users.
+
+pub use crate::disk::members::{MEMBERS_FILE, stored_members, with_forced_members};
+pub use crate::join::advice::Advice;
+pub use crate::join::resize::founds_again;
+pub use crate::join::{is_restored, stored_elsewhere};
+use crate::peer::Peer;
+
+/// Returns what a server with `--join` waits for.
+#[must_use]
+pub fn advice(peer: &Peer) -> Option<&Advice> {
+    peer.advice()
+}
