@@ -29,6 +29,7 @@ mod monitoring;
 mod network;
 mod node;
 mod operator;
+mod procedures;
 pub(crate) mod process;
 pub(crate) mod protocol;
 mod queue;
@@ -149,6 +150,7 @@ pub(crate) struct World<'a> {
     operator: operator::Operator,
     scaling: Option<scaling::Scaling>,
     orchestrator: Option<join::Orchestrator>,
+    site: Option<Box<procedures::Site>>,
     disaster: disaster::Disaster,
     mixed: mixed::Mixed,
     monitoring: monitoring::Monitoring,
@@ -236,6 +238,7 @@ impl<'a> World<'a> {
             operator: operator::Operator::new(spec),
             scaling: scaling::Scaling::new(spec, &settings),
             orchestrator: join::Orchestrator::new(spec, &settings),
+            site: procedures::Site::new(spec, &settings),
             disaster: disaster::Disaster::default(),
             mixed: mixed::Mixed::new(spec),
             monitoring: monitoring::Monitoring::new(spec),
@@ -392,10 +395,12 @@ impl<'a> World<'a> {
             SimEvent::Gone(conn) => self.hang_up(conn, 0, true),
             SimEvent::Operation(i) => self.operation(i as usize),
             SimEvent::Scale if self.orchestrator.is_some() => self.orchestrate(),
+            SimEvent::Scale if self.site.is_some() => self.operate(),
             SimEvent::Scale => self.continue_scaling(),
             SimEvent::Poll => self.poll_server(),
             SimEvent::ForceMembers => self.force_members(),
             SimEvent::Heal => self.heal(),
+            SimEvent::CheckLiveness if self.site.is_some() => self.review_site(),
             SimEvent::CheckLiveness => self.check_liveness(),
         }
     }
@@ -706,6 +711,7 @@ impl<'a> World<'a> {
         }
         self.monitor.observe(Obs::Server { node: n, event });
         self.observe_join(n, event);
+        self.site.iter_mut().for_each(|site| site.observe(n, event));
         self.check_timeouts(n, event);
         if self.spec.limits.failover_hold_ms > 0 {
             self.observe_failover(n, event);

@@ -126,6 +126,9 @@ cases! {
     NonMemberRestarts "non-member-restarts" "a server restarts that the active configuration does not list",
     StandaloneReturns "standalone-member-returns" "a member enters an election with transactions that it made alone",
     EndsStandalone "member-ends-standalone" "the run ends while a member is standalone and has made transactions",
+    FounderExtended "founder-list-extended" "an operator gives server 1 a longer list, because a resize waits for that",
+    StaleVolumeResolved "stale-volume-resolved" "an operator sets aside the volume of an earlier installation",
+    RestoreOfOtherSize "restore-of-other-size" "an operator restores a backup from when the ensemble had another size",
     CloneSyncs "clone-syncs" "a machine completes a sync under the id of another server",
     DuplicateId "duplicate-id" "a server meets another one that has its id",
 

@@ -20,6 +20,7 @@
 //! | `crate::world::commands` | L12, in service runs | as often, and at a newly established leader |
 //! | `crate::world::disaster` | L12 | once per tick during an operator's procedure |
 //! | `crate::world::join` | J1 J2 J3 J4 | a founding, a resize, a server that may stop, the state after healing |
+//! | `crate::world::procedures` | J5 J6 J7 | each write of an operator, the state after healing |
 //! | `crate::world::monitoring` | L13 L12 | once per tick |
 //! | `crate::check::zookeeper` | Z21 | each packet for a ZooKeeper learner |
 //! | `crate::world::claims` | Z20 U3 | twice per tick, recovery, the start of an election |

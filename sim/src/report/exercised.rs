@@ -74,6 +74,7 @@ triggers! {
     Founding "a server founds an ensemble",
     Resize "a leader changes the voters to follow the desired size",
     Leave "a server decides that it may stop",
+    Operated "a transaction is committed in a run with an operator",
     Held "a server keeps connections through a leader change",
     Drained "a server closes a connection in good order",
 }
@@ -179,6 +180,9 @@ rules! {
     J2 Resize "only the desired size adds or removes a voter",
     J3 Leave "a server above the desired size stops only after its removal",
     J4 Resize "the voters become the desired servers in time",
+    J5 Operated "no procedure splits the ensemble or loses a write that it does not give up",
+    J6 Operated "only an operator makes the ensemble smaller",
+    J7 Operated "an operator who follows the servers’ advice gets the desired ensemble",
     P1 Commit "a server’s counters and indexes match its state",
     P2 Vote "each step of an election has its precondition",
     P3 Reconfig "each step of a reconfiguration has its precondition",
@@ -207,6 +211,7 @@ pub struct Exercised {
     impostor: Option<usize>,
     zookeepers: Vec<usize>,
     is_polled: bool,
+    has_operator: bool,
     has_budget: bool,
     /// The number of clients, from the first on, that are greedy towards servers with a budget of work.
     greedy: usize,
@@ -224,6 +229,7 @@ impl Exercised {
             seen: 0,
             epoch_len: crate::spec::setup::epoch_len(spec),
             impostor: crate::spec::setup::impostor(spec),
+            has_operator: settings.operator_steps.is_some(),
             is_polled: spec.checks.monitoring,
             zookeepers: spec.topology.zookeeper.iter().filter_map(|name| crate::base::names::server(name)).collect(),
             has_budget: !spec.limits.memory_budget.is_empty(),
@@ -239,7 +245,7 @@ impl Exercised {
     pub fn invariants(&self, spec: &RunSpec) -> Vec<&'static str> {
         let checks = &spec.checks;
         let is_checked = |id: &&str| {
-            let needs_deadline = matches!(*id, "L1" | "L2" | "L3" | "L4" | "L5" | "L6" | "L7" | "J4");
+            let needs_deadline = matches!(*id, "L1" | "L2" | "L3" | "L4" | "L5" | "L6" | "L7" | "J4" | "J7");
             checks.safety && (checks.liveness || !needs_deadline) && !checks.skip.iter().any(|skip| skip == id)
         };
         RULES.iter().filter(|rule| self.has(rule.trigger)).map(|rule| rule.id).filter(is_checked).collect()
@@ -262,6 +268,7 @@ impl Exercised {
             Event::SyncChosen { kind, .. } if *kind != SyncKind::Diff => Trigger::Rewind,
             Event::Logged { .. } => Trigger::Log,
             Event::Acked(_) => Trigger::Ack,
+            Event::Decided(_) if self.has_operator => Trigger::Operated,
             Event::Decided(_) => Trigger::Commit,
             Event::Applied { .. } => Trigger::Apply,
             Event::SessionExpired { .. } => Trigger::Expiry,

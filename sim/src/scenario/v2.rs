@@ -239,6 +239,10 @@ fn check_settings(scenario: &Scenario, mix: &Value, reader: &mut Reader) {
     } else if top.reconfig && !top.scaling.is_empty() && !RunSettings::of(spec).joins(spec) {
         reader.reject("topology.scaling", r#"with "reconfig", needs generator 2 and at most 15 servers"#);
     }
+    if RunSettings::of(spec).operator_steps.is_some() && !RunSettings::suits_operator(spec) {
+        let needs = r#"needs five servers, a client, "reconfig" and "super_digest", and no other change of members"#;
+        reader.reject("settings.operator_steps", needs);
+    }
     if top.forced_members && !top.reconfig {
         reader.reject("topology.forced_members", r#"needs "reconfig": true"#);
     }

@@ -155,6 +155,7 @@ settings! {
     JoinStale join_stale Millis(0), "The age of the oldest size that a server may read. Some reads then fail.";
     JoinEvictions join_evictions Number(0, 1000), "The chance per thousand, at each read, that a server must leave.";
     JoinLostDisks join_lost_disks Number(0, 1000), "The chance per thousand, at each read, that disks are lost.";
+    OperatorSteps operator_steps Number(1, 1000), "An operator takes this many steps of the manual, drawn by the seed.";
     MultiAddress multi_address Flag, "A member may have several addresses (multiAddress.enabled).";
 
     SkipAcl skip_acl Flag, "ACLs are not checked (skipACL).";
@@ -187,6 +188,13 @@ impl RunSettings {
     pub(crate) fn joins(&self, spec: &RunSpec) -> bool {
         let is_small = spec.servers() <= quorate_core::config::MAX_SIZE as usize;
         spec.topology.reconfig && !spec.topology.scaling.is_empty() && self.generation.may_join && is_small
+    }
+
+    /// Returns whether the run has the machines that `operator_steps` needs.
+    pub(crate) fn suits_operator(spec: &RunSpec) -> bool {
+        let top = &spec.topology;
+        let is_plain = top.observers == 0 && top.groups.is_empty() && top.scaling.is_empty() && !top.forced_members;
+        is_plain && top.voters == 5 && top.clients > 0 && top.reconfig && top.super_digest
     }
 
     /// Returns whether the run verifies the claims and timeouts of servers.

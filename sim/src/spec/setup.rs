@@ -308,13 +308,13 @@ pub(crate) fn epoch_len(spec: &RunSpec) -> u32 {
 }
 
 #[cfg(feature = "mutants")]
-fn mutants(spec: &RunSpec) -> Mutants {
+pub(crate) fn mutants(spec: &RunSpec) -> Mutants {
     let planted = spec.mutant.as_deref().and_then(quorate_core::mutant::Planted::by_id);
     planted.map_or_else(Mutants::default, Mutants::planted)
 }
 
 #[cfg(not(feature = "mutants"))]
-fn mutants(_spec: &RunSpec) -> Mutants {
+pub(crate) fn mutants(_spec: &RunSpec) -> Mutants {
     Mutants::default()
 }
 

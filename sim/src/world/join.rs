@@ -146,21 +146,17 @@ impl World<'_> {
         }
     }
 
-    /// Wipes one or two disks. One server keeps all transactions and the newest epoch, which nothing could recover
-    /// otherwise. It is a voter, and is within every size that can still be read. It is often late, too.
+    /// Wipes one or two disks. One server keeps all transactions, which nothing could recover otherwise. It is a
+    /// voter, and is within every size that can still be read. It is often late, too.
     fn lose_disks(&mut self) {
         let oldest = self.position_at(self.now.saturating_sub(self.settings.join_stale.map(micros).unwrap_or(0)));
         let smallest = self.spec.topology.scaling[oldest..].iter().min().map_or(0, |size| *size as usize);
         let newest = self.nodes.iter().map(|node| node.ground_truth.durable).max().filter(|zxid| *zxid > Zxid::ZERO);
-        let epoch = self.nodes.iter().map(|node| node.ground_truth.accepted).max();
         let (tick, voters) = (self.ticks(1), self.operator.voters());
         let Some(Orchestrator { proposed, stream, .. }) = &mut self.orchestrator else { return };
         let votes =
             |n: usize| voters.group_and_weight(n).is_some() && proposed.iter().all(|next| next.contains(&sid(n)));
-        let keeps_all = |n: &usize| {
-            let disk = &self.nodes[*n].ground_truth;
-            votes(*n) && Some(disk.durable) == newest && Some(disk.accepted) == epoch
-        };
+        let keeps_all = |n: &usize| votes(*n) && Some(self.nodes[*n].ground_truth.durable) == newest;
         let keepers: Vec<usize> = (0..smallest).filter(keeps_all).collect();
         let is_recovering = (0..self.nodes.len()).any(|n| votes(n) && self.nodes[n].ground_truth.wiped);
         let Some(keeper) = stream.pick(&keepers).filter(|_| !is_recovering) else { return };

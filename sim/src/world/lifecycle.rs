@@ -21,6 +21,7 @@ impl World<'_> {
     pub(super) fn is_installed(&self, n: usize) -> bool {
         self.scaling.as_ref().is_none_or(|scaling| scaling.is_installed(n))
             && self.orchestrator.as_ref().is_none_or(|orchestrator| orchestrator.is_installed(n))
+            && self.site.as_ref().is_none_or(|site| site.is_installed(n))
     }
 
     /// Starts a server's process.
@@ -65,6 +66,7 @@ impl World<'_> {
         if self.settings.joins(self.spec) {
             setup::join(&self.ensemble, &mut cfg, &mut options);
         }
+        self.site.iter().for_each(|site| site.configure(n, &self.ensemble, &mut cfg, &mut options));
         cfg.ensemble.take_if(|_| self.nodes[n].active_faults.standalone);
         cfg.limits.frame_max = self.nodes[n].frame_max.unwrap_or(cfg.limits.frame_max);
         cfg.timing.failover_hold_ms = self.hold_ms(n).unwrap_or(cfg.timing.failover_hold_ms);

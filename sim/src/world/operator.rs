@@ -56,7 +56,10 @@ impl World<'_> {
             self.announce_sizes();
             self.queue.push(self.ticks(1), SimEvent::Scale);
         }
-        if self.orchestrator.is_some() {
+        if self.site.is_some() {
+            self.leave_fault_model("an operator gives up data and starts new ensembles");
+        }
+        if self.orchestrator.is_some() || self.site.is_some() {
             self.queue.push(self.ticks(1) / 4, SimEvent::Scale);
         }
         if self.spec.checks.monitoring {

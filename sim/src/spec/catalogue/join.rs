@@ -10,4 +10,7 @@ pub(super) const ROWS: &[Row] = &[
     row("J01", "An ensemble is founded once a majority of the desired servers is empty", &["J1"]),
     row("J02", "A server above the desired size takes the absence of a leader for its removal", &["J3"]),
     row("J03", "A voter is removed because it stops", &["J2"]),
+    row("J04", "An ensemble grows whatever the founder's initial size is, and never probes the founder", &["J5", "J6"]),
+    row("J05", "A server takes the configuration of another ensemble", &["J5", "J6", "J7"]),
+    row("J06", "A restore brings back the desired size", &["J6", "J7"]),
 ];

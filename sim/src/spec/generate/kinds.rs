@@ -75,7 +75,7 @@ fn shorten_sessions(s: &mut Stream, spec: &mut RunSpec) {
 }
 
 /// Draws the latencies that remain when the faults are healed. A convergence run needs them well below a tick.
-fn draw_latencies(s: &mut Stream, spec: &mut RunSpec, kind: Kind) {
+pub(super) fn draw_latencies(s: &mut Stream, spec: &mut RunSpec, kind: Kind) {
     let [hop, fsync, write] = if kind == Kind::Safety { [12_000, 20_000, 1500] } else { [1400, 1600, 150] };
     let mean_us = s.log_between(hop / 40, hop);
     spec.network.delay = match s.below(10) {

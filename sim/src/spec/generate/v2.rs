@@ -7,6 +7,7 @@
 mod features;
 mod initial;
 mod limits;
+mod operators;
 mod settings;
 mod situations;
 
@@ -23,6 +24,9 @@ const BOUNDARY_PERMILLE: u64 = 300;
 pub(super) fn generate(seed: u64) -> RunSpec {
     let kind = Kind::of(seed);
     let situation = Situation::of(seed, kind);
+    if situation.has_operator(seed) {
+        return operators::generate(seed);
+    }
     let mut spec = RunSpec { seed, ..RunSpec::default() };
     features::draw_basics(kind, &mut spec);
     limits::draw(kind, &mut spec);

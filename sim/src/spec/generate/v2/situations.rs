@@ -82,6 +82,8 @@ const SHARES: &[(Situation, u64)] = &[
 const CYCLE: u64 = 53;
 /// The share of plain runs, per thousand, that become [`Situation::Join`].
 const JOIN_PERMILLE: u64 = 200;
+/// The share of the other plain runs with faults, per thousand, that an operator takes over.
+const OPERATOR_PERMILLE: u64 = 250;
 /// Neighbouring seeds are this far apart in the table, so that a short range of seeds is varied too.
 const STRIDE: u64 = 20;
 
@@ -106,6 +108,12 @@ impl Situation {
             Self::Plain if Stream::new(seed, Purpose::Join, 1).permille(JOIN_PERMILLE) => Self::Join,
             situation => situation,
         }
+    }
+
+    /// Returns whether the run of `seed` is left to an operator instead.
+    pub(super) fn has_operator(self, seed: u64) -> bool {
+        let is_drawn = Stream::new(seed, Purpose::Join, 3).permille(OPERATOR_PERMILLE);
+        self == Self::Plain && Kind::of(seed) != Kind::Service && is_drawn
     }
 
     /// Returns whether the number of servers and their roles are free for features to change.

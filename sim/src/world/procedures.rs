@@ -1,0 +1,290 @@
+//! Runs in which an operator follows the manual's procedures and has accidents, and the checks J5 to J7.
+//!
+//! The operator takes one step at a time, while faults go on, and follows the advice of every server that waits. Steps
+//! give up data and start new ensembles, so no single history describes such a run. It is judged by what a client sees.
+
+mod advice;
+mod errand;
+mod steps;
+
+use std::sync::Arc;
+
+use quorate_core::config::{Configuration, Ensemble, PeerConfig, PeerOptions, SizeSource};
+use quorate_core::event::{AdminCommand, Event, Input, JoinEvent};
+use quorate_core::ids::Sid;
+use quorate_core::internal::{Advice, advice};
+use quorate_core::join::SIZE_NODE;
+use quorate_core::peer::Peer;
+
+use super::World;
+use crate::base::rng::{Purpose, Stream};
+use crate::base::time::Micros;
+use crate::check::observe::{Down, Verdict, Violation};
+use crate::spec::{RunSettings, RunSpec, setup};
+use crate::world::queue::SimEvent;
+use errand::{Errand, Task};
+use steps::Step;
+
+/// The deadline for the whole ensemble is this many times that for one recovery, because advice may lead to more.
+const RECOVERIES: u64 = 4;
+
+/// What a machine's `zoo.cfg` says about the members.
+#[derive(Clone, Debug)]
+enum Deployment {
+    Lines(Arc<Configuration>),
+    /// `--join` with a list of this many servers, which is also the initial size.
+    List(usize),
+    /// `--join` with all servers, and a size from outside.
+    External,
+}
+
+#[derive(Clone, Debug)]
+struct Machine {
+    /// `None` while its server is not meant to run. The volume stays.
+    deployment: Option<Deployment>,
+    /// Whether its volume is left from an earlier installation.
+    is_stale: bool,
+    /// The process that has been asked to leave.
+    leaving: Option<u32>,
+    may_stop: bool,
+    /// What its server has been waiting for, and since when.
+    waits: Option<(Option<Advice>, Micros)>,
+}
+
+/// The operator's machines, and what it has done with them.
+#[derive(Debug)]
+pub(super) struct Site {
+    machines: Vec<Machine>,
+    /// The number of servers that the operator wants.
+    size: usize,
+    has_external_size: bool,
+    /// The size that has yet to be written to its znode.
+    unwritten_size: Option<usize>,
+    /// The values that the size's znode has in the operator's backups.
+    backups: Vec<usize>,
+    /// The steps that are planned, last first, and the number that remain to be drawn after them.
+    plan: Vec<Step>,
+    steps_left: i64,
+    /// How long the operator watches a server wait before following its advice.
+    reaction_time: Micros,
+    errands: Vec<Errand>,
+    /// The number of writes that have been sent.
+    writes: u64,
+    /// The acknowledged writes that no step has given up, in the order of their replies.
+    owed: Vec<u64>,
+    /// The fewest voters that the operator has asked for since the ensemble was last complete.
+    fewest_voters: usize,
+    stream: Stream,
+}
+
+impl Site {
+    pub(super) fn new(spec: &RunSpec, settings: &RunSettings) -> Option<Box<Self>> {
+        let steps_left = settings.operator_steps.filter(|_| RunSettings::suits_operator(spec))?;
+        let mut stream = Stream::new(spec.seed, Purpose::Join, 2);
+        let machine = Machine { deployment: None, is_stale: false, leaving: None, may_stop: false, waits: None };
+        let (size, plan) = steps::beginning(&mut stream);
+        let mut site = Self {
+            machines: vec![machine; spec.servers()],
+            size,
+            has_external_size: stream.permille(400),
+            unwritten_size: None,
+            backups: Vec::new(),
+            plan,
+            steps_left,
+            reaction_time: stream.between(2, 12) * spec.timing.tick_ms.unsigned_abs() * 1000,
+            errands: Vec::new(),
+            writes: 0,
+            owed: Vec::new(),
+            fewest_voters: size,
+            stream,
+        };
+        let deployment = site.joining(size);
+        site.machines[..size].iter_mut().for_each(|machine| machine.deployment = Some(deployment.clone()));
+        Some(Box::new(site))
+    }
+
+    /// Returns the deployment of a server that is set up with `--join` for an ensemble of this size.
+    const fn joining(&self, size: usize) -> Deployment {
+        if self.has_external_size { Deployment::External } else { Deployment::List(size) }
+    }
+
+    pub(super) fn is_installed(&self, n: usize) -> bool {
+        self.machines[n].deployment.is_some()
+    }
+
+    /// Applies the `zoo.cfg` of machine `n` to a server that starts on it. `all` lists every machine.
+    pub(super) fn configure(&self, n: usize, all: &Ensemble, cfg: &mut PeerConfig, options: &mut PeerOptions) {
+        cfg.features.lone_voter = true;
+        match &self.machines[n].deployment {
+            Some(Deployment::Lines(members)) => cfg.ensemble = Some(members.clone()),
+            Some(Deployment::List(count)) => {
+                setup::join(&Ensemble { members: all.members[..*count].to_vec(), version: 0 }, cfg, options);
+                options.join.iter_mut().for_each(|join| join.size = SizeSource::Replicated { initial: *count as u32 });
+            }
+            Some(Deployment::External) | None => setup::join(all, cfg, options),
+        }
+    }
+
+    pub(super) fn observe(&mut self, n: usize, event: &Event) {
+        self.machines[n].may_stop |= matches!(event, Event::Join(JoinEvent::MayStop));
+    }
+}
+
+fn write_path(number: u64) -> String {
+    format!("/operator-{number}")
+}
+
+fn has_write(peer: &Peer, number: u64) -> bool {
+    peer.tree().node(&write_path(number)).is_some()
+}
+
+fn voters(peer: &Peer) -> Vec<Sid> {
+    peer.config().ensemble.iter().flat_map(|members| members.voters()).map(|voter| voter.sid).collect()
+}
+
+impl World<'_> {
+    fn site(&self) -> &Site {
+        self.site.as_ref().expect("the run has an operator")
+    }
+
+    fn site_mut(&mut self) -> &mut Site {
+        self.site.as_mut().expect("the run has an operator")
+    }
+
+    /// Lets the operator look at the servers and act. It is called a few times per tick.
+    pub(super) fn operate(&mut self) {
+        let tick = self.ticks(1);
+        let pause = self.site_mut().stream.between(tick / 8, tick / 2);
+        self.queue.push(self.now + pause, SimEvent::Scale);
+        self.run_errands();
+        (0..self.nodes.len()).for_each(|n| self.tend(n));
+        self.follow_advice();
+        if self.incomplete().is_none() {
+            let site = self.site_mut();
+            site.fewest_voters = site.size;
+            self.take_step();
+        }
+    }
+
+    /// Tells server `n` an external size, and retires it if it is above the size.
+    fn tend(&mut self, n: usize) {
+        let (node, site) = (&self.nodes[n], self.site());
+        let Some(status) = node.server().filter(|_| !node.paused).and_then(Peer::join_status) else { return };
+        let (size, incarnation) = (site.size, node.incarnation);
+        // A server that advice has brought back stays until the others serve.
+        let is_spare = n >= size && site.unwritten_size.is_none() && (0..size).all(|n| self.serves(n));
+        let knows_size = status.desired_voters == Some(size as u32) || !self.serves(n);
+        self.step(n, Input::Admin(AdminCommand::DesiredSize(Ok(size as u32))));
+        let machine = &mut self.site_mut().machines[n];
+        if machine.leaving == Some(incarnation) && machine.may_stop {
+            self.monitor.note_of(n, format_args!("the operator retires the server, and keeps its volume"));
+            let deployment = self.site().machines[n].deployment.clone().filter(|_| n < size);
+            self.deploy(n, deployment);
+        } else if is_spare && knows_size && machine.leaving != Some(incarnation) {
+            (machine.leaving, machine.may_stop) = (Some(incarnation), false);
+            self.step(n, Input::Admin(AdminCommand::Leave));
+        }
+    }
+
+    /// Stops the server on machine `n`, and starts it with `deployment`, if any.
+    fn deploy(&mut self, n: usize, deployment: Option<Deployment>) {
+        self.stop(n, Down::Kill);
+        let machine = &mut self.site_mut().machines[n];
+        (machine.deployment, machine.leaving, machine.waits) = (deployment, None, None);
+        self.boot_after(n, 0);
+    }
+
+    /// Returns a server that keeps the ensemble from being what the operator wants, if there is one.
+    fn incomplete(&self) -> Option<usize> {
+        let site = self.site();
+        let desired: Vec<Sid> = (1..=site.size as i64).map(Sid).collect();
+        let is_ready = |n: usize| {
+            let is_voter = |peer: &Peer| voters(peer) == desired && advice(peer).is_none();
+            self.serves(n) && self.nodes[n].server().is_some_and(is_voter) && site.unwritten_size.is_none()
+        };
+        (0..self.nodes.len()).find(|n| if *n < site.size { !is_ready(*n) } else { site.is_installed(*n) })
+    }
+
+    /// Collects the replies, and sends a write to one server, and the size if that is due.
+    fn run_errands(&mut self) {
+        for mut errand in std::mem::take(&mut self.site_mut().errands) {
+            match (self.poll_errand(&mut errand), errand.task) {
+                (None, _) => self.site_mut().errands.push(errand),
+                (Some(true), Task::Write { number, after }) => self.check_write(errand.server, number, after),
+                (Some(true), Task::SetSize { size, .. }) => {
+                    let site = self.site_mut();
+                    site.unwritten_size.take_if(|unwritten| *unwritten == size);
+                    site.backups.push(size);
+                }
+                (Some(false), _) => {}
+            }
+        }
+        let is_idle = |n: &usize| self.serves(*n) && self.site().errands.iter().all(|errand| errand.server != *n);
+        let idle: Vec<usize> = (0..self.nodes.len()).filter(is_idle).collect();
+        let Some(n) = self.site_mut().stream.pick(&idle) else { return };
+        let version = self.nodes[n].server().and_then(|peer| Some(peer.tree().node(SIZE_NODE)?.stat().version));
+        let site = self.site_mut();
+        let task = match site.unwritten_size {
+            Some(size) => Task::SetSize { size, version },
+            None if site.errands.is_empty() || site.stream.permille(300) => {
+                site.writes += 1;
+                Task::Write { number: site.writes, after: site.owed.len() }
+            }
+            None => return,
+        };
+        let errand = self.start_errand(n, task);
+        self.site_mut().errands.push(errand);
+    }
+
+    /// Checks server `n`, which has acknowledged a write that was sent after this many others were (J5, J6).
+    fn check_write(&mut self, n: usize, number: u64, after: usize) {
+        self.site_mut().owed.push(number);
+        let site = self.site();
+        let Some(peer) = self.nodes[n].server().filter(|peer| self.serves(n) && has_write(peer, number)) else {
+            return;
+        };
+        let (count, fewest) = (voters(peer).len(), site.fewest_voters);
+        if let Some(lost) = site.owed[..after].iter().find(|earlier| !has_write(peer, **earlier)) {
+            let (path, lost) = (write_path(number), write_path(*lost));
+            self.report("J5", n, format!("the server acknowledges {path}; but it lacks {lost}, acknowledged before"));
+        } else if count < fewest {
+            let text = format!("the server acknowledges a write with {count} voters; but the operator wants {fewest}");
+            self.report("J6", n, text);
+        }
+    }
+
+    /// Ends the run once the healed ensemble is complete and has every write (J5), or at its deadline (J7).
+    pub(super) fn review_site(&mut self) {
+        let site = self.site();
+        let lacks_write = |n: &usize| {
+            self.nodes[*n].server().is_some_and(|peer| site.owed.iter().any(|number| !has_write(peer, *number)))
+        };
+        let is_late = self.now > self.progress.started_at + RECOVERIES * self.deadline("L2");
+        match (self.incomplete(), (0..site.size).find(lacks_write)) {
+            (None, None) => return self.finish(),
+            _ if !is_late => return self.schedule_liveness_check(),
+            (None, Some(n)) => self.report("J5", n, "the server lacks an acknowledged write at the end".into()),
+            (Some(n), _) => {
+                let waits = self.nodes[n].server().and_then(advice).map(|advice| format!(" ({advice})"));
+                let text = format!(
+                    "the server is not as the operator wants it{}; but all faults are healed, and the operator has \
+                     followed all advice",
+                    waits.unwrap_or_default()
+                );
+                self.report("J7", n, text);
+            }
+        }
+        if self.over.is_none() {
+            self.finish();
+        }
+    }
+
+    fn report(&mut self, invariant: &'static str, n: usize, text: String) {
+        let checks = &self.spec.checks;
+        let (verdict, is_wanted) =
+            if invariant == "J7" { (Verdict::LivenessFailure, checks.liveness) } else { (Verdict::Violation, true) };
+        if is_wanted && checks.safety && !checks.skip.iter().any(|skipped| skipped == invariant) {
+            self.fail(verdict, Violation { invariant, at_ms: self.monitor.ms(), node: Some(n), text, earlier: None });
+        }
+    }
+}
