@@ -10,6 +10,7 @@ use quorate_config::logins::Logins;
 use quorate_config::{Environment, ServerConfig, load};
 use quorate_core::config::RateLimit;
 use quorate_core::ids::Millis;
+use quorate_core::internal::stored_elsewhere;
 use quorate_support::exit::Exit;
 use quorate_support::output::print;
 use quorate_support::text::name;
@@ -79,6 +80,10 @@ fn report(config: &ServerConfig, now: Millis) -> (String, Exit) {
         let _ = writeln!(out, "problem: {why}\nthe server would not start");
         return (out, Exit::Invalid);
     }
+    if let Some(why) = refused_members(config) {
+        let _ = writeln!(out, "problem: {}\nthe server would start, but stay out of the ensemble", name(&why));
+        return (out, Exit::Invalid);
+    }
     for problem in &problems {
         let _ = writeln!(out, "problem: {problem}");
     }
@@ -89,6 +94,14 @@ fn report(config: &ServerConfig, now: Millis) -> (String, Exit) {
         out.push_str("the server would start, but its certificates would be rejected\n");
         (out, Exit::Invalid)
     }
+}
+
+/// Explains why a server with `--join` would not continue with the members in its data directory, if it would not.
+fn refused_members(config: &ServerConfig) -> Option<String> {
+    // Server lines may be newer than what an earlier run with `--join` has stored.
+    let join = config.peer_options().join.filter(|_| config.peer.ensemble.iter().all(|e| e.voters().count() == 0))?;
+    let stored = quorate_config::stored::members(config).ok()??;
+    Some(stored_elsewhere(&join, &stored)?.to_string())
 }
 
 /// Formats a rate limit with its path or id in quotes, which show where it ends.

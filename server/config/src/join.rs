@@ -10,6 +10,7 @@ use crate::ServerConfig;
 use crate::build::{ConfigBuilder, MyId};
 use crate::options::Options;
 pub use crate::options::{ID, LIST, SIZE};
+use crate::problem::Origin;
 
 /// Returns where the desired size comes from. By default it is the length of the list, which a pattern lacks.
 fn size_source(given: &Options, list: &MemberList) -> Option<SizeSource> {
@@ -90,6 +91,12 @@ impl ConfigBuilder<'_> {
         };
         if let Some(reason) = listed.as_ref().and_then(|listed| list.foreign_reason(listed, sid)) {
             return Err(format!("in the server lines, {reason}; correct the list, or remove the server lines"));
+        }
+        let forbids_standalone = matches!(self.origins.get("standaloneEnabled"), Some(Origin::Line(..)));
+        if self.file.is_some() && !forbids_standalone && listed.as_ref().is_none_or(|lines| lines.members.len() < 2) {
+            let risk = "ZooKeeper ignores this, so after a rollback it would serve this data alone, beside the other \
+                servers. Add standaloneEnabled=false to the file, with which it refuses to start";
+            self.warn(LIST, risk);
         }
         if let Some(listed) = listed.filter(|listed| listed.is_voter(sid)) {
             return Ok((sid, listed));

@@ -38,6 +38,7 @@ pub mod reference;
 mod removed;
 mod schemes;
 pub mod settings;
+pub mod stored;
 pub mod system_properties;
 pub mod table;
 pub mod tls;

@@ -1,10 +1,12 @@
-//! Writes the dynamic configuration files ([`DynamicFiles`]) on a separate thread, so that clients never wait for them.
+//! Writes the dynamic configuration files ([`DynamicFiles`]), or with `--join` the [`ServerLines`], on a separate
+//! thread, so that clients never wait for them.
 
 use std::sync::mpsc::{self, Sender};
 use std::thread::{self, JoinHandle};
 
 use quorate_config::ServerConfig;
 use quorate_config::dynamic::DynamicFiles;
+use quorate_config::stored::ServerLines;
 use quorate_core::event::Event;
 use quorate_core::ids::Epoch;
 use tracing::warn;
@@ -29,34 +31,48 @@ pub struct MemberFiles {
 }
 
 impl MemberFiles {
-    /// Starts the writer thread. Returns `None` if reconfiguration is disabled, the server is standalone, manages its
-    /// own membership or has no configuration file, or the thread cannot be started.
+    /// Starts the writer thread. Returns `None` if reconfiguration is disabled, the server is standalone or has no
+    /// configuration file, or the thread cannot be started.
     #[must_use]
     pub fn of(config: &ServerConfig) -> Option<Self> {
+        if config.joins() {
+            let lines = ServerLines::new(config);
+            return Self::start(move |update| {
+                if let MembershipEvent::Active(_, text) = update
+                    && let Err(e) = lines.write(&text)
+                {
+                    warn!(target: LOG_TARGET,
+                        "cannot write the server lines: {e}. Only leaving --join needs them; restart the server first"
+                    );
+                }
+            });
+        }
         let (file, members) = (config.file.as_ref()?, config.peer.ensemble.as_ref()?);
-        if !config.peer.features.reconfig || config.joins() {
+        if !config.peer.features.reconfig {
             return None;
         }
         let mut files = DynamicFiles::new(file, config.peer.sid, members);
-        let (sender, receiver) = mpsc::channel();
-        let write = move || {
-            for update in receiver {
-                let written = match update {
-                    MembershipEvent::Proposed(text) => files.proposed(&text),
-                    MembershipEvent::Active(version, text) => files.in_force(version, &text),
-                    MembershipEvent::Inherited(text) => files.inherited(text.as_deref()),
-                    MembershipEvent::EpochStarted(epoch) => files.term_begins(epoch),
-                };
-                if let Err(e) = written {
-                    warn!(target: LOG_TARGET,
-                        "cannot write the dynamic configuration files: {e}. The transaction log has the current \
-                         members, but zoo.cfg is out of date: make zoo.cfg and its directory writable for the \
-                         server's user, then restart the server"
-                    );
-                }
+        Self::start(move |update| {
+            let written = match update {
+                MembershipEvent::Proposed(text) => files.proposed(&text),
+                MembershipEvent::Active(version, text) => files.in_force(version, &text),
+                MembershipEvent::Inherited(text) => files.inherited(text.as_deref()),
+                MembershipEvent::EpochStarted(epoch) => files.term_begins(epoch),
+            };
+            if let Err(e) = written {
+                warn!(target: LOG_TARGET,
+                    "cannot write the dynamic configuration files: {e}. The transaction log has the current \
+                     members, but zoo.cfg is out of date: make zoo.cfg and its directory writable for the \
+                     server's user, then restart the server"
+                );
             }
-        };
-        let writer = thread::Builder::new().name("members".into()).spawn(write).ok()?;
+        })
+    }
+
+    fn start(write: impl FnMut(MembershipEvent) + Send + 'static) -> Option<Self> {
+        let (sender, receiver) = mpsc::channel();
+        let writer =
+            thread::Builder::new().name("members".into()).spawn(|| receiver.into_iter().for_each(write)).ok()?;
         Some(Self { sender: Some(sender), writer: Some(writer) })
     }
 

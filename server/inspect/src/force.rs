@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 
 use quorate_config::data_dir::{self, DirLock, VERSION_DIR};
 use quorate_config::dynamic::{self, DynamicFiles};
-use quorate_config::{Environment, ServerConfig, load};
+use quorate_config::{Environment, ServerConfig, load, stored};
 use quorate_core::config::{Ensemble, Member, MemberKind};
 use quorate_core::ids::{Epoch, Zxid};
 use quorate_core::lineage::FORCED_EPOCH_GAP;
@@ -74,18 +74,25 @@ impl ForcedReconfig {
     /// Plans the reconfiguration of the stopped server whose configuration is in `file`.
     pub fn prepare(file: &Path) -> Result<Self, ForceError> {
         let config = load_config(file)?;
-        let Some(current) = config.peer.ensemble.as_deref().filter(|current| current.members.len() > 1) else {
+        let stored = stored::members(&config).map_err(|e| ForceError::failed(e.to_string()))?;
+        let source = if stored.is_some() { stored::members_file(&config) } else { file.to_owned() };
+        let own = own_line(&config);
+        let is_alone = |current: &Ensemble| match (&current.members[..], &own) {
+            ([only], Some(own)) => (only.sid, &only.quorum) == (own.sid, &own.quorum),
+            (members, _) => members.len() < 2,
+        };
+        let current = stored.or_else(|| config.peer.ensemble.as_deref().map(|listed| Ensemble::clone(listed)));
+        let Some(current) = current.filter(|current| !is_alone(current)) else {
             return Err(ForceError::Invalid(format!(
                 "{} lists no other members, so there is nothing to force: this server can start on its own",
-                file.display()
+                source.display()
             )));
         };
-        let current = Ensemble::clone(current);
         let newest = last_zxid(&config)?;
         let lock = data_dir::prepare(&config)
             .map_err(|e| ForceError::Failed { message: e.to_string(), hint: Some("stop the server first") })?;
         let epoch = read_accepted_epoch(&epoch_file(&config))?.max(newest.epoch()) + FORCED_EPOCH_GAP;
-        let next = survivor(&current, &config, epoch).ok_or_else(|| {
+        let next = own.and_then(|own| survivor(&current, own, epoch)).ok_or_else(|| {
             ForceError::Invalid(format!(
                 "cannot make this server a one-member ensemble: its epoch (the count of leader elections) must jump \
                  ahead of the lost servers', but {epoch} is over the maximum of {}, or not above the epoch of the \
@@ -99,7 +106,10 @@ impl ForcedReconfig {
             members: current.members.iter().map(|m| m.sid.0).collect(),
             newest_zxid: newest.to_string(),
             lost: current.members.iter().map(|m| m.sid.0).filter(|id| *id != config.peer.sid.0).collect(),
-            changes: vec![file.to_owned(), epoch_file(&config)],
+            changes: vec![
+                if config.joins() { stored::members_file(&config) } else { file.to_owned() },
+                epoch_file(&config),
+            ],
             copies: config.data_dir.join(format!("before-{:x}", next.version)),
         };
         Ok(Self { plan, file: file.to_owned(), config, current, next, epoch, _lock: lock })
@@ -111,6 +121,12 @@ impl ForcedReconfig {
         &self.plan
     }
 
+    /// Returns whether the server manages its own membership.
+    #[must_use]
+    pub fn joins(&self) -> bool {
+        self.config.joins()
+    }
+
     /// Backs up and rewrites the server's accepted epoch and configuration, and checks that the new members take
     /// effect.
     pub fn apply(self) -> Result<(), ForceError> {
@@ -120,6 +136,9 @@ impl ForcedReconfig {
         };
         back_up(&plan.changes, &plan.copies).map_err(failed)?;
         dynamic::replace(&epoch_file(config), epoch.to_string().as_bytes()).map_err(failed)?;
+        if config.joins() {
+            return stored::force(config, next).map_err(failed);
+        }
         let features = &config.peer.features;
         let wanted =
             [("reconfigEnabled", "true", features.reconfig), ("standaloneEnabled", "false", features.lone_voter)];
@@ -148,6 +167,12 @@ impl ForcedReconfig {
 
 fn load_config(file: &Path) -> Result<ServerConfig, ForceError> {
     load(file, &Environment::of_process()).map_err(|e| ForceError::Invalid(e.to_string()))
+}
+
+/// Returns this server's line in its configuration file. With `--join` that has the address from the list, which may be
+/// newer than the stored one.
+fn own_line(config: &ServerConfig) -> Option<Member> {
+    config.peer.ensemble.as_ref()?.member(config.peer.sid).cloned()
 }
 
 fn epoch_file(config: &ServerConfig) -> PathBuf {
@@ -190,8 +215,7 @@ fn read_accepted_epoch(file: &Path) -> Result<Epoch, ForceError> {
 
 /// Returns a configuration with this server as the only voter and a version taken from `epoch`. Returns `None` if the
 /// epoch is too large or the version would not be newer than the current one.
-fn survivor(current: &Ensemble, config: &ServerConfig, epoch: Epoch) -> Option<Ensemble> {
-    let me = current.member(config.peer.sid)?.clone();
+fn survivor(current: &Ensemble, me: Member, epoch: Epoch) -> Option<Ensemble> {
     let me = Member { kind: MemberKind::Participant, group: None, weight: 1, ..me };
     let version = Zxid::new(epoch, 0).0;
     (epoch < Epoch::from(i32::MAX) && version > current.version).then(|| Ensemble { members: vec![me], version })

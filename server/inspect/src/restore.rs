@@ -12,6 +12,8 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use quorate_core::disk::inspect::{log_zxid, snapshot_zxid};
 use quorate_core::ids::{Epoch, SessionId, Zxid};
+use quorate_core::internal::is_restored;
+use quorate_core::mutant::Mutants;
 use quorate_core::tree::{Applied, DataTree, NodeRef};
 use quorate_core::wire::opcode::{Opcode, WriteOp};
 use quorate_core::wire::records::Owner;
@@ -70,9 +72,11 @@ impl InitialState {
         let start = Zxid::new(epoch, tree.last_zxid().counter());
         let (sessions, znodes) = (tree.sessions().len(), tree.node_count());
         close_sessions(&mut tree, start);
-        // The configuration files name the members. A server would otherwise adopt those of the backup.
+        let dropped_ephemerals = (znodes - tree.node_count()) as u64;
+        // The configuration files name the members. A server would otherwise adopt those of the backup, or its size.
+        delete_znodes(&mut tree, start, |_, node| !is_restored(&node.path(), Mutants::none()));
         tree.set_config_text(Bytes::new(), 0, 0);
-        Self { start, dropped_sessions: sessions as u64, dropped_ephemerals: (znodes - tree.node_count()) as u64, tree }
+        Self { start, dropped_sessions: sessions as u64, dropped_ephemerals, tree }
     }
 
     /// Returns the tree that the servers will load.
@@ -214,16 +218,29 @@ fn znodes(tree: &DataTree) -> impl Iterator<Item = NodeRef<'_>> {
     })
 }
 
+fn header(session: SessionId, zxid: Zxid, kind: i32) -> TxnHeader {
+    TxnHeader { session, cxid: 0, zxid, time: 0, kind }
+}
+
+/// Deletes the `unwanted` znodes, children first, as if that had happened at `zxid`.
+fn delete_znodes(tree: &mut DataTree, zxid: Zxid, unwanted: impl Fn(&DataTree, &NodeRef<'_>) -> bool) {
+    let paths: Vec<_> = znodes(tree).filter(|node| unwanted(tree, node)).map(|node| node.path()).collect();
+    let (header, mut applied) = (header(SessionId::NONE, zxid, WriteOp::Delete.code()), Applied::default());
+    for path in paths.into_iter().rev() {
+        tree.apply(&header, &Txn::Delete { path: path.into() }, &mut applied);
+    }
+}
+
 /// Closes every session, which deletes its ephemeral znodes, as if that had happened at `zxid`.
 fn close_sessions(tree: &mut DataTree, zxid: Zxid) {
-    let ephemerals: Vec<_> = znodes(tree).filter(|node| tree.is_ephemeral(node)).map(|node| node.path()).collect();
-    let header = |session, kind| TxnHeader { session, cxid: 0, zxid, time: 0, kind };
+    delete_znodes(tree, zxid, |tree, node| tree.is_ephemeral(node));
     let mut applied = Applied::default();
-    for path in ephemerals {
-        tree.apply(&header(SessionId::NONE, WriteOp::Delete.code()), &Txn::Delete { path: path.into() }, &mut applied);
-    }
     for session in tree.sessions().keys().copied().collect::<Vec<_>>() {
-        tree.apply(&header(session, Opcode::CloseSession.code()), &Txn::CloseSession { paths: None }, &mut applied);
+        tree.apply(
+            &header(session, zxid, Opcode::CloseSession.code()),
+            &Txn::CloseSession { paths: None },
+            &mut applied,
+        );
     }
 }
 

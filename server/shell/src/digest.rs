@@ -27,7 +27,7 @@ pub fn digest(options: &Digest) -> Exit {
     }
 }
 
-/// Returns `USER:PASSWORD_VARIABLE`. If the argument has no password, reads it from a prompt or from standard input.
+/// Returns `USER:PASSWORD`. If the argument has no password, reads it from a prompt or from standard input.
 fn credentials(argument: &str) -> Result<String, String> {
     let (user, password) = argument.split_once(':').map_or((argument, None), |(user, rest)| (user, Some(rest)));
     if user.is_empty() {

@@ -141,13 +141,25 @@ impl<'a> Discovery<'a> {
             }
         }
         let errors: Vec<_> = results.iter().filter_map(|result| result.as_ref().err().cloned()).collect();
-        let responses: Vec<_> = results.into_iter().flatten().collect();
+        let mut responses: Vec<_> = results.into_iter().flatten().collect();
         if responses.is_empty() {
             let hint = "name the admin server of a running member (--admin HOST:8080), its client port (--server \
                 HOST:2181), or its configuration (--config zoo.cfg)";
             return Err(Failure::new(format!("no server responds: {}", errors.join("; "))).hint(hint));
         }
+        if responses.iter().all(|response| response.ensemble.as_ref().is_some_and(lacks_voters)) {
+            let Response { endpoint, others, .. } = &responses[0];
+            let at = |address: &String| Some(AdminClient { address: address.clone(), ..endpoint.admin.clone()? });
+            let joined = self.ask_members(&others.values().filter_map(at).take(SERVERS_MAX).collect::<Vec<_>>());
+            responses.splice(0..0, joined);
+        }
         combine(responses)
+    }
+
+    /// Asks the servers that one with `--join` lists, while it has no ensemble. Returns those that have one.
+    fn ask_members(&self, admins: &[AdminClient]) -> Vec<Response> {
+        let responses = in_parallel(admins, |admin| self.ask(Endpoint { admin: Some(admin.clone()), client: None }));
+        responses.into_iter().flatten().filter(|it| it.ensemble.as_ref().is_some_and(|e| !lacks_voters(e))).collect()
     }
 
     /// Returns the members of a configuration file, or those that the local server knows, if it runs.
@@ -241,6 +253,11 @@ impl<'a> Discovery<'a> {
         session.close();
         Ensemble::read(&String::from_utf8_lossy(&data?.0?))
     }
+}
+
+/// Returns whether these members only stand in, on a server with `--join` that has not found its ensemble.
+fn lacks_voters(members: &Ensemble) -> bool {
+    members.voters().next().is_none()
 }
 
 /// Merges the responses. The newest configuration wins, and among equal versions that of a serving member.

@@ -10,6 +10,10 @@ use quorate_support::output::{print, print_line};
 use crate::args::Members;
 use crate::screen::print_json;
 
+/// What remains to be done once a server with `--join` is the only voter.
+pub(super) const ADD_JOINING_VOTERS: &str = "The other servers follow it, and get their votes back if a size is set. \
+    Otherwise set one with `quorate members resize`.";
+
 /// Rewrites the configuration and the accepted epoch of a stopped server, after the user has confirmed.
 pub(super) fn force(file: &Path, yes: bool, options: &Members) -> Outcome {
     let reconfig = ForcedReconfig::prepare(file).map_err(failure)?;
@@ -24,9 +28,14 @@ pub(super) fn force(file: &Path, yes: bool, options: &Members) -> Outcome {
     if !yes && !ask_confirmation()? {
         return Err(Failure::new("nothing was changed"));
     }
+    let next = if reconfig.joins() {
+        ADD_JOINING_VOTERS
+    } else {
+        "Add other servers with `quorate members add` once they follow it."
+    };
     reconfig.apply().map_err(failure)?;
     if !options.json {
-        print_line("Done. Start this server. Add other servers with `quorate members add` once they follow it.");
+        print_line(&format!("Done. Start this server. {next}"));
     }
     Ok(())
 }
@@ -41,12 +50,18 @@ fn failure(error: ForceError) -> Failure {
 fn describe(plan: &Plan) -> String {
     let list = |ids: &[i64]| ids.iter().map(i64::to_string).collect::<Vec<_>>().join(", ");
     let (lost, changes) = (list(&plan.lost), plan.changes.iter().map(|f| f.display().to_string()));
+    let warning = if plan.lost.is_empty() {
+        String::new()
+    } else {
+        format!(
+            "Never restart server {lost} with its current configuration: it could serve the old data alongside this \
+             ensemble.\n"
+        )
+    };
     format!(
         "Server {} will become a one-member ensemble; the current members are {}.\n\
          It keeps its own history, up to {}. Writes that the other servers committed without it will be lost.\n\
-         Never restart server {lost} with its current configuration: it could serve the old data alongside this \
-         ensemble.\n\
-         Files to change: {}. Backup copies go to {}.\n",
+         {warning}Files to change: {}. Backup copies go to {}.\n",
         plan.server,
         list(&plan.members),
         plan.newest_zxid,

@@ -179,7 +179,10 @@ pub fn choose_ensemble(command: &mut Command, matches: &ArgMatches) -> Result<()
         }
         Command::MayStop(options) if options.address.is_empty() && options.config.is_none() => {
             let target = search.find(Port::Admin)?;
-            let beside_client_port = target.first_server().map(|s| format!("{}:{}", host_of(s), search.admin_port));
+            // Any member can answer for a server that is named. Otherwise the question is about the one on this
+            // machine, which a connect string does not identify.
+            let listed = target.first_server().filter(|_| options.server.is_some());
+            let beside_client_port = listed.map(|s| format!("{}:{}", host_of(s), search.admin_port));
             if let Some(address) = target.admins.into_iter().next().or(beside_client_port) {
                 // The answer is not about the server that the caller may have in mind.
                 print_error(&format!("asking {address}"));

@@ -13,9 +13,6 @@ use quorate_daemon::host::EventListener;
 use quorate_net::Remote;
 use tracing::warn;
 
-/// The time between two reads of an external size.
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
-
 /// Connects a server with `--join` to its process.
 pub(super) struct Join {
     server: Arc<OnceLock<Remote>>,
@@ -51,13 +48,16 @@ impl Join {
     pub(super) fn attach(self, server: Remote) -> io::Result<impl Fn() + Send> {
         self.server.get_or_init(|| server.clone());
         let (stop, requests) = mpsc::channel();
-        let read_size = move |server: &Remote| {
-            self.size_source.iter().for_each(|source| server.send(AdminCommand::DesiredSize(source.replicas())));
+        let mut size_source = self.size_source;
+        // Returns the time until the next read.
+        let mut read_size = move |server: &Remote| {
+            let Some(source) = &mut size_source else { return Duration::MAX };
+            server.send(AdminCommand::DesiredSize(source.replicas()));
+            source.pause()
         };
         let poll = move || {
             loop {
-                read_size(&server);
-                match requests.recv_timeout(POLL_INTERVAL) {
+                match requests.recv_timeout(read_size(&server)) {
                     Ok(()) => {
                         // A scale-down may be the reason for the stop, and the last read may precede it.
                         read_size(&server);

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use quorate_core::ids::Sid;
+use quorate_core::join::JoinStatus;
 use quorate_core::lineage::{EnsembleId, Evidence};
 use quorate_core::peer::HistoryStatus;
 use serde::{Deserialize, Serialize};
@@ -35,6 +36,12 @@ pub struct HistoryReport {
     /// What the server knows about the contents of its history. Earlier versions do not report it.
     #[serde(default)]
     pub evidence: Option<Evidence>,
+    /// The state of the server's membership, if it runs with `--join`. Earlier versions do not report it.
+    #[serde(default)]
+    pub join: Option<JoinStatus>,
+    /// With `--join`, the size with which the server would found an ensemble, unless it reads that from outside.
+    #[serde(default)]
+    pub initial_size: Option<u32>,
 }
 
 impl HistoryReport {

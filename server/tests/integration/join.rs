@@ -2,6 +2,7 @@
 #![cfg(not(feature = "mutants"))]
 
 mod bad_input;
+mod one_ensemble;
 mod stored;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -63,6 +64,13 @@ impl Cluster {
     /// Starts server `id` with a list of the first `listed` servers.
     fn start(&mut self, id: u16, listed: u16) {
         self.start_with(id, &["--join", &self.list(1..=listed), "--id", &id.to_string()]);
+    }
+
+    /// Restarts server `id` with a list of the first `listed` servers, and waits until it is ready.
+    fn restart(&mut self, id: u16, listed: u16) {
+        self.stop(&[id]);
+        self.start(id, listed);
+        self.running[&id].await_ready(200);
     }
 
     fn start_with(&mut self, id: u16, options: &[&str]) {
@@ -172,6 +180,7 @@ impl Drop for Writer {
 fn an_ensemble_grows_and_shrinks_under_a_writing_client() {
     let mut cluster = Cluster::founded(1);
     let writer = Writer::start(&cluster);
+    cluster.restart(1, 3);
     for (from, to) in [(1, 3), (3, 5), (5, 3), (3, 5), (5, 1), (1, 3)] {
         // The running servers keep their shorter lists.
         (from + 1..=to).for_each(|id| cluster.start(id, to));
@@ -182,7 +191,7 @@ fn an_ensemble_grows_and_shrinks_under_a_writing_client() {
         cluster.stop(&(to + 1..=from).collect::<Vec<_>>());
         if to == 1 {
             // The others have left on its word, so it must come back alone.
-            cluster.start(1, 1);
+            cluster.start(1, 3);
         }
         cluster.await_voters(to);
         writer.verify(&cluster, to);
@@ -198,6 +207,7 @@ fn only_the_super_user_makes_a_follower_a_voter() {
     cluster.await_cause(2, "run `quorate members resize 2`");
     let open = vec![Acl::world(perm::ALL)];
     assert!(cluster.connect([1]).create(SIZE_NODE, Some(b"2"), open, CreateMode::default()).is_err());
+    cluster.restart(1, 2);
     cluster.resize(2);
     cluster.await_voters(2);
 }

@@ -132,7 +132,10 @@ fn a_server_that_joins_gets_no_id_and_no_members_from_the_image() {
         assert_eq!(messages(&tmp, &[variable, ("ZOO_PORT", "2199")]), (0, String::new()));
         let text = fs::read_to_string(tmp.file("conf/zoo.cfg")).unwrap();
         assert!(text.contains("\nquorate.join=a,b,c\n") && text.contains("\nclientPort=2199\n"), "{text}");
-        assert!(!text.contains("\nserver.") && !text.contains("standaloneEnabled"), "{text}");
+        assert!(
+            !text.contains("\nserver.") && text.contains("\nstandaloneEnabled=false\nreconfigEnabled=true\n"),
+            "{text}"
+        );
         assert!(!Path::new(&tmp.file("data/myid")).exists());
     }
 }

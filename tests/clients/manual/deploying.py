@@ -6,8 +6,9 @@ import os
 import subprocess
 
 from ..harness import Context, check, equal, test, until
-from ..reconfig.stage import SUPER, digest
+from ..reconfig.stage import SUPER
 from ..writer import Writer
+from .deployments import write_join_config
 from .hosts import hosts, leader_last, restart
 from .runbook import blocks
 
@@ -20,15 +21,8 @@ def deploy(context: Context) -> None:
     site = hosts(context, 3)
     (config,), (start,), (verify,) = (blocks(PAGE, heading) for heading in ("Configure", "Start", "Verify"))
     check("admin.serverAddress" not in config, "the other servers must reach the admin port")
-    # All hosts share the loopback address, so their admin ports differ.
-    admin_ports = ",".join(f"{host.sid}=127.0.0.1:{host.admin_port}" for host in site)
-    config = config.replace("super:HASH", digest(SUPER))
-    config += f"admin.serverAddress=127.0.0.1\nquorate.console.servers={admin_ports}\n"
-    listed = ",".join(f"127.0.0.1:{host.quorum_port}:{host.election_port}" for host in site)
-    config = config.replace("10.0.0.1,10.0.0.2,10.0.0.3", listed)
     for host in site:
-        own = host.translate(config).replace("=8080", f"={host.admin_port}").replace("=2181", f"={host.client_port}")
-        host.cfg.write_text(f"{own}clientPortAddress=127.0.0.1\nquorate.join.id={host.sid}\n")
+        write_join_config(host, site)
         # The stand-in for systemd has no boot, so enabling the unit only starts it.
         host.shell(start.replace("enable --now", "start"))
     for host in site:

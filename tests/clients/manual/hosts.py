@@ -13,12 +13,17 @@ from ..findings import CARGO_LIMIT_S, binary
 from ..harness import Context, check, equal, test, until
 from ..reconfig.stage import SUPER, digest
 from ..writer import Writer
-from .runbook import ROOT, blocks, execute, run, settled
+from .runbook import ROOT, Tool, blocks, execute, run, settled
 
 RELEASE = "86d3871"
 LATEST_RELEASE = "e6cf843c"
+JOINING_RELEASE = "b66e0f1f"
 # The environment variables that may name a ready binary of each release.
-RELEASE_VARIABLES = {RELEASE: "QUORATE_RELEASED", LATEST_RELEASE: "QUORATE_LATEST_RELEASE"}
+RELEASE_VARIABLES = {
+    RELEASE: "QUORATE_RELEASED",
+    LATEST_RELEASE: "QUORATE_LATEST_RELEASE",
+    JOINING_RELEASE: "QUORATE_JOINING_RELEASE",
+}
 EXAMPLE_ADDRESS = re.compile(r"10\.0\.0\.(\d+):2888:3888;2181")
 
 
@@ -36,10 +41,12 @@ class Host(Server):
         self.admin_port = free_port()
         self.binary = binary(context)
         self.packages = {"./quorate_NEW.deb": self.binary}
+        # The command of another server program, without its zoo.cfg.
+        self.program: list[str] | None = None
 
     @property
     def command(self) -> list[str]:
-        return [str(self.binary), "serve", str(self.cfg)]
+        return [*(self.program or [str(self.binary), "serve"]), str(self.cfg)]
 
     def translate(self, text: str) -> str:
         """Replaces the manual's paths and addresses."""
@@ -68,10 +75,10 @@ class Host(Server):
         shutil.rmtree(self.data)
         self.data.mkdir()
 
-    def shell(self, script: str) -> None:
-        """Runs commands of the manual on this host."""
-        tools = {"systemctl": self._systemctl, "quorate": self._quorate, "sudo": self._sudo, "apt": self._apt}
-        run(self.context, self.translate(script), tools)
+    def shell(self, script: str, quorate: Tool | None = None) -> None:
+        """Runs commands of the manual on this host. `quorate` replaces the usual stand-in for that command."""
+        tools = {"systemctl": self._systemctl, "sudo": self._sudo, "apt": self._apt}
+        run(self.context, self.translate(script), tools | {"quorate": quorate or self._quorate})
 
     def _systemctl(self, arguments: list[str]) -> int:
         check(arguments in (["start", "quorate"], ["stop", "quorate"], ["restart", "quorate"]), f"unknown: {arguments}")
@@ -87,7 +94,9 @@ class Host(Server):
         elif arguments[:2] == ["members", "force"]:
             arguments = arguments if "--dry-run" in arguments else [*arguments, "--yes"]
         elif arguments[0] == "members":
-            arguments = [*arguments, "--server", self.address]
+            admin = [] if "--admin" in arguments else ["--admin", f"127.0.0.1:{self.admin_port}"]
+            is_offline = str(self.cfg) in arguments
+            arguments = arguments if is_offline else [*arguments, "--server", self.address, *admin]
         return execute(self.context, [str(self.binary), *arguments], os.environ | {"QUORATE_LOGIN": SUPER})
 
     def _sudo(self, arguments: list[str]) -> int:

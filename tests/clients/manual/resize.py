@@ -49,6 +49,11 @@ def resize(context: Context) -> None:
     quorate("status", 1, "follower (no vote)", sid=2)
 
     quorate("members resize 0", 2, "1..=15")
+    quorate("members resize 3 --login super:test", 1, "Restart it with all 3 servers in --join")
+    servers[0].cfg.write_text(servers[0].cfg.read_text().replace("quorate.join.size=1\n", ""))
+    equal(servers[0].stop(), None, "what went wrong when server 1 stopped")
+    servers[0].start()
+    writer.progress()
     quorate("members resize 3", 1, "only the super user")
     equal(json.loads(quorate("members resize 3 --dry-run --json", 0)), {"size": 3, "add": [2, 3], "remove": []}, "plan")
     quorate("members resize 3 --login super:test --wait 2s", 1, "the size is now 3, but the voters are still 1")

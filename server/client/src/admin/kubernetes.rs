@@ -1,6 +1,7 @@
 //! Reads the desired size of an ensemble from its StatefulSet (docs/kubernetes.md#scaling).
 
 use std::path::Path;
+use std::time::Duration;
 
 use quorate_support::input::{self, Limit};
 use quorate_tls::{ClientTls, StoreSettings, TlsSettings};
@@ -12,27 +13,44 @@ use crate::probe::Transport;
 
 /// The directory in which the kubelet keeps a pod's `token`, `ca.crt` and `namespace`.
 const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
+/// The time between two requests that succeed. It doubles with each failure after the first, at most this many times.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+const MAX_DOUBLINGS: u32 = 3;
+/// A longer `Retry-After` is shortened to this, so that one wrong response cannot stop all scaling.
+const MAX_RETRY_AFTER: Duration = Duration::from_secs(300);
 
 /// A StatefulSet in the namespace of the pod in which this process runs.
 #[derive(Clone, Debug)]
 pub struct StatefulSet {
     name: String,
+    /// The number of requests in a row that have failed.
+    failures: u32,
+    retry_after: Option<Duration>,
 }
 
 impl StatefulSet {
     /// Returns the StatefulSet with this name. It contacts no server.
     #[must_use]
     pub fn new(name: &str) -> Self {
-        Self { name: name.to_owned() }
+        Self { name: name.to_owned(), failures: 0, retry_after: None }
     }
 
-    /// Asks the API server for `spec.replicas`, which is 0 for a StatefulSet that has been deleted. The error names the
-    /// cause and the way out.
-    pub fn replicas(&self) -> Result<u32, String> {
-        self.request().map_err(|why| format!("cannot read the replicas of the StatefulSet {}: {why}", self.name))
+    /// Asks the API server for `spec.replicas`. The error names the cause and the way out.
+    pub fn replicas(&mut self) -> Result<u32, String> {
+        self.retry_after = None;
+        let read = self.request();
+        self.failures = if read.is_ok() { 0 } else { self.failures.saturating_add(1) };
+        read.map_err(|why| format!("cannot read the replicas of the StatefulSet {}: {why}", self.name))
     }
 
-    fn request(&self) -> Result<u32, String> {
+    /// Returns how long to wait before the next request: longer after each failure, and as long as the API server asks.
+    #[must_use]
+    pub fn pause(&self) -> Duration {
+        let backoff = POLL_INTERVAL * (1 << self.failures.saturating_sub(1).min(MAX_DOUBLINGS));
+        backoff.max(self.retry_after.unwrap_or_default().min(MAX_RETRY_AFTER))
+    }
+
+    fn request(&mut self) -> Result<u32, String> {
         if !is_label(&self.name) {
             return Err("the name may contain only letters, digits and hyphens".to_owned());
         }
@@ -48,6 +66,7 @@ impl StatefulSet {
         };
         let mut response =
             client.send(Method::GET, &format!("statefulsets/{}/scale", self.name)).map_err(unanswered)?;
+        self.retry_after = response.header("retry-after").and_then(|text| text.parse().ok()).map(Duration::from_secs);
         let body = response.json::<Value>().map_err(unanswered);
         interpret(response.status(), body)
     }
@@ -90,13 +109,16 @@ fn interpret(status: u16, body: Result<Value, String>) -> Result<u32, String> {
         (403, _) => Err("permission denied: the pod's service account needs a Role that allows `get` on \
                          statefulsets/scale"
             .to_owned()),
+        (429, _) => Err("the API server is overloaded, and has asked for fewer requests".to_owned()),
         (_, Err(why)) => Err(why),
         (200, Ok(body)) if body["kind"] == "Scale" && body["spec"].is_object() => {
             // The API server omits a field that is zero.
             let replicas = body["spec"].get("replicas").map_or(Some(0), |value| value.as_u64()?.try_into().ok());
             replicas.ok_or_else(|| "spec.replicas is not a valid number of pods".to_owned())
         }
-        (404, Ok(body)) if body["details"]["kind"] == "statefulsets" => Ok(0),
+        (404, Ok(body)) if body["details"]["kind"] == "statefulsets" => {
+            Err("it does not exist; create it again, or correct its name in --size kubernetes:NAME".to_owned())
+        }
         (_, Ok(body)) => {
             let message = body["message"].as_str().unwrap_or("it is not a Scale object");
             Err(format!("unexpected response of the API server (status {status}): {message:.200}"))
@@ -118,12 +140,24 @@ mod tests {
     }
 
     #[test]
-    fn only_a_scale_or_a_deleted_stateful_set_gives_a_size() {
+    fn requests_slow_down_after_failures_and_when_asked_to() {
+        let mut set = StatefulSet::new("not a name");
+        let pauses = [(); 6].map(|()| set.replicas().map_or_else(|_| set.pause().as_secs(), u64::from));
+        assert_eq!(pauses, [1, 2, 4, 8, 8, 8]);
+        for (asked, obeyed) in [(1, 8), (20, 20), (u64::MAX, 300)] {
+            set.retry_after = Some(Duration::from_secs(asked));
+            assert_eq!(set.pause().as_secs(), obeyed);
+        }
+    }
+
+    #[test]
+    fn only_a_scale_gives_a_size() {
         let scale = |spec| json!({ "kind": "Scale", "spec": spec, "status": { "replicas": 7 } });
         for (status, body, expected) in [
             (200, scale(json!({ "replicas": 3 })), Ok(3)),
             (200, scale(json!({})), Ok(0)),
-            (404, json!({ "kind": "Status", "details": { "kind": "statefulsets" } }), Ok(0)),
+            (404, json!({ "kind": "Status", "details": { "kind": "statefulsets" } }), Err("does not exist")),
+            (429, json!({}), Err("overloaded")),
             (404, json!({ "message": "no route" }), Err("no route")),
             (200, scale(json!({ "replicas": -1 })), Err("not a valid number")),
             (200, scale(json!({ "replicas": 1_u64 << 32 })), Err("not a valid number")),

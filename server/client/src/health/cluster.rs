@@ -313,16 +313,26 @@ impl Cluster {
     #[must_use]
     pub fn assess(&self) -> (Verdict, Vec<Finding>) {
         if !self.rows.iter().any(MemberStatus::votes) {
-            let (badge, text) = ("waiting".to_owned(), "No ensemble. These servers cannot accept writes.".to_owned());
-            let more = "They are waiting to found or join one.".to_owned();
+            let (text, more) = if self.serving_leaders().is_empty() {
+                ("No ensemble. These servers cannot accept writes.", "They are waiting to found or join one.")
+            } else {
+                ("This server has not joined the ensemble.", "The other servers have a leader.")
+            };
+            let (badge, text, more) = ("waiting".to_owned(), text.to_owned(), more.to_owned());
             return (Verdict { level: Severity::Bad, badge, text, more }, self.size_findings());
         }
         self.evaluate(|seen, quorum| {
-            let mut findings = super::findings(seen, quorum);
+            let mut findings = Vec::from_iter(super::recovery::several_leaders(&self.serving_leaders()));
+            findings.extend(super::findings(seen, quorum));
             findings.extend(self.size_findings());
             findings.extend(self.memory_finding());
             (super::verdict(seen, quorum, &findings), findings)
         })
+    }
+
+    fn serving_leaders(&self) -> Vec<Sid> {
+        let leads = |status: &ServerStatus| status.serving && status.role == Role::Leading.name();
+        self.rows.iter().filter(|row| row.status.as_ref().is_some_and(leads)).map(|row| row.sid).collect()
     }
 
     fn memory_finding(&self) -> Option<Finding> {

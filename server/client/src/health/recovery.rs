@@ -46,6 +46,16 @@ pub(super) fn conflict(sids: &[Sid]) -> Option<Finding> {
     })
 }
 
+/// Reports that more than one member serves as the leader.
+pub(super) fn several_leaders(sids: &[Sid]) -> Option<Finding> {
+    (sids.len() > 1).then(|| {
+        let why = "Unless leadership has just changed, the ensemble has split, and each part accepts its own writes.";
+        let remedy = "check again. If it persists, do not empty any data directory: run “quorate members resolve” to \
+            compare the histories and choose one.";
+        finding(Severity::Bad, format!("{} are leaders at once", server_list(sids)), why.to_owned(), remedy.to_owned())
+    })
+}
+
 /// Explains how to regain a quorum without losing data.
 pub(super) fn outage(all: &[ServerState], quorum: &Quorum<'_>) -> Vec<Finding> {
     let missing = select(all, |s| s.votes && s.role.is_none());

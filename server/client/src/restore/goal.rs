@@ -1,5 +1,7 @@
 //! What a restore is to bring back.
 
+use quorate_core::internal::is_restored;
+use quorate_core::mutant::Mutants;
 use quorate_core::tree::{DataTree, NodeRef};
 use quorate_support::text::name;
 
@@ -28,15 +30,22 @@ impl<'t> Goal<'t> {
         if tree.is_ephemeral(&node) {
             return Err(format!("{} was an ephemeral znode, which only its own client can create", name(from)));
         }
+        if !is_restored(from, Mutants::none()) {
+            return Err(format!(
+                "{} controls the members, which no restore changes; use `quorate members`",
+                name(from)
+            ));
+        }
         if from != to && (is_system(from) || is_system(to)) {
             return Err("the znodes in /zookeeper can only be restored at their own paths".to_owned());
         }
         Ok(Self { tree, from, to, with_counters })
     }
 
-    /// Returns whether the restore manages this live path. A copy leaves `/zookeeper` alone.
+    /// Returns whether the restore manages this live path. A copy leaves `/zookeeper` alone, and every restore
+    /// the znodes that control the members.
     pub(super) fn covers(&self, path: &str) -> bool {
-        self.from == self.to || !is_system(path)
+        (self.from == self.to || !is_system(path)) && is_restored(path, Mutants::none())
     }
 
     /// Returns the snapshot's znode that belongs at the live `path`. Ephemeral znodes are not restored.

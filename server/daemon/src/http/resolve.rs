@@ -3,6 +3,7 @@
 use std::str::FromStr;
 
 use quorate_config::admin_address::admin_address;
+use quorate_core::config::SizeSource;
 use quorate_core::event::{Resolution, Role};
 use quorate_core::ids::{Position, Sid, Zxid};
 use quorate_support::history_report::HistoryReport;
@@ -29,6 +30,11 @@ fn report(source: &PeerStatusProvider<'_>) -> HistoryReport {
         history: peer.history_status(),
         ensemble_id: peer.ensemble_id(),
         evidence: Some(peer.history_evidence()),
+        join: peer.join_status(),
+        initial_size: source.config.peer_options().join.and_then(|join| match join.size {
+            SizeSource::Replicated { initial } => Some(initial),
+            SizeSource::External => None,
+        }),
     }
 }
 
@@ -61,7 +67,7 @@ pub(super) fn resolve(c: &mut Context<'_>) -> CommandResult {
         let config = source.peer.config();
         if config.sid != server {
             Some(format!("this is server {}, not server {server}", config.sid))
-        } else if !config.ensemble.as_ref().is_some_and(|e| e.is_voter(keep)) {
+        } else if !source.config.joins() && !config.ensemble.as_ref().is_some_and(|e| e.is_voter(keep)) {
             Some(format!("server {keep} is not a voter in the configuration of server {server}"))
         } else {
             (source.peer.role() == Role::Recovering).then(|| format!("server {server} is still loading its data"))

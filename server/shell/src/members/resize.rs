@@ -8,6 +8,7 @@ use quorate_client::four_letter::FourLetterClient;
 use quorate_client::{Client, CreateMode, Error};
 use quorate_core::config::Ensemble;
 use quorate_core::error::ErrorCode;
+use quorate_core::internal::founds_again;
 use quorate_core::join::SIZE_NODE;
 use quorate_core::wire::records::{Acl, perm};
 use quorate_support::logging::escaped;
@@ -17,7 +18,7 @@ use serde_json::json;
 
 use super::{EnsembleStatus, LEADER_CHANGE_TIMEOUT, active_config, permission_denied, poll_until};
 use crate::args::Members;
-use crate::resolve::join_reports;
+use crate::resolve::member_reports;
 use crate::screen::print_json;
 
 /// The delay between reads of the configuration.
@@ -67,19 +68,24 @@ pub(super) fn resize(
     Ok(())
 }
 
-/// Fails if the servers would ignore the size. Without access to their admin ports, only a static configuration shows
-/// that.
+/// Fails if the servers would ignore or refuse the size. Without access to their admin ports, only a static
+/// configuration shows that.
 fn check_source(current: &Ensemble, size: u32, options: &Members) -> Outcome {
-    let reports = join_reports(options, current);
-    if reports.iter().flatten().any(|join| join.size_source == "external") {
+    let reports = member_reports(options, current);
+    if reports.iter().flat_map(|report| &report.join).any(|join| join.size_source == "external") {
         return Err(Failure::new("the replicas of a StatefulSet give the size of this ensemble")
             .hint(format!("run `kubectl scale statefulset NAME --replicas={size}`, or set the chart's replicaCount")));
     }
-    if current.version == 0 || reports.iter().any(Option::is_none) {
+    if current.version == 0 || reports.iter().any(|report| report.join.is_none()) {
         return Err(Failure::new("not all servers of this ensemble run with --join")
             .hint("restart them with --join one at a time, or use `quorate members add` and `remove`"));
     }
-    Ok(())
+    let grows = (1..=i64::from(size)).any(|id| !voter_ids(current).contains(&id));
+    let initial = reports.iter().find(|report| report.server.0 == 1).and_then(|founder| founder.initial_size);
+    match initial.filter(|_| grows).and_then(|initial| founds_again(initial, size)) {
+        Some(advice) => Err(Failure::new(advice.to_string()).hint("nothing was changed; run this command again then")),
+        None => Ok(()),
+    }
 }
 
 fn store(client: &Client, size: u32) -> Outcome {
@@ -97,7 +103,7 @@ fn store(client: &Client, size: u32) -> Outcome {
 }
 
 fn not_reached(active: &Ensemble, size: u32, options: &Members) -> Failure {
-    for join in join_reports(options, active).iter().flatten() {
+    for join in member_reports(options, active).into_iter().filter_map(|report| report.join) {
         if let Some(reason) = &join.waiting_for {
             eprintln!("server {}: {}", join.server, escaped(reason));
         }

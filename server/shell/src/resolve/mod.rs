@@ -14,7 +14,6 @@ use quorate_client::terminal::ask_confirmation;
 use quorate_core::config::Ensemble;
 use quorate_core::disk::KEPT_DIR;
 use quorate_core::ids::Sid;
-use quorate_core::join::JoinStatus;
 use quorate_support::history_report::HistoryReport;
 use quorate_support::logging::escaped;
 use quorate_support::output::print_line;
@@ -39,7 +38,7 @@ fn confirm(yes: bool) -> Outcome {
     if yes || ask_confirmation()? { Ok(()) } else { Err(Failure::new("nothing was changed")) }
 }
 
-/// Runs the command. With `file` it changes a stopped server; `login` is the super user's `USER:PASSWORD_VARIABLE`.
+/// Runs the command. With `file` it changes a stopped server; `login` is the super user's `USER:PASSWORD`.
 pub(super) fn resolve(
     file: Option<&Path>,
     keep: Option<Sid>,
@@ -86,6 +85,9 @@ pub(super) fn resolve(
     await_quorum(&client, &survey, &planned)?;
     if !options.json {
         print_line(&format!("Done. The ensemble serves the history of server {}.", planned.keep));
+        if planned.takes_over {
+            print_line(crate::force::ADD_JOINING_VOTERS);
+        }
     }
     Ok(())
 }
@@ -129,6 +131,9 @@ fn show(survey: &AdminReports, plan: Option<&Option<Plan>>, as_json: bool) {
         Some(None) => print_line("Nothing to resolve: these servers have a leader, or can elect one."),
         Some(Some(plan)) => {
             print_line(&format!("\nThe ensemble continues with the history of server {}.", plan.keep));
+            if plan.takes_over {
+                print_line("That server has no vote, so it first becomes the only voter.");
+            }
             if !plan.set_aside.is_empty() {
                 let servers = list(&plan.set_aside);
                 print_line(&format!(
@@ -182,11 +187,14 @@ pub(super) fn print_causes(options: &Members) {
     }
 }
 
-/// Returns the state of self-managed membership, or `None` without `--join`, of each member of `ensemble` whose admin
-/// server responds. The default admin port may belong to another ensemble, which is ignored.
-pub(super) fn join_reports(options: &Members, ensemble: &Ensemble) -> Vec<Option<JoinStatus>> {
+/// Returns the report of each member of `ensemble` whose admin server responds. The default admin port may belong to
+/// another ensemble, which is ignored.
+pub(super) fn member_reports(options: &Members, ensemble: &Ensemble) -> Vec<HistoryReport> {
     let Ok(servers) = AdminServers::new(options) else { return Vec::new() };
     let is_ours = |text: &str| Ensemble::read(text).is_some_and(|theirs| theirs.members == ensemble.members);
     let members = servers.survey().reports.into_values().filter(|(_, report)| is_ours(&report.members));
-    members.filter_map(|(target, _)| Some(servers.status(&target)?.join)).collect()
+    // Version 0.2.0 reports its membership only with its status.
+    let complete =
+        |(target, report): (String, _)| Some(HistoryReport { join: servers.status(&target)?.join, ..report });
+    members.filter_map(complete).collect()
 }

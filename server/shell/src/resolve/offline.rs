@@ -5,10 +5,12 @@ use std::path::Path;
 
 use quorate_client::failure::{Failure, Outcome};
 use quorate_config::data_dir::{self, SIDE_DIR};
-use quorate_config::{Environment, dynamic, load};
+use quorate_config::{Environment, dynamic, load, stored};
+use quorate_core::config::Ensemble;
 use quorate_core::disk::{KEPT_DIR, resolution_file};
 use quorate_core::event::Resolution;
 use quorate_core::ids::{Position, Sid};
+use quorate_core::internal::stored_elsewhere;
 use quorate_support::output::print_line;
 use serde::Serialize;
 
@@ -44,8 +46,15 @@ pub(super) fn run(file: &Path, keep: Option<Sid>, yes: bool, options: &Members) 
         return Err(usage(format!("--keep ID is required; server {server} {history}"))
             .hint("run this on each server to compare, then keep the history with the newest zxid"));
     };
-    if !ensemble.is_voter(keep) {
+    if !config.joins() && !ensemble.is_voter(keep) {
         return Err(usage(format!("server {keep} is not a voter in {}", file.display())));
+    }
+    let (join, members) = (config.peer_options().join, stored::members(&config).map_err(|e| e.to_string())?);
+    let can_lead =
+        |(join, members): (_, Ensemble)| members.is_voter(keep) && stored_elsewhere(&join, &members).is_none();
+    if keep == server && !join.zip(members).is_none_or(can_lead) {
+        return Err(usage(format!("server {keep} has no vote at its address, so it cannot lead"))
+            .hint("run `quorate members force` on it instead, and this command on the others"));
     }
     let _lock = data_dir::prepare(&config).map_err(|e| {
         Failure::new(e.to_string()).hint("stop the server first, or omit the file to use the admin ports")

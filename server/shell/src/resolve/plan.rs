@@ -1,7 +1,9 @@
 //! Decides what `quorate members resolve` does to each server, and what may be lost. This module does no I/O.
 
+use std::collections::BTreeSet;
+
 use quorate_client::failure::{Failure, Outcome};
-use quorate_core::config::Ensemble;
+use quorate_core::config::{Ensemble, MemberKind};
 use quorate_core::event::{Health, Role};
 use quorate_core::ids::{Epoch, Position, Sid, Zxid};
 use quorate_core::lineage::Verdict;
@@ -20,6 +22,8 @@ pub(super) struct Plan {
     /// Voters that did not respond.
     pub(super) absent: Vec<Sid>,
     pub(super) may_be_lost: Vec<String>,
+    /// Whether the kept server has no vote, and becomes the only voter. Only one with `--join` can.
+    pub(super) takes_over: bool,
     /// The transaction that the next leader of these servers must have.
     #[serde(skip)]
     pub(super) position: Position,
@@ -41,13 +45,33 @@ fn lacks(one: &HistoryReport, other: &HistoryReport) -> bool {
         || other.forks_from(one)
 }
 
+fn has_data(report: &HistoryReport) -> bool {
+    vote(report).1 > Zxid::ZERO
+}
+
+/// Returns whether a server can lead as it is. One with `--join` may know other members than the rest, or none.
+fn has_vote(report: &HistoryReport, ensemble: &Ensemble) -> bool {
+    report.join.as_ref().map_or_else(|| ensemble.is_voter(report.server), |join| join.voters.contains(&report.server))
+}
+
+/// Returns whether two servers with `--join` belong to different ensembles.
+fn is_foreign(one: &HistoryReport, other: &HistoryReport) -> bool {
+    // Under a ZooKeeper leader, members may have derived different identities.
+    let is_together =
+        one.in_quorum && other.in_quorum && (vote(one).0, &one.members) == (vote(other).0, &other.members);
+    let ids = one.join.as_ref().and(one.ensemble_id).zip(other.ensemble_id);
+    ids.is_some_and(|(one, other)| one != other) && !is_together
+}
+
 /// Returns the server with the newest history, unless some server has committed transactions that it lacks.
 fn obvious_choice<'a>(reports: &[&'a HistoryReport], ensemble: &Ensemble) -> Outcome<&'a HistoryReport> {
-    let voters = reports.iter().filter(|r| ensemble.is_voter(r.server));
+    let is_left_to_others = !reports.iter().any(|r| has_vote(r, ensemble) && (has_data(r) || r.in_quorum));
+    let may_take_over = |r: &HistoryReport| is_left_to_others && r.join.is_some() && has_data(r);
+    let voters = reports.iter().filter(|r| has_vote(r, ensemble) || may_take_over(r));
     // A damaged server may have lost transactions without losing its epoch, so the epoch only breaks ties.
     let rank = |r: &&&HistoryReport| (r.in_quorum, vote(r).1, r.history.health == Health::Intact, vote(r).0);
     let newest = *voters.max_by_key(rank).ok_or_else(|| Failure::new("no voter responds").hint("start the voters"))?;
-    if reports.iter().any(|r| r.is_in_conflict() || (!r.in_quorum && lacks(newest, r))) {
+    if reports.iter().any(|r| r.is_in_conflict() || is_foreign(r, newest) || (!r.in_quorum && lacks(newest, r))) {
         let failure = Failure::new("the servers have conflicting histories, and histories cannot be merged");
         return Err(Failure { code: 2, ..failure }.hint("choose the one to continue with: --keep ID"));
     }
@@ -55,12 +79,26 @@ fn obvious_choice<'a>(reports: &[&'a HistoryReport], ensemble: &Ensemble) -> Out
 }
 
 fn must_set_aside(server: &HistoryReport, kept: &HistoryReport) -> bool {
+    let awaits_another = server.join.is_some() && server.history.awaits.is_some_and(|awaited| awaited != kept.server);
+    if is_foreign(server, kept) || awaits_another {
+        return true;
+    }
     if kept.in_quorum {
         return !server.in_quorum && (server.is_in_conflict() || lacks(kept, server));
     }
     let is_untrusted = server.history.health != Health::Intact || server.history.awaits.is_some();
     let would_win = vote(server) >= vote(kept) && lacks(server, kept);
     server.in_quorum || is_untrusted || would_win || lacks(kept, server)
+}
+
+/// Returns the members whose voters must agree to a decision for a server with `--join`. Until it has found its
+/// ensemble, those are all that it lists.
+fn members_of(kept: &HistoryReport) -> Option<Ensemble> {
+    let mut ensemble = Ensemble::read(&kept.members).filter(|_| kept.join.is_some())?;
+    if ensemble.voters().next().is_none() {
+        ensemble.members.iter_mut().for_each(|member| member.kind = MemberKind::Participant);
+    }
+    Some(ensemble)
 }
 
 fn is_quorum(ensemble: &Ensemble, reports: &[&HistoryReport]) -> bool {
@@ -85,25 +123,27 @@ pub(super) fn plan(reports: &[&HistoryReport], chosen: Option<Sid>) -> Outcome<O
     let ensemble = members.and_then(|text| Ensemble::read(text));
     let ensemble =
         ensemble.ok_or_else(|| Failure::new("this is a standalone server, so there is nothing to resolve"))?;
-    if let Some(non_member) = reports.iter().find(|r| ensemble.member(r.server).is_none()) {
+    if let Some(non_member) = reports.iter().find(|r| r.join.is_none() && ensemble.member(r.server).is_none()) {
         return Err(Failure::new(format!("server {} is not a member of this ensemble", non_member.server))
             .hint("name only members with --admin"));
     }
     let kept = chosen.map_or_else(|| obvious_choice(reports, &ensemble), Ok)?;
     let keep = kept.server;
-    if !ensemble.is_voter(keep) {
-        return Err(
-            Failure::new(format!("server {keep} is an observer and cannot lead")).hint("keep a voter's history")
-        );
+    let takes_over = !has_vote(kept, &ensemble);
+    if takes_over && (kept.join.is_none() || kept.in_quorum || !has_data(kept)) {
+        let role = if kept.join.is_none() { "is an observer" } else { "has no vote" };
+        return Err(Failure::new(format!("server {keep} {role} and cannot lead")).hint("keep a voter's history"));
     }
+    let ensemble = members_of(kept).unwrap_or(ensemble);
     if reports.iter().any(|r| r.in_quorum) && !kept.in_quorum && !kept.is_in_conflict() {
         return Err(Failure::new(format!("the ensemble has a leader, and server {keep} reports no conflict with it"))
             .hint("it will join by itself; its log shows what it is waiting for"));
     }
     let others = || reports.iter().filter(|r| r.server != keep);
-    let set_aside: Vec<&HistoryReport> = others().copied().filter(|r| must_set_aside(r, kept)).collect();
-    let absent: Vec<Sid> =
-        ensemble.voters().map(|m| m.sid).filter(|id| reports.iter().all(|r| r.server != *id)).collect();
+    let set_aside: Vec<&HistoryReport> = others().copied().filter(|r| takes_over || must_set_aside(r, kept)).collect();
+    let of_others = set_aside.iter().filter_map(|r| r.join.as_ref()).flat_map(|join| join.voters.iter().copied());
+    let voters: BTreeSet<Sid> = ensemble.voters().map(|m| m.sid).chain(of_others).collect();
+    let absent: Vec<Sid> = voters.into_iter().filter(|id| reports.iter().all(|r| r.server != *id)).collect();
     if !kept.in_quorum && !is_quorum(&ensemble, reports) {
         let text =
             format!("the voters whose admin servers respond are not a quorum; no response from {}", list(&absent));
@@ -113,7 +153,15 @@ pub(super) fn plan(reports: &[&HistoryReport], chosen: Option<Sid>) -> Outcome<O
              it; if only one server is left for good, use `quorate members force`",
         ));
     }
-    let kept_is_stuck = kept.history.health != Health::Intact || kept.history.awaits.is_some() || kept.is_in_conflict();
+    let has_moved = |r: &HistoryReport| r.join.as_ref().is_some_and(|join| join.voters.is_empty()) && has_data(r);
+    let in_place: Vec<&HistoryReport> =
+        reports.iter().copied().filter(|r| !has_moved(r) || is_foreign(r, kept)).collect();
+    if !kept.in_quorum && !takes_over && !is_quorum(&ensemble, &in_place) {
+        return Err(Failure::new(format!("too many voters are not at the addresses that server {keep} knows"))
+            .hint(format!("stop server {keep}, and run `quorate members force` on it; the others then follow it")));
+    }
+    let kept_is_stuck =
+        takes_over || kept.history.health != Health::Intact || kept.history.awaits.is_some() || kept.is_in_conflict();
     if set_aside.is_empty() && (kept.in_quorum || !kept_is_stuck) {
         return Ok(None);
     }
@@ -123,6 +171,7 @@ pub(super) fn plan(reports: &[&HistoryReport], chosen: Option<Sid>) -> Outcome<O
         may_be_lost: losses(kept, &set_aside, &absent),
         set_aside: set_aside.iter().map(|r| r.server).collect(),
         absent,
+        takes_over,
         // A server that is about to lead commits its whole log.
         position: if kept.in_quorum { claim.committed } else { claim.logged },
     }))

@@ -91,6 +91,7 @@ fn a_server_joins_only_with_the_certificate_and_the_password() {
     cluster.settings.clone_from(&right);
     (1..=2).for_each(|id| cluster.start(id, 2));
     cluster.await_voters(2);
+    cluster.restart(1, 3);
     cluster.resize(3);
     for (settings, logged) in wrong {
         cluster.settings = settings;

@@ -1,0 +1,63 @@
+//! The files in which a server with `--join` keeps its members (docs/membership.md#files).
+
+use std::io;
+use std::path::PathBuf;
+
+use quorate_core::config::{Ensemble, PeerConfig};
+use quorate_core::internal::{MEMBERS_FILE, stored_members, with_forced_members};
+use quorate_support::input::{self, Limit};
+
+use crate::data_dir::SIDE_DIR;
+use crate::{ServerConfig, dynamic};
+
+/// Returns the path of the file that the server itself reads.
+#[must_use]
+pub fn members_file(config: &ServerConfig) -> PathBuf {
+    config.data_dir.join(SIDE_DIR).join(MEMBERS_FILE)
+}
+
+fn read(config: &ServerConfig) -> io::Result<Vec<u8>> {
+    match input::read(members_file(config), Limit::CONFIGURATION) {
+        Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+        Err(e) => Err(io::Error::new(e.kind(), format!("{}: {e}", members_file(config).display()))),
+        read => read,
+    }
+}
+
+/// Returns the members that a server with `--join` has stored. There are none before it has joined an ensemble.
+pub fn members(config: &ServerConfig) -> io::Result<Option<Ensemble>> {
+    Ok(if config.joins() { stored_members(&read(config)?) } else { None })
+}
+
+/// Replaces the stored members of a stopped server.
+pub fn force(config: &ServerConfig, members: &Ensemble) -> io::Result<()> {
+    dynamic::replace(&members_file(config), &with_forced_members(&read(config)?, members))
+}
+
+/// Writes `quorate/members.cfg`: the lines that take the place of `quorate.join` in a `zoo.cfg`.
+#[derive(Debug)]
+pub struct ServerLines {
+    file: PathBuf,
+    /// The settings that `--join` implies, and that ZooKeeper needs spelled out.
+    settings: String,
+}
+
+impl ServerLines {
+    /// Creates the writer for this server.
+    #[must_use]
+    pub fn new(config: &ServerConfig) -> Self {
+        let PeerConfig { timing, .. } = &config.peer;
+        let settings = format!(
+            "# The members that this server had with --join.\nreconfigEnabled=true\nstandaloneEnabled=false\n\
+             initLimit={}\nsyncLimit={}\n",
+            timing.init_limit, timing.sync_limit
+        );
+        Self { file: members_file(config).with_extension("cfg"), settings }
+    }
+
+    /// Replaces the file by one with the configuration that has this `text`.
+    pub fn write(&self, text: &str) -> io::Result<()> {
+        let lines = text.lines().filter(|line| !line.starts_with("version=")).flat_map(|line| [line, "\n"]);
+        dynamic::replace(&self.file, [&*self.settings].into_iter().chain(lines).collect::<String>().as_bytes())
+    }
+}
