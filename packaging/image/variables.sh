@@ -228,7 +228,11 @@ read_settings() {
     if $joins; then
         setting quorate.join '' QUORATE_JOIN
         setting quorate.join.id '' ZOO_MY_ID ZOO_SERVER_ID
-        switch standaloneEnabled '' ZOO_STANDALONE_ENABLED
+        ! is_on ZOO_STANDALONE_ENABLED || refuse 'ZOO_STANDALONE_ENABLED is on, but the server joins by itself; unset it'
+        [[ -z ${ZOO_RECONFIG_ENABLED-} ]] || is_on ZOO_RECONFIG_ENABLED ||
+            refuse 'ZOO_RECONFIG_ENABLED is off, but the server joins by itself; unset it'
+        # With these, a program that does not know --join refuses this file instead of serving alone.
+        settings+=(standaloneEnabled=false reconfigEnabled=true)
     else
         switch standaloneEnabled true ZOO_STANDALONE_ENABLED
     fi
@@ -241,7 +245,7 @@ read_settings() {
     setting preAllocSize '' ZOO_PRE_ALLOC_SIZE
     setting snapCount '' ZOO_SNAPCOUNT
     setting peerType '' ZOO_PEER_TYPE
-    switch reconfigEnabled '' ZOO_RECONFIG_ENABLED
+    $joins || switch reconfigEnabled '' ZOO_RECONFIG_ENABLED
     switch quorumListenOnAllIPs '' ZOO_LISTEN_ALLIPS_ENABLED
     if feature ZOO_ENABLE_PROMETHEUS_METRICS ZOO_PROMETHEUS_METRICS_PORT_NUMBER; then
         settings+=(metricsProvider.className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider)
