@@ -268,7 +268,6 @@ impl Exercised {
             Event::SyncChosen { kind, .. } if *kind != SyncKind::Diff => Trigger::Rewind,
             Event::Logged { .. } => Trigger::Log,
             Event::Acked(_) => Trigger::Ack,
-            Event::Decided(_) if self.has_operator => Trigger::Operated,
             Event::Decided(_) => Trigger::Commit,
             Event::Applied { .. } => Trigger::Apply,
             Event::SessionExpired { .. } => Trigger::Expiry,
@@ -317,6 +316,9 @@ impl Exercised {
 
 impl Check for Exercised {
     fn observe(&mut self, what: &Observation<'_>) -> Result<(), Violation> {
+        if self.has_operator && matches!(what.what, Obs::Server { event: Event::Decided(_), .. }) {
+            self.mark(Trigger::Operated);
+        }
         // The regular checks are off once the faults have exceeded the fault model.
         if self.has(Trigger::Outside) {
             return Ok(());

@@ -62,7 +62,8 @@ class Site:
             command = [str(host.binary), *arguments, *(["--yes"] if asks else [])]
             return execute(self.context, command, os.environ | {"QUORATE_LOGIN": SUPER})
 
-        host.shell(variables + script.replace("zk1:8080,zk2:8080,zk3:8080", admins).replace("zk1:8080", admins), quorate)
+        script = script.replace("zk1:8080,zk2:8080,zk3:8080", admins).replace("zk1:8080", admins)
+        host.shell(variables + script, quorate)
 
 
 def deployed(context: Context, deployment: str) -> Site:

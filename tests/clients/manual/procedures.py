@@ -226,7 +226,8 @@ def leave_join(site: Site, writer: Writer) -> None:
     """Follows "Leaving --join"."""
     once, on_each = blocks("membership.md", "Leaving `--join`")
     site.hosts[0].shell("quorate members resize 3")
-    site.run(once.replace("quorate cli", f"quorate cli --server {site.hosts[0].address}").replace("super:PASSWORD", SUPER))
+    once = once.replace("quorate cli", f"quorate cli --server {site.hosts[0].address}")
+    site.run(once.replace("super:PASSWORD", SUPER))
     for host in leader_last(site.hosts):
         host.shell(on_each)
         restart(host)

@@ -24,6 +24,7 @@ pub(super) fn generate(seed: u64) -> RunSpec {
     spec.timing.snap_count = s.log_between(20, 400);
     spec.timing.window = s.log_between(5, 500);
     (spec.workload.generate.ops, spec.workload.generate.min_commits) = (0, 0);
+    spec.workload.generate.mix.insert("create".into(), 1);
     spec.checks.core = HealedQuorum::All;
     (spec.faults.swarm, spec.faults.hostile, spec.faults.restart_after_healing) = (false, false, false);
     let random = |_| Generator { hold_ticks: [1, 10], ..Generator::new(one_of(s, &FAULTS), s.log_between(300, 2000)) };
