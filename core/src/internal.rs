@@ -2,8 +2,8 @@
 
 pub use crate::disk::members::{MEMBERS_FILE, stored_members, with_forced_members};
 pub use crate::join::advice::Advice;
-pub use crate::join::resize::founds_again;
-pub use crate::join::{is_restored, stored_elsewhere};
+pub use crate::join::resize::{founds_again, is_restored};
+pub use crate::join::start::stored_elsewhere;
 use crate::peer::Peer;
 
 /// Returns what a server with `--join` waits for.

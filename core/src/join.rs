@@ -22,10 +22,8 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 pub use crate::config::MAX_SIZE;
-use crate::config::{Ensemble, JoinOptions, Member};
+use crate::config::{Ensemble, Member};
 use crate::ids::Sid;
-use crate::mutant::{Mutants, plant};
-use advice::Advice;
 
 /// The only server that founds an ensemble, so that servers which read different sizes cannot found two.
 pub(crate) const FOUNDER: Sid = Sid(1);
@@ -51,21 +49,6 @@ pub struct JoinStatus {
     pub leaving: bool,
     /// What the server waits for, and what an operator can do about it.
     pub waiting_for: Option<String>,
-}
-
-/// Returns whether a restore brings back the znode at `path`. Those below `/zookeeper/config`, such as [`SIZE_NODE`],
-/// control the present servers, and are no part of the data.
-#[must_use]
-pub fn is_restored(path: &str, mutants: Mutants) -> bool {
-    plant!(mutants, SizeIsRestored => return true);
-    !path.starts_with("/zookeeper/config/")
-}
-
-/// Explains why a server with these options cannot continue with the `stored` members, if it cannot.
-#[must_use]
-pub fn stored_elsewhere(options: &JoinOptions, stored: &Ensemble) -> Option<Advice> {
-    let conflict = options.list.foreign_reason(stored, options.own.sid)?;
-    Some(Advice::StoredElsewhere { conflict, line: server_line(&options.own) })
 }
 
 /// Returns the line `server.N=…` of a member.

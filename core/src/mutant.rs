@@ -35,16 +35,18 @@ macro_rules! plant {
 pub(crate) use plant;
 
 macro_rules! planted {
-    ($($(#[$doc:meta])* $id:ident $name:ident,)*) => {
+    ($($(#[$doc:meta])* $id:ident $name:ident,)* ; $($(#[$later_doc:meta])* $later_id:ident $later:ident,)*) => {
         /// The planted bugs that are implemented. `--mutant` and scenario files refer to them by catalogue id.
         #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
         pub enum Planted {
             $($(#[$doc])* $name,)*
+            $($(#[$later_doc])* $later,)*
         }
 
         impl Planted {
             /// Every planted bug with its id, in the catalogue's order.
-            pub const ALL: &'static [(&'static str, Self)] = &[$((stringify!($id), Self::$name),)*];
+            pub const ALL: &'static [(&'static str, Self)] =
+                &[$((stringify!($id), Self::$name),)* $((stringify!($later_id), Self::$later),)*];
         }
 
         /// Aliases named after the catalogue ids, which external programs may use.
@@ -459,6 +461,8 @@ planted! {
     J02 StopWithoutConfirmation,
     /// A voter is removed because it stops.
     J03 RemovalOnStop,
+    // No release has aliases for the bugs below.
+    ;
     /// An ensemble grows whatever the founder's initial size is, and never probes the founder.
     J04 FounderIsForgotten,
     /// A server takes the configuration of another ensemble.

@@ -11,6 +11,7 @@ use super::advice::Advice;
 use super::{FOUNDER, desired, is_desired};
 use crate::config::{Ensemble, Member, MemberKind};
 use crate::ids::{Millis, Sid};
+use crate::mutant::{Mutants, plant};
 
 /// The ticks for which a server must have been in sync before it becomes a voter.
 const STABLE_TICKS: Millis = 2;
@@ -67,6 +68,14 @@ pub(crate) enum Founder {
 pub fn founds_again(initial: u32, size: u32) -> Option<Advice> {
     let is_safe = initial >= size || (initial > size / 2 && initial > LOST_DISKS);
     (!is_safe).then_some(Advice::FoundsAgain { initial, size })
+}
+
+/// Returns whether a restore brings back the znode at `path`. Those below `/zookeeper/config`, such as the size,
+/// control the present servers, and are no part of the data.
+#[must_use]
+pub fn is_restored(path: &str, mutants: Mutants) -> bool {
+    plant!(mutants, SizeIsRestored => return true);
+    !path.starts_with("/zookeeper/config/")
 }
 
 /// Returns whether the `active` configuration lists this voter with other client ports than it has.

@@ -175,6 +175,13 @@ fn configured(responses: &Responses) -> impl Iterator<Item = (Sid, &Report, &Kno
     reports(responses).filter_map(|(sid, report)| Some((sid, report, report.known()?)))
 }
 
+/// Explains why a server with these options cannot continue with the `stored` members, if it cannot.
+#[must_use]
+pub fn stored_elsewhere(options: &JoinOptions, stored: &Ensemble) -> Option<Advice> {
+    let conflict = options.list.foreign_reason(stored, options.own.sid)?;
+    Some(Advice::StoredElsewhere { conflict, line: server_line(&options.own) })
+}
+
 /// Checks that the list agrees with `server`, and with the members that it has reported.
 fn check_addresses(options: &JoinOptions, server: Sid, report: &Report, known: &Known) -> Result<(), Advice> {
     let (own, mut members) = (&options.own, known.active.members.iter());
