@@ -67,7 +67,7 @@ class Terminals:
             rest = rest or ["--client-port", str(self.ports[0])]
         elif subcommand != "sim" and "-server" not in rest:
             rest = ["--server", f"127.0.0.1:{self.ports[0]}", *rest]
-        if subcommand == "members":
+        if subcommand in ("members", "status"):
             config = (self.context.directory / "quorate-data/server-1/zoo.cfg").read_text()
             rest += ["--admin", "127.0.0.1:" + re.search(r"^admin\.serverPort=(\d+)", config, re.MULTILINE)[1]]
         return [self.binary, subcommand, *rest]
