@@ -152,6 +152,9 @@ pub(super) struct SnapFile {
     pub(super) bounded: bool,
     /// The offset at which the body ends. Valid only if the file is `trusted`.
     pub(super) body_end: u64,
+    /// The tree digest, if the file is known to be the exact tree at its zxid and to say so. ZooKeeper's may not be.
+    #[serde(default)]
+    pub(super) exact_digest: Option<u64>,
 }
 
 impl SnapFile {
@@ -173,6 +176,7 @@ impl SnapFile {
             end: zxid,
             bounded: false,
             body_end: 0,
+            exact_digest: None,
         })
     }
     /// Records what the file says after its body.

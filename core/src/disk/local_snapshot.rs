@@ -164,12 +164,8 @@ impl Disk {
         if let Err(e) = result {
             let text = alloc::format!("cannot write the snapshot at zxid {}: {e}", own.file.zxid);
             ctx.events.push(DiskEvent::Warning(text));
-            if let Some(own) = self.own.writing.take() {
-                own.file.abandon(&mut ctx.io);
-                self.restore_snapshot_counters(&own);
-            }
+            self.abandon_local_snapshot(ctx);
             self.own.retry_at = Some(self.now + RETRY_DELAY_MS);
-            ctx.events.push(DiskEvent::SnapshotFailed);
             return;
         }
         let last = own.file.on_op_done(bytes);
@@ -181,9 +177,31 @@ impl Disk {
         }
         if own.renaming {
             self.finish_local_snapshot(ctx);
+        } else if self.inexact_namesake().is_some_and(|snap| self.readers.reads(&snap.name)) {
+            let text = "cannot replace an inexact snapshot while a learner receives it";
+            ctx.events.push(DiskEvent::Warning(text.into()));
+            self.abandon_local_snapshot(ctx);
         } else {
             self.rename_local_snapshot(&mut ctx.io);
         }
+    }
+
+    fn abandon_local_snapshot(&mut self, ctx: &mut Ctx<'_>) {
+        if let Some(own) = self.own.writing.take() {
+            own.file.abandon(&mut ctx.io);
+            self.restore_snapshot_counters(&own);
+        }
+        ctx.events.push(DiskEvent::SnapshotFailed);
+    }
+
+    /// Returns the valid snapshot that has the name of the one being written, if the new one must replace it. A backup
+    /// cannot use a snapshot from ZooKeeper that does not show itself to be the exact tree at its zxid.
+    fn inexact_namesake(&self) -> Option<&SnapFile> {
+        let own = self.own.writing.as_ref()?;
+        let name = snapshot_name(own.file.zxid, self.cfg.storage.compression);
+        let snap = self.files.snaps.iter().find(|s| s.trusted && s.name == name)?;
+        // Recovery must go on knowing that a file holds parts of later transactions.
+        (snap.exact_digest != Some(own.digest) && snap.end <= snap.zxid).then_some(snap)
     }
 
     /// Gives a durable snapshot its name, once the log has its transactions too. A crash would otherwise leave a gap
@@ -198,13 +216,17 @@ impl Disk {
         }
         own.renaming = true;
         let (tmp, target) = (own.file.tmp.clone(), snapshot_name(own.file.zxid, self.cfg.storage.compression));
-        // If a valid snapshot with this name exists, keep it. It holds the same state, and a learner may be reading it.
+        if self.inexact_namesake().is_some() && !self.readers.reads(&target) {
+            self.files.distrust(&target);
+        }
+        // Any other valid snapshot with this name stays. It holds the same state, and a learner may be reading it.
         let exists = self.files.snaps.iter().any(|s| s.trusted && s.name == target);
         let ops = if exists {
             [DiskOp::Unlink(tmp), DiskOp::FsyncDir(Dir::Data)]
         } else {
             [DiskOp::Rename(tmp, target), DiskOp::FsyncDir(Dir::Data)]
         };
+        let Some(own) = &mut self.own.writing else { return };
         own.file.pending = ops.len();
         for op in ops {
             io.op(Lane::Bulk, op, Job::Own(own.file.id, 0));
@@ -215,6 +237,10 @@ impl Disk {
         let Some(PendingSnapshot { file, .. }) = self.own.writing.take() else { return };
         let snap = inventory_entry(&file, self.cfg.storage.compression);
         if !self.files.snaps.iter().any(|s| s.trusted && s.name == snap.name) {
+            // A purge may have read the start of the file that this one has replaced.
+            if self.files.contains(&snap.name) {
+                self.interrupt_purge();
+            }
             self.files.add_snap(snap);
         }
         self.first_start = false;
@@ -266,5 +292,6 @@ pub(super) fn inventory_entry(w: &SnapWriter, compression: Compression) -> SnapF
         end: w.zxid,
         bounded: true,
         body_end: w.body_end(),
+        exact_digest: w.digest,
     }
 }

@@ -426,6 +426,7 @@ impl Disk {
         let stored = trailer.digest.filter(|(at, _)| *at == zxid).map(|(_, digest)| digest);
         let digest = ctx.sink.end_snapshot(zxid, stored);
         r.exact = stored == Some(digest) || (zxid == Zxid::ZERO && digest == TxnDigest::INITIAL);
+        snap.exact_digest = r.exact.then_some(digest);
         if let Some(stored) = stored.filter(|stored| *stored != digest) {
             // A ZooKeeper snapshot may contain part of the next transaction, so a mismatch alone does not prove
             // corruption.

@@ -38,6 +38,9 @@ pub(super) struct SnapWriter {
     unsynced: usize,
     /// The number of body bytes between fsyncs.
     sync_every: usize,
+    /// The tree digest in the finished file.
+    #[serde(default)]
+    pub(super) digest: Option<u64>,
 }
 
 impl SnapWriter {
@@ -57,7 +60,18 @@ impl SnapWriter {
         let offset = header.len() as u64;
         io.op(Lane::Bulk, DiskOp::Create(tmp.clone()), job(id, 0));
         io.op(Lane::Bulk, DiskOp::WriteAt(tmp.clone(), 0, header), job(id, 0));
-        Self { id, zxid, tmp, encoder: Some(encoder), offset, backlog: 0, pending: 2, unsynced: 0, sync_every }
+        Self {
+            id,
+            zxid,
+            tmp,
+            encoder: Some(encoder),
+            offset,
+            backlog: 0,
+            pending: 2,
+            unsynced: 0,
+            sync_every,
+            digest: None,
+        }
     }
 
     pub(super) fn body(&mut self, bytes: Bytes, job: fn(u64, usize) -> Job, io: &mut Io<'_>) {
@@ -88,6 +102,7 @@ impl SnapWriter {
     /// Writes the checksums and trailers. The caller then syncs the file.
     pub(super) fn finish(&mut self, digest: Option<u64>, job: fn(u64, usize) -> Job, io: &mut Io<'_>) {
         let encoder = self.encoder.take().expect("a snapshot must be finished only once");
+        self.digest = digest;
         let trailers = Bytes::from(encoder.finish(self.zxid, digest));
         let len = trailers.len() as u64;
         io.op(Lane::Bulk, DiskOp::WriteAt(self.tmp.clone(), self.offset, trailers), job(self.id, 0));

@@ -282,6 +282,8 @@ impl Host<Recorded> for ServerHost {
             }
             Event::SyncChosen { learner, .. } => _ = self.learners_since.insert(*learner, now.wall_ms),
             Event::Recovered { .. } => kept::purge(&self.config, now.wall_ms),
+            // The leader's snapshot may have replaced that file.
+            Event::TreeReplaced { .. } => self.snapshot = None,
             Event::SnapshotTaken { zxid, .. } => {
                 self.snapshot = Some(*zxid);
                 kept::purge(&self.config, now.wall_ms);
