@@ -29,6 +29,7 @@ from .launcher import ISOLATED
 
 Body = Callable[[Context], None]
 BUCKET = "backups"
+CUSTOMER_KEY = "x-amz-server-side-encryption-customer-key"
 MODIFIED = "Mon, 01 Jan 2024 00:00:00 GMT"
 
 
@@ -220,6 +221,8 @@ class Storage:
         # The content and the generation, by key.
         self.objects: dict[str, tuple[bytes, int]] = {}
         self.uploads: dict[str, dict[int, bytes]] = {}
+        # The uploads whose completion needs the customer's key, as in S3: those with that key and a checksum algorithm.
+        self.keyed_uploads: set[str] = set()
         self.blocks: dict[str, bytes] = {}
         self.numbers = itertools.count(1)
         self.lock = threading.Lock()
@@ -289,6 +292,8 @@ class Storage:
         query = request.query
         if "uploads" in query:
             self.uploads[upload := str(next(self.numbers))] = {}
+            if {CUSTOMER_KEY, "x-amz-checksum-algorithm"} <= request.headers.keys():
+                self.keyed_uploads.add(upload)
             return Response(200, f"<Result><UploadId>{upload}</UploadId></Result>".encode())
         if "uploadId" in query:
             return self.continue_upload(key, request)
@@ -314,6 +319,8 @@ class Storage:
         if request.method == "PUT":
             self.uploads[upload][int(request.query["partNumber"])] = request.body
             return Response(200, b"", {"etag": '"part"'})
+        if request.method == "POST" and upload in self.keyed_uploads and CUSTOMER_KEY not in request.headers:
+            return error(400, "InvalidRequest")
         parts = self.uploads.pop(upload)
         if request.method == "DELETE":
             return Response(204)

@@ -20,7 +20,19 @@ from urllib.parse import parse_qsl, quote
 
 from kazoo.client import KazooClient
 
-from ..cloud import Issuer, Request, Response, Server, Storage, batch, certificate, error, forward_to, isolated_test
+from ..cloud import (
+    CUSTOMER_KEY,
+    Issuer,
+    Request,
+    Response,
+    Server,
+    Storage,
+    batch,
+    certificate,
+    error,
+    forward_to,
+    isolated_test,
+)
 from ..ensemble import free_port
 from ..harness import PATIENCE_S, Context, check, equal, until
 from .backup import Site
@@ -378,7 +390,11 @@ def transfers(context: Context) -> None:
     site.store.take()
     site.run("quorate", "backup", "verify", DESTINATION, **customer)
     reads = [found for found in site.store.take() if not found.query]
-    equal({found.headers["x-amz-server-side-encryption-customer-key"] for found in reads}, {"YWJj"}, "the key")
+    equal({found.headers[CUSTOMER_KEY] for found in reads}, {"YWJj"}, "the key")
+    site.run(*site.backup("s3://backups/customer"), **customer)
+    uploads = [found for found in site.store.take() if found.method == "PUT"]
+    check(any("partNumber" in found.query for found in uploads), "nothing was uploaded in parts")
+    check(all({CUSTOMER_KEY, "content-md5"} <= found.headers.keys() for found in uploads), "no key or no checksum")
 
     late = iter([error(200, "InternalError")])
     site.store.fault = lambda request: (

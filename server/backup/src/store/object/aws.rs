@@ -19,6 +19,7 @@ use super::http::{Dialect, Http};
 use super::retry;
 
 pub(super) const ENDPOINT: &str = "AWS_ENDPOINT_URL";
+const ENCRYPTION: &str = "AWS_SERVER_SIDE_ENCRYPTION";
 
 const NO_CREDENTIALS: &str =
     "no S3 credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or put them in ~/.aws/credentials";
@@ -67,12 +68,11 @@ fn address(url: &mut Url, bucket: &str, style: &str, is_custom: bool) -> Result<
 }
 
 fn with_encryption(mut builder: AmazonS3Builder) -> Result<AmazonS3Builder, String> {
-    const KIND: &str = "AWS_SERVER_SIDE_ENCRYPTION";
     const KMS: &[&str] = &["aws:kms", "aws:kms:dsse"];
-    let kind = variable(KIND).unwrap_or_default();
+    let kind = variable(ENCRYPTION).unwrap_or_default();
     let kinds: &[&str] = &["AES256", "aws:kms", "aws:kms:dsse", "sse-c"];
     for (name, kinds) in [
-        (KIND, kinds),
+        (ENCRYPTION, kinds),
         ("AWS_SSE_KMS_KEY_ID", KMS),
         ("AWS_SSE_BUCKET_KEY_ENABLED", KMS),
         ("AWS_SSE_CUSTOMER_KEY_BASE64", &["sse-c"]),
@@ -80,7 +80,7 @@ fn with_encryption(mut builder: AmazonS3Builder) -> Result<AmazonS3Builder, Stri
         let Some(value) = variable(name) else { continue };
         // The library would ignore a key without its kind, and store the backup without that encryption.
         if !kinds.contains(&kind.as_str()) {
-            return Err(format!("{name} is set, so {KIND} must be {}", kinds.join(" or ")));
+            return Err(format!("{name} is set, so {ENCRYPTION} must be {}", kinds.join(" or ")));
         }
         builder = builder.with_config(name.to_lowercase().parse().map_err(|e| format!("{name}: {e}"))?, value);
     }
@@ -95,9 +95,17 @@ pub(super) fn open(bucket: &str) -> Result<AmazonS3, String> {
         return Err(format!("invalid region {region:?}: expected a name such as eu-west-1"));
     }
     let source = Source::choose(&profile)?;
+    let checksums = profile.setting(&["AWS_REQUEST_CHECKSUM_CALCULATION"], "request_checksum_calculation");
+    let wants_checksums = match checksums.map(|value| value.to_lowercase()).as_deref() {
+        None | Some("when_supported") => true,
+        Some("when_required") => false,
+        Some(_) => return Err("request_checksum_calculation must be when_supported or when_required".to_owned()),
+    };
+    // With a checksum algorithm, S3 needs the customer's key to complete an upload, and the library does not send it.
+    let has_customer_key = variable(ENCRYPTION).is_some_and(|kind| kind == "sse-c");
     let dialect = Dialect {
         no_credentials: NO_CREDENTIALS,
-        needs_md5: false,
+        needs_md5: wants_checksums && has_customer_key,
         has_conditional_completion: true,
         has_renewable_tokens: !matches!(source, Source::Environment(_)),
     };
@@ -117,12 +125,8 @@ pub(super) fn open(bucket: &str) -> Result<AmazonS3, String> {
         .with_disable_bulk_delete(true)
         .with_retry(retry::never())
         .with_http_connector(http);
-    let checksums = profile.setting(&["AWS_REQUEST_CHECKSUM_CALCULATION"], "request_checksum_calculation");
-    let builder = match checksums.map(|value| value.to_lowercase()).as_deref() {
-        None | Some("when_supported") => builder.with_checksum_algorithm(Checksum::SHA256),
-        Some("when_required") => builder,
-        Some(_) => return Err("request_checksum_calculation must be when_supported or when_required".to_owned()),
-    };
+    let builder =
+        if wants_checksums && !has_customer_key { builder.with_checksum_algorithm(Checksum::SHA256) } else { builder };
     with_encryption(builder)?.build().map_err(|e| format!("cannot use the S3 settings: {}", Failure::from(e)))
 }
 
