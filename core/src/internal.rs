@@ -1,5 +1,7 @@
 //! What Quorate's own packages need, and what is not offered to users.
 
+pub use crate::backup::contents::with_unlisted_files;
+pub use crate::backup::kinship::{Kinship, kinship};
 pub use crate::disk::members::{MEMBERS_FILE, stored_members, with_forced_members};
 pub use crate::join::advice::Advice;
 pub use crate::join::resize::{founds_again, is_restored};

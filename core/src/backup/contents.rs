@@ -1,5 +1,6 @@
 //! Opens a backup. No lock is needed: a writer only adds files and bytes, apart from what it has replaced.
 
+use alloc::collections::BTreeSet;
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -70,6 +71,24 @@ fn check_files(store: &dyn Store) -> Result<(), Error> {
     } else {
         Err(no_backup())
     }
+}
+
+/// Returns what all intact files of a backup hold, if those that its manifest does not list may add a point: a snapshot,
+/// or a segment in place of a missing one.
+pub fn with_unlisted_files(contents: &Contents, store: &dyn Store) -> Result<Option<Contents>, Error> {
+    let listed: BTreeSet<&str> = contents.catalog().files().map(|file| &*file.name).collect();
+    let mut missing = listed.clone();
+    let files = list(store)?;
+    let unlisted = files.iter().filter(|(name, _)| !missing.remove(&**name)).filter_map(|(name, _)| Name::parse(name));
+    let kinds: Vec<Kind> = unlisted.map(|name| name.kind).collect();
+    if !(kinds.contains(&Kind::Snapshot) || (kinds.contains(&Kind::Log) && !missing.is_empty())) {
+        return Ok(None);
+    }
+    let mut rebuilt = contents.clone();
+    rebuilt.rebuild(store)?;
+    rebuilt.damage = Some("the files that the manifest lists do not give that point".into());
+    let has_more = rebuilt.catalog().files().any(|file| !listed.contains(&*file.name));
+    Ok(has_more.then_some(rebuilt))
 }
 
 impl Contents {

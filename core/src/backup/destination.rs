@@ -4,6 +4,7 @@
 //! After any error the [`Destination`] is dropped and opened again, so recovery from a failure is recovery from a kill.
 
 mod invariants;
+mod restorable;
 mod retention;
 
 use alloc::collections::BTreeSet;
@@ -15,6 +16,7 @@ use super::clock::Time;
 use super::contents::{NO_MANIFEST, Stored, are_of_backup, list};
 use super::manifest::{Index, Manifest, Writer};
 use super::name::{Kind, Name, Naming};
+use super::replay::Replayed;
 use super::{Checksum, Contents, Error, ErrorKind, File, LOCK, Point, Recorder, Settings, Store, read_verified};
 use crate::ids::{Millis, Zxid};
 use crate::wire::txnlog;
@@ -61,6 +63,10 @@ pub(super) struct Destination {
     /// The files that were found intact since retention last ran.
     verified: BTreeSet<String>,
     damaged: BTreeSet<String>,
+    /// The result of the last replay from the newest snapshot.
+    replayed: Option<Replayed>,
+    /// The transaction that a replay must have reached before a success is reported.
+    doubted: Zxid,
 }
 
 /// Returns the error for a writer that meets another.
@@ -129,6 +135,8 @@ impl Destination {
             replaced,
             verified,
             damaged,
+            replayed: None,
+            doubted: Zxid::ZERO,
         };
         let listed = opened.names();
         opened.manifest.obsolete.retain(|name| !listed.contains(name));
@@ -281,6 +289,12 @@ impl Destination {
         };
         let (settled, indexed) = (&segments[..segments.len().saturating_sub(open)], self.manifest.indexes.last());
         &settled[settled.partition_point(|segment| indexed.is_some_and(|index| segment.last <= index.last))..]
+    }
+
+    /// Takes the indexes from this position on out of the manifest. The next commit writes their entries again.
+    fn drop_indexes(&mut self, from: usize) {
+        self.unlisted.extend(self.manifest.indexes.drain(from..).map(|index| index.file.name));
+        self.manifest.describe(&self.recorder);
     }
 
     fn write_indexes(&mut self, cx: Context<'_>) -> Result<(), Error> {

@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 
 use super::name::{Kind, Name};
 use super::rebuild::{read_log, read_snapshot};
+use super::replay::{Replay, Replayed};
 use super::store::split_damage;
 use super::{Catalog, Checksum, Error, File, Files, Refusal, Restorer, Store, read_verified};
 use crate::config::TtlForms;
@@ -19,8 +20,9 @@ pub struct Inspection {
     pub(super) files: Vec<File>,
     /// The snapshots and segments that the manifest does not list.
     pub(super) unlisted: Vec<String>,
-    /// What the backup holds. Only unlisted files need it.
+    /// What the backup holds. Only unlisted files and a replay need it.
     pub(super) catalog: Catalog,
+    pub(super) replay: Option<Replay>,
 }
 
 /// The result of an [`Inspection`].
@@ -33,12 +35,14 @@ pub struct Findings {
     pub(super) redundant: Vec<String>,
     /// The other unlisted files.
     pub(super) unique: Vec<String>,
+    pub(super) replayed: Option<Replayed>,
 }
 
 impl Inspection {
     /// Reads the files. It fails if the store cannot tell whether one of them is intact.
     pub fn run(&self, store: &dyn Store) -> Result<Findings, Error> {
-        let mut findings = Findings::default();
+        let replayed = self.replay.as_ref().map(|replay| replay.run(&self.catalog, store, None));
+        let mut findings = replayed.transpose()?.unwrap_or_default();
         for file in &self.files {
             match split_damage(read_verified(store, file, Checksum::default(), &mut |_| {}))? {
                 Ok(()) => findings.intact.push(file.name.clone()),

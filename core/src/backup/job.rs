@@ -194,6 +194,11 @@ impl Turn<'_> {
         self.cx.time.now.mono_ms
     }
 
+    fn inspect(&mut self, inspection: Inspection) {
+        *self.task = Some(Task::Inspection);
+        self.requests.push(Request::Inspect(inspection));
+    }
+
     /// Asks for a snapshot of at least this zxid.
     fn download(&mut self, task: Task, server: usize, from: Zxid) -> Result<(), Error> {
         // The commit gives the file a generation of its own.
@@ -355,14 +360,15 @@ impl Job {
         Ok(())
     }
 
-    /// Keeps what has arrived, even after a failure.
+    /// Keeps what has arrived, even after a failure. A success stands only if the newest point is then restored.
     fn stop_with(turn: &mut Turn<'_>, exit: Exit) -> Exit {
         let has_work = turn.destination.is_claimed() || turn.destination.recorder.unsaved().is_some();
         let released = if has_work { turn.destination.release(turn.cx) } else { Ok(()) };
         turn.summary.last = turn.destination.end();
-        match (exit, released) {
-            (Exit::Done, Err(error)) => error.into(),
-            (exit, _) => exit,
+        match exit {
+            // The destination is released first, because the replay may take longer than a lease.
+            Exit::Done => released.and_then(|()| turn.destination.confirm(turn.cx)).map_or_else(Exit::from, |()| exit),
+            exit => exit,
         }
     }
 
@@ -373,9 +379,9 @@ impl Job {
         if let Err(error) = turn.destination.survey(turn.cx, turn.notes) {
             return error.into();
         }
-        let why: String = match (turn.destination.end(), turn.destination.needed_damage()) {
+        let why: String = match (turn.destination.end(), turn.destination.flaw()) {
             (None, _) => "stopped before the first snapshot was complete".into(),
-            (_, Some(file)) => format!("the newest point needs {}, which is damaged; run the command again", file.name),
+            (_, Some(flaw)) => format!("{flaw}; run the command again"),
             _ => return Self::stop_with(turn, Exit::Done),
         };
         Self::stop_with(turn, Exit::servers(why))
@@ -430,7 +436,7 @@ impl Job {
         let (now, tuning) = (self.clock.time().now.mono_ms, &self.settings.tuning);
         let open_at = now + tuning.retry_pause_ms[usize::from(self.failure.is_some())];
         let closed = core::mem::replace(&mut self.state, State::Closed { open_at });
-        let has_damage = matches!(&closed, State::Open(destination) if destination.needed_damage().is_some());
+        let has_damage = matches!(&closed, State::Open(destination) if destination.flaw().is_some());
         self.upkeep.restart(now, has_damage || error.kind == ErrorKind::Damaged, self.task.as_ref());
         let was_proved = self.servers.is_proved();
         self.servers.restart(now);

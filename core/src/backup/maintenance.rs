@@ -73,11 +73,9 @@ pub(super) fn prune_open(
     while let Some(inspection) = destination.inspection(cx, true) {
         destination.inspected(cx, inspection.run(cx.store)?, notes)?;
     }
-    if let Some(file) = destination.needed_damage() {
+    if let Some(flaw) = destination.flaw() {
         let why = format!(
-            "nothing was removed, because the newest point needs {}, which is damaged; take a backup, which replaces \
-             it, or run `quorate backup repair`",
-            file.name
+            "nothing was removed, because {flaw}; take a backup, which adds a snapshot, or run `quorate backup repair`"
         );
         return Err(Error::new(ErrorKind::Other, why));
     }

@@ -7,17 +7,19 @@
 
 mod catalog;
 mod clock;
-mod contents;
+pub(crate) mod contents;
 mod copier;
 mod destination;
 mod feed;
 mod inspection;
 mod job;
+pub(crate) mod kinship;
 mod maintenance;
 mod manifest;
 mod name;
 mod rebuild;
 mod recorder;
+mod replay;
 mod restorer;
 mod settings;
 mod store;

@@ -43,12 +43,17 @@ pub(super) struct Rebuilt {
 pub(super) fn read_log(store: &dyn Store, name: &str) -> Result<(Bytes, Vec<(Record, u64)>), Error> {
     let mut bytes = Vec::new();
     store.read(name, 0, SEGMENT_MAX, &mut |chunk| bytes.extend_from_slice(chunk)).map_err(|e| e.about(name))?;
+    Ok(scan_log(bytes))
+}
+
+/// Like [`read_log`], for a segment that has been read.
+pub(super) fn scan_log(bytes: Vec<u8>) -> (Bytes, Vec<(Record, u64)>) {
     let (bytes, mut scanner, mut records) = (Bytes::from(bytes), Scanner::new(PAYLOAD_MAX), Vec::new());
     scanner.feed(bytes.clone());
     while let ScanResult::Record { record, end, .. } = scanner.next(true) {
         records.push((record, end));
     }
-    Ok((bytes, records))
+    (bytes, records)
 }
 
 /// Finds the time of the newest change of any znode's data.

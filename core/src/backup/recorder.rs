@@ -114,7 +114,9 @@ pub struct Recorder {
     open: Option<OpenSegment>,
     /// The statuses that the recorder is working towards: the oldest one, which a busy server cannot keep moving away,
     /// and the newest one.
-    targets: [Option<(Zxid, Millis)>; 2],
+    targets: [Option<(Point, u64)>; 2],
+    /// The zxid and the tree digest of the newest status that the recorder has reached.
+    witness: Option<(Zxid, u64)>,
 }
 
 impl Recorder {
@@ -126,6 +128,16 @@ impl Recorder {
 
     pub(super) fn resume(catalog: Catalog, cursor: Option<Cursor>, steps: Vec<ClockStep>) -> Self {
         Self { catalog, cursor, steps, ..Self::default() }
+    }
+
+    /// Returns a recorder without files that ends where a server does, for comparing another server with it.
+    pub(super) fn at(status: &Status) -> Self {
+        let snapshot = Snapshot { zxid: status.committed, time: 0, digest: status.digest, file: File::default() };
+        Self::new(Catalog::default(), Some(Cursor::at(&snapshot, &status.lineage)))
+    }
+
+    pub(super) const fn witness(&self) -> Option<(Zxid, u64)> {
+        self.witness
     }
 
     pub(super) fn clock_steps(&self) -> &[ClockStep] {
@@ -169,10 +181,21 @@ impl Recorder {
         let Some(cursor) = &self.cursor else { return true };
         let has_same_tree = status.committed == cursor.zxid && cursor.digest == Some(status.digest);
         let is_same_ensemble = cursor.ensemble.is_some() && cursor.ensemble == ensemble_of(evidence);
-        let has_forked = evidence.is_some_and(|evidence| {
-            evidence.provenance.compare(&status.lineage, cursor.sample.as_slice(), |_| None) == Contents::Forked
-        });
+        let has_forked = Self::has_forked(cursor, status, evidence);
         has_same_tree || (!has_forked && (is_same_ensemble || Self::shares_history(cursor, status)))
+    }
+
+    fn has_forked(cursor: &Cursor, status: &Status, evidence: Option<&Evidence>) -> bool {
+        evidence.is_some_and(|evidence| {
+            evidence.provenance.compare(&status.lineage, cursor.sample.as_slice(), |_| None) == Contents::Forked
+        })
+    }
+
+    /// Returns whether a server is known to have another history than the backup.
+    pub(super) fn rules_out(&self, status: &Status, evidence: Option<&Evidence>) -> bool {
+        let has_forked = self.cursor.as_ref().is_some_and(|cursor| Self::has_forked(cursor, status, evidence));
+        self.relation(status) == Relation::Diverged
+            || (!self.is_proved_by(status, evidence) && (has_forked || self.is_foreign(status, evidence)))
     }
 
     /// Returns whether a server has another identity, and no known history in common with the backup's end.
@@ -202,7 +225,7 @@ impl Recorder {
     pub fn observe(&mut self, status: &Status) -> Relation {
         let relation = self.relation(status);
         if relation == Relation::Continues {
-            let target = Some((status.committed, status.time));
+            let target = Some((Point { zxid: status.committed, time: status.time }, status.digest));
             self.targets = [self.targets[0].or(target), target];
             self.advance();
         }
@@ -218,7 +241,8 @@ impl Recorder {
         let (Some(cursor), Some(chain)) = (&self.cursor, self.catalog.chains.last_mut()) else { return };
         chain.last = cursor.zxid;
         for target in &mut self.targets {
-            if let Some((_, time)) = target.take_if(|(zxid, _)| *zxid <= cursor.zxid) {
+            if let Some((Point { zxid, time }, digest)) = target.take_if(|(point, _)| point.zxid <= cursor.zxid) {
+                self.witness = Some((zxid, digest));
                 // A time that was too late must not stay, and the small differences between servers do not count.
                 let has_stepped_back = chain.complete_at.saturating_sub(time) > CLOCK_TOLERANCE_MS;
                 chain.complete_at = if has_stepped_back { time } else { chain.complete_at.max(time) };
@@ -238,6 +262,8 @@ impl Recorder {
         if record.zxid > status.committed || status.lineage.successor(cursor.zxid) != Some(record.zxid) {
             return Err(Rejection::OutOfPlace);
         }
+        // ZooKeeper can log a wrong digest. In the cursor, it would make this server look like another ensemble's.
+        let digest = digest.filter(|logged| record.zxid < status.committed || *logged == status.digest);
         let point = Point { zxid: record.zxid, time: header.time };
         let open = self.open.get_or_insert_with(|| OpenSegment {
             first: point.zxid,
@@ -328,6 +354,24 @@ impl Recorder {
         Ok(())
     }
 
+    /// Ends the newest chain at `end`, and lets its newest snapshot, which is later, begin the next. If `end` lies
+    /// within a segment, `head` is that segment up to there. The segments in the gap stay until they expire.
+    pub(super) fn split_chain(&mut self, end: Point, head: Option<Segment>, gap: String) {
+        let Catalog { chains, segments } = &mut self.catalog;
+        let Some(chain) = chains.last_mut() else { return };
+        let snapshots = chain.snapshots.split_off(chain.snapshots.partition_point(|s| s.zxid <= end.zxid));
+        let complete_at = snapshots.iter().map(|snapshot| snapshot.time).fold(chain.complete_at, Millis::max);
+        let next = Chain { gap_before: Some(gap), snapshots, last: chain.last, complete_at };
+        (chain.last, chain.complete_at) = (end.zxid, end.time);
+        chains.push(next);
+        if let Some(head) = head {
+            let at = segments.partition_point(|segment| segment.last <= end.zxid);
+            segments[at].after = head.last;
+            segments[at].transactions = segments[at].transactions.saturating_sub(head.transactions);
+            segments.insert(at, head);
+        }
+    }
+
     /// Applies [`Catalog::expire`]. Nothing may be unsaved.
     pub fn expire(&mut self, retention: Retention) -> usize {
         let removed = self.catalog.expire(retention);
@@ -348,6 +392,7 @@ fn is_committed(snapshot: &Snapshot, status: &Status) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::backup::kinship::{Kinship, kinship};
     use crate::lineage::{Identity, Provenance};
 
     fn evidence(ensemble: Millis) -> Evidence {
@@ -390,6 +435,29 @@ mod tests {
                 assert_eq!(recorder.is_proved_by(&status, Some(&evidence)), ours == theirs, "{ours} {theirs}");
                 assert!(!recorder.is_foreign(&status, Some(&evidence)));
             }
+        }
+    }
+
+    #[test]
+    fn servers_are_kin_only_on_one_branch_of_one_history() {
+        let of = |ensemble, proposer, count| {
+            let (status, evidence) = server(ensemble, proposer, count);
+            (status, Some(evidence))
+        };
+        let status =
+            |committed, digest| Status { committed, digest, time: 0, lineage: Lineage::starting_at(committed) };
+        let later = status(Zxid::new(2, 5), 7);
+        for (other, expected) in [
+            (of(1, "standalone", 3), Kinship::Same),
+            (of(1, "standalone", 9), Kinship::Same),
+            (of(1, "copy", 9), Kinship::Foreign),
+            ((later.clone(), Some(evidence(1))), Kinship::Same),
+            ((later.clone(), Some(evidence(2))), Kinship::Foreign),
+            ((later, None), Kinship::Unknown),
+            ((status(Zxid::ZERO, 0), None), Kinship::Unknown),
+        ] {
+            let ours = of(1, "standalone", 3);
+            assert_eq!([kinship(&ours, &other), kinship(&other, &ours)], [expected; 2], "{other:?}");
         }
     }
 

@@ -69,7 +69,7 @@ pub struct Restorer<'a> {
     pub ttl_forms: TtlForms,
 }
 
-fn point_of(record: &Record) -> Point {
+pub(super) fn point_of(record: &Record) -> Point {
     let time = TxnHeader::decode(&mut Reader::new(&record.payload)).map_or(0, |header| header.time);
     Point { zxid: record.zxid, time }
 }
@@ -272,12 +272,23 @@ impl<'a> Restorer<'a> {
     }
 
     /// Applies the transactions after `start` up to `to`, and compares the tree digest after each.
-    fn replay(&mut self, tree: &mut DataTree, start: Point, to: Zxid) -> Result<(), Refusal> {
+    /// `witness` is a transaction and the digest of a server's tree after it, which also checks a log without digests.
+    pub(super) fn replay(
+        &mut self,
+        tree: &mut DataTree,
+        start: Point,
+        to: Zxid,
+        witness: Option<(Zxid, u64)>,
+    ) -> Result<(), Refusal> {
         let (mut good, mut applied) = (start, Applied::default());
         for segment in self.catalog.segments_between(start.zxid, to) {
             let Intact { records, damage } = self.records(segment)?;
             for record in records.iter().filter(|record| start.zxid < record.zxid && record.zxid <= to) {
-                (good, _) = apply(tree, record, &mut applied).map_err(|why| Refusal::Damaged {
+                let reached = apply(tree, record, &mut applied).and_then(|(point, _)| {
+                    let differs = witness.is_some_and(|(zxid, digest)| zxid == point.zxid && digest != tree.digest());
+                    if differs { Err("gives a tree that differs from the server's") } else { Ok(point) }
+                });
+                good = reached.map_err(|why| Refusal::Damaged {
                     what: format!("{}: transaction {} {why}", segment.file.name, record.zxid),
                     nearest: Some(good),
                 })?;
@@ -295,7 +306,7 @@ impl<'a> Restorer<'a> {
         let mut damage = None;
         for snapshot in chain.snapshots.iter().rev().filter(|snapshot| snapshot.zxid <= zxid) {
             match self.load(snapshot) {
-                Ok(mut tree) => return self.replay(&mut tree, snapshot.point(), zxid).map(|()| tree),
+                Ok(mut tree) => return self.replay(&mut tree, snapshot.point(), zxid, None).map(|()| tree),
                 Err(Refusal::Damaged { what, .. }) => _ = damage.get_or_insert(what),
                 Err(other) => return Err(other),
             }
@@ -321,7 +332,7 @@ impl<'a> Restorer<'a> {
                 let next = chain.snapshots.get(index + 1);
                 let to = next.map_or(chain.last, |next| next.zxid);
                 let replayed = self.load(snapshot).and_then(|mut tree| {
-                    self.replay(&mut tree, snapshot.point(), to)?;
+                    self.replay(&mut tree, snapshot.point(), to, None)?;
                     next.filter(|next| next.digest != tree.digest()).map_or(Ok(()), |next| {
                         let what = format!("{}: the log leads to a different tree", next.file.name);
                         Err(Refusal::Damaged { what, nearest: None })

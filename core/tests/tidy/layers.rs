@@ -163,8 +163,8 @@ const MODULES: &[(&str, Layers)] = &[
     (
         "server/inspect",
         &[
-            "args changes force out sources target",
-            "reader",
+            "args changes force out place sources",
+            "reader target",
             "cut deleted log snapshot_file tail versions",
             "replay verify",
             "newest restore",

@@ -74,6 +74,9 @@ impl fmt::Display for Failure {
     }
 }
 
+/// What a server has reported about its committed history.
+pub(crate) type History = (Status, Option<Evidence>);
+
 /// The admin server of one member.
 #[derive(Clone)]
 pub(crate) struct Server(pub(crate) AdminClient);
@@ -164,7 +167,7 @@ impl Server {
     }
 
     /// Returns the server's committed history. This also checks the permission to take backups.
-    pub(crate) fn status(&self) -> Result<(Status, Option<Evidence>), Failure> {
+    pub(crate) fn status(&self) -> Result<History, Failure> {
         let mut evidence = None;
         for frame in self.frames("").take(2) {
             match frame? {

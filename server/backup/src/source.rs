@@ -5,6 +5,7 @@ use std::path::Path;
 use quorate_core::backup::{self, At, Candidates, Contents, File, LOCK, MANIFEST, Refusal, Restorer, Storage};
 use quorate_core::config::TtlForms;
 use quorate_core::ids::Zxid;
+use quorate_core::internal::with_unlisted_files;
 use quorate_core::tree::DataTree;
 use quorate_core::wire::txnlog::Record;
 use quorate_support::text;
@@ -83,6 +84,17 @@ impl Source {
             ));
         }
         later
+    }
+
+    /// Returns the backup with the intact files that its manifest does not list, if they add anything.
+    #[must_use]
+    pub fn with_unlisted_files(&self) -> Option<Self> {
+        if self.contents.damage.is_some() || !self.tail.0.is_empty() {
+            return None;
+        }
+        // Credentials for a restore need not allow listing.
+        let contents = with_unlisted_files(&self.contents, &self.files).ok()??;
+        Some(Self { location: self.location.clone(), files: self.files.clone(), contents, tail: Tail::default() })
     }
 
     /// Returns the ranges that can be restored, oldest first.

@@ -49,7 +49,7 @@ pub(crate) trait Store: Send + Sync {
 pub(crate) fn open(location: &str) -> Result<Arc<dyn Store>, Error> {
     match location.split_once("://") {
         None if location.is_empty() => Err(Error::usage("the backup's location is empty")),
-        None => Ok(Arc::new(directory::Directory(location.into()))),
+        None => Ok(Arc::new(directory::Directory::new(location.into()))),
         #[cfg(feature = "s3")]
         Some((scheme @ ("s3" | "gs" | "az"), address)) => {
             Ok(Arc::new(object::Objects::new(scheme, address).map_err(Error::usage)?))

@@ -2,14 +2,18 @@
 
 use std::cmp::Reverse;
 use std::hash::{BuildHasher as _, RandomState};
+use std::path::Path;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::sync::{Arc, Weak};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use quorate_client::admin::Method;
-use quorate_core::backup::{self, ErrorKind, Event, Job, Request, Settings, Store as _, Summary, check_usable};
+use quorate_core::backup::{self, ErrorKind, Event, Frame, Job, Request, Settings, Store as _, Summary, check_usable};
 use quorate_core::ids::{Millis, Now, Zxid};
+use quorate_core::internal::{Kinship, kinship};
+use quorate_core::lineage::Evidence;
+use quorate_inspect::place;
 use quorate_support::output::print_line;
 use quorate_support::progress::{Progress, note};
 use quorate_support::signals::Stop;
@@ -17,7 +21,7 @@ use quorate_support::time_text::now_ms;
 use quorate_support::{process, text};
 use serde::Serialize;
 
-use crate::admin::{self, Failure, Server};
+use crate::admin::{self, Failure, History, Server};
 use crate::args::{Backup, Keep};
 use crate::download;
 use crate::error::{Error, Point};
@@ -58,15 +62,52 @@ fn millis(duration: Duration) -> Millis {
 /// Runs a request on all servers at once.
 fn on_all<T: Send + 'static>(
     servers: &[Server],
-    request: impl Fn(&Server) -> T + Copy + Send + 'static,
+    request: impl Fn(&Server) -> T + Clone + Send + 'static,
 ) -> Vec<JoinHandle<T>> {
-    servers.iter().cloned().map(|server| thread::spawn(move || request(&server))).collect()
+    let start = |server: &Server| {
+        let (server, request) = (server.clone(), request.clone());
+        thread::spawn(move || request(&server))
+    };
+    servers.iter().map(start).collect()
 }
 
-/// Tells the servers how the backup is doing. One that is down misses this, so the alerts look at all of them.
-fn report(servers: &[Server], has_succeeded: bool) -> Vec<JoinHandle<()>> {
-    let command = if has_succeeded { "backup_completed" } else { "backup_failed" };
-    on_all(servers, move |server| _ = server.0.send(Method::POST, command))
+/// The server whose feed the backup copies, and the history that it has reported last.
+#[derive(Clone)]
+struct Copied {
+    address: String,
+    history: History,
+}
+
+/// Tells all servers of a failure, or those that have the copied history of a success. One that is down misses this, so
+/// the alerts look at all of them.
+fn report(servers: &[Server], success: Option<Copied>) -> Vec<JoinHandle<()>> {
+    let Some(Copied { address, history }) = success else {
+        return on_all(servers, |server| _ = server.0.send(Method::POST, "backup_failed"));
+    };
+    on_all(servers, move |server| {
+        if server.0.address == address || server.status().is_ok_and(|own| kinship(&history, &own) == Kinship::Same) {
+            let _ = server.0.send(Method::POST, "backup_completed");
+        }
+    })
+}
+
+/// Refuses servers of different ensembles, and warns of those that cannot be told to be of the first one's.
+fn check_kinship(servers: &[(&Server, &History)], files: &Files) -> Result<(), Error> {
+    for (at, one) in servers.iter().enumerate() {
+        if let Some(other) = servers[at + 1..].iter().find(|other| kinship(one.1, other.1) == Kinship::Foreign) {
+            let (one, other) = (one.0, other.0);
+            return Err(format!(
+                "{one} and {other} have different histories, so nothing was backed up; name only the servers of one \
+                 ensemble in --admin"
+            )
+            .into());
+        }
+    }
+    let Some((first, others)) = servers.split_first() else { return Ok(()) };
+    for other in others.iter().filter(|other| kinship(first.1, other.1) == Kinship::Unknown) {
+        files.note(&format!("warning: nothing shows that {} and {} are of one ensemble", first.0, other.0));
+    }
+    Ok(())
 }
 
 /// Waits for a server that allows a backup, and puts the one that has the most transactions first.
@@ -79,6 +120,9 @@ fn survey(servers: &mut Vec<Server>, settings: &Settings, files: &Files, stop: &
         let refusals: Vec<_> = failures.iter().filter(|failure| matches!(failure, Failure::Fatal(_))).collect();
         if failures.len() < answers.len() {
             refusals.iter().for_each(|why| files.note(&format!("warning: {why}; using the other servers")));
+            let known =
+                servers.iter().zip(&answers).filter_map(|(server, answer)| Some((server, answer.as_ref().ok()?)));
+            check_kinship(&Vec::from_iter(known), files)?;
             let ranks = answers.iter().map(|answer| Reverse(answer.as_ref().ok().map(|(status, _)| status.committed)));
             let mut ranked: Vec<_> = ranks.zip(servers.drain(..)).collect();
             ranked.sort_by_key(|(rank, _)| *rank);
@@ -100,12 +144,16 @@ fn survey(servers: &mut Vec<Server>, settings: &Settings, files: &Files, stop: &
 
 pub(crate) fn run(options: &Backup) -> Result<(), Error> {
     let location = options.destination.as_deref().unwrap_or_default();
+    if !location.contains("://") {
+        place::check_new_or_command(Path::new(location)).map_err(Error::usage)?;
+    }
     let mut servers = admin::servers(&options.connection)?;
     let result = back_up(options, location, &mut servers);
     if result.is_err() || !options.follow {
-        report(&servers, result.is_ok()).into_iter().for_each(|sent| _ = sent.join());
+        let success = result.as_ref().ok().and_then(|(_, copied)| copied.clone());
+        report(&servers, success).into_iter().for_each(|sent| _ = sent.join());
     }
-    let Summary { last, transactions, snapshots, gaps, expired_snapshots, .. } = result?;
+    let (Summary { last, transactions, snapshots, gaps, expired_snapshots, .. }, _) = result?;
     let last = last.map(Point::from);
     if options.json {
         print_line(&text::json(&Report { last, transactions, snapshots, gaps, expired_snapshots }));
@@ -113,13 +161,13 @@ pub(crate) fn run(options: &Backup) -> Result<(), Error> {
         let (snapshots, transactions) = (text::count(snapshots, "snapshot"), text::count(transactions, "transaction"));
         let expired = text::count(expired_snapshots, "old snapshot");
         let expired = if expired_snapshots > 0 { format!(", removed {expired}") } else { String::new() };
-        let location = text::path(location);
+        let location = if location.contains("://") { text::path(location) } else { place::shown(Path::new(location)) };
         print_line(&format!("{location}: backed up to {last}; added {snapshots} and {transactions}{expired}"));
     }
     Ok(())
 }
 
-fn back_up(options: &Backup, location: &str, servers: &mut Vec<Server>) -> Result<Summary, Error> {
+fn back_up(options: &Backup, location: &str, servers: &mut Vec<Server>) -> Result<(Summary, Option<Copied>), Error> {
     let files = Files::open(location)?;
     let mut settings = settings(Some(&options.keep));
     settings.follow = options.follow;
@@ -138,8 +186,10 @@ fn back_up(options: &Backup, location: &str, servers: &mut Vec<Server>) -> Resul
     settings.servers = servers.iter().map(ToString::to_string).collect();
     let _lock = files.lock()?;
     let (sender, events) = sync_channel(64);
-    let mut driver = Driver { files: &files, servers, sender, feed: Arc::new(()), task: None };
-    driver.run(settings, &events, &stop).map_err(|error| files.error(error))
+    let (task, evidence, copied) = Default::default();
+    let mut driver = Driver { files: &files, servers, sender, feed: Arc::new(()), feeding: 0, task, evidence, copied };
+    let summary = driver.run(settings, &events, &stop).map_err(|error| files.error(error))?;
+    Ok((summary, driver.copied))
 }
 
 /// An event, and for a frame the feed that it belongs to.
@@ -152,6 +202,11 @@ struct Driver<'a> {
     sender: SyncSender<Message>,
     /// A feed ends when this is replaced.
     feed: Arc<()>,
+    /// The index of the feed's server, and the evidence that it has sent.
+    feeding: usize,
+    evidence: Option<Evidence>,
+    /// The job succeeds only while the server of this feed has the backup's history.
+    copied: Option<Copied>,
     task: Option<JoinHandle<()>>,
 }
 
@@ -161,6 +216,7 @@ impl Driver<'_> {
         let now = || Now { mono_ms: millis(began.elapsed()), wall_ms: now_ms() };
         let (mut job, mut event) = (Job::new(settings, now()), Event::Tick);
         loop {
+            self.observe(&event);
             let result = job.step(now(), self.files, event, &mut requests);
             requests.drain(..).for_each(|request| self.execute(request));
             if let Some(result) = result {
@@ -180,16 +236,30 @@ impl Driver<'_> {
         }
     }
 
+    fn observe(&mut self, event: &Event) {
+        match event {
+            Event::Frame(Ok(Frame::Evidence(evidence))) => self.evidence = Some(evidence.clone()),
+            Event::Frame(Ok(Frame::Status(status))) => {
+                let address = self.servers[self.feeding].0.address.clone();
+                self.copied = Some(Copied { address, history: (status.clone(), self.evidence.clone()) });
+            }
+            _ => {}
+        }
+    }
+
     fn execute(&mut self, request: Request) {
         match request {
-            Request::Feed { server, after } => self.open_feed(self.servers[server].clone(), after),
+            Request::Feed { server, after } => {
+                (self.feeding, self.evidence) = (server, None);
+                self.open_feed(self.servers[server].clone(), after);
+            }
             Request::Disconnect => self.feed = Arc::new(()),
             Request::Snapshot(request) => {
                 let server = self.servers[request.server].clone();
                 self.start_task(move |files| Event::Snapshot(download::snapshot(&server, files, &request)));
             }
             Request::Inspect(inspection) => self.start_task(move |files| Event::Inspected(inspection.run(files))),
-            Request::Report(has_succeeded) => _ = report(self.servers, has_succeeded),
+            Request::Report(has_succeeded) => _ = report(self.servers, self.copied.clone().filter(|_| has_succeeded)),
             Request::Note(message) => self.files.note(&message),
         }
     }

@@ -16,6 +16,7 @@ mod log;
 mod newest;
 mod node;
 mod out;
+pub mod place;
 pub mod point;
 mod reader;
 mod replay;

@@ -5,7 +5,7 @@
 
 use std::fs::{self, File, OpenOptions, Permissions};
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _, lchown};
 use std::path::{Path, PathBuf};
 
 use quorate_config::data_dir::RESTORE_PART;
@@ -18,7 +18,7 @@ use quorate_net::disk::{DataDirs, DirLock, make_dir, sync_dir};
 use quorate_support::input::{self, Limit};
 use quorate_support::text;
 
-use crate::Result;
+use crate::{Result, place};
 
 /// A locked `dataDir` that is marked as being restored. Unless [`Target::keep`] was called, dropping it removes what it
 /// has created, so a refused restore changes nothing.
@@ -64,6 +64,20 @@ impl Target {
         OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(part(&self.dirs))
     }
 
+    /// Gives what root has created to the owner of the `dataDir`, whose server could not read it otherwise.
+    fn hand_over(&self, lineage: &str) -> io::Result<()> {
+        let Some((user, group)) = place::other_owner(self.dirs.path(Dir::Base)) else { return Ok(()) };
+        let (data, side) = (&self.dirs.data, &self.dirs.side);
+        for path in [&part(&self.dirs), &side.join(lineage), &side.join("lock"), side, data] {
+            if fs::symlink_metadata(path)?.uid() == 0 {
+                let why =
+                    |e| format!("cannot give it to user {user}, who owns the dataDir ({e}); restore as that user");
+                lchown(path, Some(user), Some(group)).map_err(|e| io::Error::other(why(e)))?;
+            }
+        }
+        Ok(())
+    }
+
     /// Leaves the directory marked as unfinished if the restore fails from here on.
     pub fn keep(&mut self) {
         self.created.clear();
@@ -86,6 +100,7 @@ impl Target {
             // The disk may be full, so a partial snapshot gives its space back.
             fill(&mut file).and_then(|()| file.sync_all()).inspect_err(|_| _ = file.set_len(0))?;
             let bytes = file.metadata()?.len();
+            self.hand_over(name)?;
             fs::rename(part(&self.dirs), &to)?;
             sync_dir(&self.dirs.data).map(|()| bytes)
         };
@@ -125,6 +140,7 @@ pub(super) fn holds(data_dir: &Path, zxid: Zxid, digest: u64) -> bool {
 
 /// Fails unless `data_dir` is a `dataDir` without a server's data, or does not exist yet.
 pub fn check_empty(data_dir: &Path) -> Result<()> {
+    place::check_new(data_dir)?;
     let dirs = DataDirs::under(data_dir);
     if data_dir.file_name() == dirs.path(Dir::Data).file_name() {
         return Err(format!(

@@ -89,6 +89,24 @@ impl<'a> Source<'a> {
             Point::Zxid(zxid) => At::Zxid(zxid),
             Point::Time(time) => At::Time(time),
         };
+        let error = match self.read_listed(backup, at) {
+            Err(error) if matches!(error.cause, None | Some(Cause::AfterEnd)) => error,
+            read => return read,
+        };
+        let Some(mut whole) = backup.with_unlisted_files() else { return Err(error) };
+        // An earlier point must not pass for the newest one.
+        let end = |source: &BackupSource| source.ranges().last().map(|range| range.last.zxid);
+        let at = end(backup).filter(|listed| at == At::Latest && end(&whole) < Some(*listed)).map_or(at, At::Zxid);
+        match self.read_listed(&mut whole, at) {
+            Ok(state) => {
+                whole.check_manifest();
+                Ok(state)
+            }
+            Err(other) => Err(quorate_backup::Error { nearest: other.nearest.or(error.nearest), ..error }),
+        }
+    }
+
+    fn read_listed(&self, backup: &mut BackupSource, at: At) -> Result<State, quorate_backup::Error> {
         let found = match (backup.resolve(at), self.options.later_transactions()) {
             (Err(mut error), Some(connection)) if error.cause == Some(Cause::AfterEnd) => {
                 print_error(&"the backup ends before that point; reading the rest from the servers");

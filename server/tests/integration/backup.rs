@@ -3,7 +3,9 @@
 
 mod changes;
 mod follow;
+mod histories;
 mod protection;
+mod restorable;
 mod rules;
 mod server_side;
 mod stored;

@@ -35,6 +35,7 @@ impl Destination {
         self.unlisted.remove(&snapshot.file.name);
         self.damaged.remove(&snapshot.file.name);
         self.verified.insert(snapshot.file.name.clone());
+        self.replayed = None;
     }
 
     /// Has a file deleted that this process stored, or that another has replaced.
@@ -67,9 +68,7 @@ impl Destination {
         if let Some(at) = self.manifest.indexes.iter().position(|index| index.file.name == name) {
             self.close_segment(cx)?;
             notes.push(format!("warning: {why}; writing it again"));
-            let dropped: Vec<_> = self.manifest.indexes.drain(at..).map(|index| index.file.name).collect();
-            self.unlisted.extend(dropped);
-            self.manifest.describe(&self.recorder);
+            self.drop_indexes(at);
             Ok(())
         } else if Name::parse(name).is_some_and(|name| name.kind != Kind::Index) && self.damaged.insert(name.into()) {
             self.verified.remove(name);
@@ -103,7 +102,7 @@ impl Destination {
 
     /// Returns the number of oldest snapshots that retention removes now.
     fn expirable(&self, cx: Context<'_>) -> usize {
-        let (catalog, Some(end), None) = (self.recorder.catalog(), self.end(), self.needed_damage()) else { return 0 };
+        let (catalog, Some(end), None) = (self.recorder.catalog(), self.end(), self.flaw()) else { return 0 };
         let (snapshots, keep_for): (Vec<_>, _) = (catalog.snapshots().collect(), cx.settings.keep_for_ms);
         // Each clock is compared only with itself, and a snapshot stays unless both say that it is old.
         let since = |now: Millis| keep_for.map(|age| now.saturating_sub(age));
@@ -116,9 +115,14 @@ impl Destination {
         snapshots[..=count].iter().rposition(|snapshot| !self.is_damaged(&snapshot.file)).unwrap_or(0)
     }
 
-    /// Returns what must be read before retention can run, if anything. With `reads_newest`, this includes the files of
-    /// the newest point even if retention removes nothing.
-    pub(in crate::backup) fn inspection(&self, cx: Context<'_>, reads_newest: bool) -> Option<Inspection> {
+    /// Returns what must be read before retention can run, if anything. With `reads_newest`, the newest point is
+    /// replayed even if retention removes nothing.
+    pub(in crate::backup) fn inspection(&mut self, cx: Context<'_>, reads_newest: bool) -> Option<Inspection> {
+        let newest = self.recorder.catalog().snapshots().next_back();
+        let is_unread = newest.is_some_and(|newest| !self.verified.contains(&newest.file.name));
+        if self.needs_replay() || (reads_newest && is_unread && self.flaw().is_none()) {
+            return Some(self.replay(cx));
+        }
         let (catalog, expirable) = (self.recorder.catalog(), self.expirable(cx));
         let mut files = BTreeMap::new();
         if reads_newest || expirable > 0 {
@@ -136,6 +140,7 @@ impl Destination {
             files: files.into_values().collect(),
             catalog: if unlisted.is_empty() { Default::default() } else { catalog.clone() },
             unlisted,
+            replay: None,
         })
     }
 
@@ -146,6 +151,7 @@ impl Destination {
         notes: &mut Vec<String>,
     ) -> Result<(), Error> {
         self.verified.extend(findings.intact);
+        self.replayed = findings.replayed.or(self.replayed.take());
         self.manifest.obsolete.extend(findings.redundant);
         if !findings.unique.is_empty() {
             let more = if findings.unique.len() > NAMED_MAX { ", ..." } else { "" };

@@ -153,6 +153,9 @@ impl Servers {
         self.is_proved |= feed.copier.is_proved();
         let end = recorder.cursor().map(|cursor| cursor.zxid);
         turn.summary.transactions += u64::from(end != before);
+        // A server ends the feed at a digest that its tree lacks, but checks only what it applies while it serves.
+        let is_checked = feed.is_announced && end.map(Zxid::epoch) == before.map(Zxid::epoch);
+        let doubted = end.filter(|_| end != before && !is_checked);
         if let Some((committed, time)) = status {
             feed.target.get_or_insert((committed, now.mono_ms));
             // A status that was queued makes the server's clock look slow, so that needs a wider margin.
@@ -167,6 +170,7 @@ impl Servers {
             }
         }
         feed.target.take_if(|(zxid, _)| Some(*zxid) <= end);
+        doubted.into_iter().for_each(|zxid| turn.destination.doubt(zxid));
         // A server that is ahead may still turn out to lack the next transaction.
         if end != before || (status.is_some() && feed.target.is_none()) {
             self.served(now.mono_ms);

@@ -22,6 +22,8 @@ pub(super) struct Upkeep {
     chores_at: Millis,
     /// When the files of the newest point are read next.
     read_at: Millis,
+    /// Until then, a following backup replays only for its chores or a snapshot, however often it changes servers.
+    replay_allowed_at: Millis,
     /// Whether a single run only has obsolete files left to delete.
     is_finishing: bool,
 }
@@ -35,6 +37,7 @@ impl Upkeep {
             waiting: None,
             chores_at: now,
             read_at: now,
+            replay_allowed_at: now,
             is_finishing: false,
         }
     }
@@ -79,11 +82,16 @@ impl Upkeep {
 
     /// Does the next piece of work. Returns [`Exit::Done`] once a single run has none left.
     pub(super) fn run(&mut self, turn: &mut Turn<'_>, feed: CaughtUp) -> Result<(), Exit> {
+        let follows = turn.cx.settings.follow;
+        // A snapshot would hide a transaction before it that a restore refuses.
+        let may_replay = !follows || self.waiting.is_some() || turn.now() >= self.replay_allowed_at;
+        if turn.destination.needs_replay() && may_replay {
+            return self.replay(turn);
+        }
         self.add_snapshot(turn)?;
         if turn.task.is_some() || self.waiting.is_some() {
             return Ok(());
         }
-        let follows = turn.cx.settings.follow;
         if self.is_finishing {
             return if turn.destination.obsolete().is_empty() { Err(Exit::Done) } else { Ok(()) };
         }
@@ -94,13 +102,23 @@ impl Upkeep {
         let is_due = (follows || turn.summary.snapshots == 0)
             && self.attempts_left(follows)
             && turn.destination.is_snapshot_due(turn.cx);
-        if self.wants_snapshot || is_due || turn.destination.needed_damage().is_some() {
+        if self.wants_snapshot || is_due || turn.destination.flaw().is_some() {
             if turn.now() >= self.snapshot_allowed_at { self.take_snapshot(turn, feed.server) } else { Ok(()) }
         } else if follows {
             Ok(())
         } else {
             self.do_chores(turn, feed)
         }
+    }
+
+    fn replay(&mut self, turn: &mut Turn<'_>) -> Result<(), Exit> {
+        if turn.task.is_none() {
+            turn.destination.commit(turn.cx)?;
+            let inspection = turn.destination.replay(turn.cx);
+            turn.inspect(inspection);
+            self.replay_allowed_at = turn.now() + turn.cx.settings.tuning.chore_interval_ms;
+        }
+        Ok(())
     }
 
     const fn attempts_left(&self, follows: bool) -> bool {
@@ -111,11 +129,11 @@ impl Upkeep {
         let Some(newest) = turn.destination.recorder.catalog().snapshots().next_back() else { return Ok(()) };
         // The newest snapshot is replaced only if it is damaged, because the manifest cannot change with its file.
         let from = Zxid(newest.zxid.0.saturating_add(i64::from(!turn.destination.is_damaged(&newest.file))));
-        if let Some(file) = turn.destination.needed_damage() {
+        if let Some(flaw) = turn.destination.flaw() {
             if !self.attempts_left(turn.cx.settings.follow) {
-                return Err(Exit::servers(format!("the newest point needs {}, which is damaged", file.name)));
+                return Err(Exit::servers(flaw));
             }
-            turn.notes.push(format!("taking a new snapshot, so that later points do not need {}", file.name));
+            turn.notes.push(format!("taking a new snapshot, because {flaw}"));
             if turn.cx.settings.follow {
                 self.snapshot_allowed_at = turn.now() + turn.cx.settings.tuning.gap_interval_ms;
             }
@@ -138,8 +156,14 @@ impl Upkeep {
         };
         let newest = turn.destination.recorder.catalog().snapshots().next_back().map(|newest| newest.file.name.clone());
         if turn.destination.recorder.add_snapshot(snapshot.clone(), &status).is_ok() {
+            let gap = turn.destination.end_range_at_refusal(turn.cx, &snapshot);
+            let gap = gap.inspect_err(|_| self.wants_snapshot = true)?;
             turn.destination.snapshot_added(turn.cx, &snapshot);
             turn.destination.commit(turn.cx).inspect_err(|_| self.wants_snapshot = true)?;
+            if let Some(why) = gap {
+                turn.summary.gaps += 1;
+                turn.notes.push(format!("warning: {why}; recorded a gap and took a new snapshot"));
+            }
             newest.into_iter().for_each(|replaced| turn.destination.discard(replaced));
             turn.summary.snapshots += 1;
             self.chores_at = turn.now();
@@ -157,11 +181,10 @@ impl Upkeep {
         turn.destination.survey(cx, turn.notes)?;
         let reads_newest = !cx.settings.follow || now >= self.read_at;
         if let Some(inspection) = turn.destination.inspection(cx, reads_newest) {
-            *turn.task = Some(Task::Inspection);
-            turn.requests.push(Request::Inspect(inspection));
+            turn.inspect(inspection);
             return Ok(());
         }
-        let is_restorable = turn.destination.needed_damage().is_none();
+        let is_restorable = turn.destination.flaw().is_none();
         if is_restorable {
             turn.summary.expired_snapshots += turn.destination.expire(cx, turn.notes)? as u64;
         }

@@ -10,7 +10,7 @@ impl Recorder {
         invariant!(self.unsaved().is_some() || catalog.validate().is_ok(), "the stored segments leave no gap");
         invariant!(self.steps.is_sorted_by(|a, b| a.zxid < b.zxid), "the clock steps are sorted by zxid");
         invariant!(self.steps.iter().all(|step| step.to < step.from && Some(step.zxid) <= end), "a step goes back");
-        let is_ahead = self.targets.iter().flatten().all(|(zxid, _)| Some(*zxid) > end);
+        let is_ahead = self.targets.iter().flatten().all(|(point, _)| Some(point.zxid) > end);
         invariant!(is_ahead, "a status that the backup has reached is no longer a target");
         if let Some(open) = &self.open {
             invariant!(Some(open.entry.last) == end, "the open segment ends at the cursor");
