@@ -539,8 +539,9 @@ impl Model {
         let owns = ended.map(|s| s.owns).unwrap_or_default();
         if let Some(listed) = paths {
             let listed: BTreeSet<&str> = listed.iter().map(AsRef::as_ref).collect();
-            // A list that would not fit into the record is left empty.
-            let fits = owns.iter().map(|path| 4 + path.len()).sum::<usize>() < self.settings.record_max();
+            // A list that would not fit into the record, with its header, count and digest, is left empty.
+            let fits =
+                32 + 4 + owns.iter().map(|path| 4 + path.len()).sum::<usize>() + 12 <= self.settings.record_max();
             if !listed.iter().copied().eq(owns.iter().map(|path| &**path).filter(|_| fits)) {
                 let session = h.session;
                 let text = format!("closeSession of {session} lists the ephemerals {listed:?}, but it owns {owns:?}");

@@ -696,13 +696,63 @@ fn multi_that_exceeds_the_record_limit_fails() {
         Request::Multi(ops.collect())
     };
     let record = leader.submit_as(&ids, HERE, A, &multi(40)).expect("a transaction");
-    assert!(record.len() <= 8000 + 12, "{} bytes", record.len());
+    assert!(record.len() <= 8000, "{} bytes", record.len());
     assert!(parts(&record).iter().any(|part| part.kind == op::ERROR));
     leader.apply_all();
     assert!(leader.tree.node("/0").is_none(), "a failed multi must create nothing");
     leader.submit_as(&ids, HERE, A, &multi(10)).expect("a transaction");
     leader.apply_all();
     assert!(leader.tree.node("/9").is_some());
+}
+
+/// ZooKeeper reads no record that is longer than `jute.maxbuffer` and its `extrasize` together.
+#[test]
+fn no_kind_of_record_exceeds_the_limit() {
+    type Submit = fn(&mut Leader, &str) -> Result<Vec<u8>, Outcome>;
+    fn digest_acl(text: &str) -> Vec<Acl<'static>> {
+        vec![Acl { perms: perm::ALL, id: Id { scheme: Some("digest".into()), id: Some(format!("{text}:x").into()) } }]
+    }
+    fn set_to(text: &str) -> Request<'_> {
+        Request::SetData { path: Some("/a".into()), data: Some(text.as_bytes()), version: -1 }
+    }
+    let kinds: [Submit; 6] = [
+        |leader, text| leader.submit(HERE, A, &create_with(op::CREATE, "/b", 2, -1, digest_acl(text))),
+        |leader, text| leader.submit(HERE, A, &set_to(text)),
+        |leader, text| {
+            leader.submit(
+                HERE,
+                A,
+                &Request::SetAcl { path: Some("/a".into()), acl: Some(digest_acl(text)), version: -1 },
+            )
+        },
+        |leader, text| leader.submit(HERE, A, &Request::Multi(vec![set("/a", -1), set_to(text), delete("/a", -1)])),
+        |leader, text| {
+            for (i, part) in [&text[..2000], &text[2000..5000], &text[5000..]].into_iter().enumerate() {
+                assert_eq!(leader.err(&create(&format!("/{i}{part}"), 1)), ErrorCode::Ok);
+            }
+            leader.submit(HERE, A, &Request::CloseSession)
+        },
+        |leader, text| {
+            // Each byte of invalid UTF-8 is stored as three, so this request is a third as long as its record.
+            let user = "#".repeat(text.len() / 3) + &text[..text.len() % 3];
+            let mut body = Vec::new();
+            create_with(op::CREATE, "/b", 0, -1, digest_acl(&user)).encode_body(&mut body);
+            body.iter_mut().skip(32).filter(|byte| **byte == b'#').for_each(|byte| *byte = 0xff);
+            leader.order(&Incoming { session: A, cxid: 5, op: op::CREATE, body: &body, ids: &[], origin: HERE })
+        },
+    ];
+    for (kind, submit) in kinds.into_iter().enumerate() {
+        let longest = (7800..8020).map(|size| {
+            let mut leader = Leader::new(&small());
+            assert_eq!(leader.err(&create("/a", 0)), ErrorCode::Ok);
+            let record = submit(&mut leader, &"x".repeat(size)).expect("a transaction");
+            // The digest of the next transaction shows whether a refused request has left a trace.
+            leader.submit(ONE, B, &create("/next", 0)).expect("a transaction");
+            leader.apply_all();
+            record.len()
+        });
+        assert_eq!(longest.max(), Some(8000), "kind {kind}");
+    }
 }
 
 #[test]

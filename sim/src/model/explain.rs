@@ -287,8 +287,8 @@ fn explain_multi(
             Request::Create(c) => view.create(c, ids, true),
             other => view.other(other, ids),
         };
-        // The record keeps room for the errors of the remaining operations.
-        let reserved = view.record_bytes + (parts.len() - i - 1) * ERROR_ENTRY_BYTES;
+        // The record keeps room for the errors of the remaining operations, and for the digest.
+        let reserved = view.record_bytes + (parts.len() - i - 1) * ERROR_ENTRY_BYTES + keeper::DIGEST_BYTES;
         let fits = |want: &ExpectedTxn| reserved + want.entry_bytes() <= view.model.settings.record_max();
         let want = want.and_then(|want| if fits(&want) { Ok(want) } else { Err(ErrorCode::MarshallingError) });
         if let Ok(want) = &want {

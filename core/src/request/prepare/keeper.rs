@@ -24,8 +24,6 @@ use crate::wire::txn::Txn;
 
 /// The size in bytes of a logged delete, without its path.
 const DELETE_LEN: usize = 12;
-/// The size in bytes of the tree digest, which follows the body of a record.
-const DIGEST_LEN: usize = 12;
 /// The number of znodes that the recursive removes of one request may look at. It is above the number of deletes that
 /// fit in a record of the default size.
 const MAX_VISITS: usize = 1 << 18;
@@ -108,7 +106,7 @@ impl PrepareContext<'_> {
             }
             Operation::List { .. } | Operation::ListRecursive { .. } => return Err(ErrorCode::MarshallingError),
         }
-        if out.len() + DIGEST_LEN <= self.rules.record_max { Ok(()) } else { Err(too_long) }
+        if self.rules.fits(out.len()) { Ok(()) } else { Err(too_long) }
     }
 
     fn check_condition(&self, path: &str, condition: Condition, out: &mut Vec<u8>) -> Checked {

@@ -50,6 +50,11 @@ pub use reconfig::MembershipState;
 #[doc(hidden)]
 pub use crate::compat::request_prepare::*;
 
+/// The size in bytes of the tree digest, which follows the body of a record.
+const DIGEST_LEN: usize = 12;
+/// An upper bound on the bytes that a record's header, a sequence number and the counters add to a request.
+const OVERHEAD_MAX: usize = 64;
+
 /// The result of preparing a request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Outcome {
@@ -72,7 +77,8 @@ struct Rules {
     local_sessions: bool,
     multi_address: bool,
     container_never_used_ms: Millis,
-    /// The maximum size of a transaction record, in bytes. Learners would reject a larger one every time it is sent.
+    /// The maximum size of a transaction record, in bytes. ZooKeeper can neither receive a larger one nor read it from
+    /// its log.
     record_max: usize,
     /// The number of bytes by which an ACL may grow when its "auth" entries are expanded to the client's identities.
     /// This keeps the record within the size limit.
@@ -80,6 +86,19 @@ struct Rules {
     bounds: RequestBounds,
     budget_error: BudgetError,
     mutants: Mutants,
+}
+
+impl Rules {
+    /// Returns whether a record with this many bytes of header and body, and its tree digest, is within the limit.
+    const fn fits(&self, bytes: usize) -> bool {
+        bytes + DIGEST_LEN <= self.record_max
+    }
+
+    /// Returns whether the record of a single operation may be too long. Each byte of invalid UTF-8 in its request
+    /// becomes three, and "auth" ACL entries are expanded.
+    const fn may_overflow(&self, request_bytes: usize) -> bool {
+        !self.fits(3 * request_bytes + self.growth_max + OVERHEAD_MAX)
+    }
 }
 
 /// Turns requests into transactions, one at a time.
@@ -173,7 +192,7 @@ impl Preparer {
     }
 
     /// Encodes a transaction record whose body is written by the closure `body`, or an error record if that fails with
-    /// a logged error.
+    /// a logged error or makes the record too long.
     fn build_record(
         &mut self,
         incoming: &ClientRequest<'_>,
@@ -186,7 +205,20 @@ impl Preparer {
         let kind = if is_keeper_write(incoming.op) { WriteOp::Multi.code() } else { incoming.op };
         let mut header = TxnHeader { session: incoming.session, cxid: incoming.cxid, zxid, time: now.wall_ms, kind };
         header.encode(out);
-        match body(self, &header, out).inspect_err(|_| self.budget.roll_back(zxid)) {
+        // A multi rolls itself back. Other requests pay for an undo log only if they may need it.
+        let is_tentative = kind != WriteOp::Multi.code() && self.rules.may_overflow(incoming.body.len());
+        if is_tentative {
+            self.projection.begin();
+        }
+        let result = body(self, &header, out).and_then(|()| {
+            self.rules.fits(out.len() - start).then_some(()).ok_or(Failure::Logged(ErrorCode::MarshallingError))
+        });
+        match result {
+            Ok(()) if is_tentative => self.projection.keep(),
+            Err(_) if is_tentative => self.projection.roll_back(),
+            _ => {}
+        }
+        match result.inspect_err(|_| self.budget.roll_back(zxid)) {
             Ok(()) => {
                 if self.rules.tree_digest {
                     out.put_i32(TxnDigest::VERSION);

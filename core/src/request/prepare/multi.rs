@@ -26,7 +26,7 @@ impl PrepareContext<'_> {
             let (start, grown) = (out.len(), self.budget.growth(self.zxid));
             // Always leave space to encode the remaining operations as errors. Expanding "auth" ACL entries can make a
             // record many times larger than its request.
-            let fits = |out: &Vec<u8>| out.len() + (parts.len() - i - 1) * ERROR_LEN <= self.rules.record_max;
+            let fits = |out: &Vec<u8>| self.rules.fits(out.len() + (parts.len() - i - 1) * ERROR_LEN);
             if failed {
                 put_error(ErrorCode::RuntimeInconsistency, out);
             } else if let Err(code) =

@@ -83,8 +83,8 @@ impl Preparer {
         }
         // A list too large for the record can be omitted, since every server finds the session's ephemerals itself. The
         // list exists for Java servers, which can miss ephemerals that are in flight.
-        let fits = owned.iter().map(|path| path.len() + 4).sum::<usize>() < self.rules.record_max;
-        let owned = if fits { owned } else { Vec::new() };
+        let list_bytes = 4 + owned.iter().map(|path| 4 + path.len()).sum::<usize>();
+        let owned = if self.rules.fits(out.len() + list_bytes) { owned } else { Vec::new() };
         let paths = owned.iter().map(|path| Cow::Borrowed(path.as_str())).collect();
         Txn::CloseSession { paths: Some(paths) }.encode(header.kind, out);
     }

@@ -16,7 +16,7 @@ use crate::model::path::{parent_of, valid_path};
 use crate::model::{Model, State};
 
 /// The bytes of the tree digest at the end of a record.
-const DIGEST_BYTES: usize = 12;
+pub(super) const DIGEST_BYTES: usize = 12;
 
 /// The entries that one operation adds to the record.
 #[derive(Debug)]
