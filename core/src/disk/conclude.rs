@@ -213,7 +213,8 @@ impl Disk {
     /// Concludes recovery after all files have been read. `problem` is set if no usable snapshot precedes the log.
     pub(super) fn conclude(&mut self, r: &mut Recovery, problem: Option<String>, io: &mut Io<'_>) {
         let LogRead { last, mut verdict, ends } = self.finish_log_scan(r, problem);
-        if matches!(verdict, Verdict::Damaged(..)) && r.has(2, name::REPLACED) && !r.foreign {
+        let is_unexpected = matches!(verdict, Verdict::Damaged(..)) || self.is_beyond_current_epoch(r, last);
+        if is_unexpected && r.has(2, name::REPLACED) && !r.foreign {
             // `version-2` was replaced, so it may hold an intact history that merely differs from the recorded one.
             // Recover again without the recorded state.
             self.late.clear();
@@ -244,12 +245,11 @@ impl Disk {
             self.state.behind = self.state.behind.max(last);
         }
         let (health, truncate_at) = self.determine_health(r, &verdict, last);
-        if let (Verdict::Damaged(what, _), true) = (&verdict, self.is_standalone()) {
+        if let (Verdict::Damaged(what, corrupt_at), true) = (&verdict, self.is_standalone()) {
             r.fatal = Some(format!(
                 "the data directory is damaged: {what}. A standalone server has no peer to repair it from: restore \
-                 a backup of version-2, or start this server as a member of an ensemble. If version-2 is correct, \
-                 for example after a restore from backup, remove the directory quorate next to it, which describes \
-                 the previous contents"
+                 a backup of version-2, or start this server as a member of an ensemble{}",
+                self.other_remedy(r, last, corrupt_at.is_some())
             ));
         }
         // Session ids must never be reused, even if the wall clock has gone backwards.
@@ -273,6 +273,24 @@ impl Disk {
         Self::enter_writing_step(r);
         let task = steps.into_iter().fold(Task::new(TaskOutcome::Recovered), Task::step);
         self.tasks.push(task, io);
+    }
+
+    /// Returns a further sentence for the operator of a damaged standalone server, if there is another way to start.
+    fn other_remedy(&self, r: &Recovery, last: Zxid, is_corrupt: bool) -> String {
+        let mut text = String::new();
+        if let Some(snap) = r.base.map(|i| &self.files.snaps[i]).filter(|snap| snap.end > last && !is_corrupt) {
+            text = format!(
+                ". To serve {} without its log, rename it to {}; writes made while it was taken may then be partly \
+                 missing",
+                snap.name.name,
+                snap.name_at_end().name
+            );
+        }
+        if !r.foreign && (r.record.is_some() || r.mark.is_some()) {
+            text += ". If version-2 is correct, for example after a restore from backup, remove the directory quorate \
+                     next to it, which describes the previous contents";
+        }
+        text
     }
 
     /// Returns the operations that keep the logs which could not be read, before anything removes or truncates them.
@@ -328,19 +346,17 @@ impl Disk {
     /// description if the log contains an epoch that `currentEpoch` does not account for.
     fn recover_epochs(&mut self, r: &Recovery, last: Zxid) -> Option<String> {
         let epoch = last.epoch().max(0);
+        let is_beyond = self.is_beyond_current_epoch(r, last);
         let state = &mut self.state;
-        state.current = r.current.unwrap_or(epoch);
-        let mut problem = None;
-        if epoch > state.current {
-            let intent = EpochFiles::of(&r.small).intent.epoch();
-            if self.cfg.ensemble.is_none() || r.foreign || intent >= Some(epoch) {
-                state.current = epoch;
-            } else {
-                problem = Some(format!("the log reaches {last}, but currentEpoch is {}", state.current));
-            }
-        }
+        state.current = r.current.filter(|current| is_beyond || *current > epoch).unwrap_or(epoch);
         state.accepted = state.accepted.max(state.current).max(epoch);
-        problem
+        is_beyond.then(|| format!("the log reaches {last}, but currentEpoch is {}", state.current))
+    }
+
+    /// Returns whether a member's history reaches an epoch that neither `currentEpoch` nor an intent file accounts for.
+    fn is_beyond_current_epoch(&self, r: &Recovery, last: Zxid) -> bool {
+        let known = r.current.map(|current| EpochFiles::of(&r.small).intent.at_least(current));
+        !self.is_standalone() && !r.foreign && known.is_some_and(|known| last.epoch() > known)
     }
 
     fn determine_health(&mut self, r: &mut Recovery, verdict: &Verdict, last: Zxid) -> (Health, Option<LogPosition>) {

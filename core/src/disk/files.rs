@@ -185,6 +185,11 @@ impl SnapFile {
         self.bounded = trailer.bounded;
         self.body_end = trailer.body_end;
     }
+    /// Returns the name under which the snapshot needs no log: that of the newest zxid that it may contain.
+    pub(super) fn name_at_end(&self) -> FileName {
+        let suffix = [".gz", ".snappy"].into_iter().find(|suffix| self.name.name.ends_with(suffix));
+        data(&format!("snapshot.{:x}{}", self.end.0, suffix.unwrap_or_default()))
+    }
     /// Returns the number of bytes to read, unless the file is compressed and its uncompressed length is unknown.
     pub(super) fn length(&self) -> Option<u64> {
         (!self.packed || self.trusted).then_some(self.bytes)

@@ -16,6 +16,7 @@ mod lineage;
 mod local_snapshot;
 mod log;
 pub(crate) mod members;
+mod misnamed;
 mod preserve;
 mod provenance;
 mod purge;

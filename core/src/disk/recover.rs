@@ -425,6 +425,12 @@ impl Disk {
         snap.note_trailer(&trailer);
         let stored = trailer.digest.filter(|(at, _)| *at == zxid).map(|(_, digest)| digest);
         let digest = ctx.sink.end_snapshot(zxid, stored);
+        let is_exact_at_end = trailer.digest == Some((snap.end, digest));
+        if self.correct_snapshot_name(r, i, is_exact_at_end, &mut ctx.io) {
+            r.step = Step::Resuming;
+            return;
+        }
+        let snap = &mut self.files.snaps[i];
         r.exact = stored == Some(digest) || (zxid == Zxid::ZERO && digest == TxnDigest::INITIAL);
         snap.exact_digest = r.exact.then_some(digest);
         if let Some(stored) = stored.filter(|stored| *stored != digest) {

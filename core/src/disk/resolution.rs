@@ -151,7 +151,14 @@ impl Disk {
         steps.push(self.mark.lower(Mark::default()));
         steps.extend(self.clear_damage(truncate_at, last));
         steps.push(vec![DiskOp::FsyncDir(Dir::Data)]);
-        let base = r.base.map(|i| self.files.snaps[i].zxid);
+        let mut base = r.base.map(|i| self.files.snaps[i].zxid);
+        let mut last = last;
+        if let Some(i) = r.base.filter(|i| self.files.snaps[*i].end > last) {
+            // Under its present name, the snapshot would show at every start that the log is incomplete.
+            last = self.files.snaps[i].end;
+            base = Some(last);
+            steps.push(self.rename_to_end(i, false));
+        }
         let state = &mut self.state;
         state.trust = Trust::Trusted;
         state.fresh = base.is_none();

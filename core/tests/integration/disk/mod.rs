@@ -5,6 +5,7 @@ mod crash;
 mod harness;
 mod hostile;
 mod matrix;
+mod misnamed;
 mod purge;
 mod readers;
 mod recorded;

@@ -66,7 +66,7 @@ pub(super) fn outage(all: &[ServerState], quorum: &Quorum<'_>) -> Vec<Finding> {
     let faults: Vec<String> = all
         .iter()
         // On the first start every server is empty, which needs no operator action.
-        .filter(|s| s.votes && has_data)
+        .filter(|s| s.votes && (has_data || s.data_fault.as_deref() != Some("empty")))
         .filter_map(|s| Some(format!("s{} is {}", s.sid, s.data_fault.as_ref()?)))
         .collect();
     let resolve = "run “quorate members resolve”: it shows what may be lost, and asks before it changes anything.";

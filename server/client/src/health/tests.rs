@@ -159,6 +159,11 @@ fn a_restore_is_advised_only_if_no_running_server_has_data() {
     let deadlocked = with_empty("eex");
     assert!(deadlocked.contains("members resolve") && !deadlocked.contains("members force"), "{deadlocked}");
     assert!(with_empty("exx").contains("restore a backup"));
+    let mut at_zero = ensemble("eee");
+    for (fault, is_named) in [("empty", false), ("damaged", true)] {
+        at_zero.iter_mut().for_each(|s| (s.logged, s.data_fault) = (Some(Zxid::ZERO), Some(fault.to_owned())));
+        assert_eq!(!advice(&at_zero).contains("ports in the server.N"), is_named, "{fault}");
+    }
     let mut without_admin_port = ensemble("eex");
     assert!(!advice(&without_admin_port).contains("members resolve"));
     without_admin_port[1].logged = None;
