@@ -7,6 +7,7 @@ tests:
       - {series: 'up{job="quorate", instance="a"}', values: 1x30}
       - {series: 'quorate_serving{job="quorate", instance="a"}', values: 1x30}
       - {series: 'synced_followers{job="quorate", instance="a"}', values: 2x30}
+      - {series: 'synced_non_voting_followers{job="quorate", instance="a"}', values: 0x30}
       - {series: 'quorum_size{job="quorate", instance="a"}', values: 3x30}
       - {series: 'quorate_memory_tree_bytes{job="quorate", instance="a"}', values: 790x30}
       - {series: 'quorate_memory_budget_bytes{job="quorate", instance="a"}', values: 1000x30}
@@ -17,13 +18,14 @@ tests:
     promql_expr_test:
       - {expr: ALERTS, eval_time: 25m, exp_samples: []}
 
-  - name: one of three servers is down
+  - name: one of three voters is down, and two followers have no vote
     interval: 1m
     input_series:
       - {series: 'up{job="quorate", instance="a"}', values: 1x30}
       - {series: 'up{job="quorate", instance="b"}', values: 0x30}
       - {series: 'quorate_serving{job="quorate", instance="a"}', values: 1x30}
-      - {series: 'synced_followers{job="quorate", instance="a"}', values: 1x30}
+      - {series: 'synced_followers{job="quorate", instance="a"}', values: 3x30}
+      - {series: 'synced_non_voting_followers{job="quorate", instance="a"}', values: 2x30}
       - {series: 'quorum_size{job="quorate", instance="a"}', values: 3x30}
     promql_expr_test:
       - expr: &firing count by (alertname) (ALERTS{alertstate="firing"})

@@ -38,6 +38,7 @@ for module in (
     "membership",
     "reconfig",
     "observers",
+    "metrics",
     "tls",
     "multi_address",
     "overload",

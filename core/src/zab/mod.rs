@@ -184,7 +184,7 @@ pub struct BroadcastStats {
     pub proposals: u64,
     /// The number of transactions that this server has committed as a leader.
     pub commits: u64,
-    /// The number of PROPOSAL and INFORM packets that this server has received as a learner.
+    /// The number of PROPOSAL packets that this server has received as a learner.
     pub proposals_received: u64,
     /// The number of COMMIT and INFORM packets that this server has received as a learner.
     pub commits_received: u64,

@@ -26,7 +26,7 @@ groups:
           summary: "{{ $labels.instance }} is running but is not in a quorum"
           description: Request /commands/ready on the server's admin port to see the cause.
       - alert: QuorateNoFaultTolerance
-        expr: synced_followers{job="quorate"} + 1 <= floor(quorum_size{job="quorate"} / 2) + 1 and synced_followers{job="quorate"} + 1 < quorum_size{job="quorate"}
+        expr: synced_followers{job="quorate"} - synced_non_voting_followers{job="quorate"} + 1 <= floor(quorum_size{job="quorate"} / 2) + 1 and synced_followers{job="quorate"} - synced_non_voting_followers{job="quorate"} + 1 < quorum_size{job="quorate"}
         for: 5m
         labels: {severity: critical}
         annotations:

@@ -75,7 +75,8 @@ pub struct ServerHost {
     log: EventLog,
     metrics: Metrics,
     windows: Mutex<Windows>,
-    leading_since: Millis,
+    /// The monotonic time at which the server took its current role.
+    role_since: Option<Millis>,
     /// The monotonic time at which the server stopped serving clients, or `None` while it serves them.
     unavailable_since: Option<Millis>,
     learners_since: BTreeMap<Sid, Millis>,
@@ -113,7 +114,7 @@ impl ServerHost {
             log,
             metrics: Metrics::default(),
             windows: Mutex::default(),
-            leading_since: 0,
+            role_since: None,
             unavailable_since: None,
             learners_since: BTreeMap::new(),
             started_at: Instant::now(),
@@ -180,7 +181,7 @@ impl ServerHost {
             asker: caller,
             config: &self.config,
             metrics: &self.metrics,
-            leading_since: self.leading_since,
+            leading_since: self.role_since.unwrap_or(now.mono_ms),
             trace_mask: self.trace_mask,
             snapshot: self.snapshot,
             learners_since: &self.learners_since,
@@ -274,11 +275,9 @@ impl Host<Recorded> for ServerHost {
         self.record_unavailable_time(now, event);
         self.record_startup_and_sync_time(now, event);
         match event {
-            Event::RoleChanged { role, .. } => {
+            Event::RoleChanged { .. } => {
                 self.learners_since.clear();
-                if *role == Role::Leading {
-                    self.leading_since = now.mono_ms;
-                }
+                self.role_since = Some(now.mono_ms);
             }
             Event::SyncChosen { learner, .. } => _ = self.learners_since.insert(*learner, now.wall_ms),
             Event::Recovered { .. } => kept::purge(&self.config, now.wall_ms),

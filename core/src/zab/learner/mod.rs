@@ -351,9 +351,8 @@ impl Learner {
                     Ok(Some((packet, n))) => {
                         used += n;
                         ctx.effects.packets += 1;
-                        let (is_proposal, stats) =
-                            (matches!(packet.kind, kind::PROPOSAL | kind::INFORM), &mut ctx.effects.broadcast);
-                        stats.proposals_received += u64::from(is_proposal);
+                        let stats = &mut ctx.effects.broadcast;
+                        stats.proposals_received += u64::from(packet.kind == kind::PROPOSAL);
                         stats.commits_received += u64::from(matches!(packet.kind, kind::COMMIT | kind::INFORM));
                         if let Err(why) = self.on_packet(&packet, ctx) {
                             return (used, Err(why));

@@ -190,7 +190,7 @@ pub struct Gauges {
     pub usage: Vec<LabelledSummary>,
     /// The probability that the connection throttle rejects a new connection, between 0 and 1.
     pub drop_probability: f64,
-    /// The time since the server started, in ms.
+    /// The time since the server took its current role, in ms.
     pub uptime_ms: Millis,
     /// The number of voters, or `None` on a standalone server.
     pub quorum_size: Option<u64>,
@@ -198,7 +198,7 @@ pub struct Gauges {
     pub leader: Option<LeaderGauges>,
     /// The number of synced observers, if this follower is an observer master (`observerMasterPort`).
     pub observers: Option<u64>,
-    /// The id of the server that this observer is connected to, if observer masters are enabled.
+    /// The id of the server that this observer is connected to: the leader or an observer master.
     pub observer_master: Option<i64>,
     /// The gauges about TLS that this configuration could raise above zero. They are not measured, so only `mntr` lists
     /// them.
@@ -225,7 +225,7 @@ impl Gauges {
 pub struct LeaderGauges {
     /// The number of connected learners.
     pub learners: u64,
-    /// The number of synced followers that vote.
+    /// The number of synced followers, including those that do not vote.
     pub synced_followers: u64,
     /// The number of synced followers that do not vote.
     pub synced_non_voting_followers: u64,

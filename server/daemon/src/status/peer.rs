@@ -47,7 +47,7 @@ pub struct PeerStatusProvider<'a> {
     pub config: &'a ServerConfig,
     /// The server's counters and summaries.
     pub metrics: &'a Metrics,
-    /// When this server became the leader, in ms on the monotonic clock.
+    /// When this server took its current role, such as that of the leader, in ms on the monotonic clock.
     pub leading_since: Millis,
     /// The trace mask that was set through the admin server, unless `stmk` has set one since.
     pub trace_mask: Option<i64>,
@@ -154,7 +154,7 @@ impl PeerStatusProvider<'_> {
         let synced = |observer| view.learners.iter().filter(move |l| l.synced && l.observer == observer);
         (view.role == Role::Leading).then(|| LeaderGauges {
             learners: view.learners.len() as u64,
-            synced_followers: synced(false).filter(votes).count() as u64,
+            synced_followers: synced(false).count() as u64,
             synced_non_voting_followers: synced(false).filter(|learner| !votes(learner)).count() as u64,
             synced_observers: synced(true).count() as u64,
             pending_syncs: view.pending_syncs as u64,
@@ -252,13 +252,19 @@ impl StatusProvider for PeerStatusProvider<'_> {
         let (stats, broadcast) = (peer.front().stats(), peer.broadcast());
         let ensemble_auth = peer.front().ensemble_auth();
         let serves_observers = peer.config().observer_port.is_some();
+        // ZooKeeper does not count a response's length prefix. -1 stands for no response.
+        let size = |frame: i64| (frame - 4).max(-1);
         let mut gauges = Gauges {
             ephemerals: peer.tree().ephemeral_count() as u64,
             global_sessions: view.global_sessions as u64,
             local_sessions: peer.front().local_session_count() as u64,
             watches: peer.watches().count() as u64,
             data_size: peer.tree().data_size() as u64,
-            responses: Sizes { last: stats.response_last, min: stats.response_min, max: stats.response_max },
+            responses: Sizes {
+                last: size(stats.response_last),
+                min: size(stats.response_min),
+                max: size(stats.response_max),
+            },
             auth_failed: peer.auth_failed(),
             counters: vec![
                 (Counter::BytesReceivedCount, stats.bytes_received),
@@ -295,12 +301,12 @@ impl StatusProvider for PeerStatusProvider<'_> {
             quotas: quotas(peer.tree(), &view),
             usage: usage(peer.front().usage(), &view),
             drop_probability: f64::from(peer.front().drop_ppm()) / 1e6,
-            uptime_ms: view.uptime_ms,
+            uptime_ms: self.now.mono_ms - self.leading_since,
             quorum_size: (view.role != Role::Standalone).then_some(view.voters as u64),
             leader: self.leader(&view),
             observers: (view.role == Role::Following && serves_observers)
                 .then(|| view.learners.iter().filter(|l| l.synced).count() as u64),
-            observer_master: view.master.filter(|_| view.role == Role::Observing && serves_observers).map(|sid| sid.0),
+            observer_master: view.master.filter(|_| view.role == Role::Observing).map(|sid| sid.0),
             unmeasured: self.unmeasured(),
             recent: Recent::default(),
             extra: self.extra(&view),
