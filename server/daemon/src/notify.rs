@@ -13,6 +13,8 @@ use std::os::linux::net::SocketAddrExt as _;
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::sync::{Arc, Mutex, PoisonError};
+use std::thread;
+use std::time::Duration;
 
 use quorate_config::ServerConfig;
 use quorate_core::event::{Event, Port, Role};
@@ -23,9 +25,49 @@ use crate::host::EventListener;
 /// The target of this module's log lines. `RUST_LOG` filters match it, so it must not change.
 const LOG_TARGET: &str = "quorate_server::notify";
 
+/// The interval between two attempts to send what the service manager has not accepted.
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
+
 /// A connection to the service manager. It does nothing if the process has no service manager.
 #[derive(Clone, Debug, Default)]
-pub struct ServiceManager(Option<Arc<(UnixDatagram, SocketAddr)>>);
+pub struct ServiceManager(Option<Arc<Channel>>);
+
+#[derive(Debug)]
+struct Channel {
+    socket: UnixDatagram,
+    address: SocketAddr,
+    unsent: Mutex<Unsent>,
+}
+
+/// What the service manager has yet to accept. Its queue may be full, and its socket is gone while it restarts.
+#[derive(Debug, Default)]
+struct Unsent {
+    /// The lines of the next datagram, of which at most the last one is a status.
+    lines: Vec<String>,
+    is_retrying: bool,
+}
+
+impl Channel {
+    /// Sends the lines, unless there are none, and forgets them if they are accepted.
+    fn send(&self, unsent: &mut Unsent) -> io::Result<()> {
+        if !unsent.lines.is_empty() {
+            self.socket.send_to_addr(unsent.lines.join("\n").as_bytes(), &self.address)?;
+            unsent.lines.clear();
+        }
+        Ok(())
+    }
+
+    fn retry(&self) {
+        loop {
+            thread::sleep(RETRY_INTERVAL);
+            let mut unsent = self.unsent.lock().unwrap_or_else(PoisonError::into_inner);
+            if self.send(&mut unsent).is_ok() {
+                unsent.is_retrying = false;
+                return;
+            }
+        }
+    }
+}
 
 impl ServiceManager {
     /// Connects to the service manager that `$NOTIFY_SOCKET` names, if the variable is set.
@@ -33,7 +75,7 @@ impl ServiceManager {
     pub fn of_process() -> Self {
         let Some(name) = std::env::var_os("NOTIFY_SOCKET") else { return Self::default() };
         match open(&name) {
-            Ok(socket) => Self(Some(Arc::new(socket))),
+            Ok((socket, address)) => Self(Some(Arc::new(Channel { socket, address, unsent: Mutex::default() }))),
             Err(e) => {
                 warn!(target: LOG_TARGET, "cannot open NOTIFY_SOCKET={}: {e}; the service manager will not receive readiness notifications", name.display());
                 Self::default()
@@ -41,11 +83,19 @@ impl ServiceManager {
         }
     }
 
-    /// Sends a state to the service manager. Errors are ignored, because a full or missing socket is no reason to stop
-    /// serving.
+    /// Sends a state, which ends with a status, without blocking. What is not accepted is sent again, with the newest
+    /// status.
     fn notify(&self, state: &str) {
-        if let Some((socket, address)) = self.0.as_deref() {
-            let _ = socket.send_to_addr(state.as_bytes(), address);
+        let Some(channel) = &self.0 else { return };
+        let mut unsent = channel.unsent.lock().unwrap_or_else(PoisonError::into_inner);
+        unsent.lines.pop();
+        unsent.lines.extend(state.lines().map(str::to_owned));
+        if let Err(e) = channel.send(&mut unsent)
+            && !unsent.is_retrying
+        {
+            warn!(target: LOG_TARGET, "cannot notify the service manager: {e}; trying again until it accepts");
+            let channel = Arc::clone(channel);
+            unsent.is_retrying = thread::Builder::new().name("notify".into()).spawn(move || channel.retry()).is_ok();
         }
     }
 

@@ -6,16 +6,15 @@ use std::fs;
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::os::linux::net::SocketAddrExt as _;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
-use std::process::Stdio;
 
 use rustix::process::Signal;
 
-use crate::support::{Process, TIMEOUT, TempDir, eventually, free_address, free_ports, quorate};
+use crate::support::{Process, TIMEOUT, TempDir, eventually, free_address, free_ports, quorate, wait_until};
 
 /// A server process and its temporary directory.
 struct Running {
     child: Process,
-    _dir: TempDir,
+    dir: TempDir,
 }
 
 impl Running {
@@ -28,10 +27,11 @@ impl Running {
             dir.display()
         );
         fs::write(dir.join("zoo.cfg"), text).unwrap();
-        let child = Process::spawn(
-            quorate().arg("serve").arg(dir.join("zoo.cfg")).env("NOTIFY_SOCKET", notify).stdout(Stdio::null()),
+        let child = Process::logged(
+            quorate().arg("serve").arg(dir.join("zoo.cfg")).env("NOTIFY_SOCKET", notify),
+            dir.join("log"),
         );
-        Self { child, _dir: dir }
+        Self { child, dir }
     }
 }
 
@@ -68,6 +68,29 @@ fn server_notifies_ready_and_stopping() {
     server.child.signal(Signal::TERM);
     assert_eq!(next(&socket), "STOPPING=1\nSTATUS=shutting down");
     assert_eq!(server.child.wait().unwrap().code(), Some(0));
+}
+
+#[test]
+fn ready_is_sent_again_until_it_is_accepted() {
+    for is_missing in [false, true] {
+        let dir = TempDir::new("notify");
+        let path = dir.join("socket");
+        let full = (!is_missing).then(|| UnixDatagram::bind(&path).unwrap());
+        // One sender's buffer may be full before the receiver's queue is.
+        let mut senders = Vec::new();
+        while senders.last().is_none_or(|(_, accepted)| *accepted > 0) {
+            let sender = UnixDatagram::unbound().unwrap();
+            sender.set_nonblocking(true).unwrap();
+            let accepted = (0..).take_while(|_: &usize| sender.send_to(b"other", &path).is_ok()).count();
+            senders.push((sender, accepted));
+        }
+        let server = Running::start("refused", path.to_str().unwrap(), "");
+        let log = || fs::read_to_string(server.dir.join("log")).unwrap();
+        wait_until("the first attempt", || log().contains("cannot notify the service manager"));
+        let socket = full.unwrap_or_else(|| UnixDatagram::bind(&path).unwrap());
+        let own = std::iter::repeat_with(|| next(&socket)).find(|state| state != "other");
+        assert_eq!(own.unwrap(), "READY=1\nSTATUS=standalone");
+    }
 }
 
 #[test]
