@@ -26,12 +26,22 @@ if [[ $ZOOCFGDIR == /conf && ! -e /conf/zoo.cfg && -e /opt/bitnami/zookeeper/con
     ZOOCFGDIR=/opt/bitnami/zookeeper/conf
 fi
 
+# Debian's file also names its own configuration file and log directory, which must not replace this script's.
+source_environment() {
+    # shellcheck disable=SC2034
+    local ZOOCFGDIR=$ZOOCFGDIR ZOOCFG ZOO_LOG_DIR USER
+    # shellcheck source=/dev/null
+    . "$ZOOCFGDIR/environment"
+}
+# The server then does not parse these files again.
+export QUORATE_SOURCED_DIR=$ZOOCFGDIR
+[[ ! -f $ZOOCFGDIR/environment || $ZOOCFGDIR -ef /etc ]] || source_environment
 for file in zookeeper-env.sh java.env; do
     # shellcheck source=/dev/null
     [[ ! -f $ZOOCFGDIR/$file ]] || . "$ZOOCFGDIR/$file"
 done
 # ZooKeeper's scripts put these on Java's command line, so the files often assign them without `export`.
-export JVMFLAGS SERVER_JVMFLAGS CLIENT_JVMFLAGS
+export JVMFLAGS SERVER_JVMFLAGS CLIENT_JVMFLAGS JAVA_OPTS KAFKA_OPTS ZOOKEEPER_SERVER_OPTS
 
 quorate=${QUORATE:-$(command -v "$here/quorate" quorate | head -n 1)}
 if [[ -z $quorate ]]; then

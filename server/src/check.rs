@@ -6,8 +6,9 @@ mod stored;
 use std::fmt::Write as _;
 use std::net::IpAddr;
 
+use quorate_config::ServerConfig;
+use quorate_config::launch::Launch;
 use quorate_config::logins::Logins;
-use quorate_config::{Environment, ServerConfig, load};
 use quorate_core::config::RateLimit;
 use quorate_core::ids::Millis;
 use quorate_core::internal::stored_elsewhere;
@@ -25,7 +26,7 @@ const EXPIRY_WARNING_MS: Millis = 30 * 86_400_000;
 /// Runs `quorate check`.
 #[must_use]
 pub fn check(options: &Check) -> Exit {
-    let (text, exit) = match load(&options.file, &Environment::of_process()) {
+    let (text, exit) = match Launch::of_process().load(&options.file, &[]) {
         Ok(config) => report(&config, now_ms()),
         Err(e) => (format!("{e}\nthe server would not start\n"), e.exit),
     };

@@ -11,6 +11,7 @@ use quorate_config::tls::Tls;
 use quorate_console::Console;
 use quorate_core::event::{Halt, Port};
 use quorate_daemon::host::{EventListener, ServerHost};
+use quorate_daemon::http::QueryClient;
 use quorate_daemon::notify::Readiness;
 use quorate_daemon::{audit, http};
 use quorate_net::disk::DataDirs;
@@ -33,6 +34,9 @@ impl Member {
     pub fn remote(&self) -> Remote {
         self.0.remote()
     }
+    pub(crate) fn query_client(&self) -> QueryClient {
+        self.0.query_client.fork()
+    }
     /// Runs the server on this thread until it stops.
     #[must_use]
     pub fn run(self) -> ExitReason {
@@ -54,6 +58,7 @@ pub(crate) struct Assembled<M, H> {
     driver: Driver<M, H>,
     http: Option<http::RunningServer>,
     console: Option<Console>,
+    query_client: QueryClient,
     audit: bool,
 }
 
@@ -151,10 +156,11 @@ pub(crate) fn assemble<M: Machine, H: Host<M>>(
     #[cfg(feature = "kerberos")]
     quorate_daemon::kerberos::worker::start(&config.logins, gssapi_requests, driver.remote())?;
     let remote = driver.remote();
-    let start_console = || Console::new(Arc::clone(&config), listeners.query_client(remote.clone()), remote.clone());
+    let query_client = listeners.query_client(remote.clone());
+    let start_console = || Console::new(Arc::clone(&config), query_client.fork(), remote.clone());
     let console = listeners.has_admin().then(start_console).transpose()?;
     let http = listeners.with(console.as_ref().map(Console::handler), client_ports).answer(config, remote)?;
-    Ok(Assembled { driver, http, console, audit })
+    Ok(Assembled { driver, http, console, query_client, audit })
 }
 
 /// Returns the settings of the event loop for a server that may use one in `servers` of the file descriptors.

@@ -2,6 +2,7 @@
 
 mod allocator;
 mod join;
+mod other_signals;
 mod removal;
 mod resident;
 
@@ -9,9 +10,10 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 
 use quorate_config::data_dir::{self, DirLock};
+use quorate_config::launch::Launch;
 use quorate_config::problem::ConfigError;
 use quorate_config::settings::memory;
-use quorate_config::{Environment, Override, ServerConfig, from_arguments_with, load_with};
+use quorate_config::{Override, ServerConfig};
 use quorate_core::event::AdminCommand;
 use quorate_daemon::http::BindError;
 use quorate_daemon::notify::ServiceManager;
@@ -19,8 +21,6 @@ use quorate_support::exit::Exit;
 use quorate_support::logging::{self, LogTarget};
 use quorate_support::signals;
 use quorate_support::version;
-use signal_hook::consts::SIGHUP;
-use signal_hook::iterator::Signals;
 use tracing::{Level, error, info, warn};
 
 use crate::args::Serve;
@@ -83,14 +83,14 @@ pub fn serve_with(options: &Serve, overrides: &[Override]) -> Exit {
 fn try_serve(options: &Serve, overrides: &[Override]) -> Result<Exit, Exit> {
     quorate_net::raise_file_limit();
     refuse_mutants()?;
-    ignore_hangups().map_err(|e| unexpected("cannot install the signal handler", &e))?;
-    let environment = Environment::of_process();
+    let reporter = other_signals::handle().map_err(|e| unexpected("cannot install the signal handler", &e))?;
+    let launch = Launch::of_process();
     let config = match &options.arguments[..] {
         [file] => {
             info!("Reading configuration from: {file}");
-            load_with(Path::new(file), &environment, overrides)
+            launch.load(Path::new(file), overrides)
         }
-        arguments => from_arguments_with(arguments, &environment, overrides),
+        arguments => launch.load_arguments(arguments, overrides),
     };
     let mut config = config.map_err(|e| report(&e))?;
     if let Some(file) = &options.record {
@@ -101,7 +101,7 @@ fn try_serve(options: &Serve, overrides: &[Override]) -> Result<Exit, Exit> {
     info!("Starting quorate {}, ZooKeeper {}", version::QUORATE, version::ZOOKEEPER);
     info!("{}", memory::describe(&config));
     let _lock = prepare(&config)?;
-    run(config)
+    run(config, &reporter)
 }
 
 fn unexpected(what: &str, e: &dyn std::fmt::Display) -> Exit {
@@ -109,16 +109,8 @@ fn unexpected(what: &str, e: &dyn std::fmt::Display) -> Exit {
     Exit::Unexpected
 }
 
-/// Keeps SIGHUP from ending the process. Tools send it to mean "reload", and systemd would count it as a clean exit and
-/// leave the server down.
-fn ignore_hangups() -> std::io::Result<()> {
-    let mut signals = Signals::new([SIGHUP])?;
-    let log = move || signals.forever().for_each(|_| info!("SIGHUP: ignored; changes to zoo.cfg need a restart"));
-    std::thread::Builder::new().name("hangups".into()).spawn(log).map(drop)
-}
-
 /// Runs one server on this thread until it is told to stop.
-fn run(config: ServerConfig) -> Result<Exit, Exit> {
+fn run(config: ServerConfig, reporter: &other_signals::Reporter) -> Result<Exit, Exit> {
     resident::watch(config.peer.limits.memory.process_bytes).map_err(|e| unexpected("cannot start a thread", &e))?;
     let service_manager = ServiceManager::of_process();
     let removal = removal::Removal::default();
@@ -134,6 +126,7 @@ fn run(config: ServerConfig) -> Result<Exit, Exit> {
             exit => exit,
         }
     })?;
+    reporter.attach(member.query_client());
     removal.attach(member.remote());
     let remote = member.remote();
     let leave = join.map(|join| join.attach(member.remote())).transpose();

@@ -1,5 +1,4 @@
-//! Extracts `-D` properties from `SERVER_JVMFLAGS` and `JVMFLAGS`. Other JVM flags are ignored and listed in one
-//! warning.
+//! Extracts `-D` properties from JVM flags. Other flags are ignored and listed in one warning.
 
 /// The parsed content of a JVM flags variable.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]

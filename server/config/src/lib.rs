@@ -14,7 +14,6 @@ mod compat;
 pub mod console;
 pub mod data_dir;
 pub mod dynamic;
-mod env_files;
 pub mod flags;
 #[cfg(feature = "kerberos")]
 pub mod gssapi;
@@ -25,6 +24,7 @@ pub mod join;
 pub mod kerberos;
 pub mod key;
 mod krb5;
+pub mod launch;
 pub mod logins;
 pub mod members;
 mod membership;
@@ -59,6 +59,8 @@ use quorate_support::encoding::Encoding;
 use quorate_support::input::{self, Limit};
 
 use self::key::{Key, Property};
+use self::launch::unapplied::{Unapplied, Values};
+use self::launch::{Applied, Launch};
 use self::members::MemberLine;
 use self::problem::{ConfigError, Origin, Problem};
 use self::settings::Settings;
@@ -153,12 +155,16 @@ pub type Override = (&'static str, &'static str, String);
 
 /// Like [`load`], with keys that the command line sets.
 pub fn load_with(file: &Path, environment: &Environment, overrides: &[Override]) -> Result<ServerConfig, ConfigError> {
+    read_file(file, &Launch::of_tool(environment), overrides)
+}
+
+fn read_file(file: &Path, launch: &Launch, overrides: &[Override]) -> Result<ServerConfig, ConfigError> {
     let name = file.display().to_string();
     let bytes = input::read(file, Limit::CONFIGURATION).map_err(|e| {
         Problem::new(format!("cannot be read: {e}; see `quorate serve --help` for a minimal configuration file"))
             .from(Origin::File(name.clone()))
     })?;
-    let mut reader = ConfigReader::new(environment, file.parent());
+    let mut reader = ConfigReader::new(launch, Some(file));
     let properties = properties::parse(&name, &bytes).map_err(ConfigError::invalid)?;
     if properties.encoding == Encoding::Utf16 {
         reader.warn(&Origin::File(name.clone()), "is UTF-16 text, which ZooKeeper cannot read; save it as UTF-8");
@@ -185,7 +191,7 @@ pub fn load_with(file: &Path, environment: &Environment, overrides: &[Override])
 /// else.
 #[must_use]
 pub fn krb5_conf(file: Option<&Path>) -> Option<String> {
-    let mut reader = ConfigReader::new(&Environment::of_process(), file.and_then(Path::parent));
+    let mut reader = ConfigReader::new(&Launch::of_process(), file);
     // A pipe can be read only once. `load` reports what is wrong with the file.
     let file = file.filter(|file| file.is_file());
     let bytes = file.and_then(|file| input::read(file, Limit::CONFIGURATION).ok()).unwrap_or_default();
@@ -206,6 +212,10 @@ pub fn from_arguments_with(
     environment: &Environment,
     overrides: &[Override],
 ) -> Result<ServerConfig, ConfigError> {
+    read_arguments(arguments, &Launch::of_tool(environment), overrides)
+}
+
+fn read_arguments(arguments: &[String], launch: &Launch, overrides: &[Override]) -> Result<ServerConfig, ConfigError> {
     const NAMES: [&str; 4] = ["clientPort", "dataDir", "tickTime", "maxClientCnxns"];
     if !(2..=NAMES.len()).contains(&arguments.len()) {
         return Err(Problem::new(
@@ -213,7 +223,7 @@ pub fn from_arguments_with(
         )
         .into());
     }
-    let mut reader = ConfigReader::new(environment, None);
+    let mut reader = ConfigReader::new(launch, None);
     // As in ZooKeeper, this form has no connection limit unless one is given.
     reader.assign("maxClientCnxns", "0", Origin::Argument("maxClientCnxns"));
     for (name, value) in NAMES.iter().zip(arguments) {
@@ -311,30 +321,30 @@ struct ConfigReader {
     lacks_final_newline: bool,
     system_properties: SystemProperties,
     unknown: UnknownSettings,
+    unapplied: Vec<Unapplied>,
+    /// Whether a server is about to start, so that a lost security setting is an error.
+    starts_server: bool,
 }
 
 impl ConfigReader {
-    /// Creates a reader with the settings from the environment and from the environment files in `directory`.
-    fn new(environment: &Environment, directory: Option<&Path>) -> Self {
+    /// Creates a reader with the settings from the environment, and from the shell files beside `file`.
+    fn new(launch: &Launch, file: Option<&Path>) -> Self {
+        let found = launch.flags(file);
         let mut reader = Self {
             assigned: Latest::default(),
             members: Latest::default(),
-            warnings: Vec::new(),
+            warnings: found.warnings,
             in_java: BTreeMap::new(),
             lacks_final_newline: false,
             system_properties: SystemProperties::default(),
             unknown: UnknownSettings::default(),
+            unapplied: found.unapplied,
+            starts_server: launch.starts_server(),
         };
-        if environment.datadir_autocreate_disable {
-            reader.assign("datadir.autocreate", "false", Origin::Variable("ZOO_DATADIR_AUTOCREATE_DISABLE"));
+        if let Some(origin) = launch.disables_autocreate() {
+            reader.assign("datadir.autocreate", "false", origin);
         }
-        let mut variables = env_files::Variables::of(environment);
-        if let Some(directory) = directory {
-            variables.read_files(directory, &mut reader.warnings);
-        }
-        for (origin, text) in variables.flags() {
-            reader.flags(&origin, &text);
-        }
+        found.applied.iter().for_each(|applied| reader.flags(applied));
         reader
     }
 
@@ -342,16 +352,22 @@ impl ConfigReader {
         self.warnings.push(format!("{origin}: {what}"));
     }
 
-    fn flags(&mut self, origin: &Origin, text: &str) {
-        let flags = flags::parse(text);
-        let mut ignored = flags.ignored;
+    fn flags(&mut self, applied: &Applied) {
+        let (flags, origin) = (flags::parse(&applied.text), &applied.origin);
+        let (mut ignored, mut used) = (flags.ignored, String::new());
         for (name, value) in flags.properties {
             self.system_properties.set(&name, &value);
             if table::is_property_name(&name) {
                 self.assign(&name, &value, origin.clone());
+                used = used + " -D" + &name;
             } else {
                 ignored.push(format!("-D{name}"));
             }
+        }
+        if !used.is_empty() && !applied.is_of_zookeeper() {
+            let variable = applied.variable;
+            let what = "if they are for this server, move them to the configuration file";
+            self.warn(origin, format!("applied from {variable}, which other programs use too:{used}; {what}"));
         }
         self.unknown.flags.push((origin.clone(), ignored));
     }
@@ -418,7 +434,10 @@ impl ConfigReader {
         let mut settings = Settings::default();
         let mut invalid = Vec::new();
         let (mut origins, mut properties) = (BTreeMap::new(), BTreeMap::new());
+        let (mut values, file_name) = (Values::new(), file.map(|file| file.display().to_string()));
         for Assignment { key, written, value, origin } in std::mem::take(&mut self.assigned).into_values() {
+            let is_in_file = matches!(&origin, Origin::Line(name, _) if Some(name) == file_name.as_ref());
+            values.insert(key.name, (!is_in_file).then(|| value.clone()));
             match key.apply(&written, &value, &mut settings) {
                 Ok(None) => {}
                 Ok(Some(warning)) => self.warn(&origin, format!("{written}: {warning}")),
@@ -441,6 +460,9 @@ impl ConfigReader {
                 Some(reason) => self.warnings.push(format!("{problem}; ignored because {reason}")),
                 None => problems.push(problem),
             }
+        }
+        for unapplied in &self.unapplied {
+            self.warnings.extend(unapplied.report(&settings, &values, self.starts_server.then_some(&mut problems)));
         }
         // A misspelt key may explain an error about a missing key, so the suggestions are reported with the errors.
         let suggestions = std::mem::take(&mut self.unknown.suggestions);

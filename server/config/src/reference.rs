@@ -14,9 +14,8 @@ pub fn page() -> String {
          syntax.\n\n\
          You can also set each key below as `zookeeper.<key>=` in the file, or as `-Dzookeeper.<key>=` (or `-D` with \
          the\n\
-         listed property) in the environment variables SERVER_JVMFLAGS and JVMFLAGS. Plain assignments to these \
-         variables\n\
-         in `zookeeper-env.sh` and `java.env` next to the file are read too. The file overrides the environment, and \
+         listed property) in SERVER_JVMFLAGS, JVMFLAGS or another of ZooKeeper's variables, in the environment or\n\
+         in `environment`, `zookeeper-env.sh` and `java.env` next to the file. The file overrides the environment, and \
          a\n\
          later line overrides an earlier one.\n\n\
          An unknown key causes a warning. If ZooKeeper would start with a malformed value, Quorate interprets the \

@@ -289,6 +289,24 @@ fn status_reaches_a_server_that_only_accepts_tls() {
     }
 }
 
+#[test]
+fn flags_that_need_a_shell_apply_under_zk_server() {
+    let tmp = TempDir::new("flags");
+    let (port, dir) = (free_ports(1), tmp.file(""));
+    let config =
+        format!("dataDir={dir}data\nclientPort={port}\nclientPortAddress=127.0.0.1\nadmin.enableServer=false\n");
+    fs::write(tmp.file("zoo.cfg"), config).unwrap();
+    let debian =
+        "ZOOCFGDIR=/elsewhere\nZOOCFG=/elsewhere/zoo.cfg\nJAVA_OPTS=-Dzookeeper.4lw.commands.whitelist=$(echo conf)\n";
+    fs::write(tmp.file("environment"), debian).unwrap();
+    let own = "JVMFLAGS=-Xmx1g\nif true; then JVMFLAGS=-Dzookeeper.tickTime=1234; fi\n\
+               if false; then JVMFLAGS=-Dzookeeper.sessionRequireClientSASLAuth=true; fi\n";
+    fs::write(tmp.file("java.env"), own).unwrap();
+    let _server = start_server(script("bin/zkServer.sh").args(["--config", &dir, "start-foreground"]), &dir);
+    let conf = crate::support::four_letter_word(crate::support::localhost(port), "conf").unwrap();
+    assert!(conf.contains("tickTime=1234"), "{conf}");
+}
+
 /// `packaging/debian/check` shows the effect under systemd.
 #[test]
 fn the_debian_unit_may_write_to_its_configuration_directory() {

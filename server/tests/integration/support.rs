@@ -119,6 +119,10 @@ pub(crate) fn quorate() -> Command {
     {
         command.env_remove(name);
     }
+    for (name, _) in std::env::vars_os().filter(|(_, value)| value.to_string_lossy().trim_start().starts_with('-')) {
+        // Any variable with JVM flags may apply, or cause a warning.
+        command.env_remove(name);
+    }
     command.env_remove("QUORATE_CONNECT").env_remove("QUORATE_DEV_DIR");
     command
 }
