@@ -285,9 +285,8 @@ pub struct Limits {
     pub window_bytes: usize,
     /// The size limit of a learner's send queue in bytes. A learner that falls further behind is served from the log.
     pub learner_queue_bytes: usize,
-    /// The limit on unsent replies per client, in bytes. Above it, the server stops reading from the client until the
-    /// replies drain. A client with 16 times this amount of unsent watch events is disconnected. If all clients
-    /// together have 256 times this amount unsent, the client with the most is disconnected.
+    /// The limit on unsent output per client, in bytes. Above it, the server handles no further request of that client
+    /// until the output drains. [`Fairness::output_bytes`] limits the output of all clients together.
     pub client_output_bytes: usize,
     /// The maximum number of snapshot bytes in flight to one learner.
     pub snap_chunk_bytes: usize,

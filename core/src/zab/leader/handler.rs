@@ -353,7 +353,7 @@ impl Handler {
         }
     }
 
-    /// Like [`Handler::decide`], for a reconfiguration. `leader` is the leader of the new configuration.
+    /// Like [`Handler::queue_commit`], for a reconfiguration. `leader` is the leader of the new configuration.
     pub fn activate(&mut self, out: &mut Outbox, record: &Record, leader: Sid) {
         let (packet_kind, data) = if self.observer {
             (kind::INFORM_AND_ACTIVATE, activation(leader, &record.payload))

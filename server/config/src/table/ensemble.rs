@@ -13,11 +13,13 @@ pub(super) static KEYS: &[Key] = &[
         "The basic unit of time. It is the unit of initLimit and syncLimit, the ping interval between servers, and \
          the granularity of session expiry.")
         .show(|c| c.peer.timing.tick_ms.to_string()),
-    Key::new("initLimit", File, "ticks", "none: required in an ensemble", int(-MAX, MAX, |s, v| s.init_limit = Some(v)),
+    Key::new("initLimit", File, "ticks", "none: required with server lines; 10 with quorate.join",
+        int(-MAX, MAX, |s, v| s.init_limit = Some(v)),
         "How long a follower or observer may take to connect to the leader and sync with it. Must be at least 1 in \
          an ensemble.")
         .show(|c| c.peer.timing.init_limit.to_string()),
-    Key::new("syncLimit", File, "ticks", "none: required in an ensemble", int(-MAX, MAX, |s, v| s.sync_limit = Some(v)),
+    Key::new("syncLimit", File, "ticks", "none: required with server lines; 5 with quorate.join",
+        int(-MAX, MAX, |s, v| s.sync_limit = Some(v)),
         "How long the leader and a follower or observer may receive nothing from each other before they \
          disconnect. Must be at least 1 in an ensemble.")
         .show(|c| c.peer.timing.sync_limit.to_string()),
