@@ -18,7 +18,7 @@ pub struct Limits {
     /// The size in bytes of one bulk read or write.
     pub chunk: usize,
     /// The amount of log required before the next snapshot, in thousandths of the newest snapshot's size; 0 means any
-    /// amount.
+    /// amount while that is small, and else the server's default.
     pub snapshot_log_permille: u64,
     /// The snapshot write rate in bytes per ms; 0 means as fast as the disk allows.
     pub snapshot_pace: usize,

@@ -20,6 +20,9 @@ use crate::model::{LOGINS, Rules, SUPER};
 use crate::spec::quorum::Quorum;
 use crate::spec::{RunSettings, RunSpec};
 
+/// The size in bytes up to which a tree is written after every `snap_count` transactions, unless a run says otherwise.
+const SMALL_SNAPSHOT_BYTES: u64 = 128 << 10;
+
 /// Returns the initial ensemble configuration.
 pub(crate) fn ensemble(spec: &RunSpec) -> Arc<Configuration> {
     let quorum = (!spec.topology.groups.is_empty()).then(|| Quorum::of(&spec.topology));
@@ -157,13 +160,22 @@ fn limits(spec: &RunSpec, settings: &RunSettings, identity: usize) -> Limits {
     }
 }
 
+/// Returns the log that a snapshot needs, in thousandths of the last one, and the size up to which it needs none.
+pub(crate) fn snapshot_spacing(spec: &RunSpec, settings: &RunSettings) -> (u64, u64) {
+    match spec.limits.snapshot_log_permille {
+        // Writing a large tree every few transactions would cost the square of its size.
+        0 => (Storage::default().snapshot_log_permille, number(settings.small_snapshot, SMALL_SNAPSHOT_BYTES)),
+        // Nearly every simulated snapshot is below the server's default size.
+        permille => (permille, number(settings.small_snapshot, 0)),
+    }
+}
+
 fn storage(spec: &RunSpec, settings: &RunSettings) -> Storage {
-    let l = &spec.limits;
+    let (l, (snapshot_log_permille, small_snapshot)) = (&spec.limits, snapshot_spacing(spec, settings));
     Storage {
         snap_count: snap_count(spec),
-        snapshot_log_permille: l.snapshot_log_permille,
-        // Every simulated snapshot is below the server's default.
-        small_snapshot: number(settings.small_snapshot, 0),
+        snapshot_log_permille,
+        small_snapshot,
         snapshot_pace: l.snapshot_pace,
         snap_size_bytes: number(settings.snap_size, Storage::default().snap_size_bytes),
         // Limit preallocation, so that a thousand simulated disks fit in memory.

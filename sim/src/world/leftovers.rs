@@ -81,13 +81,14 @@ impl World<'_> {
     /// Returns an L6 violation if a healed server takes no snapshot despite a long log since the last one, which every
     /// start would have to replay.
     pub(super) fn find_overdue_snapshot(&self) -> Option<Violation> {
-        let (limits, snap_count) = (&self.spec.limits, crate::spec::setup::snap_count(self.spec));
+        let snap_count = crate::spec::setup::snap_count(self.spec);
+        let (log_permille, small) = crate::spec::setup::snapshot_spacing(self.spec, &self.settings);
         self.progress.healed.iter().filter(|n| !self.has_damaged_disk(**n)).find_map(|n| {
             self.nodes[*n].server()?;
             let behind = durability::log_since_snapshot(&self.nodes[*n].disk)?;
             // Allow twice the snapshot interval, because one snapshot may have failed.
             let many = behind.records > 2 * snap_count + FILE_SLACK as u64;
-            let long = behind.bytes * 1000 > 3 * limits.snapshot_log_permille * behind.snapshot;
+            let long = behind.snapshot <= small || behind.bytes * 1000 > 3 * log_permille * behind.snapshot;
             let text = format!(
                 "server {} has logged {} records ({} bytes) since its last snapshot ({} bytes), but a snapshot is \
                  due after {snap_count} records",

@@ -182,7 +182,11 @@ pub(super) fn limits() -> Shape {
         duration("purge_interval", "purge_ticks", Unit::Ticks, 0, "The time between two purges; 0s is never."),
         number("retain", 0, "The number of snapshots that a purge keeps, at least 3."),
         number("chunk", 1, "The bytes of one bulk read or write."),
-        number("snapshot_log_permille", 0, "The log needed for a snapshot, in thousandths of the last snapshot."),
+        number(
+            "snapshot_log_permille",
+            0,
+            "The log needed for a snapshot, in thousandths of the last one; 0 is none up to 128 KiB, and then 1000.",
+        ),
         number("snapshot_pace", 0, "The bytes per ms at which a snapshot is written; 0 is unlimited."),
         number("snap_chunk", 1, "The snapshot bytes in flight to one learner."),
         number("max_snap_syncs", 1, "The number of concurrent SNAP syncs."),

@@ -96,7 +96,8 @@ impl Snapshots {
         let (peer, storage) = (scene.peer, &scene.peer.config().storage);
         // The server adds up to a quarter at random.
         let share = self.largest.saturating_mul(storage.snapshot_log_permille).div_ceil(800);
-        let is_due = (self.records_min > storage.snap_count && self.bytes_min >= share)
+        let has_grown = self.largest <= storage.small_snapshot || self.bytes_min >= share;
+        let is_due = (self.records_min > storage.snap_count && has_grown)
             || (storage.snap_size_bytes > 0 && self.bytes_min > storage.snap_size_bytes);
         if is_due && peer.serving() && peer.role() != Role::ReadOnly {
             let happened = || format!("the server takes no snapshot after {} records", self.records_min);
