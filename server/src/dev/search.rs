@@ -1,7 +1,8 @@
 //! Repeats a command on fresh ensembles under other faults each time, and saves the smallest scenario that fails it.
 //!
-//! A first run without faults shows that the command can pass, and which requests it sends. The runs take turns,
-//! because most test runners cannot share their working directory.
+//! A first run without faults shows that the command can pass, and which requests it sends. Faults are blamed for a
+//! failure only if it recurs with them, and the command then passes without them again. The runs take turns, because
+//! most test runners cannot share their working directory.
 
 use std::fs::{self, File};
 use std::io::{self, Read as _, Seek as _, SeekFrom};
@@ -28,6 +29,8 @@ const DEFAULT_FILE: &str = "quorate-failure.json";
 const TIMEOUT_FACTOR: u32 = 5;
 /// It covers a client library's own timeouts, which do not depend on the length of the test.
 const TIMEOUT_SLACK: Duration = Duration::from_secs(60);
+/// How often a failure is given the chance to recur. Real timing varies, so a real bug may pass a run.
+const REPEATS: usize = 3;
 /// How much of a failed command's output is shown.
 const TAIL_BYTES: u64 = 4096;
 const TAIL_LINES: usize = 20;
@@ -39,9 +42,17 @@ enum Verdict {
     /// Faults make the command fail.
     Failed,
     FailedWithoutFaults,
+    /// The command failed once under faults, but passed under the same faults again.
+    NotReproduced,
     /// No fault met the application.
     Untested,
     QuorateFailed,
+}
+
+impl Verdict {
+    fn has_scenario(self) -> bool {
+        self != Self::FailedWithoutFaults
+    }
 }
 
 /// The result of a search, as `--json` prints it.
@@ -82,7 +93,7 @@ struct Search<'a> {
     testing: &'a Testing,
     interruptions: Interruptions,
     file: PathBuf,
-    /// Holds the output of the latest run.
+    /// Holds the output of the latest run, and of the failure that will be reported.
     scratch: TempDir,
     /// How long the run without faults took.
     baseline: Option<Duration>,
@@ -110,7 +121,10 @@ pub(super) fn search(options: &Dev, testing: &Testing) -> Result<u8, Exit> {
     };
     let report = match search.explore(&choices) {
         Ok(()) => search.conclude(),
-        Err(Stop::Verdict(verdict, message, trial)) => search.report_failure(verdict, message, *trial),
+        Err(Stop::Verdict(verdict, message, trial)) => match search.save(&trial, verdict.has_scenario()) {
+            Ok(()) => search.report_failure(verdict, message, *trial),
+            Err(code) => return Ok(code),
+        },
         Err(Stop::Exit(code)) => return Ok(code),
     };
     if options.json {
@@ -137,13 +151,28 @@ impl Search<'_> {
         }
     }
 
-    /// Runs the command under these steps. If it fails, removes each step without which it fails in the same way.
+    /// Runs the command under these steps. A failure ends the search.
     fn attempt(&mut self, label: &str, mut steps: Vec<Step>) -> Result<(), Stop> {
         let mut smallest = self.run(label, &steps)?;
         if smallest.outcome.exit_code == 0 {
             return Ok(());
         }
-        self.save(&smallest, true)?;
+        self.keep_output()?;
+        match self.investigate(label, &mut steps, &mut smallest) {
+            Ok((verdict, message)) => Err(Stop::Verdict(verdict, message, Box::new(smallest))),
+            // An interrupted search keeps what it has found.
+            Err(stop @ Stop::Exit(_)) => Err(self.save(&smallest, true).map_or_else(Stop::Exit, |()| stop)),
+            Err(stop) => Err(stop),
+        }
+    }
+
+    /// Removes each step without which the command fails in the same way, and tests whether the others are the cause.
+    fn investigate(
+        &mut self,
+        label: &str,
+        steps: &mut Vec<Step>,
+        smallest: &mut Trial,
+    ) -> Result<(Verdict, String), Stop> {
         for index in (0..steps.len()).rev() {
             let fewer = [&steps[..index], &steps[index + 1..]].concat();
             if fewer.is_empty() {
@@ -151,14 +180,29 @@ impl Search<'_> {
             }
             let trial = self.run(&format!("{label} with {}", count(fewer.len() as u64, "fault")), &fewer)?;
             if trial.outcome.exit_code == smallest.outcome.exit_code {
-                self.save(&trial, true)?;
-                (smallest, steps) = (trial, fewer);
+                self.keep_output()?;
+                (*smallest, *steps) = (trial, fewer);
             }
         }
-        let again = self.run(&format!("{label} again"), &steps)?;
-        self.reproduced = Some(again.outcome.exit_code == smallest.outcome.exit_code);
-        let message = format!("the command fails under {} ({label})", count(steps.len() as u64, "fault"));
-        Err(Stop::Verdict(Verdict::Failed, message, Box::new(smallest)))
+        let mut has_recurred = false;
+        for _ in 0..REPEATS {
+            has_recurred = self.run(&format!("{label} again"), steps)?.outcome.exit_code == smallest.outcome.exit_code;
+            if has_recurred {
+                break;
+            }
+        }
+        self.reproduced = Some(has_recurred);
+        if !has_recurred {
+            let message = "no fault is blamed, because the failure did not recur under the same faults: the command is \
+                           flaky, or its bug depends on timing";
+            return Ok((Verdict::NotReproduced, message.to_owned()));
+        }
+        // It comes last, because any earlier run may have left something behind that fails all later ones.
+        self.run("without faults again", &[])?;
+        let faults = count(steps.len() as u64, "fault");
+        let message =
+            format!("the command fails under {faults} ({label}); the failure recurs, and vanishes without faults");
+        Ok((Verdict::Failed, message))
     }
 
     /// Runs the command once. A failure that the faults cannot have caused stops the search.
@@ -169,7 +213,7 @@ impl Search<'_> {
         let scenario = chaos::scenario(label, self.options, timeout.unwrap_or(TIMEOUT_SLACK), steps);
         let mut options = self.options.clone();
         let script = Playable::parse(label, &scenario, &mut options).map_err(|why| Stop::Exit(refuse(why).code()))?;
-        let output = File::create(self.output()).map_err(|e| cannot_write(&self.output(), &e))?;
+        let output = File::create(self.output()).map_err(|e| Stop::Exit(cannot_write(&self.output(), &e)))?;
 
         self.runs += 1;
         note(&format!("quorate dev: run {}: {label}", self.runs));
@@ -183,13 +227,19 @@ impl Search<'_> {
         self.runs_met += u64::from(is_met);
         let (verdict, message) = match trial.outcome.server_failure() {
             Some(failure) => (Verdict::QuorateFailed, failure),
-            None if trial.outcome.exit_code == 0 || is_met => return Ok(trial),
-            None if steps.is_empty() => (Verdict::FailedWithoutFaults, "the command fails without faults".to_owned()),
+            None if trial.outcome.exit_code == 0 => return Ok(trial),
+            None if self.runs == 1 => (Verdict::FailedWithoutFaults, "the command fails without faults".to_owned()),
+            None if steps.is_empty() => {
+                let message = "no fault is blamed, because the command now fails without faults too; look for \
+                               state that outlives a run";
+                (Verdict::FailedWithoutFaults, message.to_owned())
+            }
+            None if is_met => return Ok(trial),
             None => {
                 (Verdict::FailedWithoutFaults, "the command is flaky: it failed before any fault met it".to_owned())
             }
         };
-        self.save(&trial, verdict == Verdict::QuorateFailed)?;
+        self.keep_output()?;
         Err(Stop::Verdict(verdict, message, Box::new(trial)))
     }
 
@@ -197,10 +247,18 @@ impl Search<'_> {
         self.scratch.path.join("output")
     }
 
-    /// Saves the latest run at once, so that an interrupted search keeps what it has found.
-    fn save(&self, trial: &Trial, with_scenario: bool) -> Result<(), Stop> {
+    fn kept_output(&self) -> PathBuf {
+        self.scratch.path.join("failure")
+    }
+
+    /// Makes the latest run's output the one that [`Self::save`] saves.
+    fn keep_output(&self) -> Result<(), Stop> {
+        fs::rename(self.output(), self.kept_output()).map_err(|e| Stop::Exit(cannot_write(&self.kept_output(), &e)))
+    }
+
+    fn save(&self, trial: &Trial, with_scenario: bool) -> Result<(), u8> {
         let log = log_file(&self.file);
-        fs::copy(self.output(), &log).map_err(|e| cannot_write(&log, &e))?;
+        fs::copy(self.kept_output(), &log).map_err(|e| cannot_write(&log, &e))?;
         if with_scenario {
             fs::write(&self.file, &trial.scenario).map_err(|e| cannot_write(&self.file, &e))?;
         }
@@ -229,10 +287,9 @@ impl Search<'_> {
 
     fn report_failure(&self, verdict: Verdict, message: String, trial: Trial) -> Report {
         let exit_code = if verdict == Verdict::QuorateFailed { SERVER_FAILED } else { trial.outcome.exit_code };
-        let is_saved = verdict != Verdict::FailedWithoutFaults;
         Report {
-            scenario: is_saved.then(|| self.file.display().to_string()),
-            replay: is_saved.then(|| self.replay_command(&trial)),
+            scenario: verdict.has_scenario().then(|| self.file.display().to_string()),
+            replay: matches!(verdict, Verdict::Failed | Verdict::QuorateFailed).then(|| self.replay_command(&trial)),
             log: Some(log_file(&self.file).display().to_string()),
             failed_run: Some(trial.outcome),
             ..self.report(verdict, exit_code, message)
@@ -261,11 +318,10 @@ impl Report {
             text += &outcome.text();
         }
         text += &format!("\nquorate dev: {}\n", self.message);
-        if self.reproduced == Some(false) {
-            text += "The failure did not recur under the same faults, so it depends on timing.\n";
-        }
-        if let (Some(scenario), Some(replay)) = (&self.scenario, &self.replay) {
-            text += &format!("Saved {scenario}. To repeat the run:\n  {replay}\n");
+        match (&self.scenario, &self.replay) {
+            (Some(scenario), Some(replay)) => text += &format!("Saved {scenario}. To repeat the run:\n  {replay}\n"),
+            (Some(scenario), None) => text += &format!("The faults of that run are in {scenario}.\n"),
+            (None, _) => {}
         }
         escape_controls(&text, &['\n', '\t']).into_owned()
     }
@@ -275,8 +331,9 @@ fn log_file(scenario: &Path) -> PathBuf {
     scenario.with_added_extension("log")
 }
 
-fn cannot_write(path: &Path, e: &io::Error) -> Stop {
-    Stop::Exit(fail(Exit::Unexpected, format!("cannot write {}: {e}", path.display())).code())
+/// Prints the error, and returns the exit code.
+fn cannot_write(path: &Path, e: &io::Error) -> u8 {
+    fail(Exit::Unexpected, format!("cannot write {}: {e}", path.display())).code()
 }
 
 /// Returns the last lines of a file, indented.

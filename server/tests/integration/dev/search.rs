@@ -1,5 +1,6 @@
 //! `quorate dev --each-reply` and `--seeds`, and the faults that requests trigger.
 
+use std::collections::BTreeSet;
 use std::fs;
 
 use serde_json::{Value, json};
@@ -33,7 +34,7 @@ fn the_reply_whose_loss_fails_the_command_is_found_and_saved() {
     let dir = TempDir::new("dev-each-reply");
     let report = search(&dir, "--each-reply", QUEUE);
     let summary = json!([report["result"], report["exit_code"], report["runs"], report["reproduced"]]);
-    assert_eq!(summary, json!(["failed", 42, 4, true]), "{report}");
+    assert_eq!(summary, json!(["failed", 42, 5, true]), "{report}");
     assert_eq!(saved_faults(&dir, "quorate-failure.json"), second_reply());
     assert!(fs::read_to_string(dir.join("quorate-failure.json.log")).unwrap().contains("queued twice"));
 
@@ -55,7 +56,11 @@ fn the_faults_of_a_failing_seed_are_minimised() {
 fn a_search_blames_no_fault_that_did_not_fail_the_command() {
     let dir = TempDir::new("dev-verdicts");
     let flaky = r#"[ -e ran ] && exit 9; touch ran; "$QUORATE" cli create /a"#;
+    let leaves_state = r#""$QUORATE" cli create /a; mkdir output || exit 5"#;
+    let own_fault = r#""$QUORATE" dev drop-reply; "$QUORATE" cli create /a || exit 6"#;
     for (script, result, code) in [
+        (leaves_state, "failed-without-faults", 5),
+        (own_fault, "failed-without-faults", 6),
         (r#""$QUORATE" cli create /a; true"#, "passed", 0),
         ("exit 3", "failed-without-faults", 3),
         (flaky, "failed-without-faults", 9),
@@ -65,6 +70,17 @@ fn a_search_blames_no_fault_that_did_not_fail_the_command() {
         assert_eq!((&report["result"], &report["exit_code"]), (&json!(result), &json!(code)), "{report}");
         assert!(!dir.join("quorate-failure.json").exists());
     }
+}
+
+#[test]
+fn a_failure_that_does_not_recur_gets_no_replay_and_each_run_has_other_ports() {
+    let dir = TempDir::new("dev-once");
+    let script = r#"echo "$QUORATE_CONNECT" >> ports; "$QUORATE" cli create /a; [ "$(wc -l < ports)" != 2 ] || exit 8"#;
+    let report = search(&dir, "--each-reply", script);
+    let summary = json!([report["result"], report["exit_code"], report["reproduced"], report["replay"]]);
+    assert_eq!(summary, json!(["not-reproduced", 8, false, null]), "{report}");
+    let ports = fs::read_to_string(dir.join("ports")).unwrap();
+    assert_eq!(json!(ports.lines().collect::<BTreeSet<_>>().len()), report["runs"], "{ports}");
 }
 
 #[test]

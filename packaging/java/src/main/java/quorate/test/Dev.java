@@ -4,7 +4,6 @@ import com.google.gson.Gson;
 import com.google.gson.JsonElement;
 import com.google.gson.JsonObject;
 import com.google.gson.JsonParseException;
-import java.net.URI;
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
@@ -28,7 +27,7 @@ final class Dev implements AutoCloseable {
      */
     private static final String COMMAND = String.join("\n",
             "trap 'signalled=1; echo @timeout >&4' TERM",
-            "echo \"@run $$ $QUORATE_CONNECT $QUORATE_DEV_API $QUORATE_DEV_DIR\" >&4",
+            "echo \"@run $$ $QUORATE_CONNECT $QUORATE_DEV_DIR\" >&4",
             "while signalled=; read -r id code <&3 || [ -n \"$signalled\" ]; do",
             "    [ \"$id\" = $$ ] && exit \"$code\"",
             "done",
@@ -73,10 +72,10 @@ final class Dev implements AutoCloseable {
     }
 
     private void read(String line) {
-        String[] words = line.split(" ", 5);
-        if (words.length == 5 && words[0].equals("@run")) {
-            Ensemble ensemble = new Ensemble(words[2], words[4]);
-            latest = new Run(ensemble, URI.create(words[3]), code -> Child.writeLine(process, words[1] + " " + code));
+        String[] words = line.split(" ", 4);
+        if (words.length == 4 && words[0].equals("@run")) {
+            Ensemble ensemble = new Ensemble(words[2], words[3]);
+            latest = new Run(ensemble, code -> Child.writeLine(process, words[1] + " " + code));
             runs.add(Optional.of(latest));
         } else if (line.equals("@timeout")) {
             cancel("the test did not end within " + configuration.timeout() + ", the timeout of @WithQuorate");

@@ -1,6 +1,5 @@
 package quorate.test;
 
-import java.net.URI;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
@@ -17,16 +16,14 @@ final class Run {
     private static final int GRACE_SECONDS = 4;
 
     private final Ensemble ensemble;
-    private final URI api;
     private final IntConsumer reply;
     /** Completes with the reason. */
     private final CompletableFuture<String> cancelled = new CompletableFuture<>();
     private ExecutorService worker = newWorker();
     private volatile Thread thread;
 
-    Run(Ensemble ensemble, URI api, IntConsumer reply) {
+    Run(Ensemble ensemble, IntConsumer reply) {
         this.ensemble = ensemble;
-        this.api = api;
         this.reply = reply;
     }
 
@@ -40,10 +37,6 @@ final class Run {
 
     Ensemble ensemble() {
         return ensemble;
-    }
-
-    int apiPort() {
-        return api.getPort();
     }
 
     void cancel(String reason) {

@@ -1,13 +1,10 @@
 package quorate.test;
 
-import com.google.gson.JsonArray;
 import com.google.gson.JsonObject;
 import java.io.IOException;
 import java.io.PrintWriter;
 import java.io.StringWriter;
 import java.io.UncheckedIOException;
-import java.net.InetAddress;
-import java.net.ServerSocket;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
@@ -31,18 +28,13 @@ final class Search implements TestWatcher {
     private final String method;
     /** The classes of the errors so far. An error's exit code is its place here, so that minimising keeps the kind. */
     private final List<Class<?>> errorClasses = new ArrayList<>();
-    private final List<ServerSocket> reservedPorts = new ArrayList<>();
     private Dev dev;
     private int runs;
     private Run run;
-    private ServerSocket reservedPort;
     /** The result of the current invocation, which is null until JUnit reports it. */
     private Result result;
     private Throwable error;
     private Throwable firstError;
-    /** The report of a failure that is being checked by a run without faults, and its scenario. */
-    private JsonObject finding;
-    private String scenario;
     private Throwable verdict;
 
     private enum Result { PASSED, FAILED, SKIPPED }
@@ -76,7 +68,6 @@ final class Search implements TestWatcher {
             return null;
         }
         result = null;
-        reservePorts();
         return "run " + ++runs;
     }
 
@@ -112,17 +103,10 @@ final class Search implements TestWatcher {
     }
 
     private Optional<Run> proceed() throws IOException {
-        if (result == Result.PASSED) {
-            reservedPorts.remove(reservedPort);
-            release(reservedPort);
-            if (runs == 1) {
-                checkSessionsClosed();
-            }
+        if (result == Result.PASSED && runs == 1) {
+            checkSessionsClosed();
         }
         run.finish(result == Result.PASSED ? 0 : exitCode(error));
-        if (finding != null) {
-            throw judgeFinding(dev.report("exit_code").get("exit_code").getAsInt() == 0);
-        }
         Optional<Run> next = dev.next();
         return next.isPresent() ? next : conclude(dev.report("result"));
     }
@@ -143,75 +127,20 @@ final class Search implements TestWatcher {
         }
     }
 
-    /**
-     * A run that fails often leaves a client behind, which keeps reconnecting. {@code quorate dev} takes only a block
-     * of ports that is completely free, so holding an unused port of this block moves later runs out of its reach.
-     */
-    private void reservePorts() {
-        try {
-            reservedPort = new ServerSocket(run.apiPort() + 1, 1, InetAddress.getByName("127.0.0.1"));
-            reservedPorts.add(reservedPort);
-        } catch (IOException e) {
-            // The process that has the port has the same effect.
-            reservedPort = null;
-        }
-    }
-
-    private static void release(ServerSocket port) {
-        try {
-            if (port != null) {
-                port.close();
-            }
-        } catch (IOException ignored) {
-            // The port is released anyway.
-        }
-    }
-
     private Optional<Run> conclude(JsonObject report) throws IOException {
         String message = message(report);
         switch (report.get("result").getAsString()) {
             case "passed":
-                if (firstError != null) {
-                    throw new AssertionError("the test fails without the faults of the search", firstError);
-                }
                 System.err.println("quorate dev: " + name() + ": " + message);
                 return Optional.empty();
             case "untested":
                 throw new AssertionError(message);
             case "failed":
-                if (!report.get("reproduced").getAsBoolean()) {
-                    throw new AssertionError("no fault is blamed, because the failure did not recur under the same "
-                            + "faults: the test is flaky, or its bug depends on timing" + describe(report), firstError);
-                }
-                return Optional.of(runWithoutFaults(report));
             case "quorate-failed":
-                scenario = Files.readString(scenarioFile());
                 throw new AssertionError(message + describe(report) + save(), firstError);
             default:
                 throw new AssertionError(message + describe(report), firstError);
         }
-    }
-
-    /** The runs share a JVM, so an earlier one may have broken all later ones, whatever their faults. */
-    private Run runWithoutFaults(JsonObject report) throws IOException {
-        finding = report;
-        scenario = Files.readString(scenarioFile());
-        JsonObject control = Dev.parse(scenario);
-        control.add("faults", new JsonArray());
-        dev.close();
-        dev = new Dev(configuration);
-        Files.writeString(scenarioFile(), control.toString());
-        dev.start(List.of("--scenario=" + scenarioFile(), "--log-level=error"));
-        return dev.next().orElseThrow(dev::failure);
-    }
-
-    private AssertionError judgeFinding(boolean passesWithoutFaults) throws IOException {
-        if (!passesWithoutFaults) {
-            return new AssertionError("no fault is blamed, because the test now fails without faults too; look for "
-                    + "state that outlives a run, such as a static field", error);
-        }
-        String message = message(finding) + "; the failure recurs, and vanishes without faults";
-        return new AssertionError(message + describe(finding) + save(), firstError);
     }
 
     /** Returns the report's message in the terms of the kit. */
@@ -228,7 +157,7 @@ final class Search implements TestWatcher {
     private String save() throws IOException {
         Path file = FAILURES.resolve(name().replace('$', '.') + ".json").toAbsolutePath();
         Files.createDirectories(FAILURES);
-        Files.writeString(file, scenario);
+        Files.writeString(file, Files.readString(scenarioFile()));
         StringWriter trace = new StringWriter();
         if (firstError != null) {
             firstError.printStackTrace(new PrintWriter(trace));
@@ -275,6 +204,5 @@ final class Search implements TestWatcher {
         if (run != null) {
             run.finish(1);
         }
-        reservedPorts.forEach(Search::release);
     }
 }
