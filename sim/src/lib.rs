@@ -33,9 +33,11 @@ pub mod simulation;
 pub mod spec;
 mod world;
 
-/// What `quorate sim` needs, and what is not offered to users.
+/// What `quorate sim` and `quorate dev` need, and what is not offered to users.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::report::story::builder::encounters;
+    pub use crate::report::story::encounters::Encounter;
     pub use crate::scenario::reaches::cases;
     pub use crate::search::variants::{control, variant};
 }

@@ -44,8 +44,8 @@ use crate::base::time::Micros;
 use crate::check::Checks;
 use crate::check::observe::Check;
 use crate::report::story::{StoryCheck, duration_text};
-use crate::scenario::{Scenario, freeze::freeze_faults, read_fault};
-use crate::spec::RunSpec;
+use crate::scenario::{Scenario, freeze::freeze_faults, quiet_run, read_fault};
+use crate::spec::{Generate, RunSpec};
 pub use crate::world::application::{Connection, Event};
 use crate::world::{World, panic_text};
 
@@ -231,6 +231,7 @@ fn without_workload(scenario: &Scenario) -> Result<RunSpec, Error> {
         ("topology.xid64_clients", topology.xid64_clients > 0),
         ("topology.greedy_clients", topology.greedy_clients > 0),
         ("checks.twice", spec.checks.twice),
+        ("expect.trace_hash", scenario.expect.trace_hash.is_some()),
     ];
     let problem = match of_simulated_clients.into_iter().find(|(_, is_set)| *is_set) {
         Some((key, _)) => format!("{key} needs the simulated clients, whose place the application takes; remove it"),
@@ -243,6 +244,17 @@ fn without_workload(scenario: &Scenario) -> Result<RunSpec, Error> {
         }
     };
     Err(Error::Invalid(format!("{}: {problem}", scenario.name)))
+}
+
+/// Says what a scenario asks of the simulated clients without being refused, because older files always have it.
+fn left_out(scenario: &Scenario) -> Vec<String> {
+    let (spec, plain) = (&scenario.spec, quiet_run(Duration::ZERO).workload.generate);
+    let workload = &spec.workload.generate;
+    let has_workload = workload.ops > 0 && (Generate { ops: 0, ..workload.clone() }) != plain;
+    let keys = [("workload", has_workload), ("random_faults.client_quirks", spec.faults.client_quirks)];
+    let note =
+        |(key, _)| format!("{key} has no effect, because the application takes the place of the simulated clients");
+    keys.into_iter().filter(|(_, is_set)| *is_set).map(note).collect()
 }
 
 type Application<'a> = &'a mut dyn FnMut(&mut Simulation<'_>) -> Result<(), Failure>;
@@ -276,6 +288,7 @@ fn run(scenario: &Scenario, options: Options<'_>, application: Application<'_>) 
         freeze_faults(&mut spec, &outcome);
         spec.faults.explicit.retain(|fault| !own_faults.contains(&fault.id));
     }
-    let story = checks.0.story(outcome.end_ms);
-    Ok(Report::new(Scenario { spec, ..scenario.clone() }, failure, outcome, &triggers, story))
+    let mut report = Report::new(Scenario { spec, ..scenario.clone() }, failure, outcome, &triggers, &checks.0);
+    report.notes = left_out(scenario);
+    Ok(report)
 }

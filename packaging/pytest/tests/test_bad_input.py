@@ -84,7 +84,7 @@ def test_a_missing_program_fails_only_the_tests_that_need_it(run):
     [
         ("echo 'no such command' >&2; exit 2", "exited with 2; use `quorate` and this plugin from the same release"),
         ("echo '{malformed'; exec sleep 600", "sent the unexpected line b'{malformed"),
-        (f"""sed -u 's/"protocol": 1/"protocol": 99/' | {QUORATE} "$@" """, "the simulator refused a request:"),
+        (f"""sed -u 's/"protocol": 2/"protocol": 99/' | {QUORATE} "$@" """, "the simulator refused a request:"),
         (f"""sed -u '/"send"/Q' | {QUORATE} "$@" """, "the simulator refused a request:"),
     ],
     ids=["exits", "malformed-line", "unknown-version", "ends-in-mid-run"],

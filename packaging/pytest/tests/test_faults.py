@@ -9,20 +9,16 @@ import threading
 import pytest
 
 from pytest_quorate import FaultError, faults
+from pytest_quorate.errors import SimulatorError
 from pytest_quorate.simulator import Simulator
 
 without_seeded_faults = pytest.mark.quorate(seeds=1, faults=False)
 
 
 def test_the_marker_knows_the_kinds_that_seeds_have():
-    class Everything:
-        def __contains__(self, _):
-            return True
-
-    with contextlib.closing(Simulator(lambda: os.environ["QUORATE_BIN"])) as simulator:
-        starts = [{"seed": seed, "duration_us": 600_000_000} for seed in range(8)]
-        scenarios = [faults.scenario(simulator, start, Everything(), 0) for start in starts]
-    assert {fault["do"] for scenario in scenarios for fault in scenario["faults"]} == set(faults.KINDS)
+    simulator = Simulator(lambda: os.environ["QUORATE_BIN"])
+    with contextlib.closing(simulator), pytest.raises(SimulatorError, match=f"from {', '.join(sorted(faults.KINDS))}$"):
+        simulator.ask("start", "started", seed=0, kinds=["implode"])
 
 
 @pytest.mark.parametrize(
@@ -31,14 +27,14 @@ def test_the_marker_knows_the_kinds_that_seeds_have():
     ids=["test", "start_faults"],
 )
 def test_faults_wait_for_the_setup(run, pytester, marker, call, first_s):
-    # Seed 4 pauses the leader after 0.357 s, and then kills one.
+    # Seed 3 pauses the leader after 3 ms.
     result = run(f"""
         @pytest.fixture
         def zk(sim):
             sim.sleep(20)
             return sim.client()
 
-        @pytest.mark.quorate(seeds=[4], faults=["pause"], {marker})
+        @pytest.mark.quorate(seeds=[3], faults=["pause"], {marker})
         def test_it(sim, zk):
             {call}
             for _ in range(10):
@@ -48,15 +44,15 @@ def test_faults_wait_for_the_setup(run, pytester, marker, call, first_s):
     result.assert_outcomes(failed=1)
     (file,) = pytester.path.glob("quorate-failures/*.json")
     (fault,) = json.loads(file.read_text())["faults"]
-    assert fault["do"] == "pause" and 0.357 < faults.parse_us(fault["at"]) / 1e6 - first_s < 0.457
+    assert fault["do"] == "pause" and 0.003 < faults.parse_us(fault["at"]) / 1e6 - first_s < 0.1
     assert "without any fault" not in result.stdout.str()
 
 
 @pytest.mark.parametrize(("kinds", "outcome"), [("True", "passed"), ("['expire-session']", "failed")])
 def test_only_a_test_that_asks_for_it_loses_a_session_that_is_alive(run, kinds, outcome):
-    # Seed 3 ends the session of c1 at 3.4 s.
+    # If it may, seed 2 ends the session of c1 at 2.3 s.
     result = run(f"""
-        @pytest.mark.quorate(seeds=[3], faults={kinds})
+        @pytest.mark.quorate(seeds=[2], faults={kinds})
         def test_it(sim):
             zk = sim.client()
             session = zk.client_id

@@ -15,8 +15,9 @@ def test_a_failure_is_minimised_saved_and_replayed_in_a_new_process(pytester, ex
     found = pytester.runpytest("test_counter.py")
     found.assert_outcomes(failed=1)
     found.stdout.fnmatch_lines(
-        ["E * assert 3? == 30", "Seed * failed*Minimised from * to 1 in *", "The application failed. Quorate kept*"]
+        ["E * assert 3? == 30", "Seed * failed*Minimised from * to [12] in *", "The application failed. Quorate kept*"]
     )
+    found.stdout.fnmatch_lines(["*drop-reply * (c? lost the reply to set /n)*"])
     (diagram,) = examples.glob("quorate-failures/test_counter-*.html")
     assert "--quorate-replay" in diagram.read_text() and "new process" not in found.stdout.str()
 
@@ -179,7 +180,7 @@ def test_a_nondeterministic_pass_is_a_warning_that_a_filter_can_make_an_error(ru
 def test_a_test_that_meets_no_fault_gets_a_warning(run):
     result = run("def test_it(sim): pass", "--quorate-seeds=1")
     result.assert_outcomes(passed=1, warnings=1)
-    result.stdout.fnmatch_lines(["*NoFaultWarning: no fault had an effect*"])
+    result.stdout.fnmatch_lines(["*NoFaultWarning: no fault met the application*"])
 
 
 def test_faults_do_not_count_for_a_test_that_never_connects(run):

@@ -1,17 +1,7 @@
 //! What the application under test did, and which faults it met.
 
+use quorate_sim::internal::Encounter;
 use serde::Serialize;
-
-/// An injected fault, from the point of view of the application.
-#[derive(Clone, Debug, Serialize)]
-pub struct Encounter {
-    #[serde(skip)]
-    pub(crate) id: u64,
-    /// The fault and its targets, as in the story.
-    pub fault: String,
-    /// How the fault first met the application. It is `None` if the application could not have noticed the fault.
-    pub met: Option<String>,
-}
 
 /// The traffic of the application. The clients that send a scenario's operations beside a command are not part of it.
 #[derive(Clone, Debug, Default, Serialize)]

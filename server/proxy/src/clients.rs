@@ -1,6 +1,6 @@
 //! The sessions that the proxy has seen, their connections, and the faults that apply to them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -68,7 +68,6 @@ pub enum ClientFault {
 #[derive(Debug)]
 struct Link {
     session: SessionId,
-    server: Sid,
     is_application: bool,
     /// The signal that closes the connection.
     close: Arc<Notify>,
@@ -95,8 +94,6 @@ struct State {
     connections: BTreeMap<u64, Link>,
     connections_seen: u64,
     faults: BTreeMap<u64, (Selection, ClientFault)>,
-    /// The servers on which each active fault on servers would meet a new connection.
-    impaired_servers: BTreeMap<u64, BTreeSet<Sid>>,
     replies_dropped: u64,
     requests: RequestCounts,
     triggers: Vec<Trigger>,
@@ -176,24 +173,12 @@ impl Clients {
         self.state().triggers = triggers;
     }
 
-    /// Records that a fault meets the application if that has a connection to one of `now`, or opens one to one of
-    /// `later` before the fault ends.
-    pub fn begin_server_fault(&self, id: u64, now: &BTreeSet<Sid>, later: BTreeSet<Sid>) {
-        let mut state = self.state();
-        if let Some(link) = state.connections.values().find(|link| link.is_application && now.contains(&link.server)) {
-            self.journal.met(id, || format!("{} was connected to s{}", state.name(link.session), link.server));
-        }
-        if !later.is_empty() {
-            state.impaired_servers.insert(id, later);
-        }
-    }
-
     /// Records that a fault meets the application if that is connected with one of these sessions.
     pub fn hit_sessions(&self, id: u64, sessions: &[SessionId], how: &str) {
         let state = self.state();
         let is_hit = |link: &&Link| link.is_application && sessions.contains(&link.session);
         if let Some(link) = state.connections.values().find(is_hit) {
-            self.journal.met(id, || format!("{} {how}", state.name(link.session)));
+            self.journal.record(StoryEvent::ApplicationHit { id, how: &format!("{} {how}", state.name(link.session)) });
         }
     }
 
@@ -203,9 +188,8 @@ impl Clients {
         self.faults_changed.send_replace(());
     }
 
-    /// Ends a fault on clients or on servers.
+    /// Ends a fault, if it is one on clients.
     pub fn end_fault(&self, id: u64) {
-        self.state().impaired_servers.remove(&id);
         self.state().faults.remove(&id);
         self.faults_changed.send_replace(());
     }
@@ -237,11 +221,8 @@ impl Clients {
         state.connections_seen += 1;
         let connection = state.connections_seen;
         let is_application = state.assigned_are_application || !state.assigned.contains_key(&client);
-        state.connections.insert(connection, Link { session, server, is_application, close });
-        for (id, _) in state.impaired_servers.iter().filter(|(_, servers)| is_application && servers.contains(&server))
-        {
-            self.journal.met(*id, || format!("{} tried to connect to s{server}", state.name(session)));
-        }
+        state.connections.insert(connection, Link { session, is_application, close });
+        self.record_connection(&state, connection, server);
         self.journal.record(StoryEvent::Connecting { resuming: session != SessionId::NONE });
         connection
     }
@@ -260,8 +241,17 @@ impl Clients {
         let number = number.unwrap_or(state.sessions_seen + 1);
         state.sessions_seen = state.sessions_seen.max(number);
         state.sessions.insert(id, Session { id, number, timeout_ms, server, connection: Some(connection) });
+        self.record_connection(&state, connection, server);
         if read_only != Some(true) {
             self.journal.record(StoryEvent::Connected { connection, server: server_number(server) });
+        }
+    }
+
+    /// Tells the story of a connection of the application, under the name that its client has by now.
+    fn record_connection(&self, state: &State, connection: u64, server: Sid) {
+        if let Some(session) = state.application_session(connection) {
+            let (client, server) = (&state.name(session), server_number(server));
+            self.journal.record(StoryEvent::ApplicationConnection { connection, client, server });
         }
     }
 
@@ -296,7 +286,8 @@ impl Clients {
         let Some(session) = state.application_session(connection) else { return };
         for (id, (sessions, fault)) in &state.faults {
             if sessions.contains(session) && !matches!(fault, ClientFault::DropReply { .. }) {
-                self.journal.met(*id, || format!("the traffic of {} had to wait", state.name(session)));
+                let how = &format!("the traffic of {} had to wait", state.name(session));
+                self.journal.record(StoryEvent::ApplicationHit { id: *id, how });
             }
         }
     }
@@ -348,7 +339,8 @@ impl Clients {
             state.replies_dropped += 1;
             if let Some(session) = session {
                 let Write { number, text, .. } = write;
-                self.journal.met(*id, || format!("{} lost the reply to write {number} ({text})", state.name(session)));
+                let how = &format!("{} lost the reply to write {number} ({text})", state.name(session));
+                self.journal.record(StoryEvent::ApplicationHit { id: *id, how });
             }
             return true;
         }

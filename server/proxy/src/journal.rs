@@ -4,9 +4,10 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use quorate_core::ids::Sid;
+use quorate_sim::internal::encounters;
 use quorate_sim::report::story::{Story, StoryBuilder, StoryEvent};
 
-use crate::application::{Application, Encounter};
+use crate::application::Application;
 
 #[derive(Debug)]
 struct Run {
@@ -35,9 +36,6 @@ impl Journal {
     /// Records an event that happens now.
     pub fn record(&self, event: StoryEvent<'_>) {
         let Some(run) = &mut *self.lock() else { return };
-        if let StoryEvent::Fault { id, text, .. } = event {
-            run.application.faults.push(Encounter { id, fault: text.to_owned(), met: None });
-        }
         run.builder.record(elapsed_ms(run.start), event);
     }
 
@@ -50,27 +48,20 @@ impl Journal {
     /// Returns what the application has done and met so far.
     #[must_use]
     pub fn application(&self) -> Application {
-        self.lock().as_ref().map(|run| run.application.clone()).unwrap_or_default()
+        let of = |run: &Run| Application { faults: encounters(&run.builder).to_vec(), ..run.application.clone() };
+        self.lock().as_ref().map(of).unwrap_or_default()
     }
 
     /// Records that the application has exited. Its sessions may live on, but no later fault meets it.
     pub fn application_exited(&self) {
         self.lock().iter_mut().for_each(|run| run.application_has_exited = true);
+        self.record(StoryEvent::ApplicationEnded);
     }
 
     pub(crate) fn update_application(&self, change: impl FnOnce(&mut Application)) {
         if let Some(run) = self.lock().as_mut().filter(|run| !run.application_has_exited) {
             change(&mut run.application);
         }
-    }
-
-    /// Records how a fault has met the application, unless it has done so before.
-    pub(crate) fn met(&self, fault: u64, how: impl FnOnce() -> String) {
-        self.update_application(|application| {
-            if let Some(encounter) = application.faults.iter_mut().rfind(|encounter| encounter.id == fault) {
-                encounter.met.get_or_insert_with(how);
-            }
-        });
     }
 }
 

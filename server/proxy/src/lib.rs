@@ -21,7 +21,7 @@ use tokio::runtime::{Builder, Handle};
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 
-pub use application::{Application, Encounter};
+pub use application::Application;
 pub use clients::{ClientFault, Clients, Selection, Session};
 pub use journal::{Journal, server_number};
 pub use triggers::Trigger;

@@ -130,7 +130,7 @@ pub struct Testing {
     #[arg(long, value_name = "A..B", groups = ["steps", "generated"], requires = "command",
         conflicts_with_all = SINGLE_RUN, value_parser = parse_seeds)]
     pub seeds: Option<Range<u64>>,
-    /// The only faults that --seeds injects, such as drop-reply,kill,partition
+    /// The only faults that --seeds injects, such as drop-reply,kill,partition [default: all but expire-session]
     #[arg(long, value_name = "NAMES", value_delimiter = ',', requires = "seeds",
         conflicts_with_all = ["each_reply", "chaos", "scenario", "line"])]
     pub faults: Vec<String>,

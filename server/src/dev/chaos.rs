@@ -38,7 +38,7 @@ const LEADER: &str = r#", "node": "leader""#;
 const FOLLOWER: &str = r#", "node": "follower""#;
 
 const CLIENT_FAULTS: [Template; 6] = [
-    ("expire-session", "", Length::Once),
+    ("blackhole-client", "", Length::BeyondSession),
     ("disconnect-client", "", Length::Once),
     ("drop-reply", "", Length::Short),
     ("drop-reply", r#", "op": "create""#, Length::Short),
@@ -55,14 +55,15 @@ const ENSEMBLE_FAULTS: [Template; 5] = [
     ("transfer-leader", "", Length::Once),
 ];
 /// The faults on the sender of a request, with their weights. Each fault on servers has the weight 1.
-const SENDER_FAULTS: [(Template, usize); 6] = [
+const SENDER_FAULTS: [(Template, usize); 5] = [
     (("drop-reply", SENDER, Length::Once), 12),
     (("disconnect-client", SENDER, Length::Once), 3),
-    (("expire-session", SENDER, Length::Once), 3),
     (("blackhole-client", SENDER, Length::Short), 1),
-    (("blackhole-client", SENDER, Length::BeyondSession), 1),
+    (("blackhole-client", SENDER, Length::BeyondSession), 2),
     (("delay-client", r#", "client": "sender", "by": "300ms""#, Length::Short), 1),
 ];
+/// Real servers never end the session of a client that they hear from, so this is injected only on request.
+const FORCED_EXPIRY: (Template, usize) = (("expire-session", SENDER, Length::Once), 3);
 
 /// One entry of `faults`.
 #[derive(Clone)]
@@ -104,21 +105,25 @@ fn server_faults(options: &Dev) -> impl Iterator<Item = Template> {
 pub(super) struct Choices(Vec<Template>);
 
 impl Choices {
-    fn all(options: &Dev) -> Self {
+    fn by_default(options: &Dev) -> Self {
         let on_sender = SENDER_FAULTS.into_iter().flat_map(|(template, weight)| std::iter::repeat_n(template, weight));
         Self(on_sender.chain(server_faults(options)).collect())
     }
 
-    /// Returns the faults with these names, or all of them if `names` is empty.
+    /// Returns the faults with these names, or the default ones if `names` is empty.
     pub(super) fn named(names: &[String], options: &Dev) -> Result<Self, String> {
-        let Self(mut templates) = Self::all(options);
+        let Self(mut templates) = Self::by_default(options);
+        if names.is_empty() {
+            return Ok(Self(templates));
+        }
+        templates.extend(std::iter::repeat_n(FORCED_EXPIRY.0, FORCED_EXPIRY.1));
         let mut known: Vec<&str> = templates.iter().map(|(name, ..)| *name).collect();
         known.sort_unstable();
         known.dedup();
         if let Some(unknown) = names.iter().find(|name| !known.contains(&name.as_str())) {
             return Err(format!("--faults: this ensemble has no fault {unknown:?}; choose from {}", known.join(", ")));
         }
-        templates.retain(|(name, ..)| names.is_empty() || names.iter().any(|wanted| wanted == name));
+        templates.retain(|(name, ..)| names.iter().any(|wanted| wanted == name));
         Ok(Self(templates))
     }
 
@@ -142,7 +147,7 @@ impl Choices {
 /// Returns the scenario of `--chaos`. A longer duration only appends steps.
 pub(super) fn chaos(seed: u64, options: &Dev, duration: Duration) -> String {
     // The gaps grow with the number of requests, so that a short test meets faults and a long one still progresses.
-    let (choices, mut random) = (Choices::all(options), Stream::new(seed, Purpose::Faults, 1));
+    let (choices, mut random) = (Choices::by_default(options), Stream::new(seed, Purpose::Faults, 1));
     let (mut steps, mut n) = (Vec::new(), random.between(1, 3));
     while n <= LAST_REQUEST {
         steps.push(Step::new(&at("any", n), choices.pick(&mut random), USUAL_SESSION_MS, &mut random));

@@ -2,7 +2,6 @@
 //! the effect in its next line.
 
 mod expire;
-mod impact;
 mod membership;
 mod resolve;
 
@@ -142,9 +141,9 @@ struct Performer<'a> {
 
 impl Performer<'_> {
     /// Adds a fault without a duration to the story, and returns its id.
-    fn record(&self, kind: &str, targets: &str) -> u64 {
+    fn record(&self, kind: &str, targets: &str, disruption: Disruption) -> u64 {
         let (id, text) = (self.cluster.ledger().new_id(), format!("{kind} {targets}"));
-        self.cluster.journal().record(StoryEvent::Fault { id, kind, text: &text, disruption: Disruption::Instant });
+        self.cluster.journal().record(StoryEvent::Fault { id, kind, text: &text, disruption });
         id
     }
 
@@ -154,13 +153,11 @@ impl Performer<'_> {
         let disruption = match &effect {
             Effect::Paused(sid) => Disruption::Pause(server_number(*sid)),
             Effect::Partition(from, to, _) => Disruption::Partition(numbers(from), numbers(to)),
-            Effect::Down(_) | Effect::Client => Disruption::Other,
+            Effect::Down(sid) => Disruption::Down([server_number(*sid)].into()),
+            Effect::Client => Disruption::Clients { lasts: true },
         };
         let (id, text) = (self.cluster.ledger().new_id(), format!("{kind} {targets}"));
         self.cluster.journal().record(StoryEvent::Fault { id, kind, text: &text, disruption });
-        if effect != Effect::Client {
-            self.record_impact(id, &effect, true);
-        }
         inject(id);
         self.cluster.ledger().insert(ActiveFault { id, text, effect, chosen_as });
         if let Some(lasts) = self.lasts {
@@ -245,7 +242,7 @@ impl Performer<'_> {
             Change::Resume => end_own_faults(),
             Change::Start | Change::Restart => {
                 if change == Change::Restart && !cluster.server(sid).is_some_and(|server| server.stopped) {
-                    self.record_impact(self.record(name, &server), &Effect::Down(sid), false);
+                    self.record(name, &server, Disruption::Interruption(server_number(sid)));
                     _ = cluster.stop_one(sid);
                     cluster.wait_for(sid, COMMAND_TIMEOUT, |server| !server.running);
                 }
@@ -316,7 +313,7 @@ impl Performer<'_> {
         }
         let from = self.one_server(Target::Leader)?;
         if from != to {
-            self.record_impact(self.record("transfer-leader", &format!("to s{to}")), &Effect::Down(from), false);
+            self.record("transfer-leader", &format!("to s{to}"), Disruption::Interruption(server_number(from)));
         }
         for _ in 0..COMMAND_TIMEOUT.as_secs() / TRANSFER_RETRY.as_secs() {
             let current = leader(&self.cluster.servers()).and_then(|sid| self.cluster.server(sid)?.remote);
@@ -338,7 +335,8 @@ impl Performer<'_> {
         let selection = Selection::Sessions(sessions.clone());
         let names = self.client_names(&selection);
         let clients = self.cluster.proxy().clients();
-        clients.hit_sessions(self.record("disconnect-client", &names), &sessions, "lost its connection");
+        let id = self.record("disconnect-client", &names, Disruption::Clients { lasts: false });
+        clients.hit_sessions(id, &sessions, "lost its connection");
         clients.disconnect(&selection);
         Ok(Done::sessions(format!("disconnected {names}"), &sessions))
     }

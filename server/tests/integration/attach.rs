@@ -7,11 +7,12 @@ use serde_json::{Value, json};
 
 use crate::support::{TempDir, quorate};
 
-/// A conversation in protocol 1. It must keep working, so add to it only at its end.
-const SAMPLE: &str = include_str!("../vectors/attach-1.txt");
+/// A conversation in each protocol. They must keep working, so add to them only at their ends.
+const SAMPLES: [&str; 2] = [include_str!("../vectors/attach-1.txt"), include_str!("../vectors/attach-2.txt")];
 /// The values that depend on the version of Quorate.
 const VOLATILE: [&str; 5] = ["version", "now_us", "data", "digest", "story"];
 const HELLO: &str = r#"{"do":"hello","protocol":1}"#;
+const HELLO_2: &str = r#"{"do":"hello","protocol":2}"#;
 const START: &str = r#"{"do":"start","seed":1}"#;
 const FINISH: &str = r#"{"do":"finish"}"#;
 
@@ -41,8 +42,12 @@ fn stable(value: &Value) -> Value {
 }
 
 #[test]
-fn the_sample_of_protocol_1_still_works() {
-    let (dir, side) = (TempDir::new("attach"), |mark| SAMPLE.lines().filter_map(move |line| line.strip_prefix(mark)));
+fn the_sample_of_each_protocol_still_works() {
+    SAMPLES.into_iter().for_each(converse);
+}
+
+fn converse(sample: &'static str) {
+    let (dir, side) = (TempDir::new("attach"), |mark| sample.lines().filter_map(move |line| line.strip_prefix(mark)));
     let (replies, output) = attach(&dir, &side("> ").collect::<Vec<_>>());
     let expected: Vec<Value> = side("< ").map(|line| stable(&line.parse().unwrap())).collect();
     assert_eq!(replies.iter().map(stable).collect::<Vec<_>>(), expected);
@@ -66,7 +71,11 @@ fn a_saved_seed_replays_in_another_process_and_has_a_diagram() {
 fn bad_input_ends_the_process_with_its_line_and_its_cause() {
     let connect = r#"{"do":"connect","conn":0,"client":1,"server":1}"#;
     let cases: &[(&[&str], &str)] = &[
-        (&[r#"{"do":"hello","protocol":2,"more":0}"#], "line 1: Quorate 0.1.0 speaks protocol 1, not 2"),
+        (&[r#"{"do":"hello","protocol":3,"more":0}"#], "line 1: Quorate 0.1.0 speaks protocols 1 to 2, not 3"),
+        (&[HELLO, r#"{"do":"start","seed":1,"kinds":[]}"#], "need protocol 2"),
+        (&[HELLO_2, r#"{"do":"start","seed":1,"kinds":["implode"]}"#], r#"seeds have no fault "implode"; choose from"#),
+        (&[HELLO_2, r#"{"do":"start","seed":1,"delay_us":9000000000}"#], "delay: expected 0ns to 3600s"),
+        (&[HELLO_2, r#"{"do":"start","file":"x.json","delay_us":2}"#], "a scenario has its own"),
         (&[START], r#"line 1: expected {"do":"hello""#),
         (&[HELLO, "start 7"], "line 2: expected one JSON object per line"),
         (&[HELLO, "7"], r#"expected an object with the key "do""#),

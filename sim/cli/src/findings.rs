@@ -92,6 +92,24 @@ const OF_ONE_SEED: [&str; 7] = [
     "expect.min_faults",
 ];
 
+/// Names the expectations of a file that a campaign does not check, if it has any.
+pub(crate) fn unchecked_under_seeds(scenario: &Scenario) -> Option<String> {
+    let e = &scenario.expect;
+    let keys = [
+        ("verdict", e.verdict != "pass"),
+        ("invariant", e.invariant.is_some()),
+        ("trace_hash", e.trace_hash.is_some()),
+        ("before_tick", e.before_tick.is_some()),
+        ("min_commits", e.min_commits.is_some()),
+        ("min_leader_changes", e.min_leader_changes.is_some()),
+        ("min_faults", e.min_faults.is_some()),
+        ("reaches", !e.reaches().is_empty()),
+    ];
+    let keys: Vec<String> = keys.iter().filter(|(_, is_set)| *is_set).map(|(key, _)| format!("expect.{key}")).collect();
+    let why = "they describe the file's own seed, and `quorate sim replay` checks them";
+    (!keys.is_empty()).then(|| format!("these expectations are not checked here: {}; {why}", keys.join(", ")))
+}
+
 /// Returns the expectations about figures, znodes and answers that a run misses, unless it has failed anyway.
 pub(crate) fn missed(scenario: &Scenario, ran: &RunResult) -> Vec<Difference> {
     let outcome = ran.outcome.as_ref().filter(|_| !ran.failed());

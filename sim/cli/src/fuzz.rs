@@ -213,6 +213,9 @@ pub(crate) fn fuzz_with(options: &Fuzz, more: &SeedOptions) -> SimExit {
         Err(e) => return output::usage(&e),
     };
     let (scenario, list) = (scenario.as_ref(), corpus.as_ref().map(|corpus| &corpus.seeds[..]));
+    if let Some(note) = scenario.and_then(findings::unchecked_under_seeds) {
+        eprintln!("note: {note}");
+    }
     let of_file = scenario.map(|scenario| Version::of(&scenario.spec)).or(corpus.as_ref().map(|corpus| corpus.version));
     let generator = of_file.or(more.generator).unwrap_or_default();
     let count = (whole.is_some() || list.is_some()).then_some(seeds.to - seeds.from);
@@ -322,7 +325,11 @@ fn minimise_findings(totals: &Summary, options: &Fuzz, stop: &Stop) {
                     eprint!("{}", small.words(&small_file));
                 }
                 if options.html {
-                    write_diagram(&small.failing(), &small_file, failure.verdict == UNEXPECTED);
+                    write_diagram(
+                        &small.failing(),
+                        &small_file,
+                        (failure.verdict == UNEXPECTED).then_some(failure.text.as_str()),
+                    );
                 }
             }
             Err(e) => eprintln!("cannot minimise {}: {e}", file.display()),
@@ -331,7 +338,7 @@ fn minimise_findings(totals: &Summary, options: &Fuzz, stop: &Stop) {
 }
 
 /// Writes a diagram next to a scenario file, and prints an error if that fails.
-fn write_diagram(spec: &RunSpec, file: &Path, missed: bool) {
+fn write_diagram(spec: &RunSpec, file: &Path, missed: Option<&str>) {
     if !shown::write_diagram_of(spec, file, missed) {
         eprintln!("cannot write the diagram for {}", file.display());
     }
@@ -355,7 +362,8 @@ fn record_run(ran: &RunResult, scenario: Option<&Scenario>, options: &Fuzz, tota
     let mutant = ran.spec.mutant.as_deref();
     let file = findings::save_failure_of(scenario, ran, &options.common.out);
     if options.html && ran.failed() {
-        write_diagram(&ran.spec, &findings::file_of(&options.common.out, ran.seed, mutant), ran.verdict == UNEXPECTED);
+        let missed = ran.violation.as_ref().filter(|_| ran.verdict == UNEXPECTED).map(|missed| missed.text.as_str());
+        write_diagram(&ran.spec, &findings::file_of(&options.common.out, ran.seed, mutant), missed);
     }
     totals.add(ran, &ran.spec, file.as_ref().map(|f| f.display().to_string()));
     if options.common.json {

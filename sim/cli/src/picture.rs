@@ -49,6 +49,10 @@ pub struct DiagramInfo {
     /// The badge of a simulated run, and what could not be checked in it.
     pub(crate) result: Option<Conclusion>,
     unchecked: Option<String>,
+    /// The missed expectations, or the lines of the application's failure.
+    pub(crate) failures: Vec<String>,
+    /// Whether the clients are an application under test. Their lanes then come first.
+    is_application: bool,
     digest: String,
     summary: String,
     /// The command that reproduces the run.
@@ -105,6 +109,8 @@ impl DiagramInfo {
             verdict: ran.verdict.into(),
             result: Some(Conclusion::of(ran, false)),
             unchecked: unchecked(ran),
+            failures: Vec::new(),
+            is_application: false,
             digest: outcome.map(|o| format!("{:#018x}", o.digest)).unwrap_or_default(),
             summary: summary.unwrap_or_default(),
             command,
@@ -136,10 +142,10 @@ impl DiagramInfo {
             exercised: Vec::new(),
         };
         let mut about = Self::of_run(&scenario.name, &scenario.spec, None, &ran);
-        (about.command, about.scenario) = (command.into(), None);
+        (about.command, about.scenario, about.is_application) = (command.into(), None, true);
         if let Some(failure) = report.failure().filter(|_| outcome.violation.is_none()) {
             (about.verdict, about.result) = ("application".into(), Some(Conclusion::Failed));
-            about.story_sections.insert(0, ("failure", failure.text.lines().map(String::from).collect()));
+            about.failures = failure.text.lines().map(String::from).collect();
         }
         about
     }
@@ -160,6 +166,8 @@ impl DiagramInfo {
             verdict: replayed.verdict.into(),
             result: None,
             unchecked: None,
+            failures: Vec::new(),
+            is_application: false,
             digest: replayed.digest.clone(),
             summary: format!("{} steps, {} ms{writer}", replayed.steps, replayed.took_ms),
             command: format!("quorate sim replay {}", file.display()),

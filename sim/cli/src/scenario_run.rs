@@ -74,7 +74,7 @@ impl ScenarioRun {
                 counted.get_or_init(|| triggers);
                 ran
             },
-            |ran| !compare(ran).1.is_empty(),
+            |ran| compare(ran).1.into_iter().map(place).collect(),
         );
         let (tolerated, differences) = compare(&ran);
         let tolerated = tolerated

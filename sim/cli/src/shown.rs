@@ -22,17 +22,17 @@ pub fn run_with_output(
     shown: &TraceOptions,
     run: impl FnOnce(Options<'_>) -> RunResult,
 ) -> (RunResult, bool) {
-    run_and_compare(spec, name, file, shown, run, |_| false)
+    run_and_compare(spec, name, file, shown, run, |_| Vec::new())
 }
 
-/// Like [`run_with_output`]. `misses` tells the diagram whether the run misses an expectation.
+/// Like [`run_with_output`]. `misses` tells the diagram which expectations the run misses.
 pub(crate) fn run_and_compare(
     spec: &RunSpec,
     name: &str,
     file: Option<&Path>,
     shown: &TraceOptions,
     run: impl FnOnce(Options<'_>) -> RunResult,
-    misses: impl FnOnce(&RunResult) -> bool,
+    misses: impl FnOnce(&RunResult) -> Vec<String>,
 ) -> (RunResult, bool) {
     let mut line = print_line;
     if shown.trace {
@@ -43,7 +43,8 @@ pub(crate) fn run_and_compare(
     let ran = run(Options { trace, messages: shown.messages, picture: picture.as_mut(), ..Options::default() });
     let written = picture.zip(shown.html.as_ref()).is_none_or(|(mut picture, html)| {
         let mut about = picture::DiagramInfo::of_run(name, spec, file, &ran);
-        about.result = Some(Conclusion::of(&ran, misses(&ran)));
+        about.failures = misses(&ran);
+        about.result = Some(Conclusion::of(&ran, !about.failures.is_empty()));
         picture::write(html, &about, &mut picture)
     });
     (ran, written)
@@ -52,12 +53,13 @@ pub(crate) fn run_and_compare(
 /// Runs `spec` again and writes its diagram next to the scenario `file`. Returns `false` if the write failed.
 #[must_use]
 pub fn write_diagram(spec: &RunSpec, file: &Path) -> bool {
-    write_diagram_of(spec, file, false)
+    write_diagram_of(spec, file, None)
 }
 
-/// Like [`write_diagram`]. `missed` says whether the run misses an expectation of the file.
-pub(crate) fn write_diagram_of(spec: &RunSpec, file: &Path, missed: bool) -> bool {
+/// Like [`write_diagram`]. `missed` names the expectations of the file that the run misses.
+pub(crate) fn write_diagram_of(spec: &RunSpec, file: &Path, missed: Option<&str>) -> bool {
     let name = file.file_stem().map(|n| n.to_string_lossy().into_owned()).unwrap_or_default();
     let only = TraceOptions { trace: false, messages: false, html: Some(file.with_extension("html")) };
-    run_and_compare(spec, &name, Some(file), &only, |options| seed_run::run_with_options(spec, options), |_| missed).1
+    let misses = |_: &RunResult| missed.into_iter().map(String::from).collect();
+    run_and_compare(spec, &name, Some(file), &only, |options| seed_run::run_with_options(spec, options), misses).1
 }

@@ -712,7 +712,7 @@ impl Checks {
                 Ok(())
             }
             Obs::End => self.finish_backup(),
-            Obs::Connecting { .. } => Ok(()),
+            Obs::Connecting { .. } | Obs::Dialed { .. } | Obs::HungUp { .. } | Obs::ReplyDropped { .. } => Ok(()),
         }
     }
 

@@ -393,6 +393,33 @@ pub enum Obs<'a> {
         /// Whether the client has a session.
         resuming: bool,
     },
+    /// An application begins to open a connection.
+    Dialed {
+        /// The id of the connection.
+        conn: u64,
+        /// The index of the client.
+        client: usize,
+        /// The index of the server that the application has named.
+        node: usize,
+    },
+    /// An application's connection has closed, or could not be opened. If it had a session, `Detached` came before.
+    HungUp {
+        /// The id of the connection.
+        conn: u64,
+    },
+    /// A fault drops the reply to a write that has succeeded. `Detached` follows.
+    ReplyDropped {
+        /// The index of the client.
+        client: usize,
+        /// The xid of the request.
+        xid: i32,
+        /// The kind of the write and its first path, as in `create /a`.
+        write: &'a str,
+        /// The id of the fault.
+        fault: u32,
+        /// Whether the fault has now dropped all the replies that it was meant to.
+        is_last: bool,
+    },
 }
 
 /// A violation of an invariant.

@@ -213,7 +213,11 @@ pub(super) fn observation(at: Micros, what: &Obs<'_>) -> Option<Fact> {
             let text = format!("s{} grants session {session} to a client with a wrong password", node + 1);
             (client(*c), Kind::Note, [0; 4], text)
         }
-        Obs::Drained { .. } | Obs::Connecting { .. } => return None,
+        Obs::Drained { .. } | Obs::Connecting { .. } | Obs::Dialed { .. } | Obs::HungUp { .. } => return None,
+        Obs::ReplyDropped { client: c, xid, write, .. } => {
+            // The second number tells the diagram to mark the request.
+            (client(*c), Kind::Note, [i64::from(*xid), 1, 0, 0], format!("loses the reply to #{xid} {write}"))
+        }
         Obs::Left { client: c, .. } => {
             (client(*c), Kind::Note, [0; 4], "moves its session to another server and keeps the old connection".into())
         }

@@ -4,9 +4,12 @@
 //! `quorate dev` derives them from real servers. All times are in ms since the start of the run.
 
 mod availability;
-mod builder;
+pub(crate) mod builder;
+mod causes;
+pub(crate) mod encounters;
 mod observer;
 mod reconnects;
+mod stalls;
 mod text;
 mod writes;
 
@@ -88,7 +91,7 @@ pub struct Outage {
     pub recovered: bool,
     /// Why clients could not write.
     pub reason: OutageReason,
-    /// The text of the fault that preceded it, if there was a recent one.
+    /// The faults that took the leader or its quorum, the newest first, or else a fault that came just before it.
     pub after: Option<String>,
 }
 

@@ -13,8 +13,8 @@ use crate::report::Picture;
 use crate::scenario::{Scenario, VERSION};
 use lines::{Command, EventLine, Reply, Start, Summary, from_hex, to_hex};
 
-/// The version of the protocol.
-const PROTOCOL: u64 = 1;
+/// The newest version of the protocol. The earlier ones are served too.
+const PROTOCOL: u64 = 2;
 /// The number of runs that `minimise` may take by default.
 const DEFAULT_RUNS: u32 = 200;
 
@@ -37,7 +37,7 @@ pub trait Host {
 /// # Errors
 /// Stops at the first error, after sending it to the application too.
 pub fn serve(host: &mut dyn Host) -> Result<(), String> {
-    let mut session = Session { host, line: 0 };
+    let mut session = Session { host, line: 0, protocol: PROTOCOL };
     session.serve().map_err(|why| {
         let message = format!("line {}: {why}", session.line);
         // The application may be gone.
@@ -50,6 +50,8 @@ struct Session<'a> {
     host: &'a mut dyn Host,
     /// The number of the line that was read last.
     line: u64,
+    /// The version that the application has asked for.
+    protocol: u64,
 }
 
 impl Session<'_> {
@@ -73,14 +75,15 @@ impl Session<'_> {
         if hello["do"] != "hello" {
             return Err(format!(r#"expected {{"do":"hello","protocol":{PROTOCOL}}} first"#));
         }
-        if hello["protocol"] != PROTOCOL {
+        let Some(protocol @ 1..=PROTOCOL) = hello["protocol"].as_u64() else {
             return Err(format!(
-                "Quorate {VERSION} speaks protocol {PROTOCOL}, not {}; use matching versions of Quorate and of the \
-                 library that attaches",
+                "Quorate {VERSION} speaks protocols 1 to {PROTOCOL}, not {}; use matching versions of Quorate and of \
+                 the library that attaches",
                 hello["protocol"]
             ));
-        }
-        self.reply(&Reply::Hello { protocol: PROTOCOL, version: VERSION })?;
+        };
+        self.protocol = protocol;
+        self.reply(&Reply::Hello { protocol, version: VERSION })?;
         let mut last: Option<Report> = None;
         let unfinished = || "no run has finished yet".to_owned();
         while let Some(command) = self.read()? {
@@ -99,6 +102,9 @@ impl Session<'_> {
 
     fn scenario(&mut self, start: &Start) -> Result<Scenario, String> {
         let seed = start.seed.map(|seed| seed.0);
+        if self.protocol < 2 && (start.kinds.is_some() || start.delay_us.is_some()) {
+            return Err(r#""kinds" and "delay_us" need protocol 2"#.into());
+        }
         let default = Setup::default();
         let setup = Setup {
             servers: start.servers.unwrap_or(default.servers),
@@ -106,6 +112,8 @@ impl Session<'_> {
             duration: start.duration_us.map_or(default.duration, Duration::from_micros),
             session_timeout: start.session_timeout_us.map_or(default.session_timeout, Duration::from_micros),
             faults: start.faults.unwrap_or(default.faults),
+            kinds: start.kinds.clone().unwrap_or(default.kinds),
+            delay: start.delay_us.map_or(default.delay, Duration::from_micros),
         };
         let scenario = match (&start.file, &start.scenario) {
             (None, None) => {
@@ -133,7 +141,7 @@ impl Session<'_> {
             let command = start.command.as_deref().unwrap_or("quorate sim attach");
             self.host.write_diagram(file, command, &report, picture)?;
         }
-        self.reply(&Reply::Finished(Summary::of(&report, None)))?;
+        self.reply(&Reply::Finished(Summary::of(&report, None, self.protocol)))?;
         Ok(report)
     }
 
@@ -145,7 +153,7 @@ impl Session<'_> {
         let mut play = |scenario: &Scenario| self.play(scenario, Options::default()).map_err(|e| error = Some(e)).ok();
         let (report, runs) = minimise(report, runs.unwrap_or(DEFAULT_RUNS), &mut play);
         error.map_or(Ok(()), Err)?;
-        self.reply(&Reply::Minimised(Summary::of(&report, Some(runs))))?;
+        self.reply(&Reply::Minimised(Summary::of(&report, Some(runs), self.protocol)))?;
         Ok(report)
     }
 

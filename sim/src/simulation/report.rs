@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::check::observe::{Outcome, Verdict, Violation};
 use crate::check::trigger::Triggers;
 use crate::report::plain_text;
-use crate::report::story::Story;
+use crate::report::story::{Story, StoryCheck};
 use crate::scenario::{Figures, Scenario, VERSION};
 
 /// How an application failed. Any error converts into it, so `?` works in an application.
@@ -53,6 +53,9 @@ pub struct Report {
     failure: Option<Failure>,
     pub(super) outcome: Outcome,
     story: Story,
+    faults_met: u64,
+    /// The parts of the scenario that had no effect.
+    pub(super) notes: Vec<String>,
 }
 
 impl Report {
@@ -61,16 +64,26 @@ impl Report {
         failure: Option<Failure>,
         outcome: Outcome,
         triggers: &Triggers,
-        story: Story,
+        observed: &StoryCheck,
     ) -> Self {
+        let (story, faults_met) = (observed.story(outcome.end_ms), observed.faults_met(&outcome.took));
         let unmet = || {
-            let mut unmet = scenario.expect.unmet(&Figures::from(&story), &outcome.results.znodes);
+            // As in `quorate dev`, `min_faults` counts the faults that met the application.
+            let mut unmet = scenario.differences(&Outcome { faults_effective: faults_met, ..outcome.clone() }, 0);
+            unmet.extend(scenario.expect.unmet_figures(&Figures::from(&story)));
             unmet.extend(scenario.expect.unreached(triggers));
             let text = unmet.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ");
             Some(Failure::new(&unmet.first()?.field, text)).filter(|_| outcome.violation.is_none())
         };
         let failure = failure.or_else(unmet);
-        Self { scenario: Scenario { version: VERSION.into(), ..scenario }, failure, outcome, story }
+        Self {
+            scenario: Scenario { version: VERSION.into(), ..scenario },
+            failure,
+            outcome,
+            story,
+            faults_met,
+            notes: Vec::new(),
+        }
     }
 
     /// Returns whether neither the application nor Quorate failed, and the run was conclusive.
@@ -89,6 +102,12 @@ impl Report {
     #[must_use]
     pub fn violation(&self) -> Option<&Violation> {
         self.outcome.violation.as_ref().filter(|_| self.outcome.verdict != Verdict::Excused)
+    }
+
+    /// Returns the number of faults that the application could notice. A run without any has tested little.
+    #[must_use]
+    pub const fn faults_met(&self) -> u64 {
+        self.faults_met
     }
 
     /// Returns the scenario that repeats this run, with its faults listed. [`Scenario::to_text`] makes it a file.
@@ -137,6 +156,7 @@ impl fmt::Display for Report {
         if let Some(failure) = &self.failure {
             writeln!(f, "  {:<9} {}", "failure", plain_text(&failure.text))?;
         }
-        self.story.fmt(f)
+        self.story.fmt(f)?;
+        self.notes.iter().try_for_each(|note| writeln!(f, "  {:<9} {note}", "note"))
     }
 }

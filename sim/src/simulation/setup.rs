@@ -2,26 +2,32 @@
 
 use core::ops::RangeInclusive;
 use core::time::Duration;
+use std::collections::BTreeSet;
 
 use super::{Error, START_US};
 use crate::base::rng::{Purpose, Stream};
 use crate::scenario::{Expect, Scenario, quiet_run};
 use crate::spec::{At, FaultKind, FaultSpec, Host};
 
-/// The kinds of fault with their weights. The faults that a client library cannot hide are the most frequent.
-const WEIGHTS: [(Aim, usize); 11] = [
-    (Aim::DropReply, 8),
-    (Aim::ExpireSession, 3),
-    (Aim::Disconnect, 2),
-    (Aim::PauseClient, 3),
-    (Aim::IsolateClient, 2),
-    (Aim::DelayClient, 1),
-    (Aim::FailServer, 3),
-    (Aim::RestartServer, 1),
-    (Aim::IsolateServer, 1),
-    (Aim::LagFollower, 1),
-    (Aim::LoseQuorum, 1),
+/// What seeds inject: the name in a scenario file, the kind, and its weight. The faults that a client library cannot
+/// hide are the most frequent.
+const WEIGHTS: [(&str, Aim, usize); 13] = [
+    ("drop-reply", Aim::DropReply, 8),
+    (FORCED_EXPIRY, Aim::ExpireSession, 3),
+    ("disconnect-client", Aim::Disconnect, 2),
+    ("pause", Aim::PauseClient, 3),
+    ("blackhole-client", Aim::IsolateClient, 2),
+    ("delay-client", Aim::DelayClient, 1),
+    ("kill", Aim::FailServer(FaultKind::Kill), 1),
+    ("crash", Aim::FailServer(FaultKind::PowerCut), 1),
+    ("pause", Aim::FailServer(FaultKind::Pause), 1),
+    ("restart", Aim::RestartServer, 1),
+    ("partition", Aim::IsolateServer, 1),
+    ("slow-link", Aim::LagFollower, 1),
+    ("kill", Aim::LoseQuorum, 1),
 ];
+/// Real servers never end the session of a client that they hear from, so seeds do that only on request.
+const FORCED_EXPIRY: &str = "expire-session";
 /// The shortest time in ms into which a seed crowds its faults. A test that takes one lock is over in about that time.
 const SHORTEST_SPAN_MS: u64 = 16;
 /// The most faults in one scenario.
@@ -35,7 +41,7 @@ enum Aim {
     PauseClient,
     IsolateClient,
     DelayClient,
-    FailServer,
+    FailServer(FaultKind),
     RestartServer,
     IsolateServer,
     LagFollower,
@@ -56,12 +62,19 @@ pub struct Setup {
     pub session_timeout: Duration,
     /// Whether there are faults besides those that the application injects.
     pub faults: bool,
+    /// The kinds of those faults, named as in a scenario file. The default has `drop-reply`, `disconnect-client`,
+    /// `delay-client`, `blackhole-client`, `pause`, `kill`, `crash`, `restart`, `partition` and `slow-link`. There is
+    /// also `expire-session`, which ends the session of a healthy client.
+    pub kinds: Vec<String>,
+    /// How long the application needs for its own preparations, up to 1 h. The faults begin and end that much later.
+    pub delay: Duration,
 }
 
 impl Default for Setup {
     fn default() -> Self {
         let (duration, session_timeout) = (Duration::from_secs(15), Duration::from_secs(4));
-        Self { servers: 3, clients: 3, duration, session_timeout, faults: true }
+        let kinds = all_kinds().into_iter().filter(|kind| *kind != FORCED_EXPIRY).map(String::from).collect();
+        Self { servers: 3, clients: 3, duration, session_timeout, faults: true, kinds, delay: Duration::ZERO }
     }
 }
 
@@ -69,13 +82,19 @@ impl Setup {
     /// Returns the scenario of a seed. A third of the seeds turn seamless failover off, which ZooKeeper lacks.
     ///
     /// # Errors
-    /// Fails if a field is out of its range.
+    /// Fails if a field is out of its range, or names an unknown kind of fault.
     pub fn scenario(&self, seed: u64) -> Result<Scenario, Error> {
         within("servers", self.servers, 1..=9)?;
         within("clients", self.clients, 1..=100)?;
         within("duration", self.duration, Duration::from_secs(2)..=Duration::from_secs(3600))?;
         within("session timeout", self.session_timeout, Duration::from_secs(1)..=Duration::from_secs(60))?;
-        let mut spec = quiet_run(self.duration);
+        within("delay", self.delay, Duration::ZERO..=Duration::from_secs(3600))?;
+        let known = all_kinds();
+        if let Some(kind) = self.kinds.iter().find(|kind| !known.contains(kind.as_str())) {
+            let known = Vec::from_iter(known).join(", ");
+            return Err(Error::Invalid(format!("kinds: seeds have no fault {kind:?}; choose from {known}")));
+        }
+        let mut spec = quiet_run(self.duration + Duration::from_millis(self.delay_ms()));
         spec.seed = seed;
         (spec.topology.voters, spec.topology.clients) = (self.servers, self.clients);
         spec.timing.session_ms = [1000, self.session_timeout.as_millis() as i64];
@@ -84,25 +103,33 @@ impl Setup {
         if s.below(3) == 0 {
             spec.limits.failover_hold_ms = 0;
         }
-        if self.faults {
+        if self.faults && !self.kinds.is_empty() {
             spec.faults.explicit = self.faults(&mut s);
         }
         let (name, expect) = (format!("seed-{seed}"), Expect { verdict: "pass".into(), ..Expect::default() });
         Ok(Scenario { name, note: String::new(), version: String::new(), binary: 0, spec, expect })
     }
 
+    fn delay_ms(&self) -> u64 {
+        // A fault at the very time at which the preparations end would come before their last step.
+        self.delay.as_millis() as u64 + u64::from(!self.delay.is_zero())
+    }
+
     fn faults(&self, s: &mut Stream) -> Vec<FaultSpec> {
+        let allowed: Vec<_> = WEIGHTS.iter().filter(|(name, ..)| self.kinds.iter().any(|kind| kind == name)).collect();
         // Each seed leaves out some kinds, so that the others meet more often.
-        let kinds = WEIGHTS.iter().filter(|_| s.permille(700));
-        let aims: Vec<Aim> = kinds.flat_map(|(aim, weight)| std::iter::repeat_n(*aim, *weight)).collect();
+        let chosen: Vec<_> = allowed.iter().copied().filter(|_| s.permille(700)).collect();
+        let chosen = if chosen.is_empty() { allowed } else { chosen };
+        let aims: Vec<Aim> = chosen.iter().flat_map(|(_, aim, weight)| std::iter::repeat_n(*aim, *weight)).collect();
         // How long the application runs is unknown, so half of the seeds crowd their faults into its beginning.
         let whole_ms = self.duration.as_millis() as u64 - START_US / 1000;
         let span_ms = if s.permille(500) { whole_ms } else { s.log_between(SHORTEST_SPAN_MS, whole_ms) };
         let count = s.between(1, 3) + span_ms / s.between(700, 3000);
-        let mut times: Vec<u64> = (0..count.min(MAX_FAULTS)).map(|_| START_US + 1000 * s.below(span_ms)).collect();
+        let first_us = START_US + 1000 * self.delay_ms();
+        let mut times: Vec<u64> = (0..count.min(MAX_FAULTS)).map(|_| first_us + 1000 * s.below(span_ms)).collect();
         times.sort_unstable();
         let fault = |(id, us)| {
-            let aim = s.pick(&aims).unwrap_or(Aim::DropReply);
+            let aim = aims[s.index(aims.len())];
             FaultSpec { id, at: At::Us { us }, ..self.fault(aim, s) }
         };
         (1..).zip(times).map(fault).collect()
@@ -139,9 +166,7 @@ impl Setup {
                 hold_ms: brief_ms,
                 ..on(K::DelayClient, client)
             },
-            Aim::FailServer => {
-                FaultSpec { hold_ms: brief_ms, ..on([K::Kill, K::PowerCut, K::Pause][s.index(3)], server) }
-            }
+            Aim::FailServer(kind) => FaultSpec { hold_ms: brief_ms, ..on(kind, server) },
             Aim::RestartServer => on(K::Restart, server),
             Aim::IsolateServer => FaultSpec { hold_ms, ..between(K::Partition, server, Host::Rest) },
             Aim::LagFollower => {
@@ -151,6 +176,10 @@ impl Setup {
             Aim::LoseQuorum => FaultSpec { hold_ms, ..on(K::Kill, Host::Followers) },
         }
     }
+}
+
+fn all_kinds() -> BTreeSet<&'static str> {
+    WEIGHTS.iter().map(|(name, ..)| *name).collect()
 }
 
 fn within<T: PartialOrd + core::fmt::Debug>(what: &str, value: T, range: RangeInclusive<T>) -> Result<(), Error> {

@@ -49,6 +49,11 @@ impl Quorum {
         Self { groups: vec![(0..voters).map(|n| (n, 1)).collect()] }
     }
 
+    /// Returns the zero-based indexes of the voters.
+    pub(crate) fn voters(&self) -> impl Iterator<Item = usize> {
+        self.groups.iter().flatten().map(|(index, _)| *index)
+    }
+
     /// Returns the quorum size for a simple majority, or `None` if groups or weights apply.
     pub(crate) fn majority_size(&self) -> Option<usize> {
         let [all] = self.groups.as_slice() else { return None };

@@ -30,6 +30,11 @@ pub fn written_paths<'a>(request: &'a Request<'_>) -> Vec<&'a str> {
     parts.iter().filter_map(|part| write_of(part)?.1).collect()
 }
 
+/// Names a write by its kind and the beginning of its first path, as in `create /a`.
+pub(crate) fn describe_write(kind: &str, paths: &[&str]) -> String {
+    format!("{kind} {:.200}", paths.first().unwrap_or(&""))
+}
+
 /// The writes whose replies a `drop-reply` fault drops.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct WriteFilter {

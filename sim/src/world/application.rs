@@ -186,7 +186,10 @@ impl World<'_> {
         let name = (c as u64) << 32 | application.conns_opened;
         application.conns.insert(id, Observer::new(name, c, (self.nodes.len() + c) as u32));
         let resuming = application.sessions_of(c).next().is_some();
-        self.on_behalf(|world| _ = world.monitor.observe(Obs::Connecting { client: c, resuming }));
+        self.on_behalf(|world| {
+            world.monitor.observe(Obs::Connecting { client: c, resuming });
+            world.monitor.observe(Obs::Dialed { conn: name, client: c, node: server });
+        });
         Connection(id)
     }
 

@@ -1,6 +1,7 @@
 //! Tests `Simulation`: an application's connections under faults, its verdicts, and minimising.
 #![allow(clippy::unwrap_used)]
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use quorate_core::client::{self, Reply};
@@ -8,9 +9,10 @@ use quorate_core::jute::Reader;
 use quorate_core::wire::client::{ConnectRequest, ConnectResponse, Create, ReplyHeader, Request, Response};
 use quorate_core::wire::records::{Acl, op, perm};
 use quorate_core::{ErrorCode, SessionId, Zxid};
-use quorate_sim::Options;
 use quorate_sim::scenario::Scenario;
 use quorate_sim::simulation::{Clients, Connection, Error, Event, Failure, Report, Setup, Simulation};
+use quorate_sim::spec::{At, FaultSpec};
+use quorate_sim::{Check, Obs, Observation, Options, Violation};
 
 const SECOND: Duration = Duration::from_secs(1);
 const SESSION: Duration = Duration::from_secs(4);
@@ -330,4 +332,87 @@ fn random_faults_are_saved_without_those_of_the_application() {
     let text = report.scenario().to_text();
     assert!(text.contains(r#""do": "cut""#) && !text.contains("per_hour") && !text.contains("delay-client"), "{text}");
     assert_eq!(run(&Scenario::parse("saved", &text).unwrap(), application).outcome().digest, report.outcome().digest);
+}
+
+/// Keeps a session on s1, which follows s3, while the faults strike.
+fn stays_on_s1(sim: &mut Simulation<'_>) -> Result<(), Failure> {
+    let connection = sim.connect(1, 1)?;
+    sim.send(connection, &handshake(SessionId::NONE, [0; 16]));
+    (0..3).try_for_each(|_| receive(sim, connection).map(drop))?;
+    Ok(())
+}
+
+#[test]
+fn only_the_faults_that_the_application_can_notice_count() {
+    for (faults, met) in [
+        (&[r#""do": "kill", "node": "s2""#][..], 0),
+        (&[r#""do": "partition", "from": "s2""#], 0),
+        (&[r#""do": "slow-link", "from": "s3", "to": "s2""#], 0),
+        (&[r#""do": "drop-reply""#, r#""do": "pause", "node": "c2""#, r#""do": "blackhole-client", "client": 2"#], 0),
+        (&[r#""do": "kill", "node": "s1""#], 1),
+        (&[r#""do": "pause", "node": "leader""#], 1),
+        (&[r#""do": "transfer-leader", "to": "s2""#], 1),
+        (&[r#""do": "pause", "node": "c1""#, r#""do": "disconnect-client""#], 2),
+        (&[r#""do": "kill", "node": "s2""#, r#""do": "kill", "node": "s3""#], 2),
+    ] {
+        let steps: Vec<String> = faults.iter().map(|fault| format!(r#"{{"at": "2s", {fault}}}"#)).collect();
+        let scenario = file(&format!(r#""faults": [{}], "expect": {{"min_faults": 1}}"#, steps.join(",")));
+        let report = run(&scenario, stays_on_s1);
+        assert_eq!((report.faults_met(), report.passed()), (met, met > 0), "{report}");
+        let idle = run(&scenario, |sim| {
+            while sim.now() < 4 * SECOND {
+                sim.run_until(4 * SECOND)?;
+            }
+            Ok(())
+        });
+        assert_eq!(idle.failure().map(|failure| &*failure.kind), Some("expect.min_faults"), "{idle}");
+    }
+}
+
+#[test]
+fn no_part_of_a_scenario_is_dropped_silently() {
+    let report = run(&file(r#""workload": {"rate": 5}, "expect": {"min_leader_changes": 1}"#), |_| Ok(()));
+    assert_eq!(report.failure().unwrap().kind, "expect.min_leader_changes");
+    assert!(report.to_string().contains("workload has no effect"), "{report}");
+    assert!(!passes(|_| Ok(())).to_string().contains("no effect"));
+    let hashed = file(r#""expect": {"trace_hash": "0x0000000000000001"}"#);
+    assert!(Simulation::run(&hashed, Options::default(), |_| Ok(())).unwrap_err().to_string().contains("trace_hash"));
+}
+
+#[test]
+fn seeds_inject_the_chosen_kinds_after_the_delay() {
+    let faults = |setup: &Setup| -> Vec<serde_json::Value> {
+        let of = |seed| setup.scenario(seed).unwrap().to_text().parse::<serde_json::Value>().unwrap()["faults"].take();
+        (0..100).flat_map(|seed| of(seed).as_array().unwrap().clone()).collect()
+    };
+    let kinds = |setup: &Setup| BTreeSet::from_iter(faults(setup).iter().map(|f| f["do"].as_str().unwrap().to_owned()));
+    let mut setup = Setup::default();
+    assert_eq!(Vec::from_iter(kinds(&setup)), setup.kinds);
+    assert!(!setup.kinds.contains(&"expire-session".into()));
+    (setup.kinds, setup.delay) = (vec!["crash".into(), "expire-session".into()], 20 * SECOND);
+    assert_eq!(Vec::from_iter(kinds(&setup)), setup.kinds);
+    for scenario in (0..100).map(|seed| setup.scenario(seed).unwrap()) {
+        let is_delayed =
+            |fault: &FaultSpec| matches!(fault.at, At::Us { us } if (21_000_001..35_100_000).contains(&us));
+        assert!(!scenario.spec.faults.explicit.is_empty() && scenario.spec.faults.explicit.iter().all(is_delayed));
+    }
+}
+
+#[test]
+fn the_snapshots_of_a_large_tree_cost_a_few_times_its_size() {
+    /// Adds up the sizes of the snapshots.
+    struct Snapshots(u64);
+    impl Check for Snapshots {
+        fn observe(&mut self, what: &Observation<'_>) -> Result<(), Violation> {
+            if let Obs::Snapshot { node: 0, file, .. } = what.what {
+                self.0 += file.len() as u64;
+            }
+            Ok(())
+        }
+    }
+    let keys = r#""timing": {"snap_count": 2}, "duration": "3s", "operations": [{"at": "1s", "do": "create", "path": "/n",
+        "sequential": true, "size": 10000, "repeat": {"times": 100, "every": "15ms"}}]"#;
+    let (scenario, mut written) = (file(keys), Snapshots(0));
+    assert_eq!(quorate_sim::run(&scenario.spec, &mut written, Options::default()).violation, None);
+    assert!((500_000..3_000_000).contains(&written.0), "{} bytes for a tree of 1 MB", written.0);
 }

@@ -15,7 +15,7 @@ from time import monotonic
 
 import pytest
 
-from . import captured, faults, replay, report, settings, stdlib
+from . import captured, replay, report, settings, stdlib
 from .attempt import Attempt
 from .errors import NoFaultWarning, NondeterminismWarning, SimulatorError
 from .run import Run
@@ -42,7 +42,7 @@ class Campaign:
         self._references: list[captured.Reference] = []
         self._searched_modules = 0
         #: Whether the setup takes simulated time. That is assumed until a rehearsal has shown otherwise.
-        self._must_rehearse = bool(options.kinds) and options.faults_from != "fixtures"
+        self._must_rehearse = options.draws_faults and options.faults_from != "fixtures"
         #: How long the faults of the current seed wait for the setup. None means that they never begin.
         self._delay_us: int | None = 0
         self._latest: Attempt
@@ -73,8 +73,7 @@ class Campaign:
             assert attempt.run is not None
             if first is None:
                 first, repeat = attempt, self._start(seed)
-            # The simulator also counts the faults on servers that no client has used.
-            met += attempt.run.processes.kills + (attempt.finished["faults"] if attempt.run.network.was_used else 0)
+            met += attempt.run.processes.kills + attempt.finished["faults_met"]
             has_connected |= attempt.run.network.was_used
             has_set_up |= attempt.run.setup_ended_us is not None
             passed += 1
@@ -89,13 +88,15 @@ class Campaign:
             return second
         if difference := report.difference(first, second):
             self._warn(attempt, NondeterminismWarning(difference))
+        for note in attempt.finished["notes"]:
+            self._warn(attempt, pytest.PytestWarning(f"in the scenario file, {note}"))
         if met == 0 and (self._settings.start.get("faults", True) or self._settings.crashes):
             advice = "give the test more seeds, or more to do"
             if not has_connected:
                 advice = "the test has not opened a connection"
             elif not has_set_up:
                 advice = "the test has not called sim.start_faults()"
-            self._warn(attempt, NoFaultWarning(f"no fault had an effect; {advice}"))
+            self._warn(attempt, NoFaultWarning(f"no fault met the application; {advice}"))
         return attempt
 
     def _try(self, seed: int | None) -> Attempt:
@@ -114,7 +115,7 @@ class Campaign:
             return self._judge(self._start(seed))
         attempt = self._judge(self._start(seed))
         run = attempt.run
-        if run and attempt.finished and self._settings.kinds and run.setup_ended_us != run.started_us:
+        if run and attempt.finished and self._settings.draws_faults and run.setup_ended_us != run.started_us:
             self._must_rehearse = True
             return self._try(seed)
         return attempt
@@ -194,13 +195,9 @@ class Campaign:
 
     def _start(self, seed: int | None) -> Callable[[], Message]:
         fields = self._settings.start | ({} if seed is None else {"seed": seed})
-        kinds, delay_us = self._settings.kinds, self._delay_us
-
-        def start() -> Message:
-            chosen = {"scenario": faults.scenario(self._simulator, fields, kinds, delay_us)} if kinds else fields
-            return self._simulator.ask("start", "started", **chosen)
-
-        return start
+        if self._settings.draws_faults:
+            fields |= {"faults": False} if self._delay_us is None else {"delay_us": self._delay_us}
+        return lambda: self._simulator.ask("start", "started", **fields)
 
     def _judge(self, start: Callable[[], Message], is_quiet: bool = False) -> Attempt:
         attempt = self._attempt(start, is_quiet)

@@ -33,8 +33,8 @@ class Settings:
     seeds: Sequence[int | None]
     #: The fields of the simulator's `start`, without the seed.
     start: Message
-    #: The kinds of fault that a seed may inject. It is empty if there are none, or if a file lists the faults.
-    kinds: Sequence[str]
+    #: Whether seeds inject faults. They do not if a file lists the faults.
+    draws_faults: bool
     faults_from: str
     #: The most times that a seed kills a client's process.
     crashes: int
@@ -81,7 +81,6 @@ def of_test(item: pytest.Item) -> Settings:
     timeout_s = _seconds("timeout", given.get("timeout", TIMEOUT_S))
     start = _start(item, given)
     seeds = _seeds(given.get("seeds", SEEDS))
-    kinds = _kinds(given.get("faults", True))
     crashes = 0 if given.get("crashes", 0) == 0 else _count("crashes", given["crashes"])
     faults_from = given.get("faults_from", FAULTS_FROM[0])
     if faults_from not in FAULTS_FROM:
@@ -92,18 +91,18 @@ def of_test(item: pytest.Item) -> Settings:
         chosen, start = [None], {"file": item.config.invocation_params.dir / replay}
     elif "scenario" in given and "seeds" not in given:
         chosen = [None]
-    return Settings(chosen, start, () if "file" in start else kinds, faults_from, crashes, timeout_s)
+    return Settings(chosen, start, "file" not in start and start.get("faults", True), faults_from, crashes, timeout_s)
 
 
-def _kinds(value: object) -> Sequence[str]:
+def _faults(value: object) -> Message:
     if isinstance(value, bool):
-        return faults.DEFAULT_KINDS if value else ()
+        return {"faults": value}
     if not isinstance(value, list | tuple | set):
         raise ValueError("faults must be True or False, or a list of kinds such as ['drop-reply', 'kill']")
     for kind in value:
         if kind not in faults.KINDS:
             raise ValueError(f"faults: seeds have no fault {kind!r}; choose from {', '.join(faults.KINDS)}")
-    return list(value)
+    return {"faults": bool(value), "kinds": sorted(value)}
 
 
 def _start(item: pytest.Item, given: Message) -> Message:
@@ -112,7 +111,7 @@ def _start(item: pytest.Item, given: Message) -> Message:
         if key in given:
             start[f"{key}_us"] = round(_seconds(key, given[key]) * 1e6)
     if "faults" in given:
-        start["faults"] = bool(given["faults"])
+        start |= _faults(given["faults"])
     if "scenario" not in given:
         return start
     if start:

@@ -13,7 +13,7 @@ from typing import IO, Any
 
 from .errors import SimulatorError
 
-PROTOCOL = 1
+PROTOCOL = 2
 
 Message = dict[str, Any]
 

@@ -13,6 +13,7 @@ use quorate_core::wire::client::{ConnectRequest, ConnectResponse, ReplyHeader, R
 use quorate_core::wire::password::password;
 use quorate_net::Remote;
 use quorate_proxy::{ClientFault, Selection};
+use quorate_sim::report::story::Disruption;
 
 use super::membership::connect_as_super_user;
 use super::{COMMAND_TIMEOUT, Done, Performer};
@@ -30,7 +31,8 @@ impl Performer<'_> {
         let selection = Selection::Sessions(sessions.clone());
         let names = self.client_names(&selection);
         let clients = self.cluster.proxy().clients();
-        clients.hit_sessions(self.record("expire-session", &names), &sessions, "lost its session");
+        let id = self.record("expire-session", &names, Disruption::Clients { lasts: false });
+        clients.hit_sessions(id, &sessions, "lost its session");
         for session in &sessions {
             self.retry(COMMAND_TIMEOUT, || self.expire_one(*session))
                 .map_err(|why| format!("cannot expire session {session}: {why}"))?;

@@ -11,6 +11,8 @@ use quorate_config::{Environment, load};
 use quorate_core::error::ErrorCode;
 use quorate_core::ids::Sid;
 use quorate_net::Remote;
+use quorate_proxy::server_number;
+use quorate_sim::report::story::Disruption;
 
 use super::{COMMAND_TIMEOUT, Done, Performer};
 use crate::dev::action::{Change, Target};
@@ -49,7 +51,7 @@ impl Performer<'_> {
             members.member(sid).is_some() && members.is_voter(sid) != observer
         };
         self.reconfigure(Some(&line), None, is_added).map_err(|why| format!("cannot add server {sid}: {why}"))?;
-        self.record("add", &format!("s{sid}"));
+        self.record("add", &format!("s{sid}"), Disruption::Instant);
         Ok(Done::servers(format!("added {line}"), [sid]))
     }
 
@@ -62,7 +64,7 @@ impl Performer<'_> {
         }
         self.reconfigure(None, Some(&sid.to_string()), is_removed)
             .map_err(|why| format!("cannot remove server {sid}: {why}"))?;
-        self.record("remove", &format!("s{sid}"));
+        self.record("remove", &format!("s{sid}"), Disruption::Interruption(server_number(sid)));
         // A leader that has removed itself must first hand over.
         self.cluster.wait_until(COMMAND_TIMEOUT, |servers| leader(servers).is_some_and(|leader| leader != sid));
         if self.cluster.stop_one(sid) {

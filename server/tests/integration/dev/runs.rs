@@ -261,5 +261,6 @@ fn a_seed_always_generates_the_same_steps() {
     let first = steps("1", r#"while "$QUORATE" dev status | grep -q "no active faults"; do sleep 0.1; done"#);
     assert_eq!(first, steps("1", "true"));
     assert_ne!(first, steps("2", "true"));
+    assert!(!first.to_string().contains("expire-session"), "real servers never end a healthy client's session");
     assert!(run(&dir, &["--scenario", "s.json", "--", "true"]).status.success());
 }

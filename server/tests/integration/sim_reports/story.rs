@@ -190,6 +190,101 @@ fn reconnecting_does_not_end_a_stall() {
     assert_eq!(outages, [(1000, 8700, OutageReason::WritesStalled)]);
 }
 
+fn stalls(builder: &StoryBuilder) -> Vec<(u64, u64)> {
+    builder.story(30_000).outages.iter().map(|outage| (outage.from_ms, outage.length_ms)).collect()
+}
+
+fn write_between(builder: &mut StoryBuilder, connection: u64, sent: u64, answered: u64) {
+    builder.record(sent, E::WriteSent { connection });
+    builder.record(answered, E::WriteAnswered { connection, zxid: 1 << 32 | 1, succeeded: true });
+}
+
+#[test]
+fn a_write_that_waits_while_later_ones_succeed_is_no_outage() {
+    let endings =
+        [E::Heard, E::Disconnected { connection: 1 }, E::WriteAnswered { connection: 1, zxid: 1, succeeded: true }];
+    for ending in endings {
+        let mut builder = serving();
+        builder.record(150, E::Connected { connection: 2, server: 2 });
+        builder.record(1000, E::WriteSent { connection: 1 });
+        [3000, 5000, 7000].into_iter().for_each(|sent| write_between(&mut builder, 2, sent, sent + 7));
+        builder.record(12_000, ending);
+        assert_eq!(stalls(&builder), []);
+    }
+}
+
+#[test]
+fn a_stall_begins_with_its_oldest_write_even_if_a_newer_one_is_answered_first() {
+    let mut builder = serving();
+    builder.record(150, E::Connected { connection: 2, server: 2 });
+    builder.record(1000, E::WriteSent { connection: 1 });
+    write_between(&mut builder, 2, 3900, 4000);
+    builder.record(4002, E::WriteAnswered { connection: 1, zxid: 1 << 32 | 2, succeeded: true });
+    assert_eq!(stalls(&builder), [(1000, 3000)]);
+}
+
+#[test]
+fn a_write_at_a_server_that_is_cut_off_is_an_outage_only_if_no_other_client_is_served() {
+    for (other_server, expected) in [(2, vec![]), (3, vec![(1100, 4900)])] {
+        let mut builder = serving();
+        builder.record(150, E::Following { server: 3, epoch: 1 });
+        builder.record(150, E::Connected { connection: 2, server: 3 });
+        builder.record(150, E::Connected { connection: 1, server: other_server });
+        builder.record(1000, E::Fault { id: 1, kind: "pause", text: "pause s3", disruption: Disruption::Pause(3) });
+        write_between(&mut builder, 2, 1100, 6000);
+        assert_eq!(stalls(&builder), expected);
+    }
+}
+
+fn replay(dir: &TempDir, keys: &str, option: &[&str]) -> std::process::Output {
+    let file = write(&dir.join("s.json"), &format!(r#"{{"schema": "quorate-scenario/2", "generator": 2, {keys}}}"#));
+    run_sim(&[&["replay", &file], option].concat())
+}
+
+#[test]
+fn an_outage_names_the_faults_that_took_the_quorum_and_no_others() {
+    let dir = TempDir::new("causes");
+    let others = r#"{"at": "2s", "do": "slow-disk", "node": "leader", "factor": 2, "for": "9s"},
+        {"at": "3.9s", "do": "pause", "node": "c1", "for": "1s"}"#;
+    for (servers, second, expected) in [(3, "follower", "kill s2 and kill s1"), (5, "leader", "kill s5")] {
+        let keys = format!(
+            r#""topology": {{"servers": {servers}}}, "faults": [{others}, {{"at": "3s", "do": "kill", "node": "s1", "for": "4s"}},
+            {{"at": "4s", "do": "kill", "node": "{second}", "for": "2s"}}]"#
+        );
+        let story = &json_lines(&replay(&dir, &keys, &["--json"]))[0]["story"];
+        assert_eq!(story["outages"][0]["after"], expected, "{story}");
+    }
+    let full = r#""faults": [{"at": "3s", "do": "disk-full", "node": "leader", "for": "20s"},
+        {"at": "8s", "do": "disk-full", "node": "leader", "for": "15s"}, {"at": "9s", "do": "pause", "node": "c1", "for": "1s"}]"#;
+    let text = output_text(&replay(&dir, full, &[]));
+    assert!(text.contains("no quorum after disk-full") && !text.contains("after pause"), "{text}");
+}
+
+#[test]
+fn the_story_and_the_diagram_name_the_lost_reply_and_the_missed_expectation() {
+    let dir = TempDir::new("named");
+    let keys = r#""faults": [{"at": "1s", "do": "drop-reply"}], "expect": {"znodes": {"/never": true}},
+        "operations": [{"at": "2s", "client": 2, "do": "create", "path": "/orders", "expect": "connection-loss"}]"#;
+    let html = dir.join("run.html").display().to_string();
+    let text = output_text(&replay(&dir, keys, &["--html", &html]));
+    assert!(text.contains("drop-reply c1,c2,c3 (c2 lost the reply to create /orders) for 1.0 s"), "{text}");
+    let page = std::fs::read_to_string(html).unwrap();
+    let about = page.lines().find(|line| line.contains(r#"id="about""#)).unwrap();
+    assert!(about.split(r#""failures":"#).nth(1).unwrap().contains("/never"), "{about}");
+    assert!(page.contains("loses the reply to #"));
+}
+
+#[test]
+fn a_campaign_names_the_expectations_that_it_does_not_check() {
+    let dir = TempDir::new("unchecked");
+    let file = write(
+        &dir.join("s.json"),
+        r#"{"schema": "quorate-scenario/2", "duration": "1s", "expect": {"min_faults": 1}}"#,
+    );
+    let text = output_text(&run_sim(&["fuzz", &file, "--seeds", "0..1", "--out", &dir.display().to_string()]));
+    assert!(text.contains("not checked here: expect.min_faults"), "{text}");
+}
+
 #[test]
 fn a_write_is_lost_if_a_later_history_branches_off_before_it() {
     let zxid = |epoch: i64, counter: i64| epoch << 32 | counter;

@@ -36,12 +36,12 @@ Q.timeline = function (m, zoom, pings, folded) {
   return { zoom, width: x, folds, x: (t) => between(T, X, t), t: (px) => between(X, T, px) };
 };
 
-// Lanes from the top: faults above, then servers, then clients.
+// Lanes from the top: faults above, then servers, then clients. An application's clients come before the servers.
 Q.lanes = function (m, dense) {
   const big = !dense;
   const out = { big, rows: [], height: 0 };
   let y = 10;
-  for (const lane of m.lanes) {
+  for (const lane of m.about.is_application ? [...m.lanes.slice(m.servers), ...m.lanes.slice(0, m.servers)] : m.lanes) {
     let h;
     if (lane.kind === 'client') h = big ? 14 + lane.rows * 15 : 10 + lane.rows * 7;
     else if (lane.kind === 'outside') h = 44;

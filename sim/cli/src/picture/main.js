@@ -424,7 +424,8 @@
   app.story = about.story && Q.storyCharts(app);
   window.quorate = { app, draw: () => { const a = performance.now(); Q.draw(v); return performance.now() - a; } };
 
-  // Where to begin: as the address says, at the violation, on the whole of a simulated run, or at a recording's first leader.
+  // Where to begin: as the address says, at the violation, at the reply that an application lost, on the whole of a
+  // simulated run, or at a recording's first leader.
   v.line = Q.timeline(m, v.zoom, false, true);
   v.lanes = Q.lanes(m, v.dense);
   Q.banner(app);
@@ -453,6 +454,7 @@
     scroller.scrollLeft = v.line.x(from);
   }
   else if (!asked.has('e') && m.violation) violation();
+  else if (!asked.has('e') && about.is_application && m.lostReplies.length) app.showMoment(m.lostReplies[0].t0, v.zoom);
   else if (!asked.has('e') && !asked.has('zoom') && app.story) whole();
   else if (!asked.has('e')) {
     const established = m.lanes.flatMap((l) => l.roles || []).filter((r) => r.role === 'leading').sort((a, b) => a.t - b.t)[0];

@@ -30,7 +30,7 @@ Q.load = function (about, raw) {
   const m = {
     about, raw, n, servers, kinds: raw.kinds, roles: raw.roles,
     t: new Float64Array(n), lane: new Int32Array(n), kind: new Uint8Array(n), texts: new Int32Array(n), numbers: new Array(n),
-    lanes: [], messages: [], long: [], messageOf: new Map(), log: [], byZxid: new Map(), faults: [], violation: raw.violation,
+    lanes: [], messages: [], long: [], messageOf: new Map(), log: [], byZxid: new Map(), faults: [], lostReplies: [], violation: raw.violation,
   };
   m.K = {};
   raw.kinds.forEach((name, i) => { m.K[name] = i; });
@@ -220,7 +220,16 @@ function takeClient(m, lane, e, name, a, b, c, d) {
       lane.glyphs.push({ e, t: at, shape: 'stop', label: 'session expired' });
       break;
     case 'watch': lane.watches.push({ e, t: at, text: text.replace('watch event ', '') }); break;
-    case 'note': lane.glyphs.push({ e, t: at, shape: 'dot', label: text }); break;
+    case 'note': {
+      // A note with a second number says that a fault has dropped the reply to this request.
+      const op = b ? lane.open.get(a) : null;
+      if (op) {
+        lane.open.delete(a);
+        m.lostReplies.push(Object.assign(op, { t1: at, e1: e, result: 'committed, but the reply was dropped', ok: false }));
+      }
+      lane.glyphs.push({ e, t: at, shape: op ? 'stop' : 'dot', label: text });
+      break;
+    }
     default: break;
   }
 }

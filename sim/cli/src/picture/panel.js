@@ -124,9 +124,14 @@ Q.banner = function (app) {
     const fact = (n, text, e) => element('p', {}, element('span', { class: 'number' }, String(n)), e === null ? text : element('a', { id: 'fact-' + n, onclick: () => app.select(e, true) }, text), e === null ? null : element('span', { class: 'rule' }, '  ' + (m.lanes[m.lane[e]] ? m.lanes[m.lane[e]].name + ' ' : '') + 'at ' + Q.ms(m.t[e]) + ' ms'));
     box.append(element('b', {}, v.invariant + ' is violated'), element('span', { class: 'rule' }, m.about.rule ? ': ' + m.about.rule : ''), fact(1, v.happened, v.first), v.known ? fact(2, 'but ' + v.known, v.second) : '');
   }
+  const { failures, is_application } = m.about, SHOWN = 5;
+  if (!v && failures.length) {
+    box.append(element('b', {}, is_application ? 'The application failed' : 'The run is not as expected'), ...failures.slice(0, SHOWN).map((text) => element('p', {}, text)));
+    if (failures.length > SHOWN) box.append(element('p', { class: 'rule' }, 'The Story tab has all ' + failures.length + ' lines.'));
+  }
   box.append(...notes);
-  box.hidden = !v && !notes.length;
-  box.classList.toggle('quiet', !v);
+  box.hidden = !v && !failures.length && !notes.length;
+  box.classList.toggle('quiet', !v && !failures.length);
 };
 
 Q.legend = function (app) {

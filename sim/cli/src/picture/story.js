@@ -196,7 +196,7 @@
   // Returns the contents of the side panel's Story tab.
   Q.storyTab = function (app) {
     const { about } = app.m, e = Q.element;
-    const sections = about.story_sections.flatMap(([heading, lines]) => [e('h3', {}, heading[0].toUpperCase() + heading.slice(1)), ...lines.map((line) => e('p', { class: 'line' }, line))]);
+    const sections = [['failure', about.failures], ...about.story_sections].filter(([, lines]) => lines.length).flatMap(([heading, lines]) => [e('h3', {}, heading[0].toUpperCase() + heading.slice(1)), ...lines.map((line) => e('p', { class: 'line' }, line))]);
     return [...sections, e('h3', {}, 'Reproduce this run'), e('code', {}, about.command)];
   };
 })();

@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use super::writes::STALL_MS;
-use super::{Disruption, InjectedFault, Outage, OutageReason};
+use super::stalls::STALL_MS;
+use super::{Disruption, Outage, OutageReason};
 use crate::spec::quorum::Quorum;
 
 /// Tracks which servers serve and can reach each other.
@@ -73,11 +73,8 @@ impl Availability {
     }
 
     pub(super) fn reconfigured(&mut self, now: u64, quorum: Quorum) {
-        // A standalone server's configuration names no voters.
-        if quorum.is_quorum(|_| true) {
-            self.quorum = quorum;
-            self.update(now);
-        }
+        self.quorum = quorum;
+        self.update(now);
     }
 
     pub(super) fn fault(&mut self, now: u64, id: u64, disruption: Disruption) {
@@ -109,6 +106,14 @@ impl Availability {
         self.connections.remove(&connection);
     }
 
+    /// Returns whether a connection's server is cut off, while a quorum serves other clients.
+    pub(super) fn is_cut_off(&self, connection: u64) -> bool {
+        let is_away = |server: &u32| !self.disruptions.is_empty() && !self.is_with_leader(*server);
+        self.connections.get(&connection).is_some_and(is_away)
+            && self.down_since.is_none()
+            && !self.connections.values().all(is_away)
+    }
+
     /// Returns whether `server` serves under the current leader and can exchange messages with it.
     fn is_with_leader(&self, server: u32) -> bool {
         let Some((leader, epoch)) = self.leader else { return false };
@@ -118,7 +123,7 @@ impl Availability {
                 let across = |x, y| a.contains(&x) && b.contains(&y);
                 server != leader && (across(server, leader) || across(leader, server))
             }
-            Disruption::Instant | Disruption::Other => false,
+            _ => false,
         };
         self.serving.get(&server) == Some(&epoch) && !self.disruptions.values().any(separates)
     }
@@ -145,7 +150,7 @@ impl Availability {
     }
 
     /// Returns all outages up to `end_ms`, merged with those that the clients' requests and connections show.
-    pub(super) fn outages(&self, end_ms: u64, of_clients: Vec<Outage>, faults: &[InjectedFault]) -> Vec<Outage> {
+    pub(super) fn outages(&self, end_ms: u64, of_clients: Vec<Outage>) -> Vec<Outage> {
         let mut all = of_clients;
         all.extend(self.ended.iter().cloned());
         let down_since = if self.started { self.down_since } else { Some(0) };
@@ -178,11 +183,6 @@ impl Availability {
                 heaviest = weight(&part);
                 last.reason = part.reason;
             }
-        }
-        for outage in &mut merged {
-            let earlier = &faults[..faults.partition_point(|fault| fault.at_ms <= outage.from_ms)];
-            let recent = earlier.last().filter(|fault| outage.from_ms <= fault.at_ms + self.reconnect_ms);
-            outage.after = recent.map(|fault| fault.text.clone());
         }
         merged
     }

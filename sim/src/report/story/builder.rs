@@ -5,22 +5,37 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_core::ids::Zxid;
 
 use super::availability::Availability;
+use super::causes::Causes;
+use super::encounters::{Encounter, Encounters};
 use super::reconnects::Reconnects;
 use super::writes::WriteLog;
-use super::{ExpiredSession, InjectedFault, Leader, Story};
+use super::{ExpiredSession, InjectedFault, Leader, Outage, OutageReason, Story};
 use crate::spec::quorum::Quorum;
 
-/// How a fault keeps servers from working together while they still believe that they are serving.
+/// What a fault is aimed at, and whether it lasts.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Disruption {
     /// The fault happens at one instant, so it has no end.
     Instant,
-    /// The fault lasts, and any effect on availability shows in other events. A crash is an example.
+    /// The fault lasts, and any effect on availability shows in other events.
     Other,
     /// The server with this id is paused.
     Pause(u32),
     /// Traffic between the servers with these ids is blocked in at least one direction.
     Partition(BTreeSet<u32>, BTreeSet<u32>),
+    /// These servers are stopped.
+    Down(BTreeSet<u32>),
+    /// These servers run, but may be slow or fail, as with a full disk.
+    Impaired(BTreeSet<u32>),
+    /// Traffic between these servers passes, but is delayed or changed.
+    ImpairedLinks(BTreeSet<u32>, BTreeSet<u32>),
+    /// This server stops serving for a moment, and resumes by itself. The fault has no end.
+    Interruption(u32),
+    /// The fault is aimed only at clients.
+    Clients {
+        /// Whether it has an end.
+        lasts: bool,
+    },
 }
 
 /// An event of a run. Servers are identified by their ids, so `s1` is 1. The caller chooses the ids of faults and
@@ -65,6 +80,20 @@ pub enum StoryEvent<'a> {
     Heard,
     /// The write of the following [`Self::WriteAnswered`] failed because of a limit, and not because of what it asked.
     WriteRefused,
+    /// A fault has dropped a reply, as `what` says. The first such event of a fault becomes part of its text.
+    ReplyDropped { id: u64, what: &'a str },
+    /// The application under test begins to connect to a server. Repeating this event changes the client's name.
+    ApplicationConnection { connection: u64, client: &'a str, server: u32 },
+    /// A fault on clients has hit the application under test, as `how` says.
+    ApplicationHit { id: u64, how: &'a str },
+    /// The application under test has ended, so no later fault meets it.
+    ApplicationEnded,
+}
+
+/// Returns all faults so far, and how each has met the application under test.
+#[must_use]
+pub fn encounters(builder: &StoryBuilder) -> &[Encounter] {
+    &builder.encounters.all
 }
 
 /// Builds a [`Story`] from the events of a run.
@@ -75,7 +104,12 @@ pub struct StoryBuilder {
     /// The index in `story.faults` of each active fault, by id.
     active: BTreeMap<u64, usize>,
     expired: BTreeSet<i64>,
+    /// The faults that have dropped a reply.
+    dropping: BTreeSet<u64>,
+    reconnect_ms: u64,
     availability: Availability,
+    causes: Causes,
+    encounters: Encounters,
     reconnects: Reconnects,
     writes: WriteLog,
 }
@@ -94,7 +128,11 @@ impl StoryBuilder {
             now_ms: 0,
             active: BTreeMap::new(),
             expired: BTreeSet::new(),
-            availability: Availability::new(quorum, reconnect_ms),
+            dropping: BTreeSet::new(),
+            reconnect_ms,
+            availability: Availability::new(quorum.clone(), reconnect_ms),
+            causes: Causes::new(quorum),
+            encounters: Encounters::default(),
             reconnects: Reconnects::new(reconnect_ms),
             writes: WriteLog::default(),
         }
@@ -114,19 +152,19 @@ impl StoryBuilder {
                 self.story.leaders.push(Leader { server: format!("s{server}"), epoch, from_ms: now, until_ms: None });
                 self.writes.new_leader(epoch, history.map(Zxid));
                 self.availability.leading(now, server, epoch);
+                self.causes.leading(now, server);
                 self.reconnects.leader_established(now);
             }
             StoryEvent::Following { server, epoch } => self.set_role(server, Some(epoch)),
             StoryEvent::NotServing { server } => self.set_role(server, None),
-            StoryEvent::Configuration(text) => self.availability.reconfigured(now, Quorum::of_members(text)),
-            StoryEvent::Fault { id, kind, text, disruption } => {
-                if disruption != Disruption::Instant {
-                    self.active.insert(id, self.story.faults.len());
+            StoryEvent::Configuration(text) => {
+                // A standalone server's configuration names no voters.
+                if let Some(quorum) = Some(Quorum::of_members(text)).filter(|quorum| quorum.is_quorum(|_| true)) {
+                    self.availability.reconfigured(now, quorum.clone());
+                    self.causes.reconfigured(now, quorum);
                 }
-                let fault = InjectedFault { kind: kind.into(), text: text.into(), at_ms: now, until_ms: None };
-                self.story.faults.push(fault);
-                self.availability.fault(now, id, disruption);
             }
+            StoryEvent::Fault { id, kind, text, disruption } => self.begin_fault(id, kind, text, disruption),
             StoryEvent::FaultEnded { id } => self.end_fault(id),
             StoryEvent::Healed => {
                 for id in self.active.keys().copied().collect::<Vec<_>>() {
@@ -142,9 +180,12 @@ impl StoryBuilder {
             StoryEvent::Disconnected { connection } => {
                 self.writes.disconnected(now, connection);
                 self.availability.disconnected(connection);
+                self.encounters.disconnected(connection);
                 self.reconnects.disconnected(now, connection, self.story.faults.last().map(|fault| fault.at_ms));
             }
-            StoryEvent::WriteSent { connection } => self.writes.sent(now, connection),
+            StoryEvent::WriteSent { connection } => {
+                self.writes.stalls.sent(now, connection, self.availability.is_cut_off(connection));
+            }
             StoryEvent::WriteAnswered { connection, zxid, succeeded } => {
                 self.writes.answered(now, connection, succeeded.then_some(Zxid(zxid)));
                 self.reconnects.heard(now);
@@ -162,11 +203,41 @@ impl StoryBuilder {
                     self.story.expired_sessions.push(ExpiredSession { session, client, at_ms });
                 }
             }
+            StoryEvent::ReplyDropped { id, what } => {
+                if let Some(index) = self.active.get(&id).filter(|_| self.dropping.insert(id)) {
+                    self.story.faults[*index].text += &format!(" ({what})");
+                }
+            }
+            StoryEvent::ApplicationConnection { connection, client, server } => {
+                self.encounters.connection(connection, client, server, &self.causes);
+            }
+            StoryEvent::ApplicationHit { id, how } => self.encounters.met(id, how),
+            StoryEvent::ApplicationEnded => self.encounters.is_over = true,
         }
     }
 
+    fn begin_fault(&mut self, id: u64, kind: &str, text: &str, disruption: Disruption) {
+        let now = self.now_ms;
+        self.causes.fault(now, id, text, &disruption);
+        self.encounters.fault(id, text, &self.causes);
+        match disruption {
+            Disruption::Instant | Disruption::Interruption(_) | Disruption::Clients { lasts: false } => {
+                self.causes.fault_ended(now, id);
+            }
+            _ => _ = self.active.insert(id, self.story.faults.len()),
+        }
+        self.story.faults.push(InjectedFault { kind: kind.into(), text: text.into(), at_ms: now, until_ms: None });
+        self.availability.fault(now, id, disruption);
+        self.writes.stalls.review(|connection| self.availability.is_cut_off(connection));
+    }
+
+    /// Returns the server that leads now.
+    pub(super) fn leader(&self) -> Option<u32> {
+        self.availability.leader().map(|(server, _)| server)
+    }
+
     fn set_role(&mut self, server: u32, epoch: Option<i64>) {
-        if self.availability.leader().is_some_and(|(leader, _)| leader == server) {
+        if self.leader() == Some(server) {
             self.end_term();
         }
         self.availability.following(self.now_ms, server, epoch);
@@ -182,7 +253,25 @@ impl StoryBuilder {
         if let Some(index) = self.active.remove(&id) {
             self.story.faults[index].until_ms = Some(self.now_ms);
             self.availability.fault_ended(self.now_ms, id);
+            self.causes.fault_ended(self.now_ms, id);
         }
+    }
+
+    /// Returns the faults that are taken to have caused an outage. No fault on clients can take the quorum.
+    fn cause_of(&self, outage: &Outage) -> Option<&str> {
+        let (faults, from_ms) = (&self.story.faults, outage.from_ms);
+        let is_recent = |(at_ms, _): &(u64, &str)| from_ms <= at_ms + self.reconnect_ms;
+        if outage.reason == OutageReason::NoQuorum {
+            return self
+                .causes
+                .at(from_ms)
+                .or_else(|| self.causes.last_on_servers(from_ms).filter(is_recent).map(|(_, text)| text));
+        }
+        let last = faults[..faults.partition_point(|fault| fault.at_ms <= from_ms)].last();
+        last.map(|fault| (fault.at_ms, fault.text.as_str()))
+            .filter(is_recent)
+            .map(|(_, text)| text)
+            .or_else(|| self.causes.at(from_ms))
     }
 
     /// Returns the story of a run that ends at `end_ms`. More events may be recorded afterwards.
@@ -192,7 +281,10 @@ impl StoryBuilder {
         let mut story = self.story.clone();
         story.duration_ms = end_ms;
         let of_clients = self.writes.outages(end_ms).chain(self.reconnects.outages(end_ms)).collect();
-        story.outages = self.availability.outages(end_ms, of_clients, &story.faults);
+        story.outages = self.availability.outages(end_ms, of_clients);
+        for outage in &mut story.outages {
+            outage.after = self.cause_of(outage).map(str::to_owned);
+        }
         story.longest_outage_ms = story.outages.iter().map(|outage| outage.length_ms).max().unwrap_or(0);
         story.total_outage_ms = story.outages.iter().map(|outage| outage.length_ms).sum();
         story.writes = self.writes.summary();

@@ -9,6 +9,7 @@ use quorate_core::wire::client::Request;
 use quorate_core::wire::opcode::Opcode;
 use quorate_core::wire::txn::{Txn, decode_record};
 
+use super::builder::encounters;
 use super::{Disruption, Story, StoryBuilder, StoryEvent};
 use crate::base::names;
 use crate::check::answer::error_of;
@@ -54,6 +55,10 @@ pub struct StoryCheck {
     /// The expiries after the fault period, by client. Clients abandon their sessions at the end of a run, so these
     /// count only if the client returns.
     unnoticed_expiries: BTreeMap<usize, Vec<(u64, SessionId)>>,
+    /// For each fault on the traffic or the sessions of clients, its id in the story by its id in the run.
+    on_clients: BTreeMap<u32, u64>,
+    /// The client of each connection of an application.
+    application: BTreeMap<u64, usize>,
 }
 
 impl StoryCheck {
@@ -79,6 +84,8 @@ impl StoryCheck {
             expiring: BTreeSet::new(),
             proposed_expiries: BTreeMap::new(),
             unnoticed_expiries: BTreeMap::new(),
+            on_clients: BTreeMap::new(),
+            application: BTreeMap::new(),
         }
     }
 
@@ -86,6 +93,13 @@ impl StoryCheck {
     #[must_use]
     pub fn story(&self, end_ms: i64) -> Story {
         self.builder.story(end_ms.unsigned_abs())
+    }
+
+    /// Returns the number of faults that have met the application. `effective` has the faults that had any effect.
+    pub(crate) fn faults_met(&self, effective: &BTreeSet<u32>) -> u64 {
+        // Only the world knows whether such a fault has found traffic, and all clients belong to the application.
+        let on_clients = self.on_clients.keys().filter(|id| effective.contains(id)).count();
+        (on_clients + encounters(&self.builder).iter().filter(|fault| fault.met.is_some()).count()) as u64
     }
 
     fn record(&mut self, event: StoryEvent<'_>) {
@@ -136,7 +150,7 @@ impl StoryCheck {
     }
 
     fn expired(&mut self, at_ms: u64, session: SessionId) {
-        let client = self.owners.get(&session).map(|client| format!("c{}", client + 1));
+        let client = self.owners.get(&session).map(|client| client_name(*client));
         self.builder.record(at_ms, StoryEvent::SessionExpired { session: session.0, client: client.as_deref() });
     }
 
@@ -145,6 +159,17 @@ impl StoryCheck {
             self.record(StoryEvent::WriteRefused);
         }
         self.record(StoryEvent::WriteAnswered { connection, zxid: zxid.0, succeeded: result == ErrorCode::Ok });
+    }
+
+    fn reply_dropped(&mut self, client: usize, write: &str, fault: u32, is_last: bool) {
+        let Some(id) = self.on_clients.get(&fault).copied() else { return };
+        self.record(StoryEvent::ReplyDropped {
+            id,
+            what: &format!("{} lost the reply to {write}", client_name(client)),
+        });
+        if is_last {
+            self.record(StoryEvent::FaultEnded { id });
+        }
     }
 
     fn client_returned(&mut self, client: usize) {
@@ -161,20 +186,31 @@ impl StoryCheck {
 
     fn disruption(&self, fault: &FaultSpec) -> Disruption {
         use FaultKind as K;
-        let sides = || Disruption::Partition(self.side(fault.from.as_deref()), self.side(fault.to.as_deref()));
-        match fault.kind {
-            K::Partition | K::OneWay | K::Clog => sides(),
-            K::PortBlock if fault.fault() == (Fault::PortBlock { port: Port::Quorum }) => sides(),
-            K::Pause | K::Suspend => {
-                let node = fault.node.as_deref().and_then(names::server);
-                node.map_or(Disruption::Other, |node| Disruption::Pause(node as u32 + 1))
+        let node = fault.node.as_deref().and_then(names::server).map(|node| node as u32 + 1);
+        let (from, to) = (self.side(fault.from.as_deref()), self.side(fault.to.as_deref()));
+        let is_instant = matches!(fault.kind, K::Cut | K::HalfOpen | K::ExpireSession | K::DisconnectClient);
+        match (fault.kind, node) {
+            (kind, _) if kind.is_on_clients() || from.is_empty() || to.is_empty() => {
+                Disruption::Clients { lasts: !is_instant }
             }
-            K::Heal | K::Start | K::Resume | K::HandOver | K::TransferLeader | K::Backup => Disruption::Instant,
-            K::Cut | K::HalfOpen | K::Garbage | K::ClockJump | K::ExpireSession | K::DisconnectClient => {
-                Disruption::Instant
+            (K::Pause | K::Suspend, None) => Disruption::Clients { lasts: true },
+            (K::Pause | K::Suspend, Some(server)) => Disruption::Pause(server),
+            (K::Partition | K::OneWay | K::Clog, _) => Disruption::Partition(from, to),
+            (K::PortBlock, _) if fault.fault() == (Fault::PortBlock { port: Port::Quorum }) => {
+                Disruption::Partition(from, to)
             }
-            K::BitRot | K::LatentError | K::Misdirected | K::StaleRead | K::MaxBuffer => Disruption::Instant,
-            _ => Disruption::Other,
+            (K::SlowLink | K::PacketLoss | K::NewestFirst | K::Bounded | K::Corrupt | K::Lose | K::Duplicate, _) => {
+                Disruption::ImpairedLinks(from, to)
+            }
+            (K::PowerCutAll, _) => Disruption::Down(from),
+            (K::HandOver | K::TransferLeader, _) => {
+                self.builder.leader().map_or(Disruption::Instant, Disruption::Interruption)
+            }
+            (K::Heal | K::Start | K::Resume | K::Backup | K::Cut | K::HalfOpen | K::Garbage | K::ClockJump, _)
+            | (K::BitRot | K::LatentError | K::Misdirected | K::StaleRead | K::MaxBuffer, _) => Disruption::Instant,
+            (kind, Some(server)) if stops_server(kind) => Disruption::Down([server].into()),
+            (_, Some(server)) => Disruption::Impaired([server].into()),
+            (_, None) => Disruption::Other,
         }
     }
 
@@ -202,20 +238,28 @@ impl StoryCheck {
             }
             _ => {}
         }
-        let id = self.begin(fault.kind, &describe(fault), self.disruption(fault));
+        let disruption = self.disruption(fault);
+        let is_on_clients = matches!(disruption, Disruption::Clients { .. });
+        let id = self.begin(fault.kind, &describe(fault), disruption);
         self.fault_ends.extend(fault.hold_ms.map(|ms| (self.now_ms + ms.max(0).unsigned_abs(), id)));
         let pauses = matches!(fault.kind, K::Pause | K::Suspend);
         if pauses {
             self.pauses.push((target.to_owned(), id));
+            if self.application.values().any(|client| client_name(*client) == target) {
+                self.record(StoryEvent::ApplicationHit { id, how: "a connected client was paused" });
+            }
+        } else if is_on_clients {
+            self.on_clients.insert(fault.id, id);
         }
-        let crashes = matches!(fault.kind, K::PowerCut | K::TornWrite | K::Kill | K::Wipe);
-        if pauses || crashes || matches!(fault.kind, K::Stop | K::Shutdown | K::Restart) {
+        if pauses || stops_server(fault.kind) {
             self.until_start.extend(names::server(target).map(|node| (node, id)));
         }
     }
 
     /// Records the end of the fault period, after which the servers outside `core` stay cut off.
     fn heal(&mut self, core: &[usize]) {
+        // What follows only checks the servers.
+        self.record(StoryEvent::ApplicationEnded);
         // The same servers are reported again when one of them is restarted as the last fault of the run.
         if self.healed.replace(core.to_vec()).is_some_and(|before| before == core) {
             self.begin(FaultKind::Kill, "restart of a server in the recovery check", Disruption::Instant);
@@ -294,10 +338,32 @@ impl Check for StoryCheck {
             }
             Obs::Replied { .. } | Obs::Ponged { .. } | Obs::Watch { .. } => self.record(StoryEvent::Heard),
             Obs::Connecting { resuming, .. } => self.record(StoryEvent::Connecting { resuming }),
+            Obs::Dialed { conn, client, node } => {
+                self.application.insert(conn, client);
+                let (client, server) = (&client_name(client), node as u32 + 1);
+                self.record(StoryEvent::ApplicationConnection { connection: conn, client, server });
+            }
+            Obs::HungUp { conn } => {
+                self.application.remove(&conn);
+                self.record(StoryEvent::Disconnected { connection: conn });
+            }
+            Obs::ReplyDropped { client, write, fault, is_last, .. } => {
+                self.reply_dropped(client, write, fault, is_last)
+            }
             _ => {}
         }
         Ok(())
     }
+}
+
+/// Returns whether a fault of this kind lasts until its server starts again.
+const fn stops_server(kind: FaultKind) -> bool {
+    use FaultKind as K;
+    matches!(kind, K::PowerCut | K::TornWrite | K::Kill | K::Wipe | K::Stop | K::Shutdown | K::Restart)
+}
+
+fn client_name(client: usize) -> String {
+    format!("c{}", client + 1)
 }
 
 /// Describes a fault by its kind and targets.

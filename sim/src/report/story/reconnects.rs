@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use super::writes::STALL_MS;
+use super::stalls::STALL_MS;
 use super::{Outage, OutageReason};
 
 /// Tracks the clients' connections and their attempts to get one.

@@ -1,13 +1,11 @@
 //! Follows the clients' writes: their results, their latency, and whether later leaders have them.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 
 use quorate_core::ids::{Epoch, Zxid};
 
+use super::stalls::{STALL_MS, Stalls};
 use super::{Interval, Outage, OutageReason, Timeline, Writes};
-
-/// How long clients must go without service, although there is a quorum, before that counts as an outage.
-pub(super) const STALL_MS: u64 = 1000;
 
 /// The length of a timeline's intervals at the start of a run. It doubles whenever there are too many.
 const FIRST_INTERVAL_MS: u64 = 25;
@@ -18,14 +16,10 @@ const MAX_INTERVALS: u64 = 256;
 pub(super) struct WriteLog {
     pub(super) totals: Writes,
     pub(super) timeline: Timeline,
-    /// When each waiting write was sent, by connection. No queue is empty.
-    waiting: BTreeMap<u64, VecDeque<u64>>,
-    /// The time since which writes have been waiting and none was answered.
-    silent_since: Option<u64>,
-    /// The stall that ended last, while no write has been answered since: its clients only lost their connections.
-    abandoned: Option<Outage>,
+    pub(super) stalls: Stalls,
     /// When a write was first refused and when one last failed, while none has succeeded since.
     refusals: Option<(u64, u64)>,
+    /// The earlier periods in which all writes were refused.
     ended: Vec<Outage>,
     /// The number of answered writes by latency in ms.
     latencies: BTreeMap<u64, u64>,
@@ -37,20 +31,9 @@ pub(super) struct WriteLog {
 }
 
 impl WriteLog {
-    pub(super) fn sent(&mut self, now: u64, connection: u64) {
-        self.waiting.entry(connection).or_default().push_back(now);
-        self.silent_since.get_or_insert(now);
-    }
-
     /// Records a reply. `zxid` is present if the write succeeded.
     pub(super) fn answered(&mut self, now: u64, connection: u64, zxid: Option<Zxid>) {
-        let Some(queue) = self.waiting.get_mut(&connection) else { return };
-        let latency = now - queue.pop_front().unwrap_or(now);
-        if queue.is_empty() {
-            self.waiting.remove(&connection);
-        }
-        self.end_silence(now);
-        self.ended.extend(self.abandoned.take());
+        let Some(latency) = self.stalls.answered(now, connection) else { return };
         *self.latencies.entry(latency).or_default() += 1;
         let interval = self.interval(now);
         interval.writes += 1;
@@ -79,27 +62,10 @@ impl WriteLog {
     }
 
     pub(super) fn disconnected(&mut self, now: u64, connection: u64) {
-        let Some(queue) = self.waiting.remove(&connection) else { return };
-        self.totals.unanswered += queue.len() as u64;
-        self.interval(now).unanswered += queue.len() as u64;
-        if self.waiting.is_empty() {
-            self.end_silence(now);
+        if let unanswered @ 1.. = self.stalls.disconnected(now, connection) {
+            self.totals.unanswered += unanswered;
+            self.interval(now).unanswered += unanswered;
         }
-    }
-
-    fn end_silence(&mut self, now: u64) {
-        if let Some(stall) = self.stall(now, true) {
-            self.ended.extend(self.abandoned.replace(stall));
-        }
-        self.silent_since = (!self.waiting.is_empty()).then_some(now);
-    }
-
-    fn stall(&self, now: u64, recovered: bool) -> Option<Outage> {
-        let since = self.silent_since.filter(|since| now - since >= STALL_MS)?;
-        // Clients that reconnect only to wait again have not been served in between.
-        let continued = self.abandoned.as_ref().filter(|stall| since < stall.until_ms() + STALL_MS);
-        let from_ms = continued.map_or(since, Outage::until_ms);
-        Some(Outage { from_ms, length_ms: now - from_ms, recovered, reason: OutageReason::WritesStalled, after: None })
     }
 
     fn refusal(&self, now: u64, recovered: bool) -> Option<Outage> {
@@ -109,8 +75,7 @@ impl WriteLog {
 
     /// Returns the periods up to `end_ms` in which writes waited and none was answered, or in which all failed.
     pub(super) fn outages(&self, end_ms: u64) -> impl Iterator<Item = Outage> {
-        let current = self.stall(end_ms, false).into_iter().chain(self.refusal(end_ms, false));
-        self.ended.iter().chain(&self.abandoned).cloned().chain(current)
+        self.ended.iter().cloned().chain(self.refusal(end_ms, false)).chain(self.stalls.outages(end_ms))
     }
 
     fn interval(&mut self, now: u64) -> &mut Interval {
@@ -154,7 +119,7 @@ impl WriteLog {
 
     pub(super) fn summary(&self) -> Writes {
         let mut totals = self.totals;
-        totals.unanswered += self.waiting.values().map(|queue| queue.len() as u64).sum::<u64>();
+        totals.unanswered += self.stalls.waiting();
         // A reply from an earlier epoch may have arrived after the newest leader was established.
         if let Some(history) = self.predecessors.get(&self.newest_epoch) {
             let missing = self.missing_from(*history);

@@ -1,4 +1,5 @@
-//! The lines of protocol 1. `server/tests/vectors/attach-1.txt` is a sample of each.
+//! The lines of the protocol. `server/tests/vectors/attach-1.txt` is a sample of each, and `attach-2.txt` has the keys
+//! that protocol 2 adds.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -37,6 +38,8 @@ pub(super) struct Start {
     pub(super) duration_us: Option<u64>,
     pub(super) session_timeout_us: Option<u64>,
     pub(super) faults: Option<bool>,
+    pub(super) kinds: Option<Vec<String>>,
+    pub(super) delay_us: Option<u64>,
     pub(super) diagram: Option<String>,
     pub(super) command: Option<String>,
 }
@@ -45,8 +48,9 @@ impl Start {
     /// Returns whether there is a key that only applies to the scenario of a seed.
     pub(super) fn has_setup(&self) -> bool {
         self.servers.or(self.clients).is_some()
-            || self.duration_us.or(self.session_timeout_us).is_some()
+            || self.duration_us.or(self.session_timeout_us).or(self.delay_us).is_some()
             || self.faults.is_some()
+            || self.kinds.is_some()
     }
 }
 
@@ -88,6 +92,14 @@ pub(super) struct Summary<'a> {
     story: String,
     failure: Option<&'a Failure>,
     violation: Option<ViolationLine<'a>>,
+    #[serde(flatten)]
+    added: Option<AddedInProtocol2<'a>>,
+}
+
+#[derive(Serialize)]
+struct AddedInProtocol2<'a> {
+    faults_met: u64,
+    notes: &'a [String],
 }
 
 #[derive(Serialize)]
@@ -97,7 +109,7 @@ struct ViolationLine<'a> {
 }
 
 impl<'a> Summary<'a> {
-    pub(super) fn of(report: &'a Report, runs: Option<u32>) -> Self {
+    pub(super) fn of(report: &'a Report, runs: Option<u32>, protocol: u64) -> Self {
         let outcome = report.outcome();
         Self {
             runs,
@@ -109,6 +121,7 @@ impl<'a> Summary<'a> {
             story: report.story().to_string(),
             failure: report.failure(),
             violation: outcome.violation.as_ref().map(|v| ViolationLine { invariant: v.invariant, text: &v.text }),
+            added: (protocol >= 2).then(|| AddedInProtocol2 { faults_met: report.faults_met(), notes: &report.notes }),
         }
     }
 }

@@ -7,7 +7,7 @@ use quorate_core::wire::client::{ReplyHeader, Request, Response};
 use quorate_core::wire::opcode::Opcode;
 
 use super::receive::decode_request;
-use super::steps::drops_keeper_reply;
+use super::steps::drop_keeper_reply;
 use super::{Client, ClientCtx, PendingRequest};
 use crate::base::keeper::{Call, FEATURE_FLAGS, announces_writes, first_error};
 use crate::base::rng::{Purpose, Stream};
@@ -125,8 +125,10 @@ impl Client {
             }
         };
         let failure = first_error(err, &results);
-        if failure == ErrorCode::Ok && drops_keeper_reply(ctx.dropped, self.number, call) {
-            return self.lose_reply(pending, xid, ctx);
+        if failure == ErrorCode::Ok
+            && let Some(dropped) = drop_keeper_reply(ctx.dropped, self.number, call)
+        {
+            return self.lose_reply(pending, xid, &dropped, ctx);
         }
         let alone = results.first().filter(|_| matches!(call, Call::Alone(_)));
         let response = alone.and_then(|result| result.as_ref().ok()).map(|body| &body.response);

@@ -14,11 +14,10 @@ use quorate_core::wire::records::op;
 
 use super::keeper::Dialect;
 use super::receive::{decode_event, decode_request, decode_response};
-use super::steps::{DroppedReplies, drops_keeper_reply, drops_reply};
+use super::steps::{DroppedReplies, drop_keeper_reply, drop_reply};
 use crate::base::keeper::{XID_64_VERSION, first_error};
 use crate::base::time::Micros;
 use crate::check::answer::error_of;
-use crate::check::fact::Origin;
 use crate::check::observe::Obs;
 use crate::model::Settings;
 use crate::world::monitor::Monitor;
@@ -146,6 +145,7 @@ impl Observer {
         if self.session().is_some() {
             monitor.observe(Obs::Detached { conn: self.name, client: self.client });
         }
+        monitor.observe(Obs::HungUp { conn: self.name });
     }
 
     /// Closes the session behind the application's back, so that it is told of the expiry when it reconnects.
@@ -310,8 +310,6 @@ impl Observer {
         let pending = self.pending.pop_front().ok_or_else(unrequested)?;
         self.last_reply = ctx.now;
         if !self.observe_reply(session, &pending, header, body, ctx)? {
-            let what = format_args!("loses the connection and the reply to xid {}", header.xid);
-            ctx.monitor.note(Origin::Client(self.client as u32), what);
             ctx.out.resets = true;
             return Ok(());
         }
@@ -345,14 +343,20 @@ impl Observer {
         if let Some(call) = &self.dialect.decode(op, body) {
             let undecodable = |e| ("C3", format!("cannot decode the response to {call:?}: {e}"));
             let results = &call.decode_reply(err, bytes).map_err(undecodable)?;
-            if first_error(err, results) == ErrorCode::Ok && drops_keeper_reply(ctx.dropped, client, call) {
+            if first_error(err, results) == ErrorCode::Ok
+                && let Some(dropped) = drop_keeper_reply(ctx.dropped, client, call)
+            {
+                dropped.report(client, xid, ctx.monitor);
                 return Ok(false);
             }
             ctx.monitor.observe(Obs::RepliedKeeper { conn, client, xid, call, zxid, err, results, asked_ms });
         } else if let Ok(request) = &request {
             let response = decode_response(request, err, bytes).map_err(|text| ("C3", text))?;
             let (body, bytes, asked_seq) = (response.as_ref(), Some(bytes), pending.seq);
-            if error_of(err, body) == ErrorCode::Ok && drops_reply(ctx.dropped, client, request) {
+            if error_of(err, body) == ErrorCode::Ok
+                && let Some(dropped) = drop_reply(ctx.dropped, client, request)
+            {
+                dropped.report(client, xid, ctx.monitor);
                 return Ok(false);
             }
             let replied =

@@ -5,10 +5,9 @@ use quorate_core::jute::Reader;
 use quorate_core::wire::client::{EventKind, ReplyHeader, Request, Response, Undecodable, WatcherEvent, xid};
 
 use super::keeper::short_xid;
-use super::steps::drops_reply;
+use super::steps::{DroppedReply, drop_reply};
 use super::{Client, ClientCtx, PendingRequest, State};
 use crate::check::answer::{Answer, error_of};
-use crate::check::fact::Origin;
 use crate::check::observe::Obs;
 
 /// Returns the opcode, the body and the decoded request of a frame without its length prefix.
@@ -127,8 +126,10 @@ impl Client {
             Err(text) => return self.report_malformed("C3", &text, ctx),
         };
         let response = response.as_ref();
-        if error_of(err, response) == ErrorCode::Ok && drops_reply(ctx.dropped, self.number, &request) {
-            return self.lose_reply(&pending, xid, ctx);
+        if error_of(err, response) == ErrorCode::Ok
+            && let Some(dropped) = drop_reply(ctx.dropped, self.number, &request)
+        {
+            return self.lose_reply(&pending, xid, &dropped, ctx);
         }
         self.answers.extend(pending.listed.map(|i| (i, Answer::of(err, response))));
         ctx.monitor.observe(Obs::Replied {
@@ -175,11 +176,16 @@ impl Client {
     }
 
     /// Closes the connection as if a reply had not arrived.
-    pub(super) fn lose_reply(&mut self, pending: &PendingRequest, xid: i32, ctx: &mut ClientCtx<'_, '_>) {
+    pub(super) fn lose_reply(
+        &mut self,
+        pending: &PendingRequest,
+        xid: i32,
+        dropped: &DroppedReply,
+        ctx: &mut ClientCtx<'_, '_>,
+    ) {
         self.replies -= 1;
         self.answers.extend(pending.listed.map(|i| (i, Answer::connection_loss())));
-        let who = Origin::Client(self.number as u32);
-        ctx.monitor.note(who, format_args!("loses the connection and the reply to xid {xid}"));
+        dropped.report(self.number, xid, ctx.monitor);
         self.disconnect(ctx);
     }
 

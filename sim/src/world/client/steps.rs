@@ -7,8 +7,10 @@ use super::{Client, ClientCtx, State};
 use crate::base::keeper::{Call, Part};
 use crate::base::time::Micros;
 use crate::check::assertion::Assertion;
-use crate::spec::request::{WriteFilter, write_of};
+use crate::check::observe::Obs;
+use crate::spec::request::{WriteFilter, describe_write, write_of, written_paths};
 use crate::spec::workload::{Kind, Op};
+use crate::world::monitor::Monitor;
 
 /// A rule that closes a client's connection instead of delivering the reply to a committed write.
 #[derive(Debug)]
@@ -23,13 +25,33 @@ pub(crate) struct DroppedReplies {
     pub(crate) hit: bool,
 }
 
-/// Returns whether a fault drops the reply to this successful request of a client.
-pub(super) fn drops_reply(rules: &mut [DroppedReplies], client: usize, request: &Request<'_>) -> bool {
-    drops(rules, client, |writes| writes.matches(request))
+/// A reply that a fault has dropped.
+pub(super) struct DroppedReply {
+    fault: u32,
+    is_last: bool,
+    write: String,
 }
 
-/// Like [`drops_reply`]. The writes of Keeper's dialect count as creates and deletes.
-pub(super) fn drops_keeper_reply(rules: &mut [DroppedReplies], client: usize, call: &Call<'_>) -> bool {
+impl DroppedReply {
+    pub(super) fn report(&self, client: usize, xid: i32, monitor: &mut Monitor<'_>) {
+        monitor.observe(Obs::ReplyDropped {
+            client,
+            xid,
+            write: &self.write,
+            fault: self.fault,
+            is_last: self.is_last,
+        });
+    }
+}
+
+/// Lets a fault drop the reply to this successful request of a client.
+pub(super) fn drop_reply(rules: &mut [DroppedReplies], client: usize, request: &Request<'_>) -> Option<DroppedReply> {
+    let (kind, _) = write_of(request).filter(|_| !rules.is_empty())?;
+    drop_write(rules, client, kind, &written_paths(request))
+}
+
+/// Like [`drop_reply`]. The writes of Keeper's dialect count as creates and deletes.
+pub(super) fn drop_keeper_reply(rules: &mut [DroppedReplies], client: usize, call: &Call<'_>) -> Option<DroppedReply> {
     let writes = call.parts().iter().filter_map(|part| match part {
         Part::ZooKeeper(request) => write_of(request),
         Part::CreateIfNotExists(_) => Some(("create", part.extension_path())),
@@ -38,16 +60,17 @@ pub(super) fn drops_keeper_reply(rules: &mut [DroppedReplies], client: usize, ca
     });
     let (names, paths): (Vec<&str>, Vec<&str>) = writes.filter_map(|(name, path)| Some((name, path?))).unzip();
     let name = if matches!(call, Call::Multi(_)) { Some(&"multi") } else { names.first() };
-    name.is_some_and(|name| drops(rules, client, |writes| writes.selects(name, &paths)))
+    drop_write(rules, client, name?, &paths)
 }
 
-fn drops(rules: &mut [DroppedReplies], client: usize, is_selected: impl Fn(&WriteFilter) -> bool) -> bool {
-    let matches =
-        |rule: &&mut DroppedReplies| rule.left > 0 && rule.clients.contains(&client) && is_selected(&rule.writes);
-    let Some(rule) = rules.iter_mut().find(matches) else { return false };
+fn drop_write(rules: &mut [DroppedReplies], client: usize, kind: &str, paths: &[&str]) -> Option<DroppedReply> {
+    let matches = |rule: &&mut DroppedReplies| {
+        rule.left > 0 && rule.clients.contains(&client) && rule.writes.selects(kind, paths)
+    };
+    let rule = rules.iter_mut().find(matches)?;
     rule.left -= 1;
     rule.hit = true;
-    true
+    Some(DroppedReply { fault: rule.id, is_last: rule.left == 0, write: describe_write(kind, paths) })
 }
 
 impl Client {

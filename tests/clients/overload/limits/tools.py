@@ -61,6 +61,14 @@ def shell_line(lab: Lab, size: int) -> bool:
     return result.accepted(1, "too large for a line: the limit is 64 MiB")
 
 
+@case("a line of `quorate sim attach`", "64 MiB", ci=False)
+def attach_line(lab: Lab, size: int) -> bool:
+    """A greeting, followed by blanks."""
+    hello = b'{"do":"hello","protocol":2}'
+    result = lab.run("sim", "attach", stdin=itertools.chain([hello], repeated(b" ", size - len(hello)), [b"\n"]))
+    return result.accepted(2, "too large for a line: the limit is 64 MiB")
+
+
 @case("the shell's history file", "16 MiB")
 def history_file(lab: Lab, size: int) -> bool:
     """A shell on a terminal trims the history that it has read."""
