@@ -50,9 +50,9 @@ impl Destination {
     pub(in crate::backup) fn confirm(&mut self, cx: Context<'_>) -> Result<(), Error> {
         let tree = if let Some(Replayed::To(_, tree)) = self.replayed.take() { tree.map(|tree| *tree) } else { None };
         let mut findings = self.replay_task(cx).run(self.recorder.catalog(), cx.store, tree)?;
-        let why = match (findings.damaged.pop(), findings.replayed) {
-            (Some((_, why)), _) | (None, Some(Replayed::Refused { why, .. })) => why,
-            (None, _) => return Ok(()),
+        let found = (findings.damaged.pop(), findings.replayed);
+        let ((Some((_, why)), _) | (None, Some(Replayed::Refused { why, .. }))) = found else {
+            return Ok(());
         };
         let advice = if cx.settings.follow { "; run the command again" } else { "" };
         Err(Error::new(ErrorKind::Damaged, format!("the newest point cannot be restored: {why}{advice}")))

@@ -107,7 +107,7 @@ fn protects(name: &str, value: Option<&str>, s: &Settings) -> bool {
                 |path: &str| !crate::is_absent(Path::new(path.trim_start_matches('=').trim_start_matches("file:")));
             s.logins.users.is_none() && value.is_none_or(exists)
         }
-        "skipACL" => s.peer.features.auth.skip_acl && !value.is_some_and(|value| value == "yes"),
+        "skipACL" => s.peer.features.auth.skip_acl && value != Some("yes"),
         "DigestAuthenticationProvider.enabled"
         | "admin.enableServer"
         | "admin.snapshot.enabled"
