@@ -1,7 +1,7 @@
 //! Decides which faults have met the application under test, in the simulator and in `quorate dev`.
 //!
 //! A fault on servers meets it if it uses a server that the fault takes, or any server while the fault takes the leader
-//! or its quorum. Whoever carries out a fault on clients reports when that has hit.
+//! or its quorum. The world or the proxy, which carries out the faults on clients, reports when one has hit.
 
 use std::collections::BTreeMap;
 
