@@ -61,7 +61,7 @@ impl Variables {
         let text = std::path::absolute(directory.join(".")).unwrap_or_default().display().to_string();
         let own = Fragment { origin: Rc::new(Origin::Variable("ZOOCFGDIR")), text: text.into(), is_certain: true };
         self.values.insert("ZOOCFGDIR".to_owned(), vec![own]);
-        // `/etc/environment` is the machine's own file, and a directory of that name is no script.
+        // `/etc/environment` belongs to the operating system, and a directory of that name is not a script.
         let is_other =
             |path: &Path| path.ends_with(FILES[0]) && (path == Path::new("/etc/environment") || path.is_dir());
         for path in FILES.map(|name| directory.join(name)).iter().filter(|path| !is_other(path)) {

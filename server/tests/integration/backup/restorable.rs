@@ -16,7 +16,7 @@ use super::{assert_fails, back_up, command, has, offline, set, spawn, standalone
 use crate::http::process::{Client, Server, fetch, get};
 use crate::support::{TempDir, assert_exit, output_text, quorate, wait_until};
 
-const NOBODY: u32 = 65534;
+const UNPRIVILEGED_UID: u32 = 65534;
 
 /// Stops a server after it has taken a snapshot.
 fn stop_with_snapshot(mut server: Server) {
@@ -118,7 +118,7 @@ fn root_leaves_its_files_to_the_owner_of_the_directory() {
     let (manifest, mut client) = (dir.join("backup/manifest"), Client::connect(server.client));
     for name in ["backup", "restored"] {
         fs::create_dir(dir.join(name)).unwrap();
-        chown(dir.join(name), is_root.then_some(NOBODY), None).unwrap();
+        chown(dir.join(name), is_root.then_some(UNPRIVILEGED_UID), None).unwrap();
     }
     for name in ["/app", "/later"] {
         client.create(name, b"", 0);

@@ -1,7 +1,7 @@
 //! Finds the periods in which writes wait and none is answered, although there may be a quorum.
 //!
-//! One client's trouble is no outage. So a write shows a stall only if it fares like the others: not if its server is
-//! cut off while other clients are served, and not if it goes on waiting after later writes have been answered.
+//! A problem of a single client is not an outage. A waiting write therefore does not count if its server is cut off
+//! while other clients are served, or if it keeps waiting after later writes have been answered.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
