@@ -23,6 +23,7 @@ pub mod check;
 mod compat;
 #[doc(hidden)]
 pub mod disk;
+mod judge;
 #[doc(hidden)]
 pub mod model;
 #[doc(hidden)]
@@ -55,10 +56,10 @@ use quorate_core::peer::Peer;
 pub use base::keeper;
 pub use check::observe::{Check, Obs, Observation, Outcome, Verdict, Violation};
 pub use check::{Checks, observe};
+pub use judge::{run, run_counted};
 pub use report::{HEADER, Picture};
 pub use simulation::Simulation;
 pub use spec::{RunSpec, generate};
-pub use world::{run, run_counted};
 
 // `quorate sim` and the tests use these. They are not supported, but their released paths must stay.
 #[doc(hidden)]
@@ -66,11 +67,11 @@ pub use crate::{
     base::rng,
     check::{answer, coverage, trigger},
     compat::root::*,
+    judge::protocol::{ProtocolRule, protocol_rules},
     scenario::{freeze, json_position},
     search::{corpus, exhaust, shrink},
     spec::{catalogue, effect, initial, workload},
     world::conversation,
-    world::protocol::{ProtocolRule, protocol_rules},
 };
 
 /// The type of the callback in [`Options::between`].

@@ -43,6 +43,7 @@ use crate::Options;
 use crate::base::time::Micros;
 use crate::check::Checks;
 use crate::check::observe::Check;
+use crate::judge::{Panel, has_recovered};
 use crate::report::story::{StoryCheck, duration_text};
 use crate::scenario::{Scenario, freeze::freeze_faults, quiet_run, read_fault};
 use crate::spec::{Generate, RunSpec};
@@ -271,7 +272,8 @@ fn run(scenario: &Scenario, options: Options<'_>, application: Application<'_>) 
     let trace = options.trace.map(|trace| trace as &mut dyn FnMut(&str));
     let between = options.between.map(|between| between as crate::StepCallback<'_>);
     let Options { record, reach, tail, messages, picture, .. } = options;
-    let world = World::new(&running, check, Options { trace, record, reach, tail, messages, picture, between });
+    let judges = Box::new(Panel::new(&running));
+    let world = World::new(&running, check, judges, Options { trace, record, reach, tail, messages, picture, between });
     let mut sim = Simulation { world, own_faults: Vec::new(), is_out_of_time: false };
     sim.world.prepare_for_application();
     sim.world.advance(START_US, |_| false);
@@ -280,10 +282,10 @@ fn run(scenario: &Scenario, options: Options<'_>, application: Application<'_>) 
     let failure = sim.blame(result.unwrap_or_else(|panic| Err(Failure::new("panic", panic_text(&*panic)))));
     if let Some(failure) = &failure {
         let first_line = failure.text.lines().next().unwrap_or_default();
-        sim.world.monitor.note(crate::report::Origin::World, format_args!("the application fails: {first_line}"));
+        sim.world.journal.note(crate::report::Origin::World, format_args!("the application fails: {first_line}"));
     }
     let Simulation { world, own_faults, .. } = sim;
-    let (outcome, triggers) = world.conclude();
+    let (outcome, triggers) = world.conclude(has_recovered);
     if spec.faults.swarm || !spec.faults.generate.is_empty() {
         freeze_faults(&mut spec, &outcome);
         spec.faults.explicit.retain(|fault| !own_faults.contains(&fault.id));

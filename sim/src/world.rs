@@ -4,48 +4,34 @@
 pub(crate) mod application;
 mod auth;
 mod cases;
-mod claims;
-mod client;
+pub(crate) mod client;
 mod clients;
-mod commands;
 pub mod conversation;
-mod disaster;
 mod disks;
-mod expiry;
 mod external_conns;
-mod failover;
-mod fairness;
 mod faults;
-mod healing;
-mod join;
-mod leftovers;
+pub(crate) mod healing;
+pub(crate) mod hook;
+mod journal;
 mod lifecycle;
 mod links;
 pub(crate) mod machines;
 mod member_files;
 mod mixed;
-mod monitor;
-mod monitoring;
-mod network;
-mod node;
-mod operator;
-mod procedures;
+pub(crate) mod network;
+pub(crate) mod node;
+pub(crate) mod operators;
 pub(crate) mod process;
-pub(crate) mod protocol;
 mod queue;
-mod recovery;
-mod reports;
-mod scaling;
-mod service;
-mod timeouts;
 
 use crate::spec::setup;
-use std::collections::{BTreeMap, BTreeSet};
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use quorate_core::config::{Configuration, PeerConfig};
-use quorate_core::event::{Action, Dir, Event, FileName, Health, Input, Payload, Port, Role};
+use quorate_core::event::{Action, Dir, Event, FileName, Input, Payload, Port, Role};
 use quorate_core::ids::{Epoch, SessionId, Zxid};
 use quorate_core::knob::Knob;
 use quorate_core::sasl::CredentialStore;
@@ -55,23 +41,23 @@ use crate::base::time::Micros;
 use crate::base::time::NEVER;
 use crate::check::answer::Znode;
 use crate::check::coverage::Recorder;
-use crate::check::durability;
-use crate::check::erasure::Erasure;
 use crate::check::fact::Kind;
 use crate::check::fact::Origin;
 use crate::check::observe::{Check, Down, Obs, Outcome, Verdict, Violation};
-use crate::check::trigger::{Exception, Exceptions, TriggerKind, Triggers};
+use crate::check::trigger::{TriggerKind, Triggers};
 use crate::report::{Reporter, Wire};
 use crate::spec::effect::Effect;
+use crate::spec::quorum::Quorum;
 use crate::spec::{At, ExplicitOp, RunSettings, RunSpec, When};
 use crate::world::client::Client;
 use crate::world::faults::FaultState;
 use crate::world::healing::Progress;
-use crate::world::monitor::Monitor;
+use crate::world::hook::{Judges, Moment};
+use crate::world::journal::Journal;
 use crate::world::network::{ConnId, End, Network, Sent};
 use crate::world::node::Node;
+use crate::world::operators::Operators;
 use crate::world::process::Process;
-use crate::world::protocol::{Protocol, Step};
 use crate::world::queue::{Queue, SimEvent};
 pub(crate) use external_conns::ExternalConn;
 
@@ -106,11 +92,11 @@ pub(crate) struct Leadership {
     /// The number of leaders that were established.
     pub(crate) count: u64,
     /// The maximum number of transactions per epoch.
-    epoch_len: u32,
+    pub(crate) epoch_len: u32,
     /// The last time that a new election may have been needed without a fault: the leader exhausted the zxid counter,
     /// a knob made it step down, or the configuration changed.
     pub(crate) disrupted_at: Micros,
-    /// The version of the active configuration.
+    /// The version of the newest active configuration, or -1 until one was reported.
     members: i64,
     /// The last time that a leader was established. All session timeouts restart then.
     pub(crate) established_at: Micros,
@@ -125,6 +111,8 @@ pub(crate) struct Relaxations {
     pub(crate) outside_fault_model: bool,
     /// Whether traffic between servers was corrupted.
     pub(crate) bytes_corrupted: bool,
+    /// Whether a server's clock has stood still or run at another rate.
+    pub(crate) has_bad_clock: bool,
     /// Whether the healed quorum needed extra recovery; see [`Outcome::widened`].
     pub(crate) extra_recovery: bool,
 }
@@ -139,7 +127,7 @@ pub(crate) struct World<'a> {
     pub(crate) nodes: Vec<Node>,
     pub(crate) net: Network,
     pub(crate) clients: Vec<Client>,
-    pub(crate) monitor: Monitor<'a>,
+    pub(crate) journal: Journal<'a>,
     pub(crate) faults: FaultState,
     pub(crate) progress: Progress,
     /// The servers that clients may connect to.
@@ -147,28 +135,16 @@ pub(crate) struct World<'a> {
     pub(crate) work: WorkloadState,
     pub(crate) counters: Counters,
     pub(crate) leadership: Leadership,
-    operator: operator::Operator,
-    scaling: Option<scaling::Scaling>,
-    orchestrator: Option<join::Orchestrator>,
-    site: Option<Box<procedures::Site>>,
-    disaster: disaster::Disaster,
-    mixed: mixed::Mixed,
-    monitoring: monitoring::Monitoring,
-    erasure: Erasure,
-    failover: failover::Failover,
-    fairness: fairness::Fairness,
-    service: service::Service,
-    commands: commands::Commands,
-    next_claims_review: Micros,
-    /// The protocol monitor. It is taken out while it looks at the world.
-    protocol: Option<Box<Protocol>>,
-    /// The knobs that servers have used.
+    /// The quorum rule of the newest active configuration.
+    pub(crate) voters: Quorum,
+    pub(crate) operators: Operators,
+    pub(crate) mixed: mixed::Mixed,
+    /// The judges change their own state while they read the world.
+    judges: RefCell<Box<dyn Judges>>,
+    /// The knobs that servers have used, and the cases that operators have reached.
     triggers: Triggers,
-    /// The exceptions that the world's own checks have made.
-    exceptions: Exceptions,
-    /// The sessions that a leader has declared expired.
-    expired: BTreeSet<SessionId>,
-    expiries: expiry::Expiries,
+    /// When a leader first declared each session expired.
+    pub(crate) expired: BTreeMap<SessionId, Micros>,
     /// The server whose code is running, so that a panic can be attributed to it.
     running: Option<usize>,
     between: Option<crate::StepCallback<'a>>,
@@ -187,20 +163,6 @@ pub(crate) struct World<'a> {
     znodes: Option<BTreeMap<String, Znode>>,
 }
 
-/// Runs the simulation described by `spec`, and passes every observation to `check`.
-pub fn run<'a>(spec: &'a RunSpec, check: &'a mut dyn Check, options: Options<'a>) -> Outcome {
-    run_counted(spec, check, options).0
-}
-
-/// Like [`run`], but also returns how often the run triggered each rule, knob, exception and case.
-pub fn run_counted<'a>(spec: &'a RunSpec, check: &'a mut dyn Check, options: Options<'a>) -> (Outcome, Triggers) {
-    let mut world = World::new(spec, check, options);
-    world.prepare();
-    world.catch_panic(World::run);
-    let triggers = world.take_triggers();
-    (world.outcome(), triggers)
-}
-
 /// Returns the message of a panic.
 pub(crate) fn panic_text(panic: &(dyn std::any::Any + Send)) -> &str {
     let formatted = panic.downcast_ref::<String>().map(String::as_str);
@@ -208,7 +170,12 @@ pub(crate) fn panic_text(panic: &(dyn std::any::Any + Send)) -> &str {
 }
 
 impl<'a> World<'a> {
-    pub(crate) fn new(spec: &'a RunSpec, check: &'a mut dyn Check, options: Options<'a>) -> Self {
+    pub(crate) fn new(
+        spec: &'a RunSpec,
+        check: &'a mut dyn Check,
+        judges: Box<dyn Judges>,
+        options: Options<'a>,
+    ) -> Self {
         let hosts = spec.servers() + spec.topology.clients as usize;
         let names = |text: &str| crate::base::names::hosts(text, spec.servers(), hosts);
         let Options { trace, messages, tail, picture, between, .. } = options;
@@ -223,7 +190,7 @@ impl<'a> World<'a> {
             nodes: (0..spec.servers()).map(|n| Node::new(spec, &settings, n)).collect(),
             net: Network::new(&spec.network, spec.seed, &names, wire).sized(&spec.limits),
             clients: (0..spec.topology.clients as usize).map(|n| Client::new(spec, &settings, n)).collect(),
-            monitor: Monitor::new(check, reporter, spec),
+            journal: Journal::new(check, reporter, spec),
             faults: FaultState::new(spec),
             progress: Progress::default(),
             attachable: (0..spec.servers().min(spec.topology.attachable as usize)).collect(),
@@ -235,29 +202,17 @@ impl<'a> World<'a> {
                 recorded: options.record.then(Vec::new),
             },
             counters: Counters::default(),
-            operator: operator::Operator::new(spec),
-            scaling: scaling::Scaling::new(spec, &settings),
-            orchestrator: join::Orchestrator::new(spec, &settings),
-            site: procedures::Site::new(spec, &settings),
-            disaster: disaster::Disaster::default(),
+            voters: Quorum::of(&spec.topology),
+            operators: Operators::new(spec, &settings),
             mixed: mixed::Mixed::new(spec),
-            monitoring: monitoring::Monitoring::new(spec),
-            erasure: Erasure::default(),
-            failover: failover::Failover::new(spec.servers()),
-            fairness: fairness::Fairness::new(spec, &settings),
-            service: service::Service::new(spec, &settings),
-            commands: commands::Commands::default(),
-            next_claims_review: NEVER,
-            protocol: Protocol::new(spec, &settings),
+            judges: RefCell::new(judges),
             triggers: Triggers::default(),
-            exceptions: Exceptions::default(),
-            expired: BTreeSet::new(),
-            expiries: expiry::Expiries::default(),
+            expired: BTreeMap::new(),
             leadership: Leadership {
                 count: 0,
                 epoch_len: setup::epoch_len(spec),
                 disrupted_at: 0,
-                members: 0,
+                members: -1,
                 established_at: 0,
                 transfer_at: None,
             },
@@ -275,11 +230,16 @@ impl<'a> World<'a> {
             znodes: None,
             settings,
         };
-        if world.verifies_claims() {
-            world.next_claims_review = 0;
-        }
-        world.monitor.coverage = options.reach.then(|| Recorder::new(spec.servers()));
+        world.journal.coverage = options.reach.then(|| Recorder::new(spec.servers()));
         world
+    }
+
+    /// Runs the simulation to its end. Also returns how often it triggered each rule, knob, exception and case.
+    pub(crate) fn run(mut self) -> (Outcome, Triggers) {
+        self.prepare();
+        self.catch_panic(Self::execute_all);
+        let triggers = self.take_triggers();
+        (self.outcome(), triggers)
     }
 
     /// Installs the initial disks and schedules the start of every server.
@@ -318,14 +278,14 @@ impl<'a> World<'a> {
     /// Calls `act`, and turns a panic in it into a violation.
     fn catch_panic(&mut self, act: impl FnOnce(&mut Self)) {
         if let Err(panic) = catch_unwind(AssertUnwindSafe(|| act(self))) {
-            let (at_ms, node, text) = (self.monitor.ms(), self.running, panic_text(&*panic).to_owned());
-            self.monitor.violated(Violation { invariant: "panic", at_ms, node, text, earlier: None });
+            let (at_ms, node, text) = (self.journal.ms(), self.running, panic_text(&*panic).to_owned());
+            self.journal.violated(Violation { invariant: "panic", at_ms, node, text, earlier: None });
         }
     }
 
-    fn run(&mut self) {
+    fn execute_all(&mut self) {
         let end = self.ticks(self.spec.timing.max_ticks);
-        while self.over.is_none() && self.monitor.violation.is_none() {
+        while self.over.is_none() && self.journal.violation.is_none() {
             let Some((at, plan)) = self.queue.pop() else { break };
             if at > end {
                 self.out_of_time();
@@ -337,7 +297,7 @@ impl<'a> World<'a> {
 
     /// Passes the message events since the last call to the reporter.
     pub(crate) fn report_messages(&mut self) {
-        if let (Some(wire), Some(reporter)) = (&mut self.net.messages, &mut self.monitor.reporter)
+        if let (Some(wire), Some(reporter)) = (&mut self.net.messages, &mut self.journal.reporter)
             && wire.has_news()
         {
             wire.take().iter().for_each(|fact| reporter.fact(fact));
@@ -347,16 +307,11 @@ impl<'a> World<'a> {
     /// Advances the virtual time to `at` and executes one event.
     pub(crate) fn at(&mut self, at: Micros, plan: SimEvent) {
         self.now = at;
-        self.monitor.now = at;
+        self.journal.now = at;
         if let Some(wire) = &mut self.net.messages {
             wire.now = at;
         }
-        if at >= self.service.next_review {
-            self.review_service();
-        }
-        if at >= self.next_claims_review {
-            self.review_claims();
-        }
+        self.show(&Moment::Time);
         self.execute(plan);
         self.inject_at_requests();
         self.report_messages();
@@ -364,8 +319,8 @@ impl<'a> World<'a> {
 
     /// Injects the steps whose request was sent in the current event, and so has not reached a server yet.
     fn inject_at_requests(&mut self) {
-        for (i, sender) in std::mem::take(&mut self.monitor.requests.due) {
-            self.monitor.requests.sender = sender;
+        for (i, sender) in std::mem::take(&mut self.journal.requests.due) {
+            self.journal.requests.sender = sender;
             self.execute(SimEvent::Inject(i as u32));
         }
     }
@@ -394,28 +349,26 @@ impl<'a> World<'a> {
             SimEvent::Lost(i) => self.notify_lost(i),
             SimEvent::Gone(conn) => self.hang_up(conn, 0, true),
             SimEvent::Operation(i) => self.operation(i as usize),
-            SimEvent::Scale if self.orchestrator.is_some() => self.orchestrate(),
-            SimEvent::Scale if self.site.is_some() => self.operate(),
+            SimEvent::Scale if self.operators.orchestrator.is_some() => self.orchestrate(),
+            SimEvent::Scale if self.operators.site.is_some() => self.operate(),
             SimEvent::Scale => self.continue_scaling(),
             SimEvent::Poll => self.poll_server(),
             SimEvent::ForceMembers => self.force_members(),
             SimEvent::Heal => self.heal(),
-            SimEvent::CheckLiveness if self.site.is_some() => self.review_site(),
-            SimEvent::CheckLiveness => self.check_liveness(),
+            SimEvent::CheckLiveness => self.follow_recovery(),
         }
     }
 
     fn take_triggers(&mut self) -> Triggers {
         let mut triggers = std::mem::take(&mut self.triggers);
-        triggers.merge(self.monitor.cases.finish());
-        self.protocol.iter().for_each(|protocol| protocol.count(&mut triggers));
-        self.exceptions.count(&mut triggers);
-        self.monitor.check().count_exceptions(&mut triggers);
+        triggers.merge(self.journal.cases.finish());
+        self.judges.borrow().count(&mut triggers);
+        self.journal.check().count_exceptions(&mut triggers);
         triggers
     }
 
     fn outcome(mut self) -> Outcome {
-        let violation = self.monitor.violation.take();
+        let violation = self.journal.violation.take();
         let verdict = match (&violation, self.over) {
             (_, Some(verdict)) => verdict,
             (Some(_), None) => Verdict::Violation,
@@ -426,7 +379,7 @@ impl<'a> World<'a> {
         }
         self.report_messages();
         (0..self.nodes.len()).for_each(|n| self.report_unfinished_disk_ops(n));
-        if let Some(reporter) = &mut self.monitor.reporter {
+        if let Some(reporter) = &mut self.journal.reporter {
             reporter.mark_effective(self.faults.all_effective());
         }
         let results = self.take_results();
@@ -434,7 +387,7 @@ impl<'a> World<'a> {
             results,
             seed: self.spec.seed,
             verdict,
-            digest: self.monitor.digest.value(),
+            digest: self.journal.digest.value(),
             commits: self.counters.commits,
             leader_changes: self.leadership.count.saturating_sub(1),
             faults_effective: self.faults.count(),
@@ -453,8 +406,8 @@ impl<'a> World<'a> {
             struck: self.faults.injected_at,
             unfinished: (self.faults.over && self.work.left > 0) || self.spec.workload.unfinished,
             ops: self.work.recorded.unwrap_or_default(),
-            reached: self.monitor.coverage.take().map(|r| r.reached),
-            tail: self.monitor.take_tail(),
+            reached: self.journal.coverage.take().map(|r| r.reached),
+            tail: self.journal.take_tail(),
         }
     }
 
@@ -467,7 +420,7 @@ impl<'a> World<'a> {
     /// Passes one input of a batch to a server, as the real event loop does with all ready inputs. The resulting
     /// actions are executed, except for log writes, which the server buffers until the batch ends.
     pub(crate) fn push_input(&mut self, n: usize, input: Input<'_>) {
-        self.check_protocol(n, &Step::Input(&input));
+        self.show(&Moment::Input(n, &input));
         let node = &mut self.nodes[n];
         let Some(process) = &mut node.process else { return };
         let now = node.clock.now(self.now);
@@ -478,7 +431,7 @@ impl<'a> World<'a> {
         process.gather(now, input, &mut node.out);
         self.running = None;
         self.execute_actions(n);
-        self.check_hold(n);
+        self.show(&Moment::InputHandled(n));
     }
 
     /// Ends a batch of inputs and flushes the buffered log writes. Sent bytes drain if the window has space, and the
@@ -503,9 +456,7 @@ impl<'a> World<'a> {
         process.flush(node.clock.now(self.now), &mut node.out);
         self.running = None;
         self.execute_actions(n);
-        self.check_end_of_turn(n);
-        self.check_protocol(n, &Step::TurnEnded);
-        self.self_check(n);
+        self.show(&Moment::TurnEnded(n));
     }
 
     fn execute_actions(&mut self, n: usize) {
@@ -531,7 +482,7 @@ impl<'a> World<'a> {
                 }
                 _ => Sent::bytes(&[]),
             };
-            self.check_protocol(n, &Step::Action(action, sent.bytes));
+            self.show(&Moment::Action(n, action, sent.bytes));
             self.act(n, action, &sent);
             if self.nodes[n].incarnation != incarnation || effect.is_some_and(|e| self.effect(n, e, When::After)) {
                 break;
@@ -550,8 +501,8 @@ impl<'a> World<'a> {
     fn show_tree(&mut self, n: usize) {
         let Some((at, replaced)) = self.nodes[n].moved.take() else { return };
         if let Some(peer) = self.nodes[n].server() {
-            self.monitor.observe(Obs::Tree { node: n, tree: peer.tree(), at, replaced });
-            self.monitor.inspect(n, peer, &self.nodes[n].disk);
+            self.journal.observe(Obs::Tree { node: n, tree: peer.tree(), at, replaced });
+            self.journal.inspect(n, peer, &self.nodes[n].disk);
         }
     }
 
@@ -561,7 +512,7 @@ impl<'a> World<'a> {
         let disk = &self.nodes[n].disk;
         let name = disk.names(Dir::Data).find(|name| crate::disk::formats::snapshot_zxid(name) == Some(zxid));
         if let Some(file) = name.and_then(|name| disk.bytes(&FileName::new(Dir::Data, name))) {
-            self.monitor.observe(Obs::Snapshot { node: n, zxid, file });
+            self.journal.observe(Obs::Snapshot { node: n, zxid, file });
         }
     }
 
@@ -606,8 +557,7 @@ impl<'a> World<'a> {
         }
         let due = node.process.as_ref().and_then(Process::next_deadline);
         if due.is_some_and(|ms| ms <= node.clock.now(self.now).mono_ms) {
-            self.monitor.digest.number(self.now ^ ((n as u64) << 48));
-            self.count_timer(n);
+            self.journal.digest.number(self.now ^ ((n as u64) << 48));
             self.step(n, Input::Tick);
         } else {
             self.schedule_wake(n);
@@ -615,7 +565,7 @@ impl<'a> World<'a> {
     }
 
     fn act(&mut self, n: usize, action: &Action, sent: &Sent<'_>) {
-        let digest = &mut self.monitor.digest;
+        let digest = &mut self.journal.digest;
         digest.number(self.now ^ ((n as u64) << 48));
         match action {
             Action::Listen(port) => self.nodes[n].listen(*port, true),
@@ -631,19 +581,18 @@ impl<'a> World<'a> {
                     Some(b) if b.len() > LARGE_BUFFER_BYTES => digest.number(self.nodes[n].hash_of(b)),
                     _ => digest.bytes(sent.bytes),
                 }
-                self.check_replies(n, *link, sent.bytes);
-                self.check_frame(n, *link);
+                if self.nodes[n].port_of(*link) == Some(Port::Client) {
+                    self.show(&Moment::Frames(n, *link, sent.bytes));
+                }
                 self.send(n, *link, sent);
             }
             Action::Close { link, why } => {
                 digest.number(link.0 ^ 1);
-                if let Some(reporter) = &mut self.monitor.reporter {
+                if let Some(reporter) = &mut self.journal.reporter {
                     let who = Origin::Server(n as u32);
                     reporter.note(self.now, who, Kind::Closed, [0; 4], format_args!("closes a connection: {why}"));
                 }
-                self.check_close(n, *link, why);
-                self.check_disconnect(n, *link, why);
-                self.check_fallback(n, *link, why);
+                self.show(&Moment::Close(n, *link, why));
                 self.close(n, *link);
             }
             Action::FourLetter { link, .. } => self.close(n, *link),
@@ -660,8 +609,6 @@ impl<'a> World<'a> {
     }
 
     fn event(&mut self, n: usize, event: &Event) {
-        self.expiries.observe(event, self.now);
-        self.monitoring.proposals[n] += u64::from(matches!(event, Event::Proposed { .. }));
         match event {
             Event::KnobUsed(knob) => {
                 self.triggers.add(TriggerKind::Knob, knob.name(), 1);
@@ -671,8 +618,8 @@ impl<'a> World<'a> {
             }
             Event::Decided(_) => self.counters.commits += 1,
             Event::SessionExpired { session, .. } => {
-                self.expired.insert(*session);
-                self.check_expiry(n, *session);
+                self.expired.entry(*session).or_insert(self.now);
+                self.show(&Moment::Expiry(n, *session));
             }
             Event::Elected { .. } => self.nodes[n].elected_at = self.now,
             Event::Proposed { zxid, .. } if zxid.counter() == self.leadership.epoch_len => {
@@ -698,60 +645,29 @@ impl<'a> World<'a> {
             Event::MembersInForce { version, text } => {
                 if *version > self.leadership.members {
                     self.leadership.members = *version;
-                    self.leadership.disrupted_at = self.now;
+                    self.voters = Quorum::of_members(&String::from_utf8_lossy(text));
+                    if *version > 0 {
+                        self.leadership.disrupted_at = self.now;
+                    }
                 }
                 self.write_members(n, text);
             }
             _ => {}
         }
-        self.operator.observe(event);
+        self.operators.rescuer.observe(event);
         self.mixed.observe(n, event);
         if self.spec.topology.next_files {
             self.write_proposed(n, event);
         }
-        self.monitor.observe(Obs::Server { node: n, event });
+        self.journal.observe(Obs::Server { node: n, event });
         self.observe_join(n, event);
-        self.site.iter_mut().for_each(|site| site.observe(n, event));
-        self.check_timeouts(n, event);
-        if self.spec.limits.failover_hold_ms > 0 {
-            self.observe_failover(n, event);
-        }
-        if self.service.is_checked() {
-            self.observe_service(n, event);
-            self.observe_commands(n, event);
-        }
-        if self.next_claims_review != NEVER {
-            self.check_claims(n, event);
-        }
-        let node = &mut self.nodes[n];
-        if let Some(lacks) = node.durability.check_event(event, &node.disk) {
-            self.monitor.observe(Obs::Unkept { node: n, invariant: "Z13", event, lacks: &lacks });
-        }
-        let disk = &self.nodes[n].disk;
-        // An observer without a log has no copy to lose, and changed bytes can forge a leader's proof.
-        let has_no_log = self.spec.topology.forgetful_observers && !self.spec.is_voter(n);
-        if let Some(erased) = self.erasure.observe(n, event, disk)
-            && !self.exceptions.allow(Exception::ObserverWithoutLog, has_no_log)
-            && !self.exceptions.allow(Exception::CorruptVotes, self.relaxations.bytes_corrupted)
-        {
-            self.monitor.observe(Obs::Unkept { node: n, invariant: "U7", event, lacks: &erased });
-        }
-        if matches!(event, Event::Recovered { health: Health::Intact, .. }) && disk.is_intact() {
-            if let Some(hole) = durability::find_gap(disk) {
-                self.monitor.observe(Obs::Unkept { node: n, invariant: "Z14", event, lacks: &hole });
-            }
-            self.monitor.observe(Obs::Mended { node: n });
-        }
-    }
-
-    /// Reports that server `node` did something for which the run gives no cause.
-    fn unjustified(&mut self, node: usize, invariant: &'static str, happened: &str, rule: &str) {
-        self.monitor.observe(Obs::Unjustified { node, invariant, happened, rule });
+        self.operators.site.iter_mut().for_each(|site| site.observe(n, event));
+        self.show(&Moment::Event(n, event));
     }
 
     /// Ends the run with this verdict and violation.
-    pub(crate) fn fail(&mut self, verdict: Verdict, violation: Violation) {
-        self.monitor.violated(violation);
+    fn fail(&mut self, verdict: Verdict, violation: Violation) {
+        self.journal.violated(violation);
         self.over = Some(verdict);
     }
 }

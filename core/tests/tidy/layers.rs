@@ -56,7 +56,7 @@ const MODULES: &[(&str, Layers)] = &[
             "standby",
         ],
     ),
-    ("sim", &["base", "disk model", "spec", "check", "report search", "world", "scenario", "simulation"]),
+    ("sim", &["base", "disk model", "spec", "check", "report search", "world", "judge", "scenario", "simulation"]),
     (
         "sim",
         &[
@@ -73,9 +73,10 @@ const MODULES: &[(&str, Layers)] = &[
             "world/network",
             "world/node",
             "world/cases",
-            "world/monitor",
+            "world/journal",
             "scenario/freeze search/exhaust world/client world/queue",
             "world",
+            "judge",
             "scenario",
             "simulation world/conversation world/machines",
         ],

@@ -14,18 +14,9 @@
 //! | `watch` | C4 C5 | change, watch event, reply |
 //! | `session` | C6 | expiry, a proposed closeSession |
 //! | `outside` | U2 U6, replacing all others; no quorum counts an id twice | every event after a fault beyond the fault model |
-//! | `liveness` | L1 L2 L3 L4 L5 L7 | the state after healing; `crate::world::healing` checks L6, L8 and L3 per request |
-//! | `crate::world::fairness` | L9 L10 | a reply, a closed connection, an expiry, the end of a server's turn |
-//! | `crate::world::service` | L11 C13 C6 L13, in service runs | four times within the bound on an answer, a changed role, a closed connection, an expiry |
-//! | `crate::world::commands` | L12, in service runs | as often, and at a newly established leader |
-//! | `crate::world::disaster` | L12 | once per tick during an operator's procedure |
-//! | `crate::world::join` | J1 J2 J3 J4 | a founding, a resize, a server that may stop, the state after healing |
-//! | `crate::world::procedures` | J5 J6 J7 | each write of an operator, the state after healing |
-//! | `crate::world::monitoring` | L13 L12 | once per tick |
-//! | `crate::check::zookeeper` | Z21 | each packet for a ZooKeeper learner |
-//! | `crate::world::claims` | Z20 U3 | twice per tick, recovery, the start of an election |
-//! | `crate::check::durability` | Z13 Z14, against the bytes on disk | each acknowledgement, recovery |
-//! | `crate::check::erasure` | U7, also beyond the fault model | ACK(NEWLEADER) |
+//! | `liveness` | L1 L2 L3 L4 L5 L7 | the state after healing |
+//!
+//! `crate::judge` has the checks that need more than observations. It uses `durability`, `erasure` and `zookeeper`.
 //!
 //! Some properties need no check of their own:
 //!

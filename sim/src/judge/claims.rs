@@ -4,11 +4,14 @@
 use quorate_core::event::{Dir, Event, FileName, Health, Role};
 use quorate_core::peer::Peer;
 
-use super::World;
+use super::{Findings, Judge};
 use crate::base::names::server;
+use crate::base::time::Micros;
 use crate::check::trigger::Exception;
 use crate::disk::formats;
-use crate::spec::FaultKind;
+use crate::spec::{FaultKind, RunSettings, RunSpec};
+use crate::world::World;
+use crate::world::hook::Moment;
 
 /// The znode that holds the text of the last applied reconfiguration.
 const CONFIG: &str = "/zookeeper/config";
@@ -19,65 +22,66 @@ fn version_of(text: &[u8]) -> Option<i64> {
     i64::from_str_radix(digits.trim(), 16).ok()
 }
 
-impl World<'_> {
-    /// Returns whether this run has these checks. Older runs have them only if they ask for them.
-    pub(super) fn verifies_claims(&self) -> bool {
-        self.settings.verifies_claims(self.spec)
+#[derive(Debug)]
+pub(super) struct Claims {
+    next_review: Micros,
+    /// For each server, whether a power loss left a hole in a file, or a sync began, since it last caught up.
+    may_be_incomplete: Vec<bool>,
+}
+
+impl Judge for Claims {
+    #[inline]
+    fn observe(&mut self, world: &World<'_>, moment: &Moment<'_>, findings: &mut Findings) {
+        match *moment {
+            Moment::Time if world.now >= self.next_review => self.review(world, findings),
+            Moment::Started(n) => self.note_ambiguous_tail(world, n),
+            Moment::LostPower { n, has_holes } => self.may_be_incomplete[n] |= has_holes,
+            Moment::Event(n, event) => self.check_event(world, n, event, findings),
+            _ => {}
+        }
+    }
+}
+
+impl Claims {
+    /// Older runs have these checks only if they ask for them.
+    pub(super) fn new(spec: &RunSpec, settings: &RunSettings) -> Option<Self> {
+        settings.verifies_claims(spec).then(|| Self { next_review: 0, may_be_incomplete: vec![false; spec.servers()] })
     }
 
     /// Checks every server twice per tick.
-    pub(super) fn review_claims(&mut self) {
-        self.next_claims_review = self.now + self.ticks(1) / 2;
-        for n in 0..self.nodes.len() {
+    fn review(&mut self, world: &World<'_>, findings: &mut Findings) {
+        self.next_review = world.now + world.ticks(1) / 2;
+        for n in 0..world.nodes.len() {
             // A server that stops during a synchronisation never activates the configuration of its snapshot.
-            let is_looking = self.nodes[n].server().is_some_and(|peer| peer.role() == Role::Looking);
-            self.check_active_configuration(n, is_looking && self.is_stopping(n));
-            self.review_doubt(n);
+            let is_looking = world.nodes[n].server().is_some_and(|peer| peer.role() == Role::Looking);
+            check_active_configuration(world, n, is_looking && world.nodes[n].is_stopping, findings);
+            self.review_doubt(world, n);
         }
     }
 
-    /// Checks that server `n` has activated the last reconfiguration that it has applied, or a later one.
-    fn check_active_configuration(&mut self, n: usize, is_leaving_sync: bool) {
-        let node = &self.nodes[n];
-        // A learner that is still synchronising counts no quorums, and gets the configuration at the end.
-        let counts_quorums = |peer: &&Peer| peer.serving() || matches!(peer.role(), Role::Looking | Role::Leading);
-        let Some(peer) = node.server().filter(counts_quorums) else { return };
-        let Some(active) = peer.config().ensemble.as_ref().filter(|_| self.spec.topology.reconfig) else { return };
-        // A reconfiguration leaves the znode's version at -1. Data that an operator wrote activates nothing.
-        let Some(znode) = peer.tree().node(CONFIG).filter(|znode| znode.stat().version == -1) else { return };
-        let committed = znode.data().unwrap_or_default();
-        let Some(version) = version_of(committed) else { return };
-        let is_outdated = active.version < version || (active.version == version && **active.text() != *committed);
-        if is_outdated && !self.exceptions.allow(Exception::InterruptedSync, is_leaving_sync) {
-            let [active, committed] = [active.text(), committed].map(String::from_utf8_lossy);
-            let happened = format!("the server's active configuration is {active:?}");
-            self.unjustified(n, "Z20", &happened, &format!("it has applied the reconfiguration to {committed:?}"));
-        }
-    }
-
-    /// Notes, before server `n` starts, whether its log ends with a partial record whose last byte happens to be the end
+    /// Notes, when server `n` starts, whether its log ends with a partial record whose last byte happens to be the end
     /// marker. Recovery cannot tell that from an acknowledged record with a corrupt length.
-    pub(super) fn note_ambiguous_tail(&mut self, n: usize) {
-        let node = &mut self.nodes[n];
+    fn note_ambiguous_tail(&mut self, world: &World<'_>, n: usize) {
+        let node = &world.nodes[n];
         let newest = node.disk.names(Dir::Log).filter_map(|name| Some((formats::log_zxid(name)?, name))).max();
         let bytes = newest.and_then(|(_, name)| node.disk.bytes(&FileName::new(Dir::Log, name))).unwrap_or_default();
         let end = formats::records(bytes, formats::LOG_HEADER).last().map_or(formats::LOG_HEADER, |record| record.end);
         let last = bytes.get(end..).and_then(|tail| tail.iter().rfind(|byte| **byte != 0));
-        node.ground_truth.may_be_incomplete |= last == Some(&b'B');
+        self.may_be_incomplete[n] |= last == Some(&b'B');
     }
 
     /// Checks the configuration with which server `n` votes, and that it doubts its disk only with cause. Doubt excuses
     /// a missed deadline, so it must not rest on the server's word alone.
-    pub(super) fn check_claims(&mut self, n: usize, event: &Event) {
+    fn check_event(&mut self, world: &World<'_>, n: usize, event: &Event, findings: &mut Findings) {
         match event {
-            Event::ElectionStarted { .. } => self.check_active_configuration(n, false),
+            Event::ElectionStarted { .. } => check_active_configuration(world, n, false, findings),
             // A synchronisation replaces part of the history, and a crash can leave it incomplete.
             Event::RoleChanged { role: Role::Following | Role::Observing, .. } | Event::EpochAcked(_) => {
-                self.nodes[n].ground_truth.may_be_incomplete = true;
+                self.may_be_incomplete[n] = true;
             }
-            Event::Recovered { health: Health::Doubtful, .. } if !self.has_cause_for_doubt(n) => {
+            Event::Recovered { health: Health::Doubtful, .. } if !self.has_cause_for_doubt(world, n) => {
                 let rule = "no fault left a hole in its files, and no synchronisation was interrupted";
-                self.unjustified(n, "U3", "recovery reports Doubtful", rule);
+                findings.unjustified(n, "U3", "recovery reports Doubtful", rule);
             }
             _ => {}
         }
@@ -85,18 +89,37 @@ impl World<'_> {
 
     /// Records that server `n` has no more cause for doubt if it has caught up and its disk has nothing left to write.
     /// A standalone server has no leader to catch up with, so its doubt remains.
-    fn review_doubt(&mut self, n: usize) {
-        let node = &self.nodes[n];
+    fn review_doubt(&mut self, world: &World<'_>, n: usize) {
+        let node = &world.nodes[n];
         let is_member = node.server().is_some_and(|peer| peer.role() != Role::Standalone);
-        if is_member && self.serves(n) && node.lanes.iter().all(|lane| lane.ops.is_empty()) {
-            self.nodes[n].ground_truth.may_be_incomplete = false;
+        if is_member && world.serves(n) && node.lanes.iter().all(|lane| lane.ops.is_empty()) {
+            self.may_be_incomplete[n] = false;
         }
     }
 
-    fn has_cause_for_doubt(&self, n: usize) -> bool {
+    fn has_cause_for_doubt(&self, world: &World<'_>, n: usize) -> bool {
         let is_here = |node: &Option<String>| node.as_deref().and_then(server) == Some(n);
-        self.nodes[n].ground_truth.may_be_incomplete
-            || self.has_damaged_disk(n)
-            || self.faults.injected.iter().any(|fault| fault.kind == FaultKind::DiskError && is_here(&fault.node))
+        self.may_be_incomplete[n]
+            || world.has_damaged_disk(n)
+            || world.faults.injected.iter().any(|fault| fault.kind == FaultKind::DiskError && is_here(&fault.node))
+    }
+}
+
+/// Checks that server `n` has activated the last reconfiguration that it has applied, or a later one.
+fn check_active_configuration(world: &World<'_>, n: usize, is_leaving_sync: bool, findings: &mut Findings) {
+    let node = &world.nodes[n];
+    // A learner that is still synchronising counts no quorums, and gets the configuration at the end.
+    let counts_quorums = |peer: &&Peer| peer.serving() || matches!(peer.role(), Role::Looking | Role::Leading);
+    let Some(peer) = node.server().filter(counts_quorums) else { return };
+    let Some(active) = peer.config().ensemble.as_ref().filter(|_| world.spec.topology.reconfig) else { return };
+    // A reconfiguration leaves the znode's version at -1. Data that an operator wrote activates nothing.
+    let Some(znode) = peer.tree().node(CONFIG).filter(|znode| znode.stat().version == -1) else { return };
+    let committed = znode.data().unwrap_or_default();
+    let Some(version) = version_of(committed) else { return };
+    let is_outdated = active.version < version || (active.version == version && **active.text() != *committed);
+    if is_outdated && !findings.exceptions.allow(Exception::InterruptedSync, is_leaving_sync) {
+        let [active, committed] = [active.text(), committed].map(String::from_utf8_lossy);
+        let happened = format!("the server's active configuration is {active:?}");
+        findings.unjustified(n, "Z20", &happened, &format!("it has applied the reconfiguration to {committed:?}"));
     }
 }

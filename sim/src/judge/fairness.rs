@@ -8,17 +8,21 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use quorate_core::error::{CloseReason, ErrorCode};
-use quorate_core::event::{CloseCause, Port};
-use quorate_core::ids::{LinkId, SessionId};
+use quorate_core::event::{CloseCause, Event, Input, Port};
+use quorate_core::ids::{LinkId, SessionId, Zxid};
 use quorate_core::jute::Reader;
 use quorate_core::knob::Knob;
+use quorate_core::peer::Peer;
 use quorate_core::wire::records::op;
+use quorate_core::wire::txn::{decode_record, is_move_record};
 
-use super::World;
+use super::{Findings, Judge};
 use crate::base::keeper::Call;
 use crate::base::time::Micros;
 use crate::spec::{Limits, RunSettings, RunSpec};
+use crate::world::World;
 use crate::world::client::SentRequest;
+use crate::world::hook::Moment;
 use crate::world::network::ConnId;
 
 /// The least work that a request costs.
@@ -59,7 +63,6 @@ struct Turn {
 /// The state of the fairness checks.
 #[derive(Debug)]
 pub(super) struct Fairness {
-    is_checked: bool,
     /// The rate limits that delay requests.
     limits: Vec<RateLimit>,
     /// Whether no other limit makes a server hold requests.
@@ -67,23 +70,8 @@ pub(super) struct Fairness {
     turns: Vec<Turn>,
     /// For each client and rate limit: its connection, and when it sent the requests that were answered there.
     answered: BTreeMap<(usize, usize), (ConnId, VecDeque<Micros>)>,
-}
-
-impl Fairness {
-    pub(super) fn new(spec: &RunSpec, settings: &RunSettings) -> Self {
-        let (l, default) = (&spec.limits, Limits::default());
-        Self {
-            is_checked: l.turn_work > 0 || !l.rate_limits.is_empty(),
-            limits: l.rate_limits.iter().filter_map(|text| RateLimit::delaying(text)).collect(),
-            is_only_cause: l.requests == 0
-                && l.total_output == 0
-                && !settings.knobs.has(Knob::TinyClientBuffers)
-                && l.outstanding >= default.outstanding
-                && l.client_output >= default.client_output,
-            turns: (0..spec.servers()).map(|_| Turn::default()).collect(),
-            answered: BTreeMap::new(),
-        }
-    }
+    /// The newest move record of each session.
+    moves: BTreeMap<SessionId, Zxid>,
 }
 
 /// Returns whether a request is a write, if it is one operation on one znode.
@@ -110,58 +98,99 @@ fn counts(limit: &RateLimit, request: &SentRequest<'_>) -> Option<bool> {
     }
 }
 
-impl World<'_> {
-    /// Returns the client whose current connection is this link of server `n`.
-    fn client_on(&mut self, n: usize, link: LinkId) -> Option<(usize, ConnId)> {
-        let node = &self.nodes[n];
-        let (id, _) =
-            node.find(link).filter(|_| self.fairness.is_checked && node.port_of(link) == Some(Port::Client))?;
-        let c = (self.net.get(id)?.ends[0].host as usize).checked_sub(self.nodes.len())?;
-        self.clients.get(c).filter(|client| client.conn == Some(id) && client.is_attached()).map(|_| (c, id))
+/// Returns the client whose current connection is this link of server `n`.
+fn client_on(world: &World<'_>, n: usize, link: LinkId) -> Option<(usize, ConnId)> {
+    let node = &world.nodes[n];
+    let (id, _) = node.find(link).filter(|_| node.port_of(link) == Some(Port::Client))?;
+    let c = (world.net.peek(id)?.ends[0].host as usize).checked_sub(world.nodes.len())?;
+    world.clients.get(c).filter(|client| client.conn == Some(id) && client.is_attached()).map(|_| (c, id))
+}
+
+impl Judge for Fairness {
+    #[inline]
+    fn observe(&mut self, world: &World<'_>, moment: &Moment<'_>, findings: &mut Findings) {
+        match *moment {
+            Moment::Input(n, Input::Tick) => self.turns[n].timers += 1,
+            Moment::ClientBytes(n, link, bytes) => self.expect_prompt_reply(world, n, link, bytes),
+            Moment::Frames(n, link, bytes) => self.check_replies(world, n, link, bytes, findings),
+            Moment::Close(n, link, why) => self.check_close(world, n, link, why, findings),
+            Moment::Expiry(n, session) => self.check_expiry(world, n, session, findings),
+            Moment::Event(_, Event::Proposed { zxid, record, .. }) if world.spec.limits.failover_hold_ms > 0 => {
+                self.note_proposal(*zxid, record);
+            }
+            Moment::TurnEnded(n) => self.check_end_of_turn(world, n, findings),
+            Moment::Stopped(n) => self.turns[n] = Turn::default(),
+            _ => {}
+        }
+    }
+}
+
+impl Fairness {
+    pub(super) fn new(spec: &RunSpec, settings: &RunSettings) -> Option<Self> {
+        let (l, default) = (&spec.limits, Limits::default());
+        (l.turn_work > 0 || !l.rate_limits.is_empty()).then(|| Self {
+            limits: l.rate_limits.iter().filter_map(|text| RateLimit::delaying(text)).collect(),
+            is_only_cause: l.requests == 0
+                && l.total_output == 0
+                && !settings.knobs.has(Knob::TinyClientBuffers)
+                && l.outstanding >= default.outstanding
+                && l.client_output >= default.client_output,
+            turns: (0..spec.servers()).map(|_| Turn::default()).collect(),
+            answered: BTreeMap::new(),
+            moves: BTreeMap::new(),
+        })
     }
 
-    pub(super) fn count_timer(&mut self, n: usize) {
-        self.fairness.turns[n].timers += 1;
+    fn note_proposal(&mut self, zxid: Zxid, record: &[u8]) {
+        if let Some((header, ..)) = decode_record(record).ok().filter(|(header, txn, _)| is_move_record(header, txn)) {
+            let newest = self.moves.entry(header.session).or_default();
+            *newest = (*newest).max(zxid);
+        }
+    }
+
+    /// Returns whether server `n` may still be waiting for the move record of this session to commit.
+    fn may_await_move(&self, world: &World<'_>, n: usize, session: SessionId) -> bool {
+        self.moves.get(&session).copied() > world.nodes[n].server().map(Peer::applied_zxid)
     }
 
     /// Notes that server `n` is about to read `bytes` from a link, which may be all that a bystander waits for.
-    pub(super) fn expect_prompt_reply(&mut self, n: usize, link: LinkId, bytes: &[u8]) {
-        let Some((c, _)) = self.client_on(n, link).filter(|_| self.fairness.is_only_cause) else { return };
+    fn expect_prompt_reply(&mut self, world: &World<'_>, n: usize, link: LinkId, bytes: &[u8]) {
+        let Some((c, _)) = client_on(world, n, link).filter(|_| self.is_only_cause) else { return };
         let is_small_read = |request: &SentRequest<'_>| matches!(request.op, op::GET_DATA | op::EXISTS);
-        let Some(request) = self.clients[c].only_request(bytes).filter(is_small_read) else { return };
-        if self.hold_ms(n).is_some() && self.nodes[n].server().is_some_and(|peer| !peer.serving()) {
+        let Some(request) = world.clients[c].only_request(bytes).filter(is_small_read) else { return };
+        if world.hold_ms(n).is_some() && world.nodes[n].server().is_some_and(|peer| !peer.serving()) {
             return;
         }
         // The requests of an expired session get no reply.
-        let is_alive = !self.expired.contains(&self.clients[c].session());
-        let may_be_served = is_alive && !self.may_await_move(n, self.clients[c].session());
-        if may_be_served && self.fairness.limits.iter().all(|limit| counts(limit, &request) == Some(false)) {
-            self.fairness.turns[n].bystanders.push(c);
+        let is_alive = !world.expired.contains_key(&world.clients[c].session());
+        let may_be_served = is_alive && !self.may_await_move(world, n, world.clients[c].session());
+        if may_be_served && self.limits.iter().all(|limit| counts(limit, &request) == Some(false)) {
+            self.turns[n].bystanders.push(c);
         }
     }
 
     /// Checks the replies that server `n` sends on a link against the budget of a turn and the rate limits.
-    pub(super) fn check_replies(&mut self, n: usize, link: LinkId, bytes: &[u8]) {
-        let Some((c, id)) = self.client_on(n, link) else { return };
-        let (spec, now, fairness) = (self.spec, self.now, &mut self.fairness);
-        let turn = &mut fairness.turns[n];
+    fn check_replies(&mut self, world: &World<'_>, n: usize, link: LinkId, bytes: &[u8], findings: &mut Findings) {
+        let Some((c, id)) = client_on(world, n, link) else { return };
+        let (spec, now) = (world.spec, world.now);
+        let turn = &mut self.turns[n];
         let mut excess = None;
-        for (request, err) in self.clients[c].answered_by(bytes) {
+        for (request, err) in world.clients[c].answered_by(bytes) {
             turn.bystanders.retain(|bystander| *bystander != c);
             let reads = turn.reads.entry(c).or_default();
             let is_read = request.op == op::MULTI_READ || is_single_write(&request) == Some(false);
             *reads = if is_read { *reads + 1 } else { 0 };
             let most = (1 + turn.timers) * (spec.limits.turn_work / REQUEST_WORK + 1) + QUEUED_READS;
-            if spec.limits.turn_work > 0 && fairness.is_only_cause && *reads > most {
+            if spec.limits.turn_work > 0 && self.is_only_cause && *reads > most {
                 let happened = format!("the server answers {reads} reads of client {} in one turn", c + 1);
                 excess = Some(("L9", happened, format!("other clients wait meanwhile, and its budget covers {most}")));
             }
             let was_executed = matches!(err, ErrorCode::Ok | ErrorCode::NoNode | ErrorCode::NodeExists);
-            for (i, limit) in fairness.limits.iter().enumerate() {
+            for (i, limit) in self.limits.iter().enumerate() {
                 if !was_executed || counts(limit, &request) != Some(true) || crate::spec::workload::is_super(spec, c) {
                     continue;
                 }
-                let (conn, sent) = fairness.answered.entry((c, i)).or_insert((id, VecDeque::new()));
+                let (conn, sent) = self.answered.entry((c, i)).or_insert((id, VecDeque::new()));
                 sent.truncate(if std::mem::replace(conn, id) == id { RATE_WINDOW } else { 0 });
                 sent.push_front(request.at);
                 // A second's worth may come at once. The server's clock may run fast, though never twice as fast.
@@ -175,51 +204,47 @@ impl World<'_> {
             }
         }
         if let Some((invariant, happened, rule)) = excess {
-            self.unjustified(n, invariant, &happened, &rule);
+            findings.unjustified(n, invariant, &happened, &rule);
         }
     }
 
     /// Checks that server `n` does not close a client's connection for sending too much.
-    pub(super) fn check_close(&mut self, n: usize, link: LinkId, why: &CloseReason) {
-        let Some((c, _)) = self.client_on(n, link) else { return };
-        self.fairness.turns[n].bystanders.retain(|bystander| *bystander != c);
+    fn check_close(&mut self, world: &World<'_>, n: usize, link: LinkId, why: &CloseReason, findings: &mut Findings) {
+        let Some((c, _)) = client_on(world, n, link) else { return };
+        self.turns[n].bystanders.retain(|bystander| *bystander != c);
         // These limits may close a connection although its client keeps to the protocol.
         let is_fixed = matches!(
             why.cause(),
             Some(CloseCause::ConnectionLimit | CloseCause::AddressLimit | CloseCause::FrameLimit)
         );
         // A limit on the memory for watches closes connections too, which P6 checks.
-        if matches!(why, CloseReason::Limit { .. }) && !is_fixed && self.settings.watch_bytes.is_none() {
+        if matches!(why, CloseReason::Limit { .. }) && !is_fixed && world.settings.watch_bytes.is_none() {
             let happened = format!("the server closes the connection of client {}: {why}", c + 1);
-            self.unjustified(n, "L10", &happened, "a client that sends too much is only delayed");
+            findings.unjustified(n, "L10", &happened, "a client that sends too much is only delayed");
         }
     }
 
     /// Checks that leader `n` does not expire the session of a client whose requests it is holding back.
-    pub(super) fn check_expiry(&mut self, n: usize, session: SessionId) {
-        if !self.fairness.is_checked || !self.fairness.is_only_cause {
+    fn check_expiry(&self, world: &World<'_>, n: usize, session: SessionId, findings: &mut Findings) {
+        if !self.is_only_cause {
             return;
         }
-        let Some(c) = self.clients.iter().position(|client| client.session() == session) else { return };
-        let conn = self.clients[c].conn.filter(|_| self.clients[c].waits_since().is_some());
-        let Some(conn) = conn.and_then(|id| self.net.get(id)) else { return };
+        let Some(c) = world.clients.iter().position(|client| client.session() == session) else { return };
+        let conn = world.clients[c].conn.filter(|_| world.clients[c].waits_since().is_some());
+        let Some(conn) = conn.and_then(|id| world.net.peek(id)) else { return };
         if conn.ends[1].host as usize == n && conn.ends[1].alive && conn.dirs[0].read_paused {
             let happened = format!("session {session} expires while the server has stopped reading from its client");
-            self.unjustified(n, "L10", &happened, "a client that sends too much is only delayed");
+            findings.unjustified(n, "L10", &happened, "a client that sends too much is only delayed");
         }
     }
 
     /// Checks that server `n` has answered every bystander, and starts its next turn.
-    pub(super) fn check_end_of_turn(&mut self, n: usize) {
-        let turn = std::mem::take(&mut self.fairness.turns[n]);
-        if let Some(c) = turn.bystanders.first().filter(|_| self.nodes[n].is_up()) {
+    fn check_end_of_turn(&mut self, world: &World<'_>, n: usize, findings: &mut Findings) {
+        let turn = std::mem::take(&mut self.turns[n]);
+        if let Some(c) = turn.bystanders.first().filter(|_| world.nodes[n].is_up()) {
             let happened = format!("the server ends a turn without answering the read of client {}", c + 1);
-            self.unjustified(n, "L9", &happened, "that is the client's only request, and no rate limit applies to it");
+            let rule = "that is the client's only request, and no rate limit applies to it";
+            findings.unjustified(n, "L9", &happened, rule);
         }
-    }
-
-    /// Forgets the turn of a server that has stopped.
-    pub(super) fn abandon_turn(&mut self, n: usize) {
-        self.fairness.turns[n] = Turn::default();
     }
 }

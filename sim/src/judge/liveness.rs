@@ -1,117 +1,247 @@
-//! The deadline by which a healed quorum must recover, and what happens when it is missed.
+//! The deadlines by which a healed quorum must recover and tidy up, and what happens when one is missed. The run's
+//! `Check` knows which conditions are still unmet.
 
-use quorate_core::event::{DiskOp, Role};
+mod leftovers;
 
-use super::World;
+use quorate_core::event::Role;
+
+use super::join::unresized;
+use super::{Findings, Judge};
 use crate::base::time::Micros;
+use crate::check::fact::{EarlierFact, Kind};
 use crate::check::observe::{Verdict, Violation};
-use crate::check::trigger::Exception;
+use crate::check::trigger::{Exception, Exceptions};
 use crate::spec::latency::is_within;
+use crate::world::World;
+use crate::world::healing::{SLOWEST_ROUND_TRIP_TICKS, Stage};
+use crate::world::hook::{Moment, Ruling};
 use crate::world::node::Node;
+use leftovers::{find_leak, find_overdue_snapshot, longest_snapshot};
 
-/// The number of ticks allowed for an election. It covers two or three rounds of notifications, one connection timeout,
-/// and the timeout of a leader that gets no followers. Most runs need one tick.
-const ELECTION_TICKS: i64 = 50;
-/// The number of ticks allowed for syncing the learners.
-const SYNC_TICKS: i64 = 30;
-/// The longest round trip, in ticks, at which no timeout expires without a fault.
-pub(super) const SLOWEST_ROUND_TRIP_TICKS: u64 = 3;
+/// The number of ticks allowed for a starting server to read its disk. Reading a slow disk in 64-byte chunks takes long
+/// but is still progress.
+const RECOVERY_TICKS: i64 = 300;
+
+/// The share of writes, per thousand generated operations, that is enough to expect a write between healing and the L3
+/// deadline.
+const FREQUENT_WRITES_PERMILLE: u64 = 50;
+
 /// How often a deadline may restart because the recovery is slow.
 const MAX_EXTENSIONS: u32 = 10;
 
-impl World<'_> {
-    /// Returns the time after healing by which `invariant` must hold. It does not depend on initLimit, which limits how
-    /// long one learner may take for a large snapshot; a healthy majority does not wait for such a learner.
-    pub(super) fn deadline(&self, invariant: &str) -> Micros {
-        // A follower detects a silent leader after syncLimit, and may then elect a second server that is also silent.
-        let silence = 2 * self.spec.timing.sync_limit;
-        self.ticks(match (self.settings.generation.has_early_deadlines, invariant) {
-            // These runs keep the times at which they get extra recovery, and so their digests.
-            (true, "L1") => ELECTION_TICKS + silence,
-            (true, "L2") => ELECTION_TICKS + SYNC_TICKS + 2 * silence,
-            _ => ELECTION_TICKS + SYNC_TICKS + 3 * silence,
-        })
+/// What is known of the recovery since the quorum was last healed.
+#[derive(Debug, Default)]
+pub(super) struct Liveness {
+    /// The time from which the deadline is measured: when the quorum was healed and had read its disks.
+    started_at: Micros,
+    /// The number of times that the deadline has restarted because the recovery is slow.
+    extensions: u32,
+    /// The last time that the healed quorum had no leader and too few trusted disks to elect one.
+    doubted_at: Micros,
+    /// The last time that a server was seen reading the history for a learner.
+    history_read_at: Micros,
+    /// Whether the leak checks have passed once, so that only overdue snapshots remain to be checked.
+    tidied: bool,
+}
+
+impl Judge for Liveness {
+    #[inline]
+    fn observe(&mut self, world: &World<'_>, moment: &Moment<'_>, _: &mut Findings) {
+        match *moment {
+            Moment::Healed => *self = Self { started_at: world.now, ..Self::default() },
+            Moment::Restarted => self.started_at = world.now,
+            _ => {}
+        }
+    }
+}
+
+impl Liveness {
+    /// Rules on the recovery, once per tick.
+    pub(super) fn rule(&mut self, world: &World<'_>, exceptions: &Exceptions) -> Ruling {
+        let progress = &world.progress;
+        let reads = |n: &usize| world.nodes[*n].server().is_some_and(|peer| peer.role() == Role::Recovering);
+        if world.now < progress.healed_at + world.ticks(RECOVERY_TICKS) && progress.healed.iter().any(reads) {
+            self.started_at = world.now;
+        }
+        let unmet = world.journal.check().unmet(&progress.healed, writing(world)).or_else(|| unresized(world));
+        let is_recovered = unmet.is_none();
+        unmet.iter().for_each(|unmet| self.note_reasons(world, unmet.invariant));
+        let late = unmet.filter(|unmet| self.is_late(world, unmet.invariant, exceptions));
+        if let Some(late) = late.or_else(|| self.unanswered(world, exceptions)) {
+            return self.on_missed_deadline(world, late, exceptions);
+        }
+        match progress.left_at {
+            Some(left_at) => self.wind_down(world, left_at, is_recovered, exceptions),
+            None if is_recovered && world.done_working() => Ruling::Dismiss,
+            None => Ruling::Wait,
+        }
     }
 
-    /// Returns whether more than `bound` has passed since the time `since`.
-    pub(super) fn is_overdue(&self, since: Micros, bound: Micros) -> bool {
-        let may_be_electing = self.now <= self.leadership.disrupted_at + bound;
-        self.now > since + bound && !self.exceptions.allow(Exception::PlannedElection, may_be_electing)
+    /// Rules at `max_ticks`. A missed deadline is a failure, but an unfinished workload is not.
+    pub(super) fn rule_at_limit(&mut self, world: &World<'_>, exceptions: &Exceptions) -> Ruling {
+        match world.journal.check().unmet(&world.progress.healed, writing(world)) {
+            Some(unmet)
+                if world.must_recover() && world.faults.over && self.is_late(world, unmet.invariant, exceptions) =>
+            {
+                self.on_missed_deadline(world, unmet, exceptions)
+            }
+            _ => Ruling::End,
+        }
+    }
+
+    /// Records evidence that may later justify a missed deadline for this invariant.
+    fn note_reasons(&mut self, world: &World<'_>, invariant: &str) {
+        if invariant == "L1" && untrusted_quorum(world).is_some() {
+            self.doubted_at = world.now;
+        }
+        if world.is_history_being_read() {
+            self.history_read_at = world.now;
+        }
+    }
+
+    /// Ends the run once the clients and their sessions are gone, and the servers have tidied up.
+    fn wind_down(&mut self, world: &World<'_>, left_at: Micros, is_recovered: bool, exceptions: &Exceptions) -> Ruling {
+        let timeouts = 2 * world.spec.timing.session_ms[1].unsigned_abs() * 1000;
+        let (mut since, mut bound) = (left_at, deadline(world, "L5") + timeouts);
+        let mut unmet = cannot_leave(world);
+        if unmet.is_none() && is_recovered {
+            if !self.tidied {
+                // A new leader grants every session a full timeout.
+                since = since.max(world.leadership.established_at);
+                unmet = world.journal.check().undead().or_else(|| find_leak(world));
+            }
+            self.tidied = unmet.is_none();
+            if self.tidied {
+                unmet = find_overdue_snapshot(world);
+                if unmet.is_none() {
+                    return Ruling::Settle;
+                }
+                bound = longest_snapshot(world);
+            }
+        }
+        match unmet.filter(|_| is_overdue(world, since, bound, exceptions)) {
+            Some(late) => self.on_missed_deadline(world, late, exceptions),
+            None => Ruling::Wait,
+        }
+    }
+
+    /// Returns an L3 violation if a request on an open connection has had no response for longer than a full recovery
+    /// takes.
+    fn unanswered(&self, world: &World<'_>, exceptions: &Exceptions) -> Option<Violation> {
+        let is_late = |at: &Micros| is_overdue(world, self.started_at.max(*at), deadline(world, "L3"), exceptions);
+        let waits = world.clients.iter().enumerate().filter_map(|(c, client)| Some((c, client.waits_since()?)));
+        let (c, at) = waits.chain(world.application_waits()).find(|(_, at)| is_late(at))?;
+        let text = format!(
+            "client {} has waited for a response since {} ms, although the healed quorum is healthy",
+            c + 1,
+            at / 1000
+        );
+        Some(Violation { invariant: "L3", at_ms: 0, node: None, text, earlier: None })
     }
 
     /// Returns whether the deadline for this invariant has passed.
-    pub(super) fn is_late(&self, invariant: &str) -> bool {
-        let is_overdue = || self.is_overdue(self.progress.started_at, self.deadline(invariant));
-        let silence = self.ticks(2 * self.spec.timing.sync_limit);
+    fn is_late(&self, world: &World<'_>, invariant: &str, exceptions: &Exceptions) -> bool {
+        let has_passed = || is_overdue(world, self.started_at, deadline(world, invariant), exceptions);
+        let silence = world.ticks(2 * world.spec.timing.sync_limit);
         match invariant {
-            "L1" | "L2" | "L3" | "J4" => is_overdue(),
-            "L4" => self.progress.idle_since.is_some_and(|idle| self.now > idle + silence) && is_overdue(),
+            "L1" | "L2" | "L3" | "J4" => has_passed(),
+            "L4" => world.progress.idle_since.is_some_and(|idle| world.now > idle + silence) && has_passed(),
             _ => true,
         }
     }
 
-    /// Returns whether a leader or an observer master is reading its disk for a learner, which may take long.
-    pub(super) fn is_history_being_read(&self) -> bool {
-        let may_feed = |node: &&Node| node.server().is_some_and(|peer| peer.serving() || peer.role() == Role::Leading);
-        let mut ops = self.nodes.iter().filter(may_feed).flat_map(|node| &node.lanes).flat_map(|lane| &lane.ops);
-        ops.any(|(_, op)| matches!(op, DiskOp::ReadRange(..)))
-    }
-
     /// Returns whether the run's own slow disks or links explain that there is no leader, or that a server lacks one.
-    fn is_recovery_slow(&self, invariant: &str) -> bool {
-        let (spec, progress) = (self.spec, &self.progress);
-        let has_read = progress.history_read_at > progress.started_at;
+    fn is_recovery_slow(&self, world: &World<'_>, invariant: &str) -> bool {
+        let (spec, progress) = (world.spec, &world.progress);
+        let has_read = self.history_read_at > self.started_at;
         let is_syncing = |node: &Node| {
-            let lately = self.now.saturating_sub(self.ticks(spec.timing.sync_limit));
+            let lately = world.now.saturating_sub(world.ticks(spec.timing.sync_limit));
             let has_leader =
-                node.elected_at <= progress.started_at.max(self.leadership.disrupted_at) + self.deadline("L1");
-            has_leader && (self.is_history_being_read() || node.lanes.iter().any(|lane| lane.began > lately))
+                node.elected_at <= self.started_at.max(world.leadership.disrupted_at) + deadline(world, "L1");
+            has_leader && (world.is_history_being_read() || node.lanes.iter().any(|lane| lane.began > lately))
         };
-        let mut behind = progress.healed.iter().filter(|n| !self.serves(**n)).map(|n| &self.nodes[*n]);
-        let is_slow = self.verifies_claims() && (has_read || !is_within(spec, SLOWEST_ROUND_TRIP_TICKS));
-        (self.settings.generation.has_early_deadlines || !is_within(spec, 1))
+        let mut behind = progress.healed.iter().filter(|n| !world.serves(**n)).map(|n| &world.nodes[*n]);
+        let is_slow =
+            world.settings.verifies_claims(world.spec) && (has_read || !is_within(spec, SLOWEST_ROUND_TRIP_TICKS));
+        (world.settings.generation.has_early_deadlines || !is_within(spec, 1))
             && matches!(invariant, "L1" | "L2")
             && (is_slow || (invariant == "L2" && behind.all(is_syncing)))
     }
 
-    /// Explains why the healed quorum cannot trust enough disks, if so. Servers that manage their own membership are
-    /// all healed, and must recover from lost disks without an operator. Corrupt ones may need `members resolve`.
-    pub(super) fn untrusted_quorum(&self) -> Option<String> {
-        let may_need_operator = self.orchestrator.is_none() || self.nodes.iter().any(|node| node.ground_truth.corrupt);
-        self.monitor.check().excuse(&self.progress.healed).filter(|_| may_need_operator)
-    }
-
     /// Ends the run, unless an exception gives the healed quorum more time or more servers.
-    pub(super) fn on_missed_deadline(&mut self, mut unmet: Violation) {
-        unmet.at_ms = self.monitor.ms();
-        let untrusted = self.untrusted_quorum();
+    fn on_missed_deadline(&mut self, world: &World<'_>, mut unmet: Violation, exceptions: &Exceptions) -> Ruling {
+        unmet.at_ms = world.journal.ms();
+        let untrusted = untrusted_quorum(world);
         // No leader was required before the servers regained trust in their disks.
-        let (doubted_at, since) =
-            (self.progress.doubted_at, self.progress.started_at.max(self.leadership.disrupted_at));
-        let was_untrusted = matches!(unmet.invariant, "L1" | "L2") && doubted_at > since;
-        if self.exceptions.allow(Exception::UntrustedQuorum, untrusted.is_some() || was_untrusted) {
-            match untrusted {
-                None => self.progress.started_at = doubted_at,
-                Some(_) if self.extend_healed_quorum() || self.call_operator() => {}
-                Some(why) => return self.excuse(unmet, &why),
+        let since = self.started_at.max(world.leadership.disrupted_at);
+        let was_untrusted = matches!(unmet.invariant, "L1" | "L2") && self.doubted_at > since;
+        if exceptions.allow(Exception::UntrustedQuorum, untrusted.is_some() || was_untrusted) {
+            if let Some(why) = untrusted {
+                return Ruling::Help(excuse(unmet, &why));
             }
-            self.relaxations.extra_recovery = true;
-        } else if !self.exceptions.allow(Exception::SlowRecovery, self.is_recovery_slow(unmet.invariant)) {
-            return self.fail(Verdict::LivenessFailure, unmet);
-        } else if self.progress.extensions < MAX_EXTENSIONS {
-            self.progress.started_at = self.now;
-            self.progress.extensions += 1;
-        } else if self.progress.history_read_at > self.progress.started_at {
+            self.started_at = self.doubted_at;
+            Ruling::Extend
+        } else if !exceptions.allow(Exception::SlowRecovery, self.is_recovery_slow(world, unmet.invariant)) {
+            Ruling::Fail(Verdict::LivenessFailure, unmet)
+        } else if self.extensions < MAX_EXTENSIONS {
+            self.started_at = world.now;
+            self.extensions += 1;
+            Ruling::Wait
+        } else if self.history_read_at > self.started_at {
             // As in ZooKeeper, the operator must raise initLimit.
-            return self.excuse(unmet, "reading the history for a follower takes longer than initLimit");
+            let why = "reading the history for a follower takes longer than initLimit";
+            Ruling::Fail(Verdict::Excused, excuse(unmet, why))
         } else {
-            return self.fail(Verdict::LivenessFailure, unmet);
+            Ruling::Fail(Verdict::LivenessFailure, unmet)
         }
-        self.schedule_liveness_check();
     }
+}
 
-    fn excuse(&mut self, mut unmet: Violation, why: &str) {
-        unmet.text = format!("{}; inconclusive: {why}", unmet.text);
-        self.fail(Verdict::Excused, unmet);
-    }
+/// Returns whether the healed servers have a leader and are in sync with it.
+pub(crate) fn has_recovered(world: &World<'_>) -> bool {
+    let unmet = world.journal.check().unmet(&world.progress.healed, false);
+    unmet.is_none_or(|unmet| !matches!(unmet.invariant, "L1" | "L2" | "L7"))
+}
+
+/// Returns the time after healing by which `invariant` must hold.
+fn deadline(world: &World<'_>, invariant: &str) -> Micros {
+    world.recovery_time(match invariant {
+        "L1" => Stage::Election,
+        "L2" => Stage::Sync,
+        _ => Stage::Service,
+    })
+}
+
+/// Returns whether a write should complete soon (L3): clients generate writes often, or a listed write is overdue.
+fn writing(world: &World<'_>) -> bool {
+    let generating = world.work.left > 0 || world.spec.workload.unfinished;
+    let overdue = world.now.saturating_sub(deadline(world, "L3"));
+    (generating && world.work.writes_permille >= FREQUENT_WRITES_PERMILLE)
+        || world.clients.iter().any(|c| c.has_overdue_write(overdue))
+}
+
+/// Returns whether more than `bound` has passed since the time `since`.
+fn is_overdue(world: &World<'_>, since: Micros, bound: Micros, exceptions: &Exceptions) -> bool {
+    let may_be_electing = world.now <= world.leadership.disrupted_at + bound;
+    world.now > since + bound && !exceptions.allow(Exception::PlannedElection, may_be_electing)
+}
+
+/// Returns an L3 violation if a client is still closing its session.
+fn cannot_leave(world: &World<'_>) -> Option<Violation> {
+    let waiting = world.clients.iter().position(|c| !c.is_gone())? + 1;
+    let text = format!("client {waiting} got no response to closeSession, although the healed quorum is healthy");
+    Some(Violation { invariant: "L3", at_ms: 0, node: None, text, earlier: Some(EarlierFact::any(Kind::Healed)) })
+}
+
+/// Explains why the healed quorum cannot trust enough disks, if so. Servers that manage their own membership are
+/// all healed, and must recover from lost disks without an operator. Corrupt ones may need `members resolve`.
+fn untrusted_quorum(world: &World<'_>) -> Option<String> {
+    let may_need_operator =
+        world.operators.orchestrator.is_none() || world.nodes.iter().any(|node| node.ground_truth.corrupt);
+    world.journal.check().excuse(&world.progress.healed).filter(|_| may_need_operator)
+}
+
+fn excuse(mut unmet: Violation, why: &str) -> Violation {
+    unmet.text = format!("{}; inconclusive: {why}", unmet.text);
+    unmet
 }

@@ -15,10 +15,11 @@ mod storage;
 use quorate_core::event::{Action, Input, LinkEvent, Port};
 use quorate_core::ids::LinkId;
 
-use super::World;
-use super::cases::Scene;
-use crate::check::trigger::{TriggerKind, Triggers};
+use super::Findings;
+use crate::check::trigger::{Exceptions, TriggerKind, Triggers};
 use crate::spec::{RunSettings, RunSpec};
+use crate::world::World;
+use crate::world::hook::Moment;
 use packets::{Packet, Packets};
 
 /// The invariant that a failed self-check of a server violates.
@@ -86,7 +87,7 @@ trait Row: Copy {
 
 /// Something that happens on one server.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Step<'a> {
+enum Step<'a> {
     /// The process has started.
     Started,
     /// The process has stopped, perhaps between two actions.
@@ -142,24 +143,24 @@ struct Areas {
 }
 
 impl Areas {
-    fn observe(&mut self, world: &World<'_>, n: usize, step: &Step<'_>) {
+    fn observe(&mut self, world: &World<'_>, n: usize, step: &Step<'_>, exceptions: &Exceptions) {
         // The rules of storage concern only one server and its disk, so they hold outside the fault model too.
         self.storage.observe(world, n, step, &mut self.judge);
         if world.relaxations.outside_fault_model {
             return;
         }
-        self.election.observe(world, n, step, &mut self.judge);
+        self.election.observe(world, n, step, exceptions, &mut self.judge);
         self.membership.observe(world, n, step, &mut self.judge);
         self.broadcast.observe(world, n, step, &mut self.judge);
         self.sessions.observe(world, n, step, &mut self.judge);
-        self.connections.observe(world, n, step, &mut self.judge);
+        self.connections.observe(world, n, step, exceptions, &mut self.judge);
     }
 }
 
 impl Protocol {
     /// Returns the monitor for a run, unless that skips all its invariants. An older run with a planted bug has none,
     /// because it names the invariant that must catch the bug, and the monitor would be earlier.
-    pub(super) fn new(spec: &RunSpec, settings: &RunSettings) -> Option<Box<Self>> {
+    pub(super) fn new(spec: &RunSpec, settings: &RunSettings) -> Option<Self> {
         let servers = spec.servers();
         let areas = Areas {
             judge: Judge {
@@ -177,7 +178,7 @@ impl Protocol {
         let is_checked = |id: &str| !spec.checks.skip.iter().any(|skipped| skipped == id);
         let has_work = is_checked(SELF_CHECK) || protocol_rules().any(|rule| is_checked(rule.invariant));
         let is_wanted = has_work && (spec.mutant.is_none() || settings.generation.monitors_planted_bugs);
-        is_wanted.then(|| Box::new(Self { areas, packets: Packets::new(servers), turns: 0 }))
+        is_wanted.then(|| Self { areas, packets: Packets::new(servers), turns: 0 })
     }
 
     /// Adds the counts of the rules to `triggers`.
@@ -188,62 +189,57 @@ impl Protocol {
         triggers.merge(&self.areas.judge.cases);
     }
 
-    fn observe(&mut self, world: &World<'_>, n: usize, step: &Step<'_>) {
+    /// Checks a step of server `n`, and the packets that it completes. A test's own state machine has no rules.
+    fn check_step(&mut self, world: &World<'_>, n: usize, step: &Step<'_>, findings: &mut Findings) {
+        if !matches!(step, Step::Stopped) && world.nodes[n].server().is_none() {
+            return;
+        }
         let Self { areas, packets, .. } = self;
-        areas.observe(world, n, step);
+        let mut observe = |step: &Step<'_>| areas.observe(world, n, step, &findings.exceptions);
+        observe(step);
         let is_quorum = |link| world.nodes[n].port_of(link) == Some(Port::Quorum);
         match *step {
             Step::Input(&Input::Link { link, event: LinkEvent::Bytes(bytes) | LinkEvent::Messages { bytes, .. } })
                 if is_quorum(link) =>
             {
-                packets.received(n, link).read(bytes, |packet| areas.observe(world, n, &Step::Received(link, packet)));
+                packets.received(n, link).read(bytes, |packet| observe(&Step::Received(link, packet)));
             }
             Step::Action(&Action::Send { link, .. }, bytes) if is_quorum(link) => {
-                packets.sent(n, link).read(bytes, |packet| areas.observe(world, n, &Step::Sent(link, packet)));
+                packets.sent(n, link).read(bytes, |packet| observe(&Step::Sent(link, packet)));
             }
             Step::Input(&Input::Link { link, event: LinkEvent::Closed }) => packets.closed(n, link),
             Step::Started => packets.restarted(n),
             _ => {}
         }
-    }
-}
-
-impl World<'_> {
-    /// Passes a step of server `n` to the monitor. Its rules hold only for servers with the settings of the spec.
-    pub(super) fn check_protocol(&mut self, n: usize, step: &Step<'_>) {
-        let is_server = matches!(step, Step::Stopped) || self.nodes[n].server().is_some();
-        if !is_server || !self.config_overrides.is_empty() {
-            return;
-        }
-        self.count_cases(n, step);
-        let Some(mut protocol) = self.protocol.take() else { return };
-        protocol.observe(self, n, step);
-        if let Some((rule, happened)) = protocol.areas.judge.violation.take() {
-            self.unjustified(n, rule.invariant, &happened, &format!("{} (rule {})", rule.text, rule.name));
-        }
-        self.protocol = Some(protocol);
-    }
-
-    fn count_cases(&mut self, n: usize, step: &Step<'_>) {
-        let (spec, now, voters) = (self.spec, self.now, self.operator.voters());
-        let (scene, cases) = (Scene { spec, now, nodes: &self.nodes, net: &self.net, voters }, &mut self.monitor.cases);
-        match *step {
-            Step::Started => cases.on_start(&scene, n),
-            Step::Stopped => cases.on_stop(&scene, n),
-            Step::Input(input) => cases.on_input(&scene, n, input),
-            Step::Action(action, _) => cases.on_action(&scene, n, action),
-            _ => {}
+        if let Some((rule, happened)) = areas.judge.violation.take() {
+            findings.unjustified(n, rule.invariant, &happened, &format!("{} (rule {})", rule.text, rule.name));
         }
     }
 
     /// Lets server `n` check itself after some of its turns.
-    pub(super) fn self_check(&mut self, n: usize) {
-        let Some(protocol) = &mut self.protocol else { return };
-        protocol.turns += 1;
-        if protocol.turns.is_multiple_of(TURNS_PER_SELF_CHECK)
-            && let Some(Err(broken)) = self.nodes[n].server().map(quorate_core::Peer::check_invariants)
+    fn self_check(&mut self, world: &World<'_>, n: usize, findings: &mut Findings) {
+        self.turns += 1;
+        if self.turns.is_multiple_of(TURNS_PER_SELF_CHECK)
+            && let Some(Err(broken)) = world.nodes[n].server().map(quorate_core::Peer::check_invariants)
         {
-            self.unjustified(n, SELF_CHECK, "the server's state is inconsistent", &broken.to_string());
+            findings.unjustified(n, SELF_CHECK, "the server's state is inconsistent", &broken.to_string());
+        }
+    }
+}
+
+impl super::Judge for Protocol {
+    #[inline]
+    fn observe(&mut self, world: &World<'_>, moment: &Moment<'_>, findings: &mut Findings) {
+        match *moment {
+            Moment::Started(n) => self.check_step(world, n, &Step::Started, findings),
+            Moment::Stopped(n) => self.check_step(world, n, &Step::Stopped, findings),
+            Moment::Input(n, input) => self.check_step(world, n, &Step::Input(input), findings),
+            Moment::Action(n, action, bytes) => self.check_step(world, n, &Step::Action(action, bytes), findings),
+            Moment::TurnEnded(n) => {
+                self.check_step(world, n, &Step::TurnEnded, findings);
+                self.self_check(world, n, findings);
+            }
+            _ => {}
         }
     }
 }

@@ -1,18 +1,84 @@
-//! Compares what a server reports to an operator with the run, and its reports with each other (L13).
+//! Compares what a server reports to an operator with the run, and its reports with each other (L13). It also
+//! checks that a server resets its statistics when it is told to (L12).
 
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use quorate_core::disk::inspect::{Finding, LogCheck, log_zxid, snapshot_zxid};
-use quorate_core::event::{Dir, FileName, Health, Port, Role};
+use quorate_core::event::{AdminCommand, Dir, Event, FileName, Health, Input, Port, Role};
 use quorate_core::front::FrontStats;
 use quorate_core::histogram::Histogram;
 use quorate_core::ids::{Millis, Now, SessionId, Zxid};
 use quorate_core::peer::{Peer, View};
 use quorate_core::tree::{DataTree, node_digest};
 
-use super::World;
+use super::{Findings, Judge};
 use crate::disk::SimDisk;
+use crate::spec::RunSpec;
+use crate::world::World;
+use crate::world::hook::Moment;
+
+/// The most requests that a server may count in the turn in which it resets its statistics.
+const REQUESTS_PER_TURN: u64 = 256;
+
+#[derive(Debug)]
+pub(super) struct Reports {
+    /// For each server, the proposals that it has made since it started or reset its statistics.
+    proposals: Vec<u64>,
+    /// What the latest command should reset.
+    count_before: u64,
+}
+
+impl Judge for Reports {
+    #[inline]
+    fn observe(&mut self, world: &World<'_>, moment: &Moment<'_>, findings: &mut Findings) {
+        match *moment {
+            Moment::Started(n) => self.proposals[n] = 0,
+            Moment::Event(n, Event::Proposed { .. }) => self.proposals[n] += 1,
+            Moment::Polled(n) => self.check_reports(world, n, findings),
+            Moment::Input(n, Input::Admin(command)) => self.note_command(world, n, command),
+            Moment::Commanded(n, command) => self.check_reset(world, n, command, findings),
+            Moment::Settled => check_healed_data(world, findings),
+            _ => {}
+        }
+    }
+}
+
+impl Reports {
+    pub(super) fn new(spec: &RunSpec) -> Option<Self> {
+        spec.checks.monitoring.then(|| Self { proposals: vec![0; spec.servers()], count_before: 0 })
+    }
+
+    /// Checks what server `n` reports when it is polled.
+    fn check_reports(&self, world: &World<'_>, n: usize, findings: &mut Findings) {
+        let mut statements = statements(world, n);
+        let counted = world.nodes[n].server().map(|peer| peer.broadcast().proposals);
+        statements.push(("it counts every proposal", counted.is_none_or(|count| count >= self.proposals[n])));
+        require(n, statements, findings);
+    }
+
+    fn note_command(&mut self, world: &World<'_>, n: usize, command: &AdminCommand) {
+        self.count_before = count_to_reset(world, n, command);
+        if *command == AdminCommand::ResetStats {
+            self.proposals[n] = 0;
+        }
+    }
+
+    fn check_reset(&self, world: &World<'_>, n: usize, command: &AdminCommand, findings: &mut Findings) {
+        if self.count_before > REQUESTS_PER_TURN && count_to_reset(world, n, command) >= self.count_before {
+            findings.unjustified(n, "L12", "the server still has its statistics", "it was told to reset them");
+        }
+    }
+}
+
+/// Returns the count of received packets that `command` resets on server `n`, or 0 if there is none.
+fn count_to_reset(world: &World<'_>, n: usize, command: &AdminCommand) -> u64 {
+    world.nodes[n].server().map_or(0, |peer| match command {
+        AdminCommand::ResetStats => peer.front().stats().received,
+        AdminCommand::ResetConnectionStats => peer.front().connections().map(|conn| conn.received).sum(),
+        _ => 0,
+    })
+}
 
 /// A statement about a server's reports, and whether it holds.
 type Statement = (&'static str, bool);
@@ -126,74 +192,62 @@ fn inspect(disk: &SimDisk) -> Option<Zxid> {
     (check.finish() == Finding::Whole).then_some(last)
 }
 
-impl World<'_> {
-    /// Checks what server `n` reports when it is polled.
-    pub(super) fn check_reports(&mut self, n: usize) {
-        let mut statements = self.statements(n);
-        let counted = self.nodes[n].server().map(|peer| peer.broadcast().proposals);
-        statements
-            .push(("it counts every proposal", counted.is_none_or(|count| count >= self.monitoring.proposals[n])));
-        self.require(n, statements);
-    }
-
-    /// Checks the trees and the files of the healed servers at the end of a run.
-    pub(super) fn check_healed_data(&mut self) {
-        let is_wanted = self.spec.checks.monitoring && self.settings.generation.checks_healed_files;
-        for n in self.progress.healed.clone() {
-            if is_wanted && !self.has_damaged_disk(n) {
-                self.check_stored_data(n);
-            }
+/// Checks the trees and the files of the healed servers at the end of a run.
+fn check_healed_data(world: &World<'_>, findings: &mut Findings) {
+    for &n in &world.progress.healed {
+        if world.settings.generation.checks_healed_files && !world.has_damaged_disk(n) {
+            check_stored_data(world, n, findings);
         }
     }
+}
 
-    /// Checks the tree and the files of server `n`, which takes much longer than a poll.
-    pub(super) fn check_stored_data(&mut self, n: usize) {
-        let node = &self.nodes[n];
-        let Some(peer) = node.server().filter(|_| self.serves(n)) else { return };
-        let mut statements = Vec::from(about_tree(peer.tree()));
-        let is_idle = node.lanes.iter().all(|lane| lane.ops.is_empty());
-        if is_idle && peer.backup_status(Now::default()).is_ok() && !self.relaxations.outside_fault_model {
-            let is_whole = inspect(&node.disk) == Some(peer.logged_zxid());
-            statements.push(("an inspection of its files finds its whole log", is_whole));
-        }
-        self.require(n, statements);
+/// Checks the tree and the files of server `n`, which takes much longer than a poll.
+pub(super) fn check_stored_data(world: &World<'_>, n: usize, findings: &mut Findings) {
+    let node = &world.nodes[n];
+    let Some(peer) = node.server().filter(|_| world.serves(n)) else { return };
+    let mut statements = Vec::from(about_tree(peer.tree()));
+    let is_idle = node.lanes.iter().all(|lane| lane.ops.is_empty());
+    if is_idle && peer.backup_status(Now::default()).is_ok() && !world.relaxations.outside_fault_model {
+        let is_whole = inspect(&node.disk) == Some(peer.logged_zxid());
+        statements.push(("an inspection of its files finds its whole log", is_whole));
     }
+    require(n, statements, findings);
+}
 
-    fn require(&mut self, n: usize, statements: Vec<Statement>) {
-        if let Some((statement, _)) = statements.into_iter().find(|(_, holds)| !holds) {
-            self.unjustified(n, "L13", "the server's reports are wrong", statement);
-        }
+fn require(n: usize, statements: Vec<Statement>, findings: &mut Findings) {
+    if let Some((statement, _)) = statements.into_iter().find(|(_, holds)| !holds) {
+        findings.unjustified(n, "L13", "the server's reports are wrong", statement);
     }
+}
 
-    fn statements(&self, n: usize) -> Vec<Statement> {
-        let node = &self.nodes[n];
-        let Some(peer) = node.server() else { return Vec::new() };
-        let clients = peer.front().connections().map(|conn| (conn.link, Port::Client));
-        let mut links = peer.open_links().into_iter().map(|(link, port, _)| (link, port)).chain(clients);
-        let are_own = links.all(|(link, port)| node.port_of(link) == Some(port));
-        let (now, log, limits) = (node.clock.now(self.now), peer.log_status(), &self.spec.limits);
-        let (view, has_obstacle) = (peer.view(now), peer.obstacle(now).is_some());
-        let is_in_model = !self.relaxations.outside_fault_model && !self.spec.checks.beyond_fault_model;
-        let is_stuck = view.role == Role::Looking && matches!(view.health, Health::Damaged | Health::Doubtful);
-        let broadcast = peer.broadcast();
-        let mut statements = vec![
-            ("every connection that it lists is one of its own", are_own),
-            ("its committed zxid is within its log", log.committed <= view.logged),
-            ("its log window is within the limit", log.window_entries <= 1 || log.window_bytes <= limits.window_bytes),
-            ("unapplied transactions have a size", (log.tail_entries == 0) == (log.tail_bytes == 0)),
-            ("a server that serves reports no obstacle", !(self.serves(n) && has_obstacle)),
-            ("a server that cannot trust its disk says why it has no leader", has_obstacle || !is_stuck),
-            ("histories conflict only outside the fault model", peer.conflicts(now).is_empty() || !is_in_model),
-            ("only a leader has proposal sizes", peer.proposal_sizes().is_some() == (view.role == Role::Leading)),
-            ("each of its commits has a latency", broadcast.commits == broadcast.quorum_ack.count),
-            ("an election takes no longer than the uptime", (0..=view.uptime_ms).contains(&view.last_election_ms)),
-            (
-                "an idle leader tracks the sessions in its tree",
-                self.spec.topology.local_sessions || !is_in_model || tracks_sessions(peer, &view),
-            ),
-        ];
-        statements.extend(about_clients(peer, now));
-        statements.extend(about_traffic(peer.front().stats()));
-        statements
-    }
+fn statements(world: &World<'_>, n: usize) -> Vec<Statement> {
+    let node = &world.nodes[n];
+    let Some(peer) = node.server() else { return Vec::new() };
+    let clients = peer.front().connections().map(|conn| (conn.link, Port::Client));
+    let mut links = peer.open_links().into_iter().map(|(link, port, _)| (link, port)).chain(clients);
+    let are_own = links.all(|(link, port)| node.port_of(link) == Some(port));
+    let (now, log, limits) = (node.clock.now(world.now), peer.log_status(), &world.spec.limits);
+    let (view, has_obstacle) = (peer.view(now), peer.obstacle(now).is_some());
+    let is_in_model = !world.relaxations.outside_fault_model && !world.spec.checks.beyond_fault_model;
+    let is_stuck = view.role == Role::Looking && matches!(view.health, Health::Damaged | Health::Doubtful);
+    let broadcast = peer.broadcast();
+    let mut statements = vec![
+        ("every connection that it lists is one of its own", are_own),
+        ("its committed zxid is within its log", log.committed <= view.logged),
+        ("its log window is within the limit", log.window_entries <= 1 || log.window_bytes <= limits.window_bytes),
+        ("unapplied transactions have a size", (log.tail_entries == 0) == (log.tail_bytes == 0)),
+        ("a server that serves reports no obstacle", !(world.serves(n) && has_obstacle)),
+        ("a server that cannot trust its disk says why it has no leader", has_obstacle || !is_stuck),
+        ("histories conflict only outside the fault model", peer.conflicts(now).is_empty() || !is_in_model),
+        ("only a leader has proposal sizes", peer.proposal_sizes().is_some() == (view.role == Role::Leading)),
+        ("each of its commits has a latency", broadcast.commits == broadcast.quorum_ack.count),
+        ("an election takes no longer than the uptime", (0..=view.uptime_ms).contains(&view.last_election_ms)),
+        (
+            "an idle leader tracks the sessions in its tree",
+            world.spec.topology.local_sessions || !is_in_model || tracks_sessions(peer, &view),
+        ),
+    ];
+    statements.extend(about_clients(peer, now));
+    statements.extend(about_traffic(peer.front().stats()));
+    statements
 }

@@ -7,95 +7,103 @@
 use quorate_core::error::CloseReason;
 use quorate_core::event::{CloseCause, Event, Port, Role};
 
-use super::World;
-use crate::check::observe::Obs;
+use super::{Findings, Judge};
 use crate::check::trigger::Exception;
+use crate::world::World;
+use crate::world::hook::Moment;
 use crate::world::network::End;
 
 /// The length in ticks of a pause that a server is expected to detect when it resumes.
 const DETECTABLE_PAUSE_TICKS: u64 = 2;
 
-impl World<'_> {
-    /// Returns whether a server that has waited `waited` µs cannot have measured `limit` µs. It counts whole
-    /// milliseconds, and its clock may run fast.
-    fn is_too_early(&self, waited: u64, limit: u64) -> bool {
-        waited + 1000 <= limit && !self.exceptions.allow(Exception::ClockRate, waited >= limit * 3 / 4)
-    }
+#[derive(Debug)]
+pub(super) struct Timeouts;
 
-    pub(super) fn check_timeouts(&mut self, n: usize, event: &Event) {
-        let tick = self.spec.timing.tick_ms.unsigned_abs() * 1000;
-        match event {
-            Event::LinkClosed { link, sid: Some(_), why: CloseReason::TooSlow, .. } => {
-                let Some((id, side)) = self.nodes[n].find(*link) else { return };
-                let Some(conn) = self.net.get(id) else { return };
-                let (learner, sent) = (conn.ends[1 - side].host as usize, &conn.dirs[side]);
-                // After the window has shrunk, the leader cannot see that the learner reads what was buffered before.
-                let (taken_at, leader_sees_reads) = (sent.received_at, !sent.narrow || sent.drained <= sent.received);
-                // Too many observers may need the log, and a reconfiguration may have made the learner one.
-                let votes = self.spec.is_voter(learner) && self.operator.voters().group_and_weight(learner).is_some();
-                let follows = self.nodes[learner].server().is_none_or(|peer| peer.role() != Role::Observing);
-                if votes && follows && leader_sees_reads && taken_at > 0 && self.now - taken_at < tick / 4 {
-                    let lacks =
-                        format!("the learner is making progress: it last read data {} us ago", self.now - taken_at);
-                    self.monitor.observe(Obs::Unkept { node: n, invariant: "L2", event, lacks: &lacks });
-                }
-            }
-            Event::LinkClosed { link, why, .. }
-                if self.verifies_claims()
-                    && matches!(why.cause(), Some(CloseCause::SilentLeader | CloseCause::SilentLearner)) =>
-            {
-                let Some((id, side)) = self.nodes[n].find(*link) else { return };
-                let Some(silence) = self.net.get(id).map(|conn| self.now - conn.dirs[1 - side].received_at) else {
-                    return;
-                };
-                let limit = self.ticks(self.spec.timing.sync_limit.min(self.spec.timing.init_limit));
-                if self.is_too_early(silence, limit) {
-                    let lacks = format!("it last read from that connection {} ms ago", silence / 1000);
-                    self.monitor.observe(Obs::Unkept { node: n, invariant: "L11", event, lacks: &lacks });
-                }
-            }
-            Event::LinkClosed { link, why: why @ CloseReason::Limit { limit, .. }, .. }
-                if why.cause() == Some(CloseCause::ConnectionLimit) =>
-            {
-                let here = |end: &End| end.host as usize == n && end.alive && end.link != *link;
-                let open = self.net.all().filter(|(_, c)| c.port == Port::Client && here(&c.ends[1])).count();
-                if open != *limit {
-                    let lacks = format!("the server has {open} other client connections");
-                    self.monitor.observe(Obs::Unkept { node: n, invariant: "L6", event, lacks: &lacks });
-                }
-            }
-            // Without reconfiguration, only a leader transfer ends an election in the step that starts it.
-            Event::Elected { leader, took_ms: 0 } if !self.spec.topology.reconfig => {
-                let Some(next) = self.nodes.iter().find(|node| node.identity as i64 + 1 == leader.0) else { return };
-                let Some(transfer) = self.leadership.transfer_at else { return };
-                if next.paused
-                    && next.paused_at + DETECTABLE_PAUSE_TICKS * tick < transfer
-                    && self.now < transfer + tick
-                {
-                    let lacks = format!(
-                        "that server had been paused for {} ms when the leader transfer began",
-                        (transfer - next.paused_at) / 1000
-                    );
-                    self.monitor.observe(Obs::Unkept { node: n, invariant: "L8", event, lacks: &lacks });
-                }
-            }
-            Event::SessionExpired { timeout_ms, .. } => {
-                let node = &self.nodes[n];
-                let awake = self.now - node.resumed_at;
-                let (from, to) = (node.paused_at, node.resumed_at);
-                if to > from
-                    && to - from >= DETECTABLE_PAUSE_TICKS * tick
-                    && self.is_too_early(awake, timeout_ms.unsigned_abs() * 1000)
-                {
-                    let lacks = format!(
-                        "this server was paused for {} ms and resumed only {} ms ago",
-                        (to - from) / 1000,
-                        awake / 1000
-                    );
-                    self.monitor.observe(Obs::Unkept { node: n, invariant: "C6", event, lacks: &lacks });
-                }
-            }
-            _ => {}
+impl Judge for Timeouts {
+    #[inline]
+    fn observe(&mut self, world: &World<'_>, moment: &Moment<'_>, findings: &mut Findings) {
+        if let Moment::Event(n, event) = *moment {
+            check_timeouts(world, n, event, findings);
         }
+    }
+}
+
+/// Returns whether a server that has waited `waited` µs cannot have measured `limit` µs. It counts whole
+/// milliseconds, and its clock may run fast.
+fn is_too_early(waited: u64, limit: u64, findings: &Findings) -> bool {
+    waited + 1000 <= limit && !findings.exceptions.allow(Exception::ClockRate, waited >= limit * 3 / 4)
+}
+
+fn check_timeouts(world: &World<'_>, n: usize, event: &Event, findings: &mut Findings) {
+    let tick = world.spec.timing.tick_ms.unsigned_abs() * 1000;
+    match event {
+        Event::LinkClosed { link, sid: Some(_), why: CloseReason::TooSlow, .. } => {
+            let Some((id, side)) = world.nodes[n].find(*link) else { return };
+            let Some(conn) = world.net.peek(id) else { return };
+            let (learner, sent) = (conn.ends[1 - side].host as usize, &conn.dirs[side]);
+            // After the window has shrunk, the leader cannot see that the learner reads what was buffered before.
+            let (taken_at, leader_sees_reads) = (sent.received_at, !sent.narrow || sent.drained <= sent.received);
+            // Too many observers may need the log, and a reconfiguration may have made the learner one.
+            let votes = world.spec.is_voter(learner) && world.voters.group_and_weight(learner).is_some();
+            let follows = world.nodes[learner].server().is_none_or(|peer| peer.role() != Role::Observing);
+            if votes && follows && leader_sees_reads && taken_at > 0 && world.now - taken_at < tick / 4 {
+                let lacks =
+                    format!("the learner is making progress: it last read data {} us ago", world.now - taken_at);
+                findings.unkept(n, "L2", event, lacks);
+            }
+        }
+        Event::LinkClosed { link, why, .. }
+            if world.settings.verifies_claims(world.spec)
+                && matches!(why.cause(), Some(CloseCause::SilentLeader | CloseCause::SilentLearner)) =>
+        {
+            let Some((id, side)) = world.nodes[n].find(*link) else { return };
+            let Some(silence) = world.net.peek(id).map(|conn| world.now - conn.dirs[1 - side].received_at) else {
+                return;
+            };
+            let limit = world.ticks(world.spec.timing.sync_limit.min(world.spec.timing.init_limit));
+            if is_too_early(silence, limit, findings) {
+                let lacks = format!("it last read from that connection {} ms ago", silence / 1000);
+                findings.unkept(n, "L11", event, lacks);
+            }
+        }
+        Event::LinkClosed { link, why: why @ CloseReason::Limit { limit, .. }, .. }
+            if why.cause() == Some(CloseCause::ConnectionLimit) =>
+        {
+            let here = |end: &End| end.host as usize == n && end.alive && end.link != *link;
+            let open = world.net.all().filter(|(_, c)| c.port == Port::Client && here(&c.ends[1])).count();
+            if open != *limit {
+                let lacks = format!("the server has {open} other client connections");
+                findings.unkept(n, "L6", event, lacks);
+            }
+        }
+        // Without reconfiguration, only a leader transfer ends an election in the step that starts it.
+        Event::Elected { leader, took_ms: 0 } if !world.spec.topology.reconfig => {
+            let Some(next) = world.nodes.iter().find(|node| node.identity as i64 + 1 == leader.0) else { return };
+            let Some(transfer) = world.leadership.transfer_at else { return };
+            if next.paused && next.paused_at + DETECTABLE_PAUSE_TICKS * tick < transfer && world.now < transfer + tick {
+                let lacks = format!(
+                    "that server had been paused for {} ms when the leader transfer began",
+                    (transfer - next.paused_at) / 1000
+                );
+                findings.unkept(n, "L8", event, lacks);
+            }
+        }
+        Event::SessionExpired { timeout_ms, .. } => {
+            let node = &world.nodes[n];
+            let awake = world.now - node.resumed_at;
+            let (from, to) = (node.paused_at, node.resumed_at);
+            if to > from
+                && to - from >= DETECTABLE_PAUSE_TICKS * tick
+                && is_too_early(awake, timeout_ms.unsigned_abs() * 1000, findings)
+            {
+                let lacks = format!(
+                    "this server was paused for {} ms and resumed only {} ms ago",
+                    (to - from) / 1000,
+                    awake / 1000
+                );
+                findings.unkept(n, "C6", event, lacks);
+            }
+        }
+        _ => {}
     }
 }

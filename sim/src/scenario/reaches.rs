@@ -8,7 +8,7 @@ use quorate_core::knob::Knob;
 use super::{Difference, Expect};
 use crate::check::case::Case;
 use crate::check::trigger::{Exception, Triggers};
-use crate::world::protocol::protocol_rules;
+use crate::judge::protocol::protocol_rules;
 
 const KEY: &str = "reaches";
 

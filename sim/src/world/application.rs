@@ -86,7 +86,7 @@ impl World<'_> {
     /// Starts the servers and the faults, with the simulated clients retired.
     pub(crate) fn prepare_for_application(&mut self) {
         self.clients.iter_mut().for_each(super::client::Client::retire);
-        // The application need not write, so L3 cannot expect a write after healing.
+        // The application need not write, so no write can be expected after healing.
         self.work.writes_permille = 0;
         self.application.paused = vec![false; self.clients.len()];
         self.application.servers = crate::spec::workload::settings(&self.settings);
@@ -95,7 +95,7 @@ impl World<'_> {
 
     /// Returns whether the run cannot go on.
     pub(crate) const fn has_ended(&self) -> bool {
-        self.over.is_some() || self.monitor.violation.is_some() || self.application.misuse.is_some()
+        self.over.is_some() || self.journal.violation.is_some() || self.application.misuse.is_some()
     }
 
     /// Does something for the application, and then what follows from it at the same time.
@@ -114,7 +114,7 @@ impl World<'_> {
             let is_due = self.queue.next_at().is_some_and(|at| at <= until);
             let Some((at, event)) = is_due.then(|| self.queue.pop()).flatten() else {
                 self.now = self.now.max(until);
-                self.monitor.now = self.now;
+                self.journal.now = self.now;
                 self.net.messages.iter_mut().for_each(|wire| wire.now = self.now);
                 return;
             };
@@ -125,10 +125,6 @@ impl World<'_> {
                 event => self.on_behalf(|world| world.at(at, event)),
             }
         }
-    }
-
-    const fn must_recover(&self) -> bool {
-        self.spec.checks.liveness && !self.relaxations.outside_fault_model
     }
 
     /// Tells the application what the faults have changed, and sends what has been waiting.
@@ -156,23 +152,20 @@ impl World<'_> {
         }
     }
 
-    /// Checks that the ensemble recovers after the application has ended, because a stuck application may be the
-    /// servers' fault.
-    pub(crate) fn conclude(mut self) -> (Outcome, Triggers) {
+    /// Goes on after the application has ended until the ensemble `has_recovered`, because a stuck application may be
+    /// the servers' fault.
+    pub(crate) fn conclude(mut self, has_recovered: impl Fn(&Self) -> bool) -> (Outcome, Triggers) {
         self.application.misuse = None;
         self.read_znodes();
         self.heal_for_application();
-        self.advance(self.now + self.ticks(WIND_DOWN_TICKS), |world| {
-            let unmet = || world.monitor.check().unmet(&world.progress.healed, false);
-            !world.must_recover() || unmet().is_none_or(|unmet| !matches!(unmet.invariant, "L1" | "L2" | "L7"))
-        });
+        self.advance(self.now + self.ticks(WIND_DOWN_TICKS), |world| !world.must_recover() || has_recovered(world));
         self.on_behalf(Self::finish);
         let triggers = self.take_triggers();
         (self.outcome(), triggers)
     }
 
     /// Returns each client with a request that a running server has not answered, and since when it has waited.
-    pub(super) fn application_waits(&self) -> impl Iterator<Item = (usize, Micros)> {
+    pub(crate) fn application_waits(&self) -> impl Iterator<Item = (usize, Micros)> {
         self.application.conns.iter().filter_map(|(id, conn)| {
             let since = conn.waits_since()?;
             self.net.all().any(|(open, ends)| open == *id && ends.ends[1].alive).then_some((conn.client, since))
@@ -187,8 +180,8 @@ impl World<'_> {
         application.conns.insert(id, Observer::new(name, c, (self.nodes.len() + c) as u32));
         let resuming = application.sessions_of(c).next().is_some();
         self.on_behalf(|world| {
-            world.monitor.observe(Obs::Connecting { client: c, resuming });
-            world.monitor.observe(Obs::Dialed { conn: name, client: c, node: server });
+            world.journal.observe(Obs::Connecting { client: c, resuming });
+            world.journal.observe(Obs::Dialed { conn: name, client: c, node: server });
         });
         Connection(id)
     }
@@ -196,8 +189,8 @@ impl World<'_> {
     pub(crate) fn send_for_application(&mut self, Connection(id): Connection, bytes: &[u8]) {
         let Some(conn) = self.application.conns.get_mut(&id) else { return };
         conn.unsent.extend_from_slice(bytes);
-        self.monitor.digest.number(self.now ^ id.number());
-        self.monitor.digest.bytes(bytes);
+        self.journal.digest.number(self.now ^ id.number());
+        self.journal.digest.bytes(bytes);
         self.forward(id);
     }
 
@@ -209,8 +202,8 @@ impl World<'_> {
     }
 
     pub(crate) fn note_for_application(&mut self, client: Option<usize>, text: &str) {
-        self.monitor.digest.bytes(text.as_bytes());
-        self.monitor.note(client.map_or(Origin::World, |c| Origin::Client(c as u32)), format_args!("{text}"));
+        self.journal.digest.bytes(text.as_bytes());
+        self.journal.note(client.map_or(Origin::World, |c| Origin::Client(c as u32)), format_args!("{text}"));
     }
 
     pub(super) fn application_opened(&mut self, id: ConnId) {
@@ -229,7 +222,7 @@ impl World<'_> {
     /// Closes the application's end of a connection, unless it is closed.
     pub(super) fn application_closed(&mut self, id: ConnId) {
         let Some(conn) = self.application.conns.remove(&id) else { return };
-        conn.closed(&mut self.monitor);
+        conn.closed(&mut self.journal);
         self.hang_up(id, 0, true);
         self.application.events.push(Event::Closed(Connection(id)));
     }
@@ -246,8 +239,8 @@ impl World<'_> {
     fn relay(&mut self, id: ConnId, step: impl FnOnce(&mut Observer, &mut ObserverCtx<'_, '_>)) {
         let application = &mut self.application;
         let Some(conn) = application.conns.get_mut(&id) else { return };
-        let (monitor, dropped, servers) = (&mut self.monitor, &mut self.faults.dropped, &application.servers);
-        let mut ctx = ObserverCtx { now: self.now, monitor, dropped, servers, out: Relayed::default() };
+        let (journal, dropped, servers) = (&mut self.journal, &mut self.faults.dropped, &application.servers);
+        let mut ctx = ObserverCtx { now: self.now, journal, dropped, servers, out: Relayed::default() };
         step(conn, &mut ctx);
         let (c, out) = (conn.client, ctx.out);
         self.faults.mark_dropped_replies();

@@ -35,7 +35,7 @@ impl World<'_> {
             return;
         }
         if let Some((link, answer)) = node.auth_results.pop_front() {
-            self.monitor.digest.number(self.now ^ link.0 ^ ((n as u64) << 48));
+            self.journal.digest.number(self.now ^ link.0 ^ ((n as u64) << 48));
             self.step(n, Input::Login { link, answer });
         }
     }

@@ -30,7 +30,7 @@ use crate::check::observe::Obs;
 use crate::model::Settings;
 use crate::spec::workload::{Announced, Create, Kind, Op, OpGenerator, credentials, settings};
 use crate::spec::{At, ExplicitOp, Generation, RunSettings, RunSpec};
-use crate::world::monitor::Monitor;
+use crate::world::journal::Journal;
 use crate::world::network::{ConnId, address_of};
 use conduct::Conduct;
 use keeper::{Dialect, first_wide_xid, short_xid};
@@ -96,7 +96,7 @@ pub(crate) struct ClientActions {
 /// The parts of the world that a client can access during one step.
 pub(crate) struct ClientCtx<'a, 'w> {
     pub(crate) now: Micros,
-    pub(crate) monitor: &'a mut Monitor<'w>,
+    pub(crate) journal: &'a mut Journal<'w>,
     pub(crate) actions: &'a mut ClientActions,
     /// The servers that the client may connect to.
     pub(crate) servers: &'a [usize],
@@ -563,7 +563,7 @@ impl Client {
                 ctx.actions.is_silent =
                     self.behaviour.vanishes && self.behaviour.linger.permille(self.behaviour.lingering);
                 let who = Origin::Client(self.number as u32);
-                ctx.monitor.note(who, format_args!("leaves s{}", self.connection.node + 1));
+                ctx.journal.note(who, format_args!("leaves s{}", self.connection.node + 1));
                 return self.disconnect(ctx);
             }
             // Stay silent for about one session timeout, so that the session expires before the next request, at the
@@ -607,7 +607,7 @@ impl Client {
         encode(&mut frame);
         self.put_frame(whole_xid, &frame[4..], ctx);
         let sender = (self.connection.name, self.number, self.session.id);
-        let seq = self.connection.dialect.observe_request(sender, &frame, &self.behaviour.servers, ctx.monitor);
+        let seq = self.connection.dialect.observe_request(sender, &frame, &self.behaviour.servers, ctx.journal);
         let (at, pings_ahead) = (ctx.now, self.connection.pings);
         self.connection.pending.push_back(PendingRequest {
             frame,
@@ -646,7 +646,7 @@ impl Client {
     fn lost(&mut self, ctx: &mut ClientCtx<'_, '_>) {
         if self.state == State::Attached {
             self.session.detached_at = ctx.now;
-            ctx.monitor.observe(Obs::Detached { conn: self.connection.name, client: self.number });
+            ctx.journal.observe(Obs::Detached { conn: self.connection.name, client: self.number });
         }
         self.session.conduct.may_have_moved |= self.state == State::Handshake && self.session.id != SessionId::NONE;
         if self.connection.read_only.take().is_some()

@@ -11,6 +11,7 @@ use crate::check::assertion::Assertion;
 use crate::spec::workload::Op;
 use crate::spec::{At, ExplicitOp};
 use crate::world::client::{Client, ClientActions, ClientCtx};
+use crate::world::hook::Moment;
 use crate::world::network::ConnId;
 use crate::world::node::Node;
 use crate::world::queue::SimEvent;
@@ -22,7 +23,7 @@ impl World<'_> {
         let (conn, left) = (client.conn, client.abandoned_conn());
         let mut ctx = ClientCtx {
             now: self.now,
-            monitor: &mut self.monitor,
+            journal: &mut self.journal,
             actions: &mut actions,
             servers: &self.attachable,
             ops_left: &mut self.work.left,
@@ -184,7 +185,7 @@ impl World<'_> {
         if self.application.has(id) {
             return self.application_closed(id);
         }
-        self.observe_end_of_stream(c, id);
+        self.show(&Moment::EndOfStream { client: c, conn: id });
         let left = self.clients[c].abandoned_conn() == Some(id);
         self.with_client(c, |client, ctx| if left { client.abandoned_closed(ctx) } else { client.closed(ctx) });
     }

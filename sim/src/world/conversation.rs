@@ -12,6 +12,7 @@ use crate::Options;
 use crate::check::observe::NoCheck;
 use crate::spec::RunSpec;
 use crate::world::World;
+use crate::world::hook::Unjudged;
 use crate::world::network::ConnId;
 
 /// A connection to a client port.
@@ -32,7 +33,7 @@ impl<'a> Conversation<'a> {
     /// Panics if the number of configurations differs from the number of servers in `spec`.
     pub fn new(spec: &'a RunSpec, configurations: Vec<PeerConfig>, check: &'a mut NoCheck) -> Self {
         assert_eq!(configurations.len(), spec.servers(), "exactly one configuration is required per server");
-        let mut world = World::new(spec, check, Options::default());
+        let mut world = World::new(spec, check, Box::new(Unjudged), Options::default());
         world.config_overrides = configurations;
         world.boot_all();
         Self { world }

@@ -10,6 +10,7 @@ use crate::disk::SimDisk;
 use crate::spec::When;
 use crate::spec::effect::Effect;
 use crate::world::World;
+use crate::world::hook::Moment;
 use crate::world::node::Lane;
 use crate::world::queue::SimEvent;
 
@@ -84,23 +85,23 @@ impl World<'_> {
         }
         if result == Err(DiskError::Full) {
             self.faults.mark_effective(self.nodes[n].active_faults.full_by);
-            self.monitor.observe(Obs::Disk { node: n, fault: DiskFault::Full, log });
+            self.journal.observe(Obs::Disk { node: n, fault: DiskFault::Full, log });
         }
-        self.monitor.cases.on_disk_result(n, &self.nodes[n].disk, &op, result.as_ref().err());
+        self.journal.cases.on_disk_result(n, &self.nodes[n].disk, &op, result.as_ref().err());
         if result.is_ok() {
-            self.nodes[n].durability.done(&op);
+            self.show(&Moment::DiskDone(n, &op));
         }
         if let (DiskOp::Unlink(name), Ok(_)) = (&op, &result) {
-            self.monitor.observe(Obs::Unlinked { node: n, name, disk: &self.nodes[n].disk });
+            self.journal.observe(Obs::Unlinked { node: n, name, disk: &self.nodes[n].disk });
         }
-        if let Some(reporter) = &mut self.monitor.reporter {
+        if let Some(reporter) = &mut self.journal.reporter {
             reporter.disk(self.now, began, n, &op, result.as_ref().err());
         }
         if (result.is_ok() && self.tear(n, &op)) || (timed && self.effect(n, effect, When::After)) {
             return;
         }
         self.begin_disk(n, lane);
-        self.monitor.digest.number(self.now ^ op_id.0 ^ ((n as u64) << 48));
+        self.journal.digest.number(self.now ^ op_id.0 ^ ((n as u64) << 48));
         let Lane { ops, completions: ended, .. } = &mut self.nodes[n].lanes[lane];
         let waits = !op.is_urgent(result.is_err());
         ended.push((op_id, result));

@@ -1,57 +1,58 @@
 //! The liveness phase. After the fault period, a quorum is healed permanently and must recover by a deadline
 //! (docs/simulator-catalogue.md 3).
 //!
-//! The other servers stay faulty. The checks know which conditions are still unmet, and `recovery` knows the
-//! deadline. This module also winds the run down: the workload finishes, the ensemble becomes idle, and all
-//! sessions end.
+//! The other servers stay faulty. The judges rule on the recovery once per tick. By their rulings, this module gives
+//! the quorum more help, and winds the run down: the workload finishes, and then the clients leave.
 
-use quorate_core::event::{Port, Role};
+use quorate_core::event::{DiskOp, Port, Role};
 
 use crate::base::rng::{Purpose, Stream};
 use crate::base::time::Micros;
-use crate::check::fact::EarlierFact;
-use crate::check::fact::Kind;
-use crate::check::observe::{Down, Obs, Verdict, Violation};
+use crate::check::observe::{Down, Obs, Verdict};
 use crate::spec::quorum::Quorum;
 use crate::spec::{Generate, HealedQuorum};
 use crate::world::World;
+use crate::world::hook::{Moment, Ruling};
 use crate::world::network::Block;
+use crate::world::node::Node;
 use crate::world::queue::SimEvent;
 
 /// The probability, per thousand, that a server in the healed quorum is restarted within a few ticks of healing.
 const RESTART_PERMILLE: u64 = 300;
 
-/// The number of ticks allowed for a starting server to read its disk. Reading a slow disk in 64-byte chunks takes long
-/// but is still progress.
-const RECOVERY_TICKS: i64 = 300;
+/// The number of ticks allowed for an election. It covers two or three rounds of notifications, one connection timeout,
+/// and the timeout of a leader that gets no followers. Most runs need one tick.
+const ELECTION_TICKS: i64 = 50;
+/// The number of ticks allowed for syncing the learners.
+const SYNC_TICKS: i64 = 30;
+/// The longest round trip, in ticks, at which no timeout expires without a fault.
+pub(crate) const SLOWEST_ROUND_TRIP_TICKS: u64 = 3;
 
-/// The share of writes, per thousand generated operations, that is enough to expect a write between healing and the L3
-/// deadline.
-const FREQUENT_WRITES_PERMILLE: u64 = 50;
+/// How far an ensemble has recovered.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Stage {
+    /// A leader is established.
+    Election,
+    /// The learners have synchronised.
+    Sync,
+    /// The clients are served.
+    Service,
+}
 
 /// The state of the liveness phase.
 #[derive(Debug, Default)]
 pub(crate) struct Progress {
-    pub(super) healed: Vec<usize>,
-    healed_at: Micros,
-    /// The time from which the deadline is measured: when the quorum was healed and had read its disks.
-    pub(super) started_at: Micros,
-    /// The number of times that the deadline has restarted because the recovery is slow.
-    pub(super) extensions: u32,
-    /// The last time that the healed quorum had no leader and too few trusted disks to elect one.
-    pub(super) doubted_at: Micros,
-    /// The last time that a server was seen reading the history for a learner.
-    pub(super) history_read_at: Micros,
+    pub(crate) healed: Vec<usize>,
+    /// When the quorum was healed, or one of its servers was restarted after that.
+    pub(crate) healed_at: Micros,
     /// The number of committed transactions at the previous liveness check.
     commits: u64,
     /// The last time that a new commit was seen.
     last_commit_at: Micros,
     /// The time since which there have been no requests and no commits.
-    pub(super) idle_since: Option<Micros>,
+    pub(crate) idle_since: Option<Micros>,
     /// The time at which the clients were told to leave.
-    left_at: Option<Micros>,
-    /// Whether the leak checks have passed once, so that only overdue snapshots remain to be checked.
-    tidied: bool,
+    pub(crate) left_at: Option<Micros>,
 }
 
 impl World<'_> {
@@ -127,7 +128,7 @@ impl World<'_> {
         self.net.blocks.push(Block { id: 0, from: others, to: this, port: None });
     }
 
-    pub(super) fn has_damaged_disk(&self, n: usize) -> bool {
+    pub(crate) fn has_damaged_disk(&self, n: usize) -> bool {
         self.nodes[n].ground_truth.corrupt || self.nodes[n].ground_truth.wiped
     }
 
@@ -153,7 +154,7 @@ impl World<'_> {
     /// Adds the remaining intact voters to the healed quorum, or the corrupt ones if no intact voter remains. Servers
     /// that cannot trust their disks count in an election only once all voters are reachable. Returns whether any
     /// server was added.
-    pub(super) fn extend_healed_quorum(&mut self) -> bool {
+    fn extend_healed_quorum(&mut self) -> bool {
         // With reconfiguration, any server may have become a voter.
         let voters = if self.spec.topology.reconfig { self.nodes.len() } else { self.spec.topology.voters as usize };
         let impostor = crate::spec::setup::impostor(self.spec);
@@ -188,8 +189,9 @@ impl World<'_> {
             self.attachable = attachable;
         }
         self.retry_stalled();
-        self.monitor.observe(Obs::Healed { core: &healed });
-        self.progress = Progress { healed, healed_at: self.now, started_at: self.now, ..Progress::default() };
+        self.journal.observe(Obs::Healed { core: &healed });
+        self.progress = Progress { healed, healed_at: self.now, ..Progress::default() };
+        self.show(&Moment::Healed);
         let mut stream = Stream::new(self.spec.seed, Purpose::Core, u64::MAX);
         let intact: Vec<usize> = self.progress.healed.iter().copied().filter(|n| !self.has_damaged_disk(*n)).collect();
         if self.spec.faults.restart_after_healing
@@ -208,9 +210,9 @@ impl World<'_> {
         self.stop(n, Down::Kill);
         self.nodes[n].booting = false;
         self.heal_node(n);
-        self.monitor.observe(Obs::Healed { core: &self.progress.healed });
+        self.journal.observe(Obs::Healed { core: &self.progress.healed });
         self.progress.healed_at = self.now;
-        self.progress.started_at = self.now;
+        self.show(&Moment::Restarted);
     }
 
     /// Kills or partitions every server outside the healed quorum, which must recover without them.
@@ -267,25 +269,46 @@ impl World<'_> {
         self.queue.push(self.now + self.ticks(ticks as i64), SimEvent::Flap { node: n as u32, on: !on });
     }
 
-    pub(super) fn schedule_liveness_check(&mut self) {
+    fn schedule_liveness_check(&mut self) {
         self.queue.push(self.now + self.ticks(1), SimEvent::CheckLiveness);
     }
 
-    fn done_working(&self) -> bool {
+    pub(crate) fn done_working(&self) -> bool {
         let asked = self.work.left == 0 && !self.spec.workload.unfinished;
         asked && self.clients.iter().all(crate::world::client::Client::is_idle)
     }
 
-    /// Returns whether a write should complete soon (L3): clients generate writes often, or a listed write is overdue.
-    fn writing(&self) -> bool {
-        let generating = self.work.left > 0 || self.spec.workload.unfinished;
-        let overdue = self.now.saturating_sub(self.deadline("L3"));
-        (generating && self.work.writes_permille >= FREQUENT_WRITES_PERMILLE)
-            || self.clients.iter().any(|c| c.has_overdue_write(overdue))
+    /// Returns whether the healed quorum has a deadline.
+    pub(crate) const fn must_recover(&self) -> bool {
+        self.spec.checks.liveness && !self.relaxations.outside_fault_model
     }
 
-    /// Checks the liveness conditions and winds the run down. It is called once per tick.
-    pub(crate) fn check_liveness(&mut self) {
+    /// Returns the time that a healed quorum may take to reach `stage`. It does not depend on initLimit, which limits
+    /// how long one learner may take for a large snapshot; a healthy majority does not wait for such a learner.
+    pub(crate) fn recovery_time(&self, stage: Stage) -> Micros {
+        // A follower detects a silent leader after syncLimit, and may then elect a second server that is also silent.
+        let silence = 2 * self.spec.timing.sync_limit;
+        self.ticks(match (self.settings.generation.has_early_deadlines, stage) {
+            // These runs keep the times at which they get extra recovery, and so their digests.
+            (true, Stage::Election) => ELECTION_TICKS + silence,
+            (true, Stage::Sync) => ELECTION_TICKS + SYNC_TICKS + 2 * silence,
+            _ => ELECTION_TICKS + SYNC_TICKS + 3 * silence,
+        })
+    }
+
+    /// Returns whether a leader or an observer master is reading its disk for a learner, which may take long.
+    pub(crate) fn is_history_being_read(&self) -> bool {
+        let may_feed = |node: &&Node| node.server().is_some_and(|peer| peer.serving() || peer.role() == Role::Leading);
+        let mut ops = self.nodes.iter().filter(may_feed).flat_map(|node| &node.lanes).flat_map(|lane| &lane.ops);
+        ops.any(|(_, op)| matches!(op, DiskOp::ReadRange(..)))
+    }
+
+    /// Follows the recovery and winds the run down. It is called once per tick.
+    pub(super) fn follow_recovery(&mut self) {
+        // An operator who follows procedures has the only workload, and repairs the ensemble.
+        if self.operators.site.is_some() {
+            return self.obey(self.ruling(false));
+        }
         let wanted = self.counters.commits < self.spec.workload.generate.min_commits && self.work.writes_permille > 0;
         if self.work.left == 0 && wanted && !self.clients.is_empty() {
             self.work.left += 16;
@@ -304,15 +327,11 @@ impl World<'_> {
         } else if self.progress.idle_since.is_none() {
             self.progress.idle_since = Some(self.now);
         }
-        let reads = |n: &usize| self.nodes[*n].server().is_some_and(|peer| peer.role() == Role::Recovering);
-        if self.now < self.progress.healed_at + self.ticks(RECOVERY_TICKS) && self.progress.healed.iter().any(reads) {
-            self.progress.started_at = self.now;
-        }
-        if !self.spec.checks.liveness || self.relaxations.outside_fault_model {
+        if !self.must_recover() {
             // Outside the fault model, the ensemble may never commit again.
             let timeout = self.ticks(self.settings.generation.stuck_ticks);
             let stuck = self.relaxations.outside_fault_model && self.now > self.progress.last_commit_at + timeout;
-            let is_over = !working || stuck || self.disaster.has_begun();
+            let is_over = !working || stuck || self.operators.disaster.has_begun();
             if is_over && !(self.relaxations.outside_fault_model && self.recover_from_disaster()) {
                 self.finish();
             } else {
@@ -320,28 +339,26 @@ impl World<'_> {
             }
             return;
         }
-        let unmet = self.monitor.check().unmet(&self.progress.healed, self.writing()).or_else(|| self.unresized());
-        let is_recovered = unmet.is_none();
-        unmet.iter().for_each(|unmet| self.note_reasons(unmet.invariant));
-        if let Some(late) = unmet.filter(|unmet| self.is_late(unmet.invariant)).or_else(|| self.unanswered()) {
-            return self.on_missed_deadline(late);
-        }
-        match self.progress.left_at {
-            Some(left_at) => return self.wind_down(left_at, is_recovered),
-            None if is_recovered && !working => self.dismiss_clients(),
-            None => {}
-        }
-        self.schedule_liveness_check();
+        self.obey(self.ruling(false));
     }
 
-    /// Records evidence that may later justify a missed deadline for this invariant.
-    fn note_reasons(&mut self, invariant: &str) {
-        if invariant == "L1" && self.untrusted_quorum().is_some() {
-            self.progress.doubted_at = self.now;
+    fn obey(&mut self, ruling: Ruling) {
+        match ruling {
+            Ruling::Wait => {}
+            Ruling::Extend => self.relaxations.extra_recovery = true,
+            Ruling::Help(_) if self.extend_healed_quorum() || self.call_operator() => {
+                self.relaxations.extra_recovery = true;
+            }
+            Ruling::Help(unmet) => return self.fail(Verdict::Excused, unmet),
+            Ruling::Dismiss => self.dismiss_clients(),
+            Ruling::Settle => {
+                self.show(&Moment::Settled);
+                return self.finish();
+            }
+            Ruling::End => return self.finish(),
+            Ruling::Fail(verdict, violation) => return self.fail(verdict, violation),
         }
-        if self.is_history_being_read() {
-            self.progress.history_read_at = self.now;
-        }
+        self.schedule_liveness_check();
     }
 
     fn dismiss_clients(&mut self) {
@@ -353,72 +370,13 @@ impl World<'_> {
         }
     }
 
-    /// Ends the run once the clients and their sessions are gone, and the servers have tidied up.
-    fn wind_down(&mut self, left_at: Micros, is_recovered: bool) {
-        let timeouts = 2 * self.spec.timing.session_ms[1].unsigned_abs() * 1000;
-        let (mut since, mut bound) = (left_at, self.deadline("L5") + timeouts);
-        let mut unmet = self.cannot_leave();
-        if unmet.is_none() && is_recovered {
-            if !self.progress.tidied {
-                // A new leader grants every session a full timeout.
-                since = since.max(self.leadership.established_at);
-                unmet = self.monitor.check().undead().or_else(|| self.find_leak());
-            }
-            self.progress.tidied = unmet.is_none();
-            if self.progress.tidied {
-                unmet = self.find_overdue_snapshot();
-                if unmet.is_none() {
-                    self.check_healed_data();
-                    return self.finish();
-                }
-                bound = self.longest_snapshot();
-            }
-        }
-        match unmet.filter(|_| self.is_overdue(since, bound)) {
-            Some(late) => self.on_missed_deadline(late),
-            None => self.schedule_liveness_check(),
-        }
-    }
-
-    /// Returns an L3 violation if a client is still closing its session.
-    fn cannot_leave(&self) -> Option<Violation> {
-        let waiting = self.clients.iter().position(|c| !c.is_gone())? + 1;
-        let text = format!("client {waiting} got no response to closeSession, although the healed quorum is healthy");
-        Some(Violation { invariant: "L3", at_ms: 0, node: None, text, earlier: Some(EarlierFact::any(Kind::Healed)) })
-    }
-
-    /// Returns an L3 violation if a request on an open connection has had no response for longer than a full recovery
-    /// takes.
-    fn unanswered(&self) -> Option<Violation> {
-        let is_late = |at: &Micros| self.is_overdue(self.progress.started_at.max(*at), self.deadline("L3"));
-        let waits = self.clients.iter().enumerate().filter_map(|(c, client)| Some((c, client.waits_since()?)));
-        let (c, at) = waits.chain(self.application_waits()).find(|(_, at)| is_late(at))?;
-        let text = format!(
-            "client {} has waited for a response since {} ms, although the healed quorum is healthy",
-            c + 1,
-            at / 1000
-        );
-        Some(Violation { invariant: "L3", at_ms: 0, node: None, text, earlier: None })
-    }
-
     pub(super) fn finish(&mut self) {
-        self.monitor.observe(Obs::End);
-        self.over = Some(if self.monitor.violation.is_some() { Verdict::Violation } else { Verdict::Pass });
+        self.journal.observe(Obs::End);
+        self.over = Some(if self.journal.violation.is_some() { Verdict::Violation } else { Verdict::Pass });
     }
 
-    /// Ends the run at `max_ticks`. A missed liveness deadline is a failure, but an unfinished workload is not.
-    pub(crate) fn out_of_time(&mut self) {
-        let unmet = self.monitor.check().unmet(&self.progress.healed, self.writing());
-        match unmet {
-            Some(unmet)
-                if self.spec.checks.liveness
-                    && !self.relaxations.outside_fault_model
-                    && self.faults.over
-                    && self.is_late(unmet.invariant) =>
-            {
-                self.on_missed_deadline(unmet);
-            }
-            _ => self.finish(),
-        }
+    /// Ends the run at `max_ticks`.
+    pub(super) fn out_of_time(&mut self) {
+        self.obey(self.ruling(true));
     }
 }

@@ -1,4 +1,4 @@
-//! Distributes every simulation event to the checks, the run digest and the trace.
+//! The journal of a run, which distributes every observation to the checks, the run digest and the trace.
 
 mod requests;
 
@@ -20,7 +20,7 @@ use crate::world::cases::Cases;
 use requests::RequestTriggers;
 
 /// Passes observations to the checks, the coverage recorder and the reporter, and holds the run digest.
-pub(crate) struct Monitor<'a> {
+pub(crate) struct Journal<'a> {
     check: &'a mut dyn Check,
     /// Produces the trace and the diagram, if either was requested.
     pub(crate) reporter: Option<Reporter<'a>>,
@@ -33,7 +33,7 @@ pub(crate) struct Monitor<'a> {
     pub(crate) cases: Cases,
 }
 
-impl<'a> Monitor<'a> {
+impl<'a> Journal<'a> {
     pub(crate) fn new(check: &'a mut dyn Check, reporter: Option<Reporter<'a>>, spec: &RunSpec) -> Self {
         let (digest, requests) = (Digest::new(spec.seed), RequestTriggers::new(spec));
         Self {

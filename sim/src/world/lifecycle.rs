@@ -1,11 +1,12 @@
 //! Starts and stops the processes on the simulated machines.
 
 use quorate_core::config::PeerConfig;
-use quorate_core::event::Port;
+use quorate_core::event::{AdminCommand, Input, Port, Role};
+use quorate_core::ids::Millis;
 use quorate_core::peer::Peer;
 
 use super::World;
-use super::protocol::Step;
+use super::hook::Moment;
 use crate::base::time::Micros;
 use crate::check::fact::{Kind, Origin};
 use crate::check::observe::{Down, Obs};
@@ -17,11 +18,15 @@ use crate::world::queue::SimEvent;
 const RESTART_DELAY_US: Micros = 500_000;
 
 impl World<'_> {
-    /// Returns whether machine `n` has a server. It has none before an operator adds it, or after it is removed.
-    pub(super) fn is_installed(&self, n: usize) -> bool {
-        self.scaling.as_ref().is_none_or(|scaling| scaling.is_installed(n))
-            && self.orchestrator.as_ref().is_none_or(|orchestrator| orchestrator.is_installed(n))
-            && self.site.as_ref().is_none_or(|site| site.is_installed(n))
+    /// Returns the time for which server `n` may hold connections, if it has the feature.
+    pub(crate) fn hold_ms(&self, n: usize) -> Option<Millis> {
+        let hold = self.spec.limits.failover_hold_ms;
+        (hold > 0 && !self.mixed.zookeepers.contains(&n)).then_some(hold)
+    }
+
+    /// Returns whether server `n` serves reads and writes.
+    pub(crate) fn serves(&self, n: usize) -> bool {
+        self.nodes[n].server().is_some_and(|peer| peer.serving() && peer.role() != Role::ReadOnly)
     }
 
     /// Starts a server's process.
@@ -59,44 +64,40 @@ impl World<'_> {
         }
         let (now, script) = (node.clock.now(self.now), node.script.take());
         let mut cfg = PeerConfig { proposed: node.proposed.clone(), ..cfg };
-        if let Some(scaling) = &mut self.scaling {
+        if let Some(scaling) = &mut self.operators.scaling {
             cfg.ensemble = scaling.start(n, &self.ensemble);
         }
         let mut options = setup::peer_options(self.spec, &self.settings);
         if self.settings.joins(self.spec) {
             setup::join(&self.ensemble, &mut cfg, &mut options);
         }
-        self.site.iter().for_each(|site| site.configure(n, &self.ensemble, &mut cfg, &mut options));
+        self.operators.site.iter().for_each(|site| site.configure(n, &self.ensemble, &mut cfg, &mut options));
         cfg.ensemble.take_if(|_| self.nodes[n].active_faults.standalone);
         cfg.limits.frame_max = self.nodes[n].frame_max.unwrap_or(cfg.limits.frame_max);
         cfg.timing.failover_hold_ms = self.hold_ms(n).unwrap_or(cfg.timing.failover_hold_ms);
-        self.erasure.started(n);
-        self.failover.started(n);
-        self.monitoring.proposals[n] = 0;
-        self.monitor.observe(Obs::Started { node: n, digests });
+        self.journal.observe(Obs::Started { node: n, digests });
         if cfg.ensemble.is_none() {
-            self.monitor.observe(Obs::Standalone { node: n });
+            self.journal.observe(Obs::Standalone { node: n });
         }
         if let Some(proposed) = &cfg.proposed {
-            self.monitor.observe(Obs::FoundProposed { node: n, text: proposed.text() });
+            self.journal.observe(Obs::FoundProposed { node: n, text: proposed.text() });
         }
         self.record_active_faults();
-        self.monitor.digest.number(self.now ^ 0xb007 ^ ((n as u64) << 48));
+        self.journal.digest.number(self.now ^ 0xb007 ^ ((n as u64) << 48));
         self.running = Some(n);
         let server = || Process::Server(Box::new(Peer::with_options(cfg, options, now)));
         let mut process = script.map_or_else(server, Process::Script);
-        self.note_ambiguous_tail(n);
         process.start(now, &mut self.nodes[n].out);
         self.nodes[n].process = Some(process);
         self.running = None;
-        self.check_protocol(n, &Step::Started);
+        self.show(&Moment::Started(n));
         self.end_turn(n);
         self.retry_stalled();
     }
 
     /// Reports the disk operations in progress that will never complete.
     pub(super) fn report_unfinished_disk_ops(&mut self, n: usize) {
-        let Some(reporter) = &mut self.monitor.reporter else { return };
+        let Some(reporter) = &mut self.journal.reporter else { return };
         for lane in &self.nodes[n].lanes {
             if let (Some(_), Some((_, op))) = (lane.due, lane.ops.front()) {
                 reporter.disk_interrupted(self.now, lane.began, n, op);
@@ -111,10 +112,8 @@ impl World<'_> {
             return;
         }
         self.report_unfinished_disk_ops(n);
-        self.abandon_turn(n);
-        self.observe_stop(n);
         let node = &mut self.nodes[n];
-        self.monitor.digest.number(self.now ^ 0xdead ^ ((n as u64) << 48));
+        self.journal.digest.number(self.now ^ 0xdead ^ ((n as u64) << 48));
         let held = node.end();
         node.restore_clock_rate(self.now);
         let cut = how == Down::PowerCut;
@@ -122,15 +121,14 @@ impl World<'_> {
         // or have to time out.
         let silent = cut && node.crash_stream.permille(500);
         if cut {
-            self.failover.disturb();
             node.power = !silent;
             let (lied, by) = (node.disk.has_lied(), node.active_faults.lying_by);
             let survived = node.disk.power_cut(&mut node.crash_stream);
-            node.ground_truth.may_be_incomplete |= survived.holes > 0;
-            if let Some(reporter) = &mut self.monitor.reporter {
+            if let Some(reporter) = &mut self.journal.reporter {
                 let numbers = [survived.at_stake as i64, survived.kept as i64, i64::from(!survived.torn.is_empty()), 0];
                 reporter.note(self.now, Origin::Server(n as u32), Kind::Survived, numbers, format_args!("{survived}"));
             }
+            self.show(&Moment::LostPower { n, has_holes: survived.holes > 0 });
             if lied {
                 self.faults.mark_effective(by);
                 self.leave_fault_model("power was lost after an fsync falsely reported success");
@@ -144,9 +142,33 @@ impl World<'_> {
             }
             self.hang_up(conn, side, !silent);
         }
-        self.monitor.observe(Obs::Stopped { node: n, how });
-        self.check_protocol(n, &Step::Stopped);
+        self.journal.observe(Obs::Stopped { node: n, how });
+        self.show(&Moment::Stopped(n));
         self.record_active_faults();
+    }
+
+    /// Sends a server an admin command to shut down (`stop`) or to transfer leadership.
+    pub(super) fn command(&mut self, n: usize, incarnation: u32, stop: bool) {
+        let node = &self.nodes[n];
+        let Some(peer) = node.server().filter(|_| node.incarnation == incarnation && !node.paused) else { return };
+        let leads = peer.role() == Role::Leading;
+        if self.mixed.zookeepers.contains(&n) {
+            // ZooKeeper has no leader transfer, and a shutdown just ends its process.
+            if stop {
+                self.stop_and_restart(n, Down::Kill);
+            }
+            return;
+        }
+        let command = match (stop, leads) {
+            (true, _) => AdminCommand::Shutdown,
+            (false, true) => AdminCommand::HandOver(None),
+            (false, false) => AdminCommand::HandOver(Some(peer.config().sid)),
+        };
+        if leads {
+            self.leadership.transfer_at = Some(self.now);
+        }
+        self.nodes[n].is_stopping |= stop;
+        self.step(n, Input::Admin(command));
     }
 
     /// Stops a server, and starts it again as a service manager would, unless it was told to stay down.

@@ -8,6 +8,7 @@ use super::World;
 use crate::base::time::Micros;
 use crate::check::ballot::own_votes;
 use crate::check::observe::Obs;
+use crate::world::hook::Moment;
 use crate::world::network::{Chunk, ConnId, End, Sent, address_of};
 use crate::world::queue::SimEvent;
 
@@ -215,7 +216,7 @@ impl World<'_> {
         }
         if self.nodes[n].port_of(link) == Some(Port::Election) {
             for (zxid, epoch) in own_votes(sent.bytes, Sid(self.nodes[n].identity as i64 + 1)) {
-                self.monitor.observe(Obs::Voted { node: n, zxid, epoch });
+                self.journal.observe(Obs::Voted { node: n, zxid, epoch });
             }
         }
         let at = match self.rewrite_for_zookeeper(n, id, side, sent.bytes) {
@@ -369,7 +370,7 @@ impl World<'_> {
             return;
         }
         while self.deliver_next(id, d) {
-            if self.over.is_some() || self.monitor.violation.is_some() || self.is_unresponsive(to) {
+            if self.over.is_some() || self.journal.violation.is_some() || self.is_unresponsive(to) {
                 break;
             }
         }
@@ -479,7 +480,9 @@ impl World<'_> {
                     None => self.deliver_to_server(id, d, receiver, &rest),
                 }
             } else {
-                self.expect_prompt_reply(host, receiver.link, bytes);
+                if sender.host as usize >= self.servers() {
+                    self.show(&Moment::ClientBytes(host, receiver.link, bytes));
+                }
                 self.deliver_to_server(id, d, receiver, &chunk);
             }
         }
@@ -505,14 +508,8 @@ impl World<'_> {
         if bytes.is_empty() || !same {
             return;
         }
-        if let Some(coverage) = &mut self.monitor.coverage {
+        if let Some(coverage) = &mut self.journal.coverage {
             coverage.read(host, port, bytes);
-        }
-        match port {
-            _ if self.spec.limits.failover_hold_ms == 0 => {}
-            Port::Quorum => self.observe_quorum_bytes(host),
-            Port::Client => self.observe_client_bytes(id),
-            Port::Election => {}
         }
         self.step(host, Input::Link { link: receiver.link, event: LinkEvent::Bytes(bytes) });
     }

@@ -2,6 +2,7 @@
 
 use crate::check::observe::NoCheck;
 use crate::world::World;
+use crate::world::hook::Unjudged;
 use crate::world::process::Machine;
 use crate::world::queue::SimEvent;
 use crate::{Options, RunSpec};
@@ -15,7 +16,7 @@ use crate::{Options, RunSpec};
 pub fn run_machines(spec: &RunSpec, machines: Vec<Box<dyn Machine>>) {
     assert_eq!(machines.len(), spec.servers(), "exactly one machine is required per server");
     let mut check = NoCheck;
-    let mut world = World::new(spec, &mut check, Options::default());
+    let mut world = World::new(spec, &mut check, Box::new(Unjudged), Options::default());
     for (n, machine) in machines.into_iter().enumerate() {
         world.nodes[n].script = Some(machine);
         world.nodes[n].booting = true;

@@ -8,12 +8,13 @@ use quorate_core::ids::Zxid;
 use super::World;
 use crate::check::zookeeper::{QuorumLink, without_rounds};
 use crate::spec::RunSpec;
+use crate::world::hook::Moment;
 use crate::world::network::ConnId;
 
 /// The ZooKeeper servers of a run and their connections.
 #[derive(Debug)]
-pub(super) struct Mixed {
-    pub(super) zookeepers: BTreeSet<usize>,
+pub(crate) struct Mixed {
+    pub(crate) zookeepers: BTreeSet<usize>,
     links: BTreeMap<ConnId, QuorumLink>,
     /// The ZooKeeper servers that have activated a reconfiguration since their last election.
     reconfigured: BTreeSet<usize>,
@@ -50,7 +51,7 @@ impl World<'_> {
                 let link = mixed.links.entry(id).or_insert_with(|| QuorumLink::new(learner, leader));
                 let rewritten = link.rewrite(side == 1, bytes, mixed.newest_proposal);
                 if let Some((happened, rule)) = link.violation.take() {
-                    self.unjustified(n, "Z21", &happened, rule);
+                    self.show(&Moment::Mishandled { n, happened: &happened, rule });
                 }
                 Some(rewritten)
             }

@@ -273,6 +273,11 @@ impl Network {
         self.conns.get_mut(id.slot as usize).filter(|c| c.generation == id.generation)
     }
 
+    /// Like [`Self::get`], for reading only.
+    pub(crate) fn peek(&self, id: ConnId) -> Option<&Conn> {
+        self.conns.get(id.slot as usize).filter(|c| c.generation == id.generation)
+    }
+
     /// Frees a connection if both of its ends are closed.
     pub(crate) fn release(&mut self, id: ConnId) {
         let Some(conn) = self.get(id) else { return };

@@ -17,7 +17,6 @@ use crate::base::digest::Digest;
 use crate::base::names::is_moved;
 use crate::base::rng::{Purpose, Stream};
 use crate::base::time::Micros;
-use crate::check::durability::Durability;
 use crate::disk::SimDisk;
 use crate::spec::effect::Effect;
 use crate::spec::{FaultKind, RunSettings, RunSpec, When};
@@ -117,8 +116,6 @@ pub(crate) struct DiskGroundTruth {
     pub(crate) has_corrupt_log_end: bool,
     /// Whether the disk was erased and the server has not resynced yet.
     pub(crate) wiped: bool,
-    /// Whether a power loss left a hole in a file, or a synchronisation began, since the server last caught up.
-    pub(crate) may_be_incomplete: bool,
     /// The index of the first epoch file that was corrupted.
     pub(crate) corrupt_epoch_file: Option<usize>,
 }
@@ -144,8 +141,6 @@ pub(crate) struct Node {
     /// The incarnation of the process, incremented each time that it stops.
     pub(crate) incarnation: u32,
     pub(crate) disk: SimDisk,
-    /// Tracks the process's writes, to check its claims of durability.
-    pub(crate) durability: Durability,
     pub(crate) clock: Clock,
     held: Sockets,
     /// Whether the machine responds on the network.
@@ -163,6 +158,8 @@ pub(crate) struct Node {
     pub(crate) auth_results: VecDeque<(LinkId, Answer)>,
     /// Whether a start is scheduled.
     pub(crate) booting: bool,
+    /// Whether the process has been told to stop.
+    pub(crate) is_stopping: bool,
     /// Set if the tree changed since the checks last saw it: its new zxid, and whether it was replaced entirely.
     pub(crate) moved: Option<(Zxid, bool)>,
     /// The time until which a slow process is busy.
@@ -215,7 +212,6 @@ impl Node {
             out: Outbox::new(),
             incarnation: 0,
             disk: SimDisk::new(spec.disk.sector as usize),
-            durability: Durability::default(),
             clock: Clock::new(0, peer_stream.below(1 << 40)),
             held: Sockets::default(),
             power: true,
@@ -228,6 +224,7 @@ impl Node {
             drain_planned: false,
             auth_results: VecDeque::new(),
             booting: false,
+            is_stopping: false,
             moved: None,
             busy_until: 0,
             backup: None,
@@ -336,7 +333,7 @@ impl Node {
         self.auth_results.clear();
         self.active_faults.pending_crash = None;
         self.moved = None;
-        self.durability = Durability::default();
+        self.is_stopping = false;
         self.busy_until = 0;
         let Sockets { dialed, accepted, .. } = std::mem::take(&mut self.held);
         dialed.into_iter().map(|(conn, _)| (conn, 0)).chain(accepted.into_iter().map(|(conn, _)| (conn, 1))).collect()

@@ -12,9 +12,10 @@ use quorate_core::jute::Reader;
 use quorate_core::wire::opcode::Opcode;
 use quorate_core::wire::txn::TxnHeader;
 
-use super::World;
 use crate::base::time::Micros;
 use crate::check::trigger::Exception;
+use crate::judge::Findings;
+use crate::world::World;
 use crate::world::network::ConnId;
 
 /// How a server has heard from a client on its current connection.
@@ -32,21 +33,16 @@ struct Pinging {
 #[derive(Debug, Default)]
 pub(super) struct Expiries {
     clients: BTreeMap<usize, Pinging>,
-    /// When a leader first declared each session expired.
-    declared: BTreeMap<SessionId, Micros>,
-    /// The proposals that close such a session.
+    /// The proposals that close a session that a leader has declared expired.
     closing: BTreeMap<Zxid, SessionId>,
     /// The zxid at which each of those was committed.
     closed: BTreeMap<SessionId, Zxid>,
-    /// Whether a server's clock has stood still or run at another rate.
-    has_bad_clock: bool,
 }
 
 impl Expiries {
-    pub(super) fn observe(&mut self, event: &Event, now: Micros) {
+    pub(super) fn observe(&mut self, world: &World<'_>, event: &Event) {
         match event {
-            Event::SessionExpired { session, .. } => _ = self.declared.entry(*session).or_insert(now),
-            Event::Proposed { zxid, record, .. } if !self.declared.is_empty() => {
+            Event::Proposed { zxid, record, .. } if !world.expired.is_empty() => {
                 let header = TxnHeader::decode(&mut Reader::new(record)).ok();
                 let close = header.filter(|header| header.kind == Opcode::CloseSession.code());
                 self.closing.extend(close.map(|header| (*zxid, header.session)));
@@ -56,19 +52,13 @@ impl Expiries {
         }
     }
 
-    pub(super) const fn note_bad_clock(&mut self) {
-        self.has_bad_clock = true;
-    }
-}
-
-impl World<'_> {
     /// Records that a server reads from the client connection `id`.
-    pub(super) fn observe_client_bytes(&mut self, id: ConnId) {
-        let Some(c) = self.clients.iter().position(|client| client.conn == Some(id)) else { return };
-        let (now, longest_gap) = (self.now, self.clients[c].ping_interval() * 5 / 4);
+    pub(super) fn observe_client_bytes(&mut self, world: &World<'_>, id: ConnId) {
+        let Some(c) = world.clients.iter().position(|client| client.conn == Some(id)) else { return };
+        let (now, longest_gap) = (world.now, world.clients[c].ping_interval() * 5 / 4);
         let first = Pinging { conn: id, last: now, is_regular: true, since: now };
-        let pinging = self.expiries.clients.entry(c).or_insert(first);
-        if pinging.conn != id || !self.clients[c].is_attached() {
+        let pinging = self.clients.entry(c).or_insert(first);
+        if pinging.conn != id || !world.clients[c].is_attached() {
             *pinging = first;
         } else if now - pinging.last > longest_gap {
             pinging.is_regular = false;
@@ -78,25 +68,25 @@ impl World<'_> {
     }
 
     /// Checks a frame that server `n` sends to client `c`.
-    pub(super) fn check_session_lives(&mut self, n: usize, c: usize) {
-        let (client, expiries) = (&self.clients[c], &self.expiries);
-        let Some(declared) = expiries.declared.get(&client.session()).copied() else { return };
+    pub(super) fn check_session_lives(&self, world: &World<'_>, n: usize, c: usize, findings: &mut Findings) {
+        let client = &world.clients[c];
+        let Some(declared) = world.expired.get(&client.session()).copied() else { return };
         let timeout = client.ping_interval() * 3;
-        let pings = expiries.clients.get(&c).is_some_and(|pinging| {
-            (pinging.is_regular || pinging.since + timeout <= declared) && self.now - pinging.last <= timeout / 2
+        let pings = self.clients.get(&c).is_some_and(|pinging| {
+            (pinging.is_regular || pinging.since + timeout <= declared) && world.now - pinging.last <= timeout / 2
         });
-        let Some(closed) = expiries.closed.get(&client.session()) else { return };
+        let Some(closed) = self.closed.get(&client.session()) else { return };
         // Half of a timeout below two ticks is shorter than a PING takes.
         if pings
-            && timeout + 3 >= self.ticks(2)
-            && !self.exceptions.allow(Exception::UnsettledSession, client.may_have_ended())
-            && !self.exceptions.allow(Exception::ZooKeeperServer, !self.mixed.zookeepers.is_empty())
-            && crate::spec::setup::requires_contact(self.spec, &self.settings)
-            && !self.exceptions.allow(Exception::ClockRate, expiries.has_bad_clock)
+            && timeout + 3 >= world.ticks(2)
+            && !findings.exceptions.allow(Exception::UnsettledSession, client.may_have_ended())
+            && !findings.exceptions.allow(Exception::ZooKeeperServer, !world.mixed.zookeepers.is_empty())
+            && crate::spec::setup::requires_contact(world.spec, &world.settings)
+            && !findings.exceptions.allow(Exception::ClockRate, world.relaxations.has_bad_clock)
         {
             let happened = format!("the server sends a frame to client {}", c + 1);
             let rule = format!("the client has kept pinging, and its session expired at {closed}");
-            self.unjustified(n, "C17", &happened, &rule);
+            findings.unjustified(n, "C17", &happened, &rule);
         }
     }
 }

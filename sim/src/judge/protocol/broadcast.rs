@@ -108,7 +108,7 @@ rules! { P4 Broadcast;
 macro_rules! require {
     ($cx:ident, $rule:ident, $holds:expr, $($happened:tt)+) => {{
         let holds: bool = $holds;
-        $cx.judge.require($crate::world::protocol::broadcast::Rule::$rule, holds, || format!($($happened)+));
+        $cx.judge.require($crate::judge::protocol::broadcast::Rule::$rule, holds, || format!($($happened)+));
     }};
 }
 use require;

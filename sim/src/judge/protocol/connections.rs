@@ -165,7 +165,14 @@ impl Monitor {
         }
     }
 
-    pub(super) fn observe(&mut self, world: &World<'_>, n: usize, step: &Step<'_>, judge: &mut Judge) {
+    pub(super) fn observe(
+        &mut self,
+        world: &World<'_>,
+        n: usize,
+        step: &Step<'_>,
+        exceptions: &Exceptions,
+        judge: &mut Judge,
+    ) {
         let is_ignored = match step {
             Step::Received(_, packet) | Step::Sent(_, packet) => matches!(packet.kind, kind::ACK | kind::COMMIT),
             Step::Action(action, _) => matches!(action, Action::Disk { .. }),
@@ -183,7 +190,7 @@ impl Monitor {
             now,
             requires_contact: self.requires_contact,
             ensemble: &mut self.ensemble,
-            exceptions: &world.exceptions,
+            exceptions,
             judge,
         };
         match *step {

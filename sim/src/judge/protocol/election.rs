@@ -18,7 +18,7 @@ use std::sync::Arc;
 use quorate_core::ids::{LinkId, Sid};
 
 use super::{Judge, Step, rules};
-use crate::check::trigger::Exception;
+use crate::check::trigger::{Exception, Exceptions};
 use crate::world::World;
 use model::Model;
 use server::Server;
@@ -126,7 +126,14 @@ impl Monitor {
         Self((0..servers).map(|_| None).collect())
     }
 
-    pub(super) fn observe(&mut self, world: &World<'_>, n: usize, step: &Step<'_>, judge: &mut Judge) {
+    pub(super) fn observe(
+        &mut self,
+        world: &World<'_>,
+        n: usize,
+        step: &Step<'_>,
+        exceptions: &Exceptions,
+        judge: &mut Judge,
+    ) {
         let (node, is_small) = (&world.nodes[n], self.0.len() <= MAX_SERVERS);
         let Some(peer) = node.server() else { return self.0[n] = None };
 
@@ -145,8 +152,7 @@ impl Monitor {
             Step::Received(..) => return server.on_packet(),
             Step::Started | Step::Stopped | Step::Sent(..) => return,
         };
-        if world.exceptions.allow(Exception::UnseenOrder, result.is_err()) || judge.violation.is_some() != had_violation
-        {
+        if exceptions.allow(Exception::UnseenOrder, result.is_err()) || judge.violation.is_some() != had_violation {
             self.0[n] = None;
         }
     }

@@ -10,7 +10,7 @@ use crate::check::zookeeper::SNAPSHOT_END;
 
 /// A quorum packet, without its authentication ids.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::world) struct Packet<'a> {
+pub(super) struct Packet<'a> {
     /// One of the constants in [`kind`].
     pub(super) kind: i32,
     pub(super) zxid: Zxid,

@@ -1,10 +1,15 @@
-//! Sends administrative commands to servers, and checks in a service run that each does what it says (L12).
+//! Checks in a service run that each administrative command does what it says (L12).
 
-use quorate_core::event::{AdminCommand, Event, Input, Role};
+use std::collections::BTreeSet;
 
-use super::World;
+use quorate_core::disk::inspect::snapshot_zxid;
+use quorate_core::event::{AdminCommand, Dir, Event, Role, SyncKind};
+use quorate_core::ids::Zxid;
+
+use super::Service;
 use crate::base::time::Micros;
-use crate::check::observe::Down;
+use crate::judge::Findings;
+use crate::world::World;
 
 /// A leader transfer that was requested while every server was healthy and serving.
 #[derive(Clone, Copy, Debug)]
@@ -18,77 +23,94 @@ struct Transfer {
 /// The effects that are awaited.
 #[derive(Debug, Default)]
 pub(super) struct Commands {
-    /// Whether this is a service run in which every server was steady until the command.
+    /// Whether every server was steady until the command.
     pub(super) was_calm: bool,
     transfer: Option<Transfer>,
     /// The server that was told to shut down, and the time.
     shutdown: Option<(usize, Micros)>,
+    /// The snapshot that was asked for last: the server, the zxid that it had applied, and the time.
+    snapshot: Option<(usize, Zxid, Micros)>,
+    /// When a transfer was requested in a healthy ensemble, unless something else has happened since.
+    pub(super) planned_at: Option<Micros>,
+    /// The servers whose process a leader has sent a snapshot since the last planned transfer began.
+    pub(super) got_snapshot: BTreeSet<usize>,
 }
 
-impl World<'_> {
-    /// Sends a server an admin command to shut down (`stop`) or to transfer leadership.
-    pub(super) fn command(&mut self, n: usize, incarnation: u32, stop: bool) {
-        let node = &self.nodes[n];
-        let Some(peer) = node.server().filter(|_| node.incarnation == incarnation && !node.paused) else { return };
-        let leads = peer.role() == Role::Leading;
-        if self.mixed.zookeepers.contains(&n) {
-            // ZooKeeper has no leader transfer, and a shutdown just ends its process.
-            if stop {
-                self.stop_and_restart(n, Down::Kill);
-            }
-            return;
-        }
-        let command = match (stop, leads) {
-            (true, _) => AdminCommand::Shutdown,
-            (false, true) => AdminCommand::HandOver(None),
-            (false, false) => AdminCommand::HandOver(Some(peer.config().sid)),
-        };
-        if leads {
-            self.leadership.transfer_at = Some(self.now);
-        }
-        if self.commands.was_calm {
-            self.expect_effect(n, stop, leads);
-        }
-        if stop {
-            self.observe_shutdown(n);
-        }
-        self.step(n, Input::Admin(command));
-    }
-
-    fn expect_effect(&mut self, n: usize, stop: bool, leads: bool) {
-        let may_lead = |n: usize| self.operator.voters().group_and_weight(n).is_some_and(|(_, weight)| weight > 0);
-        let mut others = (0..self.nodes.len()).filter(|other| *other != n);
-        let has_quorum = !stop || self.operator.voters().is_quorum(|other| other != n);
-        let transfers = has_quorum && if leads { others.any(may_lead) } else { !stop && may_lead(n) };
-        let from = self.established_leader().filter(|_| transfers);
-        self.commands.transfer = from.map(|from| Transfer { from, to: (!leads).then_some(n), at: self.now });
-        self.commands.shutdown = stop.then_some((n, self.now));
-        self.failover.plan_transfer(from.map(|_| self.now));
-    }
-
-    /// Records that the process of server `n` is about to end.
+impl Commands {
     pub(super) fn observe_stop(&mut self, n: usize) {
-        self.commands.shutdown.take_if(|(told, _)| *told == n);
+        self.shutdown.take_if(|(told, _)| *told == n);
+    }
+}
+
+impl Service {
+    /// Records what must follow from a command that server `n` is about to get.
+    pub(super) fn expect_effect(&mut self, world: &World<'_>, n: usize, command: &AdminCommand) {
+        match command {
+            AdminCommand::Shutdown if self.commands.was_calm => self.expect_change(world, n, true),
+            AdminCommand::HandOver(_) if self.commands.was_calm => self.expect_change(world, n, false),
+            AdminCommand::Shed(_) => _ = self.shedding.insert(n),
+            _ => {}
+        }
     }
 
-    /// Checks that a requested transfer leads to the requested leader.
-    pub(super) fn observe_commands(&mut self, n: usize, event: &Event) {
+    /// Records that server `n` is told to shut down (`stop`) or to transfer leadership.
+    fn expect_change(&mut self, world: &World<'_>, n: usize, stop: bool) {
+        let leads = world.nodes[n].server().is_some_and(|peer| peer.role() == Role::Leading);
+        let may_lead = |n: usize| world.voters.group_and_weight(n).is_some_and(|(_, weight)| weight > 0);
+        let mut others = (0..world.nodes.len()).filter(|other| *other != n);
+        let has_quorum = !stop || world.voters.is_quorum(|other| other != n);
+        let transfers = has_quorum && if leads { others.any(may_lead) } else { !stop && may_lead(n) };
+        let from = world.established_leader().filter(|_| transfers);
+        self.commands.transfer = from.map(|from| Transfer { from, to: (!leads).then_some(n), at: world.now });
+        self.commands.shutdown = stop.then_some((n, world.now));
+        self.commands.planned_at = from.map(|_| world.now);
+        self.commands.got_snapshot.clear();
+    }
+
+    /// Checks that a requested transfer leads to the requested leader, and notes who gets a snapshot on the way.
+    pub(super) fn check_leader_change(&mut self, n: usize, event: &Event, findings: &mut Findings) {
+        if let Event::SyncChosen { learner, kind: SyncKind::Snap, .. } = event {
+            self.commands.got_snapshot.insert((learner.0 as usize).wrapping_sub(1));
+        }
         if let Some(transfer) = self.commands.transfer.take_if(|_| matches!(event, Event::Established { .. }))
             && transfer.to.map_or(n == transfer.from, |to| to != n)
         {
-            self.unjustified(n, "L12", "the server is established as leader", &transfer.to_string());
+            findings.unjustified(n, "L12", "the server is established as leader", &transfer.to_string());
         }
     }
 
     /// Checks that no command's effect is overdue.
-    pub(super) fn check_commands(&mut self) {
-        let Some(overdue) = self.now.checked_sub(self.planned_change_time()) else { return };
+    pub(super) fn check_commands(&mut self, world: &World<'_>, findings: &mut Findings) {
+        let Some(overdue) = world.now.checked_sub(self.planned_change_time(world)) else { return };
         if let Some(transfer) = self.commands.transfer.take_if(|transfer| transfer.at < overdue) {
-            self.unjustified(transfer.from, "L12", "no new leader is established yet", &transfer.to_string());
+            findings.unjustified(transfer.from, "L12", "no new leader is established yet", &transfer.to_string());
         }
         if let Some((n, at)) = self.commands.shutdown.take_if(|(_, at)| *at < overdue) {
             let rule = format!("it was healthy when it was told to shut down at {} ms", at / 1000);
-            self.unjustified(n, "L12", "the server is still running", &rule);
+            findings.unjustified(n, "L12", "the server is still running", &rule);
+        }
+    }
+
+    /// Records which snapshot server `n` must take, if that is what `command` has asked for.
+    pub(super) fn expect_snapshot(&mut self, world: &World<'_>, n: usize, command: &AdminCommand) {
+        if let (AdminCommand::Snapshot, Some(peer)) = (command, world.nodes[n].server()) {
+            self.commands.snapshot = Some((n, peer.applied_zxid(), world.now));
+        }
+    }
+
+    /// Checks that a steady server has the snapshot that was asked for, once it says that it is taking none.
+    pub(super) fn check_snapshot(&mut self, world: &World<'_>, findings: &mut Findings) {
+        let Some((n, applied, at)) = self.commands.snapshot else { return };
+        let node = &world.nodes[n];
+        let is_idle = node.server().is_some_and(|peer| !peer.is_taking_snapshot())
+            && node.lanes.iter().all(|lane| lane.ops.is_empty());
+        if !is_idle || self.steady_since(world, n).is_none_or(|since| since > at) {
+            return;
+        }
+        self.commands.snapshot = None;
+        if node.disk.names(Dir::Data).filter_map(snapshot_zxid).all(|zxid| zxid < applied) {
+            let rule = format!("it was told to take one at {} ms", at / 1000);
+            findings.unjustified(n, "L12", &format!("the server has no snapshot at {applied} or later"), &rule);
         }
     }
 }

@@ -41,7 +41,7 @@ impl Client {
             && self.session.id != SessionId::NONE
             && ctx.now >= self.session.detached_at + self.session.timeout
         {
-            ctx.monitor.note(Origin::Client(self.number as u32), format_args!("gives up session {}", self.session.id));
+            ctx.journal.note(Origin::Client(self.number as u32), format_args!("gives up session {}", self.session.id));
             self.drop_abandoned(ctx);
             self.reset_session();
         }
@@ -66,7 +66,7 @@ impl Client {
         self.connection.last_received = ctx.now;
         self.state = State::Connecting;
         ctx.actions.connect = Some(node);
-        ctx.monitor.observe(Obs::Connecting { client: self.number, resuming: self.session.id != SessionId::NONE });
+        ctx.journal.observe(Obs::Connecting { client: self.number, resuming: self.session.id != SessionId::NONE });
     }
 
     /// Starts the handshake on a newly established connection.
@@ -127,12 +127,12 @@ impl Client {
         let (client, node) = (self.number, self.connection.node);
         if self.connection.wrong_password {
             if response.session != SessionId::NONE {
-                ctx.monitor.observe(Obs::Intruded { client, node, session: response.session });
+                ctx.journal.observe(Obs::Intruded { client, node, session: response.session });
             }
             return self.disconnect(ctx);
         }
         if response.session == SessionId::NONE {
-            ctx.monitor.observe(Obs::Refused { client, node, session: self.session.id });
+            ctx.journal.observe(Obs::Refused { client, node, session: self.session.id });
             self.drop_abandoned(ctx);
             self.reset_session();
             return self.disconnect(ctx);
@@ -150,7 +150,7 @@ impl Client {
             self.next_xid = 0;
         }
         self.connection.name = (client as u64) << 32 | self.attached;
-        ctx.monitor.observe(Obs::Attached {
+        ctx.journal.observe(Obs::Attached {
             conn: self.connection.name,
             client,
             node,

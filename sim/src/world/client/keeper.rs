@@ -14,7 +14,7 @@ use crate::base::rng::{Purpose, Stream};
 use crate::check::answer::Answer;
 use crate::check::observe::Obs;
 use crate::model::Settings;
-use crate::world::monitor::Monitor;
+use crate::world::journal::Journal;
 
 /// The number of 64-bit xids after which the cxid in their transactions starts again.
 const XID_WRAP: i64 = 1 << 31;
@@ -47,14 +47,14 @@ impl Dialect {
         (conn, client, session): (u64, usize, SessionId),
         frame: &[u8],
         servers: &Settings,
-        monitor: &mut Monitor<'_>,
+        journal: &mut Journal<'_>,
     ) -> u64 {
         let xid = Reader::new(frame).i32().unwrap_or_default();
         let (op, body, request) = decode_request(frame);
         match (self.classify(op, body, servers), request) {
-            (Some(call), _) => monitor.observe(Obs::AskedKeeper { conn, client, xid, call: &call }),
-            (None, Ok(request)) => monitor.observe(Obs::Asked { conn, client, session, xid, request: &request }),
-            (None, Err(_)) => monitor.observe(Obs::AskedNonsense { conn, client, xid, op, body }),
+            (Some(call), _) => journal.observe(Obs::AskedKeeper { conn, client, xid, call: &call }),
+            (None, Ok(request)) => journal.observe(Obs::Asked { conn, client, session, xid, request: &request }),
+            (None, Err(_)) => journal.observe(Obs::AskedNonsense { conn, client, xid, op, body }),
         }
     }
 
@@ -134,7 +134,7 @@ impl Client {
         let response = alone.and_then(|result| result.as_ref().ok()).map(|body| &body.response);
         self.answers.extend(pending.listed.map(|i| (i, Answer::of(failure, response))));
         let (conn, client, asked_ms) = (self.connection.name, self.number, (pending.at / 1000) as i64);
-        ctx.monitor.observe(Obs::RepliedKeeper { conn, client, xid, call, zxid, err, results: &results, asked_ms });
+        ctx.journal.observe(Obs::RepliedKeeper { conn, client, xid, call, zxid, err, results: &results, asked_ms });
         self.session.seen = self.session.seen.max(zxid);
         for (part, result) in call.parts().iter().zip(&results).filter(|(part, _)| part.setting().is_none()) {
             if let Some(request) = part.watch_equivalent() {

@@ -60,11 +60,11 @@ impl Client {
         let (Some(conn), true) = (self.conn, self.behaviour.linger.permille(self.behaviour.lingering)) else {
             return false;
         };
-        ctx.monitor.note(
+        ctx.journal.note(
             Origin::Client(self.number as u32),
             format_args!("keeps its connection to s{}", self.connection.node + 1),
         );
-        ctx.monitor.observe(Obs::Left { conn: self.connection.name, client: self.number });
+        ctx.journal.observe(Obs::Left { conn: self.connection.name, client: self.number });
         let until = ctx.now + self.behaviour.linger.between(500_000, 5_000_000);
         let (pending, inbuf) = (VecDeque::new(), std::mem::take(&mut self.connection.inbuf));
         self.abandoned = Some(Abandoned { conn, name: self.connection.name, pending, inbuf, next: 0, until });
@@ -111,7 +111,7 @@ impl Client {
         ctx.actions.send_abandoned.extend_from_slice(&(frame.len() as i32).to_be_bytes());
         ctx.actions.send_abandoned.extend_from_slice(&frame);
         let (conn, client, session) = (left.name, self.number, self.session.id);
-        let seq = ctx.monitor.observe(Obs::Asked { conn, client, session, xid, request: &request });
+        let seq = ctx.journal.observe(Obs::Asked { conn, client, session, xid, request: &request });
         left.pending.push_back(PendingRequest {
             frame,
             xid: xid.into(),
@@ -132,7 +132,7 @@ impl Client {
     /// Handles the closing of the old connection.
     pub(crate) fn abandoned_closed(&mut self, ctx: &mut ClientCtx<'_, '_>) {
         if let Some(left) = self.abandoned.take() {
-            ctx.monitor.observe(Obs::Detached { conn: left.name, client: self.number });
+            ctx.journal.observe(Obs::Detached { conn: left.name, client: self.number });
         }
     }
 
@@ -172,15 +172,15 @@ fn observe_frame(
                 return false;
             };
             let kind: EventKind = kind;
-            ctx.monitor.observe(Obs::Watch { conn, client, zxid, kind, path: &path });
+            ctx.journal.observe(Obs::Watch { conn, client, zxid, kind, path: &path });
             return true;
         }
         xid::PING => {
             // An error means that the client had not authenticated although that is required.
             if err == ErrorCode::Ok {
-                ctx.monitor.observe(Obs::Ponged { conn, client, zxid });
+                ctx.journal.observe(Obs::Ponged { conn, client, zxid });
             }
-            ctx.monitor.cases.counts.reach_if(Case::PingRejected, err != ErrorCode::Ok);
+            ctx.journal.cases.counts.reach_if(Case::PingRejected, err != ErrorCode::Ok);
             return true;
         }
         _ => {}
@@ -194,7 +194,7 @@ fn observe_frame(
         Some(Err(_)) => return false,
         None => None,
     };
-    ctx.monitor.observe(Obs::Replied {
+    ctx.journal.observe(Obs::Replied {
         conn,
         client,
         session,

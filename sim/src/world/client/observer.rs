@@ -20,7 +20,7 @@ use crate::base::time::Micros;
 use crate::check::answer::error_of;
 use crate::check::observe::Obs;
 use crate::model::Settings;
-use crate::world::monitor::Monitor;
+use crate::world::journal::Journal;
 use crate::world::network::address_of;
 
 /// The longest frame in bytes that is taken for a request. The first bytes of other protocols read as more.
@@ -75,7 +75,7 @@ pub(crate) struct Relayed {
 /// The parts of the world that an [`Observer`] can access during one step.
 pub(crate) struct ObserverCtx<'a, 'w> {
     pub(crate) now: Micros,
-    pub(crate) monitor: &'a mut Monitor<'w>,
+    pub(crate) journal: &'a mut Journal<'w>,
     pub(crate) dropped: &'a mut [DroppedReplies],
     pub(crate) servers: &'a Settings,
     pub(crate) out: Relayed,
@@ -141,11 +141,11 @@ impl Observer {
         self.phase = Phase::Open;
     }
 
-    pub(crate) fn closed(self, monitor: &mut Monitor<'_>) {
+    pub(crate) fn closed(self, journal: &mut Journal<'_>) {
         if self.session().is_some() {
-            monitor.observe(Obs::Detached { conn: self.name, client: self.client });
+            journal.observe(Obs::Detached { conn: self.name, client: self.client });
         }
-        monitor.observe(Obs::HungUp { conn: self.name });
+        journal.observe(Obs::HungUp { conn: self.name });
     }
 
     /// Closes the session behind the application's back, so that it is told of the expiry when it reconnects.
@@ -213,7 +213,7 @@ impl Observer {
         if xid == xid::PING {
             return;
         }
-        let seq = self.dialect.observe_request((self.name, self.client, session), &frame, ctx.servers, ctx.monitor);
+        let seq = self.dialect.observe_request((self.name, self.client, session), &frame, ctx.servers, ctx.journal);
         self.pending.push_back(Pending { frame, own_xid, at: ctx.now, seq });
     }
 
@@ -237,7 +237,7 @@ impl Observer {
                 _ => Err(("C10", "a frame arrives on a connection without a session".into())),
             };
             if let Err((invariant, text)) = passed {
-                ctx.monitor.observe(Obs::Malformed { client: self.client, node: self.node, invariant, text: &text });
+                ctx.journal.observe(Obs::Malformed { client: self.client, node: self.node, invariant, text: &text });
                 ctx.out.resets = true;
             }
         }
@@ -257,17 +257,17 @@ impl Observer {
         if session == SessionId::NONE {
             self.phase = Phase::Refused;
             if has_password {
-                ctx.monitor.observe(Obs::Refused { client, node, session: asked });
+                ctx.journal.observe(Obs::Refused { client, node, session: asked });
                 ctx.out.ended = Some((asked, true));
             }
             return Ok(());
         }
         if !fresh && !has_password {
-            ctx.monitor.observe(Obs::Intruded { client, node, session });
+            ctx.journal.observe(Obs::Intruded { client, node, session });
         }
         self.phase = Phase::Attached(session);
         ctx.out.claims = Some(session);
-        ctx.monitor.observe(Obs::Attached {
+        ctx.journal.observe(Obs::Attached {
             conn: self.name,
             client,
             node,
@@ -288,11 +288,11 @@ impl Observer {
         match header.xid {
             xid::EVENT => {
                 let event = decode_event(&header, body).map_err(|text| ("C5", text))?;
-                ctx.monitor.observe(Obs::Watch { conn, client, zxid, kind: event.kind, path: &event.path });
+                ctx.journal.observe(Obs::Watch { conn, client, zxid, kind: event.kind, path: &event.path });
             }
             // A ping is rejected if the client has not authenticated.
             xid::PING if header.err != ErrorCode::Ok => {}
-            xid::PING => _ = ctx.monitor.observe(Obs::Ponged { conn, client, zxid }),
+            xid::PING => _ = ctx.journal.observe(Obs::Ponged { conn, client, zxid }),
             _ => return self.reply(session, &header, body, ctx),
         }
         put_frame(frame, &mut ctx.out.to_application);
@@ -346,24 +346,24 @@ impl Observer {
             if first_error(err, results) == ErrorCode::Ok
                 && let Some(dropped) = drop_keeper_reply(ctx.dropped, client, call)
             {
-                dropped.report(client, xid, ctx.monitor);
+                dropped.report(client, xid, ctx.journal);
                 return Ok(false);
             }
-            ctx.monitor.observe(Obs::RepliedKeeper { conn, client, xid, call, zxid, err, results, asked_ms });
+            ctx.journal.observe(Obs::RepliedKeeper { conn, client, xid, call, zxid, err, results, asked_ms });
         } else if let Ok(request) = &request {
             let response = decode_response(request, err, bytes).map_err(|text| ("C3", text))?;
             let (body, bytes, asked_seq) = (response.as_ref(), Some(bytes), pending.seq);
             if error_of(err, body) == ErrorCode::Ok
                 && let Some(dropped) = drop_reply(ctx.dropped, client, request)
             {
-                dropped.report(client, xid, ctx.monitor);
+                dropped.report(client, xid, ctx.journal);
                 return Ok(false);
             }
             let replied =
                 Obs::Replied { conn, client, session, xid, request, zxid, err, body, bytes, asked_ms, asked_seq };
-            ctx.monitor.observe(replied);
+            ctx.journal.observe(replied);
         } else {
-            ctx.monitor.observe(Obs::RepliedNonsense { conn, client, xid, zxid, err, bytes, asked_ms });
+            ctx.journal.observe(Obs::RepliedNonsense { conn, client, xid, zxid, err, bytes, asked_ms });
         }
         Ok(true)
     }

@@ -67,7 +67,7 @@ impl Client {
                     return;
                 }
                 self.session.seen = self.session.seen.max(header.zxid);
-                ctx.monitor.observe(Obs::Ponged { conn: self.connection.name, client: self.number, zxid: header.zxid });
+                ctx.journal.observe(Obs::Ponged { conn: self.connection.name, client: self.number, zxid: header.zxid });
             }
             // The checks see only the short xid.
             _ if upper.is_some() && oldest != Some(whole_xid) => {
@@ -84,7 +84,7 @@ impl Client {
             Err(text) => return self.report_malformed("C5", &text, ctx),
         };
         let (conn, client, zxid, kind) = (self.connection.name, self.number, header.zxid, event.kind);
-        ctx.monitor.observe(Obs::Watch { conn, client, zxid, kind, path: &event.path });
+        ctx.journal.observe(Obs::Watch { conn, client, zxid, kind, path: &event.path });
         self.experience.iter_mut().for_each(|experience| experience.event(kind, &event.path));
         self.session.seen = self.session.seen.max(zxid);
         let spent: &[usize] = match kind {
@@ -99,7 +99,7 @@ impl Client {
 
     /// Reports a protocol violation by the server, and disconnects.
     pub(super) fn report_malformed(&mut self, invariant: &'static str, text: &str, ctx: &mut ClientCtx<'_, '_>) {
-        ctx.monitor.observe(Obs::Malformed { client: self.number, node: self.connection.node, invariant, text });
+        ctx.journal.observe(Obs::Malformed { client: self.number, node: self.connection.node, invariant, text });
         self.disconnect(ctx);
     }
 
@@ -117,7 +117,7 @@ impl Client {
         }
         let Ok(request) = request else {
             self.answers.extend(pending.listed.map(|i| (i, Answer::of(err, None))));
-            ctx.monitor.observe(Obs::RepliedNonsense { conn, client, xid, zxid, err, bytes: body, asked_ms });
+            ctx.journal.observe(Obs::RepliedNonsense { conn, client, xid, zxid, err, bytes: body, asked_ms });
             self.session.seen = self.session.seen.max(zxid);
             return;
         };
@@ -132,7 +132,7 @@ impl Client {
             return self.lose_reply(&pending, xid, &dropped, ctx);
         }
         self.answers.extend(pending.listed.map(|i| (i, Answer::of(err, response))));
-        ctx.monitor.observe(Obs::Replied {
+        ctx.journal.observe(Obs::Replied {
             conn,
             client,
             session,
@@ -185,7 +185,7 @@ impl Client {
     ) {
         self.replies -= 1;
         self.answers.extend(pending.listed.map(|i| (i, Answer::connection_loss())));
-        dropped.report(self.number, xid, ctx.monitor);
+        dropped.report(self.number, xid, ctx.journal);
         self.disconnect(ctx);
     }
 

@@ -10,7 +10,7 @@ use crate::check::assertion::Assertion;
 use crate::check::observe::Obs;
 use crate::spec::request::{WriteFilter, describe_write, write_of, written_paths};
 use crate::spec::workload::{Kind, Op};
-use crate::world::monitor::Monitor;
+use crate::world::journal::Journal;
 
 /// A rule that closes a client's connection instead of delivering the reply to a committed write.
 #[derive(Debug)]
@@ -33,8 +33,8 @@ pub(super) struct DroppedReply {
 }
 
 impl DroppedReply {
-    pub(super) fn report(&self, client: usize, xid: i32, monitor: &mut Monitor<'_>) {
-        monitor.observe(Obs::ReplyDropped {
+    pub(super) fn report(&self, client: usize, xid: i32, journal: &mut Journal<'_>) {
+        journal.observe(Obs::ReplyDropped {
             client,
             xid,
             write: &self.write,

@@ -124,7 +124,7 @@ impl World<'_> {
     /// Records permanent damage to a server's disk, and checks whether the damage exceeds the fault budget.
     pub(super) fn record_permanent_damage(&mut self, n: usize) {
         self.nodes[n].ground_truth.corrupt |= !self.nodes[n].ground_truth.wiped;
-        self.monitor.observe(Obs::Disk { node: n, fault: DiskFault::Lasting, log: false });
+        self.journal.observe(Obs::Disk { node: n, fault: DiskFault::Lasting, log: false });
         let voters = self.spec.topology.voters as usize;
         let voting = &self.nodes[..voters];
         // A voter that never had any data can elect a leader together with a wiped voter.
@@ -168,9 +168,9 @@ impl World<'_> {
     /// Marks the run as outside the fault model. From now on, servers are only required never to return wrong data.
     pub(crate) fn leave_fault_model(&mut self, why: &'static str) {
         if self.spec.checks.beyond_fault_model {
-            return self.monitor.note(Origin::World, format_args!("outside the fault model, but still checked: {why}"));
+            return self.journal.note(Origin::World, format_args!("outside the fault model, but still checked: {why}"));
         }
         self.relaxations.outside_fault_model = true;
-        self.monitor.observe(Obs::Outside { why });
+        self.journal.observe(Obs::Outside { why });
     }
 }

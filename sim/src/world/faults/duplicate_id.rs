@@ -26,7 +26,7 @@ impl World<'_> {
             node.disk.restore(copy);
         }
         node.identity = other;
-        self.monitor.observe(Obs::Cloned { node: n, of: other });
+        self.journal.observe(Obs::Cloned { node: n, of: other });
         self.leave_fault_model("two servers have one id");
         self.boot_after(n, 0);
         true
@@ -40,6 +40,6 @@ impl World<'_> {
         node.booting = false;
         node.disk.restore(own);
         node.identity = n;
-        self.monitor.observe(Obs::Cloned { node: n, of: n });
+        self.journal.observe(Obs::Cloned { node: n, of: n });
     }
 }

@@ -103,7 +103,7 @@ impl World<'_> {
             if suspend {
                 node.active_faults.rate_before = Some(node.clock.rate());
                 node.clock.set_rate(now, SUSPENDED_RATE);
-                self.expiries.note_bad_clock();
+                self.relaxations.has_bad_clock = true;
             }
         }
         applies
@@ -150,7 +150,7 @@ impl World<'_> {
             Fault::SlowReceiver { bytes_per_s } => node.active_faults.slow_receiver = hold(bytes_per_s),
             Fault::SlowDisk { factor } => {
                 node.active_faults.slow_disk = hold(factor);
-                self.monitor.observe(Obs::Disk { node: n, fault: DiskFault::Slow, log: false });
+                self.journal.observe(Obs::Disk { node: n, fault: DiskFault::Slow, log: false });
             }
             Fault::SlowNode { step_us } => node.active_faults.slow_steps = hold(step_us),
             Fault::LateTimers { every_ms } => node.active_faults.late_timers = hold(every_ms * 1000),
@@ -168,7 +168,7 @@ impl World<'_> {
             Fault::ClockJump { ms } => node.clock.jump(ms),
             Fault::ClockDrift { ppm } => {
                 node.clock.set_rate(now, (TRUE_RATE as i64 + ppm).max(1) as u64);
-                self.expiries.note_bad_clock();
+                self.relaxations.has_bad_clock = true;
                 self.reschedule_wake(n);
             }
             Fault::Garbage { choice } => self.send_garbage(n, choice),
@@ -243,7 +243,7 @@ impl World<'_> {
 
     fn end_fault(&mut self, f: &FaultSpec) {
         self.net.end(f.id);
-        if let Some(reporter) = self.monitor.reporter.as_mut().filter(|_| f.hold_ms.is_some()) {
+        if let Some(reporter) = self.journal.reporter.as_mut().filter(|_| f.hold_ms.is_some()) {
             reporter.fault_ended(self.now, f.id);
         }
         match f.kind {

@@ -28,6 +28,7 @@ use crate::spec::effect::Effect;
 use crate::spec::{At, FaultKind, FaultSpec, Generator, RunSpec, When};
 use crate::world::World;
 use crate::world::client::DroppedReplies;
+use crate::world::hook::Moment;
 use crate::world::node::Node;
 use crate::world::queue::SimEvent;
 use budget::CorruptionTargets;
@@ -259,11 +260,11 @@ impl World<'_> {
         if !self.apply_fault(&fault) {
             return false;
         }
-        self.observe_fault(&fault);
+        self.show(&Moment::Fault(&fault));
         if inject::is_immediate(fault.kind) {
             self.faults.mark_effective(fault.id);
         }
-        self.monitor.observe(Obs::Fault(&fault));
+        self.journal.observe(Obs::Fault(&fault));
         self.schedule_dependents(fault.id);
         if let Some(hold) = fault.hold_ms {
             self.queue.push(self.now + hold.max(0) as u64 * 1000, SimEvent::Release(fault.id));
@@ -301,7 +302,7 @@ impl World<'_> {
 
     /// Passes the currently active faults to the coverage recorder.
     pub(crate) fn record_active_faults(&mut self) {
-        let Some(coverage) = &mut self.monitor.coverage else { return };
+        let Some(coverage) = &mut self.journal.coverage else { return };
         let (servers, all) = (self.nodes.len(), self.nodes.len() + self.clients.len());
         let still = |n: &Node| !n.is_up() || n.paused;
         let count = self.nodes.iter().filter(|n| still(n)).count();
@@ -325,7 +326,7 @@ impl World<'_> {
         let node = &mut self.nodes[n];
         let wider = effect.wider();
         if when == When::Before {
-            if let Some(coverage) = &mut self.monitor.coverage {
+            if let Some(coverage) = &mut self.journal.coverage {
                 coverage.effect(n, effect);
             }
             node.effects[effect as usize] += 1;
@@ -396,7 +397,7 @@ impl World<'_> {
                 self.leave_fault_model("an fsync falsely reported success, and a later fsync failed");
             }
         }
-        self.monitor.observe(Obs::Disk { node: n, fault: DiskFault::Error, log });
+        self.journal.observe(Obs::Disk { node: n, fault: DiskFault::Error, log });
         Some(DiskError::Io("injected".into()))
     }
 }

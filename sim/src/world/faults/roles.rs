@@ -177,7 +177,7 @@ impl World<'_> {
             Host::Observers => servers.filter(|n| !self.spec.is_voter(*n)).map(server_host).collect(),
             Host::All => servers.map(server_host).collect(),
             Host::Clients => (0..self.clients.len()).map(client_host).collect(),
-            Host::Sender => vec![client_host(self.monitor.requests.sender)],
+            Host::Sender => vec![client_host(self.journal.requests.sender)],
             name => vec![name],
         };
         (!list.is_empty()).then_some(list)
@@ -195,7 +195,7 @@ impl World<'_> {
     }
 
     /// Returns the server that was established as leader last, if it still leads.
-    pub(in crate::world) fn established_leader(&self) -> Option<usize> {
+    pub(crate) fn established_leader(&self) -> Option<usize> {
         let n = *self.faults.roles.leaders.last()?;
         self.nodes[n]
             .server()

@@ -107,7 +107,7 @@ impl World<'_> {
         let DiskOp::WriteAt(file, _, bytes) = op else { return false };
         let Some(kept) = is_log(file).then(|| self.nodes[n].disk.tear_last_write(file)).flatten() else { return false };
         let (name, length) = (&file.name, bytes.len());
-        self.monitor.note_of(n, format_args!("torn write: {kept} of {length} bytes reach {name}"));
+        self.journal.note_of(n, format_args!("torn write: {kept} of {length} bytes reach {name}"));
         let (_, fault) = self.faults.tears.remove(i);
         self.strike(fault)
     }

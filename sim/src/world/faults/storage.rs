@@ -42,7 +42,7 @@ impl World<'_> {
                 node.ground_truth.durable = Zxid::ZERO;
                 node.ground_truth.wiped = true;
                 node.ground_truth.corrupt = false;
-                self.monitor.note_of(n, format_args!("disk: wiped"));
+                self.journal.note_of(n, format_args!("disk: wiped"));
                 self.record_permanent_damage(n);
                 return true;
             }
@@ -65,7 +65,7 @@ impl World<'_> {
                     self.settings.generation.spares_installs,
                     &mut rng(choice),
                 );
-                self.monitor.note_of(n, format_args!("leftover files: {what}"));
+                self.journal.note_of(n, format_args!("leftover files: {what}"));
                 return true;
             }
             Fault::Restore => {
@@ -77,7 +77,7 @@ impl World<'_> {
             _ => return false,
         };
         let Some(what) = what else { return false };
-        self.monitor.note_of(n, format_args!("disk: {what}"));
+        self.journal.note_of(n, format_args!("disk: {what}"));
         self.record_permanent_damage(n);
         true
     }
@@ -123,7 +123,7 @@ impl World<'_> {
         let epoch_file = EPOCH_FILES.iter().position(|f| what.starts_with(f));
         let node = &mut self.nodes[n];
         node.ground_truth.corrupt_epoch_file = node.ground_truth.corrupt_epoch_file.or(epoch_file);
-        self.monitor.note_of(n, format_args!("{how} {what}"));
+        self.journal.note_of(n, format_args!("{how} {what}"));
         self.record_permanent_damage(n);
         true
     }

@@ -1,18 +1,18 @@
 //! A simulated operator who gives up data to get the ensemble back: `quorate members force` and `quorate members
-//! resolve` (docs/recovery.md). These runs are outside the fault model, but U7 applies, and the procedures must work
-//! (L12).
+//! resolve` (docs/recovery.md). These runs are outside the fault model, but the procedures must work.
 
 use quorate_core::config::{Configuration, Ensemble, Member, MemberKind};
 use quorate_core::event::{AdminCommand, Dir, FileName, Health, Input, Resolution};
 use quorate_core::ids::Zxid;
 use quorate_core::lineage::FORCED_EPOCH_GAP;
 
-use super::World;
-use super::recovery::SLOWEST_ROUND_TRIP_TICKS;
 use crate::base::time::Micros;
-use crate::check::observe::{Down, Verdict, Violation};
+use crate::check::observe::Down;
 use crate::spec::FaultKind;
 use crate::spec::latency::is_within;
+use crate::world::World;
+use crate::world::healing::{SLOWEST_ROUND_TRIP_TICKS, Stage};
+use crate::world::hook::Moment;
 
 /// The faults after which no procedure is promised to work, because servers may have exchanged anything.
 const BYZANTINE_FAULTS: &[FaultKind] =
@@ -22,14 +22,14 @@ const MAX_RESOLUTIONS: u32 = 2;
 
 /// The operator's progress at the end of a run that has left the fault model.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Disaster {
+pub(in crate::world) struct Disaster {
     /// When the operator last acted, or last saw a leader make progress.
     acted_at: Option<Micros>,
     resolutions: u32,
 }
 
 impl Disaster {
-    pub(super) const fn has_begun(&self) -> bool {
+    pub(in crate::world) const fn has_begun(&self) -> bool {
         self.acted_at.is_some()
     }
 }
@@ -37,8 +37,8 @@ impl Disaster {
 impl World<'_> {
     /// Stops all servers, and makes an ensemble of one from a voter that was serving. The others return when the fault
     /// period ends, although the manual says that they must stay down.
-    pub(super) fn force_members(&mut self) {
-        let is_voter = |n: &usize| self.operator.voters().group_and_weight(*n).is_some();
+    pub(in crate::world) fn force_members(&mut self) {
+        let is_voter = |n: &usize| self.voters.group_and_weight(*n).is_some();
         let Some(n) = (0..self.nodes.len()).filter(is_voter).find(|n| self.serves(*n)) else { return };
         let Some(peer) = self.nodes[n].server() else { return };
         let Some(own) = peer.config().ensemble.as_ref().and_then(|all| all.member(peer.config().sid)) else { return };
@@ -49,7 +49,7 @@ impl World<'_> {
             self.stop(other, Down::Kill);
             self.nodes[other].booting = false;
         }
-        self.monitor.note_of(n, format_args!("an operator runs members force"));
+        self.journal.note_of(n, format_args!("an operator runs members force"));
         let node = &mut self.nodes[n];
         node.disk.install(&FileName::new(Dir::Data, "acceptedEpoch"), epoch.to_string().as_bytes());
         node.members = Some(Configuration::new(Ensemble { members: vec![own], version: Zxid::new(epoch, 0).0 }));
@@ -59,44 +59,41 @@ impl World<'_> {
     }
 
     /// Takes the operator's next step towards an ensemble in which every server serves. Returns whether to wait for it.
-    pub(super) fn recover_from_disaster(&mut self) -> bool {
+    pub(in crate::world) fn recover_from_disaster(&mut self) -> bool {
         let is_byzantine = self.faults.injected.iter().any(|fault| BYZANTINE_FAULTS.contains(&fault.kind));
-        let is_expected =
-            self.verifies_claims() && self.spec.checks.liveness && is_within(self.spec, SLOWEST_ROUND_TRIP_TICKS);
+        let is_expected = self.settings.verifies_claims(self.spec)
+            && self.spec.checks.liveness
+            && is_within(self.spec, SLOWEST_ROUND_TRIP_TICKS);
         if !is_expected || is_byzantine || self.spec.topology.impostor {
             return false;
         }
         let all: Vec<usize> = (0..self.nodes.len()).filter(|n| self.is_installed(*n)).collect();
-        let Some(acted_at) = self.disaster.acted_at else {
+        let Some(acted_at) = self.operators.disaster.acted_at else {
             self.net.blocks.retain(|block| block.id != 0);
             self.heal_servers(all);
-            self.disaster.acted_at = Some(self.now);
+            self.operators.disaster.acted_at = Some(self.now);
             return true;
         };
         // A server whose files make it exit at every start needs a new disk, which is another procedure.
         let has_started = |n: &usize| self.nodes[*n].server().is_some_and(|peer| peer.recovering().is_none());
         let Some(idle) = all.iter().copied().find(|n| !self.serves(*n)) else { return false };
         if self.is_history_being_read() {
-            self.disaster.acted_at = Some(self.now);
+            self.operators.disaster.acted_at = Some(self.now);
             return true;
         }
-        if self.now < acted_at + self.deadline("L2") {
+        if self.now < acted_at + self.recovery_time(Stage::Sync) {
             return true;
         }
         if !all.iter().all(has_started) {
             return false;
         }
-        if self.disaster.resolutions == MAX_RESOLUTIONS {
-            let text = "the server does not serve, although all servers run and an operator has run members resolve";
-            let (at_ms, node) = (self.monitor.ms(), Some(idle));
-            self.fail(
-                Verdict::LivenessFailure,
-                Violation { invariant: "L12", at_ms, node, text: text.into(), earlier: None },
-            );
-            return true;
+        if self.operators.disaster.resolutions == MAX_RESOLUTIONS {
+            self.show(&Moment::Unresolved(idle));
+            return self.over.is_some();
         }
         self.run_resolve(&all);
-        self.disaster = Disaster { acted_at: Some(self.now), resolutions: self.disaster.resolutions + 1 };
+        self.operators.disaster.acted_at = Some(self.now);
+        self.operators.disaster.resolutions += 1;
         true
     }
 
@@ -117,7 +114,7 @@ impl World<'_> {
             let members = self.nodes[n].server().and_then(|peer| peer.config().ensemble.as_ref());
             let known = candidates.iter().filter(|(_, _, sid, _)| members.is_some_and(|all| all.is_voter(*sid)));
             let Some(&(_, kept, server, committed)) = known.max_by_key(|(rank, ..)| *rank) else { continue };
-            self.monitor.note_of(n, format_args!("an operator runs members resolve --keep {server}"));
+            self.journal.note_of(n, format_args!("an operator runs members resolve --keep {server}"));
             let resolution = if n == kept { Resolution::Keep } else { Resolution::Follow { server, committed } };
             self.step(n, Input::Admin(AdminCommand::Resolve(resolution)));
         }

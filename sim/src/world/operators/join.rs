@@ -1,4 +1,4 @@
-//! Runs in which the servers manage their own membership (`quorate serve --join`), and the checks J1 to J4.
+//! Runs in which the servers manage their own membership (`quorate serve --join`).
 //!
 //! A simulated orchestrator changes the desired size, starts the servers within it, and asks those above it to leave.
 //! It restarts a server that ends before it was allowed to. Each server reads the size late, or not at all. The
@@ -7,13 +7,13 @@
 use quorate_core::event::{AdminCommand, Event, Input, JoinEvent};
 use quorate_core::ids::{Sid, Zxid};
 
-use super::World;
 use crate::base::rng::{Purpose, Stream};
 use crate::base::time::Micros;
 use crate::check::fact::Origin;
-use crate::check::observe::{Down, Violation};
+use crate::check::observe::Down;
 use crate::spec::quorum::Quorum;
 use crate::spec::{Fault, RunSettings, RunSpec};
+use crate::world::World;
 use crate::world::queue::SimEvent;
 
 /// The ticks between two sizes, unless the run sets `join_resize`.
@@ -46,7 +46,7 @@ enum Stop {
 
 /// The state of the orchestrator.
 #[derive(Debug)]
-pub(super) struct Orchestrator {
+pub(crate) struct Orchestrator {
     /// The position of the desired size in the run's list of sizes.
     position: usize,
     servers: Vec<Server>,
@@ -65,8 +65,18 @@ impl Orchestrator {
         Some(Self { position: 0, servers, proposed: Vec::new(), version: 0, stream })
     }
 
-    pub(super) fn is_installed(&self, n: usize) -> bool {
+    pub(crate) fn is_installed(&self, n: usize) -> bool {
         !self.servers[n].is_released
+    }
+
+    pub(crate) const fn is_founded(&self) -> bool {
+        self.version > 0
+    }
+
+    /// Returns the last size that this process of server `n` was told, or 0.
+    pub(crate) fn told(&self, n: usize, incarnation: u32) -> usize {
+        let server = &self.servers[n];
+        server.told.filter(|_| server.incarnation == incarnation).unwrap_or(0) as usize
     }
 }
 
@@ -76,8 +86,8 @@ const fn micros(ms: i64) -> Micros {
 
 impl World<'_> {
     /// Returns the desired size, if the servers manage their own membership.
-    pub(super) fn desired_size(&self) -> Option<usize> {
-        Some(self.spec.topology.scaling[self.orchestrator.as_ref()?.position] as usize)
+    pub(crate) fn desired_size(&self) -> Option<usize> {
+        Some(self.spec.topology.scaling[self.operators.orchestrator.as_ref()?.position] as usize)
     }
 
     /// Returns the position of the size that was desired at this time of the fault period.
@@ -87,14 +97,14 @@ impl World<'_> {
     }
 
     /// Takes the orchestrator's steps. It is called once or twice per tick.
-    pub(super) fn orchestrate(&mut self) {
+    pub(in crate::world) fn orchestrate(&mut self) {
         let (due, tick, is_over) = (self.position_at(self.now), self.ticks(1), self.faults.over);
-        let Some(orchestrator) = &mut self.orchestrator else { return };
+        let Some(orchestrator) = &mut self.operators.orchestrator else { return };
         self.queue.push(self.now + orchestrator.stream.between(tick / 4, tick), SimEvent::Scale);
         if !is_over && due > orchestrator.position {
             orchestrator.position = due;
             let size = self.spec.topology.scaling[due];
-            self.monitor.note(Origin::World, format_args!("the desired size is now {size}"));
+            self.journal.note(Origin::World, format_args!("the desired size is now {size}"));
         }
         let mut happens =
             |permille: Option<i64>| !is_over && orchestrator.stream.permille(permille.unwrap_or(0) as u64);
@@ -109,12 +119,12 @@ impl World<'_> {
     /// Starts server `n` if it is desired again, tells it the size, and stops it if that is due.
     fn attend_to(&mut self, n: usize, is_evicted: bool) {
         let lag = self.settings.join_stale.map(micros).filter(|_| !self.faults.over);
-        let Some(Orchestrator { stream, .. }) = &mut self.orchestrator else { return };
+        let Some(Orchestrator { stream, .. }) = &mut self.operators.orchestrator else { return };
         let (age, fails) =
             lag.map_or((0, false), |lag| (stream.between(0, lag), stream.permille(FAILED_READ_PERMILLE)));
         let is_zero = fails && stream.permille(200);
         let seen = self.position_at(self.now.saturating_sub(age));
-        let (Some(size), Some(orchestrator)) = (self.desired_size(), &mut self.orchestrator) else { return };
+        let (Some(size), Some(orchestrator)) = (self.desired_size(), &mut self.operators.orchestrator) else { return };
         let (server, node) = (&mut orchestrator.servers[n], &self.nodes[n]);
         if server.incarnation != node.incarnation {
             *server = Server { incarnation: node.incarnation, is_released: server.is_released, ..Server::default() };
@@ -141,7 +151,7 @@ impl World<'_> {
         server.stop = if leaves { Stop::Requested } else { server.stop };
         self.step(n, Input::Admin(AdminCommand::DesiredSize(read)));
         if leaves {
-            self.monitor.note_of(n, format_args!("is asked to leave"));
+            self.journal.note_of(n, format_args!("is asked to leave"));
             self.step(n, Input::Admin(AdminCommand::Leave));
         }
     }
@@ -152,8 +162,8 @@ impl World<'_> {
         let oldest = self.position_at(self.now.saturating_sub(self.settings.join_stale.map(micros).unwrap_or(0)));
         let smallest = self.spec.topology.scaling[oldest..].iter().min().map_or(0, |size| *size as usize);
         let newest = self.nodes.iter().map(|node| node.ground_truth.durable).max().filter(|zxid| *zxid > Zxid::ZERO);
-        let (tick, voters) = (self.ticks(1), self.operator.voters());
-        let Some(Orchestrator { proposed, stream, .. }) = &mut self.orchestrator else { return };
+        let (tick, voters) = (self.ticks(1), &self.voters);
+        let Some(Orchestrator { proposed, stream, .. }) = &mut self.operators.orchestrator else { return };
         let votes =
             |n: usize| voters.group_and_weight(n).is_some() && proposed.iter().all(|next| next.contains(&sid(n)));
         let keeps_all = |n: &usize| votes(*n) && Some(self.nodes[*n].ground_truth.durable) == newest;
@@ -177,62 +187,27 @@ impl World<'_> {
         }
     }
 
-    /// Checks a decision of server `n` (J1 to J3), and records what follows from it.
-    pub(super) fn observe_join(&mut self, n: usize, event: &Event) {
-        let Some(orchestrator) = &mut self.orchestrator else { return };
-        let server = &mut orchestrator.servers[n];
-        let told = server.told.filter(|_| server.incarnation == self.nodes[n].incarnation).unwrap_or(0) as usize;
-        let is_founded = orchestrator.version > 0;
+    /// Records what follows from a decision of server `n`.
+    pub(in crate::world) fn observe_join(&mut self, n: usize, event: &Event) {
+        let Some(orchestrator) = &mut self.operators.orchestrator else { return };
         match event {
             Event::MembersInForce { version, .. } if *version > orchestrator.version => {
                 orchestrator.version = *version;
                 orchestrator.proposed.clear();
             }
-            Event::Join(JoinEvent::Founded(size)) => {
-                self.operator.set_voters(Quorum::plain(*size as usize));
-                if let Some(other) = (0..told).find(|other| self.nodes[*other].ground_truth.durable > Zxid::ZERO) {
-                    let known = format!("server {} is desired, and has a history", other + 1);
-                    self.unjustified(n, "J1", "the server founds an ensemble", &known);
-                }
-            }
-            Event::Join(JoinEvent::Resizing(next)) => {
-                orchestrator.proposed.push(next.clone());
-                let active = self.nodes[n].server().and_then(|peer| peer.config().ensemble.clone()).unwrap_or_default();
-                let is_wrong = |other: &usize| {
-                    let will_vote = next.contains(&sid(*other));
-                    will_vote != active.is_voter(sid(*other)) && (told == 0 || will_vote != (*other < told))
-                };
-                if let Some(other) = (0..self.nodes.len()).find(is_wrong) {
-                    let happened = format!("the leader proposes to add or remove server {}", other + 1);
-                    self.unjustified(n, "J2", &happened, &format!("the last size that it has read is {told}"));
-                }
-            }
+            Event::Join(JoinEvent::Founded(size)) => self.voters = Quorum::plain(*size as usize),
+            Event::Join(JoinEvent::Resizing(next)) => orchestrator.proposed.push(next.clone()),
             Event::Join(JoinEvent::MayStop) => {
+                let told = orchestrator.told(n, self.nodes[n].incarnation);
+                let server = &mut orchestrator.servers[n];
                 server.stop = Stop::Granted;
                 server.is_released = told > 0 && n >= told;
-                if server.is_released && is_founded && self.operator.voters().group_and_weight(n).is_some() {
-                    let happened = format!("the server stops for good, because it is above the size of {told}");
-                    self.unjustified(n, "J3", &happened, "it is a voter of the newest active configuration");
-                }
             }
             _ => {}
         }
     }
-
-    /// Returns a violation of J4 until the voters are the desired servers, and the others have stopped.
-    pub(super) fn unresized(&self) -> Option<Violation> {
-        let size = self.desired_size()?;
-        let is_wrong = |n: &usize| {
-            let votes = self.operator.voters().group_and_weight(*n).is_some();
-            if *n < size { !votes } else { votes || self.is_installed(*n) }
-        };
-        let n = (0..self.nodes.len()).find(is_wrong)?;
-        let state = if n < size { "is not a voter" } else { "is a voter, or has not been allowed to stop" };
-        let text = format!("server {} {state}; but the desired size is {size}, and all faults are healed", n + 1);
-        Some(Violation { invariant: "J4", at_ms: 0, node: Some(n), text, earlier: None })
-    }
 }
 
-const fn sid(n: usize) -> Sid {
+pub(crate) const fn sid(n: usize) -> Sid {
     Sid(n as i64 + 1)
 }

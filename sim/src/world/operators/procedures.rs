@@ -1,4 +1,4 @@
-//! Runs in which an operator follows the manual's procedures and has accidents, and the checks J5 to J7.
+//! Runs in which an operator follows the manual's procedures and has accidents.
 //!
 //! The operator takes one step at a time, while faults go on, and follows the advice of every server that waits. Steps
 //! give up data and start new ensembles, so no single history describes such a run. It is judged by what a client sees.
@@ -16,17 +16,15 @@ use quorate_core::internal::{Advice, advice};
 use quorate_core::join::SIZE_NODE;
 use quorate_core::peer::Peer;
 
-use super::World;
 use crate::base::rng::{Purpose, Stream};
 use crate::base::time::Micros;
-use crate::check::observe::{Down, Verdict, Violation};
+use crate::check::observe::Down;
 use crate::spec::{RunSettings, RunSpec, setup};
+use crate::world::World;
+use crate::world::hook::Moment;
 use crate::world::queue::SimEvent;
 use errand::{Errand, Task};
 use steps::Step;
-
-/// The deadline for the whole ensemble is this many times that for one recovery, because advice may lead to more.
-const RECOVERIES: u64 = 4;
 
 /// What a machine's `zoo.cfg` says about the members.
 #[derive(Clone, Debug)]
@@ -53,10 +51,10 @@ struct Machine {
 
 /// The operator's machines, and what it has done with them.
 #[derive(Debug)]
-pub(super) struct Site {
+pub(crate) struct Site {
     machines: Vec<Machine>,
     /// The number of servers that the operator wants.
-    size: usize,
+    pub(crate) size: usize,
     has_external_size: bool,
     /// The size that has yet to be written to its znode.
     unwritten_size: Option<usize>,
@@ -71,9 +69,9 @@ pub(super) struct Site {
     /// The number of writes that have been sent.
     writes: u64,
     /// The acknowledged writes that no step has given up, in the order of their replies.
-    owed: Vec<u64>,
+    pub(crate) owed: Vec<u64>,
     /// The fewest voters that the operator has asked for since the ensemble was last complete.
-    fewest_voters: usize,
+    pub(crate) fewest_voters: usize,
     stream: Stream,
 }
 
@@ -113,7 +111,13 @@ impl Site {
     }
 
     /// Applies the `zoo.cfg` of machine `n` to a server that starts on it. `all` lists every machine.
-    pub(super) fn configure(&self, n: usize, all: &Ensemble, cfg: &mut PeerConfig, options: &mut PeerOptions) {
+    pub(in crate::world) fn configure(
+        &self,
+        n: usize,
+        all: &Ensemble,
+        cfg: &mut PeerConfig,
+        options: &mut PeerOptions,
+    ) {
         cfg.features.lone_voter = true;
         match &self.machines[n].deployment {
             Some(Deployment::Lines(members)) => cfg.ensemble = Some(members.clone()),
@@ -125,34 +129,34 @@ impl Site {
         }
     }
 
-    pub(super) fn observe(&mut self, n: usize, event: &Event) {
+    pub(in crate::world) fn observe(&mut self, n: usize, event: &Event) {
         self.machines[n].may_stop |= matches!(event, Event::Join(JoinEvent::MayStop));
     }
 }
 
-fn write_path(number: u64) -> String {
+pub(crate) fn write_path(number: u64) -> String {
     format!("/operator-{number}")
 }
 
-fn has_write(peer: &Peer, number: u64) -> bool {
+pub(crate) fn has_write(peer: &Peer, number: u64) -> bool {
     peer.tree().node(&write_path(number)).is_some()
 }
 
-fn voters(peer: &Peer) -> Vec<Sid> {
+pub(crate) fn voters(peer: &Peer) -> Vec<Sid> {
     peer.config().ensemble.iter().flat_map(|members| members.voters()).map(|voter| voter.sid).collect()
 }
 
 impl World<'_> {
     fn site(&self) -> &Site {
-        self.site.as_ref().expect("the run has an operator")
+        self.operators.site.as_ref().expect("the run has an operator")
     }
 
     fn site_mut(&mut self) -> &mut Site {
-        self.site.as_mut().expect("the run has an operator")
+        self.operators.site.as_mut().expect("the run has an operator")
     }
 
     /// Lets the operator look at the servers and act. It is called a few times per tick.
-    pub(super) fn operate(&mut self) {
+    pub(in crate::world) fn operate(&mut self) {
         let tick = self.ticks(1);
         let pause = self.site_mut().stream.between(tick / 8, tick / 2);
         self.queue.push(self.now + pause, SimEvent::Scale);
@@ -177,7 +181,7 @@ impl World<'_> {
         self.step(n, Input::Admin(AdminCommand::DesiredSize(Ok(size as u32))));
         let machine = &mut self.site_mut().machines[n];
         if machine.leaving == Some(incarnation) && machine.may_stop {
-            self.monitor.note_of(n, format_args!("the operator retires the server, and keeps its volume"));
+            self.journal.note_of(n, format_args!("the operator retires the server, and keeps its volume"));
             let deployment = self.site().machines[n].deployment.clone().filter(|_| n < size);
             self.deploy(n, deployment);
         } else if is_spare && knows_size && machine.leaving != Some(incarnation) {
@@ -195,7 +199,7 @@ impl World<'_> {
     }
 
     /// Returns a server that keeps the ensemble from being what the operator wants, if there is one.
-    fn incomplete(&self) -> Option<usize> {
+    pub(crate) fn incomplete(&self) -> Option<usize> {
         let site = self.site();
         let desired: Vec<Sid> = (1..=site.size as i64).map(Sid).collect();
         let is_ready = |n: usize| {
@@ -210,7 +214,10 @@ impl World<'_> {
         for mut errand in std::mem::take(&mut self.site_mut().errands) {
             match (self.poll_errand(&mut errand), errand.task) {
                 (None, _) => self.site_mut().errands.push(errand),
-                (Some(true), Task::Write { number, after }) => self.check_write(errand.server, number, after),
+                (Some(true), Task::Write { number, after }) => {
+                    self.site_mut().owed.push(number);
+                    self.show(&Moment::Acknowledged { n: errand.server, number, after });
+                }
                 (Some(true), Task::SetSize { size, .. }) => {
                     let site = self.site_mut();
                     site.unwritten_size.take_if(|unwritten| *unwritten == size);
@@ -234,57 +241,5 @@ impl World<'_> {
         };
         let errand = self.start_errand(n, task);
         self.site_mut().errands.push(errand);
-    }
-
-    /// Checks server `n`, which has acknowledged a write that was sent after this many others were (J5, J6).
-    fn check_write(&mut self, n: usize, number: u64, after: usize) {
-        self.site_mut().owed.push(number);
-        let site = self.site();
-        let Some(peer) = self.nodes[n].server().filter(|peer| self.serves(n) && has_write(peer, number)) else {
-            return;
-        };
-        let (count, fewest) = (voters(peer).len(), site.fewest_voters);
-        if let Some(lost) = site.owed[..after].iter().find(|earlier| !has_write(peer, **earlier)) {
-            let (path, lost) = (write_path(number), write_path(*lost));
-            self.report("J5", n, format!("the server acknowledges {path}; but it lacks {lost}, acknowledged before"));
-        } else if count < fewest {
-            let text = format!("the server acknowledges a write with {count} voters; but the operator wants {fewest}");
-            self.report("J6", n, text);
-        }
-    }
-
-    /// Ends the run once the healed ensemble is complete and has every write (J5), or at its deadline (J7).
-    pub(super) fn review_site(&mut self) {
-        let site = self.site();
-        let lacks_write = |n: &usize| {
-            self.nodes[*n].server().is_some_and(|peer| site.owed.iter().any(|number| !has_write(peer, *number)))
-        };
-        let is_late = self.now > self.progress.started_at + RECOVERIES * self.deadline("L2");
-        match (self.incomplete(), (0..site.size).find(lacks_write)) {
-            (None, None) => return self.finish(),
-            _ if !is_late => return self.schedule_liveness_check(),
-            (None, Some(n)) => self.report("J5", n, "the server lacks an acknowledged write at the end".into()),
-            (Some(n), _) => {
-                let waits = self.nodes[n].server().and_then(advice).map(|advice| format!(" ({advice})"));
-                let text = format!(
-                    "the server is not as the operator wants it{}; but all faults are healed, and the operator has \
-                     followed all advice",
-                    waits.unwrap_or_default()
-                );
-                self.report("J7", n, text);
-            }
-        }
-        if self.over.is_none() {
-            self.finish();
-        }
-    }
-
-    fn report(&mut self, invariant: &'static str, n: usize, text: String) {
-        let checks = &self.spec.checks;
-        let (verdict, is_wanted) =
-            if invariant == "J7" { (Verdict::LivenessFailure, checks.liveness) } else { (Verdict::Violation, true) };
-        if is_wanted && checks.safety && !checks.skip.iter().any(|skipped| skipped == invariant) {
-            self.fail(verdict, Violation { invariant, at_ms: self.monitor.ms(), node: Some(n), text, earlier: None });
-        }
     }
 }

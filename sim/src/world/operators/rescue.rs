@@ -9,69 +9,28 @@ use quorate_core::ids::Zxid;
 
 use crate::check::case::Case;
 use crate::check::observe::Down;
-use crate::spec::quorum::Quorum;
-use crate::spec::{Fault, RunSpec};
+use crate::spec::Fault;
 use crate::world::World;
-use crate::world::queue::SimEvent;
 
-/// The simulated operator's knowledge of the run, and the steps already taken.
-#[derive(Debug)]
-pub(super) struct Operator {
+/// The operator's knowledge of the run, and the steps already taken.
+#[derive(Debug, Default)]
+pub(in crate::world) struct Rescuer {
     /// The highest committed zxid.
     committed: Zxid,
-    /// The version and quorum of the newest active configuration. The version is -1 until one was reported.
-    members: (i64, Quorum),
     has_initialised: bool,
 }
 
-impl Operator {
-    pub(super) fn new(spec: &RunSpec) -> Self {
-        Self { committed: Zxid::ZERO, members: (-1, Quorum::of(&spec.topology)), has_initialised: false }
-    }
-
-    /// Returns the quorum rule of the newest active configuration.
-    pub(super) const fn voters(&self) -> &Quorum {
-        &self.members.1
-    }
-
-    pub(super) fn set_voters(&mut self, voters: Quorum) {
-        self.members.1 = voters;
-    }
-
-    pub(super) fn observe(&mut self, event: &Event) {
-        match event {
-            Event::Decided(zxid) | Event::Applied { zxid, .. } => self.committed = self.committed.max(*zxid),
-            Event::MembersInForce { version, text } if self.members.0 < *version => {
-                self.members = (*version, Quorum::of_members(&String::from_utf8_lossy(text)));
-            }
-            _ => {}
+impl Rescuer {
+    pub(in crate::world) fn observe(&mut self, event: &Event) {
+        if let Event::Decided(zxid) | Event::Applied { zxid, .. } = event {
+            self.committed = self.committed.max(*zxid);
         }
     }
 }
 
 impl World<'_> {
-    /// Schedules the procedures that the operator carries out during the fault period.
-    pub(super) fn schedule_procedures(&mut self) {
-        if self.scaling.is_some() {
-            self.announce_sizes();
-            self.queue.push(self.ticks(1), SimEvent::Scale);
-        }
-        if self.site.is_some() {
-            self.leave_fault_model("an operator gives up data and starts new ensembles");
-        }
-        if self.orchestrator.is_some() || self.site.is_some() {
-            self.queue.push(self.ticks(1) / 4, SimEvent::Scale);
-        }
-        if self.spec.checks.monitoring {
-            self.queue.push(self.ticks(1), SimEvent::Poll);
-        }
-        if self.spec.topology.forced_members {
-            self.queue.push(self.ticks(self.spec.timing.fault_ticks / 2), SimEvent::ForceMembers);
-        }
-    }
-
     /// Takes the operator's next recovery step and heals the quorum again. Returns whether a step was possible.
-    pub(super) fn call_operator(&mut self) -> bool {
+    pub(in crate::world) fn call_operator(&mut self) -> bool {
         let has_acted = self.spec.checks.operator && (self.initialise_empty_servers() || self.replace_damaged_disk());
         if has_acted {
             self.heal_servers(self.progress.healed.clone());
@@ -83,14 +42,14 @@ impl World<'_> {
     fn initialise_empty_servers(&mut self) -> bool {
         let is_new = |n: &usize| !self.has_damaged_disk(*n) && self.nodes[*n].ground_truth.durable == Zxid::ZERO;
         let empty: Vec<usize> = self.progress.healed.iter().copied().filter(is_new).collect();
-        if empty.is_empty() || std::mem::replace(&mut self.operator.has_initialised, true) {
+        if empty.is_empty() || std::mem::replace(&mut self.operators.rescuer.has_initialised, true) {
             return false;
         }
         for n in empty {
             self.stop(n, Down::Kill);
             self.nodes[n].booting = false;
             self.nodes[n].disk.install(&FileName::new(Dir::Base, "initialize"), &[]);
-            self.monitor.note_of(n, format_args!("an operator creates the file initialize"));
+            self.journal.note_of(n, format_args!("an operator creates the file initialize"));
         }
         self.triggers.reach(Case::OperatorInitialises);
         true
@@ -99,10 +58,11 @@ impl World<'_> {
     /// Replaces one corrupt disk with an empty one, preferring a voter's, if another voter has all committed
     /// transactions.
     fn replace_damaged_disk(&mut self) -> bool {
-        let voters = self.operator.voters();
+        let voters = &self.voters;
         let may_lead =
             |n: usize| !self.has_damaged_disk(n) && voters.group_and_weight(n).is_some_and(|(_, weight)| weight > 0);
-        let has_all = |n: &usize| may_lead(*n) && self.nodes[*n].ground_truth.durable >= self.operator.committed;
+        let has_all =
+            |n: &usize| may_lead(*n) && self.nodes[*n].ground_truth.durable >= self.operators.rescuer.committed;
         let damaged = self
             .progress
             .healed

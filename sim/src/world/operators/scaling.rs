@@ -6,12 +6,12 @@ use std::sync::Arc;
 
 use quorate_core::config::{Configuration, Ensemble};
 
-use super::World;
 use crate::base::time::Micros;
 use crate::check::fact::Origin;
 use crate::check::observe::{Down, Obs};
 use crate::spec::quorum::Quorum;
 use crate::spec::{RunSettings, RunSpec};
+use crate::world::World;
 use crate::world::queue::SimEvent;
 
 /// The ticks that the operator waits between two sizes, and for a restarted server to serve.
@@ -21,7 +21,7 @@ const PAUSE_TICKS: i64 = 4;
 
 /// The progress of the operator. A size of `n` means the list of the first `n` servers.
 #[derive(Debug)]
-pub(super) struct Scaling {
+pub(in crate::world) struct Scaling {
     /// The size that all servers agreed on last.
     from: usize,
     /// The size that is being rolled out, or `from`.
@@ -48,7 +48,7 @@ impl Scaling {
     }
 
     /// Returns the members that server `n` reads at its start, or `None` if it is standalone.
-    pub(super) fn start(&mut self, n: usize, all: &Ensemble) -> Option<Arc<Configuration>> {
+    pub(in crate::world) fn start(&mut self, n: usize, all: &Ensemble) -> Option<Arc<Configuration>> {
         self.running[n] = self.files[n];
         let members = all.members[..self.files[n]].to_vec();
         (members.len() > 1).then(|| Configuration::new(Ensemble { members, version: 0 }))
@@ -58,14 +58,15 @@ impl Scaling {
 impl World<'_> {
     /// Tells the checks which lists are in use.
     pub(super) fn announce_sizes(&mut self) {
-        let Some(Scaling { from, to, .. }) = self.scaling else { return };
-        self.operator.set_voters(Quorum::plain(to));
-        self.monitor.observe(Obs::Scaling { sizes: [from, to] });
+        let Some(Scaling { from, to, .. }) = self.operators.scaling else { return };
+        self.voters = Quorum::plain(to);
+        self.journal.observe(Obs::Scaling { sizes: [from, to] });
     }
 
     /// Takes the operator's next step if the servers are ready for it. It is called once per tick.
-    pub(super) fn continue_scaling(&mut self) {
-        let Some(Scaling { from, to, acted_at, .. }) = self.scaling.as_ref().filter(|_| !self.faults.over) else {
+    pub(in crate::world) fn continue_scaling(&mut self) {
+        let Some(Scaling { from, to, acted_at, .. }) = self.operators.scaling.as_ref().filter(|_| !self.faults.over)
+        else {
             return;
         };
         let (from, to, waited) = (*from, *to, self.now - acted_at);
@@ -85,13 +86,13 @@ impl World<'_> {
     }
 
     fn begin_step(&mut self) {
-        let Some(scaling) = &mut self.scaling else { return };
+        let Some(scaling) = &mut self.operators.scaling else { return };
         let Some(to) = scaling.later.pop_front() else { return };
         let from = scaling.from;
         scaling.to = to;
         scaling.acted_at = self.now;
         scaling.files.iter_mut().take(to).skip(from).for_each(|size| *size = to);
-        self.monitor.note(Origin::World, format_args!("an operator scales the ensemble from {from} to {to} servers"));
+        self.journal.note(Origin::World, format_args!("an operator scales the ensemble from {from} to {to} servers"));
         self.announce_sizes();
         if from.abs_diff(to) > 1 {
             self.leave_fault_model("an operator added or removed several servers at once");
@@ -103,7 +104,7 @@ impl World<'_> {
     fn roll_out(&mut self, all_serve: bool) {
         let leader = self.established_leader();
         let serving: Vec<bool> = (0..self.nodes.len()).map(|n| self.serves(n)).collect();
-        let Some(scaling) = &mut self.scaling else { return };
+        let Some(scaling) = &mut self.operators.scaling else { return };
         let (from, to) = (scaling.from, scaling.to);
         let outdated = (0..to).filter(|n| scaling.running[*n] != to).min_by_key(|n| (serving[*n], Some(*n) == leader));
         if let Some(next) = outdated {
@@ -124,8 +125,8 @@ impl World<'_> {
     }
 
     /// Completes the current step at once, and returns the servers that make up the ensemble from now on.
-    pub(super) fn finish_scaling(&mut self) -> Option<Vec<usize>> {
-        let scaling = self.scaling.as_mut()?;
+    pub(in crate::world) fn finish_scaling(&mut self) -> Option<Vec<usize>> {
+        let scaling = self.operators.scaling.as_mut()?;
         let to = scaling.to;
         scaling.files.iter_mut().enumerate().for_each(|(n, size)| *size = if n < to { to } else { 0 });
         let outdated: Vec<usize> = (0..self.nodes.len()).filter(|n| scaling.running[*n] != scaling.files[*n]).collect();

@@ -5,7 +5,7 @@ use quorate_core::ids::{Epoch, Position, Sid, Zxid};
 use quorate_core::jute::Reader;
 use quorate_core::lineage::{Claim, Verdict};
 
-use crate::world::protocol::packets::Packet;
+use crate::judge::protocol::packets::Packet;
 
 const MARKER: i32 = 0x5152_5431;
 

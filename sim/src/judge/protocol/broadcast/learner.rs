@@ -18,8 +18,8 @@ use super::handshake::{LeaderInfo, leader_flag, server_of};
 use super::leader::Upstream;
 use super::replica::Waiting;
 use super::{Context, require};
-use crate::world::protocol::Step;
-use crate::world::protocol::packets::Packet;
+use crate::judge::protocol::Step;
+use crate::judge::protocol::packets::Packet;
 use timers::Attempts;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]

@@ -9,9 +9,8 @@ use quorate_core::jute::Reader;
 
 use super::conn::{Bounds, Conn, Request};
 use super::{Ctx, Packet, Rule, Server};
+use crate::judge::failover::{DRAIN_MS, silence_limit};
 
-/// The time in ms that a shutdown waits for the requests of its clients.
-const DRAIN_MS: Millis = 2000;
 /// Quorate's marker in a LEADERINFO, and the flags that follow it (docs/protocol/quorum.md).
 const MARKER: i32 = 0x5152_5431;
 const FLAGS_VERDICT: i32 = 12;
@@ -118,7 +117,7 @@ fn may_be_relayed(ctx: &Ctx<'_>) -> bool {
 impl Conn {
     /// Returns how long its session may be served or held without contact, in ms.
     pub(super) fn silence_limit(&self, ctx: &Ctx<'_>) -> Millis {
-        (self.timeout / 2).max(ctx.cfg.timing.tick_ms)
+        silence_limit(self.timeout, ctx.cfg.timing.tick_ms)
     }
 
     /// Records a move record that may be this connection's own.

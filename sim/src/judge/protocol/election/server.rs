@@ -14,9 +14,9 @@ use quorate_core::{Configuration, Peer};
 
 use super::model::Model;
 use super::{Output, Rule, wire};
+use crate::judge::protocol::Judge;
 use crate::spec::quorum::Electorate;
 use crate::world::node::Node;
-use crate::world::protocol::Judge;
 
 /// The actions of an input do not show the order of the server's steps, as when it starts two elections at once.
 pub(super) struct Ambiguous;

@@ -12,9 +12,9 @@ use quorate_core::wire::records::op;
 use quorate_core::wire::txn::{Txn, decode_record};
 
 use super::Rule;
+use crate::judge::protocol::Judge;
+use crate::judge::protocol::packets::Packet;
 use crate::spec::quorum::{Electorate, is_quorum_of, weight_in};
-use crate::world::protocol::Judge;
-use crate::world::protocol::packets::Packet;
 
 /// A set of servers with ids below 64.
 #[derive(Clone, Copy, Debug, Default)]

@@ -9,7 +9,7 @@ use quorate_core::wire::packet::kind;
 
 use super::{Rule, Scene, Shadow, state_file};
 use crate::disk::formats::{self, Install, LOG_HEADER, Place, State};
-use crate::world::protocol::packets::Packet;
+use crate::judge::protocol::packets::Packet;
 
 #[derive(Debug, Default)]
 pub(super) struct IncomingLog {

@@ -11,7 +11,7 @@ use super::history::{Branches, Epochs, Sample, checksum, identity};
 use super::recovery::Recovery;
 use super::{Rule, Scene, Shadow};
 use crate::disk::formats::{Fields, State};
-use crate::world::protocol::packets::Packet;
+use crate::judge::protocol::packets::Packet;
 
 /// The marker and the flags of Quorate's extensions (docs/protocol/quorum.md 19).
 const MARKER: &[u8] = b"QRT1";

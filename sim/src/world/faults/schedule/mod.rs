@@ -112,7 +112,7 @@ impl World<'_> {
         let tick_ms = (self.spec.timing.tick_ms * pace / 5).max(1);
         let hold_ms = f.hold_ms.unwrap_or(10 * tick_ms).max(1);
         *self.faults.begun.entry(schedule.name()).or_default() += 1;
-        self.monitor.note(Origin::World, format_args!("schedule {} begins", schedule.name()));
+        self.journal.note(Origin::World, format_args!("schedule {} begins", schedule.name()));
         self.faults.running.push(RunningSchedule { stage: first(schedule), turn: 0, victim, hold_ms, tick_ms, stream });
         self.stage(self.faults.running.len() - 1);
     }

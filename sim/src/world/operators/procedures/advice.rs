@@ -31,7 +31,7 @@ impl World<'_> {
                 site.machines[n].waits = Some((advice, since));
             } else if has_faults && site.stream.permille(400) {
                 let deployment = site.machines[n].deployment.clone();
-                self.monitor.note_of(n, format_args!("the operator tries a restart before following the advice"));
+                self.journal.note_of(n, format_args!("the operator tries a restart before following the advice"));
                 self.deploy(n, deployment);
             } else if is_in_conflict {
                 self.resolve_for_installation();
@@ -46,14 +46,14 @@ impl World<'_> {
             Advice::Silent(sids) | Advice::Surplus(sids) | Advice::NoApplicants(sids) => {
                 for n in sids.into_iter().map(machine_of) {
                     if !self.site().is_installed(n) {
-                        self.monitor.note_of(n, format_args!("the operator starts the server, as advised"));
+                        self.journal.note_of(n, format_args!("the operator starts the server, as advised"));
                         self.deploy(n, Some(self.site().joining(self.site().size.max(n + 1))));
                     }
                 }
             }
             Advice::DataAboveSize { server, .. } => self.deploy(machine_of(server), None),
             Advice::FoundsAgain { size, .. } => {
-                self.monitor.note_of(0, format_args!("the operator extends the list to {size} servers, as advised"));
+                self.journal.note_of(0, format_args!("the operator extends the list to {size} servers, as advised"));
                 self.triggers.reach(Case::FounderExtended);
                 self.deploy(0, Some(Deployment::List(size as usize)));
             }
@@ -86,7 +86,7 @@ impl World<'_> {
             None => peer.ensemble_id() != kept.ensemble_id(),
         };
         for n in stale.into_iter().filter(must_set_aside).map(|(n, _)| n).collect::<Vec<_>>() {
-            self.monitor.note_of(n, format_args!("the operator runs members resolve --keep {server}"));
+            self.journal.note_of(n, format_args!("the operator runs members resolve --keep {server}"));
             self.triggers.reach(Case::StaleVolumeResolved);
             self.step(n, Input::Admin(AdminCommand::Resolve(Resolution::Follow { server, committed })));
         }

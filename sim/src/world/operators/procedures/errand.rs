@@ -58,8 +58,8 @@ impl World<'_> {
         let (conn, timeout) = (self.dial_from(self.nodes.len() as u32, server), self.ticks(TIMEOUT_TICKS));
         self.external_conns.insert(conn, ExternalConn::default());
         let mut client = Client::new(1, 0, Duration::from_micros(timeout));
-        client.handle(self.monitor.ms(), Input::Tick);
-        client.handle(self.monitor.ms(), Input::Opened);
+        client.handle(self.journal.ms(), Input::Tick);
+        client.handle(self.journal.ms(), Input::Opened);
         let mut errand = Errand { server, task, client, conn, xid: None, until: self.now + timeout };
         self.send_errand(&mut errand);
         errand
@@ -76,7 +76,7 @@ impl World<'_> {
     /// Continues an errand. Once it has ended, returns whether its request was acknowledged.
     pub(super) fn poll_errand(&mut self, errand: &mut Errand) -> Option<bool> {
         let conn = self.external_conns.entry(errand.conn).or_default();
-        errand.client.handle(self.monitor.ms(), Input::Bytes(&std::mem::take(&mut conn.received)));
+        errand.client.handle(self.journal.ms(), Input::Bytes(&std::mem::take(&mut conn.received)));
         let mut result = (conn.closed || self.now > errand.until).then_some(false);
         while let Some(event) = errand.client.poll_event() {
             match event {

@@ -89,7 +89,7 @@ impl World<'_> {
             return;
         }
         site.steps_left -= i64::from(!matches!(step, Step::SwitchServer(_)));
-        self.monitor.note(Origin::World, format_args!("the operator takes the step {step:?}"));
+        self.journal.note(Origin::World, format_args!("the operator takes the step {step:?}"));
         match step {
             Step::Resize(to) => self.resize(to),
             Step::LoseDisks(count) => self.replace_disks(count),
@@ -119,7 +119,7 @@ impl World<'_> {
     /// Gives up the writes that server `n` lacks.
     fn keep_only_writes_of(&mut self, n: usize) {
         self.drop_errands();
-        let (Some(site), Some(peer)) = (&mut self.site, self.nodes[n].server()) else { return };
+        let (Some(site), Some(peer)) = (&mut self.operators.site, self.nodes[n].server()) else { return };
         site.owed.retain(|number| has_write(peer, *number));
     }
 

@@ -6,8 +6,8 @@ use quorate_core::quorum::{Tally, Verifier};
 
 use super::link::{PACKET_OVERHEAD, Stage};
 use super::{Leader, Phase};
+use crate::judge::protocol::broadcast::{Context, require};
 use crate::spec::quorum::Quorum;
-use crate::world::protocol::broadcast::{Context, require};
 
 /// The quorum rules of a leader.
 #[derive(Debug)]

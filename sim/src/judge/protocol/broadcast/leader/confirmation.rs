@@ -7,10 +7,10 @@ use quorate_core::wire::packet::kind;
 
 use super::link::{Link, PendingRevalidation, PendingSync, Stage};
 use super::{Leader, Phase};
-use crate::world::protocol::broadcast::handshake::learner_flag;
-use crate::world::protocol::broadcast::handshake::timeout_of;
-use crate::world::protocol::broadcast::{Context, require};
-use crate::world::protocol::packets::Packet;
+use crate::judge::protocol::broadcast::handshake::learner_flag;
+use crate::judge::protocol::broadcast::handshake::timeout_of;
+use crate::judge::protocol::broadcast::{Context, require};
+use crate::judge::protocol::packets::Packet;
 
 /// Returns the session with which the data of a REQUEST or a REVALIDATE starts.
 pub(super) fn session_of(packet: Packet<'_>) -> SessionId {

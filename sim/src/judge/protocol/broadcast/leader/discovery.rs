@@ -10,9 +10,9 @@ use quorate_core::wire::packet::kind;
 use super::commit::Quorums;
 use super::link::{Link, Stage};
 use super::{Leader, Phase};
-use crate::world::protocol::broadcast::handshake::{LeaderInfo, LearnerInfo, flag_if, leader_flag, learner_flag};
-use crate::world::protocol::broadcast::{Context, require};
-use crate::world::protocol::packets::Packet;
+use crate::judge::protocol::broadcast::handshake::{LeaderInfo, LearnerInfo, flag_if, leader_flag, learner_flag};
+use crate::judge::protocol::broadcast::{Context, require};
+use crate::judge::protocol::packets::Packet;
 
 /// How far one server has come with this leader, on any of its connections.
 #[derive(Clone, Copy, Debug, Default)]

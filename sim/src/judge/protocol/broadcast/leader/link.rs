@@ -8,9 +8,9 @@ use quorate_core::lineage::Verdict;
 
 use super::Phase;
 use crate::check::zookeeper::SNAPSHOT_END;
-use crate::world::protocol::broadcast::Context;
-use crate::world::protocol::broadcast::handshake::LearnerInfo;
-use crate::world::protocol::packets::Packet;
+use crate::judge::protocol::broadcast::Context;
+use crate::judge::protocol::broadcast::handshake::LearnerInfo;
+use crate::judge::protocol::packets::Packet;
 
 /// The bytes of a packet besides its data.
 pub(super) const PACKET_OVERHEAD: usize = 20;

@@ -7,18 +7,18 @@ use quorate_core::wire::packet::kind;
 use super::Leader;
 use super::confirmation::{opcode_of, session_of};
 use super::link::Link;
-use crate::world::protocol::broadcast::handshake::LeaderInfo;
-use crate::world::protocol::broadcast::{Context, require};
-use crate::world::protocol::packets::Packet;
+use crate::judge::protocol::broadcast::handshake::LeaderInfo;
+use crate::judge::protocol::broadcast::{Context, require};
+use crate::judge::protocol::packets::Packet;
 
 /// A follower's connection to its leader, when it starts to serve observers.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::world::protocol::broadcast) struct Upstream {
-    pub(in crate::world::protocol::broadcast) link: LinkId,
-    pub(in crate::world::protocol::broadcast) epoch: Epoch,
-    pub(in crate::world::protocol::broadcast) info: LeaderInfo,
-    pub(in crate::world::protocol::broadcast) received: Zxid,
-    pub(in crate::world::protocol::broadcast) committed: Zxid,
+pub(in crate::judge::protocol::broadcast) struct Upstream {
+    pub(in crate::judge::protocol::broadcast) link: LinkId,
+    pub(in crate::judge::protocol::broadcast) epoch: Epoch,
+    pub(in crate::judge::protocol::broadcast) info: LeaderInfo,
+    pub(in crate::judge::protocol::broadcast) received: Zxid,
+    pub(in crate::judge::protocol::broadcast) committed: Zxid,
 }
 
 /// A packet that must go to the leader.

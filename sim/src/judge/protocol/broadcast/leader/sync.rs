@@ -5,8 +5,8 @@ use quorate_core::wire::packet::kind;
 
 use super::link::{Link, Stage, link_limit};
 use super::{Leader, Phase};
-use crate::world::protocol::broadcast::{Context, require};
-use crate::world::protocol::packets::Packet;
+use crate::judge::protocol::broadcast::{Context, require};
+use crate::judge::protocol::packets::Packet;
 
 /// How the leader can bring a learner up to date without a snapshot.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

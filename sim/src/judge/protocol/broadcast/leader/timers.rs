@@ -9,8 +9,8 @@ use quorate_core::ids::{Millis, Zxid};
 
 use super::link::{Link, Stage};
 use super::{Leader, News, Phase, ping_interval};
-use crate::world::protocol::broadcast::handshake::learner_flag;
-use crate::world::protocol::broadcast::{Context, require};
+use crate::judge::protocol::broadcast::handshake::learner_flag;
+use crate::judge::protocol::broadcast::{Context, require};
 
 #[derive(Debug)]
 pub(super) struct Timers {

@@ -4,9 +4,9 @@ use quorate_core::ids::{Millis, Sid, Zxid};
 
 use super::link::{Link, Stage};
 use super::{Leader, News, Phase};
-use crate::world::protocol::broadcast::handshake::server_of;
-use crate::world::protocol::broadcast::{Context, require};
-use crate::world::protocol::packets::Packet;
+use crate::judge::protocol::broadcast::handshake::server_of;
+use crate::judge::protocol::broadcast::{Context, require};
+use crate::judge::protocol::packets::Packet;
 
 /// The time limit of a transfer in ms, or one tick if that is shorter.
 const MAX_TRANSFER_MS: Millis = 2000;

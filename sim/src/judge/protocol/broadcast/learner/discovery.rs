@@ -5,9 +5,9 @@ use quorate_core::ids::{Epoch, Zxid};
 use quorate_core::wire::packet::kind;
 
 use super::{Learner, Stage};
-use crate::world::protocol::broadcast::handshake::{LeaderInfo, LearnerInfo, flag_if, leader_flag, learner_flag};
-use crate::world::protocol::broadcast::{Context, require};
-use crate::world::protocol::packets::Packet;
+use crate::judge::protocol::broadcast::handshake::{LeaderInfo, LearnerInfo, flag_if, leader_flag, learner_flag};
+use crate::judge::protocol::broadcast::{Context, require};
+use crate::judge::protocol::packets::Packet;
 
 impl Learner {
     pub(super) fn on_learner_info(&mut self, packet: Packet<'_>, cx: &mut Context<'_>) {

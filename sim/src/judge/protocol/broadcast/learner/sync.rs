@@ -7,8 +7,8 @@ use quorate_core::knob::Knob;
 use quorate_core::wire::packet::kind;
 
 use super::{Learner, Stage};
-use crate::world::protocol::broadcast::{Context, require};
-use crate::world::protocol::packets::Packet;
+use crate::judge::protocol::broadcast::{Context, require};
+use crate::judge::protocol::packets::Packet;
 
 /// The size in bytes of a batch with [`Knob::TinySyncBatches`].
 const TINY_BATCH_BYTES: usize = 512;

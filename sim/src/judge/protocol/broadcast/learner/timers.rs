@@ -5,8 +5,8 @@ use quorate_core::event::Role;
 use quorate_core::ids::{LinkId, Millis};
 
 use super::{Connection, Learner, News, Stage};
-use crate::world::protocol::broadcast::handshake::leader_flag;
-use crate::world::protocol::broadcast::{Context, require};
+use crate::judge::protocol::broadcast::handshake::leader_flag;
+use crate::judge::protocol::broadcast::{Context, require};
 
 /// The number of attempts to connect to an elected leader.
 const ATTEMPTS: u32 = 5;

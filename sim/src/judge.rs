@@ -1,0 +1,158 @@
+//! The judges, which check a run with facts that only the simulator has. Each owns its state, and sees every
+//! [`Moment`] with a world that it cannot change. No judge depends on another, so a [`Panel`] may leave some out.
+//!
+//! | judge | properties | runs on |
+//! | --- | --- | --- |
+//! | `fairness` | L9 L10 | a reply, a closed connection, an expiry, the end of a server's turn |
+//! | `reports` | L13, L12 for statistics | each poll of an operator, the end of the run |
+//! | `join` | J1 J2 J3 | a founding, a resize, a server that may stop |
+//! | `timeouts` | C6 L2 L6 L8 L11, as far as a timeout needs a cause | a dropped link or session, a transfer |
+//! | `failover` | C15 C17, the closes of C16 | each input, a frame for a client, kept connections |
+//! | `service` | L11 L12 L13 C6 C13, in service runs | four times within the bound on an answer, a changed role, a closed connection, an expiry |
+//! | `claims` | Z20 U3 | twice per tick, recovery, the start of an election |
+//! | `disks` | Z13 Z14 against the bytes on disk, U7 | each acknowledgement, recovery |
+//! | `mixed` | Z21 | each packet for a ZooKeeper learner |
+//! | `procedures` | J5 J6 J7, L12 for `members resolve` | each write of an operator, the state after healing |
+//! | `protocol` | P1 to P7 | each step of a server |
+//! | `liveness` | the deadlines of L1 to L7, J4 | once per tick after healing |
+
+mod claims;
+mod disks;
+mod failover;
+mod fairness;
+mod join;
+mod liveness;
+mod mixed;
+mod procedures;
+pub(crate) mod protocol;
+mod reports;
+mod service;
+mod timeouts;
+
+use quorate_core::event::Event;
+
+use crate::Options;
+use crate::check::observe::{Check, Outcome};
+use crate::check::trigger::{Exceptions, Triggers};
+use crate::spec::{RunSettings, RunSpec};
+use crate::world::World;
+use crate::world::hook::{Finding, Judges, Moment, Ruling};
+pub(crate) use liveness::has_recovered;
+
+/// Runs the simulation described by `spec`, and passes every observation to `check`.
+pub fn run<'a>(spec: &'a RunSpec, check: &'a mut dyn Check, options: Options<'a>) -> Outcome {
+    run_counted(spec, check, options).0
+}
+
+/// Like [`run`], but also returns how often the run triggered each rule, knob, exception and case.
+pub fn run_counted<'a>(spec: &'a RunSpec, check: &'a mut dyn Check, options: Options<'a>) -> (Outcome, Triggers) {
+    World::new(spec, check, Box::new(Panel::new(spec)), options).run()
+}
+
+/// Checks one group of properties.
+trait Judge {
+    /// Looks at the world at one moment. Most moments concern few judges, so this only dispatches, and is inlined.
+    fn observe(&mut self, world: &World<'_>, moment: &Moment<'_>, findings: &mut Findings);
+}
+
+impl<J: Judge> Judge for Option<J> {
+    #[inline]
+    fn observe(&mut self, world: &World<'_>, moment: &Moment<'_>, findings: &mut Findings) {
+        if let Some(judge) = self {
+            judge.observe(world, moment, findings);
+        }
+    }
+}
+
+/// What the judges have found at the current moment, and the exceptions that they have made in the run.
+#[derive(Debug, Default)]
+struct Findings {
+    list: Vec<Finding>,
+    exceptions: Exceptions,
+}
+
+impl Findings {
+    /// Reports that server `node` did something for which the run gives no cause.
+    fn unjustified(&mut self, node: usize, invariant: &'static str, happened: &str, rule: &str) {
+        self.list.push(Finding::Unjustified { node, invariant, happened: happened.into(), rule: rule.into() });
+    }
+
+    /// Reports that an event of server `node` contradicts what the simulator knows.
+    fn unkept(&mut self, node: usize, invariant: &'static str, event: &Event, lacks: String) {
+        self.list.push(Finding::Unkept { node, invariant, event: event.clone(), lacks });
+    }
+}
+
+/// The judges of one run. The rulings of `liveness` and `procedures` are never left out, because they end the run.
+#[derive(Debug)]
+pub(crate) struct Panel {
+    fairness: Option<fairness::Fairness>,
+    reports: Option<reports::Reports>,
+    join: Option<join::Join>,
+    timeouts: Option<timeouts::Timeouts>,
+    failover: Option<failover::Failover>,
+    service: Option<service::Service>,
+    claims: Option<claims::Claims>,
+    disks: Option<disks::Disks>,
+    mixed: Option<mixed::Mixed>,
+    procedures: Option<procedures::Procedures>,
+    protocol: Option<protocol::Protocol>,
+    liveness: liveness::Liveness,
+    findings: Findings,
+}
+
+impl Panel {
+    /// Returns every judge that applies to this run.
+    pub(crate) fn new(spec: &RunSpec) -> Self {
+        let settings = &RunSettings::of(spec);
+        Self {
+            fairness: fairness::Fairness::new(spec, settings),
+            reports: reports::Reports::new(spec),
+            join: Some(join::Join),
+            timeouts: Some(timeouts::Timeouts),
+            failover: failover::Failover::new(spec),
+            service: service::Service::new(spec, settings),
+            claims: claims::Claims::new(spec, settings),
+            disks: Some(disks::Disks::new(spec)),
+            mixed: Some(mixed::Mixed),
+            procedures: Some(procedures::Procedures),
+            protocol: protocol::Protocol::new(spec, settings),
+            liveness: liveness::Liveness::default(),
+            findings: Findings::default(),
+        }
+    }
+}
+
+impl Judges for Panel {
+    /// The first violation ends the run, so this order decides which invariant a failure names.
+    fn observe(&mut self, world: &World<'_>, moment: &Moment<'_>) -> Vec<Finding> {
+        let findings = &mut self.findings;
+        self.fairness.observe(world, moment, findings);
+        self.reports.observe(world, moment, findings);
+        self.join.observe(world, moment, findings);
+        self.timeouts.observe(world, moment, findings);
+        self.failover.observe(world, moment, findings);
+        self.service.observe(world, moment, findings);
+        self.claims.observe(world, moment, findings);
+        self.disks.observe(world, moment, findings);
+        self.mixed.observe(world, moment, findings);
+        self.procedures.observe(world, moment, findings);
+        self.protocol.observe(world, moment, findings);
+        self.liveness.observe(world, moment, findings);
+        std::mem::take(&mut findings.list)
+    }
+
+    fn rule(&mut self, world: &World<'_>, is_out_of_time: bool) -> Ruling {
+        let exceptions = &self.findings.exceptions;
+        match &world.operators.site {
+            _ if is_out_of_time => self.liveness.rule_at_limit(world, exceptions),
+            Some(site) => procedures::rule(world, site),
+            None => self.liveness.rule(world, exceptions),
+        }
+    }
+
+    fn count(&self, triggers: &mut Triggers) {
+        self.protocol.iter().for_each(|protocol| protocol.count(triggers));
+        self.findings.exceptions.count(triggers);
+    }
+}

@@ -1,0 +1,66 @@
+//! The simulated operators. They act on the servers as people and orchestrators do, and judge nothing.
+
+mod disaster;
+pub(crate) mod join;
+mod polling;
+pub(crate) mod procedures;
+mod rescue;
+mod scaling;
+
+use super::World;
+use crate::spec::{RunSettings, RunSpec};
+use crate::world::queue::SimEvent;
+
+/// The operators of a run. Those that only some runs have are optional.
+#[derive(Debug)]
+pub(crate) struct Operators {
+    pub(super) rescuer: rescue::Rescuer,
+    pub(super) scaling: Option<scaling::Scaling>,
+    pub(crate) orchestrator: Option<join::Orchestrator>,
+    pub(crate) site: Option<Box<procedures::Site>>,
+    pub(super) disaster: disaster::Disaster,
+    poller: polling::Poller,
+}
+
+impl Operators {
+    pub(super) fn new(spec: &RunSpec, settings: &RunSettings) -> Self {
+        Self {
+            rescuer: rescue::Rescuer::default(),
+            scaling: scaling::Scaling::new(spec, settings),
+            orchestrator: join::Orchestrator::new(spec, settings),
+            site: procedures::Site::new(spec, settings),
+            disaster: disaster::Disaster::default(),
+            poller: polling::Poller::new(spec),
+        }
+    }
+}
+
+impl World<'_> {
+    /// Returns whether machine `n` has a server. It has none before an operator adds it, or after it is removed.
+    pub(crate) fn is_installed(&self, n: usize) -> bool {
+        let Operators { scaling, orchestrator, site, .. } = &self.operators;
+        scaling.as_ref().is_none_or(|scaling| scaling.is_installed(n))
+            && orchestrator.as_ref().is_none_or(|orchestrator| orchestrator.is_installed(n))
+            && site.as_ref().is_none_or(|site| site.is_installed(n))
+    }
+
+    /// Schedules the procedures that the operator carries out during the fault period.
+    pub(super) fn schedule_procedures(&mut self) {
+        if self.operators.scaling.is_some() {
+            self.announce_sizes();
+            self.queue.push(self.ticks(1), SimEvent::Scale);
+        }
+        if self.operators.site.is_some() {
+            self.leave_fault_model("an operator gives up data and starts new ensembles");
+        }
+        if self.operators.orchestrator.is_some() || self.operators.site.is_some() {
+            self.queue.push(self.ticks(1) / 4, SimEvent::Scale);
+        }
+        if self.spec.checks.monitoring {
+            self.queue.push(self.ticks(1), SimEvent::Poll);
+        }
+        if self.spec.topology.forced_members {
+            self.queue.push(self.ticks(self.spec.timing.fault_ticks / 2), SimEvent::ForceMembers);
+        }
+    }
+}
