@@ -56,7 +56,7 @@ trait Judge {
 }
 
 impl<J: Judge> Judge for Option<J> {
-    #[inline]
+    #[inline(always)]
     fn observe(&mut self, world: &World<'_>, moment: &Moment<'_>, findings: &mut Findings) {
         if let Some(judge) = self {
             judge.observe(world, moment, findings);
@@ -121,11 +121,10 @@ impl Panel {
             findings: Findings::default(),
         }
     }
-}
 
-impl Judges for Panel {
     /// The first violation ends the run, so this order decides which invariant a failure names.
-    fn observe(&mut self, world: &World<'_>, moment: &Moment<'_>) -> Vec<Finding> {
+    #[inline(always)]
+    fn show_to_all(&mut self, world: &World<'_>, moment: &Moment<'_>) {
         let findings = &mut self.findings;
         self.fairness.observe(world, moment, findings);
         self.reports.observe(world, moment, findings);
@@ -139,7 +138,21 @@ impl Judges for Panel {
         self.procedures.observe(world, moment, findings);
         self.protocol.observe(world, moment, findings);
         self.liveness.observe(world, moment, findings);
-        std::mem::take(&mut findings.list)
+    }
+}
+
+impl Judges for Panel {
+    /// Each frequent moment is spelled out, so that the compiler leaves in its arm only the judges that it concerns.
+    fn observe(&mut self, world: &World<'_>, moment: &Moment<'_>) -> Option<Vec<Finding>> {
+        match *moment {
+            Moment::Time => self.show_to_all(world, &Moment::Time),
+            Moment::Input(n, input) => self.show_to_all(world, &Moment::Input(n, input)),
+            Moment::Action(n, action, bytes) => self.show_to_all(world, &Moment::Action(n, action, bytes)),
+            Moment::InputHandled(n) => self.show_to_all(world, &Moment::InputHandled(n)),
+            Moment::TurnEnded(n) => self.show_to_all(world, &Moment::TurnEnded(n)),
+            _ => self.show_to_all(world, moment),
+        }
+        if self.findings.list.is_empty() { None } else { Some(std::mem::take(&mut self.findings.list)) }
     }
 
     fn rule(&mut self, world: &World<'_>, is_out_of_time: bool) -> Ruling {

@@ -30,7 +30,7 @@ pub(super) struct Claims {
 }
 
 impl Judge for Claims {
-    #[inline]
+    #[inline(always)]
     fn observe(&mut self, world: &World<'_>, moment: &Moment<'_>, findings: &mut Findings) {
         match *moment {
             Moment::Time if world.now >= self.next_review => self.review(world, findings),

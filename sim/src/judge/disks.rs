@@ -19,7 +19,7 @@ pub(super) struct Disks {
 }
 
 impl Judge for Disks {
-    #[inline]
+    #[inline(always)]
     fn observe(&mut self, world: &World<'_>, moment: &Moment<'_>, findings: &mut Findings) {
         match *moment {
             Moment::Started(n) => self.restart(n),

@@ -77,7 +77,7 @@ fn is_open_at(world: &World<'_>, n: usize, link: LinkId) -> bool {
 }
 
 impl Judge for Failover {
-    #[inline]
+    #[inline(always)]
     fn observe(&mut self, world: &World<'_>, moment: &Moment<'_>, findings: &mut Findings) {
         match *moment {
             Moment::Started(n) => self.servers[n] = Server::default(),
@@ -190,13 +190,13 @@ impl Failover {
     /// Checks after a step that server `n` holds no connection beyond its deadline.
     fn check_hold(&mut self, world: &World<'_>, n: usize, findings: &mut Findings) {
         let (Some(hold), Some(peer)) = (world.hold_ms(n), world.nodes[n].server()) else { return };
-        let now = own_ms(world, n);
         let server = &mut self.servers[n];
         if peer.serving() {
             server.unserved_since = None;
             server.is_replaced = false;
             return;
         }
+        let now = own_ms(world, n);
         let held = now - *server.unserved_since.get_or_insert(now);
         let hold = if peer.epoch() > 0 { Millis::MAX } else { hold };
         let timeout = peer.front().connections().filter_map(|conn| conn.session.map(|_| conn.timeout_ms)).min();

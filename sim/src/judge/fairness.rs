@@ -107,7 +107,7 @@ fn client_on(world: &World<'_>, n: usize, link: LinkId) -> Option<(usize, ConnId
 }
 
 impl Judge for Fairness {
-    #[inline]
+    #[inline(always)]
     fn observe(&mut self, world: &World<'_>, moment: &Moment<'_>, findings: &mut Findings) {
         match *moment {
             Moment::Input(n, Input::Tick) => self.turns[n].timers += 1,

@@ -13,7 +13,7 @@ use crate::world::operators::join::sid;
 pub(super) struct Join;
 
 impl Judge for Join {
-    #[inline]
+    #[inline(always)]
     fn observe(&mut self, world: &World<'_>, moment: &Moment<'_>, findings: &mut Findings) {
         if let Moment::Event(n, Event::Join(decision)) = *moment {
             check_decision(world, n, decision, findings);

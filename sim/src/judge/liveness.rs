@@ -45,7 +45,7 @@ pub(super) struct Liveness {
 }
 
 impl Judge for Liveness {
-    #[inline]
+    #[inline(always)]
     fn observe(&mut self, world: &World<'_>, moment: &Moment<'_>, _: &mut Findings) {
         match *moment {
             Moment::Healed => *self = Self { started_at: world.now, ..Self::default() },

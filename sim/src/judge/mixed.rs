@@ -9,7 +9,7 @@ use crate::world::hook::Moment;
 pub(super) struct Mixed;
 
 impl Judge for Mixed {
-    #[inline]
+    #[inline(always)]
     fn observe(&mut self, _: &World<'_>, moment: &Moment<'_>, findings: &mut Findings) {
         if let Moment::Mishandled { n, happened, rule } = *moment {
             findings.unjustified(n, "Z21", happened, rule);

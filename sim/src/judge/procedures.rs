@@ -17,7 +17,7 @@ const RECOVERIES: u64 = 4;
 pub(super) struct Procedures;
 
 impl Judge for Procedures {
-    #[inline]
+    #[inline(always)]
     fn observe(&mut self, world: &World<'_>, moment: &Moment<'_>, findings: &mut Findings) {
         match *moment {
             Moment::Acknowledged { n, number, after } => {

@@ -228,7 +228,7 @@ impl Protocol {
 }
 
 impl super::Judge for Protocol {
-    #[inline]
+    #[inline(always)]
     fn observe(&mut self, world: &World<'_>, moment: &Moment<'_>, findings: &mut Findings) {
         match *moment {
             Moment::Started(n) => self.check_step(world, n, &Step::Started, findings),

@@ -30,7 +30,7 @@ pub(super) struct Reports {
 }
 
 impl Judge for Reports {
-    #[inline]
+    #[inline(always)]
     fn observe(&mut self, world: &World<'_>, moment: &Moment<'_>, findings: &mut Findings) {
         match *moment {
             Moment::Started(n) => self.proposals[n] = 0,

@@ -61,7 +61,7 @@ pub(super) struct Service {
 }
 
 impl Judge for Service {
-    #[inline]
+    #[inline(always)]
     fn observe(&mut self, world: &World<'_>, moment: &Moment<'_>, findings: &mut Findings) {
         match *moment {
             Moment::Time if world.now >= self.next_review => self.review(world, findings),

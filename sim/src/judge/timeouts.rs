@@ -20,7 +20,7 @@ const DETECTABLE_PAUSE_TICKS: u64 = 2;
 pub(super) struct Timeouts;
 
 impl Judge for Timeouts {
-    #[inline]
+    #[inline(always)]
     fn observe(&mut self, world: &World<'_>, moment: &Moment<'_>, findings: &mut Findings) {
         if let Moment::Event(n, event) = *moment {
             check_timeouts(world, n, event, findings);

@@ -103,8 +103,8 @@ pub(crate) enum Ruling {
 
 /// The judges of a run. They can read the world, but not change it.
 pub(crate) trait Judges {
-    /// Returns what is found at this moment, in the order in which it is to be reported.
-    fn observe(&mut self, world: &World<'_>, moment: &Moment<'_>) -> Vec<Finding>;
+    /// Returns what is found at this moment, if anything, in the order in which it is to be reported.
+    fn observe(&mut self, world: &World<'_>, moment: &Moment<'_>) -> Option<Vec<Finding>>;
 
     /// Rules on the recovery. It is called once per tick after healing, and when the run is out of time.
     fn rule(&mut self, world: &World<'_>, is_out_of_time: bool) -> Ruling;
@@ -117,8 +117,8 @@ pub(crate) trait Judges {
 pub(super) struct Unjudged;
 
 impl Judges for Unjudged {
-    fn observe(&mut self, _: &World<'_>, _: &Moment<'_>) -> Vec<Finding> {
-        Vec::new()
+    fn observe(&mut self, _: &World<'_>, _: &Moment<'_>) -> Option<Vec<Finding>> {
+        None
     }
 
     fn rule(&mut self, _: &World<'_>, _: bool) -> Ruling {
@@ -130,13 +130,11 @@ impl Judges for Unjudged {
 
 impl World<'_> {
     /// Shows a moment to the judges, and reports what they find.
-    #[inline]
+    #[inline(always)]
     pub(super) fn show(&mut self, moment: &Moment<'_>) {
         self.count_cases(moment);
-        let findings = self.judges.borrow_mut().observe(self, moment);
-        if !findings.is_empty() {
-            self.report(findings);
-        }
+        let Some(findings) = self.judges.borrow_mut().observe(self, moment) else { return };
+        self.report(findings);
     }
 
     /// Asks the judges how the run goes on.
@@ -165,18 +163,15 @@ impl World<'_> {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     fn count_cases(&mut self, moment: &Moment<'_>) {
-        // The cases assume servers with the settings of the spec.
-        if !self.config_overrides.is_empty() {
-            return;
-        }
-        let Self { spec, now, nodes, net, voters, journal, .. } = self;
+        let Self { spec, now, nodes, net, voters, journal, config_overrides, .. } = self;
         let (scene, cases) = (Scene { spec, now: *now, nodes, net, voters }, &mut journal.cases);
-        let is_server = |n: usize| scene.nodes[n].server().is_some();
+        // The cases assume servers with the settings of the spec.
+        let is_server = |n: usize| config_overrides.is_empty() && scene.nodes[n].server().is_some();
         match *moment {
             Moment::Started(n) if is_server(n) => cases.on_start(&scene, n),
-            Moment::Stopped(n) => cases.on_stop(&scene, n),
+            Moment::Stopped(n) if config_overrides.is_empty() => cases.on_stop(&scene, n),
             Moment::Input(n, input) if is_server(n) => cases.on_input(&scene, n, input),
             Moment::Action(n, action, _) if is_server(n) => cases.on_action(&scene, n, action),
             _ => {}
