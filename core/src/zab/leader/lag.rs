@@ -10,6 +10,7 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
+use crate::config::PeerConfig;
 use crate::disk::{LogChunk, LogEnd, ReaderId};
 use crate::error::CloseReason;
 use crate::event::{Event, Outbox};
@@ -77,22 +78,22 @@ pub(crate) enum Response {
 }
 
 impl Handler {
-    fn queue_limit(&self, ctx: &Ctx<'_>) -> usize {
-        let limit = ctx.cfg.limits.learner_queue_bytes;
+    fn queue_limit(&self, cfg: &PeerConfig) -> usize {
+        let limit = cfg.limits.learner_queue_bytes;
         if self.has_tiny_queue { limit.min(TINY_QUEUE_BYTES) } else { limit }
     }
 
-    fn link_limit(&self, ctx: &Ctx<'_>) -> usize {
-        self.queue_limit(ctx) / LINK_SHARE_DIVISOR
+    fn link_limit(&self, cfg: &PeerConfig) -> usize {
+        self.queue_limit(cfg) / LINK_SHARE_DIVISOR
     }
 
     /// Stops queueing transactions if the link is busy with more than the initial sync. Everything up to these zxids is
     /// queued.
-    fn review_link(&mut self, proposed: Zxid, committed: Zxid, ctx: &mut Ctx<'_>) {
-        plant!(ctx.cfg.mutants, SlowNetworkCountsAsSlowLearner => return);
-        if self.lag.is_none() && self.queued() > self.link_limit(ctx) + self.handed {
+    fn review_link(&mut self, proposed: Zxid, committed: Zxid, cfg: &PeerConfig, out: &mut Outbox) {
+        plant!(cfg.mutants, SlowNetworkCountsAsSlowLearner => return);
+        if self.lag.is_none() && self.queued() > self.link_limit(cfg) + self.handed {
             if self.has_tiny_queue {
-                ctx.out.event(Event::KnobUsed(Knob::TinyLearnerQueues));
+                out.event(Event::KnobUsed(Knob::TinyLearnerQueues));
             }
             self.lag = Some(Lag { proposed, committed, ..Lag::default() });
         }
@@ -101,7 +102,7 @@ impl Handler {
     /// Queues a new proposal, unless the link is busy. The history must not contain it yet.
     pub(super) fn offer_proposal(&mut self, record: &Record, ctx: &mut Ctx<'_>) {
         if !self.observer {
-            self.review_link(ctx.history.last(), ctx.history.committed(), ctx);
+            self.review_link(ctx.history.last(), ctx.history.committed(), ctx.cfg, ctx.out);
         }
         if self.lag.is_none() {
             self.propose(ctx.out, record);
@@ -110,16 +111,23 @@ impl Handler {
 
     /// Queues a new commit, unless the link is busy. `before` is the previous commit. For a reconfiguration,
     /// `new_leader` is the leader of the new configuration.
-    pub(super) fn offer_commit(&mut self, before: Zxid, record: &Record, new_leader: Option<Sid>, ctx: &mut Ctx<'_>) {
+    pub(super) fn offer_commit(
+        &mut self,
+        before: Zxid,
+        record: &Record,
+        new_leader: Option<Sid>,
+        cfg: &PeerConfig,
+        out: &mut Outbox,
+    ) {
         if self.observer {
-            self.review_link(before, before, ctx);
+            self.review_link(before, before, cfg, out);
         }
-        let limit = self.queue_limit(ctx);
-        let Some(lag) = &mut self.lag else { return self.send_commit(ctx.out, record, new_leader) };
+        let limit = self.queue_limit(cfg);
+        let Some(lag) = &mut self.lag else { return self.send_commit(out, record, new_leader) };
         lag.activations.extend(new_leader.map(|leader| (record.zxid, leader)));
         if lag.committed == before && record.zxid <= lag.proposed {
             // A bare COMMIT is small, and a designated leader needs it at once.
-            self.send_missed(ctx.out, record);
+            self.send_missed(out, record);
         } else if lag.end() == before && lag.kept_bytes < limit {
             lag.keep(record);
         }
@@ -170,14 +178,14 @@ impl Handler {
     fn send_from_memory(&mut self, from: Zxid, ctx: &mut Ctx<'_>) -> bool {
         let committed = ctx.history.committed();
         for record in ctx.history.after(from).take_while(|record| record.zxid <= committed) {
-            if self.undrained > self.link_limit(ctx) {
+            if self.undrained > self.link_limit(ctx.cfg) {
                 return false;
             }
             self.send_missed(ctx.out, record);
         }
         let Some(proposed) = self.lag.as_ref().map(|lag| lag.proposed).filter(|_| !self.observer) else { return true };
         for record in ctx.history.after(proposed) {
-            if self.undrained > self.link_limit(ctx) {
+            if self.undrained > self.link_limit(ctx.cfg) {
                 return false;
             }
             self.propose(ctx.out, record);
@@ -194,7 +202,7 @@ impl Leader {
     }
 
     fn catch_up(&self, h: &mut Handler, ctx: &mut Ctx<'_>) -> Result<(), CloseReason> {
-        let limit = h.link_limit(ctx);
+        let limit = h.link_limit(ctx.cfg);
         let has_room = |h: &Handler| h.stage == Stage::Up && h.undrained <= limit;
         while has_room(h)
             && let Some(record) = h.lag.as_mut().and_then(Lag::take_kept)

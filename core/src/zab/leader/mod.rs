@@ -383,13 +383,12 @@ impl Leader {
         if self.mode == Mode::ObserverMaster {
             self.last_proposed = zxid;
         }
-        let record = ctx.history.after(before.max(ctx.history.floor())).find(|r| r.zxid == zxid).cloned();
-        if let Some(record) = record {
+        if let Some(record) = ctx.history.after(before.max(ctx.history.floor())).find(|r| r.zxid == zxid) {
             for h in self.handlers.values_mut().filter(|h| h.forwarding()) {
                 plant!(ctx.cfg.mutants, ObserverMissesCommitsBeforeUpToDate => if h.observer && h.stage != Stage::Up {
                     continue;
                 });
-                h.offer_commit(before, &record, new_leader, ctx);
+                h.offer_commit(before, record, new_leader, ctx.cfg, ctx.out);
             }
         }
     }
