@@ -156,8 +156,10 @@ pub(super) struct Projection {
     pub(super) known_sets: Cache<KnownSets>,
 }
 
-/// The maximum number of spare path strings and undo log slots kept for reuse.
-const MAX_SPARE: usize = 256;
+/// The maximum number of undo log slots kept for reuse.
+const MAX_SPARE_UNDO: usize = 256;
+/// The maximum number of path strings kept for reuse. A group of commits releases those of all its operations at once.
+const MAX_SPARE_PATHS: usize = 4096;
 /// The number of changes whose space is kept while none is in flight. Closing one session can need much more.
 const MAX_RETAINED_CHANGES: usize = 1 << 15;
 /// The maximum capacity of a path string kept for reuse, in bytes.
@@ -311,7 +313,7 @@ impl Projection {
         if let Some(session) = self.owner(entry.node.as_ref()) {
             self.ephemerals.remove(&(session, at));
         }
-        if self.spare.len() < MAX_SPARE && entry.path.capacity() <= MAX_SPARE_PATH_BYTES {
+        if self.spare.len() < MAX_SPARE_PATHS && entry.path.capacity() <= MAX_SPARE_PATH_BYTES {
             entry.path.clear();
             self.spare.push(entry.path);
         }
@@ -383,7 +385,7 @@ impl Projection {
     pub(super) fn keep(&mut self) {
         self.begun = None;
         self.undo.clear();
-        self.undo.shrink_to(MAX_SPARE);
+        self.undo.shrink_to(MAX_SPARE_UNDO);
     }
 
     /// Rolls back the changes made since [`Projection::begin`].
@@ -417,7 +419,7 @@ impl Projection {
             entry.digest = digest;
         }
         self.digest = digest;
-        self.undo.shrink_to(MAX_SPARE);
+        self.undo.shrink_to(MAX_SPARE_UNDO);
     }
 
     fn record_undo(&mut self, at: u32, before: UndoState) {
