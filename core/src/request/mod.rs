@@ -11,6 +11,7 @@ use core::ops::Range;
 use crate::ids::SessionId;
 use crate::session::Origin;
 use crate::wire::records::Id;
+use crate::wire::txn::SubTxn;
 
 /// A request that the leader must order, whether it came from a local client or was forwarded by a learner.
 #[derive(Clone, Copy, Debug)]
@@ -56,5 +57,11 @@ impl QueuedRequest {
     pub fn read<'a>(&'a self, arena: &'a [u8]) -> ClientRequest<'a> {
         let Self { session, cxid, op, origin, .. } = *self;
         ClientRequest { session, cxid, op, body: &arena[self.body.clone()], ids: &self.ids, origin }
+    }
+
+    /// Returns the path, which is not validated, if this is a request to create, delete or set one znode.
+    pub(crate) fn written_path<'a>(&self, arena: &'a [u8]) -> Option<&'a [u8]> {
+        // These requests begin like their transactions.
+        SubTxn { kind: self.op, body: &arena[self.body.clone()] }.written().map(|(path, _)| path)
     }
 }

@@ -6,13 +6,13 @@ use alloc::vec::Vec;
 use super::applied::{Applied, Changes, OpResult};
 use super::arena::NodeId;
 use super::node_ref::wire_stat;
-use super::{DataTree, KnownSet, KnownSets, content_crc, node_ref};
+use super::{DataTree, KnownSet, KnownSets, PathHash, content_crc, index, node_ref};
 use crate::error::{DecodeError, ErrorCode};
 use crate::ids::{SessionId, Zxid};
 use crate::jute::Reader;
 use crate::mutant::plant;
 use crate::wire::client::EventKind;
-use crate::wire::opcode::Opcode;
+use crate::wire::opcode::{Opcode, WriteOp};
 use crate::wire::records::{Acl, Owner, Stat, StatPersisted};
 use crate::wire::txn::{CreateMode, SubTxn, Txn, TxnDigest, TxnHeader, decode_record};
 
@@ -28,6 +28,19 @@ pub enum DigestCheck {
 }
 
 impl DataTree {
+    /// The number of znodes that are best prefetched together.
+    pub(crate) const PREFETCH_GROUP: usize = index::PREFETCH_GROUP;
+
+    /// Prefetches the znodes of a batch of writes into the CPU cache. The paths may be any bytes.
+    pub(crate) fn prefetch_paths<'a>(&self, paths: impl Iterator<Item = &'a [u8]>) {
+        self.index.prefetch(paths.map(|path| self.index.hash_bytes(path)), &self.nodes);
+    }
+
+    /// Like [`DataTree::prefetch_paths`], given the hashes of the paths.
+    pub(crate) fn prefetch_hashes(&self, hashes: impl Iterator<Item = PathHash>) {
+        self.index.prefetch(hashes.map(|hash| hash.0), &self.nodes);
+    }
+
     /// Applies a transaction. The tree stays consistent for any input: an operation that cannot be applied yields the
     /// same [`OpResult::Error`] on every server.
     pub fn apply(&mut self, header: &TxnHeader, txn: &Txn<'_>, applied: &mut Applied) {
@@ -100,7 +113,7 @@ impl DataTree {
             }
             Txn::Multi(_) => OpResult::Error(ErrorCode::MarshallingError),
             Txn::Error(code) => OpResult::Error(*code),
-            part => self.apply_op(header, part, known, changes).unwrap_or_else(OpResult::Error),
+            part => self.apply_op(header, part, known.take(header.zxid), changes).unwrap_or_else(OpResult::Error),
         }
     }
 
@@ -110,7 +123,7 @@ impl DataTree {
         &mut self,
         header: &TxnHeader,
         txn: &Txn<'_>,
-        known: &mut KnownSets,
+        known: Option<KnownSet>,
         changes: &mut Changes,
     ) -> Result<OpResult, ErrorCode> {
         match txn {
@@ -120,7 +133,7 @@ impl DataTree {
             }
             Txn::Delete { path } => self.delete(path, header.zxid, changes).map(|()| OpResult::Deleted),
             Txn::SetData { path, data, version } => {
-                self.write_data(path, *data, *version, header, known.take(header.zxid), changes).map(OpResult::SetData)
+                self.write_data(path, *data, *version, header, known, changes).map(OpResult::SetData)
             }
             Txn::SetAcl { path, acl, version } => self.write_acl(path, acl, *version).map(OpResult::SetAcl),
             Txn::Check { .. } => Ok(OpResult::Checked),
@@ -148,13 +161,24 @@ impl DataTree {
             }
             return;
         }
-        for part in parts {
-            let result = match &Txn::decode(part.kind, &mut Reader::new(part.body)) {
-                Ok(txn) => self.apply_op(header, txn, known, changes),
-                Err(_) => Err(ErrorCode::MarshallingError),
-            };
-            results.push(result.unwrap_or_else(OpResult::Error));
-            plant!(self.mutants, SnapshotSeesPartOfMulti => self.bug_state.hides_change = true);
+        let mut sets = [None; Self::PREFETCH_GROUP];
+        for group in parts.chunks(Self::PREFETCH_GROUP) {
+            for (set, part) in sets.iter_mut().zip(group) {
+                *set = if part.kind == WriteOp::SetData.code() { known.take(header.zxid) } else { None };
+            }
+            let hashes = group.iter().zip(&sets).filter_map(|(part, set)| match set {
+                Some(set) => Some(set.hash.0),
+                None => part.written().map(|(path, _)| self.index.hash_bytes(path)),
+            });
+            self.index.prefetch(hashes, &self.nodes);
+            for (part, set) in group.iter().zip(&sets) {
+                let result = match &Txn::decode(part.kind, &mut Reader::new(part.body)) {
+                    Ok(txn) => self.apply_op(header, txn, *set, changes),
+                    Err(_) => Err(ErrorCode::MarshallingError),
+                };
+                results.push(result.unwrap_or_else(OpResult::Error));
+                plant!(self.mutants, SnapshotSeesPartOfMulti => self.bug_state.hides_change = true);
+            }
         }
         plant!(self.mutants, SnapshotSeesPartOfMulti => self.bug_state.hides_change = false);
     }

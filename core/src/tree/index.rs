@@ -2,6 +2,7 @@
 //! compares names up to the root.
 
 use alloc::vec::Vec;
+use core::hint::black_box;
 
 use hashbrown::hash_table::Entry;
 use serde::{Deserialize, Serialize};
@@ -13,6 +14,14 @@ use crate::hash::IndexTable;
 /// The number of shards in the index. Shards grow independently, because rehashing the whole index at once would pause
 /// the server.
 pub(super) const SHARDS: usize = 64;
+/// A tree with fewer znodes stays in the CPU cache, so prefetching would only add work.
+const PREFETCH_MIN_ZNODES: usize = 1024;
+/// The maximum number of znodes that one call prefetches. More would evict each other before they are used.
+const PREFETCH_MAX_ZNODES: usize = 1024;
+/// The number of lookups that go through the stages of a prefetch together.
+pub(super) const PREFETCH_GROUP: usize = 16;
+/// The number of bytes of a znode's data that are prefetched. The CPU detects a longer copy by itself.
+const PREFETCH_DATA_BYTES: usize = 128;
 
 /// An index of all znodes except the root, by path.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -68,7 +77,11 @@ impl PathIndex {
     }
 
     pub(super) fn hash(&self, path: &str) -> u32 {
-        SipHasher13::new_with_keys(self.key.0, self.key.1).hash(path.as_bytes()) as u32
+        self.hash_bytes(path.as_bytes())
+    }
+
+    pub(super) fn hash_bytes(&self, path: &[u8]) -> u32 {
+        SipHasher13::new_with_keys(self.key.0, self.key.1).hash(path) as u32
     }
 
     /// Returns the znode with this path. Both "" and "/" are the root.
@@ -89,11 +102,46 @@ impl PathIndex {
     /// Prefetches the znodes with these hashes into the CPU cache. One lookup is a chain of dependent cache misses, and
     /// running many lookups in stages lets their misses overlap.
     pub(super) fn prefetch(&self, hashes: impl Iterator<Item = u32>, nodes: &Arena) {
-        let at =
-            |hash: u32| self.parts[shard_of(hash)].find(expand_hash(hash), |id| nodes.get(*id).hash == hash).copied();
-        let found: Vec<NodeId> = hashes.filter_map(at).collect();
-        let names = found.iter().fold(0, |sum, id| sum ^ nodes.get(*id).name_bytes().first().map_or(0, |b| *b));
-        core::hint::black_box(names);
+        if nodes.len() < PREFETCH_MIN_ZNODES {
+            return;
+        }
+        let (mut group, mut len) = ([0; PREFETCH_GROUP], 0);
+        for hash in hashes.take(PREFETCH_MAX_ZNODES) {
+            group[len] = hash;
+            len += 1;
+            if len == PREFETCH_GROUP {
+                self.prefetch_group(&group, nodes);
+                len = 0;
+            }
+        }
+        if len > 1 {
+            self.prefetch_group(&group[..len], nodes);
+        }
+    }
+
+    /// Safe Rust has no prefetch instruction, so each stage loads what it wants cached. The loops are short and their
+    /// branches predictable, which lets the CPU run several iterations ahead of a miss.
+    fn prefetch_group(&self, hashes: &[u32], nodes: &Arena) {
+        let mut ids = [NodeId::ROOT; PREFETCH_GROUP];
+        for (id, hash) in ids.iter_mut().zip(hashes) {
+            // The first entry with the right tag is nearly always the znode, and comparing would wait for a miss.
+            *id = self.parts[shard_of(*hash)].find(expand_hash(*hash), |_| true).map_or(NodeId::ROOT, |found| *found);
+        }
+        let mut group = [nodes.get(NodeId::ROOT); PREFETCH_GROUP];
+        for (node, id) in group.iter_mut().zip(&ids[..hashes.len()]) {
+            *node = nodes.get(*id);
+        }
+        let group = &group[..hashes.len()];
+        // A znode spans up to three cache lines.
+        black_box(group.iter().fold(0, |sum, node| sum ^ node.data_len() ^ node.owner as usize));
+        let mut bytes = [[&0; 3]; PREFETCH_GROUP];
+        for ((bytes, node), id) in bytes.iter_mut().zip(group).zip(ids) {
+            let data = nodes.data(id).unwrap_or_default();
+            let data = &data[..data.len().min(PREFETCH_DATA_BYTES)];
+            let [name, middle, end] = [node.name_bytes().first(), data.get(data.len() / 2), data.last()];
+            *bytes = [name.unwrap_or(&0), middle.unwrap_or(&0), end.unwrap_or(&0)];
+        }
+        black_box(bytes[..hashes.len()].iter().fold(0, |sum, [name, middle, end]| sum ^ **name ^ **middle ^ **end));
     }
 
     /// Adds a znode with this hash. Returns false, and adds nothing, if its parent already has a child with the same

@@ -18,7 +18,8 @@ use crate::config::Ensemble;
 use crate::ids::{Millis, Zxid};
 use crate::jute::Reader;
 use crate::lineage::{Claim, Lineage, Provenance};
-use crate::wire::txn::TxnHeader;
+use crate::tree::DataTree;
+use crate::wire::txn::{SubTxn, TxnHeader};
 use crate::wire::txnlog::Record;
 use ahead::Ahead;
 pub(crate) use ahead::SLOW_LOG_MS;
@@ -272,6 +273,14 @@ impl History {
         }
     }
 
+    /// Prefetches the znodes of the transactions that were committed after `zxid`, and are about to be applied.
+    pub(super) fn prefetch_committed(&self, zxid: Zxid, tree: &DataTree) {
+        if self.committed > zxid {
+            let records = self.tail.range(count_up_to(&self.tail, zxid)..);
+            tree.prefetch_paths(records.take_while(|record| record.zxid <= self.committed).filter_map(written_path));
+        }
+    }
+
     /// Returns the zxid that the next COMMIT must carry: that of the first uncommitted record.
     #[must_use]
     pub fn next_undecided(&self) -> Option<Zxid> {
@@ -364,6 +373,13 @@ impl History {
         debug_assert!(zxid >= self.floor, "the records after this zxid are in memory");
         self.window.range(count_up_to(&self.window, zxid)..).chain(self.tail.range(count_up_to(&self.tail, zxid)..))
     }
+}
+
+/// Returns the path of the znode that a transaction creates, deletes or sets, unless it is a multi.
+fn written_path(record: &Record) -> Option<&[u8]> {
+    let mut reader = Reader::new(&record.payload);
+    let kind = TxnHeader::decode(&mut reader).ok()?.kind;
+    SubTxn { kind, body: reader.rest() }.written().map(|(path, _)| path)
 }
 
 /// Returns the number of records up to and including `zxid`. That is usually all of them, so the last is checked first.

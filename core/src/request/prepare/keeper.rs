@@ -95,7 +95,7 @@ impl PrepareContext<'_> {
         progress.entries += 1;
         let mut too_long = ErrorCode::MarshallingError;
         match part {
-            Operation::Standard(request) => self.part(request, out)?,
+            Operation::Standard(request) => self.part(request, None, out)?,
             Operation::Check { path, condition } => self.check_condition(valid_path(Some(path))?, *condition, out)?,
             Operation::CreateIfNotExists(create) => self.create_if_not_exists(create, out)?,
             Operation::TryRemove { path, version } => self.try_remove(removable(path)?, *version, out)?,
@@ -137,7 +137,7 @@ impl PrepareContext<'_> {
         let exists = self.get(path).1.is_some();
         plant!(self.rules.mutants, CreateIfMissingSkipsSibling => let exists = exists || parent.children() > 0);
         if !exists {
-            return self.part(&Request::Create(create.clone()), out);
+            return self.part(&Request::Create(create.clone()), None, out);
         }
         put_no_effect(path, out);
         Ok(())
@@ -146,7 +146,7 @@ impl PrepareContext<'_> {
     fn try_remove(&mut self, path: &str, version: i32, out: &mut Vec<u8>) -> Checked {
         plant!(self.rules.mutants, TryRemoveIgnoresVersion => let version = -1);
         let start = out.len();
-        match self.part(&Request::Delete { path: Some(Cow::Borrowed(path)), version }, out) {
+        match self.part(&Request::Delete { path: Some(Cow::Borrowed(path)), version }, None, out) {
             Err(ErrorCode::NoNode | ErrorCode::BadVersion | ErrorCode::NotEmpty) => {
                 out.truncate(start);
                 put_no_effect(path, out);
@@ -171,7 +171,7 @@ impl PrepareContext<'_> {
             // In descending order, every znode comes before its ancestors.
             subtree.paths.sort_unstable_by(|a, b| b.cmp(a));
             for path in subtree.paths {
-                self.part(&Request::Delete { path: Some(Cow::Owned(path)), version: -1 }, out)?;
+                self.part(&Request::Delete { path: Some(Cow::Owned(path)), version: -1 }, None, out)?;
                 progress.entries += 1;
             }
         }

@@ -382,7 +382,7 @@ impl Preparer {
         match request {
             Request::Delete { path, version } => ctx.delete(path.as_deref(), *version, out)?,
             Request::DeleteContainer { path } => ctx.delete_container(path.as_deref(), out)?,
-            Request::SetData { path, data, version } => ctx.set_data(path.as_deref(), *data, *version, out)?,
+            Request::SetData { path, data, version } => ctx.set_data(path.as_deref(), None, *data, *version, out)?,
             Request::SetAcl { path, acl, version } => ctx.set_acl(path.as_deref(), acl.as_deref(), *version, out)?,
             Request::Multi(parts) => ctx.multi(parts, out)?,
             // Syncs and reads need no transaction, and the other request types were handled above.

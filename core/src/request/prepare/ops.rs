@@ -9,7 +9,7 @@ use crate::ids::Millis;
 use crate::mutant::plant;
 use crate::request::prepare::projection::{Content, Lookup, Node, NodeView};
 use crate::request::prepare::{PrepareContext, paths};
-use crate::tree::{acl, content_crc, is_counted};
+use crate::tree::{PathHash, acl, content_crc, is_counted};
 use crate::wire::client::SharedAcl;
 use crate::wire::client::virtual_znodes::parse_mzxid_path;
 use crate::wire::opcode::{Opcode, WriteOp};
@@ -87,16 +87,18 @@ impl PrepareContext<'_> {
         self.projection.put(parent_at.0, parent_at.1, self.zxid, Some(parent));
     }
 
+    /// Prepares a setData. `hash` is the hash of the path, if the caller has computed it.
     pub(super) fn set_data(
         &mut self,
         path: Option<&str>,
+        hash: Option<PathHash>,
         data: Option<&[u8]>,
         version: i32,
         out: &mut Vec<u8>,
     ) -> Checked {
         let path = non_null_path(path)?;
         self.check_quota_text(path, data)?;
-        let (place, node) = self.existing(path)?;
+        let (place, node) = self.existing(path, hash)?;
         self.require(&node, perm::WRITE)?;
         let old = node.content();
         let (mut stat, growth) = (old.stat, len(data) - old.data_len as i64);
@@ -147,7 +149,7 @@ impl PrepareContext<'_> {
         // A virtual znode stands for another znode at one mzxid (docs/protocol/client.md 5.6).
         let pinned = parse_mzxid_path(path).filter(|_| self.get(path).1.is_none());
         let path = pinned.map_or(path, |(path, _)| path);
-        let (_, node) = self.existing(path)?;
+        let (_, node) = self.existing(path, None)?;
         self.require(&node, perm::READ)?;
         if pinned.is_some_and(|(_, mzxid)| mzxid != node.stat().mzxid) {
             return Err(ErrorCode::BadVersion);
@@ -167,8 +169,8 @@ impl PrepareContext<'_> {
 
     /// Looks up a znode that must exist. Only a path that names no znode needs to be validated.
     #[inline]
-    fn existing(&self, path: &str) -> Result<(Lookup, NodeView<'_>), ErrorCode> {
-        match self.get(path) {
+    fn existing(&self, path: &str, hash: Option<PathHash>) -> Result<(Lookup, NodeView<'_>), ErrorCode> {
+        match self.projection.get_hashed(self.tree, path, hash.unwrap_or_else(|| self.tree.path_hash(path))) {
             // The tree accepts "" for the root, but a client may not use it.
             (place, Some(node)) if !path.is_empty() => Ok((place, node)),
             _ if paths::is_valid(path) => Err(ErrorCode::NoNode),

@@ -197,7 +197,17 @@ impl Projection {
     /// Returns a handle for updating `path`, and the projected znode there, if any. The root must be given as "/".
     #[inline]
     pub(super) fn get<'a>(&'a self, tree: &'a DataTree, path: &str) -> (Lookup, Option<NodeView<'a>>) {
-        let hash = tree.path_hash(path);
+        self.get_hashed(tree, path, tree.path_hash(path))
+    }
+
+    /// Like [`Projection::get`], given the hash of the path.
+    #[inline]
+    pub(super) fn get_hashed<'a>(
+        &'a self,
+        tree: &'a DataTree,
+        path: &str,
+        hash: PathHash,
+    ) -> (Lookup, Option<NodeView<'a>>) {
         let slot = self.slot(path, hash);
         if let Some(at) = slot {
             let entry = &self.entries[at as usize];

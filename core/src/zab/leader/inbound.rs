@@ -24,7 +24,7 @@ use crate::zab::{Ctx, Effect, packet_max};
 impl Leader {
     pub(crate) fn on_bytes(&mut self, h: &mut Handler, bytes: &[u8], ctx: &mut Ctx<'_>) -> Result<(), CloseReason> {
         h.heard_ms = ctx.now.mono_ms;
-        let max = packet_max(ctx.cfg);
+        let (max, earlier) = (packet_max(ctx.cfg), ctx.effects.list.len());
         let mut inbuf = core::mem::take(&mut h.inbuf);
         let result = inbuf.process(bytes, |slice| {
             let mut used = 0;
@@ -45,6 +45,10 @@ impl Leader {
             }
         });
         h.inbuf = inbuf;
+        ctx.tree.prefetch_paths(ctx.effects.list.iter().skip(earlier).filter_map(|effect| match effect {
+            Effect::Request(request) => request.written_path(&ctx.effects.arena),
+            _ => None,
+        }));
         result
     }
 

@@ -350,6 +350,7 @@ impl Leader {
     }
 
     fn try_commit(&mut self, ctx: &mut Ctx<'_>) {
+        let committed = ctx.history.committed();
         while self.outstanding.front().is_some_and(|o| o.acks.is_quorum(self.quorums_of(o.zxid, ctx)))
             && !self.is_deposed(ctx)
             && !log_is_full(ctx)
@@ -360,6 +361,7 @@ impl Leader {
             self.commit(o.zxid, ctx);
             plant!(ctx.cfg.mutants, LaterQuorumCommitsEarlierProposal => self.commit_all(ctx));
         }
+        ctx.history.prefetch_committed(committed, ctx.tree);
         self.finish_syncs(ctx);
     }
 

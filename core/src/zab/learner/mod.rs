@@ -333,7 +333,7 @@ impl Learner {
 
     fn on_bytes(&mut self, bytes: &[u8], ctx: &mut Ctx<'_>) {
         let Some(conn) = &mut self.conn else { return };
-        let max = packet_max(ctx.cfg);
+        let (max, committed) = (packet_max(ctx.cfg), ctx.history.committed());
         let mut inbuf = core::mem::take(&mut conn.inbuf);
         let result = inbuf.process(bytes, |slice| {
             let mut used = 0;
@@ -362,6 +362,7 @@ impl Learner {
             }
             (used, Ok(()))
         });
+        ctx.history.prefetch_committed(committed, ctx.tree);
         // If a packet caused a reconnect, the remaining bytes belong to the old link and must be discarded.
         if !matches!(self.stage, Stage::Connecting { .. })
             && let Some(conn) = &mut self.conn
