@@ -40,6 +40,16 @@ impl<T> Slots<T> {
             Slot::Free(_) => None,
         }
     }
+    pub(crate) fn get_mut(&mut self, at: usize) -> Option<&mut T> {
+        match self.slots.get_mut(at)? {
+            Slot::Taken(value) => Some(value),
+            Slot::Free(_) => None,
+        }
+    }
+    /// Returns the index that the next value will get.
+    pub(crate) const fn next_index(&self) -> usize {
+        self.next as usize
+    }
     /// Inserts a value and returns its index.
     pub(crate) fn insert(&mut self, value: T) -> usize {
         let at = self.next as usize;

@@ -13,8 +13,8 @@ use core::net::SocketAddr;
 use serde::{Deserialize, Serialize};
 
 use crate::front::Front;
-use crate::front::admission::Wait;
 use crate::front::conn::Stage;
+use crate::front::flow::Wait;
 use crate::ids::{LinkId, Millis, SessionId};
 use crate::request::read::paths;
 use crate::wire::client::keeper;
@@ -293,7 +293,7 @@ impl Front {
                 session: matches!(conn.stage, Stage::Live | Stage::Closing).then_some(conn.session),
                 recent: conn.meter.total.since(conn.meter.marks[..recent].last().unwrap_or(&conn.meter.total)),
                 total: conn.meter.total,
-                waiting: conn.next.wait().map(Wait::name),
+                waiting: conn.account.wait().map(Wait::name),
             })
             .collect();
         clients.sort_by_key(|client| Reverse(client.recent.work));

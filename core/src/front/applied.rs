@@ -66,7 +66,7 @@ impl Front {
                 }
                 self.send_event(slot, (change.kind, &frame), &mut stored, ctx);
                 if let Some(slot) = self.overflowing_connection() {
-                    self.evict_reader(slot, ctx);
+                    self.evict(slot, CloseReason::TooSlow, ctx);
                 }
             }
             if let Some(run) = stored {
@@ -81,15 +81,12 @@ impl Front {
         if is_move_record(header, txn) {
             return self.on_move_record(header.session, header.zxid, ctx);
         }
-        if let Some(len) = self.orphans.take(header.session, header.cxid, header.kind) {
-            self.in_flight.sub(len);
-            if !matches!(txn, Txn::CloseSession { .. }) {
-                return;
-            }
-        }
-        self.reply_to_requester(header, txn, result, ctx);
+        let was_orphan = self.flow.in_flight.finish_orphan(header.session, header.cxid, header.kind);
         if let Txn::CloseSession { .. } = txn {
-            self.in_flight.sub_all(self.orphans.remove_session(header.session));
+            self.reply_to_requester(header, txn, result, ctx);
+            self.flow.in_flight.forget_orphans_of(header.session);
+        } else if !was_orphan {
+            self.reply_to_requester(header, txn, result, ctx);
         }
     }
 
@@ -112,7 +109,7 @@ impl Front {
             }
             return;
         };
-        self.leave_flight(slot, i);
+        self.flow.finish_write(self.conns[slot].pending[i].state.load());
         self.audit(slot, self.conns[slot].pending[i].xid, audit::outcome(result), Some(txn), ctx);
         let has_moved = matches!(txn, Txn::Error(ErrorCode::SessionMoved));
         plant!(ctx.cfg.mutants, MovedSessionKeepsItsConnection => let has_moved = false);

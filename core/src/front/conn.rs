@@ -11,20 +11,19 @@ use serde::{Deserialize, Serialize};
 use crate::error::{CloseReason, ErrorCode};
 use crate::event::Outbox;
 use crate::front::activity::Meter;
-use crate::front::admission::NextRequest;
 use crate::front::audit::UnauditedWrite;
 use crate::front::bytequeue::ByteQueue;
+use crate::front::flow::{Account, Buffered};
 use crate::front::hold::Submission;
 use crate::front::keeper::Dialect;
 use crate::front::sasl::SaslState;
 use crate::front::spool::{Sink, Spool};
-use crate::front::stalls::Progress;
 use crate::front::view::Latency;
 use crate::front::xids::Xids;
 use crate::ids::{LinkId, Millis, SessionId, Zxid};
 use crate::request::finish::KeeperWrite;
-use crate::request::read::StagedRead;
 use crate::sasl::Token;
+use crate::wire::client::{frame_len, words};
 use crate::wire::opcode::{Opcode, ReadOp};
 use crate::wire::records::Id;
 
@@ -143,8 +142,6 @@ pub(super) struct Conn {
     /// When the last reply was sent, in ms of the monotonic clock.
     pub(super) replied_at: Millis,
     pub(super) spool: Spool,
-    /// The bytes of output that the driver has not yet reported as written, and of the replies in the spool.
-    pub(super) undrained: usize,
     /// Whether the driver was told to stop reading from this connection.
     pub(super) paused: bool,
     /// When the session is next renewed while the client is kept waiting, in ms of the monotonic clock.
@@ -154,21 +151,9 @@ pub(super) struct Conn {
     pub(super) idle_overdue: bool,
     /// When the connection times out if it stays idle, in ms of the monotonic clock.
     pub(super) idle_at: Millis,
-    pub(super) next: NextRequest,
-    /// The work charged to the connection in this turn.
-    pub(super) spent: usize,
-    /// The results that have been encoded for the next request, which is an expensive multiRead.
-    pub(super) staged: Option<Box<StagedRead>>,
-    /// The bytes of `inbox` and `bodies` that are counted in the total of all connections.
-    pub(super) input: usize,
-    /// The size of the incomplete request for which memory has been reserved, or 0.
-    pub(super) reserved: usize,
+    pub(super) account: Account,
     /// The bytes at the start of `inbox` whose pings have been answered.
     pub(super) searched: usize,
-    /// The client's progress in reading its output.
-    pub(super) reading: Progress,
-    /// The client's progress in sending a large request.
-    pub(super) sending: Progress,
     pub(super) meter: Meter,
     pub(super) stats: ConnStats,
     /// The writes that have no result yet, kept for the audit log.
@@ -191,7 +176,7 @@ pub(super) struct ConnStats {
 }
 
 impl Conn {
-    pub(super) fn new(link: LinkId, remote: SocketAddr, now: Millis, idle_at: Millis) -> Self {
+    pub(super) fn new(slot: usize, link: LinkId, remote: SocketAddr, now: Millis, idle_at: Millis) -> Self {
         let ip = super::identity::of_address(remote.ip());
         Self {
             link,
@@ -214,19 +199,12 @@ impl Conn {
             last_move: Zxid::ZERO,
             replied_at: now,
             spool: Spool::default(),
-            undrained: 0,
             paused: false,
             keep_alive_at: None,
             idle_overdue: false,
             idle_at,
-            next: NextRequest::default(),
-            spent: 0,
-            staged: None,
-            input: 0,
-            reserved: 0,
+            account: Account::new(slot, link),
             searched: 0,
-            reading: Progress::default(),
-            sending: Progress::default(),
             meter: Meter::default(),
             stats: ConnStats {
                 established: now,
@@ -250,7 +228,15 @@ impl Conn {
 
     /// Returns the bytes of replies and events that have not been written to the socket.
     pub(super) const fn unsent(&self) -> usize {
-        self.undrained + self.spool.event_bytes()
+        self.account.undrained() + self.spool.event_bytes()
+    }
+
+    /// Returns the sizes of the buffered input.
+    pub(super) fn buffered(&self) -> Buffered {
+        let input = self.inbox.bytes();
+        let is_word = input.first_chunk().is_some_and(|head| self.timeout == 0 && words::is_word(*head));
+        let first_frame = frame_len(input, usize::MAX).ok().flatten().filter(|_| !is_word).map_or(0, |len| 4 + len);
+        Buffered { unparsed: input.len(), first_frame, queued: self.bodies.len() }
     }
 
     /// Adds an identity unless the connection already has it.
@@ -258,6 +244,12 @@ impl Conn {
         if !self.ids.contains(&id) {
             self.ids = self.ids.iter().cloned().chain([id]).collect();
         }
+    }
+}
+
+impl AsMut<Account> for Conn {
+    fn as_mut(&mut self) -> &mut Account {
+        &mut self.account
     }
 }
 

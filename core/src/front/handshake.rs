@@ -86,7 +86,7 @@ impl Front {
     fn four_letter(&mut self, slot: usize, word: [u8; 4], ctx: &mut FrontCtx<'_>) {
         self.count_received(slot);
         if is_allowed(word, &ctx.cfg.features) {
-            let link = self.remove_conn(slot, ctx).link;
+            let link = self.remove_conn(slot, ctx);
             ctx.effects.list.push(FrontEffect::FourLetter { link, word });
         } else {
             ctx.out.send_with(self.conns[slot].link, |out| {

@@ -63,8 +63,13 @@ impl Conn {
         self.pending.iter().any(|p| p.state.awaited_opcode().is_some())
     }
 
+    /// Returns whether the session was resumed on this connection with a move record that is not committed yet.
+    pub(super) fn awaits_move_record(&self, moves_committed: Option<Zxid>) -> bool {
+        moves_committed.is_some_and(|committed| committed < self.since)
+    }
+
     /// Returns why this connection cannot be held, if it cannot.
-    fn obstacle_to_hold(&self, awaits_move_record: bool, ctx: &FrontCtx<'_>) -> Option<Fallback> {
+    fn obstacle_to_hold(&self, moves_committed: Option<Zxid>, ctx: &FrontCtx<'_>) -> Option<Fallback> {
         let ends = |p: &PendingRequest| {
             matches!(
                 p.state,
@@ -78,7 +83,7 @@ impl Conn {
         let may_be_local = ctx.cfg.features.local_sessions && !ctx.tree.sessions().contains_key(&self.session);
         match self.stage {
             Stage::Creating(_) | Stage::Revalidating(_) | Stage::ResumingLocal(_) => Some(Fallback::Handshake),
-            _ if awaits_move_record => Some(Fallback::Handshake),
+            _ if self.awaits_move_record(moves_committed) => Some(Fallback::Handshake),
             _ if self.moved => Some(Fallback::Moved),
             _ if self.local || may_be_local => Some(Fallback::LocalSession),
             _ => (self.pending.iter().position(ends) != expected_end).then_some(Fallback::Closing),
@@ -100,7 +105,7 @@ impl Front {
 
     fn fall_back(&mut self, slot: usize, reason: Fallback, ctx: &mut FrontCtx<'_>) {
         self.stats.failover.closed[reason as usize] += 1;
-        let link = self.remove_conn(slot, ctx).link;
+        let link = self.remove_conn(slot, ctx);
         ctx.out.close(link, CloseReason::Failover(reason));
     }
 
@@ -127,7 +132,7 @@ impl Front {
         let mut deadlines = IdleQueue::new(1);
         self.serving = None;
         for slot in self.slots_where(|_| true) {
-            if let Some(reason) = self.conns[slot].obstacle_to_hold(self.awaits_move_record(slot), ctx) {
+            if let Some(reason) = self.conns[slot].obstacle_to_hold(self.moves_committed, ctx) {
                 self.fall_back(slot, reason, ctx);
                 continue;
             }
@@ -182,7 +187,7 @@ impl Front {
         if hold.keeper_writes != self.offers_keeper_writes() {
             self.fall_back_where(Fallback::Configuration, |conn| conn.dialect == Dialect::Keeper, ctx);
         }
-        self.in_flight.sub_all(self.orphans.clear());
+        self.flow.in_flight.forget_orphans();
         self.serving = Some(info);
         let links: Vec<LinkId> = self.slots_where(|_| true).into_iter().map(|slot| self.conns[slot].link).collect();
         let mut resent = 0;
@@ -232,11 +237,6 @@ impl Front {
             }
         }
         ctx.effects.list.len() - before
-    }
-
-    /// Returns whether the session was resumed on this connection with a move record that is not committed yet.
-    pub(super) fn awaits_move_record(&self, slot: usize) -> bool {
-        self.moves_committed.is_some_and(|committed| committed < self.conns[slot].since)
     }
 
     /// Handles a move record. If it is newer than the connection's own, the session has left this connection: its

@@ -2,7 +2,6 @@
 
 use crate::config::PeerConfig;
 use crate::front::conn::{Conn, RequestState, Stage};
-use crate::front::in_flight::InFlight;
 use crate::front::sasl::SaslState;
 use crate::front::xids::Xids;
 use crate::front::{Front, SyncCaller};
@@ -114,10 +113,6 @@ impl Front {
         self.check_in_flight(cfg)?;
         self.check_hold(cfg)?;
         self.check_admission(cfg)?;
-        self.check_turns()?;
-        self.check_rates()?;
-        self.check_input()?;
-        self.check_output()?;
         self.check_spools()
     }
 
@@ -164,7 +159,7 @@ impl Front {
             conn.login != SaslState::Refused || self.refusals.times_of(conn.link).any(is_awaited),
             "the server wakes up for a delayed SASL failure"
         );
-        let others = [self.local.next_deadline(), self.rates.next_deadline(), self.stall_check_at];
+        let others = [self.local.next_deadline(), self.flow.next_deadline()];
         invariant!(others.into_iter().flatten().all(is_awaited), "the server wakes up for expiries, rates and stalls");
         Ok(())
     }
@@ -182,25 +177,19 @@ impl Front {
     }
 
     fn check_in_flight(&self, cfg: &PeerConfig) -> Checked {
-        let orphans = self.orphans.recount();
-        invariant!(orphans.is_some(), "a session without orphans has no entry");
-        let (mut actual, mut pipelined) = (orphans.unwrap_or_default(), 0);
+        let mut pipelined = 0;
         for conn in self.all() {
-            conn.pending.iter().filter(|p| p.state.is_in_flight()).for_each(|p| actual.add(p.state.len()));
             let syncs = conn.count_pending(|state| matches!(state, RequestState::Sync { .. }));
             let writes = conn.count_pending(|state| matches!(state, RequestState::Write { .. }));
             pipelined += (syncs + writes).saturating_sub(1);
             let queued = self.syncs.iter().filter(|s| matches!(s, SyncCaller::Client(link) if *link == conn.link));
             invariant!(!self.is_learner() || queued.count() == syncs, "a learner awaits the answer to each sync");
         }
-        invariant!(self.in_flight == actual, "the requests in flight are counted");
+        let loads = self.all().flat_map(|conn| &conn.pending).map(|p| p.state.load());
+        self.flow.in_flight.check_invariants(loads, pipelined, cfg)?;
         invariant!(self.is_learner() || self.syncs.is_empty(), "only a learner that serves awaits answers to syncs");
-        invariant!(pipelined <= self.in_flight_max.requests, "only a connection's first request may exceed the limit");
-        // The last request to be admitted may have upgraded its session.
-        let throttle = cfg.limits.requests.max_requests;
-        invariant!(throttle == 0 || actual.requests <= throttle + 1, "the request throttler's limit holds");
         let is_idle = self.serving.is_none() && !self.is_holding();
-        invariant!(!is_idle || actual == InFlight::default(), "nothing is in flight without service or a hold");
+        invariant!(!is_idle || self.outstanding() == 0, "nothing is in flight without service or a hold");
         Ok(())
     }
 }

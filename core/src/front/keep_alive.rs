@@ -15,7 +15,7 @@ use crate::wire::records::op;
 impl Conn {
     /// Returns whether the server holds back this client's requests, so that its silence means nothing.
     pub(super) fn is_kept_waiting(&self) -> bool {
-        self.stage == Stage::Live && (self.paused || self.next.is_overtaken)
+        self.stage == Stage::Live && (self.paused || self.account.is_overtaken())
     }
 
     /// Returns whether the frame at this offset of the input is a ping that has already been answered.
@@ -42,9 +42,10 @@ impl Front {
             return;
         }
         // The least patient clients ping after 3/20 of their timeout, and give up after 8/20.
-        let divisor = if conn.next.delayed_since.is_some() { 12 } else { 3 };
+        let divisor = if conn.account.delayed_for(ctx.now.mono_ms).is_some() { 12 } else { 3 };
         let after = |divisor: Millis| ctx.now.mono_ms + (Millis::from(conn.timeout) / divisor).max(1);
-        let at = if conn.next.is_overtaken { conn.needs_frame_at().clamp(after(24), after(3)) } else { after(divisor) };
+        let at =
+            if conn.account.is_overtaken() { conn.needs_frame_at().clamp(after(24), after(3)) } else { after(divisor) };
         if conn.keep_alive_at.is_none_or(|scheduled| at < scheduled) {
             conn.keep_alive_at = Some(at);
             self.keep_alives.schedule(conn.link, at);
@@ -64,11 +65,10 @@ impl Front {
                     continue;
                 }
                 let is_excused = conn.unsent() <= ctx.cfg.limits.client_output_bytes && !conn.moved;
-                let is_long =
-                    conn.next.delayed_since.is_some_and(|since| now - since >= Millis::from(conn.timeout) / 24);
+                let is_long = conn.account.delayed_for(now).is_some_and(|ms| ms >= Millis::from(conn.timeout) / 24);
                 self.touch_if(is_excused, self.session_info(slot), ctx);
                 if is_long {
-                    self.conns[slot].next.is_overtaken = true;
+                    self.conns[slot].account.overtake();
                     self.extend_idle_deadline(slot, ctx);
                     self.rescan(slot, ctx);
                 } else {
@@ -81,7 +81,7 @@ impl Front {
     /// Answers the pings that have arrived behind a request that has waited for long.
     pub(super) fn answer_overtaking_pings(&mut self, slot: usize, ctx: &mut FrontCtx<'_>) {
         let conn = &self.conns[slot];
-        if !conn.next.is_overtaken || conn.moved || conn.is_held() || self.lacks_enforced_auth(slot, ctx.cfg) {
+        if !conn.account.is_overtaken() || conn.moved || conn.is_held() || self.lacks_enforced_auth(slot, ctx.cfg) {
             return;
         }
         loop {
@@ -101,7 +101,7 @@ impl Front {
         let conn = &self.conns[slot];
         // The client may have been idle before, and its ping may be on its way.
         let has_waited =
-            conn.next.delayed_since.is_some_and(|at| ctx.now.mono_ms - at > Millis::from(conn.timeout) / 5);
+            conn.account.delayed_for(ctx.now.mono_ms).is_some_and(|ms| ms > Millis::from(conn.timeout) / 5);
         if has_waited && conn.needs_frame_at() <= ctx.now.mono_ms {
             self.send_early_ping(slot, ctx);
         }

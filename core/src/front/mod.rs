@@ -5,43 +5,38 @@
 //! bytes in a per-connection buffer. One connection's queue never blocks another's.
 //!
 //! **Limits.** `admission` decides whether a connection's next request is handled now. If not, its input is left
-//! unparsed and the driver is told to pause reading. The limits that it applies are in `in_flight`, `input`, `buffers`,
-//! `turns` and `rates`. `keep_alive` keeps a waiting client connected, and `stalls` closes one that makes no progress.
+//! unparsed and the driver is told to pause reading. The budgets that all connections share are in `flow`.
+//! `keep_alive` keeps a waiting client connected, and `eviction` closes connections if waiting cannot free memory.
 
 mod activity;
 mod admission;
 mod applied;
 mod audit;
 mod auth;
-mod buffers;
 mod bytequeue;
 mod conn;
 mod drain;
+mod eviction;
+mod flow;
 mod handshake;
 mod hold;
 pub mod identity;
 mod idle;
-mod in_flight;
-mod input;
 mod invariants;
 mod keep_alive;
 mod keeper;
 mod local;
 mod namespaces;
 mod operations;
-mod orphans;
 #[cfg(feature = "mutants")]
 mod planted;
 mod queue;
-mod rates;
 mod reads;
 mod requests;
 mod sasl;
 mod size;
 mod spool;
-mod stalls;
 mod throttle;
-mod turns;
 mod view;
 mod xids;
 
@@ -70,26 +65,20 @@ use crate::wire::opcode::{Opcode, WriteOp};
 use crate::wire::records::Id;
 use activity::Sampler;
 pub use activity::{Activity, ClientActivity, OperationActivity, PathActivity, Traffic};
-use admission::Admission;
 pub use auth::EnsembleAuthCounts;
-use buffers::Buffers;
 use conn::{Conn, RequestState, Stage};
+pub use flow::RateLimitUsage;
+use flow::{Flow, Load};
 use hold::Hold;
 use idle::IdleQueue;
-use in_flight::{InFlight, SlowLog};
-use input::InputMemory;
 use keeper::KeeperState;
 use local::LocalSessions;
 use namespaces::Namespaces;
 pub use namespaces::Usage;
 pub use operations::OperationCounts;
-use orphans::Orphans;
 pub(crate) use queue::SyncCaller;
-pub use rates::RateLimitUsage;
-use rates::Rates;
 use spool::EventLog;
 use throttle::Throttle;
-use turns::Turns;
 pub use view::{ConnectionView, FrontStats, Latency};
 
 /// Work that the client front end requests from the rest of the server.
@@ -189,22 +178,14 @@ pub struct Front {
     idle: IdleQueue,
     /// Schedules session keep-alives for connections that the server has stopped reading from.
     keep_alives: IdleQueue,
-    /// The requests of all connections that wait for the ensemble. `in_flight_max` is the limit.
-    in_flight: InFlight,
-    in_flight_max: InFlight,
-    slow_log: SlowLog,
-    admission: Admission,
-    input: InputMemory,
+    flow: Flow,
     events: EventLog,
-    /// When the progress of the clients is checked next, in ms of the monotonic clock.
-    stall_check_at: Option<Millis>,
-    /// The writes still in flight whose connections have closed.
-    orphans: Orphans,
+    /// The limit on the watches of all connections, in bytes.
+    max_watch_bytes: usize,
+    /// The limit on the results of one read, in bytes.
+    max_results: usize,
     /// On a learner, the callers whose syncs the leader has not answered yet, in request order.
     syncs: VecDeque<SyncCaller>,
-    turns: Turns,
-    buffers: Buffers,
-    rates: Rates,
     sampler: Sampler,
     stats: FrontStats,
     namespaces: Namespaces,
@@ -230,23 +211,19 @@ const DEFAULT_TRACE_MASK: i64 = 306;
 const IDLE_GRACE_MS: Millis = 100;
 
 impl Front {
-    pub(crate) fn with_knobs(mut self, knobs: Knobs) -> Self {
-        self.knobs = knobs;
-        self.input.resize(knobs);
-        self.events.resize(knobs);
-        self
-    }
-
     /// Creates a front end that has no connections and is not serving yet.
     #[must_use]
     pub fn new(cfg: &PeerConfig, now: Now) -> Self {
-        let voters = cfg.ensemble.as_ref().map_or(1, |e| e.voters().count());
+        Self::with_knobs(cfg, now, Knobs::default())
+    }
+
+    pub(crate) fn with_knobs(cfg: &PeerConfig, now: Now, knobs: Knobs) -> Self {
         Self {
             conns: Slots::new(),
             by_link: IdMap::default(),
             by_session: IdMap::default(),
             by_address: BTreeMap::new(),
-            knobs: Knobs::default(),
+            knobs,
             serving: None,
             hold: None,
             moves_committed: None,
@@ -257,26 +234,11 @@ impl Front {
             local: LocalSessions::new(cfg.timing.tick_ms),
             idle: IdleQueue::new(cfg.timing.sessionless_ms),
             keep_alives: IdleQueue::new(1),
-            in_flight: InFlight::default(),
-            in_flight_max: InFlight {
-                // globalOutstandingLimit is shared among the servers that submit (docs/protocol/client.md 12).
-                requests: if voters > 2 {
-                    (cfg.limits.outstanding / (voters - 1)).max(1)
-                } else {
-                    cfg.limits.outstanding
-                },
-                bytes: in_flight::max_in_flight_bytes(cfg),
-            },
-            slow_log: SlowLog::default(),
-            admission: Admission::default(),
-            input: InputMemory::new(&cfg.limits),
-            events: EventLog::new(cfg.limits.total_output()),
-            stall_check_at: None,
-            orphans: Orphans::default(),
+            flow: Flow::new(cfg, knobs),
+            events: EventLog::new(cfg.limits.total_output(), knobs),
+            max_watch_bytes: cfg.limits.total_watches(),
+            max_results: cfg.limits.max_results(),
             syncs: VecDeque::new(),
-            turns: Turns::default(),
-            buffers: Buffers::new(&cfg.limits),
-            rates: Rates::new(cfg.limits.fairness.rate_limits.len()),
             sampler: Sampler::new(now.mono_ms),
             stats: FrontStats::new(),
             namespaces: Namespaces::default(),
@@ -320,8 +282,8 @@ impl Front {
     #[must_use]
     pub fn next_deadline(&self) -> Option<Millis> {
         let connections = earlier(self.idle.next_deadline(), self.local.next_deadline());
-        let waits = earlier(self.rates.next_deadline(), self.stall_check_at);
-        earlier(earlier(self.keep_alives.next_deadline(), self.refusals.next_deadline()), earlier(connections, waits))
+        let waits = earlier(self.keep_alives.next_deadline(), self.flow.next_deadline());
+        earlier(self.refusals.next_deadline(), earlier(connections, waits))
     }
 
     // ----- opening and closing connections -----
@@ -343,7 +305,7 @@ impl Front {
             return;
         }
         let idle_at = self.idle.deadline(ctx.now.mono_ms, ctx.cfg.timing.sessionless_ms);
-        let slot = self.conns.insert(Conn::new(link, remote, ctx.now.mono_ms, idle_at));
+        let slot = self.conns.insert(Conn::new(self.conns.next_index(), link, remote, ctx.now.mono_ms, idle_at));
         let slot = u32::try_from(slot).expect("fewer than 2^32 connections");
         assert!(self.by_link.insert(link.0, slot).is_none(), "a link must not be opened twice");
         *self.by_address.entry(ip).or_default() += 1;
@@ -358,8 +320,8 @@ impl Front {
         }
     }
 
-    /// Removes a connection from every table and returns it. Its writes in flight become orphans.
-    fn remove_conn(&mut self, slot: usize, ctx: &mut FrontCtx<'_>) -> Conn {
+    /// Removes a connection from every table and returns its link. Its writes in flight become orphans.
+    fn remove_conn(&mut self, slot: usize, ctx: &mut FrontCtx<'_>) -> LinkId {
         let conn = self.conns.remove(slot);
         self.by_link.remove(&conn.link.0);
         if self.by_session.get(&conn.session.0) == Some(&(slot as u32)) {
@@ -372,25 +334,25 @@ impl Front {
             self.by_address.remove(&ip);
         }
         for p in &conn.pending {
-            self.turns.multi_bytes -= p.state.multi_len();
-            if let Some(op) = p.state.awaited_opcode() {
-                self.orphans.add(conn.session, p.xid, op, p.state.len());
-            } else if let RequestState::Sync { len } = p.state {
-                self.in_flight.sub(len);
+            match p.state.awaited_opcode() {
+                Some(op) => self.flow.in_flight.orphan(conn.session, p.xid, op, p.state.load()),
+                None => self.flow.in_flight.remove(p.state.load()),
             }
         }
-        self.release_all(&conn, ctx);
-        conn
+        self.flow.release(conn.account, ctx.cfg);
+        self.events.release_all(&conn.spool);
+        self.remove_watches(conn.link, ctx);
+        conn.link
     }
 
     /// Closes a connection after the driver has written the output that it has. The spool is discarded.
     fn drop_conn(&mut self, slot: usize, reason: CloseReason, ctx: &mut FrontCtx<'_>) {
-        let conn = self.remove_conn(slot, ctx);
+        let remote = Some(self.conns[slot].remote);
+        let link = self.remove_conn(slot, ctx);
         if reason != CloseReason::Done {
-            let (link, remote) = (conn.link, Some(conn.remote));
             ctx.out.event(Event::LinkClosed { link, remote, sid: None, why: reason.clone() });
         }
-        ctx.out.close(conn.link, reason);
+        ctx.out.close(link, reason);
     }
 
     /// Starts accepting client sessions.
@@ -410,13 +372,11 @@ impl Front {
         for slot in slots {
             self.drop_conn(slot, CloseReason::Done, ctx);
         }
-        self.in_flight.sub_all(self.orphans.clear());
-        assert_eq!(self.in_flight, InFlight::default(), "no request may be in flight after all connections are closed");
+        self.flow.clear();
         self.local.clear();
         self.idle.clear();
         self.keep_alives.clear();
         self.refusals.clear();
-        self.admission = Admission::default();
         self.syncs.clear();
         self.lists = ChildListCache::default();
     }
@@ -514,7 +474,7 @@ impl Front {
         self.extend_idle_deadline(slot, ctx);
         let conn = &mut self.conns[slot];
         conn.meter.total.bytes_received += bytes.len() as u64;
-        conn.sending.add(bytes.len());
+        conn.account.note_received(bytes.len());
         plant!(ctx.cfg.mutants, PingAnsweredDuringHold => conn.ping_if_held(ctx.out));
         if conn.inbox.is_empty() {
             // Parse directly from the input, so that complete frames are not copied.
@@ -523,6 +483,7 @@ impl Front {
                 self.update_flow_control(slot, ctx);
             }
         } else {
+            conn.inbox.reserve(self.flow.input.capacity_needed(&conn.account));
             conn.inbox.push(bytes);
             self.rescan(slot, ctx);
         }
@@ -532,9 +493,9 @@ impl Front {
     #[inline]
     pub(super) fn on_drained(&mut self, link: LinkId, bytes: usize, ctx: &mut FrontCtx<'_>) {
         let Some(slot) = self.slot(link) else { return };
-        let conn = &self.conns[slot];
+        let conn = &mut self.conns[slot];
         let (was_full, has_spooled) = (conn.unsent() > ctx.cfg.limits.client_output_bytes, !conn.spool.is_empty());
-        self.release_output(slot, bytes);
+        self.flow.output.drain(&mut conn.account, bytes, conn.spool.event_bytes());
         if has_spooled {
             self.send_spooled(slot, ctx);
         }
@@ -564,18 +525,15 @@ impl Front {
         self.advance_window(ctx.now.mono_ms);
         let inbox = core::mem::take(&mut self.conns[slot].inbox);
         if let Some(used) = self.scan(slot, inbox.bytes(), ctx) {
-            self.conns[slot].inbox = inbox;
-            self.consume_input(slot, used);
+            let conn = &mut self.conns[slot];
+            conn.inbox = inbox;
+            conn.inbox.consume(used);
+            if used > 0 {
+                conn.searched = conn.searched.saturating_sub(used);
+                self.flow.input.finish_frame(&mut conn.account);
+            }
             self.update_flow_control(slot, ctx);
         }
-    }
-
-    /// Records that the pending request at index `i` of a connection no longer waits for the ensemble.
-    fn leave_flight(&mut self, slot: usize, i: usize) {
-        let state = &self.conns[slot].pending[i].state;
-        self.in_flight.sub(state.len());
-        self.slow_log.exempt_bytes = self.slow_log.exempt_bytes.saturating_sub(state.len());
-        self.turns.finish_multi(state.multi_len());
     }
 }
 
@@ -592,12 +550,13 @@ impl RequestState {
     const fn is_in_flight(&self) -> bool {
         matches!(self, Self::Write { .. } | Self::Upgrade | Self::Sync { .. })
     }
-    /// Returns the number of body bytes that count towards the in-flight limit.
-    const fn len(&self) -> usize {
-        if let Self::Write { len, .. } | Self::Sync { len } = self { *len } else { 0 }
-    }
-    /// Returns the number of body bytes that count towards the limit on multis in flight.
-    const fn multi_len(&self) -> usize {
-        if let Self::Write { op: Opcode::Write(WriteOp::Multi), len, .. } = self { *len } else { 0 }
+    /// Returns what the request adds to the requests in flight.
+    fn load(&self) -> Load {
+        match *self {
+            Self::Write { op, len, .. } => Load::of(len, op == Opcode::Write(WriteOp::Multi)),
+            Self::Sync { len } => Load::of(len, false),
+            Self::Upgrade => Load::of(0, false),
+            _ => Load::default(),
+        }
     }
 }

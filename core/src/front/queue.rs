@@ -77,7 +77,7 @@ impl Front {
                 bodies.consume(len);
                 self.conns[slot].bodies = bodies;
                 if self.overflowing_connection() == Some(slot) {
-                    self.evict_reader(slot, ctx);
+                    self.evict(slot, CloseReason::TooSlow, ctx);
                     return false;
                 }
             }
@@ -147,12 +147,13 @@ impl Front {
     /// Completes the oldest pending sync of a connection, which the leader has now ordered.
     pub(super) fn on_synced(&mut self, link: LinkId, ctx: &mut FrontCtx<'_>) {
         let Some(slot) = self.slot(link) else { return };
-        let waiting = |p: &&mut PendingRequest| matches!(p.state, RequestState::Sync { .. });
-        let Some(p) = self.conns[slot].pending.iter_mut().find(waiting) else { return };
-        let len = p.state.len();
-        p.state = RequestState::Synced { len };
-        self.in_flight.sub(len);
-        self.progress(slot, ctx);
+        for p in &mut self.conns[slot].pending {
+            if let RequestState::Sync { len } = p.state {
+                self.flow.in_flight.remove(p.state.load());
+                p.state = RequestState::Synced { len };
+                return self.progress(slot, ctx);
+            }
+        }
     }
 
     /// Completes this learner's oldest pending sync, which the leader has now answered.
@@ -184,7 +185,7 @@ impl Front {
         ctx: &mut FrontCtx<'_>,
     ) {
         let Some(slot) = self.slot(link).filter(|slot| self.conns[*slot].session == session) else {
-            self.forget_orphan(session, cxid);
+            self.flow.in_flight.forget_orphan(session, cxid);
             return;
         };
         if let Stage::Creating(_) = self.conns[slot].stage {
@@ -196,7 +197,7 @@ impl Front {
         let upgrade = |p: &PendingRequest| cxid == 0 && matches!(p.state, RequestState::Upgrade);
         let pending = &self.conns[slot].pending;
         let Some(i) = pending.iter().position(upgrade).or_else(|| pending.iter().position(is_target)) else { return };
-        self.leave_flight(slot, i);
+        self.flow.finish_write(self.conns[slot].pending[i].state.load());
         self.audit(slot, cxid, err, None, ctx);
         if let RequestState::Upgrade = self.conns[slot].pending[i].state {
             // No reply is needed: the request that triggered the upgrade fails on its own.
@@ -214,19 +215,13 @@ impl Front {
         let slot = self.slot(link).filter(|slot| self.conns[*slot].session == session);
         let Some((slot, i)) = slot.and_then(|slot| Some((slot, self.conns[slot].pending.iter().position(is_target)?)))
         else {
-            self.forget_orphan(session, cxid);
+            self.flow.in_flight.forget_orphan(session, cxid);
             return;
         };
         let why = CloseReason::Refused("the session has expired or was closed");
-        self.leave_flight(slot, i);
+        self.flow.finish_write(self.conns[slot].pending[i].state.load());
         self.conns[slot].pending[i].state = RequestState::End { reply: None, why };
         self.progress(slot, ctx);
-    }
-
-    fn forget_orphan(&mut self, session: SessionId, cxid: i32) {
-        if let Some(len) = self.orphans.forget(session, cxid) {
-            self.in_flight.sub(len);
-        }
     }
 
     pub(super) fn count_received(&mut self, slot: usize) {
@@ -236,9 +231,8 @@ impl Front {
 
     pub(super) fn count_sent(&mut self, slot: usize, bytes: usize, frames: u64) {
         let conn = &mut self.conns[slot];
-        conn.undrained += bytes;
+        self.flow.output.add(&mut conn.account, bytes);
         conn.meter.total.bytes_sent += bytes as u64;
-        self.buffers.output += bytes;
         conn.stats.sent += frames;
         self.stats.sent += frames;
         self.stats.bytes_sent += bytes as u64;

@@ -5,8 +5,8 @@ use alloc::vec::Vec;
 use core::cell::Cell;
 
 use crate::error::ErrorCode;
-use crate::front::admission::Wait;
 use crate::front::conn::ReadKind;
+use crate::front::flow::Wait;
 use crate::front::keeper::Dialect;
 use crate::front::size::Size;
 use crate::front::spool::Sink;
@@ -39,7 +39,7 @@ impl Front {
             ids: &conn.ids[..ids],
             auth: &ctx.cfg.features.auth,
             mutants: ctx.cfg.mutants,
-            max_results: self.buffers.max_results,
+            max_results: self.max_results,
             work: Cell::new(0),
         };
         (context, &mut conn.xids, Sink { link: conn.link, outbox: ctx.out, spool: &mut conn.spool })
@@ -62,20 +62,20 @@ impl Front {
         work: usize,
         ctx: &mut FrontCtx<'_>,
     ) -> Result<(), Wait> {
-        let Some(budget) = self.turns.budget() else { return Ok(()) };
+        let Some(budget) = self.flow.turns.budget() else { return Ok(()) };
         let conn = &self.conns[slot];
-        let (is_queued, allowance) = (!conn.pending.is_empty(), self.turns.crowded_allowance(conn.link));
+        let (is_queued, allowance) = (!conn.pending.is_empty(), self.flow.turns.crowded_allowance(&conn.account));
         let has_batches = matches!(code, op::SET_WATCHES | op::SET_WATCHES2) && body.len() > 2 * BATCH_BYTES;
         // An estimate costs a second lookup, which the usual read is spared.
         let may_be_divided = has_batches || code == op::MULTI_READ;
-        let is_usual = !is_queued && allowance.is_none() && !may_be_divided && self.buffers.has_ample_room();
+        let is_usual = !is_queued && allowance.is_none() && !may_be_divided && self.flow.output.has_ample_room();
         if is_usual || self.lacks_enforced_auth(slot, ctx.cfg) {
             return Ok(());
         }
-        if conn.staged.is_some() {
+        if conn.account.staged().is_some() {
             return if has_batches { self.register_batch(slot, ctx) } else { self.stage(slot, body, budget, ctx) };
         }
-        let (ids, spent, dialect) = (conn.ids.len(), conn.spent, self.dialect(slot, ctx));
+        let (ids, dialect) = (conn.ids.len(), self.dialect(slot, ctx));
         let estimate = self.reading(slot, ids, ctx).0.estimate(code, body, dialect);
         let cost = estimate.map_or(usize::MAX, |e| e.bytes.saturating_add(e.work).saturating_add(work));
         let is_expensive = cost > EXPENSIVE_WORK.get(self.knobs).min(budget);
@@ -86,22 +86,20 @@ impl Front {
             // A queued read runs as soon as the write before it is applied, whatever the budget and the memory.
             return Err(Wait::Replies);
         }
-        if allowance.is_some_and(|allowance| spent.saturating_add(cost) > allowance) {
-            return Err(self.yield_turn());
+        if allowance.is_some_and(|allowance| cost > allowance) {
+            return Err(Wait::Turn);
         }
+        let (connections, output, account) = (self.conns.len(), &mut self.flow.output, &mut self.conns[slot].account);
         let Some(estimate) = estimate else {
-            self.conns[slot].staged = Some(Box::new(StagedRead::oversized()));
+            output.stage(account, Box::new(StagedRead::oversized()));
             return Ok(());
         };
-        self.reserve_output(slot, estimate.bytes)?;
+        output.reserve(account, estimate.bytes, connections)?;
         if estimate.is_divisible && is_expensive {
-            self.conns[slot].staged = Some(Box::default());
             return self.stage(slot, body, budget, ctx);
         }
         if let Some(batches) = (has_batches && is_expensive).then(|| batches(code, body)).flatten() {
-            let staged = StagedRead::of_batches(batches);
-            self.buffers.output += staged.bytes();
-            self.conns[slot].staged = Some(Box::new(staged));
+            output.stage(account, Box::new(StagedRead::of_batches(batches)));
             return self.register_batch(slot, ctx);
         }
         Ok(())
@@ -109,45 +107,43 @@ impl Front {
 
     /// Registers the next batch of a large setWatches. Succeeds when the reply can be sent.
     fn register_batch(&mut self, slot: usize, ctx: &mut FrontCtx<'_>) -> Result<(), Wait> {
-        let conn = &mut self.conns[slot];
-        let Some(batch) = conn.staged.as_mut().and_then(|staged| staged.next_batch()) else { return Ok(()) };
+        let Some(mut staged) = self.take_staged(slot) else { return Ok(()) };
+        let (conn, batch) = (&mut self.conns[slot], staged.next_batch());
+        self.flow.output.stage(&mut conn.account, staged);
+        let Some(batch) = batch else { return Ok(()) };
         let (ids, mut missed) = (conn.ids.len(), Vec::new());
-        self.buffers.output -= batch.len();
         let (mut reading, xids, mut sink) = self.reading(slot, ids, ctx);
         let events = reading.restore_batch(&batch, &mut missed);
         if events > 0 {
             let bytes = xids.send(&mut sink, |out| out.extend_from_slice(&missed));
             self.count_sent(slot, bytes, events);
         }
-        Err(self.yield_turn())
+        Err(Wait::Turn)
     }
 
     /// Encodes the next results of an expensive multiRead. Succeeds when the reply can be sent.
     fn stage(&mut self, slot: usize, body: &[u8], budget: usize, ctx: &mut FrontCtx<'_>) -> Result<(), Wait> {
         let conn = &self.conns[slot];
-        let (ids, before) = (conn.ids.len(), conn.staged_bytes());
-        if conn.staged.as_ref().is_some_and(|staged| staged.is_complete()) {
+        let (ids, before) = (conn.ids.len(), conn.account.staged().map_or(0, StagedRead::bytes));
+        if conn.account.staged().is_some_and(StagedRead::is_complete) {
             return Ok(());
         }
         if before > 0 {
-            self.reserve_large_output(slot, before)?;
+            self.flow.output.reserve_large(&conn.account, before)?;
         }
-        let mut staged = self.conns[slot].staged.take().unwrap_or_default();
+        let mut staged = self.take_staged(slot).unwrap_or_default();
         let dialect = self.dialect(slot, ctx);
         let (mut reading, ..) = self.reading(slot, ids, ctx);
         reading.stage(&mut staged, body, dialect, budget);
         let (work, is_complete) = (reading.work.get(), staged.is_complete());
-        self.buffers.output += staged.bytes() - before;
-        self.conns[slot].staged = Some(staged);
+        self.flow.output.stage(&mut self.conns[slot].account, staged);
         self.charge(slot, work);
-        if is_complete && work < budget { Ok(()) } else { Err(self.yield_turn()) }
+        if is_complete && work < budget { Ok(()) } else { Err(Wait::Turn) }
     }
 
     /// Removes and returns the results that were encoded for the connection's next request.
     pub(super) fn take_staged(&mut self, slot: usize) -> Option<Box<StagedRead>> {
-        let staged = self.conns[slot].staged.take()?;
-        self.buffers.output -= staged.bytes();
-        Some(staged)
+        self.flow.output.take_staged(&mut self.conns[slot].account)
     }
 
     /// Executes a read with the first `ids` identities of its connection and sends the reply.

@@ -59,7 +59,7 @@ impl Front {
                         continue;
                     }
                     if let Err(wait) = self.admit(slot, frame, ctx) {
-                        self.set_wait(slot, Some(wait), ctx.now.mono_ms);
+                        self.begin_wait(slot, wait, ctx.now.mono_ms);
                         // A client whose request has to wait is still active.
                         touched |= !self.conns[slot].moved && !self.lacks_enforced_auth(slot, ctx.cfg);
                         break;
@@ -183,7 +183,7 @@ impl Front {
         let ids = conn.ids.len();
         if conn.pending.is_empty() {
             self.read(slot, xid, op, body, ids, ctx.now.mono_ms, ctx);
-            self.note_large_reply(slot);
+            self.flow.output.note_reply(&self.conns[slot].account);
         } else {
             conn.bodies.push(body);
             conn.reads += 1;
@@ -240,7 +240,7 @@ impl Front {
         conn.local = false;
         let (session, timeout) = (conn.session, conn.timeout);
         conn.pending.push_back(PendingRequest { xid: 0, since: ctx.now.mono_ms, state: RequestState::Upgrade });
-        self.in_flight.add(0);
+        self.flow.in_flight.add(RequestState::Upgrade.load());
         self.submit(slot, 0, Opcode::CreateSession.code(), &timeout.to_be_bytes(), ctx);
         plant!(ctx.cfg.mutants, UpgradedSessionStaysLocal => return true);
         self.local.remove(session);
@@ -281,9 +281,8 @@ impl Front {
         {
             *submission = Some(Box::new(Submission { code: op, body: body.into(), ids: self.conns[slot].ids.len() }));
         }
-        self.turns.multi_bytes += state.multi_len();
+        self.flow.in_flight.add(state.load());
         self.conns[slot].pending.push_back(PendingRequest { xid, since: ctx.now.mono_ms, state });
-        self.in_flight.add(body.len());
         self.keep_for_audit(slot, xid, op, body, ctx);
         self.submit(slot, xid, op, body, ctx);
         true

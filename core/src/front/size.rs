@@ -1,7 +1,6 @@
 //! The fixed sizes of buffers and queues, which the knob `tiny-client-buffers` shrinks.
 
 use crate::event::{Event, Outbox};
-use crate::front::Front;
 use crate::knob::{Knob, Knobs};
 
 /// A fixed size, and the one that lets small tests reach it.
@@ -16,13 +15,11 @@ impl Size {
     pub(super) const fn get(self, knobs: Knobs) -> usize {
         if knobs.has(Knob::TinyClientBuffers) { self.tiny } else { self.usual }
     }
-}
 
-impl Front {
-    /// Reports the use of the knob if `amount` has reached `size` only because that is tiny.
+    /// Reports the use of the knob if `amount` has reached this size only because it is tiny.
     #[inline]
-    pub(super) fn report_if_tiny(&self, amount: usize, size: Size, out: &mut Outbox) {
-        if (size.get(self.knobs)..size.usual).contains(&amount) {
+    pub(super) fn report_if_tiny(self, amount: usize, knobs: Knobs, out: &mut Outbox) {
+        if (self.get(knobs)..self.usual).contains(&amount) {
             out.event(Event::KnobUsed(Knob::TinyClientBuffers));
         }
     }

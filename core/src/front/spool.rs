@@ -62,20 +62,16 @@ pub(super) struct EventLog {
 
 impl EventLog {
     /// Creates a log whose chunks are small in relation to this limit on output.
-    pub(super) fn new(limit: usize) -> Self {
+    pub(super) fn new(limit: usize, knobs: Knobs) -> Self {
         Self {
             chunks: Slots::new(),
-            chunk_bytes: CHUNK_BYTES.usual.min(limit / 16),
+            chunk_bytes: CHUNK_BYTES.get(knobs).min(limit / 16),
             chunks_made: 0,
             open: [None; 2],
             bytes: 0,
             txn_bytes: 0,
             largest_txn_bytes: 0,
         }
-    }
-
-    pub(super) fn resize(&mut self, knobs: Knobs) {
-        self.chunk_bytes = self.chunk_bytes.min(CHUNK_BYTES.get(knobs));
     }
 
     pub(super) const fn bytes(&self) -> usize {
@@ -251,9 +247,9 @@ impl Front {
         stored: &mut Option<Run>,
         ctx: &mut FrontCtx<'_>,
     ) {
-        let window = self.output_window();
+        let window = self.flow.output.window(self.conns.len());
         let conn = &mut self.conns[slot];
-        if conn.spool.is_bypassed() && conn.undrained < window {
+        if conn.spool.is_bypassed() && conn.account.undrained() < window {
             let bytes = conn.send(ctx.out, |out| out.extend_from_slice(frame));
             self.count_sent(slot, bytes, 1);
             self.stats.event_bytes += bytes as u64;
@@ -266,9 +262,9 @@ impl Front {
     /// Passes a connection's spooled output to the driver until its window is full.
     pub(super) fn send_spooled(&mut self, slot: usize, ctx: &mut FrontCtx<'_>) {
         loop {
-            let window = self.output_window();
+            let window = self.flow.output.window(self.conns.len());
             let conn = &mut self.conns[slot];
-            let room = window.saturating_sub(conn.undrained.saturating_sub(conn.spool.reply_bytes));
+            let room = window.saturating_sub(conn.account.undrained().saturating_sub(conn.spool.reply_bytes));
             if conn.is_held() || (room == 0 && matches!(conn.spool.segments.front(), Some(Segment::Events(_)))) {
                 break;
             }

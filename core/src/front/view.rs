@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::failover::FailoverStats;
 use crate::front::Front;
 use crate::front::conn::Stage;
+use crate::front::flow::RateLimitUsage;
 use crate::front::namespaces::{Namespaces, Usage};
 use crate::front::operations::OperationCounts;
 use crate::histogram::Histogram;
@@ -193,7 +194,7 @@ impl Front {
             local: c.local,
             reading: !c.paused,
             queued: c.pending.len(),
-            undrained: c.undrained,
+            undrained: c.account.undrained(),
             received: c.stats.received,
             sent: c.stats.sent,
             last_op: c.stats.last_op,
@@ -214,7 +215,22 @@ impl Front {
     /// Returns the number of writes and syncs that are waiting for the ensemble.
     #[must_use]
     pub const fn outstanding(&self) -> usize {
-        self.in_flight.requests
+        self.flow.in_flight.requests()
+    }
+    /// Returns the bytes of input that are buffered or reserved for all client connections.
+    #[must_use]
+    pub const fn buffered_input(&self) -> usize {
+        self.flow.input.bytes()
+    }
+    /// Returns the bytes of output that are queued for all client connections.
+    #[must_use]
+    pub const fn buffered_output(&self) -> usize {
+        self.flow.output.bytes() + self.events.bytes()
+    }
+    /// Returns the counters of the rate limits, in the order of the configuration.
+    #[must_use]
+    pub fn rate_limit_usage(&self) -> &[RateLimitUsage] {
+        self.flow.rates.usage()
     }
     /// Returns the number of local sessions, which only this server knows.
     #[must_use]

@@ -33,7 +33,7 @@ pub(super) struct Clients {
 impl Clients {
     pub(super) fn new(cfg: &PeerConfig, options: &PeerOptions, now: Now) -> Self {
         Self {
-            front: Front::new(cfg, now).with_keeper_dialect(options.keeper_dialect).with_knobs(options.knobs),
+            front: Front::with_knobs(cfg, now, options.knobs).with_keeper_dialect(options.keeper_dialect),
             watches: WatchManager::new(cfg.seed).planted(cfg.mutants),
             effects: FrontEffects::default(),
             syncs: VecDeque::new(),

@@ -5,9 +5,10 @@
 
 use core::net::SocketAddr;
 
-use super::{Line, Wait};
+use crate::config::PeerConfig;
 use crate::error::ErrorCode;
 use crate::failover::Fallback;
+use crate::front::flow::Line;
 use crate::front::{Front, FrontCtx, ServeInfo};
 use crate::ids::{LinkId, Millis, SessionId, Zxid};
 use crate::sasl::Answer;
@@ -59,41 +60,64 @@ impl Front {
     /// step and frees nothing else, so it looks at the lines only if a connection waits for its move record.
     pub(crate) fn commit_moves(&mut self, committed: Option<Zxid>, ctx: &mut FrontCtx<'_>) {
         self.moves_committed = committed;
-        if !self.admission.is_empty(Line::MoveRecord) {
+        if !self.flow.lines.is_empty(Line::MoveRecord) {
             self.resume_blocked(ctx);
         }
     }
 
-    /// Removes the first connection from a line and returns its slot, if `may_go` allows that.
+    /// Records the time of an input, which begins a turn unless one has begun.
     #[inline]
-    fn take_first(&mut self, line: Line, may_go: impl FnOnce(&mut Self, usize) -> bool) -> Option<usize> {
-        let slot = self.first_in(line)?;
-        may_go(self, slot).then(|| {
-            self.leave(line);
-            slot
-        })
+    pub fn begin_turn(&mut self, now: Millis) {
+        self.flow.turns.begin(now);
+    }
+
+    /// Ends a turn, which renews the budget of every connection that is not waiting for a turn.
+    pub fn end_turn(&mut self, now: Millis, cfg: &PeerConfig) {
+        self.flow.turns.end(&self.flow.lines, &mut self.conns, now, cfg);
+    }
+
+    /// Returns whether a connection waits for [`Front::give_turn`].
+    #[must_use]
+    pub fn needs_turn(&self) -> bool {
+        !self.flow.lines.is_empty(Line::Turn)
+    }
+
+    /// Returns the time in ms until which the queue of waiting connections is paused, if it is.
+    #[must_use]
+    pub const fn paused_until(&self) -> Option<Millis> {
+        self.flow.turns.paused_until()
+    }
+
+    /// Gives a new budget to the connection that has waited longest for one, and serves it.
+    fn on_give_turn(&mut self, ctx: &mut FrontCtx<'_>) {
+        if let Some(slot) = self.flow.turns.give(&mut self.flow.lines, &mut self.conns, ctx.now.mono_ms) {
+            self.end_wait(slot, ctx);
+            self.flow.turns.note_served();
+        }
+    }
+
+    /// Resumes the connections whose requests have been paid for under the rate limits.
+    pub(in crate::front) fn resume_delayed(&mut self, ctx: &mut FrontCtx<'_>) {
+        for (link, delay_ms) in self.flow.rates.collect(&mut self.conns, ctx.now.mono_ms) {
+            let Some(slot) = self.slot(link) else { continue };
+            self.stats.rate_delay_ms += delay_ms;
+            self.end_wait(slot, ctx);
+        }
     }
 
     /// Enforces the limits on memory, and resumes the waiting connections as far as their limits allow.
     fn resume_blocked(&mut self, ctx: &mut FrontCtx<'_>) {
-        loop {
-            self.enforce_totals(ctx);
-            let ready = self
-                .take_first(Line::InFlight, |front, _| front.has_room_in_flight(ctx.cfg))
-                .or_else(|| self.take_first(Line::MoveRecord, |front, slot| !front.awaits_move_record(slot)))
-                .or_else(|| self.take_first(Line::Multis, |front, _| front.has_room_for_multis()))
-                .or_else(|| self.take_first(Line::RequestMemory, Self::try_reserve_input));
-            let Some(slot) = ready else { break };
-            self.end_wait(slot, ctx);
+        self.enforce_totals(ctx);
+        if self.flow.lines.are_all_empty() {
+            return;
         }
-        // Large replies are much work, so their requests continue in turns.
-        let mut promised = 0;
-        while let Some(slot) = self
-            .take_first(Line::OversizedReply, Self::try_become_oversized)
-            .or_else(|| self.take_first(Line::ReplyMemory, |front, slot| front.promise_output(slot, &mut promised)))
+        while let Some(slot) =
+            self.flow.next_ready(&mut self.conns, |conn| conn.awaits_move_record(self.moves_committed), ctx.cfg)
         {
-            self.set_wait(slot, Some(Wait::Turn), ctx.now.mono_ms);
+            self.end_wait(slot, ctx);
+            self.enforce_totals(ctx);
         }
-        self.watch_for_stalls(ctx);
+        self.flow.promise_output(&mut self.conns, ctx.now.mono_ms);
+        self.flow.watch_for_stalls(&mut self.conns, ctx.now.mono_ms);
     }
 }

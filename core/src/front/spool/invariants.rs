@@ -23,9 +23,9 @@ impl Front {
                 }
             }
             invariant!((events, replies) == (spool.event_bytes, spool.reply_bytes), "the bytes of a spool are counted");
-            invariant!(replies <= conn.undrained, "spooled replies count as unsent");
+            invariant!(replies <= conn.account.undrained(), "spooled replies count as unsent");
             invariant!(
-                spool.is_empty() || spool.is_held || conn.undrained > replies,
+                spool.is_empty() || spool.is_held || conn.account.undrained() > replies,
                 "output is spooled only behind output that the driver has"
             );
         }

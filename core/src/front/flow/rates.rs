@@ -10,18 +10,19 @@ use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::format;
 use alloc::vec::Vec;
 use core::hash::{Hash, Hasher};
+use core::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 use siphasher::sip::SipHasher13;
 
-use crate::config::RateLimit;
-use crate::event::Event;
-use crate::front::activity::Access;
-use crate::front::admission::Wait;
-use crate::front::{Front, FrontCtx};
-use crate::ids::{LinkId, Millis};
+use crate::config::{PeerConfig, RateLimit};
+use crate::event::{Event, Outbox};
+use crate::front::flow::{Account, ConnId, Wait};
+use crate::ids::{LinkId, Millis, SessionId};
 use crate::request::read::paths;
+use crate::slots::Slots;
 use crate::tree::acl;
+use crate::wire::records::Id;
 
 const NANOS_PER_MS: i64 = 1_000_000;
 const NANOS_PER_SECOND: i64 = 1_000_000_000;
@@ -39,13 +40,23 @@ pub struct RateLimitUsage {
     pub delay_ms: u64,
 }
 
+/// A read or a write, and the client that sent it.
+pub(crate) struct RatedRequest<'a> {
+    pub(crate) code: i32,
+    pub(crate) is_write: bool,
+    pub(crate) body: &'a [u8],
+    pub(crate) session: SessionId,
+    pub(crate) remote: SocketAddr,
+    pub(crate) ids: &'a [Id<'static>],
+}
+
 /// Identifies a bucket by the index of its limit and a hash of the address or identity.
 type BucketKey = (usize, u64);
 
 /// The operations of a delayed request that a bucket has yet to allow.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 struct Debt {
-    link: LinkId,
+    conn: ConnId,
     operations: usize,
     /// When the delay began, in ms of the monotonic clock.
     since: Millis,
@@ -80,7 +91,7 @@ impl Bucket {
 
 /// The state of all rate limits.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct Rates {
+pub(crate) struct Rates {
     buckets: BTreeMap<BucketKey, Bucket>,
     /// The number of buckets at which the idle ones are removed.
     prune_at: usize,
@@ -106,9 +117,58 @@ impl Rates {
         self.due.first().map(|(at, _)| *at)
     }
 
+    /// Returns the counters of each limit, in the order of the configuration.
+    pub(crate) fn usage(&self) -> &[RateLimitUsage] {
+        &self.usage
+    }
+
+    /// Charges a connection's next request to the limits that match it, and returns whether it exceeds any.
+    pub(crate) fn charge(
+        &mut self,
+        account: &mut Account,
+        request: &RatedRequest<'_>,
+        now: Millis,
+        cfg: &PeerConfig,
+        out: &mut Outbox,
+    ) -> bool {
+        let (unpaid, mut is_exceeded) = (account.unpaid_rates.insert(0), false);
+        if acl::is_super(request.ids) {
+            return false;
+        }
+        for (i, limit) in cfg.limits.fairness.rate_limits.iter().enumerate() {
+            let (mut counted, mut exceeded) = (None, 0);
+            let ids = request.ids.iter().map(|id| (id.scheme(), id.id()));
+            limit.for_each_owner(request.remote.ip().to_canonical(), ids, |owner| {
+                let operations =
+                    *counted.get_or_insert_with(|| limit.count(request.is_write, paths(request.code, request.body)));
+                let debt = Debt { conn: account.id, operations, since: now };
+                if operations > 0 && !self.charge_bucket((i, owner_hash(owner, cfg.seed)), limit, debt) {
+                    exceeded += 1;
+                }
+            });
+            if exceeded == 0 {
+                continue;
+            }
+            is_exceeded = true;
+            self.usage[i].exceeded += 1;
+            if !limit.count_only {
+                *unpaid += exceeded;
+            }
+            if self.next_warning[i] <= now {
+                self.next_warning[i] = now + WARNING_INTERVAL_MS;
+                let effect = if limit.count_only { "counted but not delayed" } else { "delayed" };
+                out.event(Event::Warning(format!(
+                    "Session {:#x} from {} exceeds the rate limit \"{limit}\"; requests {effect} so far: {}",
+                    request.session.0, request.remote, self.usage[i].exceeded
+                )));
+            }
+        }
+        is_exceeded
+    }
+
     /// Charges a request to a bucket of `limit`, and returns whether it is within the limit. If not, it joins the
     /// queue, unless the limit only counts.
-    fn charge(&mut self, key: BucketKey, limit: &RateLimit, debt: Debt) -> bool {
+    fn charge_bucket(&mut self, key: BucketKey, limit: &RateLimit, debt: Debt) -> bool {
         let (now, now_ns) = (debt.since, debt.since.saturating_mul(NANOS_PER_MS));
         if self.buckets.len() >= self.prune_at {
             self.buckets.retain(|_, bucket| bucket.paid_at > now_ns || !bucket.queue.is_empty());
@@ -131,9 +191,9 @@ impl Rates {
         false
     }
 
-    /// Lets the queues pay what is due, and returns the debts that are settled. Requests that no longer wait pay
-    /// nothing.
-    fn collect(&mut self, now: Millis, is_waiting: impl Fn(LinkId) -> bool) -> Vec<Debt> {
+    /// Lets the queues pay what is due, and returns the connections whose requests are paid for, each with its delay
+    /// in ms. Requests that no longer wait pay nothing.
+    pub(crate) fn collect(&mut self, conns: &mut Slots<impl AsMut<Account>>, now: Millis) -> Vec<(LinkId, u64)> {
         let mut settled = Vec::new();
         while let Some((at, key)) = self.due.first().copied()
             && at <= now
@@ -141,9 +201,8 @@ impl Rates {
             self.due.pop_first();
             let bucket = self.buckets.get_mut(&key).expect("a bucket with a queue is kept");
             while let Some(debt) = bucket.queue.pop_front() {
-                if !is_waiting(debt.link) {
-                    continue;
-                }
+                let waiting = debt.conn.account(conns).filter(|account| account.wait() == Some(Wait::Rate));
+                let Some(account) = waiting else { continue };
                 if !bucket.pay(1, now) {
                     bucket.queue.push_front(debt);
                     self.due.insert((bucket.next_payment(now + 1), key));
@@ -151,9 +210,13 @@ impl Rates {
                 }
                 if debt.operations > 1 {
                     bucket.queue.push_back(Debt { operations: debt.operations - 1, ..debt });
-                } else {
-                    self.usage[key.0].delay_ms += (now - debt.since).unsigned_abs();
-                    settled.push(debt);
+                    continue;
+                }
+                let delay_ms = (now - debt.since).unsigned_abs();
+                self.usage[key.0].delay_ms += delay_ms;
+                *account.unpaid_rates.as_mut().expect("a delayed request has been charged") -= 1;
+                if account.is_paid() {
+                    settled.push((debt.conn.link, delay_ms));
                 }
             }
         }
@@ -168,83 +231,14 @@ fn owner_hash(owner: impl Hash, seed: u64) -> u64 {
     hasher.finish()
 }
 
-impl Front {
-    /// Returns the counters of the rate limits, in the order of the configuration.
-    #[must_use]
-    pub fn rate_limit_usage(&self) -> &[RateLimitUsage] {
-        &self.rates.usage
+impl Account {
+    /// Returns whether the next request has been charged to the rate limits.
+    pub(crate) const fn is_charged(&self) -> bool {
+        self.unpaid_rates.is_some()
     }
 
-    /// Decides whether the rate limits let a read or a write run now.
-    #[inline]
-    pub(super) fn admit_rates(
-        &mut self,
-        slot: usize,
-        op: (i32, Access),
-        body: &[u8],
-        ctx: &mut FrontCtx<'_>,
-    ) -> Result<(), Wait> {
-        if self.rates.usage.is_empty() || self.conns[slot].next.unpaid_rates.is_some() {
-            return Ok(());
-        }
-        let unpaid = self.charge_rates(slot, op, body, ctx);
-        self.conns[slot].next.unpaid_rates = Some(unpaid);
-        if unpaid == 0 { Ok(()) } else { Err(Wait::Rate) }
-    }
-
-    /// Charges a request to the limits that match it, and returns the number of queues that it has joined.
-    fn charge_rates(&mut self, slot: usize, op: (i32, Access), body: &[u8], ctx: &mut FrontCtx<'_>) -> usize {
-        let (now, conn, rates) = (ctx.now.mono_ms, &mut self.conns[slot], &mut self.rates);
-        if acl::is_super(&conn.ids) {
-            return 0;
-        }
-        let (mut unpaid, mut is_exceeded) = (0, false);
-        for (i, limit) in ctx.cfg.limits.fairness.rate_limits.iter().enumerate() {
-            let (mut counted, mut exceeded) = (None, 0);
-            let ids = conn.ids.iter().map(|id| (id.scheme(), id.id()));
-            limit.for_each_owner(conn.remote.ip().to_canonical(), ids, |owner| {
-                let operations = *counted.get_or_insert_with(|| limit.count(op.1 == Access::Write, paths(op.0, body)));
-                let debt = Debt { link: conn.link, operations, since: now };
-                if operations > 0 && !rates.charge((i, owner_hash(owner, ctx.cfg.seed)), limit, debt) {
-                    exceeded += 1;
-                }
-            });
-            if exceeded == 0 {
-                continue;
-            }
-            is_exceeded = true;
-            rates.usage[i].exceeded += 1;
-            if !limit.count_only {
-                unpaid += exceeded;
-            }
-            if rates.next_warning[i] <= now {
-                rates.next_warning[i] = now + WARNING_INTERVAL_MS;
-                let effect = if limit.count_only { "counted but not delayed" } else { "delayed" };
-                ctx.out.event(Event::Warning(format!(
-                    "Session {:#x} from {} exceeds the rate limit \"{limit}\"; requests {effect} so far: {}",
-                    conn.session.0, conn.remote, rates.usage[i].exceeded
-                )));
-            }
-        }
-        conn.meter.total.limited += u64::from(is_exceeded);
-        self.stats.rate_limited += u64::from(is_exceeded);
-        unpaid
-    }
-
-    /// Resumes the connections whose requests have been paid for.
-    pub(super) fn resume_delayed(&mut self, ctx: &mut FrontCtx<'_>) {
-        let (now, conns, by_link) = (ctx.now.mono_ms, &self.conns, &self.by_link);
-        let is_waiting = |link: LinkId| {
-            by_link.get(&link.0).is_some_and(|slot| conns[*slot as usize].next.wait() == Some(Wait::Rate))
-        };
-        for debt in self.rates.collect(now, is_waiting) {
-            let Some(slot) = self.slot(debt.link) else { continue };
-            let unpaid = self.conns[slot].next.unpaid_rates.as_mut().expect("a delayed request has been charged");
-            *unpaid -= 1;
-            if *unpaid == 0 {
-                self.stats.rate_delay_ms += (now - debt.since).unsigned_abs();
-                self.end_wait(slot, ctx);
-            }
-        }
+    /// Returns whether the next request has been charged, and no rate limit delays it.
+    pub(crate) const fn is_paid(&self) -> bool {
+        matches!(self.unpaid_rates, Some(0))
     }
 }

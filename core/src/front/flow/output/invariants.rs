@@ -1,0 +1,21 @@
+//! The self-check of the memory for output.
+
+use super::OutputMemory;
+use crate::front::flow::Account;
+use crate::invariant::{Checked, invariant};
+
+/// An upper bound on the bytes of a response to a handshake, which is sent whatever the limit.
+const HANDSHAKE_BYTES: usize = 64;
+
+impl OutputMemory {
+    pub(crate) fn check_invariants(&self, accounts: &[&Account], events: usize) -> Checked {
+        let bytes: usize = accounts.iter().map(|account| account.backlog()).sum();
+        invariant!(self.bytes == bytes, "the unsent output is counted");
+        let oversized = accounts.iter().find(|account| self.is_oversized(account));
+        invariant!(self.has_oversized() == oversized.is_some(), "only an open connection exceeds the limit");
+        invariant!(self.oversized == oversized.map(|a| (a.id, a.backlog())), "the oversized reply is counted");
+        let ceiling = self.limit.saturating_mul(2).saturating_add(accounts.len() * HANDSHAKE_BYTES);
+        invariant!(self.counted_bytes() + events <= ceiling, "replies and events stay within twice the limit");
+        Ok(())
+    }
+}
