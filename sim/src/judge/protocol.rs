@@ -106,14 +106,14 @@ enum Step<'a> {
 
 /// Counts the triggered rules, and keeps the first violation.
 #[derive(Debug)]
-struct Judge {
+struct Rulebook {
     counts: [Vec<u64>; TABLES.len()],
     /// The cases that only the monitor can recognise.
     cases: Triggers,
     violation: Option<(&'static ProtocolRule, String)>,
 }
 
-impl Judge {
+impl Rulebook {
     /// Triggers `rule`, which is violated unless it `holds`. `happened` describes what the server did.
     fn require<R: Row>(&mut self, rule: R, holds: bool, happened: impl FnOnce() -> String) {
         self.counts[R::AREA as usize][rule.index()] += 1;
@@ -133,7 +133,7 @@ pub(super) struct Protocol {
 
 #[derive(Debug)]
 struct Areas {
-    judge: Judge,
+    rulebook: Rulebook,
     election: election::Monitor,
     membership: membership::Monitor,
     broadcast: broadcast::Monitor,
@@ -145,15 +145,15 @@ struct Areas {
 impl Areas {
     fn observe(&mut self, world: &World<'_>, n: usize, step: &Step<'_>, exceptions: &Exceptions) {
         // The rules of storage concern only one server and its disk, so they hold outside the fault model too.
-        self.storage.observe(world, n, step, &mut self.judge);
+        self.storage.observe(world, n, step, &mut self.rulebook);
         if world.relaxations.outside_fault_model {
             return;
         }
-        self.election.observe(world, n, step, exceptions, &mut self.judge);
-        self.membership.observe(world, n, step, &mut self.judge);
-        self.broadcast.observe(world, n, step, &mut self.judge);
-        self.sessions.observe(world, n, step, &mut self.judge);
-        self.connections.observe(world, n, step, exceptions, &mut self.judge);
+        self.election.observe(world, n, step, exceptions, &mut self.rulebook);
+        self.membership.observe(world, n, step, &mut self.rulebook);
+        self.broadcast.observe(world, n, step, &mut self.rulebook);
+        self.sessions.observe(world, n, step, &mut self.rulebook);
+        self.connections.observe(world, n, step, exceptions, &mut self.rulebook);
     }
 }
 
@@ -163,7 +163,7 @@ impl Protocol {
     pub(super) fn new(spec: &RunSpec, settings: &RunSettings) -> Option<Self> {
         let servers = spec.servers();
         let areas = Areas {
-            judge: Judge {
+            rulebook: Rulebook {
                 counts: TABLES.map(|table| vec![0; table.len()]),
                 cases: Triggers::default(),
                 violation: None,
@@ -183,10 +183,10 @@ impl Protocol {
 
     /// Adds the counts of the rules to `triggers`.
     pub(super) fn count(&self, triggers: &mut Triggers) {
-        for (rule, count) in protocol_rules().zip(self.areas.judge.counts.iter().flatten()) {
+        for (rule, count) in protocol_rules().zip(self.areas.rulebook.counts.iter().flatten()) {
             triggers.add(TriggerKind::Rule, rule.name, *count);
         }
-        triggers.merge(&self.areas.judge.cases);
+        triggers.merge(&self.areas.rulebook.cases);
     }
 
     /// Checks a step of server `n`, and the packets that it completes. A test's own state machine has no rules.
@@ -211,7 +211,7 @@ impl Protocol {
             Step::Started => packets.restarted(n),
             _ => {}
         }
-        if let Some((rule, happened)) = areas.judge.violation.take() {
+        if let Some((rule, happened)) = areas.rulebook.violation.take() {
             findings.unjustified(n, rule.invariant, &happened, &format!("{} (rule {})", rule.text, rule.name));
         }
     }

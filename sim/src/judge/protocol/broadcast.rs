@@ -16,7 +16,7 @@ use quorate_core::event::{Action, Event, Input, Port, Role};
 use quorate_core::ids::Millis;
 use quorate_core::peer::Peer;
 
-use super::{Judge, Step, rules};
+use super::{Rulebook, Step, rules};
 use crate::spec::RunSpec;
 use crate::world::World;
 use crate::world::node::Node;
@@ -108,7 +108,7 @@ rules! { P4 Broadcast;
 macro_rules! require {
     ($cx:ident, $rule:ident, $holds:expr, $($happened:tt)+) => {{
         let holds: bool = $holds;
-        $cx.judge.require($crate::judge::protocol::broadcast::Rule::$rule, holds, || format!($($happened)+));
+        $cx.rulebook.require($crate::judge::protocol::broadcast::Rule::$rule, holds, || format!($($happened)+));
     }};
 }
 use require;
@@ -126,7 +126,7 @@ struct Context<'a> {
     cfg: &'a PeerConfig,
     replica: &'a Replica,
     ledger: &'a Ledger,
-    judge: &'a mut Judge,
+    rulebook: &'a mut Rulebook,
 }
 
 impl Context<'_> {
@@ -226,7 +226,7 @@ impl Monitor {
         Self { ledger: Ledger::default(), servers: (0..servers).map(|_| Default::default()).collect() }
     }
 
-    pub(super) fn observe(&mut self, world: &World<'_>, n: usize, step: &Step<'_>, judge: &mut Judge) {
+    pub(super) fn observe(&mut self, world: &World<'_>, n: usize, step: &Step<'_>, rulebook: &mut Rulebook) {
         let (node, servers) = (&world.nodes[n], self.servers.len());
         let (ledger, (replica, roles)) = (&mut self.ledger, &mut self.servers[n]);
         let is_quorum = |link| node.port_of(link) == Some(Port::Quorum);
@@ -247,7 +247,7 @@ impl Monitor {
         let (spec, cfg) = (world.spec, peer.config());
         if matches!(step, Step::Input(_) | Step::TurnEnded) && std::mem::take(&mut replica.input.is_open) {
             let now = replica.input.ms;
-            roles.settle(&mut Context { n, now, servers, spec, node, peer, cfg, replica, ledger, judge });
+            roles.settle(&mut Context { n, now, servers, spec, node, peer, cfg, replica, ledger, rulebook });
             if let Some(leader) = &roles.leader {
                 replica.highest_reported = leader.highest_reported();
             }
@@ -263,7 +263,7 @@ impl Monitor {
         if is_relevant {
             let now = replica.input.ms;
             replica.input.is_open = !matches!(step, Step::TurnEnded);
-            roles.observe(step, &mut Context { n, now, servers, spec, node, peer, cfg, replica, ledger, judge });
+            roles.observe(step, &mut Context { n, now, servers, spec, node, peer, cfg, replica, ledger, rulebook });
         }
     }
 }

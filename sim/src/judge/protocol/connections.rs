@@ -24,7 +24,7 @@ use quorate_core::wire::packet::kind;
 use quorate_core::wire::records::op;
 use quorate_core::wire::txn::TxnHeader;
 
-use super::{Judge, Packet, Step, rules};
+use super::{Packet, Rulebook, Step, rules};
 use crate::check::trigger::Exceptions;
 use crate::spec::{RunSettings, RunSpec, setup};
 use crate::world::World;
@@ -137,7 +137,7 @@ struct Ctx<'a> {
     requires_contact: bool,
     ensemble: &'a mut Ensemble,
     exceptions: &'a Exceptions,
-    judge: &'a mut Judge,
+    rulebook: &'a mut Rulebook,
 }
 
 impl Ctx<'_> {
@@ -152,7 +152,7 @@ impl Ctx<'_> {
 
     /// Checks a rule about a connection. `happened` completes a sentence about it.
     fn require(&mut self, rule: Rule, conn: &Conn, holds: bool, happened: impl FnOnce() -> String) {
-        self.judge.require(rule, holds, || format!("the connection of session {} {}", conn.session, happened()));
+        self.rulebook.require(rule, holds, || format!("the connection of session {} {}", conn.session, happened()));
     }
 }
 
@@ -171,7 +171,7 @@ impl Monitor {
         n: usize,
         step: &Step<'_>,
         exceptions: &Exceptions,
-        judge: &mut Judge,
+        rulebook: &mut Rulebook,
     ) {
         let is_ignored = match step {
             Step::Received(_, packet) | Step::Sent(_, packet) => matches!(packet.kind, kind::ACK | kind::COMMIT),
@@ -191,7 +191,7 @@ impl Monitor {
             requires_contact: self.requires_contact,
             ensemble: &mut self.ensemble,
             exceptions,
-            judge,
+            rulebook,
         };
         match *step {
             Step::Started => {

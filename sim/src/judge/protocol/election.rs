@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 use quorate_core::ids::{LinkId, Sid};
 
-use super::{Judge, Step, rules};
+use super::{Rulebook, Step, rules};
 use crate::check::trigger::{Exception, Exceptions};
 use crate::world::World;
 use model::Model;
@@ -132,7 +132,7 @@ impl Monitor {
         n: usize,
         step: &Step<'_>,
         exceptions: &Exceptions,
-        judge: &mut Judge,
+        rulebook: &mut Rulebook,
     ) {
         let (node, is_small) = (&world.nodes[n], self.0.len() <= MAX_SERVERS);
         let Some(peer) = node.server() else { return self.0[n] = None };
@@ -141,18 +141,18 @@ impl Monitor {
             self.0[n] = Model::new(peer.config(), peer.options()).map(Server::new);
         }
         let Some(server) = &mut self.0[n] else { return };
-        let had_violation = judge.violation.is_some();
+        let had_violation = rulebook.violation.is_some();
         let result = match *step {
             Step::Input(input) => {
                 let now = node.clock.now(world.now).mono_ms;
-                server.end_input(peer, judge).and_then(|()| server.begin_input(peer, now, input))
+                server.end_input(peer, rulebook).and_then(|()| server.begin_input(peer, now, input))
             }
-            Step::Action(action, bytes) => server.on_action(node, peer, (action, bytes), judge),
-            Step::TurnEnded => server.end_input(peer, judge).map(|()| server.end_turn(peer, judge)),
+            Step::Action(action, bytes) => server.on_action(node, peer, (action, bytes), rulebook),
+            Step::TurnEnded => server.end_input(peer, rulebook).map(|()| server.end_turn(peer, rulebook)),
             Step::Received(..) => return server.on_packet(),
             Step::Started | Step::Stopped | Step::Sent(..) => return,
         };
-        if exceptions.allow(Exception::UnseenOrder, result.is_err()) || judge.violation.is_some() != had_violation {
+        if exceptions.allow(Exception::UnseenOrder, result.is_err()) || rulebook.violation.is_some() != had_violation {
             self.0[n] = None;
         }
     }

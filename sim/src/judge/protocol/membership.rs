@@ -15,7 +15,7 @@ use quorate_core::wire::packet::kind;
 use quorate_core::wire::txnlog::Record;
 
 use super::packets::Packet;
-use super::{Judge, Step, rules};
+use super::{Rulebook, Step, rules};
 use crate::spec::quorum::{Electorate, version_of};
 use crate::world::World;
 use crate::world::node::Node;
@@ -93,7 +93,7 @@ impl Monitor {
         Self { history: History::default(), servers: (0..servers).map(|_| None).collect() }
     }
 
-    pub(super) fn observe(&mut self, world: &World<'_>, n: usize, step: &Step<'_>, judge: &mut Judge) {
+    pub(super) fn observe(&mut self, world: &World<'_>, n: usize, step: &Step<'_>, rulebook: &mut Rulebook) {
         let node = &world.nodes[n];
         let Some(peer) = node.server().filter(|peer| peer.config().features.reconfig) else { return };
         if matches!(step, Step::Started) {
@@ -112,16 +112,18 @@ impl Monitor {
             }
             (Step::Action(Action::Close { link, .. }, _), Some(term)) => term.closed(*link),
             (Step::Action(Action::Unlisten(Port::Quorum), _), term) => *term = None,
-            (Step::Action(Action::Event(event), _), _) => server.on_event(node, peer, event, &mut self.history, judge),
+            (Step::Action(Action::Event(event), _), _) => {
+                server.on_event(node, peer, event, &mut self.history, rulebook)
+            }
             (Step::Received(link, packet), Some(term)) => term.received(link, packet),
             (Step::Received(link, packet), None) if packet.kind == kind::NEWLEADER && !link.is_accepted() => {
                 (server.offered, server.is_from_leader) = (version_of(packet.data), false);
             }
             (Step::Sent(link, packet), term) => {
-                term.iter_mut().for_each(|term| term.sent(link, packet, judge));
-                server.check_packet(peer, packet, &self.history, judge);
+                term.iter_mut().for_each(|term| term.sent(link, packet, rulebook));
+                server.check_packet(peer, packet, &self.history, rulebook);
             }
-            (Step::TurnEnded, _) => server.end_turn(node, peer, &self.history, judge),
+            (Step::TurnEnded, _) => server.end_turn(node, peer, &self.history, rulebook),
             _ => {}
         }
     }
@@ -147,35 +149,35 @@ impl Server {
         }
     }
 
-    fn on_event(&mut self, node: &Node, peer: &Peer, event: &Event, history: &mut History, judge: &mut Judge) {
+    fn on_event(&mut self, node: &Node, peer: &Peer, event: &Event, history: &mut History, rulebook: &mut Rulebook) {
         match (event, &mut self.term) {
             (Event::Proposed { zxid, record, .. }, Some(term)) => {
                 let next = Record { zxid: *zxid, payload: record.clone() }.members().and_then(Configuration::read);
-                term.propose(*zxid, record, next.as_ref(), judge);
+                term.propose(*zxid, record, next.as_ref(), rulebook);
                 history.proposed.extend(next.map(|next| (*zxid, next)));
             }
             (Event::Acked(zxid), Some(term)) => term.acknowledge(self.me, *zxid, true),
-            (Event::Decided(zxid), Some(term)) => history.committed.extend(term.decide(*zxid, judge)),
+            (Event::Decided(zxid), Some(term)) => history.committed.extend(term.decide(*zxid, rulebook)),
             (Event::EpochAccepted(epoch), Some(term)) => {
                 let is_newer = term.members.proposed.as_ref().is_none_or(|next| Zxid(next.version).epoch() < *epoch);
                 let holds = is_newer && term.members.is_quorum(|sid| term.connected.has(sid));
-                judge.require(Rule::Discovery, holds, || format!("the leader chooses epoch {epoch}"));
+                rulebook.require(Rule::Discovery, holds, || format!("the leader chooses epoch {epoch}"));
             }
             (Event::EpochCurrent(epoch), Some(term)) => {
                 let holds = term.members.is_quorum(|sid| term.accepted.has(sid));
-                judge.require(Rule::Discovery, holds, || format!("the leader starts epoch {epoch}"));
+                rulebook.require(Rule::Discovery, holds, || format!("the leader starts epoch {epoch}"));
             }
             (Event::Established { epoch, last_logged }, Some(term)) => {
                 let holds = term.members.is_quorum(|sid| term.synced.has(sid));
-                judge.require(Rule::Discovery, holds, || format!("the leader is established in epoch {epoch}"));
+                rulebook.require(Rule::Discovery, holds, || format!("the leader is established in epoch {epoch}"));
                 history.establish(*epoch, *last_logged);
                 history.committed.extend(term.members.proposed.as_ref().map(|next| next.version));
                 (term.is_established, self.has_changed) = (true, true);
             }
             (Event::ElectionStarted { .. }, _) => {
                 self.pending = Electorate::at_election(&self.active, peer).proposed;
-                self.check_applied(history, judge);
-                self.check_pending(peer.logged_zxid(), history, judge);
+                self.check_applied(history, rulebook);
+                self.check_pending(peer.logged_zxid(), history, rulebook);
             }
             (Event::Elected { leader, .. }, term) => {
                 let members = Electorate { active: self.active.clone(), proposed: self.pending.clone() };
@@ -183,7 +185,7 @@ impl Server {
                 self.was_observer = self.observes(self.pending.as_ref());
             }
             (Event::MembersInForce { text, .. }, _) => {
-                Configuration::read(text.clone()).into_iter().for_each(|next| self.activate(next, history, judge));
+                Configuration::read(text.clone()).into_iter().for_each(|next| self.activate(next, history, rulebook));
             }
             (Event::MembersInherited(text), _) => {
                 self.inherited = text.as_deref().map(version_of);
@@ -201,12 +203,12 @@ impl Server {
                 self.has_changed |= history.proposed.contains_key(zxid);
             }
             (Event::NewLeaderAcked { epoch, last_logged }, _) => {
-                self.check_stored((node, peer), (*epoch, *last_logged), history, judge);
+                self.check_stored((node, peer), (*epoch, *last_logged), history, rulebook);
             }
             (Event::UpToDate { .. }, _) => {
                 let mut unapplied = history.in_log(peer.logged_zxid()).filter(|(at, _)| *at > self.applied);
                 let waits = self.inherited == Some(self.offered) || unapplied.any(|(_, c)| c.version == self.offered);
-                judge.require(Rule::Adopted, waits || self.active.version >= self.offered, || {
+                rulebook.require(Rule::Adopted, waits || self.active.version >= self.offered, || {
                     format!(
                         "the learner keeps version {:x} after NEWLEADER with {:x}",
                         self.active.version, self.offered
@@ -218,19 +220,19 @@ impl Server {
         }
     }
 
-    fn activate(&mut self, next: Arc<Configuration>, history: &History, judge: &mut Judge) {
+    fn activate(&mut self, next: Arc<Configuration>, history: &History, rulebook: &mut Rulebook) {
         let (old, new) = (self.active.version, next.version);
         let is_proposal = history.proposed.values().any(|proposed| proposed.version == new);
         let is_first = self.active.voters().next().is_none();
         let is_final = !is_proposal || history.committed.contains(&new);
-        judge.require(
+        rulebook.require(
             Rule::Committed,
             is_final && (new > old || (new == old && (self.is_recovering || is_first))),
             || format!("the server activates version {new:x} after {old:x}"),
         );
         let client = |of: &Configuration| of.member(self.me).and_then(|own| own.client.clone());
         if client(&next).is_some() && client(&next) != client(&self.active) && !self.is_recovering {
-            judge.require(Rule::Ports, self.has_moved_client_port, || "the server keeps its client address".into());
+            rulebook.require(Rule::Ports, self.has_moved_client_port, || "the server keeps its client address".into());
         }
         self.term.iter_mut().for_each(|term| term.activate(next.clone()));
         self.pending.take_if(|pending| pending.version <= new);
@@ -238,17 +240,17 @@ impl Server {
     }
 
     /// A configuration that has no member in common with the server's own may be from another ensemble.
-    fn check_applied(&self, history: &History, judge: &mut Judge) {
+    fn check_applied(&self, history: &History, rulebook: &mut Rulebook) {
         if let Some((_, newest)) = history.in_log(self.applied).next()
             && self.active.shares_a_member_with(newest)
         {
-            judge.require(Rule::Applied, self.active.version >= newest.version, || {
+            rulebook.require(Rule::Applied, self.active.version >= newest.version, || {
                 format!("the server has applied version {:x}, but uses {:x}", newest.version, self.active.version)
             });
         }
     }
 
-    fn check_pending(&self, last: Zxid, history: &History, judge: &mut Judge) {
+    fn check_pending(&self, last: Zxid, history: &History, rulebook: &mut Rulebook) {
         let (active, pending) = (self.active.version, self.pending.as_ref().map(|next| next.version));
         let mut logged = history.in_log(last).filter(|(at, _)| *at > self.applied).map(|(_, next)| next.version);
         let inherited = self.inherited.filter(|version| *version > active);
@@ -258,7 +260,8 @@ impl Server {
             None if inherited.is_some_and(|version| version > last.0 || self.is_from_leader) => pending == inherited,
             None => pending.is_none() || pending == inherited,
         };
-        judge.require(Rule::Pending, holds, || format!("the server votes under versions {active:x} and {pending:x?}"));
+        rulebook
+            .require(Rule::Pending, holds, || format!("the server votes under versions {active:x} and {pending:x?}"));
     }
 
     /// The first version of the initial configuration needs no record, and one of this epoch arrives as a transaction.
@@ -267,7 +270,7 @@ impl Server {
         (node, peer): (&Node, &Peer),
         (epoch, last): (Epoch, Zxid),
         history: &History,
-        judge: &mut Judge,
+        rulebook: &mut Rulebook,
     ) {
         let (offered, active) = (self.offered, self.active.version);
         let is_in_file = |version: i64| {
@@ -276,7 +279,7 @@ impl Server {
             file.windows(line.len()).any(|window| window == line.as_bytes())
         };
         if let Some(dropped) = self.stored.take().filter(|version| *version != offered && *version > active) {
-            judge.require(Rule::Stored, !is_in_file(dropped), || format!("the learner keeps version {dropped:x}"));
+            rulebook.require(Rule::Stored, !is_in_file(dropped), || format!("the learner keeps version {dropped:x}"));
         }
         if offered <= active || Zxid(offered).counter() == 0 || Zxid(offered).epoch() >= epoch {
             return;
@@ -285,7 +288,7 @@ impl Server {
         let in_tree = peer.tree().node("/zookeeper/config").and_then(|node| node.data()).map_or(0, version_of);
         let is_logged = in_tree >= offered || history.in_log(last).any(|(_, members)| members.version >= offered);
         self.stored = (!is_logged).then_some(offered);
-        judge.require(Rule::Stored, is_logged || (self.inherited == Some(offered) && is_in_file(offered)), || {
+        rulebook.require(Rule::Stored, is_logged || (self.inherited == Some(offered) && is_in_file(offered)), || {
             format!("the learner acknowledges NEWLEADER without version {offered:x}")
         });
     }
@@ -296,12 +299,12 @@ impl Server {
             && !proposed.is_some_and(|next| next.is_voter(self.me))
     }
 
-    fn check_packet(&self, peer: &Peer, packet: Packet<'_>, history: &History, judge: &mut Judge) {
+    fn check_packet(&self, peer: &Peer, packet: Packet<'_>, history: &History, rulebook: &mut Rulebook) {
         let active = self.active.version;
         if let kind::FOLLOWERINFO | kind::OBSERVERINFO = packet.kind {
             let version = packet.data.get(12..).and_then(<[u8]>::first_chunk).copied().map(i64::from_be_bytes);
             let is_observer = packet.kind == kind::OBSERVERINFO;
-            judge.require(Rule::Introduction, version == Some(active) && is_observer == self.was_observer, || {
+            rulebook.require(Rule::Introduction, version == Some(active) && is_observer == self.was_observer, || {
                 format!("the learner reports version {version:x?} (as an observer: {is_observer})")
             });
         } else if packet.kind == kind::NEWLEADER {
@@ -315,14 +318,14 @@ impl Server {
                 }
                 None => packet.data == &self.active.text()[..],
             };
-            judge
+            rulebook
                 .require(Rule::Offer, holds, || format!("NEWLEADER carries version {offered:x}; {active:x} is active"));
         }
     }
 
-    fn end_turn(&mut self, node: &Node, peer: &Peer, history: &History, judge: &mut Judge) {
+    fn end_turn(&mut self, node: &Node, peer: &Peer, history: &History, rulebook: &mut Rulebook) {
         if let Some(term) = self.term.as_ref().filter(|_| self.durable == peer.logged_zxid()) {
-            term.require_commits(judge);
+            term.require_commits(rulebook);
         }
         if !std::mem::take(&mut self.has_changed) || peer.role() == Role::Recovering {
             return;
@@ -331,27 +334,28 @@ impl Server {
             let leads_there = peer.config().observer_port.is_none() || peer.role() == Role::Leading;
             let holds = node.is_bound_to(Port::Election, &own.election)
                 && (!leads_there || node.is_bound_to(Port::Quorum, &own.quorum));
-            judge.require(Rule::Ports, holds, || {
+            rulebook.require(Rule::Ports, holds, || {
                 format!("the server does not listen at {} and {}", own.election, own.quorum)
             });
         }
         if !peer.serving() || peer.role() == Role::ReadOnly {
             return;
         }
-        self.check_applied(history, judge);
+        self.check_applied(history, rulebook);
         if let Some(version) = self.inherited {
-            judge.require(Rule::Pending, version > self.active.version, || {
+            rulebook.require(Rule::Pending, version > self.active.version, || {
                 format!("the server still inherits {version:x}")
             });
         }
         let Some(term) = &self.term else {
             let observes = self.observes(peer.election().and_then(Election::proposed));
             let holds = observes == (peer.role() == Role::Observing);
-            return judge.require(Rule::Rejoin, holds, || format!("the server stays {}", peer.role().name()));
+            return rulebook.require(Rule::Rejoin, holds, || format!("the server stays {}", peer.role().name()));
         };
         if term.members.proposed.is_none() {
-            judge.require(Rule::FirstVersion, self.active.version != 0, || "the leader serves with version 0".into());
-            judge.require(Rule::Handover, !term.is_deposed, || "the leader stays after naming its successor".into());
+            rulebook
+                .require(Rule::FirstVersion, self.active.version != 0, || "the leader serves with version 0".into());
+            rulebook.require(Rule::Handover, !term.is_deposed, || "the leader stays after naming its successor".into());
         }
     }
 }

@@ -20,7 +20,7 @@ use quorate_core::ids::{LinkId, Millis, Now, SessionId, Sid};
 use quorate_core::jute::Reader;
 use quorate_core::wire::packet::{LearnerInfo, kind};
 
-use super::{Judge, Packet, Step, rules};
+use super::{Packet, Rulebook, Step, rules};
 use crate::world::World;
 use clients::{Answer, Clients};
 use leader::Leader;
@@ -129,7 +129,7 @@ struct Context<'a, 'w> {
     n: usize,
     peer: &'a Peer,
     input: InputFacts,
-    judge: &'a mut Judge,
+    rulebook: &'a mut Rulebook,
 }
 
 impl Context<'_, '_> {
@@ -181,11 +181,11 @@ impl Monitor {
         Self { servers: (0..servers).map(|_| Server::default()).collect(), commits: Commits::default() }
     }
 
-    pub(super) fn observe(&mut self, world: &World<'_>, n: usize, step: &Step<'_>, judge: &mut Judge) {
+    pub(super) fn observe(&mut self, world: &World<'_>, n: usize, step: &Step<'_>, rulebook: &mut Rulebook) {
         let server = &mut self.servers[n];
         let peer = world.nodes[n].server().filter(|_| !matches!(step, Step::Started | Step::Stopped));
         let Some(peer) = peer else { return *server = Server::default() };
-        let cx = &mut Context { world, n, peer, input: server.input, judge };
+        let cx = &mut Context { world, n, peer, input: server.input, rulebook };
         match *step {
             Step::Input(input) => {
                 server.end_input(cx);
@@ -302,7 +302,7 @@ impl Server {
         let overdue = cx.peer.next_deadline().filter(|at| *at < cx.input.now && !has_work);
         self.overdue = overdue.map_or((0, 0), |at| (at, if at == self.overdue.0 { self.overdue.1 + 1 } else { 1 }));
         let (at, ticks) = self.overdue;
-        cx.judge.require(Rule::TimersRun, ticks < OVERDUE_TICKS, || {
+        cx.rulebook.require(Rule::TimersRun, ticks < OVERDUE_TICKS, || {
             format!("the server's deadline of {at} ms is still due after {ticks} ticks")
         });
     }

@@ -22,7 +22,7 @@ use quorate_core::error::DiskError;
 use quorate_core::event::{Action, Dir, DiskOp, DiskReply, Event, FileName, Halt, Health, Input, Lane};
 use quorate_core::ids::{DiskOpId, Millis, Zxid};
 
-use super::{Judge, Step, rules};
+use super::{Rulebook, Step, rules};
 use crate::base::time::Micros;
 use crate::disk::{SimDisk, formats};
 use crate::spec::FaultKind;
@@ -156,7 +156,7 @@ struct Scene<'a> {
     time: Micros,
     disk: &'a SimDisk,
     peer: &'a Peer,
-    judge: &'a mut Judge,
+    rulebook: &'a mut Rulebook,
 }
 
 impl<'a> Scene<'a> {
@@ -172,7 +172,8 @@ impl<'a> Scene<'a> {
     fn require_durable(&mut self, rule: Rule, file: &FileName, holds: impl FnOnce(&[u8]) -> bool, what: &str) {
         if !self.disk.is_damaged(file) {
             let holds = holds(self.disk.durable_bytes(file).unwrap_or_default());
-            self.judge.require(rule, holds, || format!("the server {what}, but {} does not say so durably", file.name));
+            self.rulebook
+                .require(rule, holds, || format!("the server {what}, but {} does not say so durably", file.name));
         }
     }
 
@@ -376,7 +377,9 @@ impl Shadow {
             Event::Established { .. } | Event::NewLeaderAcked { .. } => {
                 if matches!(event, Event::Established { .. }) {
                     let may_lead = self.health != Some(Health::Damaged);
-                    scene.judge.require(Rule::DamagedAbstains, may_lead, || "a damaged server begins to lead".into());
+                    scene
+                        .rulebook
+                        .require(Rule::DamagedAbstains, may_lead, || "a damaged server begins to lead".into());
                 }
                 (self.health, self.files.has_synced) = (Some(Health::Intact), true);
             }
@@ -386,7 +389,7 @@ impl Shadow {
 
     fn halts(&mut self, scene: &mut Scene<'_>, halt: &Halt) {
         match halt {
-            Halt::Disk(why) => scene.judge.require(Rule::FailureStops, self.may_halt, || format!("it stops: {why}")),
+            Halt::Disk(why) => scene.rulebook.require(Rule::FailureStops, self.may_halt, || format!("it stops: {why}")),
             Halt::BadData(why) => self.refuses_to_start(scene, why),
             Halt::Shutdown => {}
         }
@@ -395,7 +398,7 @@ impl Shadow {
     fn ends_turn(&mut self, scene: &mut Scene<'_>) {
         if std::mem::take(&mut self.may_halt) {
             let has_ignored = std::mem::take(&mut self.must_halt);
-            scene.judge.require(Rule::FailureStops, !has_ignored, || "the server continues after a failure".into());
+            scene.rulebook.require(Rule::FailureStops, !has_ignored, || "the server continues after a failure".into());
         }
         self.check_syncs(scene);
         if self.recovery.is_none() {
@@ -430,13 +433,13 @@ impl Monitor {
         self.harmless_faults == world.faults.injected.len()
     }
 
-    pub(super) fn observe(&mut self, world: &World<'_>, n: usize, step: &Step<'_>, judge: &mut Judge) {
+    pub(super) fn observe(&mut self, world: &World<'_>, n: usize, step: &Step<'_>, rulebook: &mut Rulebook) {
         if world.relaxations.outside_fault_model && !self.trusts_packets(world) {
             return;
         }
         let (shadow, node) = (&mut self.shadows[n], &world.nodes[n]);
         let Some(peer) = node.server() else { return };
-        let scene = &mut Scene { node, time: world.now, disk: &node.disk, peer, judge };
+        let scene = &mut Scene { node, time: world.now, disk: &node.disk, peer, rulebook };
         match step {
             Step::Started => {
                 *shadow = Shadow::default();

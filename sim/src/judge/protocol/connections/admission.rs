@@ -55,7 +55,7 @@ impl InFlight {
         let holds = pipelined <= self.requests
             && (throttle == 0 || all <= throttle)
             && self.bytes.is_none_or(|limit| bytes <= limit + largest);
-        ctx.judge.require(Rule::InFlightLimit, holds, || {
+        ctx.rulebook.require(Rule::InFlightLimit, holds, || {
             format!("the server has {all} requests in flight, {pipelined} pipelined, of {bytes} bytes, with {self:?}")
         });
     }
@@ -100,7 +100,7 @@ impl Server {
         let (all, limit) = (unsent().sum::<usize>(), ctx.cfg.limits.total_output());
         if all > limit {
             let ceiling = limit.saturating_mul(2) + unsent().max().unwrap_or(0) + self.conns.len() * HANDSHAKE_BYTES;
-            ctx.judge.require(Rule::OutputTotal, all <= ceiling, || {
+            ctx.rulebook.require(Rule::OutputTotal, all <= ceiling, || {
                 format!("the server has {all} bytes unsent for its clients, with a limit of {limit}")
             });
         }

@@ -162,7 +162,8 @@ impl Contact {
     pub(super) fn check_echo(&self, packet: Packet<'_>, service: &Service, ctx: &mut Ctx<'_>) {
         if service.leader_confirms_contact() {
             let (reading, now) = (packet.zxid.0, ctx.now);
-            ctx.judge.require(Rule::EchoHasClock, reading == now, || format!("the server echoes {reading} at {now}"));
+            ctx.rulebook
+                .require(Rule::EchoHasClock, reading == now, || format!("the server echoes {reading} at {now}"));
         }
     }
 
@@ -219,7 +220,7 @@ impl Contact {
                 }),
                 None => arrived <= self.known.high,
             });
-            ctx.judge.require(Rule::ContactIsConfirmed, is_confirmed, || {
+            ctx.rulebook.require(Rule::ContactIsConfirmed, is_confirmed, || {
                 format!(
                     "the server returns the reading {reading} of s{}, which arrived at {arrived:?}",
                     learner.server.wrapping_add(1)

@@ -88,7 +88,7 @@ impl Throttle {
         let is_right =
             if is_refused { tokens < cost || after > 0 } else { tokens >= cost && u64::from(after) < CERTAIN };
         let holds = is_right && (after == before || (after == changed && limit.freeze_ms >= 0));
-        ctx.judge.require(Rule::ConnectionThrottle, holds, || {
+        ctx.rulebook.require(Rule::ConnectionThrottle, holds, || {
             let verdict = if is_refused { "refuses" } else { "admits" };
             format!("the throttle {verdict} a cost of {cost} with {tokens} tokens; it drops {before}, then {after} ppm")
         });
@@ -232,7 +232,8 @@ impl Server {
         for conn in self.conns.iter().filter(|conn| conn.is_new) {
             if conn.received == 0 {
                 let has_room = !self.is_full_for(conn, ctx);
-                ctx.judge.require(Rule::ConnectionLimit, has_room, || "the server accepts one more connection".into());
+                ctx.rulebook
+                    .require(Rule::ConnectionLimit, has_room, || "the server accepts one more connection".into());
             } else if let Stage::Handshake(hello) = &conn.stage {
                 let may_proceed = hello.verdict == Verdict::Proceed && !is_throttled;
                 ctx.require(Rule::HandshakeVerdict, conn, may_proceed, || format!("stays open after {hello:?}"));

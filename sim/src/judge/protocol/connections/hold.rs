@@ -85,7 +85,7 @@ impl Service {
     pub(super) fn check_leader_info(&self, packet: Packet<'_>, ctx: &mut Ctx<'_>) {
         if let Some((_, announced)) = read_leader_info(packet) {
             let expected = self.previous_epoch;
-            ctx.judge.require(Rule::PreviousEpoch, announced == expected, || {
+            ctx.rulebook.require(Rule::PreviousEpoch, announced == expected, || {
                 format!("the server announces the previous epoch {announced:?} and not {expected:?}")
             });
         }

@@ -76,7 +76,7 @@ impl SyncMemory {
         let first = sync.unlogged.partition_point(|(zxid, _)| *zxid < sync.replaced);
         let last = taken.checked_sub(1).filter(|last| *last > first);
         let bytes = last.map_or(0, |last| sync.unlogged[last].1 - sync.unlogged[first].1);
-        ctx.judge.require(Rule::SyncMemory, bytes <= limit, || {
+        ctx.rulebook.require(Rule::SyncMemory, bytes <= limit, || {
             format!("the server holds over {bytes} bytes of its sync in memory, and a batch has {limit}")
         });
     }

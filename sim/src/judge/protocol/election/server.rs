@@ -14,7 +14,7 @@ use quorate_core::{Configuration, Peer};
 
 use super::model::Model;
 use super::{Output, Rule, wire};
-use crate::judge::protocol::Judge;
+use crate::judge::protocol::Rulebook;
 use crate::spec::quorum::Electorate;
 use crate::world::node::Node;
 
@@ -163,7 +163,7 @@ impl Server {
         node: &Node,
         peer: &Peer,
         (action, bytes): (&Action, &[u8]),
-        judge: &mut Judge,
+        rulebook: &mut Rulebook,
     ) -> Result<(), Ambiguous> {
         let Some(mut current) = self.current else { return Ok(()) };
         self.check_order(peer, &current)?;
@@ -177,15 +177,15 @@ impl Server {
         }
         match action {
             Action::Send { link, .. } if self.concerns(node, *link) => {
-                self.on_send(peer, &mut current, (node, *link), bytes, judge);
+                self.on_send(peer, &mut current, (node, *link), bytes, rulebook);
             }
             Action::Close { link, why } if self.concerns(node, *link) => {
-                self.on_close(peer, &mut current, (node, *link), why, judge);
+                self.on_close(peer, &mut current, (node, *link), why, rulebook);
             }
             Action::Connect { link, port: Port::Election, address } => {
                 let matches = |output: &Output| matches!(output, Output::Connect(_, to) if to == address);
                 let happened = || format!("connects to {address}");
-                if let Some(Output::Connect(sid, _)) = self.take(peer, &mut current, matches, happened, judge) {
+                if let Some(Output::Connect(sid, _)) = self.take(peer, &mut current, matches, happened, rulebook) {
                     self.model.links.requested(sid, *link);
                 }
             }
@@ -193,14 +193,14 @@ impl Server {
                 let may_use_master = self.model.votes.state == VoterState::Observing;
                 if !(may_use_master && peer.config().observer_port.is_some()) {
                     let holds = self.model.leader_address.as_ref() == Some(address);
-                    judge.require(Rule::LeaderAddress, holds, || format!("the server connects to {address}"));
+                    rulebook.require(Rule::LeaderAddress, holds, || format!("the server connects to {address}"));
                 }
             }
             Action::Pause(link) | Action::Resume(link) if !link.is_accepted() => self.heard_at = self.model.now,
             Action::Unlisten(Port::Quorum) if self.model.votes.state == VoterState::Leading => {
                 self.on_step_down(&mut current)?;
             }
-            Action::Event(event) => self.on_event(node, peer, &mut current, event, judge)?,
+            Action::Event(event) => self.on_event(node, peer, &mut current, event, rulebook)?,
             _ => {}
         }
         self.current = Some(current);
@@ -226,17 +226,17 @@ impl Server {
         current: &mut Current,
         matches: impl FnOnce(&Output) -> bool,
         happened: impl FnOnce() -> String,
-        judge: &mut Judge,
+        rulebook: &mut Rulebook,
     ) -> Option<Output> {
         if self.model.expected.is_empty() {
             self.run_timers(peer, current);
         }
         let Some((rule, output)) = self.model.expected.pop_front() else {
-            judge.require(Rule::NothingElse, false, || format!("the server {}", happened()));
+            rulebook.require(Rule::NothingElse, false, || format!("the server {}", happened()));
             return None;
         };
         let holds = matches(&output);
-        judge.require(rule, holds, || format!("the server {}, but it must {output}", happened()));
+        rulebook.require(rule, holds, || format!("the server {}, but it must {output}", happened()));
         holds.then_some(output)
     }
 
@@ -247,13 +247,13 @@ impl Server {
         current: &mut Current,
         (node, link): (&Node, LinkId),
         mut bytes: &[u8],
-        judge: &mut Judge,
+        rulebook: &mut Rulebook,
     ) {
         while !bytes.is_empty() && self.concerns(node, link) {
             let agrees = |sent: &[u8]| sent.starts_with(bytes) || bytes.starts_with(sent);
             let matches = |output: &Output| matches!(output, Output::Send(on, sent) if *on == link && agrees(sent));
             let happened = || format!("sends {} on link {}", wire::describe(bytes), link.0);
-            let Some(Output::Send(_, sent)) = self.take(peer, current, matches, happened, judge) else { return };
+            let Some(Output::Send(_, sent)) = self.take(peer, current, matches, happened, rulebook) else { return };
             if let Some(rest) = sent.get(bytes.len()..).filter(|rest| !rest.is_empty()) {
                 self.model.expected.push_front((Rule::NewLink, Output::Send(link, rest.to_vec())));
             }
@@ -267,7 +267,7 @@ impl Server {
         current: &mut Current,
         (node, link): (&Node, LinkId),
         why: &CloseReason,
-        judge: &mut Judge,
+        rulebook: &mut Rulebook,
     ) {
         let (is_timeout, is_next) = (matches!(why, CloseReason::Timeout(_)), self.is_next_on(link));
         let model = &mut self.model;
@@ -277,12 +277,12 @@ impl Server {
             if is_timeout && model.expected.is_empty() && !model.votes.is_looking() && model.links.is_established(link)
             {
                 let may_hang_up = current.has_left_role || current.was_serving;
-                judge.require(Rule::HangUp, may_hang_up, || "the server closes its election connections".into());
+                rulebook.require(Rule::HangUp, may_hang_up, || "the server closes its election connections".into());
                 (current.has_left_role, current.has_hung_up) = (true, true);
                 model.links.hang_up(&mut model.expected);
             }
             let matches = |output: &Output| *output == Output::Close(link);
-            self.take(peer, current, matches, || format!("closes link {} ({why})", link.0), judge);
+            self.take(peer, current, matches, || format!("closes link {} ({why})", link.0), rulebook);
         }
         self.model.auth.iter_mut().for_each(|auth| auth.abandon(link));
     }
@@ -307,23 +307,23 @@ impl Server {
         peer: &Peer,
         current: &mut Current,
         event: &Event,
-        judge: &mut Judge,
+        rulebook: &mut Rulebook,
     ) -> Result<(), Ambiguous> {
         match event {
             Event::Login(step) if node.port_of(step.link) != Some(Port::Client) => {
                 let before = step.before.as_ref().map(|token| token.0.to_vec());
                 let asked = Output::Verify(step.link, before, step.token.0.to_vec());
-                self.take(peer, current, |output| *output == asked, || format!("does {asked}"), judge);
+                self.take(peer, current, |output| *output == asked, || format!("does {asked}"), rulebook);
             }
-            Event::ElectionStarted { round, .. } => self.on_election(peer, current, *round, judge)?,
+            Event::ElectionStarted { round, .. } => self.on_election(peer, current, *round, rulebook)?,
             &Event::PreVote { leader, epoch, timeout_ms, suspected_ms } => {
                 self.run_timers(peer, current);
-                self.require_done(judge);
+                self.require_done(rulebook);
                 self.model.pre_vote((leader, epoch), self.model.now - suspected_ms, timeout_ms);
             }
             Event::PreVoteWon(leader) => {
                 self.run_timers(peer, current);
-                judge.require(Rule::PreVoteQuorum, self.model.has_won_pre_vote(), || {
+                rulebook.require(Rule::PreVoteQuorum, self.model.has_won_pre_vote(), || {
                     format!("the server gives up server {leader}")
                 });
                 self.model.votes.silent_leader = Some(*leader);
@@ -334,13 +334,13 @@ impl Server {
                     self.model.elect(Rule::Result, Vote { leader: *leader, zxid: own.zxid, epoch: own.epoch });
                 }
                 let matches = |output: &Output| *output == Output::Elect(*leader);
-                self.take(peer, current, matches, || format!("elects server {leader}"), judge);
+                self.take(peer, current, matches, || format!("elects server {leader}"), rulebook);
                 (self.elected_at, self.has_learners) = (self.model.now, false);
             }
             Event::MembersInForce { text, .. } => {
                 if matches!(self.model.expected.front(), Some((_, Output::Activate(_)))) {
                     let matches = |output: &Output| matches!(output, Output::Activate(newer) if **newer == **text);
-                    self.take(peer, current, matches, || "activates another configuration".into(), judge);
+                    self.take(peer, current, matches, || "activates another configuration".into(), rulebook);
                 }
                 if let Some(active) = Configuration::read(text.clone()) {
                     self.model.reconfigure(Electorate { active, proposed: None });
@@ -361,7 +361,7 @@ impl Server {
         peer: &Peer,
         current: &mut Current,
         round: i64,
-        judge: &mut Judge,
+        rulebook: &mut Rulebook,
     ) -> Result<(), Ambiguous> {
         let (Some(election), me) = (peer.election(), peer.config().sid) else { return Ok(()) };
         let now = Now { mono_ms: self.model.now, wall_ms: 0 };
@@ -377,10 +377,10 @@ impl Server {
         if !(has_adopted || current.kind == InputKind::Resolve || (current.kind == InputKind::Disk && was_idle)) {
             self.run_timers(peer, current);
         }
-        self.require_done(judge);
+        self.require_done(rulebook);
         if self.model.awaits_result {
             let has_cause = has_adopted || current.kind == InputKind::Resolve || self.model.votes.own.damaged;
-            judge.require(Rule::Restart, has_cause, || "the server starts its election again".into());
+            rulebook.require(Rule::Restart, has_cause, || "the server starts its election again".into());
         }
         let (own, status) = (election.own_history(), peer.history_status());
         let is_superseded = peer.config().ensemble.as_ref().is_some_and(|members| members.is_superseded());
@@ -389,7 +389,7 @@ impl Server {
         let is_true = (own.zxid, own.epoch) == (peer.logged_zxid(), status.current_epoch)
             && own.empty == (status.health == Health::Empty)
             && if own.damaged { may_abstain } else { !must_abstain };
-        judge.require(Rule::OwnHistory, is_true, || format!("the server votes with {own:?}"));
+        rulebook.require(Rule::OwnHistory, is_true, || format!("the server votes with {own:?}"));
         if peer.config().features.reconfig {
             self.model.reconfigure(Electorate::at_election(&self.model.votes.members.active, peer));
         }
@@ -402,19 +402,19 @@ impl Server {
             self.model.look(own, status.awaits);
         }
         let holds = round == self.model.votes.round;
-        judge.require(Rule::FirstVote, holds, || format!("the server starts round {round}"));
+        rulebook.require(Rule::FirstVote, holds, || format!("the server starts round {round}"));
         Ok(())
     }
 
-    fn require_done(&mut self, judge: &mut Judge) {
+    fn require_done(&mut self, rulebook: &mut Rulebook) {
         if let Some((rule, output)) = self.model.expected.pop_front() {
-            judge.require(rule, false, || format!("the server does not {output}"));
+            rulebook.require(rule, false, || format!("the server does not {output}"));
             self.model.expected.clear();
         }
     }
 
     /// Checks the state in which the last input has left the server.
-    pub(super) fn end_input(&mut self, peer: &Peer, judge: &mut Judge) -> Result<(), Ambiguous> {
+    pub(super) fn end_input(&mut self, peer: &Peer, rulebook: &mut Rulebook) -> Result<(), Ambiguous> {
         let (Some(mut current), Some(election)) = (self.current.take(), peer.election()) else { return Ok(()) };
         self.check_order(peer, &current)?;
         let now = self.model.now;
@@ -424,7 +424,7 @@ impl Server {
         if !may_put_off || (self.model.is_election_due() && election.next_deadline().is_none_or(|at| at > now)) {
             self.run_timers(peer, &mut current);
         }
-        self.require_done(judge);
+        self.require_done(rulebook);
         self.take_members(peer);
         if current.role == Role::Recovering && self.model.votes.members.active.member(peer.config().sid).is_none() {
             // The server's address is from a configuration that recovery has activated and replaced without an action.
@@ -440,23 +440,23 @@ impl Server {
         if !self.model.votes.is_looking() {
             self.model.links.candidates.retain(|sid, _| election.candidate(*sid).is_some());
         }
-        self.check_announcement(peer, election, &current, judge);
+        self.check_announcement(peer, election, &current, rulebook);
         let is_learner = matches!(current.role, Role::Following | Role::Observing);
         if is_learner
             && current.was_serving
             && current.kind == InputKind::Tick
             && (current.has_left_role || !is_serving)
         {
-            self.check_hang_up(peer, &current, judge);
+            self.check_hang_up(peer, &current, rulebook);
         }
         if role == Role::Leading && (self.model.is_involved || current.kind == InputKind::Tick) {
-            self.check_leader(peer, election, &current, judge);
+            self.check_leader(peer, election, &current, rulebook);
         }
         self.needs_timer_check |= self.model.is_involved;
         Ok(())
     }
 
-    fn check_announcement(&mut self, peer: &Peer, election: &Election, current: &Current, judge: &mut Judge) {
+    fn check_announcement(&mut self, peer: &Peer, election: &Election, current: &Current, rulebook: &mut Rulebook) {
         let (actual, votes) = (election.announcement(), &mut self.model.votes);
         if let Some(epoch) = current.learned {
             let state = if peer.role() == Role::Following { VoterState::Following } else { votes.state };
@@ -469,32 +469,32 @@ impl Server {
             return;
         }
         let expected = votes.announcement();
-        judge.require(votes.rule, actual == expected, || {
+        rulebook.require(votes.rule, actual == expected, || {
             format!("the server is {}, instead of {}", wire::describe_vote(&actual), wire::describe_vote(&expected))
         });
-        judge.require(
+        rulebook.require(
             Rule::NothingElse,
             (peer.role() == Role::Leading) == (actual.state == VoterState::Leading),
             || format!("the server is {} and announces {:?}", peer.role().name(), actual.state),
         );
     }
 
-    fn check_hang_up(&self, peer: &Peer, current: &Current, judge: &mut Judge) {
+    fn check_hang_up(&self, peer: &Peer, current: &Current, rulebook: &mut Rulebook) {
         let (timing, silence) = (&peer.config().timing, self.model.now - self.heard_at);
         if silence >= timing.tick_ms * timing.sync_limit && !self.is_stopping {
-            judge.require(Rule::HangUp, current.has_hung_up || !self.model.links.has_connections(), || {
+            rulebook.require(Rule::HangUp, current.has_hung_up || !self.model.links.has_connections(), || {
                 format!("the server keeps its election connections after {silence} ms without its leader")
             });
         }
     }
 
-    fn check_leader(&self, peer: &Peer, election: &Election, current: &Current, judge: &mut Judge) {
+    fn check_leader(&self, peer: &Peer, election: &Election, current: &Current, rulebook: &mut Rulebook) {
         let (now, votes) = (self.model.now, &self.model.votes);
         let mut probe = |at: Millis, follower: Option<(Sid, Millis)>| {
             let later = Now { mono_ms: at, wall_ms: 0 };
             let actual =
                 (election.outvoted(follower.into_iter()), election.others_are_looking(later, follower.into_iter()));
-            judge.require(Rule::Support, actual == votes.prospects(at, follower), || {
+            rulebook.require(Rule::Support, actual == votes.prospects(at, follower), || {
                 format!("the leader finds (outvoted, others are LOOKING) = {actual:?} with the follower {follower:?}")
             });
         };
@@ -511,11 +511,11 @@ impl Server {
             let backoff = self.step_downs.checked_sub(1).map_or(0, |doublings| 1 << doublings.min(3));
             let (is_outvoted, others_look) = votes.prospects(now, None);
             let is_abandoned = ticks >= backoff && (is_outvoted || (others_look && ticks >= 1));
-            judge.require(Rule::Abandoned, !is_abandoned, || format!("the leader still waits after {ticks} ticks"));
+            rulebook.require(Rule::Abandoned, !is_abandoned, || format!("the leader still waits after {ticks} ticks"));
         }
     }
 
-    pub(super) fn end_turn(&mut self, peer: &Peer, judge: &mut Judge) {
+    pub(super) fn end_turn(&mut self, peer: &Peer, rulebook: &mut Rulebook) {
         // A server that stops takes no result of an election, and sets no timer for it.
         let has_given_up = self.is_stopping && self.model.votes.is_looking();
         if std::mem::take(&mut self.needs_timer_check)
@@ -523,7 +523,7 @@ impl Server {
             && let Some(due) = self.model.deadline().filter(|due| *due > self.model.now)
         {
             let set = peer.next_deadline();
-            judge.require(Rule::Timer, set.is_some_and(|at| at <= due), || {
+            rulebook.require(Rule::Timer, set.is_some_and(|at| at <= due), || {
                 format!("the server sets its timer to {set:?} instead of {due} ms")
             });
         }

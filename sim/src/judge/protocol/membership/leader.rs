@@ -12,7 +12,7 @@ use quorate_core::wire::records::op;
 use quorate_core::wire::txn::{Txn, decode_record};
 
 use super::Rule;
-use crate::judge::protocol::Judge;
+use crate::judge::protocol::Rulebook;
 use crate::judge::protocol::packets::Packet;
 use crate::spec::quorum::{Electorate, is_quorum_of, weight_in};
 
@@ -177,23 +177,29 @@ impl Term {
     }
 
     /// Checks a proposal. `next` is its configuration, if it is a reconfiguration.
-    pub(super) fn propose(&mut self, zxid: Zxid, record: &[u8], next: Option<&Arc<Configuration>>, judge: &mut Judge) {
+    pub(super) fn propose(
+        &mut self,
+        zxid: Zxid,
+        record: &[u8],
+        next: Option<&Arc<Configuration>>,
+        rulebook: &mut Rulebook,
+    ) {
         self.outstanding.push_back(Proposal { zxid, acks: Sids::default(), counted: Sids::default() });
         let Ok((header, txn, _)) = decode_record(record) else { return };
         let refusal = if let Txn::Error(code) = txn { Some(code) } else { None };
         let is_request = |(session, cxid, _): &(_, _, _)| (*session, *cxid) == (header.session, header.cxid);
         let request = self.requests.iter().position(is_request).map(|at| self.requests.remove(at));
         if let Some((code, (.., body))) = refusal.zip(request) {
-            self.check_refusal(code, &body, judge);
+            self.check_refusal(code, &body, rulebook);
         }
         if next.is_some() || refusal == Some(ErrorCode::ReconfigInProgress) {
-            judge.require(Rule::OneAtATime, next.is_some() == self.change_at.is_none(), || {
+            rulebook.require(Rule::OneAtATime, next.is_some() == self.change_at.is_none(), || {
                 format!("the leader proposes {zxid} while the pending reconfiguration is {:?}", self.change_at)
             });
         }
         let Some(next) = next else { return };
         if header.session != SessionId::NONE {
-            judge.require(Rule::SyncedQuorum, self.is_synced_with(next), || {
+            rulebook.require(Rule::SyncedQuorum, self.is_synced_with(next), || {
                 format!("the leader proposes {zxid} with {:?}", String::from_utf8_lossy(next.text()))
             });
         }
@@ -201,22 +207,22 @@ impl Term {
     }
 
     /// Only the permission for a short request is checked after the quorum.
-    fn check_refusal(&self, code: ErrorCode, body: &[u8], judge: &mut Judge) {
+    fn check_refusal(&self, code: ErrorCode, body: &[u8], rulebook: &mut Rulebook) {
         let had_quorum = code == ErrorCode::NoAuth && body.len() <= RequestBounds::UNCHECKED_RECONFIG_BYTES;
         if (had_quorum || code == ErrorCode::NewConfigNoQuorum)
             && let Some(next) = requested_members(body, &self.members.active)
         {
-            judge.require(Rule::SyncedQuorum, self.is_synced_with(&next) == had_quorum, || {
+            rulebook.require(Rule::SyncedQuorum, self.is_synced_with(&next) == had_quorum, || {
                 format!("the leader refuses {:?} with {code:?}", next.text())
             });
         }
     }
 
     /// Checks a commit. Returns the version that it makes final, if it is a reconfiguration.
-    pub(super) fn decide(&mut self, zxid: Zxid, judge: &mut Judge) -> Option<i64> {
+    pub(super) fn decide(&mut self, zxid: Zxid, rulebook: &mut Rulebook) -> Option<i64> {
         let proposal = self.outstanding.pop_front().filter(|proposal| proposal.zxid == zxid)?;
         let rule = if self.is_joint(zxid) { Rule::JointCommit } else { Rule::ActiveCommit };
-        judge.require(rule, self.has_quorum(zxid, proposal.acks) && !self.is_deposed, || {
+        rulebook.require(rule, self.has_quorum(zxid, proposal.acks) && !self.is_deposed, || {
             format!("the leader commits {zxid} with the ACKs of servers {:#b}", proposal.acks.0)
         });
         let next = self.members.proposed.clone().filter(|_| self.change_at == Some(zxid))?;
@@ -245,7 +251,7 @@ impl Term {
         Some(next.version)
     }
 
-    pub(super) fn sent(&mut self, link: LinkId, packet: Packet<'_>, judge: &mut Judge) {
+    pub(super) fn sent(&mut self, link: LinkId, packet: Packet<'_>, rulebook: &mut Rulebook) {
         let Some(learner) = self.learners.get_mut(&link) else { return };
         learner.is_up_to_date |= packet.kind == kind::UPTODATE;
         let activates = matches!(packet.kind, kind::COMMIT_AND_ACTIVATE | kind::INFORM_AND_ACTIVATE);
@@ -254,7 +260,7 @@ impl Term {
             self.commit.filter(|commit| commits && learner.is_up_to_date && commit.zxid == packet.zxid)
         {
             let named = named_server(packet).filter(|_| activates);
-            judge.require(Rule::Successor, named.is_some_and(|sid| commit.successors.has(sid)), || {
+            rulebook.require(Rule::Successor, named.is_some_and(|sid| commit.successors.has(sid)), || {
                 format!("the leader commits reconfiguration {} and names {named:?} as the leader", commit.zxid)
             });
         }
@@ -270,9 +276,9 @@ impl Term {
     }
 
     /// Checks that the first outstanding proposal lacks a quorum. The leader's own log must have no backlog.
-    pub(super) fn require_commits(&self, judge: &mut Judge) {
+    pub(super) fn require_commits(&self, rulebook: &mut Rulebook) {
         if let Some(first) = self.outstanding.front().filter(|_| !self.is_displaced) {
-            judge.require(Rule::PromptCommit, !self.has_quorum(first.zxid, first.counted), || {
+            rulebook.require(Rule::PromptCommit, !self.has_quorum(first.zxid, first.counted), || {
                 format!("the leader does not commit {} with the ACKs of servers {:#b}", first.zxid, first.counted.0)
             });
         }

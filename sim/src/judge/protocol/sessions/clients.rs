@@ -147,7 +147,7 @@ impl Clients {
 
     fn check_new_id(&mut self, session: SessionId, cx: &mut Context<'_, '_>) {
         let lowest = std::mem::replace(&mut self.next_id, (session.0 & SEQUENCE) + 1);
-        cx.judge.require(Rule::SessionId, is_own(session, cx) && session.0 & SEQUENCE >= lowest, || {
+        cx.rulebook.require(Rule::SessionId, is_own(session, cx) && session.0 & SEQUENCE >= lowest, || {
             format!("the server grants session {session}, and its lowest unused sequence is {lowest:#x}")
         });
     }
@@ -162,7 +162,7 @@ impl Clients {
         } else {
             // The clients of held connections could not ping. A connection is held only after its handshake.
             let is_unfinished = |conn: &Connection| conn.stage != Stage::Live && conn.session.is_some();
-            cx.judge.cases.reach_if(Case::UnfinishedHandshake, self.connections.values().any(is_unfinished));
+            cx.rulebook.cases.reach_if(Case::UnfinishedHandshake, self.connections.values().any(is_unfinished));
             let held = self.connections.values().filter(|conn| conn.stage == Stage::Live);
             self.active = held.filter_map(|conn| Some((conn.session?, conn.timeout))).collect();
         }

@@ -186,7 +186,7 @@ impl Leader {
     /// Records that the leader has handled a request of one of its own clients.
     pub(super) fn served(&mut self, session: SessionId, timeout: i32, cx: &mut Context<'_, '_>) {
         if let Some(known) = self.live.get(&session) {
-            cx.judge
+            cx.rulebook
                 .require(Rule::MovedAway, !known.has_moved_away, || format!("the server answers session {session}"));
         }
         self.touched(session, timeout, cx);
@@ -240,7 +240,7 @@ impl Leader {
                 let expiry = next_tick(now - idle_ms + timeout_ms, cx);
                 let is_due = expiry <= now && timer.is_some_and(|timer| timer.allows(expiry));
                 let is_resuming = self.questions.awaits_move(session, cx) && clients.is_revalidating(session);
-                cx.judge.require(Rule::ExpiryDue, is_due && !is_resuming && !self.was_transferring, || {
+                cx.rulebook.require(Rule::ExpiryDue, is_due && !is_resuming && !self.was_transferring, || {
                     format!("at {now} ms by its clock, the server expires session {session}, idle for {idle_ms} ms")
                 });
                 self.to_close.push(session);
@@ -257,13 +257,13 @@ impl Leader {
                 && let Some(Message::Write(Forwarded { session, cxid, .. })) = self.inbox.pop_front()
                 && proposes
             {
-                cx.judge.require(Rule::RequestProposed, false, || {
+                cx.rulebook.require(Rule::RequestProposed, false, || {
                     format!("the server proposes nothing for request {cxid} of session {session}")
                 });
             }
         }
         for session in self.to_close.drain(..).filter(|_| proposes) {
-            cx.judge.require(Rule::OwnClose, false, || format!("the server does not close session {session}"));
+            cx.rulebook.require(Rule::OwnClose, false, || format!("the server does not close session {session}"));
         }
         self.questions.end_input(proposes, cx);
         if proposes {
@@ -292,7 +292,7 @@ impl Leader {
             }
         }
         let live = self.live.len();
-        cx.judge.require(Rule::TrackedSessions, timers == live && matched == live, || {
+        cx.rulebook.require(Rule::TrackedSessions, timers == live && matched == live, || {
             format!("the server has {timers} session timers, of which {matched} are for its {live} live sessions")
         });
     }

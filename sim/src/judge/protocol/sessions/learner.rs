@@ -75,7 +75,7 @@ impl Learner {
                 let Some(asked) = sessions_in(packet.data).next() else { return };
                 self.asked.entry(asked.0).or_default().push_back(packet.zxid == Zxid::NONE);
                 if self.to_ask.take_if(|expected| *expected == asked).is_some() {
-                    cx.judge.require(Rule::RevalidationSent, packet.zxid == Zxid::NONE, || {
+                    cx.rulebook.require(Rule::RevalidationSent, packet.zxid == Zxid::NONE, || {
                         format!("the server asks about session {} in the name of an observer", asked.0)
                     });
                 }
@@ -86,7 +86,7 @@ impl Learner {
 
     fn check_echo(&mut self, data: &[u8], clients: &Clients, cx: &mut Context<'_, '_>) {
         for session in self.active.drain(..) {
-            cx.judge.require(
+            cx.rulebook.require(
                 Rule::ActivityReported,
                 sessions_in(data).any(|(reported, _)| reported == session),
                 || format!("the server echoes a PING without session {session}"),
@@ -94,7 +94,7 @@ impl Learner {
         }
         for reported in sessions_in(data) {
             let is_real = clients.connected().chain(self.possible.iter().map(|(seen, _)| *seen)).any(|s| s == reported);
-            cx.judge.require(Rule::ActivityReal, is_real, || {
+            cx.rulebook.require(Rule::ActivityReal, is_real, || {
                 format!("the server reports session {} with a timeout of {} ms", reported.0, reported.1)
             });
         }
@@ -129,7 +129,7 @@ impl Learner {
     pub(super) fn answered(&mut self, session: SessionId, is_valid: bool, cx: &mut Context<'_, '_>) {
         // The shadow of a leader ends with the input that ends its role.
         if !matches!(cx.input.served_as, Some(Role::Leading | Role::Standalone)) {
-            cx.judge.require(Rule::RevalidationObeyed, self.verdicts.contains(&(session, is_valid)), || {
+            cx.rulebook.require(Rule::RevalidationObeyed, self.verdicts.contains(&(session, is_valid)), || {
                 let verdict = if is_valid { "alive" } else { "expired" };
                 format!("the server tells a client that session {session} is {verdict}")
             });
@@ -138,17 +138,17 @@ impl Learner {
 
     pub(super) fn end_input(&mut self, clients: &Clients, cx: &mut Context<'_, '_>) {
         if let Some(session) = self.to_report.take() {
-            cx.judge.require(Rule::RevalidationSent, false, || {
+            cx.rulebook.require(Rule::RevalidationSent, false, || {
                 format!("the server does not tell its leader that the local session {session} is resumed")
             });
         }
         if let Some((session, timeout)) = self.to_ask.take() {
-            cx.judge.require(Rule::RevalidationSent, false, || {
+            cx.rulebook.require(Rule::RevalidationSent, false, || {
                 format!("the server sends no REVALIDATE for session {session} with a timeout of {timeout} ms")
             });
         }
         for (session, _) in self.verdicts.drain(..) {
-            cx.judge.require(Rule::RevalidationObeyed, !clients.is_revalidating(session), || {
+            cx.rulebook.require(Rule::RevalidationObeyed, !clients.is_revalidating(session), || {
                 format!("the server leaves the handshake of session {session} unanswered")
             });
         }

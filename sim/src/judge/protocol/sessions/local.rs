@@ -59,7 +59,7 @@ impl LocalSessions {
         if !self.0.is_empty() && cx.peer.front().serving().is_none() {
             self.0.clear();
             let left = cx.peer.front().local_session_count();
-            cx.judge.require(Rule::LocalLifetime, left == 0, || {
+            cx.rulebook.require(Rule::LocalLifetime, left == 0, || {
                 format!("the server stops serving and keeps {left} local sessions")
             });
         }
@@ -77,7 +77,7 @@ impl LocalSessions {
         for (expiry, session) in buckets.iter().flat_map(|(expiry, all)| all.iter().map(|s| (*expiry, *s))) {
             // An upgrade ends the local session before its createSession is proposed.
             let known = before.remove(&session).filter(|_| !cx.peer.tree().sessions().contains_key(&session));
-            cx.judge.require(Rule::LocalLifetime, known.is_some(), || {
+            cx.rulebook.require(Rule::LocalLifetime, known.is_some(), || {
                 format!("the server has the local session {session}, which has ended or is global")
             });
             if let Some(Session { mut timer, .. }) = known {
@@ -87,7 +87,7 @@ impl LocalSessions {
         }
         for (session, Session { timer, was_connected }) in before {
             let early_ms = timer.earliest - cx.input.now;
-            cx.judge.require(Rule::LocalLifetime, was_connected || early_ms <= 0, || {
+            cx.rulebook.require(Rule::LocalLifetime, was_connected || early_ms <= 0, || {
                 format!("the server forgets the local session {session} at least {early_ms} ms before it expires")
             });
         }

@@ -58,7 +58,7 @@ impl Reaper {
         let (now, check, deletions) = (cx.input.now, self.check.take(), std::mem::take(&mut self.deletions));
         let expected = check.map_or(0, |check| check.deletions);
         if deletions > 0 || (expected > 0 && cx.input.runs_timers && self.times.iter().all(|at| *at <= now)) {
-            cx.judge.require(Rule::Reaping, deletions == expected, || {
+            cx.rulebook.require(Rule::Reaping, deletions == expected, || {
                 format!("the server proposes {deletions} deletions instead of {expected}")
             });
         }
@@ -75,7 +75,7 @@ impl Reaper {
         if self.times.len() > 1 || cx.input.is_tick {
             let next = cx.peer.next_deadline().unwrap_or(Millis::MAX);
             self.times.retain(|at| *at >= next);
-            cx.judge.require(Rule::ReaperTimer, !self.times.is_empty(), || {
+            cx.rulebook.require(Rule::ReaperTimer, !self.times.is_empty(), || {
                 format!("at {now} ms by its clock, the server's next timer is for {next}")
             });
         }

@@ -128,7 +128,7 @@ impl Roles {
             Action::Halt(Halt::Shutdown) => {
                 let syncs_log = |op: &DiskOp| matches!(op, DiskOp::Fsync(file) if file.dir == Dir::Log);
                 let is_syncing = cx.world.nodes[cx.n].lanes[0].ops.iter().any(|(_, op)| syncs_log(op));
-                cx.judge.require(Rule::ShutdownComplete, self.shutdown.is_some() && !is_syncing, || {
+                cx.rulebook.require(Rule::ShutdownComplete, self.shutdown.is_some() && !is_syncing, || {
                     "the server exits".into()
                 });
             }
@@ -150,9 +150,10 @@ impl Roles {
             Event::ElectionStarted { .. } => self.election_started(cx),
             Event::Elected { leader, .. } => {
                 let has_stopped = self.shutdown.is_some_and(|shutdown| shutdown.has_left_role);
-                cx.judge.require(Rule::RoleAllowed, !has_stopped, || format!("the server accepts {leader} as leader"));
+                cx.rulebook
+                    .require(Rule::RoleAllowed, !has_stopped, || format!("the server accepts {leader} as leader"));
                 if let Some(next) = self.awaited_leader.take() {
-                    cx.judge.require(Rule::Transferee, leader == next, || {
+                    cx.rulebook.require(Rule::Transferee, leader == next, || {
                         format!("the server accepts {leader} as leader instead of {next}")
                     });
                 }
@@ -183,7 +184,7 @@ impl Roles {
                 if role == Role::ReadOnly {
                     let looked = self.looking_since.take().map(|since| now - since);
                     let is_due = looked.is_none_or(|looked| looked >= read_only_delay(cx));
-                    cx.judge.require(
+                    cx.rulebook.require(
                         Rule::ReadOnly,
                         is_due && cfg.features.read_only_mode && !self.is_in_conflict,
                         || format!("the server enters read-only mode after {} ms", looked.unwrap_or_default()),
@@ -198,7 +199,7 @@ impl Roles {
         self.end_tenure(cx);
         let (now, cfg) = (cx.input.now, cx.peer.config());
         if let Some(Bounds { min, .. }) = self.next_election.take() {
-            cx.judge.require(Rule::ElectionDelay, now >= min, || {
+            cx.rulebook.require(Rule::ElectionDelay, now >= min, || {
                 format!("the server starts an election {} ms early", min - now)
             });
         }
@@ -212,7 +213,7 @@ impl Roles {
     fn end_tenure(&mut self, cx: &mut Context<'_, '_>) {
         let Some(tenure) = self.tenure.take() else { return };
         let open = std::mem::take(&mut self.links).len();
-        cx.judge.require(Rule::RoleEnd, open == 0, || format!("the server leaves {open} quorum connections open"));
+        cx.rulebook.require(Rule::RoleEnd, open == 0, || format!("the server leaves {open} quorum connections open"));
         let cfg = cx.peer.config();
         let (Bounds { mut min, mut max }, tick_ms) = (tenure.delay, cfg.timing.tick_ms);
         if tenure.leader == cfg.sid {
@@ -248,7 +249,7 @@ impl Roles {
             (self.failed_syncs, self.standoffs) = Default::default();
         }
         if let Some(next) = self.awaited_leader.take().or(self.transferee.filter(|_| self.tenure.is_some())) {
-            cx.judge.require(Rule::Transferee, false, || format!("the server does not join the transferee {next}"));
+            cx.rulebook.require(Rule::Transferee, false, || format!("the server does not join the transferee {next}"));
         }
         if let Some(tenure) = self.tenure.as_mut().filter(|tenure| tenure.is_new) {
             tenure.is_new = false;
@@ -261,7 +262,7 @@ impl Roles {
             shutdown.is_drained = true;
             shutdown.has_left_role = matches!(role, Role::Looking | Role::Recovering);
             let may_wait = cx.peer.is_transferring_leadership() && !shutdown.is_forced;
-            cx.judge.require(Rule::ShutdownGoesOn, shutdown.has_left_role || may_wait, || {
+            cx.rulebook.require(Rule::ShutdownGoesOn, shutdown.has_left_role || may_wait, || {
                 format!("the server is still in the role {}", role.name())
             });
         }
@@ -273,7 +274,7 @@ impl Roles {
             let history = cx.peer.history_status();
             let is_joining = cx.world.settings.joins(cx.world.spec) && history.health == Health::Empty;
             let is_in_doubt = !cx.peer.conflicts(cx.clock()).is_empty() || history.awaits.is_some() || is_joining;
-            cx.judge.require(Rule::ReadOnly, is_in_doubt, || "the server does not enter read-only mode".into());
+            cx.rulebook.require(Rule::ReadOnly, is_in_doubt, || "the server does not enter read-only mode".into());
         }
     }
 
@@ -281,7 +282,7 @@ impl Roles {
         let role = cx.peer.role();
         if std::mem::take(&mut self.has_changed) && role != Role::Following {
             let listens = cx.world.nodes[cx.n].listens(Port::Quorum);
-            cx.judge.require(Rule::QuorumPort, listens == (role == Role::Leading), || {
+            cx.rulebook.require(Rule::QuorumPort, listens == (role == Role::Leading), || {
                 format!(
                     "the server's quorum port is {} in the role {}",
                     if listens { "open" } else { "closed" },
@@ -294,13 +295,13 @@ impl Roles {
         }
         if self.shutdown.is_some_and(|shutdown| shutdown.has_left_role) {
             let is_idle = is_disk_idle(cx);
-            cx.judge.require(Rule::ShutdownGoesOn, !is_idle, || "the server does not exit".into());
+            cx.rulebook.require(Rule::ShutdownGoesOn, !is_idle, || "the server does not exit".into());
         } else if let Some(Bounds { max, .. }) = self.next_election.filter(|_| self.shutdown.is_none())
             && is_disk_idle(cx)
         {
             let (now, next) = (cx.input.now, cx.peer.next_deadline().unwrap_or(Millis::MAX));
             let is_prompt = next <= max && (now < max || !cx.input.runs_timers);
-            cx.judge.require(Rule::ElectionPrompt, is_prompt, || {
+            cx.rulebook.require(Rule::ElectionPrompt, is_prompt, || {
                 format!("at {now} ms by its clock, the server has a timer for {next}, and must vote by {max}")
             });
         }
@@ -326,7 +327,7 @@ fn check_source(leader: Sid, failed_syncs: Bounds, cx: &mut Context<'_, '_>) {
         let tries_master = has_masters && failed % (followers + 1) < followers;
         if tries_master { source != leader && own.is_voter(source) } else { source == leader }
     };
-    cx.judge.require(Rule::SyncSource, (failed_syncs.min..=failed_syncs.max).any(is_allowed), || {
+    cx.rulebook.require(Rule::SyncSource, (failed_syncs.min..=failed_syncs.max).any(is_allowed), || {
         format!("the server syncs from {source} under leader {leader}, after {} failed syncs", failed_syncs.min)
     });
 }

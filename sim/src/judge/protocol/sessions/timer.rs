@@ -43,7 +43,7 @@ pub(super) fn check_first_expiry(first: Option<Millis>, cx: &mut Context<'_, '_>
     let Some(first) = first else { return };
     let (now, next) = (cx.input.now, cx.peer.next_deadline().unwrap_or(Millis::MAX));
     let is_prompt = now < first && next <= first.min(now + half_tick(cx.tick_ms()));
-    cx.judge.require(Rule::ExpiryPrompt, is_prompt, || {
+    cx.rulebook.require(Rule::ExpiryPrompt, is_prompt, || {
         format!("at {now} ms by its clock, the server has a session that expires at {first}, and a timer for {next}")
     });
 }
@@ -100,7 +100,7 @@ impl Timer {
     /// Requires the server's `expiry` time to be within the bounds, and continues from it.
     pub(super) fn check(&mut self, rule: Rule, session: super::SessionId, expiry: Millis, cx: &mut Context<'_, '_>) {
         let (now, Self { earliest, latest, .. }) = (cx.input.now, *self);
-        cx.judge.require(rule, self.allows(expiry), || {
+        cx.rulebook.require(rule, self.allows(expiry), || {
             format!(
                 "at {now} ms by its clock, the server expects session {session} to expire at {expiry}, and not from \
                  {earliest} to {latest}"

@@ -54,7 +54,7 @@ impl Tree {
                     && zxid > self.exact_after
                     && !self.has_differed =>
             {
-                cx.judge.require(Rule::DigestCompared, compared, || {
+                cx.rulebook.require(Rule::DigestCompared, compared, || {
                     format!("the server applies {zxid} and ignores its digest")
                 });
             }
@@ -62,7 +62,7 @@ impl Tree {
                 // A learner with a snapshot from ZooKeeper blames that leader's digests.
                 let trusts_digest = cx.world.spec.topology.zookeeper.is_empty();
                 if !self.has_differed && trusts_digest && role.is_some_and(|role| role != Role::Standalone) {
-                    cx.judge.require(Rule::DigestMismatch, !cx.peer.serving(), || {
+                    cx.rulebook.require(Rule::DigestMismatch, !cx.peer.serving(), || {
                         format!("the server serves a tree that differs after {zxid}")
                     });
                 }
@@ -78,7 +78,7 @@ impl Tree {
         }
         if let Some((number, committed)) = self.sync.take_if(|(number, _)| cx.peer.own_syncs().completed >= *number) {
             let applied = cx.peer.applied_zxid();
-            cx.judge.require(Rule::OwnSync, applied >= committed || !cx.peer.serving(), || {
+            cx.rulebook.require(Rule::OwnSync, applied >= committed || !cx.peer.serving(), || {
                 format!("the server completes its sync {number} at {applied}, although {committed} was committed")
             });
         }

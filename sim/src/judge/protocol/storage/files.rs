@@ -48,7 +48,7 @@ impl Shadow {
 
     pub(super) fn check_syncs(&mut self, scene: &mut Scene<'_>) {
         for (_, sync, is_issued) in self.files.needed_syncs.drain(..) {
-            scene.judge.require(Rule::ChangeSynced, is_issued, || format!("the server does not issue {sync:?}"));
+            scene.rulebook.require(Rule::ChangeSynced, is_issued, || format!("the server does not issue {sync:?}"));
         }
     }
 
@@ -62,14 +62,14 @@ impl Shadow {
             }
             _ => disk.is_synced(from),
         };
-        scene.judge.require(Rule::RenameSynced, is_synced, happened);
+        scene.rulebook.require(Rule::RenameSynced, is_synced, happened);
         let contents = disk.bytes(from).filter(|_| !disk.is_damaged(from));
         let epoch = || contents.and_then(formats::epoch);
         match (kind, &*to.name) {
             (Kind::OwnSnapshot, _) => {
                 let missing = self.log.first_undurable();
                 let is_logged = missing.is_none() || missing > formats::snapshot_zxid(&to.name);
-                scene.judge.require(Rule::SnapshotAfterLog, is_logged, happened);
+                scene.rulebook.require(Rule::SnapshotAfterLog, is_logged, happened);
                 self.snapshots.renames(scene, contents, to);
             }
             (Kind::IncomingLog, _) => Self::renames_incoming_log(scene, from, to),
@@ -79,7 +79,7 @@ impl Shadow {
                 scene.require_durable(Rule::InstallOrder, &state_file(), is_announced, "installs a snapshot");
             }
             (_, "acceptedEpoch") if contents.is_some() && lane == Lane::Bulk => {
-                scene.judge.require(
+                scene.rulebook.require(
                     Rule::EpochOrder,
                     self.files.state.map(|state| state.accepted) == epoch(),
                     happened,
@@ -93,7 +93,7 @@ impl Shadow {
             (_, "currentEpoch.tmp") if contents.is_some() => {
                 let trust = self.files.state.unwrap_or_default().trust;
                 let is_recorded = self.health == Some(Health::Intact) || trust >= Trust::Doubtful;
-                scene.judge.require(Rule::Intent, is_recorded && epoch() >= Some(self.log.last.epoch()), happened);
+                scene.rulebook.require(Rule::Intent, is_recorded && epoch() >= Some(self.log.last.epoch()), happened);
             }
             _ => {}
         }
@@ -101,7 +101,7 @@ impl Shadow {
 
     pub(super) fn writes_state(&mut self, scene: &mut Scene<'_>, bytes: &[u8]) {
         let Some(new) = State::read(bytes) else {
-            return scene.judge.require(Rule::StateChange, false, || "the server writes an invalid record".into());
+            return scene.rulebook.require(Rule::StateChange, false, || "the server writes an invalid record".into());
         };
         let old = self.files.state.replace(new).unwrap_or_default();
         if self.recovery.is_some() {
@@ -115,7 +115,7 @@ impl Shadow {
             && (new.ids == old.ids && keeps_trust)
             && (new.is_fresh == old.is_fresh || (old.is_fresh && (new.install.is_some() || has_base())))
             && (new.log_start <= old.log_start || scene.snapshots().any(|(zxid, _)| zxid >= new.log_start));
-        scene.judge.require(Rule::StateChange, is_valid, || format!("the server replaces {old:?} by {new:?}"));
+        scene.rulebook.require(Rule::StateChange, is_valid, || format!("the server replaces {old:?} by {new:?}"));
         self.files.has_synced &= !loses_trust;
         if new.trust == Trust::Damaged && loses_trust {
             self.health = Some(Health::Damaged);
@@ -159,7 +159,7 @@ impl Shadow {
         // The watermark does not cover what the server acknowledged after the snapshot.
         let admits_loss = install.zxid >= self.log.last || state.trust >= Trust::Doubtful;
         let is_right = is_stored && lists_all && admits_loss && self.log.is_idle() && !state.is_fresh;
-        scene.judge.require(Rule::InstallBegins, is_right, || format!("at {}, it records {state:?}", self.log.last));
+        scene.rulebook.require(Rule::InstallBegins, is_right, || format!("at {}, it records {state:?}", self.log.last));
         self.stores_epoch(scene, install.zxid);
         self.check_replaces_log(scene, install);
     }
@@ -175,7 +175,9 @@ impl Shadow {
             && self.live_logs(scene).all(|first| first > install.logs_to)
             && !scene.snapshots().any(is_superseded)
             && state.log_start == install.zxid;
-        scene.judge.require(Rule::InstallOrder, is_complete, || format!("the server ends {install:?} with {state:?}"));
+        scene
+            .rulebook
+            .require(Rule::InstallOrder, is_complete, || format!("the server ends {install:?} with {state:?}"));
     }
 
     pub(super) fn check_state(&mut self, scene: &mut Scene<'_>) {
@@ -184,6 +186,6 @@ impl Shadow {
             && !(self.files.has_snapshot && state.is_fresh)
             && state.log_start >= self.purge.log_start
             && state.install.is_none();
-        scene.judge.require(Rule::StateWritten, is_current, || format!("the server leaves {state:?}"));
+        scene.rulebook.require(Rule::StateWritten, is_current, || format!("the server leaves {state:?}"));
     }
 }

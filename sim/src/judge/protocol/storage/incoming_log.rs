@@ -65,7 +65,7 @@ impl Shadow {
         let end = incoming.file.as_ref().filter(is_durable).map_or(install.zxid, |(_, end)| end.zxid);
         let needed = if incoming.is_complete { old.min(incoming.received) } else { old };
         let happened = || format!("the server replaces its log to {old} by a history to {end}");
-        scene.judge.require(Rule::InstallKeeps, end >= needed, happened);
+        scene.rulebook.require(Rule::InstallKeeps, end >= needed, happened);
         self.stores_epoch(scene, end);
     }
 
@@ -80,7 +80,7 @@ impl Shadow {
 
     pub(super) fn reports_installed(&mut self, scene: &mut Scene<'_>, zxid: Zxid) {
         let record = self.incoming_log.records.pop_front().filter(|(next, _)| *next == zxid);
-        scene.judge.require(Rule::GroupContents, record.is_some(), || format!("the installed log lacks {zxid}"));
+        scene.rulebook.require(Rule::GroupContents, record.is_some(), || format!("the installed log lacks {zxid}"));
         self.log.last = zxid;
         self.lineage.logged(zxid);
         self.lineage.written(zxid, &record.unwrap_or_default().1);
@@ -89,6 +89,6 @@ impl Shadow {
     pub(super) fn reports_installed_end(&mut self, scene: &mut Scene<'_>, zxid: Zxid) {
         let end = self.incoming_log.file.take().map(|(_, end)| end.zxid);
         let is_right = end == Some(zxid) && self.incoming_log.records.is_empty();
-        scene.judge.require(Rule::GroupReported, is_right, || format!("the server reports {zxid} as durable"));
+        scene.rulebook.require(Rule::GroupReported, is_right, || format!("the server reports {zxid} as durable"));
     }
 }

@@ -225,7 +225,7 @@ impl Lineages {
     pub(super) fn check_stored(&self, scene: &mut Scene<'_>, snapshot: Zxid) {
         if let Some(history) = self.history.as_ref().filter(|_| snapshot > Zxid::ZERO) {
             let is_right = history.unconfirmed.is_some() || self.described == Some(snapshot);
-            scene.judge.require(Rule::LineageStored, is_right, || format!("the snapshot {snapshot} has no lineage"));
+            scene.rulebook.require(Rule::LineageStored, is_right, || format!("the snapshot {snapshot} has no lineage"));
         }
     }
 
@@ -261,7 +261,7 @@ impl Lineages {
                 |start: &Position| history.records.contains(start) || (start.zxid == last.next() && !scene.is_member());
             self.branches.recorded_after == last && self.branches.starts.iter().all(is_confirmed)
         };
-        scene.judge.require(Rule::Provenance, is_right, || format!("recovery to {last} stores {:?}", self.branches));
+        scene.rulebook.require(Rule::Provenance, is_right, || format!("recovery to {last} stores {:?}", self.branches));
         // A standalone server may already have proposed.
         let lineage = scene.peer.history_status().lineage;
         if scene.is_member() || lineage.last().zxid <= last {
@@ -297,7 +297,7 @@ impl Lineages {
         let awaits =
             || info.claim.committed.zxid > claim.committed.zxid && scene.peer.history_status().awaits.is_some();
         let is_right = (info.claim == claim || awaits()) && has_samples && info.samples.iter().all(is_described);
-        scene.judge.require(Rule::Claim, is_right, || format!("the server sends {info:?} for {claim:?}"));
+        scene.rulebook.require(Rule::Claim, is_right, || format!("the server sends {info:?} for {claim:?}"));
     }
 
     fn admits(&mut self, scene: &Scene<'_>, link: LinkId, LearnerInfo { claim, samples, .. }: LearnerInfo) {
@@ -318,7 +318,7 @@ impl Lineages {
         let is_right = info.map_or(verdict == Verdict::Missing, |info| {
             info.verdict == verdict && info.shares_epoch == (admission.by_epochs == Verdict::Proved)
         });
-        scene.judge.require(Rule::Verdict, is_right, || format!("the leader answers {admission:?} with {info:?}"));
+        scene.rulebook.require(Rule::Verdict, is_right, || format!("the leader answers {admission:?} with {info:?}"));
     }
 }
 
@@ -327,7 +327,7 @@ impl Lineages {
 fn check_lineage(scene: &mut Scene<'_>, expected: &Epochs, lineage: &Lineage) {
     let last = expected.last();
     let is_same = lineage.last() == last && expected.ends.iter().all(|end| lineage.position(end.zxid) == *end);
-    scene.judge.require(Rule::LineageExact, is_same, || format!("the server has {lineage:?}, not {expected:?}"));
+    scene.rulebook.require(Rule::LineageExact, is_same, || format!("the server has {lineage:?}, not {expected:?}"));
     let epoch = last.zxid.epoch();
     let ends = expected.ends.iter().rev().take(2).chain(expected.ends.first());
     let around = ends.flat_map(|&Position { zxid, origin }| {
@@ -354,7 +354,7 @@ fn check_lineage(scene: &mut Scene<'_>, expected: &Epochs, lineage: &Lineage) {
             && lineage.rules_out(at) == expected.rules_out(at)
             && lineage.excludes(zxid) == expected.rules_out(Position { zxid, origin: None })
             && lineage.diverges_from(&Lineage::starting_at(zxid)) == diverges;
-        scene.judge.require(Rule::LineageAnswers, is_right, || format!("{lineage:?} is wrong about {at:?}"));
+        scene.rulebook.require(Rule::LineageAnswers, is_right, || format!("{lineage:?} is wrong about {at:?}"));
     }
 }
 
@@ -367,7 +367,9 @@ impl Shadow {
         let is_right =
             stored.as_ref().zip(newest).is_some_and(|((_, epochs), zxid)| *epochs == history.epochs.up_to(zxid));
         let is_right = is_right && !history.is_tentative(scene);
-        scene.judge.require(Rule::LineageExact, is_right, || format!("it stores {stored:?} for {:?}", history.epochs));
+        scene
+            .rulebook
+            .require(Rule::LineageExact, is_right, || format!("it stores {stored:?} for {:?}", history.epochs));
     }
 
     pub(super) fn writes_provenance(&mut self, scene: &Scene<'_>, bytes: &[u8]) {
@@ -418,11 +420,11 @@ impl Shadow {
                 own.check_claim(scene, &info);
                 let flags = [(Health::Doubtful, DOUBTFUL), (Health::Empty, EMPTY)];
                 let is_right = flags.iter().all(|(state, flag)| (health == Some(*state)) == (info.flags & flag != 0));
-                scene.judge.require(Rule::HealthKept, is_right, || format!("a {health:?} server sends {info:?}"));
+                scene.rulebook.require(Rule::HealthKept, is_right, || format!("a {health:?} server sends {info:?}"));
             }
             kind::ACKEPOCH if health == Some(Health::Damaged) => {
                 let happened = || format!("a damaged server acknowledges the epoch with {}", packet.zxid);
-                scene.judge.require(Rule::DamagedAbstains, packet.zxid == Zxid::NONE, happened);
+                scene.rulebook.require(Rule::DamagedAbstains, packet.zxid == Zxid::NONE, happened);
             }
             kind::LEADERINFO => {
                 LeaderInfo::read(packet.data).iter().for_each(|info| own.answers(scene, link, Some(info)));
@@ -435,7 +437,7 @@ impl Shadow {
                 };
                 let sent = Epochs::read(&mut Fields(packet.data));
                 let happened = || format!("the server sends {sent:?}, not {expected:?}");
-                scene.judge.require(Rule::LineageExact, sent.as_ref() == Some(&expected), happened);
+                scene.rulebook.require(Rule::LineageExact, sent.as_ref() == Some(&expected), happened);
             }
             _ => {}
         }
@@ -466,7 +468,7 @@ impl Shadow {
                 own.received.take().into_iter().for_each(|snapshot| own.check_stored(scene, snapshot));
                 if let Some(expected) = own.next_branches.take() {
                     let happened = || format!("the server stores {:?}, not {expected:?}", own.branches);
-                    scene.judge.require(Rule::Provenance, own.branches.matches(&expected), happened);
+                    scene.rulebook.require(Rule::Provenance, own.branches.matches(&expected), happened);
                 }
             }
             Event::ElectionStarted { .. } if scene.peer.role() != Role::Recovering => {
@@ -474,7 +476,7 @@ impl Shadow {
                 own.admissions.clear();
                 let (status, health) = (scene.peer.history_status(), self.health);
                 let happened = || format!("a {health:?} server votes as {:?}", status.health);
-                scene.judge.require(Rule::HealthKept, Some(status.health) == health, happened);
+                scene.rulebook.require(Rule::HealthKept, Some(status.health) == health, happened);
                 own.history.iter().for_each(|history| check_lineage(scene, &history.epochs, &status.lineage));
             }
             _ => {}

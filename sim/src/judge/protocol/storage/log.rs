@@ -95,13 +95,13 @@ impl Shadow {
             (DiskOp::Create(name), ..) => self.opens_log(scene, name),
             (DiskOp::WriteAt(_, 0, bytes), ..) => {
                 let is_header = bytes.strip_prefix(LOG_START) == Some(&[0; 8]);
-                scene.judge.require(Rule::GroupContents, is_header, || format!("a log begins with {bytes:?}"));
+                scene.rulebook.require(Rule::GroupContents, is_header, || format!("a log begins with {bytes:?}"));
             }
             (DiskOp::WriteAt(name, at, bytes), ..) => self.writes_group(scene, ticket, name, *at as usize, bytes),
             (DiskOp::Extend(_, length), Some(open), _) => open.allocated = *length as usize,
             (DiskOp::Truncate(_, at), _, Some(group)) => {
                 let happened = || format!("the server discards a failed group from byte {at}");
-                scene.judge.require(Rule::LogAllocated, *at as usize == group.start, happened);
+                scene.rulebook.require(Rule::LogAllocated, *at as usize == group.start, happened);
             }
             (DiskOp::Truncate(..), Some(open), None) => open.allocated = open.end,
             (DiskOp::Fsync(name), Some(open), Some(group)) if group.lacks_sync && *name == open.name => {
@@ -120,10 +120,10 @@ impl Shadow {
             && !scene.disk.is_damaged(name)
             && !self.purge.is_stray(name);
         let is_due = log.is_full(scene) && log.unwritten.front() == Some(&first) && !overwrites;
-        scene.judge.require(Rule::LogRolled, is_due, || format!("the server creates {}", name.name));
+        scene.rulebook.require(Rule::LogRolled, is_due, || format!("the server creates {}", name.name));
         if let Some(old) = &log.open {
             let happened = || format!("the server leaves the padding of {}", old.name.name);
-            scene.judge.require(Rule::LogAllocated, old.allocated <= old.end, happened);
+            scene.rulebook.require(Rule::LogAllocated, old.allocated <= old.end, happened);
         }
         log.open = Some(OpenFile { name: name.clone(), first, end: LOG_HEADER, allocated: LOG_HEADER });
         (log.must_roll, self.has_corrupt_data) = (false, false);
@@ -134,7 +134,7 @@ impl Shadow {
         let happened = || format!("the server writes {} bytes to {} at byte {at}", bytes.len(), name.name);
         let is_new = at == LOG_HEADER;
         let has_room = is_new || !log.is_full(scene);
-        scene.judge.require(Rule::LogRolled, has_room, happened);
+        scene.rulebook.require(Rule::LogRolled, has_room, happened);
         let Some(open) = &mut log.open else { return };
         let mut is_right = log.group.is_none() && open.name == *name && open.end == at;
         let (first, mut last) = (log.unwritten.front().copied().unwrap_or_default(), Place::default());
@@ -144,13 +144,13 @@ impl Shadow {
             self.lineage.written(record.zxid, record.payload);
         }
         open.end = at + bytes.len();
-        scene.judge.require(
+        scene.rulebook.require(
             Rule::GroupContents,
             is_right && log.unwritten.is_empty() && last.offset == open.end,
             happened,
         );
         if storage.prealloc_bytes > 0 {
-            scene.judge.require(Rule::LogAllocated, open.end <= open.allocated, happened);
+            scene.rulebook.require(Rule::LogAllocated, open.end <= open.allocated, happened);
         }
         let (lacks_sync, lacks_directory_sync) = (storage.force_sync, storage.force_sync && is_new);
         log.group = Some(Group { start: at, first, last, ticket, is_done: false, lacks_sync, lacks_directory_sync });
@@ -165,7 +165,7 @@ impl Shadow {
         if !scene.is_member() {
             // A standalone server records no intent, and may next start as a member.
             let happened = || format!("a standalone server logs {zxid} in epoch {}", self.log.epoch);
-            scene.judge.require(Rule::EpochBeforeLog, zxid.epoch() <= self.log.epoch, happened);
+            scene.rulebook.require(Rule::EpochBeforeLog, zxid.epoch() <= self.log.epoch, happened);
         } else if zxid.epoch() > self.log.epoch {
             let covers = |bytes: &[u8]| formats::epoch(bytes) >= Some(zxid.epoch());
             let intent = FileName::new(Dir::Data, "currentEpoch.tmp");
@@ -175,19 +175,23 @@ impl Shadow {
 
     pub(super) fn reports_durable(&mut self, scene: &mut Scene<'_>, zxid: Zxid) {
         let group = self.log.group.take().filter(|group| group.is_done && group.last.zxid == zxid);
-        scene.judge.require(Rule::GroupReported, group.is_some(), || format!("the server reports {zxid} as durable"));
+        scene
+            .rulebook
+            .require(Rule::GroupReported, group.is_some(), || format!("the server reports {zxid} as durable"));
     }
 
     pub(super) fn check_log(&self, scene: &mut Scene<'_>) {
         if let Some(group) = &self.log.group {
             let (is_synced, zxid) = (!group.lacks_sync && !group.lacks_directory_sync, group.last.zxid);
-            scene.judge.require(Rule::GroupSynced, is_synced, || format!("an fsync is missing after {zxid}"));
-            scene.judge.require(Rule::GroupReported, !group.is_done, || format!("{zxid} is not reported as durable"));
+            scene.rulebook.require(Rule::GroupSynced, is_synced, || format!("an fsync is missing after {zxid}"));
+            scene
+                .rulebook
+                .require(Rule::GroupReported, !group.is_done, || format!("{zxid} is not reported as durable"));
         }
         if let Some(zxid) = self.log.unwritten.front() {
             // A truncation reads on the bulk lane.
             let is_busy = !self.is_log_lane_free() || (self.truncation.is_some() && !self.lanes[1].is_empty());
-            scene.judge.require(Rule::GroupStarted, is_busy, || format!("the server does not write {zxid}"));
+            scene.rulebook.require(Rule::GroupStarted, is_busy, || format!("the server does not write {zxid}"));
         }
     }
 }

@@ -83,7 +83,7 @@ impl Shadow {
                 let config = scene.peer.config();
                 let is_voter = config.ensemble.as_ref().is_some_and(|members| members.is_voter(config.sid));
                 let is_right = state.trust == Trust::Trusted && (!is_voter || state.accepted >= accepted);
-                scene.judge.require(Rule::RecoveryResumes, is_right, || format!("a resolution records {state:?}"));
+                scene.rulebook.require(Rule::RecoveryResumes, is_right, || format!("a resolution records {state:?}"));
             }
             _ => {}
         }
@@ -95,7 +95,7 @@ impl Shadow {
         let is_kept = scene.disk.is_kept(file, at > 0) || formats::snapshot_zxid(&file.name) == Some(Zxid::ZERO);
         let (tear, trust) = match recovery.expected(scene) {
             Expected::Installs(install) => return check_superseded(scene, file, *install),
-            Expected::Resolves(_) => return scene.judge.require(Rule::RecoveryResumes, is_kept, happened),
+            Expected::Resolves(_) => return scene.rulebook.require(Rule::RecoveryResumes, is_kept, happened),
             Expected::Reports(report) => (cut(report), report.state.trust),
             Expected::Refuses => (None, Trust::Damaged),
         };
@@ -103,7 +103,7 @@ impl Shadow {
             let from = if first == tear.file && tear.at > LOG_HEADER { tear.at } else { 0 };
             first >= tear.file && at == from && (is_kept || tear.is_interrupted)
         });
-        scene.judge.require(Rule::RecoveryCuts, is_right, happened);
+        scene.rulebook.require(Rule::RecoveryCuts, is_right, happened);
         let is_recorded = |bytes: &[u8]| State::read(bytes).is_some_and(|state| state.trust == trust);
         scene.require_durable(Rule::RecoveryCuts, &state_file(), is_recorded, "cuts off a torn tail");
         self.check_newest_first(scene, file);
@@ -114,7 +114,7 @@ impl Shadow {
             Some(recovery) => matches!(recovery.expected(scene), Expected::Refuses),
             None => self.health == Some(Health::Damaged) && !scene.is_member(),
         };
-        scene.judge.require(Rule::RecoveryRefuses, must_refuse, || format!("the server stops: {why}"));
+        scene.rulebook.require(Rule::RecoveryRefuses, must_refuse, || format!("the server stops: {why}"));
     }
 
     pub(super) fn recovered(
@@ -127,27 +127,31 @@ impl Shadow {
         let Some(mut recovery) = self.recovery.take() else { return };
         let expected = recovery.expected(scene);
         let happened = || format!("the server starts, but its files require {expected:?}");
-        scene.judge.require(Rule::RecoveryRefuses, !matches!(expected, Expected::Refuses), happened);
-        scene.judge.require(Rule::RecoveryResumes, matches!(expected, Expected::Reports(_)), happened);
+        scene.rulebook.require(Rule::RecoveryRefuses, !matches!(expected, Expected::Refuses), happened);
+        scene.rulebook.require(Rule::RecoveryResumes, matches!(expected, Expected::Reports(_)), happened);
         let Some(Expected::Reports(report)) = &recovery.expected else { return };
         let Report { scan, state, .. } = &**report;
-        scene.judge.require(Rule::RecoveredEnd, last == scan.last, || format!("it recovers {last}, not {}", scan.last));
+        scene
+            .rulebook
+            .require(Rule::RecoveredEnd, last == scan.last, || format!("it recovers {last}, not {}", scan.last));
         let happened = || format!("the server recovers the epochs {epochs:?}, not those of {state:?}");
-        scene.judge.require(Rule::RecoveredEpochs, epochs == [state.accepted, state.current], happened);
+        scene.rulebook.require(Rule::RecoveredEpochs, epochs == [state.accepted, state.current], happened);
         let happened = || format!("the server is {health:?}, not {:?}, with the tail {:?}", report.health, scan.tear);
-        scene.judge.require(Rule::RecoveredHealth, health == report.health, happened);
+        scene.rulebook.require(Rule::RecoveredHealth, health == report.health, happened);
         // A resolution accepts damage to the history, but not to the list of members.
         if std::mem::take(&mut self.has_resolved) && scene.disk.is_intact() && !recovery.image.has(Dir::Side, "members")
         {
             let happened = || format!("the server is {health:?} after a resolution");
             // If two logs were damaged, the cut in one can leave the other with what looks like a torn tail.
             let is_accepted = health == Health::Intact || (health == Health::Doubtful && scan.tear.is_some());
-            scene.judge.require(Rule::RecoveryResumes, is_accepted, happened);
+            scene.rulebook.require(Rule::RecoveryResumes, is_accepted, happened);
         }
         let base = report.snapshot.as_ref().map_or(Zxid::ZERO, |(zxid, _)| *zxid);
         let committed = report.mark.unwrap_or_default().committed;
         let known = scan.records.iter().map(|(zxid, _)| *zxid).rfind(|zxid| *zxid <= committed).unwrap_or(base);
-        scene.judge.require(Rule::RecoveredCommits, applied == known, || format!("it applies {applied}, not {known}"));
+        scene
+            .rulebook
+            .require(Rule::RecoveredCommits, applied == known, || format!("it applies {applied}, not {known}"));
         self.check_records(scene, report);
         if report.health != Health::Damaged {
             self.check_log_end(scene, report);
@@ -167,7 +171,7 @@ impl Shadow {
         let is_right = written.is_some_and(|written| {
             State { ids: state.ids, ..written } == state && written.ids > state.ids + SESSION_ID_RESERVATION_MS
         });
-        scene.judge.require(Rule::RecoveryRecords, is_right, || format!("it records {written:?}, not {state:?}"));
+        scene.rulebook.require(Rule::RecoveryRecords, is_right, || format!("it records {written:?}, not {state:?}"));
         scene.require_durable(Rule::RecoveryRecords, &state_file(), |bytes| State::read(bytes) == written, "starts");
         for (name, epoch) in [("acceptedEpoch", state.accepted), ("currentEpoch", state.current)] {
             if scene.is_member() {
@@ -178,7 +182,7 @@ impl Shadow {
         }
         if let Some((zxid, file)) = report.snapshot.as_ref().filter(|_| report.health != Health::Damaged) {
             let is_durable = has_durable_snapshot(scene, *zxid);
-            scene.judge.require(Rule::RecoveryRecords, is_durable, || format!("{} is not durable", file.name));
+            scene.rulebook.require(Rule::RecoveryRecords, is_durable, || format!("{} is not durable", file.name));
         }
     }
 
@@ -187,7 +191,7 @@ impl Shadow {
         let (mark, committed) = (self.mark.written.or(report.mark), report.mark.unwrap_or_default().committed);
         let is_at_end =
             |mark: Option<Mark>| mark.is_some_and(|mark| (mark.place, mark.committed) == (place, committed));
-        scene.judge.require(Rule::RecoveryMarks, is_at_end(mark), || format!("it leaves {mark:?} at {place:?}"));
+        scene.rulebook.require(Rule::RecoveryMarks, is_at_end(mark), || format!("it leaves {mark:?} at {place:?}"));
         if self.mark.written.is_some() {
             let file = FileName::new(Dir::Side, "watermark");
             scene.require_durable(Rule::RecoveryMarks, &file, |bytes| is_at_end(Mark::newest(bytes)), "starts");
@@ -196,7 +200,7 @@ impl Shadow {
             let length = scene.disk.durable_bytes(&log_file(tear.file)).map(<[u8]>::len);
             let mut logs = scene.disk.durable_names(Dir::Log).filter_map(formats::log_zxid);
             let is_cut = length == (tear.at > LOG_HEADER).then_some(tear.at) && logs.all(|first| first <= tear.file);
-            scene.judge.require(Rule::RecoveryCuts, is_cut, || format!("recovery leaves {tear:?}"));
+            scene.rulebook.require(Rule::RecoveryCuts, is_cut, || format!("recovery leaves {tear:?}"));
         }
     }
 }
@@ -204,7 +208,7 @@ impl Shadow {
 fn check_leftovers(scene: &mut Scene<'_>, recovery: &Recovery, report: &Report) {
     for file in &report.unreadable {
         let happened = || format!("recovery does not keep the unreadable {}", file.name);
-        scene.judge.require(Rule::RecoveryTidies, recovery.kept.contains(file), happened);
+        scene.rulebook.require(Rule::RecoveryTidies, recovery.kept.contains(file), happened);
     }
     let is_temporary = |file: &&FileName| {
         matches!(Kind::of(file), Kind::OwnSnapshot | Kind::IncomingSnapshot | Kind::IncomingLog)
@@ -212,6 +216,6 @@ fn check_leftovers(scene: &mut Scene<'_>, recovery: &Recovery, report: &Report) 
     };
     for file in recovery.image.lengths.keys().filter(is_temporary) {
         let is_removed = recovery.removed.contains(file);
-        scene.judge.require(Rule::RecoveryTidies, is_removed, || format!("recovery leaves {}", file.name));
+        scene.rulebook.require(Rule::RecoveryTidies, is_removed, || format!("recovery leaves {}", file.name));
     }
 }

@@ -85,7 +85,7 @@ impl Shadow {
     pub(super) fn purges(&mut self, scene: &mut Scene<'_>, file: &FileName) {
         let happened = || format!("the server purges {}", file.name);
         let may_purge = self.receiving.is_none() && self.recovery.is_none() && self.health != Some(Health::Damaged);
-        scene.judge.require(Rule::PurgeWaits, may_purge, happened);
+        scene.rulebook.require(Rule::PurgeWaits, may_purge, happened);
         if self.purge.strays.contains(file) {
             return;
         }
@@ -95,7 +95,7 @@ impl Shadow {
             None => formats::snapshot_zxid(&file.name).map(Zxid::next),
         };
         let is_safe = needed.is_some() && needed <= self.purge.oldest_retained(scene);
-        scene.judge.require(Rule::PurgeSafe, is_safe, happened);
+        scene.rulebook.require(Rule::PurgeSafe, is_safe, happened);
         self.purge.log_start = self.purge.log_start.max(needed.unwrap_or_default());
     }
 
@@ -111,7 +111,7 @@ impl Shadow {
         let snapshots = scene.snapshots().filter(|(zxid, _)| *zxid < oldest).map(|(_, n)| FileName::new(Dir::Data, n));
         let logs = scene.logs().filter(|first| self.next_log(scene, *first).is_some_and(|next| next <= oldest.next()));
         let left = snapshots.chain(logs.map(log_file)).find(|file| !self.is_purged(file));
-        scene.judge.require(Rule::PurgeComplete, left.is_none(), || format!("a purge to {oldest} leaves {left:?}"));
+        scene.rulebook.require(Rule::PurgeComplete, left.is_none(), || format!("a purge to {oldest} leaves {left:?}"));
     }
 
     /// Judges a removal that is not a purge. The file is cut at the offset `at`, or removed if that is 0.
@@ -134,7 +134,7 @@ impl Shadow {
         let holds_history = formats::snapshot_zxid(&file.name) != Some(Zxid::ZERO);
         let install = self.files.state.and_then(|state| state.install);
         if holds_history && ((self.has_corrupt_data && install.is_none()) || self.lineage.must_keep == Some(true)) {
-            scene.judge.require(Rule::FilesKept, scene.disk.is_kept(file, at > 0), happened);
+            scene.rulebook.require(Rule::FilesKept, scene.disk.is_kept(file, at > 0), happened);
         }
         if let Some(install) = install {
             return check_superseded(scene, file, install);
@@ -143,7 +143,7 @@ impl Shadow {
         if !self.has_corrupt_data && !scene.disk.is_damaged(file) {
             let is_right =
                 self.truncation.is_some_and(|to| self.lineage.may_end_at(to) && follows(scene, file, at, to));
-            scene.judge.require(Rule::TruncationExact, is_right, happened);
+            scene.rulebook.require(Rule::TruncationExact, is_right, happened);
         }
     }
 
@@ -155,13 +155,15 @@ impl Shadow {
             formats::record_at(bytes, LOG_HEADER).is_some() && !self.is_purged(file)
         };
         let later = later.map(log_file).find(has_record);
-        scene.judge.require(Rule::NewestFirst, later.is_none(), || format!("it cuts {} before {later:?}", file.name));
+        scene
+            .rulebook
+            .require(Rule::NewestFirst, later.is_none(), || format!("it cuts {} before {later:?}", file.name));
     }
 
     pub(super) fn preserves(&self, scene: &mut Scene<'_>, file: &FileName) {
         if self.recovery.is_none() && !self.has_corrupt_data {
             let happened = || format!("the server keeps {} although the leader has proved its history", file.name);
-            scene.judge.require(Rule::FilesKept, self.lineage.must_keep != Some(false), happened);
+            scene.rulebook.require(Rule::FilesKept, self.lineage.must_keep != Some(false), happened);
         }
     }
 
@@ -178,7 +180,7 @@ impl Shadow {
             !self.is_purged(file) && records.any(|record| record.zxid > to)
         };
         let is_gone = logs.filter(is_left).count() == 0 && self.newest_snapshot(scene) <= Some(to);
-        scene.judge.require(Rule::TruncationExact, is_gone, || format!("transactions after {to} are left"));
+        scene.rulebook.require(Rule::TruncationExact, is_gone, || format!("transactions after {to} are left"));
         let is_lowered =
             |bytes: &[u8]| Mark::newest(bytes).is_some_and(|mark| mark.committed.max(mark.place.zxid) <= to);
         scene.require_durable(Rule::MarkLowered, &FileName::new(Dir::Side, "watermark"), is_lowered, "cuts its log");
@@ -201,7 +203,7 @@ pub(super) fn check_superseded(scene: &mut Scene<'_>, file: &FileName, install: 
     let is_replaced = has_durable_snapshot(scene, install.zxid)
         && formats::snapshot_zxid(&file.name)
             .is_none_or(|zxid| zxid > install.zxid || (zxid == install.zxid && has_twin));
-    scene.judge.require(Rule::InstallOrder, is_replaced, || format!("{install:?} removes {}", file.name));
+    scene.rulebook.require(Rule::InstallOrder, is_replaced, || format!("{install:?} removes {}", file.name));
     let is_announced = |bytes: &[u8]| State::read(bytes).is_some_and(|state| state.install == Some(install));
     scene.require_durable(Rule::InstallOrder, &state_file(), is_announced, "replaces its log");
 }

@@ -86,7 +86,7 @@ impl Snapshots {
         let is_right = formats::is_snapshot(bytes)
             && formats::snapshot_end(bytes) == zxid
             && formats::snapshot_zxid(&to.name) == zxid;
-        scene.judge.require(Rule::SnapshotComplete, is_right, || format!("the snapshot of {zxid:?} is {}", to.name));
+        scene.rulebook.require(Rule::SnapshotComplete, is_right, || format!("the snapshot of {zxid:?} is {}", to.name));
     }
 
     pub(super) fn check_due(&mut self, scene: &mut Scene<'_>) {
@@ -101,7 +101,7 @@ impl Snapshots {
             || (storage.snap_size_bytes > 0 && self.bytes_min > storage.snap_size_bytes);
         if is_due && peer.serving() && peer.role() != Role::ReadOnly {
             let happened = || format!("the server takes no snapshot after {} records", self.records_min);
-            scene.judge.require(Rule::SnapshotDue, peer.is_taking_snapshot(), happened);
+            scene.rulebook.require(Rule::SnapshotDue, peer.is_taking_snapshot(), happened);
         }
     }
 }
@@ -120,7 +120,7 @@ impl Shadow {
             let is_due = (has_none || own.records_max > config.storage.snap_count / 2)
                 && own.retry_at.is_none_or(|at| at <= scene.now());
             let happened = || format!("the server begins a snapshot after {} records", own.records_max);
-            scene.judge.require(Rule::SnapshotEarly, is_due, happened);
+            scene.rulebook.require(Rule::SnapshotEarly, is_due, happened);
         }
         let covered = own.records_max.saturating_sub(peer.log_status().tail_entries as u64);
         own.writing = Some(Writing { first_op, zxid: peer.tree().last_zxid(), covered });

@@ -48,7 +48,9 @@ impl Trials {
     /// Perhaps runs a trial on the disk in `scene`, whose server `shadow` describes.
     pub(super) fn consider(&mut self, shadow: &Shadow, scene: &mut Scene<'_>) {
         let is_replacing = shadow.may_lower_mark() && shadow.recovery.is_none();
-        if self.left == 0 || self.random.below(ODDS[usize::from(!is_replacing)]) > 0 || scene.judge.violation.is_some()
+        if self.left == 0
+            || self.random.below(ODDS[usize::from(!is_replacing)]) > 0
+            || scene.rulebook.violation.is_some()
         {
             return;
         }
@@ -79,9 +81,9 @@ impl Trials {
             let durable =
                 shadow.log.end.filter(|_| !shadow.may_lower_mark() && !is_resolving).map_or(Zxid::ZERO, |end| end.zxid);
             let survives = report.is_some_and(|(last, health)| last >= durable && health != Health::Damaged);
-            scene.judge.require(Rule::CrashSurvived, survives, || format!("it recovers {report:?} of {durable}"));
+            scene.rulebook.require(Rule::CrashSurvived, survives, || format!("it recovers {report:?} of {durable}"));
         }
-        if let Some((_, happened)) = &mut scene.judge.violation {
+        if let Some((_, happened)) = &mut scene.rulebook.violation {
             *happened = format!("on a copy of the disk ({crash}; {}), {happened}", trial.changes.join(", "));
         }
     }
@@ -231,7 +233,7 @@ impl Trial<'_> {
         let (mut shadow, mut queue) = (Shadow::default(), VecDeque::new());
         peer.start(now, &mut out);
         loop {
-            let scene = &mut Scene { node, time, disk: &self.disk, peer: &peer, judge: outer.judge };
+            let scene = &mut Scene { node, time, disk: &self.disk, peer: &peer, rulebook: outer.rulebook };
             for action in out.actions() {
                 shadow.acts(scene, action);
                 match action {
@@ -247,12 +249,12 @@ impl Trial<'_> {
             // A resolution cuts the log at one place, so the server may still find other damage afterwards.
             shadow.has_resolved &= self.changes.len() == self.resolutions;
             out.clear();
-            let next = queue.pop_front().filter(|_| scene.judge.violation.is_none());
-            scene.judge.require(Rule::RecoveryResumes, next.is_some(), || "recovery does not end".into());
+            let next = queue.pop_front().filter(|_| scene.rulebook.violation.is_none());
+            scene.rulebook.require(Rule::RecoveryResumes, next.is_some(), || "recovery does not end".into());
             let (ticket, op) = next?;
             let result = self.disk.execute(&op);
             shadow.completed(
-                &mut Scene { node, time, disk: &self.disk, peer: &peer, judge: outer.judge },
+                &mut Scene { node, time, disk: &self.disk, peer: &peer, rulebook: outer.rulebook },
                 ticket,
                 &result,
             );

@@ -75,7 +75,7 @@ impl Shadow {
         };
         let new = Mark::read(at / SLOT_STRIDE, bytes).filter(|_| at == 0 || at == SLOT_STRIDE);
         let happened = || format!("the server writes the watermark {new:?}");
-        let Some(new) = new else { return scene.judge.require(Rule::MarkExact, false, happened) };
+        let Some(new) = new else { return scene.rulebook.require(Rule::MarkExact, false, happened) };
         let old = mark.written.replace(new).unwrap_or_default();
         (mark.is_dirty, mark.written_at) = (false, scene.now());
         if !is_regular {
@@ -84,9 +84,9 @@ impl Shadow {
         }
         let is_exact =
             new.place == self.log.end.unwrap_or(old.place) && (mark.applied..=mark.committed).contains(&new.committed);
-        scene.judge.require(Rule::MarkExact, is_exact, happened);
+        scene.rulebook.require(Rule::MarkExact, is_exact, happened);
         let alternates = mark.stable != Some(new.slot) && mark.unsynced.is_none_or(|slot| slot == new.slot);
-        scene.judge.require(Rule::MarkAlternates, alternates && new.sequence > old.sequence, happened);
+        scene.rulebook.require(Rule::MarkAlternates, alternates && new.sequence > old.sequence, happened);
         mark.unsynced = Some(new.slot);
     }
 
@@ -100,7 +100,7 @@ impl Shadow {
         if is_free && (mark.timer.replace(due) != Some(due) || has_ticked) {
             let is_timely =
                 scene.peer.next_deadline().is_some_and(|at| at <= due) && (!has_ticked || scene.now() < due);
-            scene.judge.require(Rule::MarkTimely, is_timely, || format!("the watermark is due at {due} ms"));
+            scene.rulebook.require(Rule::MarkTimely, is_timely, || format!("the watermark is due at {due} ms"));
         }
     }
 }

@@ -64,7 +64,7 @@ impl Questions {
     pub(super) fn end_input(&mut self, proposes: bool, cx: &mut Context<'_, '_>) {
         self.has_sent_commit = false;
         for (session, _) in self.moves.drain(..).filter(|(_, is_required)| *is_required && proposes) {
-            cx.judge.require(Rule::MoveRecord, false, || format!("the server logs no move of session {session}"));
+            cx.rulebook.require(Rule::MoveRecord, false, || format!("the server logs no move of session {session}"));
         }
     }
 }
@@ -119,7 +119,7 @@ impl Leader {
         let position = |leader: &Self| leader.questions.moves.iter().position(|(moved, _)| *moved == session);
         while position(self).is_none() && self.handle_message(cx) {}
         let expected = position(self).map(|at| self.questions.moves.remove(at));
-        cx.judge
+        cx.rulebook
             .require(Rule::MoveRecord, expected.is_some(), || format!("the server logs a move of session {session}"));
     }
 
@@ -163,7 +163,7 @@ impl Leader {
         let known = self.live.get_mut(&session);
         if is_valid {
             let is_right = pending.was_live && !pending.has_seen_close && (known.is_some() || !is_fresh);
-            cx.judge.require(Rule::Resumed, is_right, || format!("the server lets session {session} resume"));
+            cx.rulebook.require(Rule::Resumed, is_right, || format!("the server lets session {session} resume"));
             known.filter(|_| is_fresh).into_iter().for_each(|known| known.timer.restart(cx));
             self.has_changes = true;
         } else {
@@ -171,7 +171,8 @@ impl Leader {
             // A session can be created or upgraded after a question about it.
             let was_unknown = pending.was_over && (known.is_some() || cx.peer.config().features.local_sessions);
             let is_right = pending.count > 0 && (was_unknown || (known.is_none() && is_final));
-            cx.judge.require(Rule::NotResumed, is_right, || format!("the server reports session {session} as expired"));
+            cx.rulebook
+                .require(Rule::NotResumed, is_right, || format!("the server reports session {session} as expired"));
         }
         pending.count = pending.count.saturating_sub(1);
         if pending.count == 0 {

@@ -29,7 +29,7 @@ impl Leader {
         if forwarded.is_some() {
             while self.handle_message(cx) {}
             self.inbox.pop_front();
-            cx.judge.require(Rule::RequestProposed, header.time == cx.input.wall_ms, || {
+            cx.rulebook.require(Rule::RequestProposed, header.time == cx.input.wall_ms, || {
                 format!("the server proposes {zxid} with the time {}, which is not that of its clock", header.time)
             });
         } else if session == SessionId::NONE {
@@ -49,7 +49,7 @@ impl Leader {
                 let is_requested = cxid != 0 || clients.connected().any(|(connected, _)| connected == session);
                 let is_due = self.to_close.contains(&session);
                 if is_due || !(forwarded.is_some() || is_requested) {
-                    cx.judge.require(Rule::OwnClose, is_due, || format!("the server closes session {session}"));
+                    cx.rulebook.require(Rule::OwnClose, is_due, || format!("the server closes session {session}"));
                     self.to_close.retain(|due| *due != session);
                 }
                 if self.live.remove(&session).is_some() || is_due {
@@ -75,7 +75,7 @@ impl Leader {
     fn creation_proposed(&mut self, session: SessionId, timeout: Option<i32>, by: Origin, cx: &mut Context<'_, '_>) {
         let (is_live, (is_over, may_be_over)) = (self.live.contains_key(&session), self.is_over(session, cx));
         let is_right = if timeout.is_some() { !is_live && !is_over } else { is_live || may_be_over };
-        cx.judge.require(Rule::SessionCreation, is_right, || {
+        cx.rulebook.require(Rule::SessionCreation, is_right, || {
             format!("the server {} session {session}", if timeout.is_some() { "creates" } else { "refuses to create" })
         });
         if let Some(timeout) = timeout {
@@ -104,10 +104,10 @@ impl Leader {
             Some(_) if hides_owner => {}
             None if hides_end => {}
             Some(known) => {
-                cx.judge.require(Rule::SessionAlive, !is_expired, happened);
+                cx.rulebook.require(Rule::SessionAlive, !is_expired, happened);
                 if known.owner != Owner::Unknown {
                     let is_elsewhere = matches!(known.owner, Owner::Known(owner) if owner != by);
-                    cx.judge.require(Rule::SessionOwner, is_moved == is_elsewhere, happened);
+                    cx.rulebook.require(Rule::SessionOwner, is_moved == is_elsewhere, happened);
                 }
                 if !is_moved {
                     known.owner = Owner::Known(by);
@@ -121,7 +121,7 @@ impl Leader {
                 let may_fail = may_be_over || !matches!(code, op::DELETE | op::SET_DATA | op::SET_ACL);
                 let is_right =
                     if is_over || !may_be_local { is_expired } else { !is_moved && (may_fail || !is_expired) };
-                cx.judge.require(Rule::SessionAlive, is_right, happened);
+                cx.rulebook.require(Rule::SessionAlive, is_right, happened);
             }
         }
     }
