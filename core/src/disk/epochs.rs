@@ -58,8 +58,10 @@ pub(super) fn parse(bytes: &[u8]) -> Option<Epoch> {
 impl Disk {
     fn epoch_task(&mut self, tmp: &str, file: &str, epoch: Epoch, done: TaskOutcome, io: &mut Io<'_>) {
         let [mut write, mut rename_state] = write_state(&self.state);
-        let [write_java, mut rename_java] = write_epoch(tmp, file, epoch);
-        if file == name::CURRENT {
+        // As in ZooKeeper, only members of an ensemble have epoch files. They show that the data has been shared.
+        let is_member = self.cfg.ensemble.is_some();
+        let [write_java, mut rename_java] = if is_member { write_epoch(tmp, file, epoch) } else { Default::default() };
+        if is_member && file == name::CURRENT {
             rename_java.push(DiskOp::Unlink(data(name::CURRENT_TMP)));
         }
         write.extend(write_java);
@@ -67,7 +69,7 @@ impl Disk {
             write.retain(|op| !matches!(op, DiskOp::Fsync(_))));
         let mut task = Task::new(done);
         // An election waits for these fsyncs, so a member of an ensemble runs them on both lanes at once.
-        if self.cfg.ensemble.is_some() {
+        if is_member {
             task.split_steps = 1;
             if file == name::ACCEPTED {
                 task.split_steps = 2;

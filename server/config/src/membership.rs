@@ -12,7 +12,7 @@ use crate::members::{self, MemberLine};
 use crate::paths::VERSION_DIR;
 use crate::problem::Origin;
 
-/// The epoch files, which a standalone server never writes.
+/// The epoch files, which a standalone server never writes, even when its zxid enters a new epoch.
 const EPOCH_FILES: [&str; 2] = ["currentEpoch", "acceptedEpoch"];
 
 impl ConfigBuilder<'_> {

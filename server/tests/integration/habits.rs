@@ -70,7 +70,7 @@ fn only_the_signals_that_stop_zookeeper_stop_the_server() {
 }
 
 #[test]
-fn downloaded_snapshot_is_served() {
+fn downloaded_snapshot_is_served_past_the_end_of_its_epoch() {
     let mut body = Vec::new();
     // No sessions and no ACLs.
     body.put_i64(0);
@@ -83,13 +83,13 @@ fn downloaded_snapshot_is_served() {
     body.put_string("/");
     let (mut encoder, header) = FileEncoder::new();
     encoder.body(&body);
-    let snapshot = [&header[..], &body, &encoder.finish(Zxid::new(0, 0xfe), None)].concat();
+    let snapshot = [&header[..], &body, &encoder.finish(Zxid::new(0, u32::MAX - 1), None)].concat();
     let standalone = Standalone::new();
     fs::write(standalone.dir.join("version-2/snapshot.0"), snapshot).unwrap();
     let mut server = standalone.start();
     assert!(standalone.succeeds("create", "/restored/later"));
     server.kill_and_wait();
-    assert!(standalone.dir.join("version-2/snapshot.fe").exists());
+    assert!(standalone.dir.join("version-2/snapshot.fffffffe").exists());
     let _server = standalone.start();
     assert!(standalone.succeeds("stat", "/restored/later"));
 }

@@ -40,6 +40,8 @@ pub(crate) struct Durability {
     /// The zxid of a leader's snapshot that this process has loaded, until the process acknowledges it or takes a newer
     /// one.
     loaded: Option<Zxid>,
+    /// Whether this process has taken part in an election, and so is not a standalone server.
+    is_member: bool,
 }
 
 fn number<const N: usize>(bytes: &[u8], at: usize) -> Option<[u8; N]> {
@@ -104,7 +106,13 @@ impl Durability {
                 let lost = self.check_log(*zxid, disk);
                 lost.or_else(|| (!there).then(|| format!("no log record with zxid {zxid} was written")))
             }
-            Event::Acked(zxid) | Event::ElectionStarted { zxid, .. } => self.check_log(*zxid, disk),
+            Event::Acked(zxid) => self.check_log(*zxid, disk),
+            Event::ElectionStarted { zxid, .. } => {
+                self.is_member = true;
+                self.check_log(*zxid, disk)
+            }
+            Event::EpochAccepted(epoch) if !self.is_member => check_state(*epoch, |state| state.accepted, disk),
+            Event::EpochCurrent(epoch) if !self.is_member => check_state(*epoch, |state| state.current, disk),
             Event::EpochAccepted(epoch) => check_epoch("acceptedEpoch", *epoch, disk),
             Event::EpochCurrent(epoch) => check_epoch("currentEpoch", *epoch, disk),
             Event::NewLeaderAcked { last_logged, .. } | Event::Established { last_logged, .. } => {
@@ -209,6 +217,17 @@ fn check_epoch(file: &str, epoch: Epoch, disk: &SimDisk) -> Option<String> {
     }
     let record = FileName::new(Dir::Side, "state");
     (!is_durable(&record)).then(|| "the state file with the epochs is not synced".into())
+}
+
+/// Checks the epoch of a standalone server, which has no epoch files.
+fn check_state(epoch: Epoch, of: fn(formats::State) -> Epoch, disk: &SimDisk) -> Option<String> {
+    let name = FileName::new(Dir::Side, "state");
+    let there = if disk.is_intact() {
+        disk.durable_bytes(&name).and_then(formats::State::read).map(of) == Some(epoch)
+    } else {
+        disk.length(&name).is_some_and(|length| disk.is_durable_up_to(&name, length))
+    };
+    (!there).then(|| format!("the state file would not contain epoch {epoch} after a power loss"))
 }
 
 fn check_snapshot(zxid: Zxid, disk: &SimDisk) -> Option<String> {
@@ -347,6 +366,8 @@ mod tests {
     #[test]
     fn epochs_and_snapshots() {
         let mut m = Machine::new();
+        assert!(m.report(Event::EpochCurrent(5)).is_some(), "a standalone server has no state file");
+        m.durability.is_member = true;
         let data = |name: &str| FileName::new(Dir::Data, name);
         let (tmp, file, state) = (data("tmp"), data("acceptedEpoch"), FileName::new(Dir::Side, "state"));
         m.small(&tmp, "5");
