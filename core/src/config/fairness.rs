@@ -77,8 +77,12 @@ impl Limits {
         (self.total_input() / 2).min(MAX_KEEPER_REQUEST_BYTES).max(self.frame_max)
     }
 
+    /// Returns the memory limit of the process in bytes, or the one that is assumed.
+    pub(crate) const fn memory_limit(&self) -> u64 {
+        if self.memory.process_bytes == 0 { ASSUMED_MEMORY_BYTES } else { self.memory.process_bytes }
+    }
+
     fn share(&self, divisor: u64) -> usize {
-        let memory = if self.memory.process_bytes == 0 { ASSUMED_MEMORY_BYTES } else { self.memory.process_bytes };
-        usize::try_from(memory / divisor).unwrap_or(usize::MAX).max(MIN_SHARE_BYTES)
+        usize::try_from(self.memory_limit() / divisor).unwrap_or(usize::MAX).max(MIN_SHARE_BYTES)
     }
 }

@@ -35,6 +35,8 @@ pub(super) struct LocalSnapshots {
     /// The random part of the next snapshot's threshold, in thousandths of half of `snapCount`.
     due_permille: u64,
     draws: u64,
+    /// Whether writes wait for the snapshot, because it keeps too many old values in memory.
+    holds_writes: bool,
 }
 
 /// A local snapshot that is being written.
@@ -136,6 +138,22 @@ impl Disk {
             own.file.abandon(&mut Io { out, jobs: &mut self.jobs });
             self.restore_snapshot_counters(&own);
         }
+    }
+
+    /// Aborts the local snapshot, and delays the next one that is due.
+    pub(crate) fn snapshot_postpone(&mut self, now: Millis, out: &mut Outbox) {
+        self.snapshot_abort(out);
+        self.own.retry_at = Some(now + RETRY_DELAY_MS);
+    }
+
+    /// Returns whether writes wait for the local snapshot.
+    pub(crate) const fn snapshot_holds_writes(&self) -> bool {
+        self.own.holds_writes
+    }
+
+    /// Sets whether writes wait for the local snapshot. Returns whether that is a change.
+    pub(crate) const fn set_snapshot_holds_writes(&mut self, holds: bool) -> bool {
+        core::mem::replace(&mut self.own.holds_writes, holds) != holds
     }
 
     /// Restores the log counters after a failed snapshot, so that a snapshot remains due.

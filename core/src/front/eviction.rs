@@ -58,7 +58,7 @@ impl Front {
         while let Some(slot) = self.overflowing_connection() {
             self.evict(slot, CloseReason::TooSlow, ctx);
         }
-        while ctx.watches.bytes() > self.max_watch_bytes && ctx.watches.bytes() > self.watch_limit(ctx) {
+        while ctx.watches.bytes() > self.max_watch_bytes / 3 && ctx.watches.bytes() > self.watch_limit(ctx) {
             if ctx.watches.has_retired() {
                 Self::remove_retired_watches(ctx);
                 continue;
@@ -70,12 +70,17 @@ impl Front {
         }
     }
 
-    /// Returns the limit on the memory of watches. By default they may also use what the tree leaves of its budget.
+    /// Returns the limit on the memory of watches. By default they share memory with the tree: they get what it leaves
+    /// of a quarter of the memory limit, and give way to a larger one, down to a third of their own share.
     fn watch_limit(&self, ctx: &FrontCtx<'_>) -> usize {
-        let limits = &ctx.cfg.limits;
-        let budget = if limits.fairness.watch_bytes == 0 { limits.memory.tree_bytes } else { 0 };
-        let spare = budget.min(limits.memory.process_bytes / 4).saturating_sub(ctx.tree.memory_estimate());
-        self.max_watch_bytes.saturating_add(usize::try_from(spare).unwrap_or(usize::MAX))
+        let (limits, own) = (&ctx.cfg.limits, self.max_watch_bytes);
+        let (budget, quarter) = (limits.memory.tree_bytes, limits.memory.process_bytes / 4);
+        if limits.fairness.watch_bytes > 0 || budget == 0 || quarter == 0 {
+            return own;
+        }
+        let (tree, size) = (ctx.tree.memory_estimate(), |bytes| usize::try_from(bytes).unwrap_or(usize::MAX));
+        let (spare, excess) = (budget.min(quarter).saturating_sub(tree), tree.saturating_sub(quarter));
+        own.saturating_add(size(spare)).saturating_sub(size(excess / 6)).max(own / 3)
     }
 
     /// Removes the watches of a closed connection, in steps if the input is divided into turns.

@@ -54,7 +54,7 @@ impl Peer {
                 out.event(Event::SnapshotTaken { zxid, bytes, took_ms });
             }
             // `gather` continues the snapshot at the end of this step.
-            DiskEvent::SnapshotProgress => {}
+            DiskEvent::SnapshotProgress => replica.snapshot.iter_mut().for_each(|job| job.stalls_at = None),
             DiskEvent::SnapshotFailed => replica.forget_snapshot(),
             DiskEvent::FsyncTook(ms) => {
                 self.clients.front.note_fsync(ms);

@@ -40,7 +40,7 @@ impl Replica {
         Self {
             verifier: cfg.ensemble.as_ref().map_or_else(|| Verifier::alone(cfg.sid), |e| Verifier::new(e, cfg.mutants)),
             disk: Disk::new(&cfg).with_options(options),
-            tree: DataTree::new(cfg.seed, cfg.features.ttl_forms()).planted(cfg.mutants),
+            tree: DataTree::new(cfg.seed, cfg.features.ttl_forms()).within(&cfg.limits).planted(cfg.mutants),
             history: History::new(cfg.limits.window_count, cfg.limits.window_bytes),
             effects: Effects::default(),
             snapshot: None,

@@ -5,14 +5,19 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::event::Outbox;
+use crate::event::{Event, Outbox};
 use crate::ids::{Millis, Now, Zxid};
 use crate::mutant::plant;
+use crate::peer::Peer;
 use crate::peer::replica::Replica;
 use crate::peer::state::State;
+use crate::tree::SnapshotPressure;
 
 /// The interval between two chunks of a rate-limited snapshot, in ms.
 const CHUNK_INTERVAL_MS: Millis = 4;
+/// The time in ms for which writes wait for a snapshot whose disk completes nothing. It is below the default of
+/// `quorate.leaderTimeout`, because a follower does not answer its leader meanwhile.
+const STALL_MS: Millis = 400;
 
 /// A snapshot of the local tree that is being written to disk.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -25,6 +30,34 @@ pub(super) struct SnapshotJob {
     pub(super) complete: bool,
     /// Whether a learner cannot be synced until this snapshot is finished.
     is_awaited: bool,
+    /// While writes wait for this snapshot: when it is given up, unless the disk makes progress.
+    pub(super) stalls_at: Option<Millis>,
+}
+
+impl Peer {
+    /// Starts or continues a snapshot, and makes writes wait while it keeps too many old values (docs/memory.md).
+    pub(super) fn advance_snapshot(&mut self, now: Now, out: &mut Outbox) {
+        loop {
+            self.replica.restart_overflowed_snapshot(out);
+            if self.replica.needs_snapshot(&self.state) {
+                plant!(self.replica.cfg.mutants, SnapshotOfUncommitted => self.apply_uncommitted(now, out));
+                plant!(self.replica.cfg.mutants, CutKeepsSnapshotsAboveIt => self.apply_uncommitted(now, out));
+                self.replica.start_snapshot(now, out);
+            }
+            self.replica.continue_snapshot(now, out);
+            let holds_writes = self.replica.snapshot_holds_writes(now, out);
+            if !self.replica.disk.set_snapshot_holds_writes(holds_writes) {
+                return;
+            }
+            let ctx = &mut self.replica.ctx(now, out);
+            match &mut self.state {
+                State::Leading(leader) => leader.zab.resume_commits(ctx),
+                State::Following(learner) => learner.update_flow_control(ctx),
+                _ => {}
+            }
+            self.drain_effects(now, out);
+        }
+    }
 }
 
 impl Replica {
@@ -40,7 +73,7 @@ impl Replica {
         self.snapshot.is_none() && (self.is_snapshot_wanted || self.disk.snapshot_due()) && may_start()
     }
 
-    pub(super) fn start_snapshot(&mut self, now: Now, out: &mut Outbox) {
+    fn start_snapshot(&mut self, now: Now, out: &mut Outbox) {
         self.is_snapshot_wanted = false;
         let zxid = self.tree.last_zxid();
         plant!(self.cfg.mutants, SnapshotNamedByNewestLogged => let zxid = self.history.last());
@@ -52,12 +85,42 @@ impl Replica {
         let later = self.history.after(zxid.max(self.history.floor()));
         let sizes = later.take_while(|record| record.zxid <= last_logged).map(|record| record.payload.len());
         self.disk.snapshot_begin_with_unapplied(sizes, zxid, self.tree.digest(), out);
+        let since = now.mono_ms;
         self.snapshot =
-            Some(SnapshotJob { zxid, since: now.mono_ms, next: now.mono_ms, complete: false, is_awaited: false });
+            Some(SnapshotJob { zxid, since, next: since, complete: false, is_awaited: false, stalls_at: None });
+    }
+
+    fn restart_overflowed_snapshot(&mut self, out: &mut Outbox) {
+        if self.tree.take_overflow() && self.snapshot.take().is_some() {
+            self.disk.snapshot_abort(out);
+            self.is_snapshot_wanted = true;
+            let text = "the snapshot starts again, because the old values of the znodes that changed meanwhile do not \
+                        fit in memory. If this recurs, give the server more memory, or use smaller multis";
+            out.event(Event::Warning(text.into()));
+        }
+    }
+
+    /// Returns whether writes must wait for the snapshot. It is given up instead if its disk has stalled.
+    fn snapshot_holds_writes(&mut self, now: Now, out: &mut Outbox) -> bool {
+        let Some(job) = &mut self.snapshot else { return false };
+        if self.tree.snapshot_pressure() < SnapshotPressure::Full {
+            job.stalls_at = None;
+            return false;
+        }
+        if now.mono_ms < *job.stalls_at.get_or_insert(now.mono_ms + STALL_MS) {
+            return true;
+        }
+        self.forget_snapshot();
+        self.disk.snapshot_postpone(now.mono_ms, out);
+        let text = "the snapshot is postponed, because its disk has stalled and the old values of the znodes that \
+                    changed meanwhile do not fit in memory. If this recurs, give the server more memory, or a faster \
+                    disk for dataDir";
+        out.event(Event::Warning(text.into()));
+        false
     }
 
     /// Serialises as much of the snapshot in progress as its pace and the disk allow.
-    pub(super) fn continue_snapshot(&mut self, now: Now, out: &mut Outbox) {
+    fn continue_snapshot(&mut self, now: Now, out: &mut Outbox) {
         let Some(job) = &mut self.snapshot else { return };
         if !job.complete && !self.tree.is_walking() {
             // The tree was replaced while it was being serialised.
@@ -67,7 +130,8 @@ impl Replica {
         }
         let storage = &self.cfg.storage;
         // A snapshot that learners need is not rate-limited, and they always need the first one.
-        let paced = storage.snapshot_pace > 0 && !job.is_awaited && self.disk.newest_snapshot().is_some();
+        let is_urgent = job.is_awaited || self.tree.snapshot_pressure() >= SnapshotPressure::High;
+        let paced = storage.snapshot_pace > 0 && !is_urgent && self.disk.newest_snapshot().is_some();
         let chunk = if paced {
             storage.chunk_bytes.min(storage.snapshot_pace.saturating_mul(CHUNK_INTERVAL_MS as usize))
         } else {
@@ -91,12 +155,13 @@ impl Replica {
         }
     }
 
-    /// Returns when the next chunk of a rate-limited snapshot is due. Returns `None` while the disk has a backlog,
-    /// because a write completion then resumes the snapshot.
+    /// Returns when the next chunk of a rate-limited snapshot is due, or when a stalled one is given up. While the disk
+    /// has a backlog, a write completion resumes the snapshot.
     pub(super) fn snapshot_deadline(&self) -> Option<Millis> {
         let storage = &self.cfg.storage;
-        let job = self.snapshot.as_ref().filter(|job| !job.complete && storage.snapshot_pace > 0)?;
-        (self.disk.snapshot_backlog() < storage.chunk_bytes * 2).then_some(job.next)
+        let job = self.snapshot.as_ref().filter(|job| !job.complete)?;
+        let awaits_pace = storage.snapshot_pace > 0 && self.disk.snapshot_backlog() < storage.chunk_bytes * 2;
+        if awaits_pace { Some(job.next) } else { job.stalls_at }
     }
 
     /// Requests a snapshot, unless one is in progress or the newest one already matches the tree.

@@ -151,14 +151,7 @@ impl Timer {
                 replica.disk.purge(out);
             }
             (Self::Drain, _) => peer.advance_shutdown(now, out),
-            (Self::Snapshot, state) => {
-                if replica.needs_snapshot(state) {
-                    plant!(peer.replica.cfg.mutants, SnapshotOfUncommitted => peer.apply_uncommitted(now, out));
-                    plant!(peer.replica.cfg.mutants, CutKeepsSnapshotsAboveIt => peer.apply_uncommitted(now, out));
-                    peer.replica.start_snapshot(now, out);
-                }
-                peer.replica.continue_snapshot(now, out);
-            }
+            (Self::Snapshot, _) => peer.advance_snapshot(now, out),
         }
     }
 

@@ -84,6 +84,7 @@ impl DataTree {
             txn => applied.result = self.apply_single(header, txn, known, &mut applied.changes),
         }
         self.last_zxid = self.last_zxid.max(header.zxid);
+        self.close_gaps();
     }
 
     /// Applies only the first operation of a multi if the bug `MultiInTwoSteps` is planted. The rest follow when the

@@ -33,7 +33,7 @@ impl DataTree {
             let found = loop {
                 let node = self.nodes.get(at);
                 if Some(node.parent) == parent {
-                    break node.name_bytes().starts_with(name.as_bytes());
+                    break self.nodes.name_bytes(node).starts_with(name.as_bytes());
                 }
                 if node.parent == NodeId::ROOT {
                     break false;

@@ -22,6 +22,8 @@ const PREFETCH_MAX_ZNODES: usize = 1024;
 pub(super) const PREFETCH_GROUP: usize = 16;
 /// The number of bytes of a znode's data that are prefetched. The CPU detects a longer copy by itself.
 const PREFETCH_DATA_BYTES: usize = 128;
+/// A shard with room for this many znodes does not shrink.
+const SMALL_SHARD: usize = 256;
 
 /// An index of all znodes except the root, by path.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -138,7 +140,7 @@ impl PathIndex {
         for ((bytes, node), id) in bytes.iter_mut().zip(group).zip(ids) {
             let data = nodes.data(id).unwrap_or_default();
             let data = &data[..data.len().min(PREFETCH_DATA_BYTES)];
-            let [name, middle, end] = [node.name_bytes().first(), data.get(data.len() / 2), data.last()];
+            let [name, middle, end] = [nodes.name_bytes(node).first(), data.get(data.len() / 2), data.last()];
             *bytes = [name.unwrap_or(&0), middle.unwrap_or(&0), end.unwrap_or(&0)];
         }
         black_box(bytes[..hashes.len()].iter().fold(0, |sum, [name, middle, end]| sum ^ **name ^ **middle ^ **end));
@@ -149,7 +151,7 @@ impl PathIndex {
     pub(super) fn insert(&mut self, id: NodeId, hash: u32, nodes: &Arena) -> bool {
         let same = |other: &NodeId| {
             let (other, node) = (nodes.get(*other), nodes.get(id));
-            (other.hash, other.parent) == (hash, node.parent) && other.name_bytes() == node.name_bytes()
+            (other.hash, other.parent) == (hash, node.parent) && nodes.name_bytes(other) == nodes.name_bytes(node)
         };
         match self.parts[shard_of(hash)].entry(expand_hash(hash), same, rehash(nodes)) {
             Entry::Occupied(_) => false,
@@ -172,8 +174,19 @@ impl PathIndex {
 
     pub(super) fn remove(&mut self, id: NodeId, nodes: &Arena) {
         let hash = nodes.get(id).hash;
-        let entry = self.parts[shard_of(hash)].find_entry(expand_hash(hash), |other| *other == id);
-        entry.expect("every znode is in the index").remove();
+        let part = &mut self.parts[shard_of(hash)];
+        part.find_entry(expand_hash(hash), |other| *other == id).expect("every znode is in the index").remove();
+        // The estimate of a znode has no room for an emptier shard.
+        let len = part.len();
+        if part.capacity() > SMALL_SHARD.max(len * 4) {
+            part.shrink_to(len * 3 / 2, rehash(nodes));
+        }
+    }
+
+    /// Records that a znode with this hash has another id.
+    pub(super) fn relocate(&mut self, from: NodeId, to: NodeId, hash: u32) {
+        let entry = self.parts[shard_of(hash)].find_mut(expand_hash(hash), |other| *other == from);
+        *entry.expect("every znode is in the index") = to;
     }
 }
 
@@ -182,7 +195,7 @@ fn has_path(nodes: &Arena, mut id: NodeId, path: &str) -> bool {
     let mut rest = path.as_bytes();
     while id != NodeId::ROOT {
         let node = nodes.get(id);
-        let Some(above) = rest.strip_suffix(node.name_bytes()).and_then(|rest| rest.strip_suffix(b"/")) else {
+        let Some(above) = rest.strip_suffix(nodes.name_bytes(node)).and_then(|rest| rest.strip_suffix(b"/")) else {
             return false;
         };
         rest = above;
@@ -199,7 +212,7 @@ fn self_and_ancestors(nodes: &Arena, id: NodeId) -> impl Iterator<Item = &Node> 
 
 /// Returns the length of a znode's path in bytes, which is 0 for the root.
 pub(super) fn path_len(nodes: &Arena, id: NodeId) -> usize {
-    self_and_ancestors(nodes, id).map(|node| 1 + node.name_bytes().len()).sum()
+    self_and_ancestors(nodes, id).map(|node| 1 + node.name_len()).sum()
 }
 
 /// Appends the path of a znode. The path of the root is empty.
@@ -208,7 +221,7 @@ pub(super) fn push_path(nodes: &Arena, id: NodeId, out: &mut Vec<u8>) {
     out.resize(start + path_len(nodes, id), b'/');
     let mut end = out.len();
     for node in self_and_ancestors(nodes, id) {
-        let name = node.name_bytes();
+        let name = nodes.name_bytes(node);
         out[end - name.len()..end].copy_from_slice(name);
         end -= name.len() + 1;
     }

@@ -13,6 +13,7 @@ impl DataTree {
         if self.loading.is_some() {
             return Ok(());
         }
+        self.nodes.check_invariants()?;
         let (mut znodes, mut bytes, mut digest, mut ephemerals, mut candidates) = (0, 0, 0_u64, 0, 0);
         let mut acl_uses = vec![0; self.acls.id_count()];
         for id in self.nodes.ids() {
@@ -32,7 +33,7 @@ impl DataTree {
                 continue;
             }
             // A name is part of the path of its znode and of every descendant.
-            bytes += (1 + node.name_bytes().len()) * (1 + node.below as usize);
+            bytes += (1 + node.name_len()) * (1 + node.below as usize);
             invariant!(self.index.contains(id, node.hash), "every znode is in the path index");
             if let Owner::Session(session) = Owner::of(node.owner, self.ttl_forms) {
                 let is_listed = self.ephemerals.get(&session).is_some_and(|owned| owned.contains(&id));

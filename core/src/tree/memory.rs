@@ -4,7 +4,7 @@
 use super::{CONFIG_NODE, DataTree, NodeRef, acls};
 use crate::wire::records::{Acl, perm};
 
-/// The bytes that a znode counts besides its path and data: its slot, its index entry and the allocator's overhead.
+/// The bytes that a znode counts besides its path and data: its slot, its index entry and the header of its content.
 pub const ZNODE_BYTES: u64 = 160;
 /// The further bytes that an ephemeral znode counts. They leave room to delete all ephemerals of a session at once.
 pub const EPHEMERAL_BYTES: u64 = 160;
@@ -26,7 +26,13 @@ impl DataTree {
     pub fn memory_estimate(&self) -> u64 {
         // The configuration's text is left out, because `bytes` has it only from a reconfiguration to the next term.
         let config = self.find(CONFIG_NODE).map_or(0, |id| self.nodes.get(id).data_len());
-        (self.bytes - config) as u64
+        self.estimate_with_configuration() - config as u64
+    }
+
+    /// Returns nearly the same as [`DataTree::memory_estimate`], without a lookup.
+    #[inline]
+    pub(super) fn estimate_with_configuration(&self) -> u64 {
+        self.bytes as u64
             + ZNODE_BYTES * self.nodes.len() as u64
             + EPHEMERAL_BYTES * self.ephemeral_total as u64
             + self.acls.bytes()

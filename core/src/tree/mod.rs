@@ -8,6 +8,7 @@ mod acls;
 mod applied;
 mod apply;
 mod arena;
+mod contents;
 mod digest;
 mod ephemerals;
 mod index;
@@ -17,6 +18,7 @@ mod load;
 pub mod memory;
 mod node_ref;
 mod nodes;
+mod overhead;
 #[cfg(feature = "mutants")]
 mod planted;
 pub mod quota;
@@ -39,6 +41,7 @@ pub(crate) use digest::changed_stat_digest;
 pub use digest::{content_crc, is_counted, node_digest, stat_digest};
 pub(crate) use known::{KnownSet, KnownSets};
 pub use node_ref::NodeRef;
+pub(crate) use overhead::SnapshotPressure;
 pub use ttl_counts::TtlCounts;
 
 use crate::cache::Cache;
@@ -51,6 +54,7 @@ use acls::AclTable;
 use arena::{Arena, Node, NodeId};
 use index::PathIndex;
 use load::Loading;
+use overhead::Allowance;
 use quota::Quotas;
 use reap::Reapable;
 use serialise::Serialiser;
@@ -95,7 +99,9 @@ pub struct DataTree {
     digest: u64,
     /// The total size of all paths and data in bytes.
     bytes: usize,
+    allowance: Allowance,
     serialiser: Option<Serialiser>,
+    has_overflowed: bool,
     loading: Option<Loading>,
     #[cfg(feature = "mutants")]
     #[serde(skip)]
@@ -151,7 +157,9 @@ impl DataTree {
             last_zxid: Zxid::ZERO,
             digest: 0,
             bytes: 0,
+            allowance: Allowance::OUTSIDE_A_SERVER,
             serialiser: None,
+            has_overflowed: false,
             loading: None,
             #[cfg(feature = "mutants")]
             bug_state: planted::BugState::default(),
@@ -196,11 +204,11 @@ impl DataTree {
         self.loading = None;
         plant!(self.mutants, MultiInTwoSteps => self.bug_state.begun = None);
         self.acls.retain(acls::OPEN);
-        let mut root = Node::new("", Some(&[]), acls::OPEN, &StatPersisted::default(), false);
-        root.content_crc = content_crc("", root.data());
+        let mut root = Node::new(acls::OPEN, &StatPersisted::default(), false);
+        root.content_crc = content_crc("", Some(&[]));
         self.digest = stat_digest(root.content_crc, &root.persisted());
         root.crc = self.digest as u32;
-        let root = self.nodes.insert(root);
+        let root = self.nodes.insert(root, "", Some(&[]));
         assert_eq!(root, NodeId::ROOT, "the root must be the first znode");
     }
 

@@ -57,12 +57,14 @@ impl<'a> NodeRef<'a> {
     }
     /// Returns the names of the direct children, oldest first. After a restart, they are in snapshot order.
     pub fn children(&self) -> impl Iterator<Item = &'a str> + use<'a> {
-        self.child_nodes().map(Node::name)
+        let nodes = &self.tree.nodes;
+        self.child_nodes().map(|child| nodes.name(child))
     }
     /// Returns the names of the direct children as UTF-8 bytes, which avoids validating every name of a long list
     /// again.
     pub fn children_bytes(&self) -> impl Iterator<Item = &'a [u8]> + use<'a> {
-        self.child_nodes().map(Node::name_bytes)
+        let nodes = &self.tree.nodes;
+        self.child_nodes().map(|child| nodes.name_bytes(child))
     }
     fn child_nodes(&self) -> impl Iterator<Item = &'a Node> + use<'a> {
         Children { nodes: &self.tree.nodes, next: self.node.first_child }
@@ -89,7 +91,7 @@ impl<'a> NodeRef<'a> {
     /// Returns the znode's name, which is empty for the root.
     #[must_use]
     pub fn name(&self) -> &'a str {
-        self.node.name()
+        self.tree.nodes.name(self.node)
     }
     /// Returns the number of descendants at any depth.
     #[must_use]

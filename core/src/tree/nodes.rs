@@ -47,7 +47,7 @@ impl DataTree {
         acl: u32,
         stat: &StatPersisted,
     ) -> NodeId {
-        let mut node = Node::new(name, data, acl, stat, !is_counted(path));
+        let mut node = Node::new(acl, stat, !is_counted(path));
         node.hash = self.index.hash(path);
         node.parent = parent;
         if !node.is_uncounted() {
@@ -55,10 +55,11 @@ impl DataTree {
             node.crc = stat_digest(node.content_crc, stat) as u32;
         }
         self.digest = self.digest.wrapping_add(node.crc.into());
-        self.bytes += path.len() + node.data_len();
-        self.adjust_subtree_totals(parent, node.data_len() as i64);
+        let data_len = data.map_or(0, <[u8]>::len);
+        self.bytes += path.len() + data_len;
+        self.adjust_subtree_totals(parent, data_len as i64);
         let key = reap::candidate(&node, self.ttl_forms);
-        let id = self.nodes.insert(node);
+        let id = self.nodes.insert(node, name, data);
         if let Some(serialiser) = &mut self.serialiser {
             serialiser.skip_created(id);
         }
@@ -97,6 +98,41 @@ impl DataTree {
         self.digest = self.digest.wrapping_sub(node.crc.into());
         self.acls.release(node.acl);
         self.nodes.remove(id);
+    }
+
+    /// Moves a znode other than the root to a free slot. It keeps its place among its siblings.
+    pub(super) fn relocate(&mut self, from: NodeId) {
+        // For a snapshot in progress, this is a deletion and a creation.
+        self.preserve_for_snapshot(from);
+        let to = self.nodes.relocate(from);
+        if let Some(serialiser) = &mut self.serialiser {
+            serialiser.skip_created(to);
+        }
+        let Node { parent, prev, next, first_child, hash, .. } = *self.nodes.get(to);
+        if self.nodes.get(parent).first_child == from {
+            self.nodes.get_mut(parent).first_child = to;
+        } else {
+            self.nodes.get_mut(prev).next = to;
+        }
+        let successor = if next.is_none() { self.nodes.get(parent).first_child } else { next };
+        self.nodes.get_mut(successor).prev = to;
+        let mut at = first_child;
+        while !at.is_none() {
+            let child = self.nodes.get_mut(at);
+            (child.parent, at) = (to, child.next);
+        }
+        self.index.relocate(from, to, hash);
+        if let Some(owned) = self.ephemeral_owner(to).and_then(|session| self.ephemerals.get_mut(&session))
+            && owned.remove(&from)
+        {
+            owned.insert(to);
+        }
+        let key = reap::candidate(self.nodes.get(to), self.ttl_forms);
+        self.reapable.update(from, key, None);
+        self.reapable.update(to, None, key);
+        if let Some(total) = self.subtree_totals.remove(&from) {
+            self.subtree_totals.insert(to, total);
+        }
     }
 
     fn ephemeral_owner(&self, id: NodeId) -> Option<SessionId> {
@@ -201,14 +237,12 @@ impl DataTree {
         plant!(self.mutants, SnapshotHasNewerData => self.bug_state.hides_change = true);
         self.preserve_for_snapshot(id);
         plant!(self.mutants, SnapshotHasNewerData => self.bug_state.hides_change = false);
-        self.nodes.unshare(id);
-        let (mut before, after) = (0, data.map_or(0, <[u8]>::len));
+        let (before, after) = (self.nodes.get(id).data_len(), data.map_or(0, <[u8]>::len));
+        self.nodes.set_data(id, data);
         self.modify(id, |node| {
-            before = node.data_len();
             if !node.is_uncounted() {
                 node.content_crc = crc();
             }
-            node.set_data(data);
             change(node);
         });
         self.bytes = self.bytes - before + after;

@@ -167,7 +167,7 @@ impl DataTree {
     fn update_usage(&mut self, path: &str, bytes: i64, count: i64) {
         let Some(prefix) = self.quotas.deepest(path) else { return };
         let Some(id) = self.find(&format!("{ROOT}{prefix}/{STATS}")) else { return };
-        let mut numbers = QuotaValues::parse(self.nodes.get(id).data());
+        let mut numbers = QuotaValues::parse(self.nodes.data(id));
         if let (Some(old_count), Some(old_bytes)) = (numbers.count, numbers.bytes) {
             numbers.count = Some(old_count.wrapping_add(count));
             numbers.bytes = Some(old_bytes.wrapping_add(bytes));
@@ -203,7 +203,7 @@ impl DataTree {
     /// servers that did not restart.
     pub(super) fn load_quotas(&mut self, exact: bool) {
         let Some(top) = self.find(ROOT) else { return };
-        let limits = self.subtree(top).filter(|(_, node)| node.name() == LIMITS);
+        let limits = self.subtree(top).filter(|(_, node)| self.nodes.name(node) == LIMITS);
         let paths: BTreeSet<String> = limits.map(|(id, _)| super::node_ref::path_text(&self.nodes, id)).collect();
         for path in paths {
             if let Some((prefix, _)) = quota_node(&path) {

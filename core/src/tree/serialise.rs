@@ -4,7 +4,7 @@
 //! The format allows any order in which parents precede their children, so the tree need not be copied. Before a znode
 //! changes, it is written out with its unwritten ancestors, unless it has been written already.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec;
 use alloc::vec::Vec;
 use core::ops::Bound;
@@ -13,14 +13,14 @@ use serde::{Deserialize, Serialize};
 
 use super::arena::{Arena, NodeId};
 use super::index::push_path;
-use super::{DataTree, acls};
+use super::{DataTree, SnapshotPressure, acls};
 use crate::ids::SessionId;
 use crate::jute::Put;
 use crate::mutant::plant;
 use crate::wire::records::Acl;
 
-/// The bytes that a large buffer keeps free for the path and stat of a znode and for its unwritten ancestors.
-const BUFFER_MARGIN: usize = 64 << 10;
+/// The size in bytes at which a piece of the old values is full. Each piece is freed as soon as it has been output.
+const PIECE_BYTES: usize = 256 << 10;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 enum Stage {
@@ -50,8 +50,9 @@ pub(super) struct Serialiser {
     /// The serialised bytes that wait to be output, starting at offset `ready_from`.
     ready: Vec<u8>,
     ready_from: usize,
-    /// The serialised znodes that changed before the znode stage began.
-    early: Vec<u8>,
+    /// The serialised znodes that have changed before their turn, in pieces. They precede all unwritten znodes.
+    kept: VecDeque<Vec<u8>>,
+    kept_bytes: usize,
 }
 
 impl Serialiser {
@@ -119,7 +120,8 @@ impl Serialiser {
     /// Returns the first unwritten znode at or after slot `from`.
     fn next_unwritten(&self, from: u32, nodes: &Arena) -> Option<NodeId> {
         let mut at = from;
-        while at < self.places {
+        // Free slots at the end may have been dropped.
+        while at < self.places.min(nodes.slot_count() as u32) {
             let word = self.written[at as usize / 64] >> (at % 64);
             let skip = (!word).trailing_zeros();
             if skip > 0 {
@@ -165,7 +167,8 @@ impl DataTree {
             places: u32::try_from(slots).expect("arena slot indices fit in 32 bits"),
             ready,
             ready_from: 0,
-            early: Vec::new(),
+            kept: VecDeque::new(),
+            kept_bytes: 0,
         });
     }
 
@@ -173,6 +176,17 @@ impl DataTree {
     #[must_use]
     pub const fn is_walking(&self) -> bool {
         self.serialiser.is_some()
+    }
+
+    /// Returns whether a snapshot was cancelled since the last call, because it had too many old values to keep.
+    pub(crate) const fn take_overflow(&mut self) -> bool {
+        core::mem::replace(&mut self.has_overflowed, false)
+    }
+
+    /// Returns the bytes of old values that the snapshot in progress has yet to output.
+    #[inline]
+    pub(super) fn kept_bytes(&self) -> u64 {
+        self.serialiser.as_ref().map_or(0, |serialiser| serialiser.kept_bytes as u64)
     }
 
     /// Cancels the snapshot serialisation in progress, if there is one.
@@ -224,12 +238,12 @@ impl DataTree {
                 }
                 serialiser.stage = Stage::Acls(number + 1);
             }
-            Stage::Acls(_) => {
-                serialiser.ready.append(&mut serialiser.early);
-                serialiser.stage = Stage::Nodes(0);
-            }
+            Stage::Acls(_) => serialiser.stage = Stage::Nodes(0),
             Stage::Nodes(from) => {
-                if let Some(id) = serialiser.next_unwritten(from, &self.nodes) {
+                if let Some(piece) = serialiser.kept.pop_front() {
+                    serialiser.kept_bytes -= piece.len();
+                    serialiser.ready = piece;
+                } else if let Some(id) = serialiser.next_unwritten(from, &self.nodes) {
                     let mut ready = core::mem::take(&mut serialiser.ready);
                     serialiser.write(id, &self.nodes, &mut ready);
                     serialiser.ready = ready;
@@ -260,15 +274,19 @@ impl DataTree {
         if serialiser.is_done(id) {
             return;
         }
-        let in_node_stage = matches!(serialiser.stage, Stage::Nodes(_));
-        let mut to = core::mem::take(if in_node_stage { &mut serialiser.ready } else { &mut serialiser.early });
-        // The buffer can reach the size of the tree, so doubling it would take more than the memory budget leaves.
-        let needed = self.nodes.get(id).data_len() + BUFFER_MARGIN;
-        if to.len() > BUFFER_MARGIN && to.capacity() - to.len() < needed {
-            to.reserve_exact(needed + to.len() / 8);
+        let mut piece = serialiser.kept.pop_back().unwrap_or_default();
+        if piece.len() >= PIECE_BYTES {
+            piece.shrink_to_fit();
+            serialiser.kept.push_back(core::mem::take(&mut piece));
         }
-        serialiser.write(id, &self.nodes, &mut to);
-        *(if in_node_stage { &mut serialiser.ready } else { &mut serialiser.early }) = to;
+        let before = piece.len();
+        serialiser.write(id, &self.nodes, &mut piece);
+        serialiser.kept_bytes += piece.len() - before;
+        serialiser.kept.push_back(piece);
+        if self.snapshot_pressure() == SnapshotPressure::Overflowing {
+            self.cancel_walk();
+            self.has_overflowed = true;
+        }
     }
 
     /// Saves the state of a session for the snapshot in progress. Call this before the session is created or closed.

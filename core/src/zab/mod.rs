@@ -242,11 +242,12 @@ fn report_logged(record: &Record, cfg: &PeerConfig, out: &mut Outbox) {
     }
 }
 
-/// Returns whether so much waits for the log that this server must take no more until the current write ends. All that
-/// clients may have in flight fits, so this happens only if commits do not need this server's disk.
-fn log_is_full(ctx: &Ctx<'_>) -> bool {
+/// Returns whether so much waits for the log or for a snapshot that this server must take no more for now. The log has
+/// room for all that clients may have in flight, so it is behind only if commits do not need this server's disk.
+fn disk_is_behind(ctx: &Ctx<'_>) -> bool {
     let (limits, waiting) = (&ctx.cfg.limits, ctx.history.tail_bytes() + ctx.history.ahead_bytes());
-    ctx.disk.has_log_backlog() && waiting > limits.slow_log_bytes() + limits.learner_queue_bytes / 2
+    ctx.disk.snapshot_holds_writes()
+        || (ctx.disk.has_log_backlog() && waiting > limits.slow_log_bytes() + limits.learner_queue_bytes / 2)
 }
 
 /// Payloads up to this many bytes are copied into the outbox, larger ones are shared.

@@ -32,7 +32,7 @@ use crate::knob::Knob;
 use crate::mutant::plant;
 use crate::quorum::{Census, Tally};
 use crate::wire::txnlog::Record;
-use crate::zab::{Ctx, Effect, RoleOptions, log, log_is_full, payload_hash};
+use crate::zab::{Ctx, Effect, RoleOptions, disk_is_behind, log, payload_hash};
 use confirm::{ConfirmationQueue, SyncOrigin};
 use confirmed_contact::ping_interval;
 use contact::Contact;
@@ -278,7 +278,7 @@ impl Leader {
         self.sizes.add(record.payload.len());
         plant!(ctx.cfg.mutants, StandaloneEpochIsNotRecorded => self.epoch = record.zxid.epoch());
         if record.zxid.epoch() > self.epoch {
-            // If this standalone server next starts in an ensemble, a log ahead of its epoch file would look corrupt.
+            // If this standalone server next starts in an ensemble, a log ahead of its recorded epoch looks corrupt.
             ctx.disk.write_accepted(record.zxid.epoch(), ctx.out);
             ctx.disk.write_current(record.zxid.epoch(), ctx.out);
         }
@@ -349,11 +349,18 @@ impl Leader {
         }
     }
 
+    /// Commits what has waited for a snapshot.
+    pub(crate) fn resume_commits(&mut self, ctx: &mut Ctx<'_>) {
+        if self.phase == Phase::Broadcast {
+            self.try_commit(ctx);
+        }
+    }
+
     fn try_commit(&mut self, ctx: &mut Ctx<'_>) {
         let committed = ctx.history.committed();
         while self.outstanding.front().is_some_and(|o| o.acks.is_quorum(self.quorums_of(o.zxid, ctx)))
             && !self.is_deposed(ctx)
-            && !log_is_full(ctx)
+            && !disk_is_behind(ctx)
         {
             let o = self.outstanding.pop_front().expect("the queue is not empty");
             ctx.effects.broadcast.quorum_ack.add(ctx.now.mono_ms - o.since);

@@ -48,7 +48,8 @@ impl Learner {
             "only confirmed contact counts under a leader that reports it"
         );
         let Some(conn) = &self.conn else { return Ok(()) };
-        invariant!(!conn.paused || disk.is_busy(), "a learner stops reading only to wait for its disk");
+        let waits = disk.is_busy() || disk.snapshot_holds_writes();
+        invariant!(!conn.paused || waits, "a learner stops reading only to wait for its disk");
         let chunk = cfg.limits.snap_chunk_bytes;
         let has_backlog = (self.blocked() && conn.inbuf.len() > 2 * chunk)
             || (matches!(self.stage, Stage::Snapshot(..)) && disk.incoming_backlog() > 4 * chunk);

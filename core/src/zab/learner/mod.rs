@@ -39,7 +39,7 @@ use crate::zab::extensions::{
     FLAG_AWAITS_MOVES, FLAG_CLAIM, FLAG_CONTACT, FLAG_DOUBTFUL, FLAG_EMPTY, FLAG_HEARTBEATS, FLAG_PRE_VOTE,
     FLAG_SAMPLES, LeaderExtension, QUORATE_MARKER,
 };
-use crate::zab::{Ctx, Effect, RoleOptions, log, log_is_full, packet_max, send_packet};
+use crate::zab::{Ctx, Effect, RoleOptions, disk_is_behind, log, packet_max, send_packet};
 use batches::Batches;
 use observer_master::ObserverMaster;
 use protect::Protection;
@@ -376,14 +376,14 @@ impl Learner {
     }
 
     /// Pauses reading from the leader while too much input is waiting, and resumes it afterwards. This bounds memory.
-    fn update_flow_control(&mut self, ctx: &mut Ctx<'_>) {
+    pub(crate) fn update_flow_control(&mut self, ctx: &mut Ctx<'_>) {
         let (blocked, installing) = (self.blocked(), self.has_snapshot_to_install());
         let Some(c) = &mut self.conn else { return };
         let chunk = ctx.cfg.limits.snap_chunk_bytes;
         let limit = if c.paused { chunk } else { chunk * 2 };
         let full = (blocked && c.inbuf.len() > limit)
             || (installing && ctx.disk.incoming_backlog() > limit * 2)
-            || log_is_full(ctx);
+            || disk_is_behind(ctx);
         if full == c.paused {
             return;
         }

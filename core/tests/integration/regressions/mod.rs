@@ -1,5 +1,6 @@
 //! Regression tests: schedules that once failed, each with the conditions that must hold at its end.
 
+mod old_values;
 mod recovery;
 mod sync;
 mod timeouts;

@@ -36,7 +36,7 @@
 //! | `raw 9 listen PORT` `raw 9 -x 1 PORT` | Accepts connections, or closes the newest one. |
 //! | `client a connect 1 [timeout=N]` `client a reconnect 2` | Opens a new session, or resumes it on another server. |
 //! | `client b resume 2 a [wrong]` | Opens a second connection with the session of `a`. `wrong` uses an incorrect password. |
-//! | `client a create /x` `set` `get` `delete` `sync` `ping` `close` `broken` `drop` | Sends a request. A create may be `ephemeral`, `container` or `ttl`. `multi /x /y` is two creates, and the mode applies to the second. `broken` is a truncated create. `drop` closes the connection. |
+//! | `client a create /x` `set` `get` `delete` `sync` `ping` `close` `broken` `drop` | Sends a request. A create may be `ephemeral`, `container` or `ttl`. `size=N` gives it, or a set, that many bytes. `multi /x /y` is one create for each path, and the mode applies to all but the first. `broken` is a truncated create. `drop` closes the connection. |
 //! | `admin 1 snapshot` `admin 1 sync` `admin 1 keep` `admin 2 follow 1 [committed=Z]` | Runs an admin command. The last two are what `quorate members resolve --keep 1` sends. |
 //! | `show C...` `hide C...` | Shows or hides categories of lines (see `printer::CATEGORIES`). `quiet COMMAND` hides the output of one command. |
 //! | `state [1...]` `disk [1...]` `tree 1` `node 1 PATH` `identity [1...]` `syncs [1...]` | Prints a server's state, its durable files, its znodes, the data of one znode, its ensemble's identity, or the progress of `admin N sync`. |

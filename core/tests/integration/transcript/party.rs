@@ -24,7 +24,7 @@ pub struct Client {
     xid: i32,
 }
 
-fn create_request(path: &str, flags: i32) -> Request<'_> {
+fn create_request<'a>(path: &'a str, data: &'a [u8], flags: i32) -> Request<'a> {
     // Containers and TTL znodes have opcodes of their own.
     let op = match flags {
         4 => op::CREATE_CONTAINER,
@@ -34,7 +34,7 @@ fn create_request(path: &str, flags: i32) -> Request<'_> {
     Request::Create(Create {
         op,
         path: Some(Cow::Borrowed(path)),
-        data: Some(b"".as_slice()),
+        data: Some(data),
         acl: Some(vec![Acl::world(perm::ALL)]),
         flags,
         ttl: 1000,
@@ -114,29 +114,39 @@ impl Script {
         }
     }
 
-    fn client_request(&mut self, w: &mut World, name: &str, what: &str, args: &Args<'_>) {
+    fn client_request<'a>(&mut self, w: &mut World, name: &str, what: &str, args: &Args<'a>) {
         let client = self.clients.get_mut(name).expect("a client connects first");
         client.xid += 1;
         let xid = if what == "ping" { -2 } else { client.xid };
         let mut bytes = Vec::new();
         let path = Some(Cow::Borrowed(args.words.first().copied().unwrap_or("/")));
+        let filler = vec![b'x'; args.number("size", 0) as usize];
         let request = match what {
-            "create" => create_request(args.word(0), flags(args)),
-            // A multi of two creates. The flags apply only to the second.
-            "multi" => Request::Multi(vec![create_request(args.word(0), 0), create_request(args.word(1), flags(args))]),
+            "create" => create_request(args.word(0), &filler, flags(args)),
+            // A multi of creates. The flags do not apply to the first.
+            "multi" => {
+                let paths = args.words.iter().filter(|word| word.starts_with('/')).enumerate();
+                let create =
+                    |(n, path): (usize, &&'a str)| create_request(path, b"", if n == 0 { 0 } else { flags(args) });
+                Request::Multi(paths.map(create).collect())
+            }
             "reconfig" => Request::Reconfig { joining: None, leaving: None, new_members: None, config_id: -1 },
             "watch-again" => {
                 let data = vec![Cow::Borrowed(args.word(0))];
                 Request::SetWatches { seen: args.number("seen", 0), data, exist: Vec::new(), child: Vec::new() }
             }
-            "set" => Request::SetData { path, data: Some(args.word(1).as_bytes()), version: -1 },
+            "set" => Request::SetData {
+                path,
+                data: Some(args.words.get(1).map_or(&filler[..], |w| w.as_bytes())),
+                version: -1,
+            },
             "get" => Request::GetData { path, watch: args.flag("watch") },
             "exists" => Request::Exists { path, watch: args.flag("watch") },
             "delete" => Request::Delete { path, version: -1 },
             "sync" => Request::Sync { path },
             "ping" => Request::Ping,
             "close" => Request::CloseSession,
-            "broken" => create_request("/broken", 0),
+            "broken" => create_request("/broken", b"", 0),
             other => panic!("unknown client command {other}"),
         };
         request.encode(xid, &mut bytes);
@@ -281,7 +291,7 @@ impl Script {
         let mut body = Vec::new();
         let opcode = match args.word(0) {
             "create" | "broken" => {
-                create_request(args.words.get(1).copied().unwrap_or("/broken"), 0).encode_body(&mut body);
+                create_request(args.words.get(1).copied().unwrap_or("/broken"), b"", 0).encode_body(&mut body);
                 if args.word(0) == "broken" {
                     body.truncate(body.len() - 6);
                 }

@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 
 use quickcheck::QuickCheck;
+use quorate_core::config::Limits;
 use quorate_core::error::ErrorCode;
 use quorate_core::ids::Zxid;
+use quorate_core::internal::tree_within;
 use quorate_core::tree::{Applied, DataTree};
 use quorate_core::wire::records::{Acl, Id, op, perm};
 use quorate_core::wire::txn::{CreateMode, Txn, decode_record};
@@ -110,9 +112,16 @@ impl TreeAndModel {
         }
     }
 
-    /// Returns the pair after the history that `choices` selects.
+    /// Returns a pair whose tree is at its memory budget, so that nearly every deletion moves other znodes.
+    pub(crate) fn at_budget() -> Self {
+        let mut limits = Limits::default();
+        limits.memory.tree_bytes = 1;
+        Self { tree: tree_within(DataTree::new(7, true), &limits), ..Self::new() }
+    }
+
+    /// Returns the pair after the history that `choices` selects. Half of the trees are at their budget.
     pub(crate) fn after(choices: &Choices) -> Self {
-        let mut pair = Self::new();
+        let mut pair = if choices.len().is_multiple_of(2) { Self::new() } else { Self::at_budget() };
         (0..choices.len()).for_each(|i| _ = pair.step(&choices[i..]));
         pair
     }

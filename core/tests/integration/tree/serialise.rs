@@ -5,8 +5,9 @@ use quorate_core::ids::Zxid;
 use quorate_core::tree::DataTree;
 
 use crate::tree::body::{Body, serialised};
-use crate::tree::model::Model;
+use crate::tree::model::{Model, Op};
 use crate::tree::random::{Choices, TreeAndModel};
+use crate::tree::shape::create;
 
 /// Asserts that a complete snapshot body matches the state at the start of serialisation.
 fn assert_point_in_time(bytes: &[u8], start: &Model) {
@@ -44,6 +45,34 @@ fn snapshot_ignores_concurrent_changes() {
         assert_point_in_time(&serialised(&mut pair.tree), &pair.model);
     }
     QuickCheck::new().tests(150).quickcheck(run as fn(Choices, Choices, u8));
+}
+
+#[test]
+fn closing_gaps_changes_neither_the_tree_nor_its_snapshot() {
+    const SIZES: [usize; 7] = [0, 10, 100, 1000, 30, 20_000, 140_000];
+    let path = |n: usize| format!("/d{}/n{n}", n / 50);
+    let mut pair = TreeAndModel::at_budget();
+    for n in 0..400_usize {
+        if n.is_multiple_of(50) {
+            pair.apply(1, &create(&format!("/d{}", n / 50), b"parent"));
+        }
+        pair.apply(1, &create(&path(n), &vec![n as u8; SIZES[n % 5 + n % 31 / 15]]));
+    }
+    let (start, mut bytes) = (pair.model.clone(), Vec::new());
+    pair.tree.begin_walk();
+    // The step is coprime to the count, so this visits every znode once, in scattered order.
+    for n in (0..400).map(|n| n * 139 % 400) {
+        let op = match n % 8 {
+            0 => Op::SetData(path(n), Some(vec![1; SIZES[n % 7]]), 1),
+            _ => Op::Delete(path(n)),
+        };
+        pair.apply(1, &op);
+        assert!(!pair.tree.walk(200, &mut bytes));
+    }
+    while !pair.tree.walk(1 << 20, &mut bytes) {}
+    assert_point_in_time(&bytes, &start);
+    pair.model.assert_same(&pair.tree);
+    assert_point_in_time(&serialised(&mut pair.tree), &pair.model);
 }
 
 #[test]
