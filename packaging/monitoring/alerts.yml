@@ -110,7 +110,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} uses more than 80% of its memory limit"
-          description: A snapshot may not fit. If the tree is small, restart the server; otherwise give it more memory.
+          description: The server may run out of memory. Give it more, or delete znodes.
       - alert: QuorateFileDescriptorsLow
         expr: open_file_descriptor_count{job="quorate"} > 0.8 * max_file_descriptor_count{job="quorate"}
         for: 5m

@@ -46,7 +46,7 @@ config: {}
 
 resources:
   requests: {cpu: 100m, memory: 1Gi}
-  # The tree may take a quarter of this limit (docs/memory.md).
+  # The tree may take up to 70% of this limit (docs/memory.md).
   limits: {memory: 1Gi}
 
 # Kubernetes does not let these change after the installation. To grow volumes, see docs/kubernetes.md.

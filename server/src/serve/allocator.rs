@@ -1,9 +1,10 @@
 //! Adapts the C library's allocator to the limits on memory.
 
-/// Makes all threads share one heap if `ulimit -v` is set. Call this before the first thread starts.
+/// Makes the heap take little address space if `ulimit -v` or `ulimit -d` is set. Call this before the first thread
+/// starts.
 ///
-/// glibc otherwise reserves 64 MiB of address space for each thread, which would use up the limit long before the tree
-/// reaches its memory budget.
+/// Such a limit counts free pages too. glibc otherwise gives each thread a heap of its own, and keeps the freed segments
+/// of the tree in the middle of it, where larger values do not fit.
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 #[allow(unsafe_code)]
 pub(super) fn fit_address_space() {
@@ -11,13 +12,16 @@ pub(super) fn fit_address_space() {
 
     use rustix::process::{Resource, getrlimit};
 
+    const M_MMAP_THRESHOLD: c_int = -3;
     const M_ARENA_MAX: c_int = -8;
     // SAFETY: This is the signature in <malloc.h>. The function takes no pointers and accepts any values.
     unsafe extern "C" {
         safe fn mallopt(parameter: c_int, value: c_int) -> c_int;
     }
-    if getrlimit(Resource::As).current.is_some() {
+    if [Resource::As, Resource::Data].into_iter().any(|resource| getrlimit(resource).current.is_some()) {
         mallopt(M_ARENA_MAX, 1);
+        // This is the initial value, which glibc raises unless it is set.
+        mallopt(M_MMAP_THRESHOLD, 128 << 10);
     }
 }
 

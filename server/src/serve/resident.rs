@@ -14,7 +14,10 @@ use tracing::warn;
 
 use super::allocator;
 
-const INTERVAL: Duration = Duration::from_secs(2);
+/// The shortest and the longest time between two readings, in ms.
+const INTERVAL_MS: [u64; 2] = [20, 2000];
+/// The fastest growth that is expected, in bytes per ms.
+const GROWTH_BYTES_PER_MS: u64 = 1 << 20;
 /// The size in bytes below which freed memory is given back to the system. The free space in the heaps of all
 /// threads can exceed a small tree.
 const SMALL_BYTES: u64 = 128 << 20;
@@ -24,9 +27,9 @@ const RELEASE_PERCENT: u64 = 50;
 /// The growth after which memory is given back again, in percent of the resident size.
 const GROWTH_PERCENT: u64 = 5;
 /// The share of the limit at which a warning is logged, in percent.
-const WARNING_PERCENT: u64 = 80;
+const WARNING_PERCENT: u64 = 90;
 /// The share of the limit below which the process must shrink before the warning is repeated, in percent.
-const RESET_PERCENT: u64 = 70;
+const RESET_PERCENT: u64 = 80;
 
 /// What has been done about the resident size so far.
 #[derive(Default)]
@@ -39,6 +42,13 @@ struct Watch {
 }
 
 impl Watch {
+    /// Returns the time until the next reading, which must come before the process can reach its limit.
+    fn interval(&self, resident: u64) -> Duration {
+        let [shortest, longest] = INTERVAL_MS;
+        let headroom = if self.limit == 0 { u64::MAX } else { self.limit.saturating_sub(resident) };
+        Duration::from_millis((headroom / GROWTH_BYTES_PER_MS).clamp(shortest, longest))
+    }
+
     /// Handles a resident size in bytes, and returns whether to warn. `release` gives freed memory back and returns the
     /// new size.
     fn step(&mut self, mut resident: u64, release: impl FnOnce() -> u64) -> bool {
@@ -64,13 +74,14 @@ pub(super) fn watch(limit: u64) -> io::Result<()> {
     };
     let mut watch = Watch { limit, ..Watch::default() };
     thread::Builder::new().name("memory".into()).spawn(move || {
+        let mut resident = 0;
         loop {
-            thread::sleep(INTERVAL);
-            if watch.step(process::anonymous_memory(), release) {
+            thread::sleep(watch.interval(resident));
+            resident = process::anonymous_memory();
+            if watch.step(resident, release) {
                 warn!(
-                    "the process uses {WARNING_PERCENT}% of its memory limit of {}, so it may run out of memory during \
-                     a snapshot. If the tree is small, deleted znodes have left gaps that a restart of this server \
-                     frees; otherwise give it more memory",
+                    "the process uses {WARNING_PERCENT}% of its memory limit of {}, so it may run out of memory. Give \
+                     it more memory, or lower quorate.memory.budget and delete znodes",
                     size(limit)
                 );
             }
@@ -103,11 +114,11 @@ mod tests {
             (490, 490, (false, false)),
             (600, 580, (true, false)),
             (605, 605, (false, false)),
-            (850, 780, (true, false)),
-            (810, 810, (true, true)),
-            (820, 820, (false, false)),
-            (600, 600, (false, false)),
-            (800, 800, (true, true)),
+            (950, 880, (true, false)),
+            (910, 910, (true, true)),
+            (920, 920, (false, false)),
+            (700, 700, (false, false)),
+            (900, 900, (true, true)),
         ];
         check(1000, &steps);
     }

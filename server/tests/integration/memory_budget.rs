@@ -34,7 +34,13 @@ fn check_shows_the_budget_and_its_source() {
         ("quorate.memory.budget=50%", "budget is 32.0 MiB"),
         ("quorate.memory.budget=1048576", "budget is 1.0 MiB"),
         ("quorate.memory.budget=off", "the tree has no memory budget"),
-        ("quorate.memory.budget=33M", "warning: quorate.memory.budget: 33.0 MiB is more than half of the memory limit"),
+        (
+            "quorate.memory.budget=17M",
+            "warning: quorate.memory.budget: 17.0 MiB is more than the 16.0 MiB that are safe",
+        ),
+        ("quorate.memory.limit=256m", "budget is 160.0 MiB"),
+        ("quorate.memory.limit=1000m\nquorate.memory.budget=auto", "budget is 700.0 MiB"),
+        ("quorate.record=recording", "warning: the recording copies a tree of up to 16.0 MiB"),
         ("quorate.memory.limit=9000t", "warning: quorate.memory.limit: 9216000.0 GiB is more than"),
     ] {
         let (accepted, text) = check(&format!("{limit}{budget}"));
@@ -118,7 +124,7 @@ fn check_shows_each_rate_limit_and_warns_about_one_that_would_limit_nothing() {
 fn a_process_near_its_memory_limit_warns() {
     let dir = TempDir::new("resident");
     let server = Server::start(&dir, 1, free_ports(1), "quorate.memory.limit=1m\n");
-    wait_until("the warning", || server.log().contains("the process uses 80% of its memory limit of 1.0 MiB"));
+    wait_until("the warning", || server.log().contains("the process uses 90% of its memory limit of 1.0 MiB"));
 }
 
 #[test]

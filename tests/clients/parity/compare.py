@@ -72,13 +72,11 @@ def reference(context: Context, body: Body, setup: Setup) -> tuple[Observed, boo
     return observed, False
 
 
-def worse_counts(quorate: Observed, zookeeper: Observed, *, exhausts_memory: bool) -> list[str]:
+def worse_counts(quorate: Observed, zookeeper: Observed) -> list[str]:
     """Returns the counts in which Quorate was worse. ZooKeeper's crash never excuses one of Quorate."""
     allowed = {count: getattr(zookeeper, count) for count in COUNTS} | {"server_crashes": 0}
-    if exhausts_memory and zookeeper.server_crashes:
-        # Refusing a write is better than exiting.
-        del allowed["errors"]
-    return [count for count, most in allowed.items() if getattr(quorate, count) > most]
+    worse = [count for count, most in allowed.items() if getattr(quorate, count) > most]
+    return [*worse, "stored_mb"] if quorate.stored_mb < zookeeper.stored_mb else worse
 
 
 def as_json(observed: Observed) -> dict[str, Any]:
@@ -91,7 +89,7 @@ def describe(observed: Observed) -> str:
     return "; ".join([*counts, *causes, f"longest pause {observed.pause_s} s", *observed.evidence])
 
 
-def condition(*, exhausts_memory: bool = False, **needs: Any) -> Callable[[Body], Body]:
+def condition(**needs: Any) -> Callable[[Body], Body]:
     """Registers a condition under its function's name. `needs` are the fields of `Setup`."""
     setup = Setup(**needs)
 
@@ -104,7 +102,7 @@ def condition(*, exhausts_memory: bool = False, **needs: Any) -> Callable[[Body]
                 return
             quorate = observe(context, "quorate", body, setup)
             context.say(f"Quorate: {describe(quorate)}")
-            worse = worse_counts(quorate, zookeeper, exhausts_memory=exhausts_memory)
+            worse = worse_counts(quorate, zookeeper)
             row = {
                 "verdict": "worse" if worse else "not worse",
                 "worse_in": worse,

@@ -27,6 +27,8 @@ class Observed:
     lost_events: int = 0
     client_crashes: int = 0
     server_crashes: int = 0
+    # The MB of values that were stored when memory ran out, if the condition goes that far.
+    stored_mb: int = 0
     # The longest time that a bystander's small request took.
     pause_s: float = 0.0
     # Measurements which show that the condition happened.

@@ -33,6 +33,8 @@ class Setup:
     """What a condition needs before it begins."""
 
     memory_mib: int = 256
+    # ZooKeeper's heap. The JVM takes its own memory in addition.
+    heap_mib: int = 256
     # Followers reach their leader through `Member.link`.
     links: bool = False
     # Everything runs in a network namespace, in which packets can be dropped.
@@ -53,8 +55,9 @@ class Rig:
 
     def __init__(self, context: Context, kind: str, setup: Setup, drivers: Mapping[str, Sequence[str]]) -> None:
         self.observed = Observed()
+        memory_mib = setup.heap_mib if kind == "java" else setup.memory_mib
         self.servers = [
-            Member(context, context.directory / kind / str(sid), sid, kind, setup.memory_mib) for sid in (1, 2, 3)
+            Member(context, context.directory / kind / str(sid), sid, kind, memory_mib) for sid in (1, 2, 3)
         ]
         self.libraries: list[Library] = []
         self._context = context

@@ -7,9 +7,13 @@ use quorate_support::text::size;
 
 use crate::ServerConfig;
 
-/// The tree's default share of the memory limit, in percent. A snapshot under heavy writes can hold a second copy of
-/// the tree, and the other half is for connections, replication and freed memory that cannot be reused.
-const DEFAULT_PERCENT: u64 = 25;
+/// The largest share of the memory limit that is safe for the tree, in percent. The rest is for connections,
+/// replication, gaps and the old values of a snapshot.
+const SAFE_PERCENT: u64 = 70;
+/// The bytes that the tree leaves, because the program and the writes in flight do not shrink with the limit.
+const RESERVED_BYTES: u64 = 96 << 20;
+/// The share that the tree gets even so, in percent.
+const MIN_PERCENT: u64 = 25;
 /// The smallest size that a key accepts, in bytes. A smaller number was probably meant in another unit.
 const MIN_BYTES: u64 = 64 << 10;
 /// The send queue of one learner may take 1/N of the memory limit.
@@ -20,6 +24,7 @@ const WINDOW_DIVISOR: u64 = 32;
 /// The value of `quorate.memory.budget`.
 #[derive(Clone, Copy, Debug)]
 enum Budget {
+    Auto,
     Off,
     Bytes(u64),
     Percent(u64),
@@ -34,7 +39,7 @@ pub struct MemorySettings {
 
 impl Default for MemorySettings {
     fn default() -> Self {
-        Self { budget: Budget::Percent(DEFAULT_PERCENT), limit: None }
+        Self { budget: Budget::Auto, limit: None }
     }
 }
 
@@ -43,11 +48,12 @@ impl MemorySettings {
     pub(crate) fn set_budget(&mut self, text: &str) -> Result<(), String> {
         let budget = match text.strip_suffix('%') {
             Some(percent) => percent.trim_end().parse().ok().filter(|n| (1..=100).contains(n)).map(Budget::Percent),
+            None if text.eq_ignore_ascii_case("auto") => Some(Budget::Auto),
             None if text == "0" || text.eq_ignore_ascii_case("off") => Some(Budget::Off),
             None => parse_size(text).map(Budget::Bytes),
         };
-        self.budget =
-            budget.ok_or("expected a size of at least 64k, such as 512m or 2g, a share from 1% to 100%, or off")?;
+        self.budget = budget
+            .ok_or("expected a size of at least 64k, such as 512m or 2g, a share from 1% to 100%, auto or off")?;
         Ok(())
     }
 
@@ -71,21 +77,33 @@ impl MemorySettings {
         let limit = self.limit.or(detected.map(|limit| limit.bytes));
         let budget = match (self.budget, limit) {
             (Budget::Bytes(bytes), _) => bytes,
-            (Budget::Percent(percent), Some(limit)) => (u128::from(limit) * u128::from(percent) / 100).max(1) as u64,
-            (Budget::Percent(_), None) | (Budget::Off, _) => 0,
+            (Budget::Auto, Some(limit)) => safe_budget(limit),
+            (Budget::Percent(percent), Some(limit)) => percent_of(limit, percent),
+            (Budget::Auto | Budget::Percent(_), None) | (Budget::Off, _) => 0,
         };
         config.peer.limits.memory.tree_bytes = budget;
         let Some(limit) = limit else { return };
         fit_buffers(&mut config.peer.limits, limit);
-        if budget > limit / 2 {
+        if budget > safe_budget(limit) {
             config.warnings.push(format!(
-                "quorate.memory.budget: {} is more than half of the memory limit of {}, so the server may run out of \
-                 memory while it takes a snapshot",
+                "quorate.memory.budget: {} is more than the {} that are safe within the memory limit of {}, so the \
+                 server may run out of memory",
                 size(budget),
+                size(safe_budget(limit)),
                 size(limit)
             ));
         }
+        config.warnings.extend(internal::recording_warning(config));
     }
+}
+
+fn percent_of(bytes: u64, percent: u64) -> u64 {
+    (u128::from(bytes) * u128::from(percent) / 100).max(1) as u64
+}
+
+/// Returns the largest budget that is safe within a memory limit, in bytes. It is the default.
+fn safe_budget(limit: u64) -> u64 {
+    percent_of(limit, SAFE_PERCENT).min(limit.saturating_sub(RESERVED_BYTES)).max(percent_of(limit, MIN_PERCENT))
 }
 
 /// Lowers the limits of the replication buffers on a server with little memory.
@@ -127,4 +145,26 @@ pub fn describe(config: &ServerConfig) -> String {
     let detected = limit::detect().filter(|limit| limit.bytes == memory.process_bytes);
     let source = detected.map_or("quorate.memory.limit", |limit| limit.source);
     format!("{budget}; the server can use {} ({source})", size(memory.process_bytes))
+}
+
+/// What Quorate's own packages need, and what is not offered to users.
+pub mod internal {
+    use super::{ServerConfig, safe_budget, size};
+
+    /// Returns a warning if a recording could copy a tree that does not fit in memory twice.
+    #[must_use]
+    pub fn recording_warning(config: &ServerConfig) -> Option<String> {
+        let memory = &config.peer.limits.memory;
+        // Only a tree that is smaller than a part of the recording is copied.
+        let copied = memory.tree_bytes.min((config.record_mib << 20) / 4);
+        let most = safe_budget(memory.process_bytes) / 2;
+        (config.record.is_some() && memory.process_bytes > 0 && copied > most).then(|| {
+        format!(
+            "the recording copies a tree of up to {}, so the server may run out of memory; set quorate.memory.budget \
+             to at most {}, or lower the size of the recording",
+            size(copied),
+            size(most)
+        )
+    })
+    }
 }

@@ -27,8 +27,8 @@ pub(super) static KEYS: &[Key] = &[
          limit, large requests wait for memory, and only a client that stalls in the middle of one is disconnected."),
     Key::new("quorate.fairness.maxWatchBytes", File, "bytes", "1/8 of the memory limit",
         int(1 << 20, i64::MAX, |s, v| s.peer.limits.fairness.watch_bytes = to_usize(v)),
-        "The limit on the memory of all watches. Unless it is set, they may also use what the tree leaves of its \
-         budget. Above it, the client whose watches take the most is disconnected."),
+        "The limit on the memory of all watches. Unless it is set, it is higher beside a small tree and \
+         [lower beside a large one](limits.md#all-clients-together). Above it, the client whose watches take the most is disconnected."),
 ];
 
 fn rate_limit(s: &mut Settings, text: &str) -> Result<Option<String>, String> {

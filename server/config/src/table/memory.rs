@@ -6,10 +6,10 @@ use crate::options;
 
 #[rustfmt::skip]
 pub(super) static KEYS: &[Key] = &[
-    Key::new("quorate.memory.budget", Zookeeper, "size, share or off", "25%",
+    Key::new("quorate.memory.budget", Zookeeper, "size, share, auto or off", "auto",
         Rule::Text(|s, v| s.memory.set_budget(v).map(|()| None)),
         "The [memory that the tree may take](memory.md): a size such as `512m`, a share of the memory limit, or `off`. \
-         Beyond it, the leader refuses writes that grow the tree."),
+         `auto` is 70% of the limit, or less below 320 MiB. Beyond it, the leader refuses writes that grow the tree."),
     Key::new(options::BUDGET_ERROR, Zookeeper, "", "BadArguments",
         Rule::Text(|_, v| options::budget_error(v).map(|_| None)),
         "The error with which this server, as the leader, refuses a write over the budget: `BadArguments` (-8), which \

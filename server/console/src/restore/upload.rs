@@ -45,12 +45,16 @@ struct Bound {
 }
 
 impl Bound {
-    fn memory(config: &ServerConfig) -> Self {
+    /// Leaves room for the server's own tree, which takes `live` bytes now and as many as the snapshot's in the end.
+    fn memory(config: &ServerConfig, live: u64) -> Self {
         let memory = &config.peer.limits.memory;
-        match (memory.tree_bytes, memory.process_bytes) {
-            (0, 0) => Self { bytes: u64::MAX, origin: "unlimited" },
-            (0, process) => Self { bytes: process / 4, origin: "a quarter of this server's memory" },
-            (budget, _) => Self { bytes: budget, origin: "quorate.memory.budget" },
+        let budget = if memory.tree_bytes == 0 { u64::MAX } else { memory.tree_bytes };
+        let both = if memory.process_bytes == 0 { u64::MAX } else { memory.tree_bytes.max(memory.process_bytes / 2) };
+        let beside = (both / 2).min(both.saturating_sub(live));
+        if budget <= beside {
+            Self { bytes: budget, origin: "quorate.memory.budget" }
+        } else {
+            Self { bytes: beside, origin: "the memory that is left beside this server's own tree" }
         }
     }
 
@@ -67,9 +71,11 @@ impl Bound {
     }
 }
 
-/// Reads the snapshot in the request body and returns its tree. `length` is `u64::MAX` if the body is chunked.
+/// Reads the snapshot in the request body and returns its tree. `live` is the memory estimate of the server's own
+/// tree. `length` is `u64::MAX` if the body is chunked.
 pub(super) fn receive_tree(
     config: &ServerConfig,
+    live: u64,
     request: &Request,
     body: &mut RequestBody<'_>,
     length: u64,
@@ -78,7 +84,7 @@ pub(super) fn receive_tree(
     let unwritable =
         |e: io::Error| ApiError::new(500, format!("cannot write the uploaded snapshot to {}: {e}", upload.0.display()));
     let mut file = File::create(&upload.0).map_err(unwritable)?;
-    let memory = Bound::memory(config);
+    let memory = Bound::memory(config, live);
     let bound = std::cmp::min_by_key(memory, Bound::disk(&file), |bound| bound.bytes);
     if length != u64::MAX && length > bound.bytes {
         return Err(bound.exceeded("the upload"));

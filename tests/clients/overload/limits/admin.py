@@ -94,7 +94,7 @@ def requests_in_progress(lab: Lab, size: int) -> bool:
     return all_stream(lab, "/console/api/live", max(size - 92, 0), "") and is_open
 
 
-@case("the file of a `restore`", "M/4", exact=False, memory=32 * MIB)
+@case("the file of a `restore`", "M/4 or more", exact=False, memory=32 * MIB)
 def restore_upload(lab: Lab, size: int) -> bool:
     """An uncompressed snapshot. One that is too large is refused whether its length is announced or not."""
     file = snapshot({f"/{number}": bytes(64 << 10) for number in range(size // (64 << 10))})
@@ -107,7 +107,7 @@ def restore_upload(lab: Lab, size: int) -> bool:
     return is_restored(lab, response(link), "the upload is too large")
 
 
-@case("the tree in that file, uncompressed", "M/4", exact=False, memory=32 * MIB)
+@case("the tree in that file, uncompressed", "M/4 or more", exact=False, memory=32 * MIB)
 def restore_compressed(lab: Lab, size: int) -> bool:
     """A snapshot that gzip shrinks to less than a hundredth."""
     file = gzip.compress(snapshot({f"/{number}": bytes(64 << 10) for number in range(size // (64 << 10))}), 1)

@@ -55,7 +55,7 @@ def connections(lab: Lab, size: int) -> bool:
     return all_connect(lab, size)
 
 
-@case("the tree", "M/4", exact=False, memory=32 * MIB)
+@case("the tree", "M/4 up to 128 MiB, then all but 96 MiB, and 70% of M from 320 MiB", exact=False, memory=32 * MIB)
 def tree(lab: Lab, size: int) -> bool:
     """Values of 64 KiB. The client keeps sending after the first refusal."""
     client, value = lab.client(), bytes(64 << 10)
@@ -64,7 +64,7 @@ def tree(lab: Lab, size: int) -> bool:
     return all(accepted(error, OVER_BUDGET) for error in errors)
 
 
-@case("watches", "M/8, and what the tree leaves of its budget", exact=False, memory=128 * MIB)
+@case("watches", "M/8, and what the tree leaves of M/4; M/20 beside a tree of 70%", exact=False, memory=128 * MIB)
 def watches(lab: Lab, size: int) -> bool:
     """Watches on missing znodes with paths of 32 KiB."""
     client = lab.client()

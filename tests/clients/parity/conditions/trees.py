@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import itertools
+import re
 
 from ... import wire
 from ..client import MULTI_READ, multi
 from ..compare import condition
 from ..rig import Rig
 
+REFUSAL = re.compile(r"(error|:) -8\b")
 MULTI_READ_FLAG = 0x40
 
 
@@ -67,7 +69,7 @@ async def clickhouse_reads(rig: Rig) -> None:
     rig.prove(width == len(paths), f"{width} znodes were requested in {way}")
 
 
-@condition(libraries=True, session_s=10, exhausts_memory=True)
+@condition(libraries=True, session_s=10, heap_mib=192)
 async def full_memory(rig: Rig) -> None:
     """A client creates znodes until that fails, and then eight client libraries try to create one."""
     filler = await rig.client(rig.leader, 10)
@@ -75,3 +77,6 @@ async def full_memory(rig: Rig) -> None:
     stored = await filler.pipeline(itertools.repeat(create, 10_000), 20)
     rig.prove(100 < stored < 10_000, f"the first write failed after {stored // 20} MB")
     await asyncio.gather(*(library.create(f"/{library.name}", 60_000) for library in rig.libraries))
+    # No server stores without end. The size is compared instead of the refusals, and any other error counts.
+    rig.observed.stored_mb = stored // 20
+    rig.observed.failures = {cause: n for cause, n in rig.observed.failures.items() if not REFUSAL.search(cause)}
