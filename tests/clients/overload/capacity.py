@@ -7,6 +7,7 @@ import functools
 import os
 import re
 import subprocess
+import time
 import urllib.error
 import urllib.request
 from collections.abc import Iterable, Iterator, Sequence
@@ -23,8 +24,8 @@ from ..parity.client import Request, multi
 MIB = 1 << 20
 OVER_BUDGET = -8
 PATIENCE_S = 600
-# ZooKeeper counts as full when its garbage collector delays a reply for this long.
-STALL_S = 10
+# ZooKeeper counts as full when its garbage collector lets the tree grow by less than a hundredth in this time.
+STALL_S = 20
 MULTI_BYTES = 200_000
 MULTIS_IN_FLIGHT = 64
 PER_PARENT = 1000
@@ -105,6 +106,16 @@ def peak_mib(server: Server) -> int:
     return (peak - code) >> 10
 
 
+def until_stalled(requests: Iterable[Request]) -> Iterator[Request]:
+    since, before = time.monotonic(), 0
+    for count, request in enumerate(requests):
+        if time.monotonic() - since > STALL_S:
+            if count - before < count / 100:
+                return
+            since, before = time.monotonic(), count
+        yield request
+
+
 def zookeeper_capacity(context: Context, cap: int, sizes: Sequence[int]) -> float:
     """Returns the MB of values that ZooKeeper stores with three quarters of the memory as its heap."""
     # Only this kind of server takes a command of its own.
@@ -115,7 +126,7 @@ def zookeeper_capacity(context: Context, cap: int, sizes: Sequence[int]) -> floa
     # It keeps the last 500 requests, so large multis would take much of its heap.
     writer = Writer(server, STALL_S, multi_bytes=4000)
     with contextlib.suppress(OSError):
-        writer.run(creates(sizes))
+        writer.run(until_stalled(creates(sizes)))
     server.process.kill()
     server.wait_exit()
     for file in (server.data / "version-2").iterdir():
