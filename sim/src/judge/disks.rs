@@ -57,7 +57,7 @@ impl Disks {
             if let Some(hole) = durability::find_gap(disk) {
                 findings.unkept(n, "Z14", event, hole);
             }
-            findings.list.push(Finding::Mended { node: n });
+            findings.list.push(Finding::Repaired { node: n });
         }
     }
 }

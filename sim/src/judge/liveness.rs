@@ -150,7 +150,7 @@ impl Liveness {
         }
     }
 
-    /// Returns whether the run's own slow disks or links explain that there is no leader, or that a server lacks one.
+    /// Returns whether the run's own slow disks or links can cause a missing leader, or a server without one.
     fn is_recovery_slow(&self, world: &World<'_>, invariant: &str) -> bool {
         let (spec, progress) = (world.spec, &world.progress);
         let has_read = self.history_read_at > self.started_at;

@@ -75,7 +75,7 @@ pub(crate) enum Finding {
     /// See [`Obs::Unkept`].
     Unkept { node: usize, invariant: &'static str, event: Event, lacks: String },
     /// See [`Obs::Mended`].
-    Mended { node: usize },
+    Repaired { node: usize },
     /// See [`Obs::Drained`].
     Drained { conn: u64, client: usize },
     /// The run ends with this verdict.
@@ -152,7 +152,7 @@ impl World<'_> {
                 Finding::Unkept { node, invariant, ref event, ref lacks } => {
                     Obs::Unkept { node, invariant, event, lacks }
                 }
-                Finding::Mended { node } => Obs::Mended { node },
+                Finding::Repaired { node } => Obs::Mended { node },
                 Finding::Drained { conn, client } => Obs::Drained { conn, client },
                 Finding::Failure(verdict, violation) => {
                     self.fail(verdict, violation);
