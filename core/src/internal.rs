@@ -4,6 +4,7 @@ pub use crate::backup::contents::with_unlisted_files;
 pub use crate::backup::kinship::{Kinship, kinship};
 use crate::config::Limits;
 pub use crate::disk::members::{MEMBERS_FILE, stored_members, with_forced_members};
+pub use crate::disk::offline::{StoredMark, StoredState, stored_ensemble, stored_lineage};
 pub use crate::join::advice::Advice;
 pub use crate::join::resize::{founds_again, is_restored};
 pub use crate::join::start::stored_elsewhere;

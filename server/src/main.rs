@@ -40,6 +40,7 @@ fn main() -> ExitCode {
         Command::Log(options) => quorate_inspect::log(&options),
         Command::Snapshot(options) => snapshot(options, at.as_deref()),
         Command::History(options) => quorate_inspect::history(&options),
+        Command::Repair(options) => quorate_inspect::repair(&options),
         Command::Digest(options) => digest::digest(&options),
         Command::ConfigReference => {
             output::print(&quorate_config::reference::page());

@@ -17,6 +17,7 @@ mod local_snapshot;
 mod log;
 pub(crate) mod members;
 mod misnamed;
+pub(crate) mod offline;
 mod preserve;
 mod provenance;
 mod purge;

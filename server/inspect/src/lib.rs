@@ -1,5 +1,5 @@
-//! Offline tools for transaction logs and snapshots: `quorate log`, `quorate snapshot`, `quorate history` and
-//! `quorate members force`.
+//! Offline tools for transaction logs and snapshots: `quorate log`, `quorate snapshot`, `quorate history`,
+//! `quorate repair` and `quorate members force`.
 //!
 //! Inspection opens files read-only and takes no lock, so a server may be writing to them. Files are streamed unless a
 //! command needs the whole tree. This package never talks to a server, and must not depend on the daemon or the client.
@@ -19,6 +19,7 @@ mod out;
 pub mod place;
 pub mod point;
 mod reader;
+mod repair;
 mod replay;
 pub mod restore;
 mod snapshot;
@@ -39,10 +40,16 @@ use quorate_support::logging::print_error;
 
 use crate::args::log::LogCommand;
 use crate::args::snapshot::SnapshotCommand;
-use crate::args::{History, Log, Snapshot};
+use crate::args::{History, Log, Repair, Snapshot};
 pub use compare::print_differences;
 pub use node::print_znode;
 pub use replay::Backup;
+
+/// What Quorate's own tests need, and what is not offered to users.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::repair::interrupt_repair;
+}
 
 /// The result of a command. An error means that the command could not run; damage that it finds is not an error.
 type Result<T> = std::result::Result<T, String>;
@@ -89,6 +96,12 @@ pub fn snapshot(options: &Snapshot) -> Exit {
 #[must_use]
 pub fn history(options: &History) -> Exit {
     exit(history::run(options))
+}
+
+/// Runs `quorate repair`.
+#[must_use]
+pub fn repair(options: &Repair) -> Exit {
+    exit(repair::run(options))
 }
 
 /// Converts a command's result to an exit code, and prints its error, if any. `Ok(true)` means that no problem was

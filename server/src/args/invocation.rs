@@ -19,7 +19,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
     ("Client commands", &["cli", "changes", "word"]),
     ("Operations commands", &["status", "top", "members", "may-stop"]),
     ("Backup commands", &["backup", "restore"]),
-    ("Data file commands", &["log", "snapshot", "history"]),
+    ("Data file commands", &["log", "snapshot", "history", "repair"]),
     ("Testing commands", &["dev", "sim", "bench"]),
 ];
 

@@ -15,6 +15,8 @@ use quorate_inspect::args::history::HISTORY_EXAMPLES;
 pub use quorate_inspect::args::history::History;
 use quorate_inspect::args::log::LOG_EXAMPLES;
 pub use quorate_inspect::args::log::Log;
+use quorate_inspect::args::repair::REPAIR_EXAMPLES;
+pub use quorate_inspect::args::repair::Repair;
 use quorate_inspect::args::snapshot::SNAPSHOT_EXAMPLES;
 pub use quorate_inspect::args::snapshot::Snapshot;
 use quorate_restore::args::{RESTORE_EXAMPLES, Restore};
@@ -123,6 +125,9 @@ pub enum Command {
     Digest(Digest),
     /// Print every configuration key, as Markdown
     ConfigReference,
+    /// Assemble one whole history from the damaged data directories of stopped servers
+    #[command(after_help = REPAIR_EXAMPLES)]
+    Repair(Repair),
 }
 
 #[cfg(test)]

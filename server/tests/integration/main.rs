@@ -29,6 +29,7 @@ mod read_only;
 mod recording;
 mod reference;
 mod released_paths;
+mod repair;
 mod restore;
 mod scenario_language;
 mod scenarios;

@@ -1,0 +1,153 @@
+//! The files in `quorate/`, for a command that rewrites the history of a stopped server.
+
+use alloc::vec::Vec;
+
+use crate::config::PeerConfig;
+use crate::disk::Disk;
+use crate::disk::frame::unframe_versioned;
+use crate::disk::state::{StateRecord, Trust};
+use crate::disk::watermark::{self, Mark, Watermark};
+use crate::event::DiskOp;
+use crate::ids::{Epoch, Zxid};
+use crate::lineage::{EnsembleId, Lineage, Provenance, read_identity, read_position};
+
+/// The contents of `quorate/state`. The default stands for a missing or unreadable file.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct StoredState(StateRecord);
+
+impl StoredState {
+    /// Decodes the file, unless it is corrupt.
+    #[must_use]
+    pub fn decode(file: &[u8]) -> Option<Self> {
+        StateRecord::decode(file).map(Self)
+    }
+
+    /// Returns whether the file is intact, but was written by a later version.
+    #[must_use]
+    pub fn is_newer(file: &[u8]) -> bool {
+        StateRecord::is_newer(file)
+    }
+
+    /// Encodes the file.
+    #[must_use]
+    pub fn encode(&self) -> Vec<u8> {
+        self.0.encode()
+    }
+
+    /// Returns whether the server has found damage, and has not synced with a leader since.
+    #[must_use]
+    pub fn is_damaged(&self) -> bool {
+        self.0.trust == Trust::Damaged
+    }
+
+    /// Returns whether the history starts at zxid 0 and has no snapshot yet.
+    #[must_use]
+    pub const fn is_fresh(&self) -> bool {
+        self.0.fresh
+    }
+
+    /// Returns the zxid before which the log no longer exists.
+    #[must_use]
+    pub const fn log_start(&self) -> Zxid {
+        self.0.behind
+    }
+
+    /// Returns this state with both epochs raised to at least these values.
+    #[must_use]
+    pub fn with_epochs(self, accepted: Epoch, current: Epoch) -> Self {
+        let current = self.0.current.max(current);
+        Self(StateRecord { accepted: self.0.accepted.max(accepted).max(current), current, ..self.0 })
+    }
+
+    /// Returns this state for a server that counts towards no quorum.
+    #[must_use]
+    pub const fn damaged(self) -> Self {
+        Self(StateRecord { trust: Trust::Damaged, ..self.0 })
+    }
+
+    /// Returns this state for a server that trusts its history.
+    #[must_use]
+    pub const fn trusted(self) -> Self {
+        Self(StateRecord { trust: Trust::Trusted, ..self.0 })
+    }
+
+    /// Returns this state for a doubtful history that another program wrote, and that starts with a snapshot at `base`.
+    #[must_use]
+    pub const fn rewritten(self, base: Zxid) -> Self {
+        // A new reservation shows that `quorate/lineage-provenance` was not written for this history.
+        let ids = self.0.ids.saturating_add(1);
+        Self(StateRecord { trust: Trust::Doubtful, fresh: false, install: None, behind: base, ids, ..self.0 })
+    }
+}
+
+/// The contents of `quorate/watermark`.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct StoredMark {
+    /// The zxid in the name of the log file that holds the last durable record.
+    pub file: Zxid,
+    /// The zxid of the last durable record.
+    pub zxid: Zxid,
+    /// The offset at which that record ends.
+    pub offset: u64,
+    /// The checksum of that record.
+    pub sum: u32,
+    /// The zxid up to which transactions are known to be committed.
+    pub committed: Zxid,
+}
+
+impl StoredMark {
+    /// Decodes the file, unless both of its slots are corrupt.
+    #[must_use]
+    pub fn decode(file: &[u8]) -> Option<Self> {
+        let Mark { file, zxid, offset, sum, committed } = watermark::read(file)?.mark;
+        Some(Self { file, zxid, offset, sum, committed })
+    }
+
+    /// Encodes a file that has this mark in both slots.
+    #[must_use]
+    pub fn encode(&self) -> Vec<u8> {
+        let Self { file, zxid, offset, sum, committed } = *self;
+        let (mut writer, mut bytes) = (Watermark::default(), Vec::new());
+        writer.committed(committed);
+        for op in writer.lower(Mark { file, zxid, offset, sum, committed }) {
+            if let DiskOp::WriteAt(_, at, slot) = op {
+                let place = at as usize..at as usize + slot.len();
+                bytes.resize(bytes.len().max(place.end), 0);
+                bytes[place].copy_from_slice(&slot);
+            }
+        }
+        bytes
+    }
+}
+
+/// Returns the lineage of the snapshot with this zxid and tree digest, if `quorate/lineage` describes it.
+#[must_use]
+pub fn stored_lineage(file: &[u8], zxid: Zxid, digest: u64) -> Option<Lineage> {
+    Disk::new(&PeerConfig::default()).read_lineage(Some(file), (zxid, digest))
+}
+
+/// Returns the ensemble that `quorate/lineage-provenance` names.
+#[must_use]
+pub fn stored_ensemble(file: &[u8]) -> Option<EnsembleId> {
+    let mut r = unframe_versioned(0x5152_5056, 1, file)?;
+    // The writer's reservations, snapshot, anchor and tree come first.
+    for _ in 0..4 {
+        r.i64().ok()?;
+    }
+    read_position(&mut r)?;
+    read_identity(&mut r)?;
+    Some(Provenance::decode(&mut r)?.identity?.id)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::lineage::Identity;
+
+    #[test]
+    fn reads_the_ensemble_from_the_kept_sample() {
+        let sample = include_bytes!("../../tests/vectors/side-files/lineage-provenance-1");
+        assert_eq!(stored_ensemble(sample), Some(Identity::of_znode(Zxid::new(1, 2), 1_700_000_000_000).id));
+        assert_eq!(stored_ensemble(&sample[1..]), None);
+    }
+}
