@@ -43,6 +43,8 @@ class Setup:
     libraries: bool = False
     # The session timeout of the bystanders.
     session_s: float = 30
+    # The default of both servers.
+    snap_count: int = 100_000
 
 
 class Rig:
@@ -134,7 +136,7 @@ class Rig:
                 linked = self._setup.links and other is not server
                 port = await server.link.to(other.quorum_port) if linked else other.quorum_port
                 lines.append(f"server.{other.sid}=127.0.0.1:{port}:{other.election_port}")
-            server.configure(SETTINGS, lines)
+            server.configure(SETTINGS | {"snapCount": self._setup.snap_count}, lines)
         for server in reversed(self.servers):
             server.start()
         check(await self.serving(self.servers, 3 * PATIENCE_S), "the servers did not start")

@@ -1,4 +1,4 @@
-"""Disks on which every fsync is slow, or hangs."""
+"""Disks on which every fsync is slow, or hangs, and tools that work on the servers' files."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 from collections.abc import Iterator
 
+from ...file_tools import back_up, purge
 from ..compare import condition
 from ..member import Member
 from ..rig import Rig
@@ -88,3 +89,14 @@ async def failover_on_slow_disks(rig: Rig) -> None:
         await rig.leader.kill()
         await asyncio.sleep(1)
         await rig.serving(rig.followers)
+
+
+@condition(snap_count=20)
+async def purge_and_backup(rig: Rig) -> None:
+    """ZooKeeper's purge tool, tar and cp work on the data directories of the running servers."""
+    purges = copies = 0
+    for server in rig.servers * 2:
+        await asyncio.sleep(2)
+        purges += await asyncio.to_thread(purge, server)
+        copies += await asyncio.to_thread(back_up, server)
+    rig.prove(purges and copies, f"{purges} purges removed files, beside {copies} backups")
