@@ -46,6 +46,7 @@ for module in (
     "findings",
     "manual",
     "failover",
+    "integrity",
     "products",
     "apache",
     "parity",
