@@ -114,7 +114,7 @@ impl fmt::Display for DecodeError {
 impl core::error::Error for DecodeError {}
 
 /// The cause of a failed disk operation, in as much detail as the core needs.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum DiskError {
     /// The file or directory does not exist.
     NotFound,

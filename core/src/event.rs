@@ -129,6 +129,8 @@ pub enum AdminCommand {
     /// Announces a shutdown. [`JoinEvent::MayStop`] follows at once, unless the server is above the desired size and
     /// must first be removed.
     Leave,
+    /// Reads the data files now, and repairs what is missing or corrupt.
+    Scrub,
 }
 
 /// An operator's decision about the history of one server.
@@ -187,7 +189,8 @@ pub enum Lane {
 }
 
 /// A primitive disk operation. File contents and lengths survive a crash only after an `Fsync` of the file. Creations,
-/// renames and unlinks survive only after an `FsyncDir`.
+/// renames and unlinks survive only after an `FsyncDir`. An `Fsync` or a read of a file that something else has removed
+/// should fail with [`DiskError::NotFound`], even if the driver still has it open.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum DiskOp {
     /// Creates an empty file, or truncates an existing file to zero length.
@@ -206,7 +209,8 @@ pub enum DiskOp {
     Unlink(FileName),
     /// Makes creations, renames and unlinks in this directory durable.
     FsyncDir(Dir),
-    /// Reads a range given as offset and length. The result is shorter only at the end of the file.
+    /// Reads a range given as offset and length. The result is shorter only at the end of the file. With a length of
+    /// 0, it asks the driver to forget what it has cached of the file, so that the next reads come from the disk.
     ReadRange(FileName, u64, u64),
     /// Lists the files of a directory with their lengths. A missing directory is created.
     List(Dir),
@@ -383,7 +387,8 @@ pub enum Health {
     Empty,
     /// Recovery truncated a log tail above the watermark, and the server may have acknowledged those transactions.
     Doubtful,
-    /// Durable data has been lost. The server counts towards no quorum until a leader has synced it.
+    /// Durable data has been lost. Until a leader has synced it, the server counts only for a candidate that has at
+    /// least as much as its log had, and only if it knows how much that was.
     Damaged,
 }
 

@@ -2,9 +2,12 @@
 
 pub use crate::backup::contents::with_unlisted_files;
 pub use crate::backup::kinship::{Kinship, kinship};
+pub use crate::checksums::{Checksums, Mismatch};
 use crate::config::Limits;
 pub use crate::disk::members::{MEMBERS_FILE, stored_members, with_forced_members};
 pub use crate::disk::offline::{StoredMark, StoredState, stored_ensemble, stored_lineage};
+pub use crate::disk::scrub::{CompletedRepair, FileStatus};
+use crate::ids::{Epoch, Zxid};
 pub use crate::join::advice::Advice;
 pub use crate::join::resize::{founds_again, is_restored};
 pub use crate::join::start::stored_elsewhere;
@@ -15,6 +18,24 @@ use crate::tree::DataTree;
 #[must_use]
 pub fn advice(peer: &Peer) -> Option<&Advice> {
     peer.advice()
+}
+
+/// Returns when a server has last verified its files, and what it has repaired.
+#[must_use]
+pub fn file_status(peer: &Peer) -> FileStatus {
+    peer.disk().file_status()
+}
+
+/// Returns whether a restart might not recover what a server has in memory.
+#[must_use]
+pub fn needs_repair(peer: &Peer) -> bool {
+    peer.disk().needs_repair()
+}
+
+/// Returns the newest epoch and zxid that a damaged server can have acknowledged, if it knows them.
+#[must_use]
+pub fn damaged_log_end(peer: &Peer) -> Option<(Epoch, Zxid)> {
+    peer.disk().damaged_log_end()
 }
 
 /// Returns a tree that closes its gaps as that of a server with these limits does.

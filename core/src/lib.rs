@@ -44,6 +44,7 @@ mod address;
 #[doc(hidden)]
 pub mod backup;
 mod cache;
+mod checksums;
 pub mod client;
 mod compat;
 pub mod config;

@@ -23,6 +23,15 @@ pub trait Machine {
         let _ = link;
         usize::MAX
     }
+    /// Returns whether the connections to other servers carry the protocols of a [`Peer`], so that the driver can add
+    /// checksums to them.
+    fn wants_checksums(&self) -> bool {
+        false
+    }
+    /// Returns whether the driver must not end a shutdown that takes too long, because data would be lost.
+    fn holds_only_copy(&self) -> bool {
+        false
+    }
 }
 
 impl Machine for Peer {
@@ -40,5 +49,11 @@ impl Machine for Peer {
     }
     fn read_limit(&self, link: LinkId) -> usize {
         self.front().read_limit(link)
+    }
+    fn wants_checksums(&self) -> bool {
+        true
+    }
+    fn holds_only_copy(&self) -> bool {
+        self.disk().needs_repair()
     }
 }

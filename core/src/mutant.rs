@@ -469,6 +469,12 @@ planted! {
     J05 ForeignConfigurationIsAdopted,
     /// A restore brings back the desired size.
     J06 SizeIsRestored,
+    /// A record between two servers is passed on although its checksum is wrong.
+    Q127 ChangedRecordIsAccepted,
+    /// A pass over a server's files verifies only the snapshot.
+    Q128 ScrubSkipsTheLog,
+    /// A damaged voter takes its last readable record for the last that it has acknowledged.
+    Q129 DamagedLogEndsAtTheDamage,
 }
 
 /// The former name of [`Planted`].

@@ -1,6 +1,7 @@
 //! Executes the actions that the state machine emits.
 
 use std::io::{self, ErrorKind};
+use std::mem;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -9,9 +10,11 @@ use quorate_core::config::MAX_ADDRESSES;
 use quorate_core::error::CloseReason;
 use quorate_core::event::{Action, Event, LinkEvent, Payload, Port};
 use quorate_core::ids::{LinkId, Millis, Now};
+use quorate_core::internal::Checksums;
 use socket2::SockRef;
 use tracing::{debug, info, warn};
 
+use crate::checked::Checked;
 use crate::driver::{DeferredInput, Driver, Io, LAST_REPLIES_MS};
 use crate::link::{Phase, Target, Transport};
 use crate::listeners::{bind_error_message, wildcard_addresses};
@@ -216,7 +219,7 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
             .map_err(io::Error::other)
             .and_then(|channel| self.io.links.accept(port, stream, channel, self.io.poll.registry()));
         match accepted {
-            Ok(link) if self.io.links.is_open(link) => self.link_event(link, LinkEvent::Opened { port, remote }),
+            Ok(link) if self.io.links.is_open(link) => self.report_opened(link, port, remote),
             Ok(link) => self.io.await_handshake(link),
             Err(e) => warn!("dropped a connection from {remote}: {e}"),
         }
@@ -260,10 +263,58 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
         };
         link.phase = Phase::Open;
         let id = self.io.links.promote(id);
-        self.link_event(id, LinkEvent::Opened { port, remote });
+        self.report_opened(id, port, remote);
         self.report_identities(id, &identities);
         if !bytes.is_empty() && self.io.links.is_open(id) {
-            self.link_event(id, LinkEvent::Bytes(bytes));
+            self.report_bytes(slot, id, bytes);
+        }
+    }
+
+    /// Reports a new connection to the core. One between servers gets checksums, unless TLS protects it.
+    fn report_opened(&mut self, id: LinkId, port: Port, remote: SocketAddr) {
+        let is_wanted = port != Port::Client && self.machine.wants_checksums();
+        let link = self.io.links.slot(id).filter(|_| is_wanted).and_then(|slot| self.io.links.at(slot));
+        if let Some(link) = link.filter(|link| matches!(link.transport, Transport::Plain)) {
+            link.transport = Transport::Checked(Box::new(Checked::new(Checksums::new(port, !id.is_accepted()))));
+        }
+        self.link_event(id, LinkEvent::Opened { port, remote });
+    }
+
+    /// Reports received bytes to the core. If some have changed on their way, closes the connection instead.
+    pub(crate) fn report_bytes(&mut self, slot: usize, id: LinkId, bytes: &[u8]) {
+        let Some(link) = self.io.links.at(slot) else { return };
+        link.note_input(&self.io.clock);
+        let Transport::Checked(checked) = &mut link.transport else {
+            return self.link_event(id, LinkEvent::Bytes(bytes));
+        };
+        let mut verified = mem::take(&mut self.io.verified);
+        verified.clear();
+        let result = checked.checksums.receive(bytes, &mut verified);
+        // On a slow link, a part of a record must still show that the other server is alive.
+        if !verified.is_empty() || (result.is_ok() && link.port == Port::Quorum) {
+            self.link_event(id, LinkEvent::Bytes(&verified));
+        }
+        self.io.verified = verified;
+        if result.is_err() {
+            self.on_mismatch(slot, id);
+        }
+    }
+
+    fn on_mismatch(&mut self, slot: usize, id: LinkId) {
+        let (now, remote) = (self.io.clock.now(), self.io.links.remote(id));
+        let Some(link) = self.io.links.at(slot).filter(|link| link.id == id) else { return };
+        let (port, local) = (link.port, link.stream.as_ref().and_then(|stream| stream.local_addr().ok()));
+        let [remote, local] = [remote, local.map(canonical)].map(|end| end.map_or("?".to_owned(), |at| at.to_string()));
+        warn!(
+            "checksum mismatch in data from {remote} to {local}: closing the connection, and using none of that data. \
+             If this recurs, check the memory and network cards of both hosts and the network between them"
+        );
+        self.host.checksum_mismatch(now, port);
+        // The bytes before the changed ones may have made the core close the link.
+        if link.is_open() {
+            link.phase = Phase::Closing;
+            self.link_event(id, LinkEvent::Closed);
+            self.io.release_link(slot);
         }
     }
 
@@ -345,8 +396,7 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
                     link.phase = Phase::Open;
                     let id = self.io.links.promote(id);
                     self.io.links.mark_ready(slot);
-                    self.link_event(id, LinkEvent::Opened { port, remote });
-                    return;
+                    return self.report_opened(id, port, remote);
                 };
                 link.phase = Phase::Securing;
                 match Session::client(credentials, remote, link.target.as_deref().map(Target::host)) {

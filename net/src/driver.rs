@@ -95,6 +95,8 @@ pub(crate) struct Io {
     is_overloaded: bool,
     woken: bool,
     buffer: Vec<u8>,
+    /// The bytes of one read whose checksums are correct.
+    pub(crate) verified: Vec<u8>,
     slots: Vec<usize>,
     drained: Vec<(LinkId, usize)>,
     completions: Vec<Completion>,
@@ -167,6 +169,7 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
             is_overloaded: false,
             woken: true,
             buffer: vec![0; READ_BYTES_PER_TURN],
+            verified: Vec::new(),
             slots: Vec::new(),
             drained: Vec::new(),
             completions: Vec::new(),
@@ -421,12 +424,7 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
         match result {
             ReadOutcome::Nothing => {}
             ReadOutcome::Step(step) => self.io.handshakes.submit(step),
-            ReadOutcome::Bytes(n) => {
-                if let Some(link) = self.io.links.at(slot) {
-                    link.note_input(&self.io.clock);
-                }
-                self.link_event(link, LinkEvent::Bytes(&bytes[..n]));
-            }
+            ReadOutcome::Bytes(n) => self.report_bytes(slot, link, &bytes[..n]),
             ReadOutcome::Closed => {
                 self.link_event(link, LinkEvent::Closed);
                 if !self.io.discard_output(slot, None) {
@@ -455,7 +453,9 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
                 Timer::Accept(key) => self.io.listeners.get(key).suspended = false,
             }
         }
-        if self.io.shutdown_at.is_some_and(|at| at <= now) && self.io.ended.is_none() {
+        if self.io.shutdown_at.is_some() && self.machine.holds_only_copy() {
+            self.io.shutdown_at = Some(now + self.io.settings.limits.shutdown_ms.max(1));
+        } else if self.io.shutdown_at.is_some_and(|at| at <= now) && self.io.ended.is_none() {
             warn!("shutdown timed out; exiting without completing it");
             self.io.ended = Some(ExitReason::ShutdownTimeout);
         }

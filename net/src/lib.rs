@@ -2,8 +2,8 @@
 //!
 //! [`Driver`] is the event loop. One thread owns the state machine. In each iteration it waits for I/O, passes
 //! everything that is ready to the state machine as inputs, submits disk operations to the two disk threads,
-//! and flushes each link (connection). This crate contains no protocol logic: it passes bytes on as they arrive and
-//! does no framing.
+//! and flushes each link (connection). This crate contains no protocol logic: it passes bytes on as they arrive.
+//! Between servers they go through TLS, or else through the checksums of the core.
 //!
 //! This example runs a standalone server:
 //!
@@ -39,6 +39,7 @@
 //! `examples/serve.rs` also waits until the server is ready, connects a client and shuts the server down.
 
 mod actions;
+mod checked;
 mod client;
 mod clock;
 mod compat;

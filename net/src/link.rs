@@ -11,6 +11,7 @@ use quorate_core::ids::{LinkId, Millis};
 use socket2::SockRef;
 use tracing::warn;
 
+use crate::checked::Checked;
 use crate::clock::Clock;
 use crate::handshakes::HandshakeStep;
 use crate::outqueue::{BufferPool, OutQueue};
@@ -46,6 +47,8 @@ pub(crate) enum Phase {
 pub(crate) enum Transport {
     /// The connection is plaintext.
     Plain,
+    /// The connection is plaintext, and has checksums if the other server has them too.
+    Checked(Box<Checked>),
     /// The first byte will show whether the connection is TLS or plaintext.
     Unknown(Arc<dyn Credentials>),
     /// The connection uses TLS.
@@ -224,6 +227,7 @@ impl Link {
         !self.out.is_empty()
             || self.out.has_rest()
             || matches!(&self.transport, Transport::Tls(session) if session.has_ciphertext())
+            || matches!(&self.transport, Transport::Checked(checked) if checked.has_records())
     }
     pub(crate) fn wants_write(&self) -> bool {
         !self.blocked && (self.has_queued() || matches!(self.phase, Phase::Closing))
@@ -317,7 +321,7 @@ impl Link {
                 Err(_) => return self.fail(),
             }
         }
-        if let Transport::Plain = self.transport {
+        if let Transport::Plain | Transport::Checked(_) = self.transport {
             return match self.receive(buffer, limit) {
                 Ok(None) => ReadOutcome::Nothing,
                 Ok(Some(0)) => self.on_eof(),
@@ -456,6 +460,7 @@ impl Link {
                         self.ready |= session.failure.is_some();
                         written
                     }
+                    Transport::Checked(checked) => checked.write(stream, &mut self.out, spares),
                     _ => match self.out.write(stream, spares) {
                         Ok(0) => Err(ErrorKind::WriteZero.into()),
                         written => written,
@@ -471,8 +476,10 @@ impl Link {
                     Err(_) => {
                         self.broken = true;
                         self.out.clear(spares);
-                        if let Transport::Tls(session) = &mut self.transport {
-                            session.clear();
+                        match &mut self.transport {
+                            Transport::Tls(session) => session.clear(),
+                            Transport::Checked(checked) => checked.clear(),
+                            _ => {}
                         }
                         self.ready = true;
                         return FlushOutcome { sent, finished: matches!(self.phase, Phase::Closing) };

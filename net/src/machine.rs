@@ -57,6 +57,10 @@ pub trait Host<M> {
     fn refused(&mut self, now: Now, port: Port, remote: Option<SocketAddr>, why: &str) {
         let (_, _, _, _) = (now, port, remote, why);
     }
+    /// Called when a connection to another server is closed because its bytes have changed on their way.
+    fn checksum_mismatch(&mut self, now: Now, port: Port) {
+        let (_, _) = (now, port);
+    }
     /// Called when a port starts listening.
     fn listening(&mut self, port: Port, address: SocketAddr) {
         let (_, _) = (port, address);

@@ -19,6 +19,9 @@ pub struct PeerOptions {
     /// (`quorate.memory.budgetError`). The default is QuotaExceeded, on which programs match. `quorate serve` chooses
     /// BadArguments.
     pub budget_error: BudgetError,
+    /// The time in ms between two checks that the data files are still there. With 0, the server neither checks nor
+    /// repairs them, and stops when a write finds one missing.
+    pub file_check_interval_ms: Millis,
     /// How this server manages its own membership (`quorate.join`). It needs `reconfig` and `lone_voter`, and an
     /// `ensemble` with this server's addresses.
     #[doc(hidden)]
@@ -30,6 +33,9 @@ pub struct PeerOptions {
     /// The time in ms after which a silent leader is replaced, if a quorum agrees (`quorate.leaderTimeout`). With 0, or
     /// without seamless failover, only `syncLimit` ends a leadership.
     pub leader_timeout_ms: Millis,
+    /// The time in ms between two passes that read the data files to find corruption (`quorate.scrubInterval`). With
+    /// 0, only [`AdminCommand::Scrub`](crate::event::AdminCommand::Scrub) starts one.
+    pub scrub_interval_ms: Millis,
     /// Has no effect. Every server applies what is committed without waiting for its own disk, and overlaps the fsyncs
     /// of an election (docs/failover.md).
     pub tolerates_stalls: bool,
@@ -38,16 +44,22 @@ pub struct PeerOptions {
 impl PeerOptions {
     /// The default of `quorate.leaderTimeout`, in ms.
     pub const LEADER_TIMEOUT_MS: Millis = 500;
+    /// The default of [`PeerOptions::file_check_interval_ms`].
+    pub const FILE_CHECK_INTERVAL_MS: Millis = 5000;
+    /// The default of `quorate.scrubInterval`, in ms.
+    pub const SCRUB_INTERVAL_MS: Millis = 3_600_000;
 }
 
 impl Default for PeerOptions {
     fn default() -> Self {
         Self {
             budget_error: BudgetError::default(),
+            file_check_interval_ms: Self::FILE_CHECK_INTERVAL_MS,
             join: None,
             keeper_dialect: true,
             knobs: Knobs::default(),
             leader_timeout_ms: Self::LEADER_TIMEOUT_MS,
+            scrub_interval_ms: Self::SCRUB_INTERVAL_MS,
             tolerates_stalls: true,
         }
     }

@@ -190,11 +190,15 @@ impl Disk {
         };
     }
 
+    /// Returns the highest zxid that the name or the contents of any snapshot refer to.
+    pub(super) fn newest_known_snapshot(&self, r: &Recovery) -> Zxid {
+        r.unread.iter().copied().chain(r.base.map(|i| self.files.snaps[i].end)).max().unwrap_or(Zxid::ZERO)
+    }
+
     /// Returns the result of the log scan. `problem` is set if the log was not scanned because no usable snapshot
     /// precedes it.
     fn finish_log_scan(&mut self, r: &mut Recovery, problem: Option<String>) -> LogRead {
-        let base = r.base.map(|i| &self.files.snaps[i]);
-        let newest = r.unread.iter().copied().chain(base.map(|s| s.end)).max().unwrap_or(Zxid::ZERO);
+        let (base, newest) = (r.base.map(|i| &self.files.snaps[i]), self.newest_known_snapshot(r));
         let Some(scan) = &mut r.scan else {
             let last = base.map_or(Zxid::ZERO, |s| s.zxid);
             // The loaded snapshot is too old for the log, so the log cannot be used.
@@ -212,6 +216,9 @@ impl Disk {
 
     /// Concludes recovery after all files have been read. `problem` is set if no usable snapshot precedes the log.
     pub(super) fn conclude(&mut self, r: &mut Recovery, problem: Option<String>, io: &mut Io<'_>) {
+        if self.search_log_end(r, &problem, io) {
+            return;
+        }
         let LogRead { last, mut verdict, ends } = self.finish_log_scan(r, problem);
         let is_unexpected = matches!(verdict, Verdict::Damaged(..)) || self.is_beyond_current_epoch(r, last);
         if is_unexpected && r.has(2, name::REPLACED) && !r.foreign {
@@ -230,9 +237,10 @@ impl Disk {
             self.late.push(DiskEvent::TreeLoaded { exact: r.exact });
         }
         let untrusted = r.untrusted.take();
-        if let Some(what) = self.recover_epochs(r, last).or(untrusted)
-            && !matches!(verdict, Verdict::Damaged(..))
-        {
+        let doubt = self.recover_epochs(r, last).or(untrusted);
+        // After `version-2` was replaced, the watermark may describe another history.
+        self.log_end = r.log_end.filter(|_| doubt.is_none() && !r.has(2, name::REPLACED));
+        if let Some(what) = doubt.filter(|_| !matches!(verdict, Verdict::Damaged(..))) {
             verdict = Verdict::Damaged(what, None);
         }
         if r.base.is_some() && (r.record.is_none() || r.java_since || r.foreign) {
@@ -384,10 +392,12 @@ impl Disk {
                 });
             }
             Verdict::Damaged(what, at) => {
-                let text = format!(
-                    "this server's data is damaged, and it does not count towards a quorum until it has synced \
-                     with a leader: {what}"
-                );
+                let counts = match self.log_end {
+                    Some(end) => format!("counts only for a leader that has everything up to {end}"),
+                    None => "does not count towards a quorum".into(),
+                };
+                let text =
+                    format!("this server's data is damaged, and it {counts} until it has synced with a leader: {what}");
                 self.late.push(DiskEvent::Warning(text));
                 truncate_at = *at;
                 trust = Trust::Damaged;
@@ -399,7 +409,9 @@ impl Disk {
         if empty && initialize {
             trust = Trust::Trusted;
         }
-        self.state.trust = trust;
+        if self.log_end.is_none() {
+            self.state.trust = trust;
+        }
         // A history written to an empty directory starts at zxid 0, so its log is valid before the first snapshot
         // exists.
         self.state.fresh = r.base.is_none() && trust != Trust::Damaged && (has_no_files || self.state.fresh);

@@ -127,6 +127,7 @@ impl Disk {
         if self.dead {
             return;
         }
+        self.with_io(out, Self::forget_log_end);
         self.state.current = self.state.current.max(epoch);
         // The accepted epoch must never be lower than the current epoch.
         self.state.accepted = self.state.accepted.max(epoch);

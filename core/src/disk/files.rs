@@ -129,6 +129,14 @@ impl LogPosition {
     pub(super) const START: Self = Self { file: 0, at: 0 };
 }
 
+/// Whether an unreadable snapshot is yet to be kept in `quorate-kept`.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+pub(super) enum Keeping {
+    Unnecessary,
+    Pending,
+    Failed,
+}
+
 /// A snapshot file.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct SnapFile {
@@ -155,6 +163,7 @@ pub(super) struct SnapFile {
     /// The tree digest, if the file is known to be the exact tree at its zxid and to say so. ZooKeeper's may not be.
     #[serde(default)]
     pub(super) exact_digest: Option<u64>,
+    pub(super) keeping: Keeping,
 }
 
 impl SnapFile {
@@ -177,6 +186,7 @@ impl SnapFile {
             bounded: false,
             body_end: 0,
             exact_digest: None,
+            keeping: Keeping::Unnecessary,
         })
     }
     /// Records what the file says after its body.

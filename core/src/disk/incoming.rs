@@ -68,7 +68,8 @@ impl Disk {
         }
         self.incoming_abort(out);
         // The tree is about to be replaced, so a local snapshot of it is useless.
-        self.fail_local_snapshot(out);
+        self.with_io(out, Self::fail_local_snapshot);
+        self.with_io(out, Self::abandon_repair);
         // A purge would count snapshots that the installation removes.
         self.interrupt_purge();
         assert!(self.incoming.is_none(), "an installation must finish before the next snapshot arrives");
@@ -108,6 +109,7 @@ impl Disk {
     /// Finishes the incoming snapshot, whose tree digest is `digest`, and installs it. [`DiskEvent::Installed`]
     /// follows.
     pub fn incoming_finish(&mut self, digest: Option<u64>, out: &mut Outbox) {
+        self.with_io(out, Self::forget_log_end);
         if let Some(incoming) = &mut self.incoming {
             let mut io = Io { out, jobs: &mut self.jobs };
             incoming.writer.finish(digest, Job::Incoming, &mut io);

@@ -30,6 +30,8 @@ impl Disk {
         self.check_truncation()?;
         self.check_inventory()?;
         invariant!(self.cleaning == self.tasks.has(|done| done == TaskOutcome::Cleaned), "cleaning is a task");
+        invariant!(!self.tasks.is_paused() || self.needs_repair(), "only a repair resumes a task that has failed");
+        invariant!(self.log_end.is_none() || self.health == Health::Damaged, "only a damaged log has a known end");
         let holds_log = self.cleaning || self.stale.is_some();
         invariant!(!holds_log || self.log.writing_since().is_none(), "corrupt data is removed before the next write");
         let is_idle = self.log.is_idle() && self.tasks.is_idle() && self.cut.is_none() && self.incoming.is_none();

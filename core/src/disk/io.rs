@@ -39,6 +39,10 @@ pub(super) enum Job {
     Reader(ReaderId),
     /// The removal of an old file by a purge.
     Removal,
+    /// A read of a check or a pass.
+    Scrub,
+    /// The keeping of the unreadable snapshot with this zxid.
+    Keep(Zxid),
     /// A best-effort operation whose result is ignored.
     Unawaited,
 }
@@ -132,26 +136,39 @@ pub(super) enum TaskOutcome {
         ok: bool,
     },
     Installed(Zxid),
+    /// The repair's task with this number has written or kept files. If it fails, other tasks go on.
+    Rewritten(u64),
+    /// The repair's task with this number has replaced the logs.
+    Replaced(u64),
+}
+
+impl TaskOutcome {
+    /// Returns whether the task can start again from its first step, if one has failed.
+    pub(super) const fn is_repeatable(self) -> bool {
+        matches!(self, Self::Accepted(_) | Self::Intent(_) | Self::Current(_) | Self::Health | Self::Replaced(_))
+    }
 }
 
 /// A sequence of steps. The operations of one step are issued together, and the next step starts when all of them have
 /// succeeded.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Task {
-    pub(super) steps: VecDeque<Vec<DiskOp>>,
+    steps: Vec<Vec<DiskOp>>,
+    /// The index of the next step.
+    next: usize,
     pub(super) done: TaskOutcome,
-    /// In this many of the next steps, the operations in [`Dir::Data`] run on the bulk lane, beside the others.
+    /// In this many of the first steps, the operations in [`Dir::Data`] run on the bulk lane, beside the others.
     pub(super) split_steps: usize,
 }
 
 impl Task {
     pub(super) fn new(done: TaskOutcome) -> Self {
-        Self { steps: VecDeque::new(), done, split_steps: 0 }
+        Self { steps: Vec::new(), next: 0, done, split_steps: 0 }
     }
     /// Appends a step, unless `ops` is empty.
     pub(super) fn step(mut self, ops: Vec<DiskOp>) -> Self {
         if !ops.is_empty() {
-            self.steps.push_back(ops);
+            self.steps.push(ops);
         }
         self
     }
@@ -171,6 +188,12 @@ fn is_in_data(op: &DiskOp) -> bool {
 pub(super) struct Tasks {
     queue: VecDeque<Task>,
     pending: usize,
+    /// The number of tasks that have ever been queued.
+    count: u64,
+    /// The first error in the running step.
+    error: Option<DiskError>,
+    /// Whether the first task has failed, and nothing runs until [`Tasks::resume`].
+    is_paused: bool,
 }
 
 impl Tasks {
@@ -181,16 +204,43 @@ impl Tasks {
     pub(super) fn push(&mut self, task: Task, io: &mut Io<'_>) {
         assert!(!task.steps.is_empty(), "a task needs at least one step, or it would never complete");
         self.queue.push_back(task);
-        if self.pending == 0 {
+        self.count += 1;
+        if self.pending == 0 && !self.is_paused {
             self.start_next_step(io);
         }
     }
 
+    pub(super) const fn count(&self) -> u64 {
+        self.count
+    }
+
+    /// Returns what the first task is to achieve.
+    pub(super) fn running(&self) -> Option<TaskOutcome> {
+        self.queue.front().map(|task| task.done)
+    }
+
+    /// Starts the task that has failed again, after these steps. Does nothing if none has.
+    pub(super) fn resume(&mut self, steps: Vec<Vec<DiskOp>>, io: &mut Io<'_>) {
+        if core::mem::take(&mut self.is_paused) {
+            if let Some(task) = self.queue.front_mut().filter(|task| !task.steps.starts_with(&steps)) {
+                task.split_steps = 0;
+                task.steps.splice(..0, steps);
+            }
+            self.start_next_step(io);
+        }
+    }
+
+    /// Drops the task that has failed, and starts the next.
+    pub(super) fn skip(&mut self, io: &mut Io<'_>) {
+        self.queue.pop_front();
+        self.resume(Vec::new(), io);
+    }
+
     fn start_next_step(&mut self, io: &mut Io<'_>) {
         let Some(task) = self.queue.front_mut() else { return };
-        let Some(ops) = task.steps.pop_front() else { return };
-        let is_split = task.split_steps > 0;
-        task.split_steps -= usize::from(is_split);
+        let Some(ops) = task.steps.get(task.next).cloned() else { return };
+        let is_split = task.next < task.split_steps;
+        task.next += 1;
         self.pending = ops.len();
         for op in ops {
             let absent_ok = matches!(op, DiskOp::Unlink(_) | DiskOp::Preserve { .. });
@@ -200,23 +250,24 @@ impl Tasks {
     }
 
     /// Handles the completion of one operation of the running task. Returns the task's outcome if the task has
-    /// finished.
+    /// finished, or the error of a step that has ended with one. The queue then pauses.
     pub(super) fn on_op_done(
         &mut self,
-        result: Result<(), DiskError>,
-        absent_ok: bool,
+        error: Option<DiskError>,
         io: &mut Io<'_>,
     ) -> Result<Option<TaskOutcome>, DiskError> {
-        match result {
-            Err(DiskError::NotFound) if absent_ok => {}
-            other => other?,
-        }
         assert!(self.pending > 0, "a completed operation must belong to the running step");
         self.pending -= 1;
+        self.error = self.error.take().or(error);
         if self.pending > 0 {
             return Ok(None);
         }
-        let is_finished = self.queue.front().is_some_and(|task| task.steps.is_empty());
+        if let Some(error) = self.error.take() {
+            self.queue.front_mut().into_iter().for_each(|task| task.next = 0);
+            self.is_paused = true;
+            return Err(error);
+        }
+        let is_finished = self.queue.front().is_some_and(|task| task.next == task.steps.len());
         let done = if is_finished { self.queue.pop_front().map(|task| task.done) } else { None };
         self.start_next_step(io);
         Ok(done)

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::config::Compression;
 use crate::disk::epochs::write_state;
-use crate::disk::files::{SnapFile, name, snapshot_name};
+use crate::disk::files::{Keeping, SnapFile, name, snapshot_name};
 use crate::disk::io::{Ctx, Io, Job, Task, TaskOutcome};
 use crate::disk::snapwriter::{SnapWriter, sync_interval};
 use crate::disk::{Disk, DiskEvent, Phase};
@@ -134,8 +134,12 @@ impl Disk {
 
     /// Aborts the local snapshot, unless it is already being renamed.
     pub fn snapshot_abort(&mut self, out: &mut Outbox) {
+        self.with_io(out, Self::abort_local_snapshot);
+    }
+
+    fn abort_local_snapshot(&mut self, io: &mut Io<'_>) {
         if let Some(own) = self.own.writing.take_if(|own| !own.renaming) {
-            own.file.abandon(&mut Io { out, jobs: &mut self.jobs });
+            own.file.abandon(io);
             self.restore_snapshot_counters(&own);
         }
     }
@@ -163,9 +167,9 @@ impl Disk {
     }
 
     /// Aborts the local snapshot like [`Disk::snapshot_abort`], and also notifies the `Peer`.
-    pub(super) fn fail_local_snapshot(&mut self, out: &mut Outbox) {
+    pub(super) fn fail_local_snapshot(&mut self, io: &mut Io<'_>) {
         if self.own.is_writing() && !self.own.is_renaming() {
-            self.snapshot_abort(out);
+            self.abort_local_snapshot(io);
             self.late.push(DiskEvent::SnapshotFailed);
         }
     }
@@ -184,6 +188,9 @@ impl Disk {
             ctx.events.push(DiskEvent::Warning(text));
             self.abandon_local_snapshot(ctx);
             self.own.retry_at = Some(self.now + RETRY_DELAY_MS);
+            if self.repair_awaits_snapshot() {
+                self.report_failure(&e);
+            }
             return;
         }
         let last = own.file.on_op_done(bytes);
@@ -226,15 +233,17 @@ impl Disk {
     /// in the log, and the older snapshots would be of no use if this one became unreadable.
     pub(super) fn rename_local_snapshot(&mut self, io: &mut Io<'_>) {
         let is_ready = |own: &&mut PendingSnapshot| own.file.is_finished() && own.file.pending == 0 && !own.renaming;
+        // If files are missing, it is the log that waits for the snapshot.
+        let (repairs, log_waits) = (self.repair_awaits_snapshot(), self.repair_holds_log());
         let Some(own) = self.own.writing.as_mut().filter(is_ready) else { return };
-        let is_ahead = self.log.durable < own.file.zxid.min(self.log.last);
+        let is_ahead = self.log.durable < own.file.zxid.min(self.log.last) && !(repairs && log_waits);
         plant!(self.cfg.mutants, SnapshotAheadOfLog => let is_ahead = false);
         if is_ahead {
             return;
         }
         own.renaming = true;
         let (tmp, target) = (own.file.tmp.clone(), snapshot_name(own.file.zxid, self.cfg.storage.compression));
-        if self.inexact_namesake().is_some() && !self.readers.reads(&target) {
+        if repairs || (self.inexact_namesake().is_some() && !self.readers.reads(&target)) {
             self.files.distrust(&target);
         }
         // Any other valid snapshot with this name stays. It holds the same state, and a learner may be reading it.
@@ -269,6 +278,7 @@ impl Disk {
             self.tasks.push(Task::new(TaskOutcome::Health).step(write).step(rename), &mut ctx.io);
         }
         ctx.events.push(DiskEvent::SnapshotDone { zxid: file.zxid, bytes: file.offset });
+        self.on_snapshot_for_repair();
     }
 
     /// Returns whether a snapshot should be taken (docs/protocol/storage.md 5).
@@ -287,7 +297,7 @@ impl Disk {
         // Without any snapshot, this server could not sync an empty learner.
         let has_no_snapshot = matches!(self.phase, Phase::Ready) && self.newest_snapshot().is_none();
         let may_start = !self.own.is_writing() && self.own.retry_at.is_none_or(|at| at <= self.now);
-        may_start && (has_no_snapshot || by_count || by_size)
+        may_start && (has_no_snapshot || by_count || by_size || self.repair_awaits_snapshot())
     }
 
     /// Picks a random threshold for the next snapshot, so that the servers of an ensemble take their snapshots at
@@ -311,5 +321,6 @@ pub(super) fn inventory_entry(w: &SnapWriter, compression: Compression) -> SnapF
         bounded: true,
         body_end: w.body_end(),
         exact_digest: w.digest,
+        keeping: Keeping::Unnecessary,
     }
 }

@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 use crate::cache::Cache;
 use crate::disk::files::{LogFile, log_name};
 use crate::disk::io::{Io, Job, LogJob};
+use crate::error::DiskError;
 use crate::event::{Dir, DiskOp, FileName, Lane};
 use crate::ids::{Millis, Zxid};
 use crate::wire::txnlog::{self, FRAME_LEN, HEADER_LEN};
@@ -38,8 +39,12 @@ struct ActiveFile {
 }
 
 /// A group of records that is being written and synced.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 struct Group {
+    first: Zxid,
+    records: Bytes,
+    /// The first error of the group's operations.
+    error: Option<DiskError>,
     last: Zxid,
     end: u64,
     sum: u32,
@@ -173,9 +178,10 @@ impl Log {
             active.allocated = end.max(active.allocated + prealloc);
             io.op(Lane::Log, DiskOp::Extend(active.name.clone(), active.allocated), Job::Log(LogJob::Extend));
         }
-        let write = DiskOp::WriteAt(active.name.clone(), active.end, records);
+        let write = DiskOp::WriteAt(active.name.clone(), active.end, records.clone());
         active.end = end;
-        self.group = Some(Group { last: self.last, end, sum: self.buffered_sum, since: now });
+        self.group =
+            Some(Group { first, records, error: None, last: self.last, end, sum: self.buffered_sum, since: now });
         if !self.force_sync {
             io.op(Lane::Log, write, Job::Log(LogJob::Group));
             return;
@@ -221,6 +227,44 @@ impl Log {
             io.op(Lane::Log, DiskOp::Truncate(active.name.clone(), file.end), Job::Unawaited);
             io.op(Lane::Log, DiskOp::Fsync(active.name.clone()), Job::Unawaited);
         }
+    }
+
+    /// Records that an operation of the group in flight has failed.
+    pub(super) fn fail_group(&mut self, error: DiskError) {
+        if let Some(group) = &mut self.group {
+            group.error.get_or_insert(error);
+        }
+    }
+
+    /// If the group that has just ended has failed, buffers its records again for a new file, and returns the error.
+    pub(super) fn take_back_failed_group(&mut self, files: &mut Vec<LogFile>) -> Option<DiskError> {
+        let group = self.group.take_if(|group| group.error.is_some())?;
+        if self.buffered_first.replace(group.first).is_none() {
+            self.buffered_sum = group.sum;
+        }
+        self.buffer.splice(..0, group.records);
+        self.active = None;
+        files.retain(|file| file.first < group.first);
+        group.error
+    }
+
+    /// Stops appending to the open file if it begins at or before `zxid`, because it is being removed.
+    pub(super) fn forget_file_up_to(&mut self, zxid: Zxid) {
+        self.active.take_if(|active| active.first <= zxid);
+    }
+
+    pub(super) fn is_open(&self, file: &FileName) -> bool {
+        self.padding_start(file).is_some()
+    }
+
+    /// Returns the offset up to which this file has been passed to the disk, if it is the open one.
+    pub(super) fn padding_start(&self, file: &FileName) -> Option<u64> {
+        self.active.as_ref().filter(|active| active.name == *file).map(|active| active.end)
+    }
+
+    /// Returns the zxid of the last record that has been passed to the disk.
+    pub(super) fn written(&self) -> Zxid {
+        self.group.as_ref().map_or(self.durable, |group| group.last)
     }
 
     /// Returns when the group in flight was issued, in monotonic ms.

@@ -51,7 +51,7 @@ impl UnloggedMembers {
         })
     }
 
-    fn decode(bytes: &[u8]) -> Option<Self> {
+    pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
         let mut r = unframe_versioned(MAGIC, VERSION, bytes)?;
         let mut text = || r.buffer().ok().map(|text| text.map(Bytes::copy_from_slice));
         let (active, proposed) = (text()?, text()?);
@@ -73,6 +73,12 @@ pub fn with_forced_members(file: &[u8], members: &Ensemble) -> Vec<u8> {
     UnloggedMembers { active: Some(members.text().into()), proposed: None, identity }.encode()
 }
 
+/// Returns the two steps that atomically replace the file.
+pub(super) fn write(members: &UnloggedMembers) -> [Vec<DiskOp>; 2] {
+    let (tmp, file) = (side(name::MEMBERS_TMP), side(name::MEMBERS));
+    [write_small(&tmp, members.encode()), vec![DiskOp::Rename(tmp, file), DiskOp::FsyncDir(Dir::Side)]]
+}
+
 impl Disk {
     pub(crate) fn unlogged_members(&self) -> UnloggedMembers {
         self.members.clone().unwrap_or_default()
@@ -84,12 +90,10 @@ impl Disk {
         if self.dead || members == self.members {
             return;
         }
-        let (tmp, file, task) = (side(name::MEMBERS_TMP), side(name::MEMBERS), Task::new(TaskOutcome::Health));
+        let task = Task::new(TaskOutcome::Health);
         let task = match &members {
-            Some(members) => task
-                .step(write_small(&tmp, members.encode()))
-                .step(vec![DiskOp::Rename(tmp, file), DiskOp::FsyncDir(Dir::Side)]),
-            None => task.step(vec![DiskOp::Unlink(file), DiskOp::FsyncDir(Dir::Side)]),
+            Some(members) => write(members).into_iter().fold(task, Task::step),
+            None => task.step(vec![DiskOp::Unlink(side(name::MEMBERS)), DiskOp::FsyncDir(Dir::Side)]),
         };
         self.members = members;
         self.tasks.push(task, &mut Io { out, jobs: &mut self.jobs });

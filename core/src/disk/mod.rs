@@ -15,6 +15,7 @@ mod io;
 mod lineage;
 mod local_snapshot;
 mod log;
+mod log_end;
 pub(crate) mod members;
 mod misnamed;
 pub(crate) mod offline;
@@ -24,8 +25,10 @@ mod purge;
 mod readers;
 mod reconcile;
 mod recover;
+mod repair;
 mod resolution;
 mod scan;
+pub(crate) mod scrub;
 mod snapwriter;
 mod state;
 mod stream;
@@ -206,6 +209,8 @@ pub enum DiskEvent {
     Warning(String),
     /// This server must stop.
     Fatal(Halt),
+    /// An error that requires action from the operator.
+    Error(String),
 }
 
 /// The largest record payload, in bytes, that recovery searches for after a corrupt record, unless the request size
@@ -253,6 +258,10 @@ pub struct Disk {
     cut: Option<truncate::Truncation>,
     readers: readers::Readers,
     purge: purge::Purge,
+    scrub: scrub::Scrub,
+    repair: Option<repair::Repair>,
+    /// The last zxid that the log had, if it is damaged and that is known.
+    log_end: Option<Zxid>,
     /// The snapshots that `quorate/lineage` describes, in ascending order.
     described: Vec<lineage::SnapshotId>,
     provenance: provenance::ProvenanceFile,
@@ -276,9 +285,15 @@ fn into_bytes(result: Result<DiskReply, DiskError>) -> Result<Bytes, DiskError> 
 }
 
 impl Disk {
-    pub(crate) const fn with_options(mut self, options: &PeerOptions) -> Self {
-        self.knobs = options.knobs;
-        self
+    pub(crate) fn with_options(self, options: &PeerOptions) -> Self {
+        Self { knobs: options.knobs, scrub: scrub::Scrub::new(options), ..self }
+    }
+
+    /// Calls `act` with a handle for issuing operations.
+    fn with_io(&mut self, out: &mut Outbox, act: impl FnOnce(&mut Self, &mut Io<'_>)) {
+        let mut jobs = core::mem::take(&mut self.jobs);
+        act(self, &mut Io { out, jobs: &mut jobs });
+        self.jobs = jobs;
     }
 
     /// Creates the storage layer. It does nothing until [`Disk::start`] is called.
@@ -308,6 +323,9 @@ impl Disk {
             cut: None,
             readers: readers::Readers::default(),
             purge: purge::Purge::new(&cfg.storage),
+            scrub: scrub::Scrub::default(),
+            repair: None,
+            log_end: None,
             described: Vec::new(),
             provenance: provenance::ProvenanceFile::default(),
             preserve: None,
@@ -326,9 +344,7 @@ impl Disk {
 
     /// Starts recovery, which ends with [`DiskEvent::Recovered`] or [`DiskEvent::Fatal`].
     pub fn start(&mut self, out: &mut Outbox) {
-        let mut jobs = core::mem::take(&mut self.jobs);
-        self.begin_recovery(&mut Io { out, jobs: &mut jobs });
-        self.jobs = jobs;
+        self.with_io(out, Self::begin_recovery);
     }
 
     /// Measures the operation that has just completed, if it is an fsync of the watermark. A slow disk then gets fewer.
@@ -397,13 +413,13 @@ impl Disk {
             Job::Task { absent_ok } => {
                 plant!(self.cfg.mutants, FailedCutCountsAsDone =>
                     let result = if self.cut.is_some() { Ok(DiskReply::Done) } else { result });
-                let fail =
-                    |e| Halt::Disk(format!("cannot durably update the epoch, state, log or snapshot files: {e}"));
-                if let Some(done) = self.tasks.on_op_done(result.map(|_| ()), absent_ok, &mut ctx.io).map_err(fail)? {
-                    self.on_task_done(done, ctx);
-                }
+                self.on_task_op_done(result.err().filter(|e| !(absent_ok && *e == DiskError::NotFound)), ctx)?;
             }
             Job::Watermark(job) => {
+                if result == Err(DiskError::NotFound) && self.scrub.is_on() {
+                    self.mark.is_lost = true;
+                    self.scrub.check_at(self.now);
+                }
                 if self.mark.on_op_done(job, result.is_ok()) {
                     let text = "cannot write quorate/watermark: after a crash, recovery may be unable to tell a torn \
                                 log tail from corruption";
@@ -421,7 +437,34 @@ impl Disk {
                     self.purge.removing.remove(&ticket);
                 }
             }
+            Job::Scrub => self.on_scrub_read(ticket, result, &mut ctx.io),
+            Job::Keep(zxid) => self.on_snapshot_kept(zxid, result.err()),
             Job::Unawaited => {}
+        }
+        Ok(())
+    }
+
+    fn on_task_op_done(&mut self, error: Option<DiskError>, ctx: &mut Ctx<'_>) -> Result<(), Halt> {
+        let running = self.tasks.running();
+        let is_fatal = |disk: &Self, error: &DiskError| match running {
+            Some(TaskOutcome::Rewritten(_)) => false,
+            task => !(task.is_some_and(TaskOutcome::is_repeatable) && disk.survives(error)),
+        };
+        let ended = match error {
+            Some(error) if is_fatal(self, &error) => Err(error),
+            error => self.tasks.on_op_done(error, &mut ctx.io),
+        };
+        match (ended, running) {
+            (Ok(None), _) => {}
+            (Ok(Some(done)), _) => self.on_task_done(done, ctx),
+            (Err(e), Some(TaskOutcome::Rewritten(number))) => {
+                self.tasks.skip(&mut ctx.io);
+                self.on_repair_task_failed(number, &e);
+            }
+            (Err(e), _) if is_fatal(self, &e) => {
+                return Err(Halt::Disk(format!("cannot durably update the epoch, state, log or snapshot files: {e}")));
+            }
+            (Err(e), _) => self.on_write_failed(repair::Damage::Unwritable, "a file that was being written", &e),
         }
         Ok(())
     }
@@ -461,20 +504,32 @@ impl Disk {
             return Ok(());
         });
         plant!(self.cfg.mutants, FailedLogWriteKeepsRole => if result.is_err() { return Ok(()) });
-        match (job, result) {
-            (LogJob::Extend, _) | (LogJob::Step, Ok(())) => Ok(()),
-            (_, Err(e)) => {
-                self.log.discard_failed_group(&self.files.logs, &mut ctx.io);
-                Err(Halt::Disk(format!("cannot write the transaction log: {e}")))
+        let error = result.err().filter(|_| job != LogJob::Extend);
+        let is_fatal = |disk: &Self, error: &DiskError| !disk.survives(error);
+        let error = match error {
+            Some(error) if is_fatal(self, &error) => Some(error),
+            error => {
+                error.into_iter().for_each(|error| self.log.fail_group(error));
+                if job != LogJob::Group {
+                    return Ok(());
+                }
+                self.log.take_back_failed_group(&mut self.files.logs)
             }
-            (LogJob::Group, Ok(())) => {
+        };
+        match error {
+            Some(e) if is_fatal(self, &e) => {
+                self.log.discard_failed_group(&self.files.logs, &mut ctx.io);
+                return Err(Halt::Disk(format!("cannot write the transaction log: {e}")));
+            }
+            Some(e) => self.on_write_failed(repair::Damage::Log { is_missing: true }, "the open log", &e),
+            None => {
                 let c = self.log.complete_group(&mut self.files.logs);
                 self.mark.advance(c.file, c.last, c.end, c.sum);
                 ctx.events.push(DiskEvent::FsyncTook(self.now - c.since));
                 ctx.events.push(DiskEvent::Durable(c.last));
-                Ok(())
             }
         }
+        Ok(())
     }
 
     fn on_task_done(&mut self, done: TaskOutcome, ctx: &mut Ctx<'_>) {
@@ -499,14 +554,20 @@ impl Disk {
             TaskOutcome::Recovered | TaskOutcome::Resumed => self.on_recovery_written(done, ctx),
             TaskOutcome::Truncated { last, ok } => self.on_truncated(last, ok, ctx.events),
             TaskOutcome::Installed(zxid) => self.on_installed(zxid, ctx.events),
+            TaskOutcome::Rewritten(n) | TaskOutcome::Replaced(n) => self.on_repair_task_done(n, &mut ctx.io),
         }
+    }
+
+    /// Returns whether the watermark is written as the log advances.
+    fn updates_watermark(&self) -> bool {
+        matches!(self.phase, Phase::Ready) && !self.repair.as_ref().is_some_and(repair::Repair::writes_watermark)
     }
 
     /// Starts any work that was waiting for another operation to finish.
     fn resume_pending_work(&mut self, out: &mut Outbox) {
         let mut jobs = core::mem::take(&mut self.jobs);
         let mut io = Io { out, jobs: &mut jobs };
-        if matches!(self.phase, Phase::Ready) {
+        if self.updates_watermark() {
             self.mark.pump(self.now, &mut io);
         }
         self.rename_local_snapshot(&mut io);
@@ -525,15 +586,23 @@ impl Disk {
         if self.dead || !matches!(self.phase, Phase::Ready) {
             return None;
         }
-        earlier(self.mark.next_deadline(), self.own.retry_at)
+        let mark = self.mark.next_deadline().filter(|_| self.updates_watermark());
+        let repair = self.repair.as_ref().and_then(|repair| repair.next_deadline(self.log.durable));
+        earlier(earlier(mark, self.own.retry_at), earlier(self.scrub.next_deadline(), repair))
     }
 
-    /// Runs the timers that are due: watermark writes and the end of the snapshot retry delay.
+    /// Runs the timers that are due: watermark writes, checks of the files, and the delays after failures.
     pub fn tick(&mut self, now: Now, out: &mut Outbox) {
         self.now = self.now.max(now.mono_ms);
         self.own.retry_at.take_if(|at| *at <= now.mono_ms);
         if !self.dead && matches!(self.phase, Phase::Ready) {
-            self.mark.pump(self.now, &mut Io { out, jobs: &mut self.jobs });
+            self.with_io(out, |disk, io| {
+                if disk.updates_watermark() {
+                    disk.mark.pump(disk.now, io);
+                }
+                disk.run_scrub(io);
+                disk.continue_repair(io);
+            });
         }
     }
 
@@ -558,6 +627,10 @@ impl Disk {
         if self.dead || !ready {
             return;
         }
+        if self.stale.is_some() && self.log.has_buffered() {
+            self.with_io(out, Self::forget_log_end);
+        }
+        let awaits_repair = self.repair_holds_log();
         let mut io = Io { out, jobs: &mut self.jobs };
         if core::mem::take(&mut self.trust_dirty) {
             let [write, rename] = epochs::write_state(&self.state);
@@ -579,7 +652,7 @@ impl Disk {
         // directory that a member takes for damaged.
         let awaits_epoch = self.cfg.ensemble.is_none() && self.epochs.current < self.state.current;
         let held = self.cleaning || installing || awaits_epoch || self.cut.as_ref().is_some_and(|c| !c.is_waiting());
-        if !held {
+        if !held && !awaits_repair {
             plant!(self.cfg.mutants, GatheredAppendsWaitForTheNext =>
                 if !core::mem::take(&mut self.log.planted.has_appended) { return });
             self.log.flush(self.now, &mut self.files.logs, &mut io);
@@ -614,16 +687,20 @@ impl Disk {
     #[must_use]
     pub fn writing_ms(&self, now: Millis) -> Millis {
         plant!(self.cfg.mutants, HangingDiskKeepsRole => return 0);
-        self.log.writing_since().map_or(0, |since| now - since)
+        self.log_busy_since().map_or(0, |since| now - since)
+    }
+    /// Returns since when records wait for the disk. To the rest of the server, a repair is like a slow write.
+    fn log_busy_since(&self) -> Option<Millis> {
+        self.log.writing_since().or_else(|| self.repair_holds_log_since().filter(|_| self.log.has_buffered()))
     }
     /// Returns whether records wait for the log write in flight.
     pub(crate) fn has_log_backlog(&self) -> bool {
-        self.log.writing_since().is_some() && self.log.has_buffered()
+        self.log_busy_since().is_some() && self.log.has_buffered()
     }
     /// Returns whether any pending operation could change what a restart would recover.
     #[must_use]
     pub fn is_busy(&self) -> bool {
-        let moving = self.cut.is_some() || self.incoming.is_some() || self.trust_dirty;
+        let moving = self.cut.is_some() || self.incoming.is_some() || self.trust_dirty || self.repair_holds_log();
         !matches!(self.phase, Phase::Ready) || moving || !self.log.is_idle() || !self.tasks.is_idle()
     }
     /// Returns whether the data directory was empty at startup and still has no snapshot.
@@ -652,6 +729,7 @@ impl Disk {
     pub fn synchronised(&mut self) {
         if self.health != Health::Intact || matches!(self.state.trust, state::Trust::Damaged | state::Trust::Doubtful) {
             self.health = Health::Intact;
+            self.log_end = None;
             self.state.trust = state::Trust::Trusted;
             self.trust_dirty = true;
         }

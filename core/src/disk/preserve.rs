@@ -7,9 +7,11 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use crate::disk::Disk;
-use crate::disk::files::{LogPosition, data, name};
-use crate::event::{DiskOp, FileName};
+use crate::disk::files::{Keeping, LogPosition, SnapFile, data, name};
+use crate::disk::io::{Io, Job};
+use crate::disk::{Disk, DiskEvent};
+use crate::error::DiskError;
+use crate::event::{DiskOp, FileName, Lane};
 use crate::ids::{Millis, Zxid};
 
 /// The directory next to each `version-2` that holds the sets of kept files.
@@ -22,6 +24,14 @@ const UNREADABLE: &str = "unreadable";
 /// Returns the operation that keeps a file which cannot be read, because it may be removed or replaced later.
 pub(super) fn keep_unreadable(file: &FileName) -> DiskOp {
     DiskOp::Preserve { file: file.clone(), set: UNREADABLE.into(), copy: false }
+}
+
+impl SnapFile {
+    /// Keeps this snapshot, which cannot be read. No purge removes it until that has succeeded.
+    pub(super) fn keep(&mut self, io: &mut Io<'_>) {
+        self.keeping = self.keeping.max(Keeping::Pending);
+        io.op(Lane::Bulk, keep_unreadable(&self.name), Job::Keep(self.zxid));
+    }
 }
 
 /// The reason why a set of files is kept. It forms the last part of the set's name.
@@ -37,6 +47,8 @@ pub(crate) enum KeptBecause {
     Resolved,
     /// Recovery truncated an unreadable end of the log that may be more than an interrupted write.
     Torn,
+    /// The files were corrupt or incomplete, and a repair has replaced them.
+    Repaired,
 }
 
 impl KeptBecause {
@@ -47,6 +59,7 @@ impl KeptBecause {
             Self::Forced => "forced",
             Self::Resolved => "resolved",
             Self::Torn => "torn",
+            Self::Repaired => "repaired",
         }
     }
 
@@ -65,6 +78,23 @@ pub fn purgeable_since(set: &str) -> Option<Millis> {
 }
 
 impl Disk {
+    /// Handles the result of [`SnapFile::keep`]. Only the first failure is reported.
+    pub(super) fn on_snapshot_kept(&mut self, zxid: Zxid, error: Option<DiskError>) {
+        let error = error.filter(|error| *error != DiskError::NotFound);
+        for snap in self.files.snaps.iter_mut().filter(|s| s.zxid == zxid && s.keeping != Keeping::Unnecessary) {
+            if let Some(error) = error.as_ref().filter(|_| snap.keeping == Keeping::Pending) {
+                let name = &snap.name.name;
+                let text = format!("cannot preserve the corrupt {name} in {KEPT_DIR}, and will try again: {error}");
+                self.late.push(DiskEvent::Warning(text));
+            }
+            snap.keeping = if error.is_some() { Keeping::Failed } else { Keeping::Unnecessary };
+        }
+    }
+
+    pub(super) fn retry_keeping(&mut self, io: &mut Io<'_>) {
+        self.files.snaps.iter_mut().filter(|snap| snap.keeping == Keeping::Failed).for_each(|snap| snap.keep(io));
+    }
+
     /// Makes the next installation or truncation preserve all files in `set` first. With `None`, the files are simply
     /// deleted.
     pub(crate) fn preserve_in(&mut self, set: Option<Arc<str>>) {

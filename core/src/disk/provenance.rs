@@ -122,6 +122,11 @@ impl Disk {
         }
     }
 
+    /// Writes the file again, because it may have been lost with others.
+    pub(super) fn rewrite_provenance(&self, io: &mut Io<'_>) {
+        self.provenance.stored.iter().for_each(|stored| stored.write(io));
+    }
+
     /// Returns the provenance of the history that recovery has read. `of_tree` is the identity that the tree would
     /// give, and `checksum_at` looks up a transaction in memory.
     pub(crate) fn recovered_provenance(

@@ -10,8 +10,8 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use crate::config::Storage;
+use crate::disk::files::Keeping;
 use crate::disk::io::{Ctx, Io, Job};
-use crate::disk::preserve::keep_unreadable;
 use crate::disk::state::Trust;
 use crate::disk::stream::{Stream, StreamEvent};
 use crate::disk::{Disk, DiskEvent, Phase};
@@ -56,15 +56,14 @@ impl Disk {
     /// while a truncation or an installation is running, and while the disk is damaged.
     pub fn purge(&mut self, out: &mut Outbox) {
         self.purge.due = true;
-        let mut jobs = core::mem::take(&mut self.jobs);
-        self.begin_purge(&mut Io { out, jobs: &mut jobs });
-        self.jobs = jobs;
+        self.with_io(out, Self::begin_purge);
     }
 
     /// Starts a purge if one is due and nothing blocks it.
     pub(super) fn begin_purge(&mut self, io: &mut Io<'_>) {
         let is_idle = matches!(self.phase, Phase::Ready) && self.cut.is_none() && self.incoming.is_none();
         let may_start = !self.dead && is_idle && self.purge.run.is_none() && self.health != Health::Damaged;
+        let may_start = may_start && !self.needs_repair();
         if self.purge.due && may_start {
             self.purge.due = false;
             self.purge.run = Some(PurgeRun { good: 0, done_from: Zxid(i64::MAX), verifying: None });
@@ -117,8 +116,8 @@ impl Disk {
             logs = logs.min(self.files.logs.partition_point(|f| f.first < pinned));
         }
         let old_logs: Vec<FileName> = self.files.logs.drain(..logs).map(|f| f.name).collect();
-        let old: Vec<FileName> = self.files.snaps.iter().filter(|s| s.zxid < zxid).map(|s| s.name.clone()).collect();
-        let old: Vec<FileName> = old.into_iter().filter(|name| !self.readers.reads(name)).collect();
+        let old = self.files.snaps.iter().filter(|s| s.zxid < zxid && s.keeping == Keeping::Unnecessary);
+        let old: Vec<FileName> = old.map(|s| s.name.clone()).filter(|name| !self.readers.reads(name)).collect();
         self.files.snaps.retain(|s| !old.contains(&s.name));
         // Repeating the removals in flight would keep a disk busy forever once they take longer than the purge
         // interval.
@@ -155,6 +154,7 @@ impl Disk {
             return;
         }
         let mut event = stream.on_reply(ticket, super::into_bytes(result), &mut ctx.io);
+        let is_missing = matches!(event, StreamEvent::Failed(DiskError::NotFound));
         let verdict = loop {
             match event {
                 StreamEvent::Wait => return,
@@ -167,7 +167,10 @@ impl Disk {
             }
         };
         let name = name.clone();
-        if let Some(snap) = self.files.snaps.iter_mut().find(|s| s.name == name) {
+        if is_missing && self.files.newest_trusted().is_some_and(|newest| newest.name != name) {
+            // Another program has purged it, such as Apache's tool.
+            self.files.snaps.retain(|s| s.name != name);
+        } else if let Some(snap) = self.files.snaps.iter_mut().find(|s| s.name == name) {
             if let Some(trailer) = verdict {
                 snap.trusted = true;
                 snap.read = true;
@@ -176,7 +179,7 @@ impl Disk {
                 let text =
                     alloc::format!("{} is corrupt and does not count towards the snapshots to retain", name.name);
                 ctx.events.push(DiskEvent::Warning(text));
-                ctx.io.op(Lane::Bulk, keep_unreadable(&name), Job::Unawaited);
+                snap.keep(&mut ctx.io);
                 // A corrupt snapshot must not be sent to learners either.
                 snap.trusted = false;
                 let zxid = snap.zxid;

@@ -183,6 +183,18 @@ impl Readers {
         self.open.clear();
     }
 
+    /// Makes the readers of the logs that begin at or before `zxid` report a gap. Those files are being replaced, and a
+    /// new one may get the name of an old one.
+    pub(super) fn end_logs_up_to(&mut self, zxid: Zxid) {
+        for reader in self.open.values_mut() {
+            if let Kind::Log(log) = &mut reader.kind
+                && log.file <= zxid
+            {
+                (log.file, log.found) = (Zxid::NONE, false);
+            }
+        }
+    }
+
     /// Issues the next read for reader `id`, unless one is already in flight.
     fn advance(&mut self, id: ReaderId, files: &Files, chunk: u64, io: &mut Io<'_>) {
         let Some(reader) = self.open.get_mut(&id).filter(|r| !r.busy && !r.over) else { return };

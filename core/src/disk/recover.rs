@@ -15,7 +15,7 @@ use crate::disk::files::{
     RENAMED, data, name, parse_incoming_log_name, renamed_log, renamed_snapshot, side, snapshot_name,
 };
 use crate::disk::io::{Ctx, Io, Job, LogJob, Task, TaskOutcome};
-use crate::disk::preserve::keep_unreadable;
+use crate::disk::log_end::EndSearch;
 use crate::disk::scan::{LogScan, ScanParams};
 use crate::disk::state::StateRecord;
 use crate::disk::stream::{Stream, StreamEvent};
@@ -93,8 +93,20 @@ enum Step {
     Resuming,
     Snapshot(usize, Stream, Box<FileDecoder>),
     Log(usize, Stream),
+    /// The log is damaged, and is being read from the watermark on.
+    LogEnd(Box<EndSearch>),
     /// The results of recovery are being written to disk.
     Writing,
+}
+
+impl Step {
+    fn stream(&mut self) -> Option<&mut Stream> {
+        match self {
+            Self::Snapshot(_, stream, _) | Self::Log(_, stream) => Some(stream),
+            Self::LogEnd(search) => Some(&mut search.stream),
+            Self::Names | Self::Resuming | Self::Writing => None,
+        }
+    }
 }
 
 /// The state of a recovery in progress.
@@ -128,6 +140,9 @@ pub(super) struct Recovery {
     pub(super) reported: bool,
     pub(super) scan: Option<LogScan>,
     pub(super) loaded: u64,
+    /// Whether the end of a damaged log has been looked for, and its zxid if it was found.
+    pub(super) has_searched: bool,
+    pub(super) log_end: Option<Zxid>,
     /// The result to report in [`DiskEvent::Recovered`].
     pub(super) outcome: Option<super::Recovered>,
     pub(super) fatal: Option<String>,
@@ -153,6 +168,8 @@ impl Recovery {
             reported: false,
             scan: None,
             loaded: 0,
+            has_searched: false,
+            log_end: None,
             outcome: None,
             fatal: None,
         }
@@ -174,6 +191,14 @@ impl Recovery {
     /// Returns the first zxid of each log that an interrupted installation has left.
     pub(super) fn incoming_logs(&self) -> impl Iterator<Item = Zxid> {
         self.lists[1].iter().filter_map(|(name, _)| parse_incoming_log_name(name))
+    }
+
+    pub(super) fn search(&mut self, search: Box<EndSearch>) {
+        self.step = Step::LogEnd(search);
+    }
+
+    pub(super) fn end_search(&mut self) -> Option<&mut EndSearch> {
+        if let Step::LogEnd(search) = &mut self.step { Some(search) } else { None }
     }
 
     pub(super) fn has(&self, dir: usize, name: &str) -> bool {
@@ -358,25 +383,19 @@ impl Disk {
         result: Result<DiskReply, DiskError>,
         ctx: &mut Ctx<'_>,
     ) {
-        let (Step::Snapshot(_, stream, _) | Step::Log(_, stream)) = &mut r.step else { return };
-        if !stream.owns(id) {
-            return;
-        }
+        let Some(stream) = r.step.stream().filter(|stream| stream.owns(id)) else { return };
         let mut event = stream.on_reply(ticket, super::into_bytes(result), &mut ctx.io);
         loop {
             match (&r.step, event) {
                 (_, StreamEvent::Wait) => return,
                 (Step::Snapshot(..), event) => self.on_snapshot_chunk(r, event, ctx),
                 (Step::Log(..), event) => self.on_log_chunk(r, event, ctx),
+                (Step::LogEnd(_), event) => self.on_log_end_chunk(r, event, &mut ctx.io),
                 _ => return,
             }
             // Stop if the next file's stream has started, because its own completions drive it.
-            match &mut r.step {
-                Step::Snapshot(_, stream, _) | Step::Log(_, stream) if stream.owns(id) => {
-                    event = stream.poll(&mut ctx.io)
-                }
-                _ => return,
-            }
+            let Some(stream) = r.step.stream().filter(|stream| stream.owns(id)) else { return };
+            event = stream.poll(&mut ctx.io);
         }
     }
 
@@ -408,10 +427,10 @@ impl Disk {
             StreamEvent::Wait => return,
         };
         if let Some(problem) = problem {
-            let snap = &self.files.snaps[i];
+            let snap = &mut self.files.snaps[i];
             self.late.push(DiskEvent::Warning(format!("{} is not used: {problem}", snap.name.name)));
             r.unread.push(snap.zxid);
-            ctx.io.op(Lane::Bulk, keep_unreadable(&snap.name), Job::Unawaited);
+            snap.keep(&mut ctx.io);
             self.load_snapshot(r, i.checked_sub(1), ctx);
         }
     }
@@ -543,7 +562,7 @@ impl Disk {
                 let log = &self.files.logs[*i];
                 Some((&log.name.name, stream.requested_offset().min(log.end), Some(log.end)))
             }
-            Step::Names | Step::Resuming | Step::Writing => None,
+            Step::Names | Step::Resuming | Step::LogEnd(_) | Step::Writing => None,
         }
     }
 
@@ -570,6 +589,7 @@ impl Disk {
             return;
         }
         self.epochs = Epochs { accepted: self.state.accepted, current: self.state.current };
+        self.scrub.start(self.now, self.wall, self.health);
         if r.has(BASE, name::INITIALIZE) {
             // The `initialize` file is valid for one start only (docs/protocol/storage.md 8, step 2). The state record
             // remembers its effect.
@@ -592,7 +612,8 @@ impl Disk {
         if self.dead {
             return;
         }
-        self.fail_local_snapshot(out);
+        self.with_io(out, Self::fail_local_snapshot);
+        self.with_io(out, Self::abandon_repair);
         self.incoming_abort(out);
         self.readers.clear();
         self.interrupt_purge();
@@ -608,9 +629,7 @@ impl Disk {
             && self.cut.is_none()
             && self.incoming.is_none();
         if matches!(self.phase, Phase::Draining) && is_idle {
-            let mut jobs = core::mem::take(&mut self.jobs);
-            self.begin_recovery(&mut Io { out, jobs: &mut jobs });
-            self.jobs = jobs;
+            self.with_io(out, Self::begin_recovery);
         }
     }
 }

@@ -52,7 +52,7 @@ fn encode(stored: Stored) -> Vec<u8> {
     })
 }
 
-fn decode(bytes: &[u8]) -> Option<Stored> {
+pub(super) fn decode(bytes: &[u8]) -> Option<Stored> {
     let mut r = unframe_versioned(MAGIC, VERSION, bytes)?;
     match (r.i32().ok()?, Sid(r.i64().ok()?), read_position(&mut r)?) {
         (1, ..) => Some(Stored::Pending(Resolution::Keep)),
@@ -69,7 +69,7 @@ pub fn resolution_file(resolution: Resolution) -> (&'static str, Vec<u8>) {
     (name::RESOLUTION, encode(Stored::Pending(resolution)))
 }
 
-fn write(stored: Stored) -> [Vec<DiskOp>; 2] {
+pub(super) fn write(stored: Stored) -> [Vec<DiskOp>; 2] {
     let (tmp, file) = (side(name::RESOLUTION_TMP), side(name::RESOLUTION));
     [write_small(&tmp, encode(stored)), vec![DiskOp::Rename(tmp, file), DiskOp::FsyncDir(Dir::Side)]]
 }
@@ -179,7 +179,7 @@ impl Disk {
         self.preserve_ops(&set, truncate_at)
     }
 
-    fn write_epochs(&self) -> impl Iterator<Item = Vec<DiskOp>> + use<> {
+    pub(super) fn write_epochs(&self) -> impl Iterator<Item = Vec<DiskOp>> + use<> {
         let accepted = write_epoch(name::ACCEPTED_TMP, name::ACCEPTED, self.state.accepted);
         let current = write_epoch(name::CURRENT_NEW, name::CURRENT, self.state.current);
         write_state(&self.state).into_iter().chain(current).chain(accepted)

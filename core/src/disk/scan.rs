@@ -14,7 +14,9 @@ use crate::ids::Zxid;
 use crate::mutant::{Mutants, plant};
 use crate::wire::opcode::Opcode;
 use crate::wire::txn::TxnHeader;
-use crate::wire::txnlog::{self, HEADER_LEN, PAYLOAD_MAX, Record, START_LEN, ScanResult, Scanner, TailSearch};
+use crate::wire::txnlog::{
+    self, HEADER_LEN, PAYLOAD_MAX, PayloadSearch, Record, START_LEN, ScanResult, Scanner, TailSearch,
+};
 
 /// An invalid region at which a log file's valid records end.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -41,6 +43,7 @@ struct Broken {
     end: Option<u64>,
     /// Whether no record can begin with these bytes, so that an interrupted write does not explain them.
     is_garbage: bool,
+    payload: PayloadSearch,
 }
 
 /// The result of scanning the log.
@@ -147,6 +150,13 @@ impl LogScan {
         self.mode = Mode::Records(Scanner::new(PAYLOAD_MAX.min(usize::try_from(length).unwrap_or(usize::MAX))));
     }
 
+    /// Continues at this offset of the current file, at which a record is known to end.
+    pub(super) fn skip_to(&mut self, offset: u64) {
+        self.start = txnlog::file_header().into();
+        self.start.resize(START_LEN, 0);
+        self.mode = Mode::Records(Scanner::at(offset, PAYLOAD_MAX));
+    }
+
     /// Returns whether the records read so far reach `zxid`.
     pub(super) fn has_seen(&self, zxid: Zxid) -> bool {
         self.last > self.setup.base || self.previous.as_ref().is_some_and(|record| record.zxid >= zxid)
@@ -165,7 +175,10 @@ impl LogScan {
         match &mut self.mode {
             Mode::Over => return,
             Mode::Records(scanner) => scanner.feed(bytes),
-            Mode::Behind(search, ..) => search.feed(&bytes, eof),
+            Mode::Behind(search, _, broken) => {
+                broken.iter_mut().for_each(|broken| broken.payload.feed(&bytes, self.setup.max));
+                search.feed(&bytes, eof);
+            }
         }
         while let Mode::Records(scanner) = &mut self.mode {
             match scanner.next(eof) {
@@ -237,11 +250,13 @@ impl LogScan {
     fn start_search(&mut self, at: u64, broken: Option<&'static str>, eof: bool) {
         let Mode::Records(scanner) = &mut self.mode else { return };
         let rest = scanner.take_rest();
-        let broken = broken.map(|what| Broken {
+        let mut broken = broken.map(|what| Broken {
             what: what.into(),
             end: txnlog::declared_end(at, &rest),
             is_garbage: at > 0 && !txnlog::may_begin_record(&rest),
+            payload: PayloadSearch::default(),
         });
+        broken.iter_mut().for_each(|broken| broken.payload.feed(&rest, self.setup.max));
         let mut search = TailSearch::new(at, self.setup.max);
         // Search the corrupt record's own bytes too, because a wrong length may span valid records.
         search.feed(&rest, eof);
@@ -254,7 +269,8 @@ impl LogScan {
         self.ends.push(place);
         let within = search.found.is_some();
         let foreign = txnlog::is_foreign(&self.start);
-        let (end, is_garbage) = broken.as_ref().map_or((None, false), |broken| (broken.end, broken.is_garbage));
+        let end = broken.as_ref().and_then(|broken| broken.end);
+        let is_garbage = broken.as_ref().is_some_and(|broken| broken.is_garbage || broken.payload.is_whole);
         // Data beyond this record follows a hole, which may have held acknowledged records.
         let continues = search.has_data_from(end.unwrap_or(at + START_LEN as u64));
         let interrupted = search.breaks_off(end) && !continues && !is_garbage && !foreign;

@@ -13,7 +13,7 @@ use crate::ids::DiskOpId;
 /// The maximum number of reads in flight per stream.
 const MAX_READS_IN_FLIGHT: usize = 4;
 /// The number of attempts to read a range before it counts as unreadable.
-const MAX_READ_ATTEMPTS: u32 = 3;
+pub(super) const MAX_READ_ATTEMPTS: u32 = 3;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Chunk {

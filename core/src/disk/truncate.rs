@@ -67,14 +67,14 @@ impl Disk {
         }
         assert!(self.cut.is_none(), "only one truncation may run at a time");
         if self.own.is_above(to) {
-            self.fail_local_snapshot(out);
+            self.with_io(out, Self::fail_local_snapshot);
         }
+        self.with_io(out, Self::abandon_repair);
+        self.with_io(out, Self::forget_log_end);
         // A purge would invalidate the file indices that the truncation holds.
         self.interrupt_purge();
         self.cut = Some(Truncation { to, step: Step::Waiting, base: Zxid::ZERO, last: Zxid::ZERO, end: None, sum: 0 });
-        let mut jobs = core::mem::take(&mut self.jobs);
-        self.continue_truncation(&mut Io { out, jobs: &mut jobs });
-        self.jobs = jobs;
+        self.with_io(out, Self::continue_truncation);
     }
 
     /// Starts a waiting truncation once the log is idle.

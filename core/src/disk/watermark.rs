@@ -104,6 +104,8 @@ pub(super) struct Watermark {
     sync_duration_ms: Millis,
     /// Whether a write has failed. The file is then no longer updated, so its contents stay correct but become stale.
     broken: bool,
+    /// Whether the file is missing or corrupt, so that it must be created again before it is written.
+    pub(super) is_lost: bool,
 }
 
 impl Watermark {
@@ -130,7 +132,7 @@ impl Watermark {
     }
 
     pub(super) fn next_deadline(&self) -> Option<Millis> {
-        if self.broken || self.in_flight > 0 {
+        if self.broken || self.is_lost || self.in_flight > 0 {
             return None;
         }
         let write = self.dirty.then(|| self.last_write.map_or(0, |at| at + WRITE_INTERVAL_MS));
@@ -148,7 +150,7 @@ impl Watermark {
     }
 
     fn create(&mut self, ops: &mut Vec<DiskOp>) {
-        if !self.exists {
+        if core::mem::take(&mut self.is_lost) || !self.exists {
             self.exists = true;
             ops.push(DiskOp::Create(side(name::WATERMARK)));
             ops.push(DiskOp::FsyncDir(Dir::Side));
@@ -196,9 +198,20 @@ impl Watermark {
         if let (MarkJob::Sync(slot), true) = (job, ok) {
             self.stable = slot;
         }
-        let breaks = !ok && !self.broken;
-        self.broken |= !ok;
+        let breaks = !ok && !self.broken && !self.is_lost;
+        self.broken |= breaks;
         breaks
+    }
+
+    /// Returns whether the file must have a valid slot.
+    pub(super) const fn is_stored(&self) -> bool {
+        self.exists && !self.broken && !self.is_lost && self.in_flight == 0
+    }
+
+    /// Returns the operations that durably set both slots to the present value.
+    pub(super) fn rewrite(&mut self) -> Vec<DiskOp> {
+        self.broken = false;
+        self.lower(self.value)
     }
 
     /// Returns the operations that durably set both slots to `mark`. The watermark must be lowered this way before the

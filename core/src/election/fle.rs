@@ -11,8 +11,8 @@
 //!   LEADING. After a wait, fewer reports are enough, because the other followers may be unreachable.
 //!
 //! Unlike in ZooKeeper, a server that may have lost acknowledged data abstains, so that it cannot help to elect a
-//! leader that lacks committed transactions. A damaged server never votes, and the `Census` decides whether an empty
-//! one does.
+//! leader that lacks committed transactions. A damaged server votes only for a candidate that has at least as much as
+//! its log had, and the `Census` decides whether an empty one votes.
 
 mod invariants;
 mod joining;
@@ -28,9 +28,9 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use crate::config::Timing;
-use crate::election::OwnHistory;
 use crate::election::by_sid::BySid;
 use crate::election::links::{Announcement, ReceivedNotification};
+use crate::election::{OwnHistory, REPAIR_ADVICE};
 use crate::ids::{Epoch, Millis, Sid, Zxid};
 use crate::knob::Knobs;
 use crate::mutant::{Mutants, plant};
@@ -125,6 +125,8 @@ pub struct FastLeaderElection {
     withdrawal: Withdrawal,
     /// After `quorate members resolve`, this server votes only for the given server or for that server's candidate.
     restricted_to: Option<Sid>,
+    /// The newest epoch and zxid that this server can have acknowledged, if it is damaged and knows them.
+    pub(super) damaged_log_end: Option<(Epoch, Zxid)>,
     pub(super) knobs: Knobs,
     /// Whether `quorate.leaderTimeout` is on, and with it the rules that shorten an election.
     pub(super) is_fast: bool,
@@ -181,6 +183,7 @@ impl FastLeaderElection {
             joined_on_reports_in: None,
             withdrawal: Withdrawal::new(timing),
             restricted_to: None,
+            damaged_log_end: None,
             knobs: Knobs::default(),
             is_fast: true,
             silent_leader: None,
@@ -232,12 +235,22 @@ impl FastLeaderElection {
             && (!self.own.empty || self.census.lets_empty_server_vote())
     }
 
+    /// Returns whether this damaged server votes for a candidate that has all that it can have acknowledged.
+    fn supports_although_damaged(&self) -> bool {
+        self.damaged_log_end.is_some() && self.verifier.is_voter(self.me) && self.vote.leader != self.me
+    }
+
     /// Returns whether every voter, including this one, is LOOKING without a history, as after an interrupted first
     /// start. An epoch without transactions holds nothing that could be lost.
     fn nothing_anywhere(&self) -> bool {
         !self.own.damaged
             && self.own.zxid <= Zxid::ZERO
             && self.without_history.len() + 1 == self.verifier.voters().len()
+    }
+
+    /// Returns whether every other voter is LOOKING without a history, and its notification `fits`.
+    fn nothing_but(&self, fits: impl Fn(&ReceivedNotification) -> bool) -> bool {
+        self.without_history.iter().filter(|(_, n)| fits(n)).count() + 1 == self.verifier.voters().len()
     }
 
     fn all_voters_looking(&self) -> bool {
@@ -358,7 +371,7 @@ impl FastLeaderElection {
 
     fn recount(&mut self, now: Millis) {
         self.agree = Tally::new();
-        if self.can_vote() {
+        if self.can_vote() || self.supports_although_damaged() {
             self.agree.add(&self.verifier, self.me);
         }
         for (sid, seen) in self.seen.iter() {
@@ -496,6 +509,10 @@ impl FastLeaderElection {
         {
             return false;
         }
+        let is_too_old = |end| theirs.leader == self.me || (theirs.epoch, theirs.zxid) < end;
+        if self.verifier.is_voter(self.me) && self.damaged_log_end.is_some_and(is_too_old) {
+            return false;
+        }
         let matches_own_history = (theirs.zxid, theirs.epoch) == (self.own.zxid, self.own.epoch);
         let to = if to.leader == self.me && (self.holds_back() || self.restricted_to.is_some()) {
             Vote { leader: NO_CANDIDATE, ..*to }
@@ -508,10 +525,14 @@ impl FastLeaderElection {
     }
 
     fn on_looking(&mut self, now: Millis, n: &ReceivedNotification, introduced: bool) -> Reaction {
-        let stale = n.round < self.round;
-        if !self.can_vote() && self.verifier.is_voter(self.me) {
-            return Reaction::Nothing;
+        if !self.can_vote() && self.verifier.is_voter(self.me) && !self.supports_although_damaged() {
+            if self.damaged_log_end.is_none() || n.round < 1 || !self.prefers(n, &self.vote, introduced) {
+                return Reaction::Nothing;
+            }
+            // Nobody moves to the round of a server that abstains.
+            self.round = n.round;
         }
+        let stale = n.round < self.round;
         if n.vote.zxid == Zxid::NONE {
             return if stale { Reaction::Answer(n.sid) } else { Reaction::Nothing };
         }
@@ -643,6 +664,11 @@ impl FastLeaderElection {
         let leader_exists = self.seen.iter().any(|(sid, seen)| seen.state != VoterState::Looking && !heard(&sid));
         // Without a majority, there would be no leader in any case.
         let too_few = voters.len() - absent.len() < self.verifier.majority();
+        let is_damaged = |n: &ReceivedNotification| n.vote.zxid == Zxid::NONE && n.vote.epoch > 0;
+        let is_everyone_damaged = self.nothing_but(is_damaged) && self.own.damaged && self.own.epoch > 0;
+        if is_everyone_damaged {
+            return Some(format!("no leader can be elected: no voter trusts its data. {REPAIR_ADVICE}"));
+        }
         if all_empty || leader_exists || too_few || empty.is_empty() || absent.is_empty() {
             return None;
         }

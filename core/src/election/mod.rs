@@ -45,7 +45,7 @@ pub struct OwnHistory {
     pub zxid: Zxid,
     /// The current epoch, as stored on disk.
     pub epoch: Epoch,
-    /// Whether durable data was lost. A damaged server does not vote and can only join an established leader.
+    /// Whether durable data was lost. A damaged server is no candidate, and votes only if it knows how far its log went.
     pub damaged: bool,
     /// Whether the server has no history. An empty server votes only if no other server is known to have data, or every
     /// voter is LOOKING.
@@ -75,6 +75,9 @@ pub struct Election {
 /// The number of ticks, from the start of its first election, for which an empty server waits for a voter that accepts
 /// connections but does not vote.
 const LOADING_TICKS: Millis = 15;
+
+/// What a server says to an operator if too many directories may be damaged.
+pub(crate) const REPAIR_ADVICE: &str = "If every voter's data is damaged, stop them and run `quorate repair`, which assembles one history from all of them";
 
 /// The time in ms after which an election counts as stalled and the reason is logged.
 const STALLED_MS: Millis = 3000;
@@ -304,6 +307,12 @@ impl Election {
     /// restriction.
     pub(crate) const fn restrict_vote(&mut self, server: Option<Sid>) {
         self.fle.restrict_vote(server);
+    }
+
+    /// Sets the newest epoch and zxid that this damaged server can have acknowledged, from the next election on. It
+    /// then votes for a candidate that has at least that much.
+    pub(crate) const fn set_damaged_log_end(&mut self, end: Option<(Epoch, Zxid)>) {
+        self.fle.damaged_log_end = end;
     }
 
     /// Sets what a server with `--join` knows about its ensemble.

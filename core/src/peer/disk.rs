@@ -1,6 +1,6 @@
-//! Passes completed disk operations to [`Disk`](crate::disk::Disk), and the resulting events to the current role.
+//! Passes completed disk operations to [`Disk`], and the resulting events to the current role.
 
-use crate::disk::DiskEvent;
+use crate::disk::{Disk, DiskEvent};
 use crate::error::DiskError;
 use crate::event::{DiskReply, Event, Outbox};
 use crate::ids::{DiskOpId, Now, Zxid};
@@ -9,6 +9,10 @@ use crate::peer::{Peer, Replica, State};
 use crate::zab::Ctx;
 
 impl Peer {
+    pub(crate) const fn disk(&self) -> &Disk {
+        &self.replica.disk
+    }
+
     /// Handles a completed disk operation. Returns `false` if the completion needs no further processing.
     pub(super) fn on_disk(
         &mut self,
@@ -61,6 +65,7 @@ impl Peer {
                 out.event(Event::FsyncTook(ms));
             }
             DiskEvent::Warning(text) => out.event(Event::Warning(text)),
+            DiskEvent::Error(text) => out.event(Event::Error(text)),
             DiskEvent::Fatal(halt) => self.halt(halt, out),
             DiskEvent::Durable(zxid) => {
                 state.on_written(&event, &mut replica.ctx(now, out));

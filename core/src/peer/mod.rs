@@ -269,7 +269,8 @@ impl Peer {
 
     fn on_admin(&mut self, now: Now, command: AdminCommand, out: &mut Outbox) {
         match command {
-            AdminCommand::Shutdown => self.advance_shutdown(now, out),
+            AdminCommand::Shutdown => self.on_shutdown(now, out),
+            AdminCommand::Scrub => self.replica.disk.scrub_files(now, out),
             AdminCommand::Shed(percent) => {
                 self.clients.with(&mut self.replica.ctx(now, out), |front, ctx| front.shed(percent, ctx));
             }

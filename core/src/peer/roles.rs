@@ -92,9 +92,11 @@ impl Peer {
             return;
         }
         let (own, awaited) = (self.own_history(), self.replica.awaited_server());
+        let log_end = self.replica.disk.damaged_log_end().filter(|_| !self.must_abstain());
         let mut decision = None;
         if let Some(election) = &mut self.election {
             election.restrict_vote(awaited);
+            election.set_damaged_log_end(log_end);
             election.look(now, own, out, &mut decision);
         }
         self.on_election_result(now, decision, out);
@@ -106,13 +108,17 @@ impl Peer {
         let zxid = self.replica.history.last();
         plant!(self.replica.cfg.mutants, VoteWithEpochThatNeverBegan =>
             let zxid = zxid.max(Zxid::new(self.role_history.highest_accepted_epoch, 0)));
-        let is_superseded = self.membership.is_superseded(&self.replica.log());
         OwnHistory {
             zxid,
             epoch: self.replica.disk.current_epoch(),
-            damaged: health == Health::Damaged || is_superseded || self.standoff.withholds_vote(),
+            damaged: health == Health::Damaged || self.must_abstain(),
             empty: health == Health::Empty,
         }
+    }
+
+    /// Returns whether this server must not vote, whatever the state of its disk.
+    fn must_abstain(&self) -> bool {
+        self.membership.is_superseded(&self.replica.log()) || self.standoff.withholds_vote()
     }
 
     /// Returns whether read-only mode is allowed. A tree that conflicts with the ensemble's history, or that an
@@ -327,7 +333,9 @@ impl Peer {
         self.clients.syncs.clear();
         if reload {
             // Reloading a large tree would only delay a shutdown.
-            if !is_flushing {
+            if is_flushing {
+                self.replica.disk.stop_checks(out);
+            } else {
                 self.reload(out);
             }
         } else {

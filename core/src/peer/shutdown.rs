@@ -28,6 +28,12 @@ pub(super) enum Shutdown {
 }
 
 impl Peer {
+    /// Handles a request to stop. The server first makes sure that its files are there, and waits for their repair.
+    pub(super) fn on_shutdown(&mut self, now: Now, out: &mut Outbox) {
+        self.replica.disk.check_files(now, out);
+        self.advance_shutdown(now, out);
+    }
+
     /// Moves the shutdown to its next stage.
     pub(super) fn advance_shutdown(&mut self, now: Now, out: &mut Outbox) {
         let ctx = &mut self.replica.ctx(now, out);
@@ -48,7 +54,8 @@ impl Peer {
     }
 
     pub(super) fn halt_if_flushed(&mut self, out: &mut Outbox) {
-        if self.is_flushing() && !self.replica.disk.is_busy() {
+        let disk = &self.replica.disk;
+        if self.is_flushing() && !disk.is_busy() && !disk.is_checking() && !disk.needs_repair() {
             self.halt(Halt::Shutdown, out);
         }
     }

@@ -28,7 +28,7 @@ pub(super) struct SnapshotJob {
     pub(super) next: Millis,
     /// Whether the whole tree has been serialised, so that only finishing the file remains.
     pub(super) complete: bool,
-    /// Whether a learner cannot be synced until this snapshot is finished.
+    /// Whether a learner or the log waits until this snapshot is finished.
     is_awaited: bool,
     /// While writes wait for this snapshot: when it is given up, unless the disk makes progress.
     pub(super) stalls_at: Option<Millis>,
@@ -65,10 +65,13 @@ impl Replica {
     /// is being replaced.
     pub(super) fn needs_snapshot(&self, state: &State) -> bool {
         let may_start = || match state {
+            State::Recovering | State::Stopped => false,
+            // The disk gives up a repair before the tree is replaced.
+            _ if self.disk.repair_awaits_snapshot() => true,
             State::Following(learner) => learner.is_up(),
             State::Leading(_) => true,
             State::Looking { .. } => self.disk.is_first_start(),
-            State::Recovering | State::Settling | State::Stopped => false,
+            State::Settling => false,
         };
         self.snapshot.is_none() && (self.is_snapshot_wanted || self.disk.snapshot_due()) && may_start()
     }
@@ -85,9 +88,9 @@ impl Replica {
         let later = self.history.after(zxid.max(self.history.floor()));
         let sizes = later.take_while(|record| record.zxid <= last_logged).map(|record| record.payload.len());
         self.disk.snapshot_begin_with_unapplied(sizes, zxid, self.tree.digest(), out);
-        let since = now.mono_ms;
-        self.snapshot =
-            Some(SnapshotJob { zxid, since, next: since, complete: false, is_awaited: false, stalls_at: None });
+        self.disk.note_snapshot_for_repair(zxid, self.history.after(zxid.max(self.history.floor())));
+        let (since, is_awaited) = (now.mono_ms, self.disk.repair_holds_log());
+        self.snapshot = Some(SnapshotJob { zxid, since, next: since, complete: false, is_awaited, stalls_at: None });
     }
 
     fn restart_overflowed_snapshot(&mut self, out: &mut Outbox) {

@@ -11,7 +11,7 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use crate::election::Election;
+use crate::election::{Election, REPAIR_ADVICE};
 use crate::event::{Event, Health, Outbox, Resolution};
 use crate::failover::Fallback;
 use crate::ids::{Epoch, Millis, Now, Sid};
@@ -266,6 +266,7 @@ impl Replica {
             (None, Health::Doubtful) => "this server's data is doubtful, so it waits for a leader or all voters".into(),
             (None, Health::Intact | Health::Empty) => return None,
         };
-        Some(format!("{state}. If no leader is elected, start all voters or run `quorate members resolve`"))
+        let repair = if self.disk.health() == Health::Damaged { format!(" {REPAIR_ADVICE}.") } else { String::new() };
+        Some(format!("{state}. If no leader is elected, start all voters or run `quorate members resolve`.{repair}"))
     }
 }

@@ -15,6 +15,8 @@ use crate::invariant::{Checked, invariant};
 const SEGMENT_BYTES: usize = 512 << 10;
 /// The size of the first segments in bytes. Most simulated servers have very few znodes.
 const SMALLEST_SEGMENT_BYTES: usize = 256;
+/// A segment up to this size in bytes is neither shrunk nor freed while it is open, which would cost more than it saves.
+const SMALL_SEGMENT_BYTES: usize = 4 << 10;
 /// An entry above this size in bytes gets a segment of its own, and is never moved.
 const LARGE_ENTRY_BYTES: usize = SEGMENT_BYTES / 4;
 /// An entry begins with its znode's id, which is [`NodeId::NONE`] in a gap, and the length of its content.
@@ -107,7 +109,9 @@ impl Contents {
             if bytes.len() + size <= full {
                 return number;
             }
-            Arc::make_mut(bytes).shrink_to_fit();
+            if full > SMALL_SEGMENT_BYTES {
+                Arc::make_mut(bytes).shrink_to_fit();
+            }
         }
         let full = (self.bytes / 8).clamp(SMALLEST_SEGMENT_BYTES, SEGMENT_BYTES).max(size);
         let number = self.add_segment(full);
@@ -142,10 +146,15 @@ impl Contents {
         let segment = &mut self.segments[at.segment as usize];
         segment.gaps += HEADER_BYTES + at.len();
         self.gaps += HEADER_BYTES + at.len();
-        if segment.gaps == segment.bytes.len() {
-            self.take_segment(at.segment);
-        } else {
+        if segment.gaps < segment.bytes.len() {
             self.set_owner(at, NodeId::NONE);
+        } else if self.open.is_some_and(|(open, full)| open == at.segment && full <= SMALL_SEGMENT_BYTES) {
+            let freed = core::mem::take(&mut segment.gaps);
+            Arc::make_mut(&mut segment.bytes).clear();
+            self.bytes -= freed;
+            self.gaps -= freed;
+        } else {
+            self.take_segment(at.segment);
         }
     }
 

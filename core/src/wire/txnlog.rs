@@ -52,7 +52,8 @@ const PREFIX_LEN: usize = 12;
 pub const START_LEN: usize = HEADER_LEN + PREFIX_LEN;
 const MAGIC: i32 = 0x5a4b_4c47;
 const VERSION: i32 = 2;
-const END: u8 = b'B';
+/// The last byte of every record.
+pub(crate) const END: u8 = b'B';
 
 /// Computes the checksum of a record's payload.
 #[must_use]
@@ -369,11 +370,40 @@ fn first_nonzero(bytes: &[u8]) -> Option<usize> {
 }
 
 /// Returns the index of the last non-zero byte, skipping zeros in blocks like [`first_nonzero`].
-fn last_nonzero(bytes: &[u8]) -> Option<usize> {
+pub(crate) fn last_nonzero(bytes: &[u8]) -> Option<usize> {
     const BLOCK: usize = 64;
     let zeros =
         bytes.rchunks(BLOCK).take_while(|c| c.iter().fold(0, |all, b| all | b) == 0).map(<[u8]>::len).sum::<usize>();
     bytes[..bytes.len() - zeros].iter().rposition(|b| *b != 0)
+}
+
+/// Finds out whether a corrupt record was written completely, whatever its length and its end marker say: the checksum
+/// fits the payload up to some non-zero byte. No interrupted write leaves that.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct PayloadSearch {
+    prefix: Vec<u8>,
+    /// The length of the payload so far, and the two halves of its Adler-32. The first lacks its initial 1.
+    len: usize,
+    sums: [u32; 2],
+    pub(crate) is_whole: bool,
+}
+
+impl PayloadSearch {
+    /// Adds the next bytes of the record, as far as a payload of `max` bytes reaches.
+    pub(crate) fn feed(&mut self, bytes: &[u8], max: usize) {
+        const MODULUS: u32 = 65_521;
+        let (start, payload) = bytes.split_at(bytes.len().min(PREFIX_LEN - self.prefix.len()));
+        self.prefix.extend_from_slice(start);
+        let (stored, [mut low, mut high]) = (prefix(&self.prefix).0, self.sums);
+        for byte in payload.iter().take(max.saturating_sub(self.len)) {
+            let fits = || self.len >= TxnHeader::LEN && i64::from((high << 16) | ((low + 1) % MODULUS)) == stored;
+            self.is_whole |= *byte != 0 && fits();
+            low = (low + u32::from(*byte)) % MODULUS;
+            high = (high + low + 1) % MODULUS;
+            self.len += 1;
+        }
+        self.sums = [low, high];
+    }
 }
 
 /// Returns the offset at which the record at offset `at` ends according to its length field. `bytes` must start at

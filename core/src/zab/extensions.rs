@@ -28,6 +28,9 @@ pub(crate) const FLAG_CLAIM: i32 = 8;
 /// Learner flag: [`Samples`](crate::lineage::Samples) follow the claim.
 pub(crate) const FLAG_SAMPLES: i32 = 16;
 
+/// Learner flag: the learner is damaged, and the newest epoch and zxid that it can have acknowledged follow the samples.
+pub(crate) const FLAG_LOG_END: i32 = 32;
+
 /// Learner flag: the learner wants confirmed contact.
 pub(crate) const FLAG_CONTACT: i32 = 256;
 

@@ -1,8 +1,10 @@
 //! Executes the core's disk operations on real files.
 
+use std::ffi::CString;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind};
 use std::num::NonZeroU64;
+use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -11,6 +13,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use bytes::Bytes;
 use quorate_core::error::DiskError;
 use quorate_core::event::{Dir, DiskOp, DiskReply, FileName};
+use rustix::fs::{Access, access};
 #[cfg(target_os = "linux")]
 use rustix::fs::{Advice, fadvise};
 
@@ -34,6 +37,7 @@ type Result<T> = std::result::Result<T, DiskError>;
 #[derive(Debug)]
 struct OpenFile {
     name: FileName,
+    path: CString,
     file: File,
     writable: bool,
     /// Whether the length may have been set since the last fsync. If so, the next one must also flush the metadata.
@@ -46,11 +50,23 @@ struct OpenFile {
     written: u64,
     /// The offset up to which the kernel was asked to evict the file from the page cache.
     evicted_up_to: u64,
+    /// The offset at which the last read ended.
+    read_up_to: u64,
 }
 
 impl OpenFile {
-    fn new(name: &FileName, file: File, writable: bool) -> Self {
-        Self { name: name.clone(), file, writable, resized: true, unsynced: false, written: 0, evicted_up_to: 0 }
+    fn new(name: &FileName, path: &Path, file: File, writable: bool) -> Self {
+        Self {
+            name: name.clone(),
+            path: c_path(path),
+            file,
+            writable,
+            resized: true,
+            unsynced: false,
+            written: 0,
+            evicted_up_to: 0,
+            read_up_to: 0,
+        }
     }
 
     fn write(&mut self, bytes: &[u8], at: u64) -> io::Result<()> {
@@ -193,7 +209,7 @@ impl Files {
         } else {
             let path = path(self)?;
             let file = OpenOptions::new().read(true).write(write).open(&path).map_err(|e| to_disk_error(&path, &e))?;
-            self.cache_file(OpenFile::new(name, file, write));
+            self.cache_file(OpenFile::new(name, &path, file, write));
         }
         let Some(open) = self.open.last_mut() else { return Err(DiskError::NotFound) };
         f(open).map_err(|e| match path(self) {
@@ -226,7 +242,7 @@ impl Files {
         let file = OpenOptions::new().read(true).write(true).create(true).truncate(true).open(&path);
         let file = file.map_err(|e| to_disk_error(&path, &e))?;
         self.compressed_readers.clear();
-        self.cache_file(OpenFile::new(name, file, true));
+        self.cache_file(OpenFile::new(name, &path, file, true));
         Ok(DiskReply::Done)
     }
 
@@ -254,8 +270,10 @@ impl Files {
 
     /// Syncs a file, using fdatasync unless its length was set explicitly. fdatasync also persists a length that grew
     /// through writes, because the data could not be read back without it.
+    ///
+    /// Fails if something else has removed or moved the file, because a restart would not find what it has synced.
     fn fsync(&mut self, name: &FileName) -> Result<DiskReply> {
-        self.with_file(name, true, |open| {
+        let synced = self.with_file(name, true, |open| {
             if open.resized {
                 open.file.sync_all()?
             } else {
@@ -264,8 +282,14 @@ impl Files {
             open.resized = false;
             open.unsynced = false;
             open.evict_synced_pages();
+            // Unlike `stat`, this does not make the next write update the file's times, which would slow down its sync.
+            access(&open.path, Access::EXISTS)?;
             Ok(DiskReply::Done)
-        })
+        });
+        if synced == Err(DiskError::NotFound) {
+            self.forget(name);
+        }
+        synced
     }
 
     fn rename(&mut self, from: &FileName, to: &FileName) -> Result<DiskReply> {
@@ -286,7 +310,7 @@ impl Files {
         }
         self.forget(to);
         for open in self.open.iter_mut().filter(|o| o.name == *from) {
-            open.name = to.clone();
+            (open.name, open.path) = (to.clone(), c_path(&new));
         }
         Ok(DiskReply::Done)
     }
@@ -314,8 +338,20 @@ impl Files {
     }
 
     fn read(&mut self, name: &FileName, at: u64, length: u64) -> Result<DiskReply> {
+        if length == 0 {
+            return self.evict(name);
+        }
         if let Some(kind) = Compression::of(name) {
             return self.read_compressed(name, kind, at, length);
+        }
+        // Something else may have removed or replaced the file since it was opened.
+        if let Some(i) =
+            self.open.iter().position(|o| o.name == *name && (at == 0 || o.read_up_to != at || length == 1))
+        {
+            let path = self.path(name)?;
+            if !self.open[i].is_at(&path).map_err(|e| to_disk_error(&path, &e))? {
+                self.open.remove(i);
+            }
         }
         self.with_file(name, false, |open| {
             let available = open.file.metadata()?.len().saturating_sub(at);
@@ -330,8 +366,19 @@ impl Files {
                 }
             }
             bytes.truncate(filled);
+            open.read_up_to = at + filled as u64;
             Ok(DiskReply::Data(Bytes::from(bytes)))
         })
+    }
+
+    /// Makes the next reads of a file come from the disk, as far as the system allows.
+    fn evict(&mut self, name: &FileName) -> Result<DiskReply> {
+        let path = self.path(name)?;
+        let _file = File::open(&path).map_err(|e| to_disk_error(&path, &e))?;
+        // This is only a hint, so a failure is harmless.
+        #[cfg(target_os = "linux")]
+        let _ = fadvise(&_file, 0, None, Advice::DontNeed);
+        Ok(DiskReply::Data(Bytes::new()))
     }
 
     /// Reads from a compressed snapshot. Continues with the nearest reader at or before offset `at`, or decompresses
@@ -381,6 +428,11 @@ impl Files {
         }
         Ok(DiskReply::Files(files))
     }
+}
+
+/// Returns a path in the form of a system call. No file has been opened under a path with a NUL in it.
+fn c_path(path: &Path) -> CString {
+    CString::new(path.as_os_str().as_bytes()).unwrap_or_default()
 }
 
 /// Converts an I/O error to a `DiskError`, adding the path for the operator where the variant carries text.

@@ -14,6 +14,10 @@ impl Jobs {
 }
 
 impl Tasks {
+    pub(in crate::disk) const fn is_paused(&self) -> bool {
+        self.is_paused
+    }
+
     pub(in crate::disk) fn has(&self, wanted: impl Fn(TaskOutcome) -> bool) -> bool {
         self.queue.iter().any(|task| wanted(task.done))
     }
@@ -22,7 +26,7 @@ impl Tasks {
         invariant!(jobs.0.iter().is_sorted_by(|a, b| a.0 < b.0), "the operations in flight are sorted by id");
         let in_flight = jobs.count(|job| matches!(job, Job::Task { .. }));
         invariant!(self.pending == in_flight, "the running step counts its operations in flight");
-        invariant!(self.queue.is_empty() == (in_flight == 0), "the first task is running");
+        invariant!((self.queue.is_empty() || self.is_paused) == (in_flight == 0), "the first task is running");
         Ok(())
     }
 }

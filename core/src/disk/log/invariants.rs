@@ -14,7 +14,7 @@ impl Log {
             let ends_file = self.active.as_ref().is_some_and(|active| active.end == group.end);
             invariant!(ends_file, "the group in flight ends the open file");
         }
-        let written = self.group.map_or(self.durable, |group| group.last);
+        let written = self.written();
         invariant!(self.buffer.is_empty() == self.buffered_first.is_none(), "buffered records have a first zxid");
         invariant!(
             self.buffered_first.map_or(written == self.last, |first| written < first && first <= self.last),

@@ -40,7 +40,11 @@ impl Peer {
             invariant!(!self.is_flushing(), "a server that stops takes no role");
         }
         if self.is_flushing() {
-            invariant!(replica.disk.is_busy(), "a server that stops waits only for its disk");
+            let disk = &replica.disk;
+            invariant!(
+                disk.is_busy() || disk.is_checking() || disk.needs_repair(),
+                "a server that stops waits only for its disk"
+            );
         } else if self.shutdown == Shutdown::Transferring {
             invariant!(self.is_transferring_leadership(), "only a leader transfer delays the end of a role");
         } else if matches!(state, State::Settling) && !self.awaits_members() {

@@ -5,7 +5,8 @@
 //! has accepted it, the leader included.
 //!
 //! Unlike ZooKeeper, Quorate requires that quorum to consist of voters with intact disks, because a voter that has lost
-//! data may have forgotten a transaction that it acknowledged. Without such a quorum, every voter must respond.
+//! data may have forgotten a transaction that it acknowledged. A damaged voter counts too if it knows how far its log
+//! went, and the leader has that much. Without such a quorum, every voter must respond.
 
 use alloc::format;
 use alloc::vec::Vec;
@@ -287,6 +288,14 @@ impl Leader {
             if !empty || self.discovery.census.counts_empty_voters(self.discovery.own) {
                 self.discovery.promise(sid, !h.doubtful, ctx.verifier);
             }
+        }
+        let own = (self.discovery.own.epoch, self.discovery.own.zxid);
+        if self.phase == Phase::Promising
+            && let Some(sid) = h.sid.filter(|_| !h.observer)
+            && current != -1
+            && h.damaged_log_end.is_some_and(|end| end <= own)
+        {
+            self.discovery.promise(sid, true, ctx.verifier);
         }
         self.try_start_epoch(ctx);
         Ok(())

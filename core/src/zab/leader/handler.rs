@@ -84,6 +84,8 @@ pub struct Handler {
     pub doubtful: bool,
     /// Whether the learner reported its health as `Empty`: it has no history and may have lost its data.
     pub empty: bool,
+    /// The newest epoch and zxid that the learner can have acknowledged, if it is damaged and knows them.
+    pub(crate) damaged_log_end: Option<(Epoch, Zxid)>,
     /// Whether this leader has the learner's committed transactions; `None` if the learner sent no claim.
     pub(crate) verdict: Option<Verdict>,
     /// Whether the epochs alone would have proved the claim; `None` if the learner sent no samples.
@@ -169,6 +171,7 @@ impl Handler {
             beats: false,
             doubtful: false,
             empty: false,
+            damaged_log_end: None,
             verdict: None,
             shares_epoch: None,
             rejected: None,

@@ -14,8 +14,8 @@ use crate::session::Origin;
 use crate::wire::opcode::{Opcode, WriteOp};
 use crate::wire::packet::{ForwardedRequest, LearnerInfo, Packet, PacketKind, decode_ack_epoch, decode_touches, kind};
 use crate::zab::extensions::{
-    FLAG_AWAITS_MOVES, FLAG_CLAIM, FLAG_CONTACT, FLAG_DOUBTFUL, FLAG_EMPTY, FLAG_HEARTBEATS, FLAG_PRE_VOTE,
-    FLAG_SAMPLES, QUORATE_MARKER, decode_observer_id,
+    FLAG_AWAITS_MOVES, FLAG_CLAIM, FLAG_CONTACT, FLAG_DOUBTFUL, FLAG_EMPTY, FLAG_HEARTBEATS, FLAG_LOG_END,
+    FLAG_PRE_VOTE, FLAG_SAMPLES, QUORATE_MARKER, decode_observer_id,
 };
 use crate::zab::leader::handler::{Handler, Stage};
 use crate::zab::leader::{Leader, Mode, Response};
@@ -142,6 +142,9 @@ impl Leader {
         }
         h.doubtful = runs_quorate && flags & FLAG_DOUBTFUL != 0;
         h.empty = runs_quorate && flags & FLAG_EMPTY != 0;
+        if runs_quorate && flags & FLAG_LOG_END != 0 {
+            h.damaged_log_end = extra.i64().ok().zip(extra.i64().ok().map(Zxid));
+        }
         h.accepted = p.zxid.epoch();
         self.learner_info(h, ctx);
         Ok(())

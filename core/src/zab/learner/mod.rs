@@ -36,8 +36,8 @@ use crate::wire::packet::{ForwardedRequest, LearnerInfo, Packet, PacketKind, kin
 use crate::wire::txn::decode_record;
 use crate::wire::txnlog::Record;
 use crate::zab::extensions::{
-    FLAG_AWAITS_MOVES, FLAG_CLAIM, FLAG_CONTACT, FLAG_DOUBTFUL, FLAG_EMPTY, FLAG_HEARTBEATS, FLAG_PRE_VOTE,
-    FLAG_SAMPLES, LeaderExtension, QUORATE_MARKER,
+    FLAG_AWAITS_MOVES, FLAG_CLAIM, FLAG_CONTACT, FLAG_DOUBTFUL, FLAG_EMPTY, FLAG_HEARTBEATS, FLAG_LOG_END,
+    FLAG_PRE_VOTE, FLAG_SAMPLES, LeaderExtension, QUORATE_MARKER,
 };
 use crate::zab::{Ctx, Effect, RoleOptions, disk_is_behind, log, packet_max, send_packet};
 use batches::Batches;
@@ -305,9 +305,11 @@ impl Learner {
         let info = LearnerInfo { sid: ctx.cfg.sid, protocol: LearnerInfo::PROTOCOL, config_version: version };
         let mut data = info.encode();
         data.put_i32(QUORATE_MARKER);
+        let log_end = ctx.disk.damaged_log_end();
         let history = match ctx.disk.health() {
             Health::Doubtful => FLAG_DOUBTFUL,
             Health::Empty => FLAG_EMPTY,
+            Health::Damaged if log_end.is_some() => FLAG_LOG_END,
             Health::Intact | Health::Damaged => 0,
         };
         let failover = match (ctx.cfg.timing.failover_hold_ms, ctx.cfg.observer_port) {
@@ -319,6 +321,7 @@ impl Learner {
         let pre_vote = if self.options.leader_timeout_ms > 0 { FLAG_PRE_VOTE } else { 0 };
         data.put_i32(FLAG_HEARTBEATS | FLAG_CLAIM | FLAG_SAMPLES | history | failover | pre_vote);
         self.put_claim(&mut data, ctx);
+        log_end.into_iter().flat_map(|(epoch, zxid)| [epoch, zxid.0]).for_each(|field| data.put_i64(field));
         let packet_kind = if self.is_observer() { kind::OBSERVERINFO } else { kind::FOLLOWERINFO };
         let accepted = Zxid::new(ctx.disk.accepted_epoch(), 0);
         self.stage = Stage::LeaderInfo;

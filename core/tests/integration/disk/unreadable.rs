@@ -107,6 +107,13 @@ fn torn_tail_is_kept_and_doubted_unless_it_is_one_incomplete_record() {
     assert_eq!(recover(&|bytes| bytes.truncate(end(bytes) - 5)), (z(1, 5), false));
     assert_eq!(recover(&|bytes| drop(bytes.splice(end(bytes).., noise()))), (z(1, 6), true));
     assert_eq!(recover(&|bytes| *bytes = [vec![0; 512], noise()].concat()), (z(1, 3), true));
+    let lengthen_and_unmark = |bytes: &mut Vec<u8>| {
+        let end = end(bytes);
+        // The three records are equally long, and the length follows a checksum of 8 bytes.
+        bytes[end - (end - HEADER_LEN) / 3 + 10] ^= 1;
+        bytes[end - 1] ^= 1;
+    };
+    assert_eq!(recover(&lengthen_and_unmark), (z(1, 5), true));
 }
 
 #[test]
