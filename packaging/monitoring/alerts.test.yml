@@ -71,6 +71,9 @@ tests:
       - {series: 'quorate_certificate_valid_seconds{job="quorate", key="clients"}', values: 86400x30}
       - {series: 'quorate_backup_age_seconds{job="quorate"}', values: 10800+60x30}
       - {series: 'quorate_log_lines_dropped_total{job="quorate"}', values: 0+5x30}
+      - {series: 'quorate_checksum_mismatches_total{job="quorate"}', values: 0+1x30}
+      - {series: 'quorate_file_repairs_total{job="quorate"}', values: 0+1x30}
+      - {series: 'quorate_file_repair_pending{job="quorate"}', values: 1x30}
     promql_expr_test:
       - expr: *firing
         eval_time: 25m
@@ -89,6 +92,21 @@ tests:
           - {labels: '{alertname="QuorateCertificateExpiring"}', value: 1}
           - {labels: '{alertname="QuorateBackupStale"}', value: 1}
           - {labels: '{alertname="QuorateLogLinesDropped"}', value: 1}
+          - {labels: '{alertname="QuorateChecksumMismatch"}', value: 1}
+          - {labels: '{alertname="QuorateFilesRepaired"}', value: 1}
+          - {labels: '{alertname="QuorateFileRepairFailing"}', value: 1}
+
+  - name: files that are not verified for a day raise their alert
+    interval: 1m
+    input_series:
+      - {series: 'quorate_last_scrub_timestamp_seconds{job="quorate", instance="stuck"}', values: 60x1500}
+      - {series: 'quorate_last_scrub_timestamp_seconds{job="quorate", instance="well"}', values: 60+60x1500}
+      - {series: 'quorate_last_scrub_timestamp_seconds{job="quorate", instance="loading"}', values: 0x1500}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 1490m
+        exp_samples:
+          - {labels: '{alertname="QuorateFilesNotVerified", instance="stuck"}', value: 1}
 
   - name: only a backup that keeps failing raises its alert
     interval: 1m

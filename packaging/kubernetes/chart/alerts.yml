@@ -64,6 +64,32 @@ groups:
         annotations:
           summary: "The tree of {{ $labels.instance }} differed from the leader's"
           description: The server's log shows the zxid of the mismatch. Check the memory and the disk of that machine.
+      - alert: QuorateChecksumMismatch
+        expr: increase(quorate_checksum_mismatches_total{job="quorate"}[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Data from another server to {{ $labels.instance }} changed on its way"
+          description: None of it was used. The server's log names both ends. Check their memory, and the network between them.
+      - alert: QuorateFilesRepaired
+        expr: increase(quorate_file_repairs_total{job="quorate"}[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has repaired missing or corrupt data files"
+          description: Nothing was lost. `quorate status` names the files. Check the disk, and any job that cleans it.
+      - alert: QuorateFileRepairFailing
+        expr: quorate_file_repair_pending{job="quorate"} == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot repair its data files"
+          description: Do not kill the server, because its memory may hold the only copy. `quorate status` shows the cause.
+      # The threshold suits the default of quorate.scrubInterval.
+      - alert: QuorateFilesNotVerified
+        expr: time() - (quorate_last_scrub_timestamp_seconds{job="quorate"} > 0) > 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "The data files of {{ $labels.instance }} were last verified {{ $value | humanizeDuration }} ago"
+          description: Check quorate.scrubInterval, and whether reads from the disk hang.
       - alert: QuorateSlowFsync
         expr: histogram_quantile(0.99, rate(quorate_fsync_seconds_bucket{job="quorate"}[5m])) > 0.25
         for: 10m

@@ -18,12 +18,14 @@ pub const ID: &str = "quorate.join.id";
 pub(crate) const BUDGET_ERROR: &str = "quorate.memory.budgetError";
 pub(crate) const KEEPER_ENABLED: &str = "quorate.keeper.enabled";
 pub(crate) const LEADER_TIMEOUT: &str = "quorate.leaderTimeout";
+pub(crate) const SCRUB_INTERVAL: &str = "quorate.scrubInterval";
 
 /// The values of the keys. A field is `None` if its key is absent.
 pub(crate) struct Options {
     budget_error: Option<BudgetError>,
     keeper_enabled: Option<bool>,
     pub(crate) leader_timeout_ms: Option<Millis>,
+    scrub_interval_ms: Option<Millis>,
     pub(crate) join_list: Option<MemberList>,
     pub(crate) join_size: Option<Size>,
     pub(crate) join_id: Option<Sid>,
@@ -39,6 +41,7 @@ impl Options {
             budget_error: value(properties, BUDGET_ERROR, |text| budget_error(text).ok()),
             keeper_enabled: value(properties, KEEPER_ENABLED, |text| text.to_ascii_lowercase().parse().ok()),
             leader_timeout_ms: value(properties, LEADER_TIMEOUT, |text| whole_number(text, false)),
+            scrub_interval_ms: value(properties, SCRUB_INTERVAL, |text| whole_number(text, false)),
             join_list: value(properties, LIST, |text| text.parse().ok()),
             join_size: value(properties, SIZE, |text| size(text).ok()),
             join_id: value(properties, ID, |text| whole_number(text, false).map(Sid)),
@@ -82,6 +85,7 @@ impl ServerConfig {
         let mut options = PeerOptions::default();
         options.budget_error = given.budget_error.unwrap_or(BudgetError::BadArguments);
         options.leader_timeout_ms = given.leader_timeout_ms.unwrap_or(PeerOptions::LEADER_TIMEOUT_MS);
+        options.scrub_interval_ms = given.scrub_interval_ms.unwrap_or(PeerOptions::SCRUB_INTERVAL_MS);
         options.keeper_dialect = given.keeper_enabled.unwrap_or(true);
         options.join = self.join_options(given);
         options

@@ -63,7 +63,11 @@ impl ClusterStatus {
             format!(
                 "{}:{:?}:{}:{};",
                 row.sid,
-                (row.role(), row.evidence, c.map(|c| (c.epoch, c.serving, &c.data_fault))),
+                (
+                    row.role(),
+                    row.evidence,
+                    c.map(|c| (c.epoch, c.serving, &c.data_fault, c.files.as_ref().map(|f| (f.repairs, &f.problem))))
+                ),
                 row.synced,
                 c.map_or(0, |c| c.past.moments.len() + c.gone.len())
             )
@@ -100,6 +104,7 @@ impl ClusterStatus {
                 "uptime_ms": c.and_then(|c| c.uptime_ms),
                 "version": c.map(|c| &c.version),
                 "disk": c.map(|c| c.disk),
+                "files": c.and_then(|c| c.files.as_ref()),
                 "memory": c.map(|c| c.memory),
                 "reading": c.and_then(|c| c.reading.as_ref()),
                 "silent_since": self.cluster.silent_since(row),

@@ -9,6 +9,7 @@ use quorate_config::data_dir::VERSION_DIR;
 use quorate_core::disk::inspect::{log_zxid, snapshot_zxid};
 use quorate_core::event::{Health, Role};
 use quorate_core::ids::Millis;
+use quorate_core::internal::file_status;
 use quorate_core::peer::View;
 use quorate_daemon::http::format_response;
 use quorate_daemon::status::peer::PeerStatusProvider;
@@ -105,6 +106,7 @@ pub(super) fn local_status(shared: &Shared) -> ApiResult<ServerStatus> {
             tick_ms: Some(peer.config().timing.tick_ms),
             // An fsync that hangs is in no percentile yet.
             fsync_ms: Some(peer.log_lag_ms(source.now)).filter(|ms| *ms >= HUNG_FSYNC_MS),
+            files: Some(file_status(peer)),
             join: peer.join_status(),
             ..ServerStatus::default()
         }

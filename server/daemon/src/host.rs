@@ -67,6 +67,8 @@ pub enum AdminAction {
     Shed(u8),
     /// Performs a `sync` on the server's own behalf.
     Sync,
+    /// Starts a pass over the data files.
+    Scrub,
 }
 
 /// The [`Host`] of a real server. It owns the server's event log, metrics and recent history.
@@ -75,6 +77,7 @@ pub struct ServerHost {
     log: EventLog,
     metrics: Metrics,
     windows: Mutex<Windows>,
+    checksum_mismatches: u64,
     /// The monotonic time at which the server took its current role.
     role_since: Option<Millis>,
     /// The monotonic time at which the server stopped serving clients, or `None` while it serves them.
@@ -114,6 +117,7 @@ impl ServerHost {
             log,
             metrics: Metrics::default(),
             windows: Mutex::default(),
+            checksum_mismatches: 0,
             role_since: None,
             unavailable_since: None,
             learners_since: BTreeMap::new(),
@@ -186,6 +190,7 @@ impl ServerHost {
             snapshot: self.snapshot,
             learners_since: &self.learners_since,
             past: &self.history,
+            checksum_mismatches: self.checksum_mismatches,
             windows: &self.windows,
             listings: &self.words.listings,
         }
@@ -370,6 +375,7 @@ impl Host<Recorded> for ServerHost {
                 AdminAction::Resolve(resolution) => commands.push(AdminCommand::Resolve(resolution)),
                 AdminAction::Shed(percent) => commands.push(AdminCommand::Shed(percent)),
                 AdminAction::Sync => commands.push(AdminCommand::Sync),
+                AdminAction::Scrub => commands.push(AdminCommand::Scrub),
                 AdminAction::Count(counter) => self.metrics.add(counter, 1),
                 AdminAction::TraceMask(mask) => self.trace_mask = Some(mask),
             }
@@ -394,6 +400,10 @@ impl Host<Recorded> for ServerHost {
     fn refused(&mut self, now: Now, port: Port, remote: Option<SocketAddr>, why: &str) {
         self.metrics.add(Counter::UnsuccessfulHandshake, 1);
         self.log.refused(now.mono_ms, port, remote, why);
+    }
+
+    fn checksum_mismatch(&mut self, _: Now, _: Port) {
+        self.checksum_mismatches += 1;
     }
 
     fn listening(&mut self, port: Port, address: SocketAddr) {

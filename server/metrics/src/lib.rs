@@ -16,7 +16,9 @@ use quorate_core::ids::Millis;
 
 pub use self::exposition::{Extra, Labelled, LabelledSummary, MetricValue, family, histogram};
 pub use self::names::{Advanced, Basic, Counter};
-pub use self::own::{failover_fallbacks, failover_metrics, operation_counters, overload_metrics, stall_metrics};
+pub use self::own::{
+    failover_fallbacks, failover_metrics, integrity_metrics, operation_counters, overload_metrics, stall_metrics,
+};
 use self::window::Buckets;
 pub use self::window::{Recent, Windows};
 

@@ -1,7 +1,8 @@
-//! Reads the metrics about operations, overload and failover from the state machine.
+//! Reads the metrics about operations, overload, failover and integrity from the state machine.
 
 use quorate_core::failover::Fallback;
 use quorate_core::ids::Now;
+use quorate_core::internal::file_status;
 use quorate_core::peer::{Peer, View};
 use quorate_core::wire::records::op;
 
@@ -111,4 +112,18 @@ pub fn stall_metrics(peer: &Peer, now: Now) -> Vec<Extra> {
         [("quorate_log_lag_ms", peer.log_lag_ms(now)), ("quorate_fast_detection", peer.has_fast_detection().into())];
     let shown = all.into_iter().filter(|_| peer.config().ensemble.is_some());
     shown.map(|(name, n)| Extra { name, kind: "gauge", value: MetricValue::Whole(n) }).collect()
+}
+
+/// Returns the metrics of the checksums between servers, and of the checks and repairs of the data files.
+#[must_use]
+pub fn integrity_metrics(peer: &Peer, checksum_mismatches: u64) -> Vec<Extra> {
+    let files = file_status(peer);
+    let all = [
+        ("quorate_checksum_mismatches_total", "counter", whole(checksum_mismatches)),
+        ("quorate_scrubs_total", "counter", whole(files.passes)),
+        ("quorate_last_scrub_timestamp_seconds", "gauge", files.verified_at_ms.unwrap_or(0) / 1000),
+        ("quorate_file_repairs_total", "counter", whole(files.repairs)),
+        ("quorate_file_repair_pending", "gauge", files.problem.is_some().into()),
+    ];
+    all.map(|(name, kind, n)| Extra { name, kind, value: MetricValue::Whole(n) }).into()
 }

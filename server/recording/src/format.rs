@@ -112,7 +112,9 @@ impl Header {
         };
         let mut config = PeerConfig::default();
         config.timing.failover_hold_ms = 0;
-        let mut json = serde_json::json!({ "config": config, "proposed": null, "options": { "leader_timeout_ms": 0 } });
+        let options =
+            serde_json::json!({ "file_check_interval_ms": 0, "leader_timeout_ms": 0, "scrub_interval_ms": 0 });
+        let mut json = serde_json::json!({ "config": config, "proposed": null, "options": options });
         overlay(&mut json, recorded);
         let mut header = Self::deserialize(&json).ok()?;
         header.config.proposed = Deserialize::deserialize(json.get("proposed")?).ok()?;
@@ -245,6 +247,7 @@ pub fn put_call(out: &mut Vec<u8>, now: Now, call: &Call<'_>, last: &mut Previou
                 AdminCommand::Sync => 8,
                 AdminCommand::DesiredSize(_) => 20,
                 AdminCommand::Leave => 21,
+                AdminCommand::Scrub => 22,
             });
             if let AdminCommand::DesiredSize(read) = command {
                 put_bytes(out, &postcard::to_allocvec(read).unwrap_or_default());
@@ -320,6 +323,7 @@ pub fn get_call<'a>(r: &mut Reader<'a>, last: &mut PreviousTime) -> Option<(Now,
             8 => AdminCommand::Sync,
             20 => AdminCommand::DesiredSize(postcard::from_bytes(r.bytes()?).ok()?),
             21 => AdminCommand::Leave,
+            22 => AdminCommand::Scrub,
             _ => return None,
         }),
         14 => {

@@ -259,4 +259,10 @@ impl Machine for Recorded {
     fn read_limit(&self, link: LinkId) -> usize {
         self.peer.read_limit(link)
     }
+    fn wants_checksums(&self) -> bool {
+        self.peer.wants_checksums()
+    }
+    fn holds_only_copy(&self) -> bool {
+        self.peer.holds_only_copy()
+    }
 }

@@ -63,6 +63,7 @@ kinds! {
     In(Admin(DesiredSize(Err(_)))),
     In(Admin(Leave)),
     In(Admin(Shutdown)),
+    In(Admin(Scrub)),
 }
 
 /// The steps of the samples. Add new ones at the end, because an older sample holds the start of this list.
@@ -106,6 +107,7 @@ fn steps() -> Vec<(Now, Call<'static>)> {
         admin(AdminCommand::DesiredSize(Err("why".into()))),
         admin(AdminCommand::Leave),
         admin(AdminCommand::Shutdown),
+        admin(AdminCommand::Scrub),
     ];
     (1..).map(|n| Now { mono_ms: START.mono_ms + 3 * n, wall_ms: START.wall_ms - 70 * n }).zip(calls).collect()
 }

@@ -8,13 +8,14 @@ use quorate_client::failure::{Failure, Outcome};
 use quorate_client::health::cluster::{Cluster, MemberStatus, lag};
 use quorate_client::health::report::{MemoryUsage, ServerStatus};
 use quorate_client::health::size::{Size, waiting};
-use quorate_client::health::{Evidence, Finding, Severity, Verdict, problem_headline};
+use quorate_client::health::{Evidence, Finding, Severity, Verdict, format_duration, problem_headline};
 use quorate_client::probe::in_parallel;
 use quorate_client::terminal::print_failure;
 use quorate_config::admin_address::host_of;
 use quorate_core::config::Member;
 use quorate_core::event::Role;
-use quorate_core::ids::Sid;
+use quorate_core::ids::{Millis, Sid};
+use quorate_core::internal::FileStatus;
 use quorate_net::is_any;
 use quorate_support::exit::Exit;
 use quorate_support::output::{is_output_lost, print_line};
@@ -48,6 +49,10 @@ struct Row {
     memory: MemoryUsage,
     disk: Disk,
     data_fault: Option<String>,
+    files: Option<FileStatus>,
+    /// How many ms ago the files were verified and last repaired, by the server's own clock.
+    #[serde(skip)]
+    file_ages: [Option<Millis>; 2],
     /// What a server with `--join` waits for.
     waiting_for: Option<String>,
 }
@@ -84,6 +89,11 @@ impl Row {
             disk: Disk { used_bytes, size_bytes: status.disk.size_bytes, free_percent: status.free_percent },
             // Every new server starts empty, which matters only while it cannot serve.
             data_fault: status.data_fault.clone().filter(|fault| !status.serving || fault != "empty"),
+            files: status.files.clone(),
+            file_ages: status.files.as_ref().map_or([None; 2], |files| {
+                let repaired_at = files.last_repair.as_ref().map(|repair| repair.at_ms);
+                [files.verified_at_ms, repaired_at].map(|at| Some(status.now.saturating_sub(at?)))
+            }),
             waiting_for: status.join.as_ref().and_then(|join| join.waiting_for.clone()),
             ..Self::default()
         }
@@ -199,8 +209,24 @@ impl Report {
             let setter = if source == "external" { "the StatefulSet's replicas" } else { "quorate members resize" };
             print_line(&format!("Voters: {voters}. Desired: {desired}, set by {setter}."));
         }
+        self.print_files();
         for Finding { title, why, remedy, .. } in &self.findings {
             print_line(&format!("\n{}\n  {}\n  What to do: {}", name(title), name(why), name(remedy)));
+        }
+    }
+
+    fn print_files(&self) {
+        let ages =
+            self.rows.iter().filter_map(|row| Some(format!("s{} {} ago", row.id?, format_duration(row.file_ages[0]?))));
+        let ages: Vec<String> = ages.collect();
+        if !ages.is_empty() {
+            print_line(&format!("Files verified: {}.", ages.join(", ")));
+        }
+        for row in &self.rows {
+            let repair = row.files.as_ref().and_then(|files| files.last_repair.as_ref());
+            if let (Some(id), Some(age), Some(repair)) = (row.id, row.file_ages[1], repair) {
+                print_line(&format!("s{id} repaired its files {} ago: {}.", format_duration(age), name(&repair.what)));
+            }
         }
     }
 

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use quorate_core::config::{Ensemble, Member, MemberKind};
 use quorate_core::event::Role;
 use quorate_core::ids::{Millis, Sid, Zxid};
+use quorate_core::internal::FileStatus;
 use quorate_core::quorum::{Tally, Verifier};
 use quorate_support::time_text::now_ms;
 
@@ -76,6 +77,10 @@ impl MemberStatus {
     #[must_use]
     pub fn votes(&self) -> bool {
         self.member.as_ref().is_none_or(|m| m.kind == MemberKind::Participant)
+    }
+
+    fn files(&self) -> Option<&FileStatus> {
+        self.status.as_ref()?.files.as_ref()
     }
 
     fn is_down(&self) -> bool {
@@ -273,7 +278,7 @@ impl Cluster {
                 sid: row.sid,
                 votes: row.votes(),
                 role: row.role().map(|name| parse_role(name).unwrap_or(Role::Looking)),
-                in_step: row.synced,
+                in_step: row.synced && !row.files().is_some_and(|files| files.holds_writes),
                 clients: status.and_then(|c| c.clients),
                 fsync_ms: status.and_then(|c| c.fsync_ms),
                 p99_ms: status.and_then(|c| c.p99_ms),
@@ -323,6 +328,7 @@ impl Cluster {
         }
         self.evaluate(|seen, quorum| {
             let mut findings = Vec::from_iter(super::recovery::several_leaders(&self.serving_leaders()));
+            findings.extend(self.rows.iter().filter_map(repair_finding));
             findings.extend(super::findings(seen, quorum));
             findings.extend(self.size_findings());
             findings.extend(self.memory_finding());
@@ -349,6 +355,18 @@ impl Cluster {
             shown_by: Vec::new(),
         })
     }
+}
+
+fn repair_finding(row: &MemberStatus) -> Option<Finding> {
+    Some(Finding {
+        level: Severity::Attention,
+        title: format!("s{} is repairing its data files", row.sid),
+        why: format!("{}.", row.files()?.problem.as_ref()?),
+        remedy: "do not kill it, because its memory may hold the only copy. The repair ends as soon as the disk takes \
+                 the files."
+            .to_owned(),
+        shown_by: Vec::new(),
+    })
 }
 
 /// Returns whether these servers form a quorum, by the servers' own rule.

@@ -2,6 +2,7 @@
 
 use quorate_core::event::Role;
 use quorate_core::ids::{Epoch, Millis, Sid, Zxid};
+use quorate_core::internal::FileStatus;
 use quorate_core::join::JoinStatus;
 use quorate_support::server_history::History;
 use serde::{Deserialize, Serialize};
@@ -126,6 +127,8 @@ pub struct ServerStatus {
     pub contacts: Option<Vec<Contact>>,
     /// The state of the data directory: `empty`, `doubtful`, `damaged` or `in conflict`. `None` if it is intact.
     pub data_fault: Option<String>,
+    /// When the data files were last verified, and what has been repaired. Older servers do not report it.
+    pub files: Option<FileStatus>,
     /// The state of the server's self-managed membership, or `None` without `--join`.
     pub join: Option<JoinStatus>,
     /// The server's wall-clock time when it reported this status, in ms since the Unix epoch.

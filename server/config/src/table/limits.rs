@@ -75,6 +75,9 @@ pub(super) static KEYS: &[Key] = &[
     Key::new(crate::options::LEADER_TIMEOUT, Zookeeper, "ms", "500", int(0, MAX, |_, _| ()),
         "The time after which a [silent leader](failover.md) is replaced, if a quorum agrees. It grows with the round \
          trip, to at most three times this value. With 0, only syncLimit ends a leadership.").strict(),
+    Key::new(crate::options::SCRUB_INTERVAL, Zookeeper, "ms", "3600000", int(0, MAX, |_, _| ()),
+        "The time between two passes that [read the data files](integrity.md) to find corruption. With 0, only the \
+         admin command scrub starts one. Missing files are noticed within seconds in either case.").strict(),
     Key::new("emulate353TTLNodes", Zookeeper, "", "false", Rule::Flag(|s, v| s.peer.features.emulate_353 = v),
         "Recognises TTL znodes that ZooKeeper 3.5.3 created. Requires extendedTypesEnabled. Server ids must then \
          be at most 127.")

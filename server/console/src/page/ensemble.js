@@ -63,7 +63,9 @@ function details(server) {
       ...(server.evidence === 'indirect' ? [['Status', 'reported by another member; this server cannot query it']] : []),
       ...(client ? [['Client address', client]] : []), ['Voter', server.votes ? 'yes' : 'no (observer)']]),
     pairs([['Last logged zxid', known(server.logged, zxid)], ['Last applied zxid', known(server.applied, zxid)],
-      ['Last snapshot', known(disk?.snapshot_at, (at) => `${ago(at)}, ${much(disk.snapshot_bytes)}`)], ['Log size', known(disk?.log_bytes, much)]]),
+      ['Last snapshot', known(disk?.snapshot_at, (at) => `${ago(at)}, ${much(disk.snapshot_bytes)}`)], ['Log size', known(disk?.log_bytes, much)],
+      ['Files verified', known(server.files?.verified_at_ms, ago)],
+      ...(server.files?.last_repair ? [['Last repair', `${ago(server.files.last_repair.at_ms)}: ${server.files.last_repair.what}`]] : [])]),
     pairs([['Disk', known(server.free_percent, (free) => `${free}%${disk?.size_bytes ? ' of ' + much(disk.size_bytes) : ''} free`)], ['If stopped', clients], ['', h('span.line', null, act)]]))));
 }
 

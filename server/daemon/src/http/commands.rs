@@ -144,6 +144,7 @@ static COMMANDS: &[Command] = &[
     command("resolve", &[], Requirement::Super, resolve::resolve).post(),
     in_console("restore", &["rest"], Requirement::Super).post(),
     command("ruok", &[], Requirement::Probe, a::ruok),
+    command("scrub", &[], Requirement::Root, a::scrub).post(),
     command("server_stats", &["srvr"], Requirement::Status, a::server_stats),
     command("set_trace_mask", &["stmk"], Requirement::Change, a::set_trace_mask),
     command("shed_connections", &["shed"], Requirement::Root, shed::shed_connections).post_with_body(),

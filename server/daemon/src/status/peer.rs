@@ -21,7 +21,7 @@ use quorate_support::{logging, process};
 use crate::memory;
 use crate::metrics::{
     Advanced, Basic, Counter, Extra, Labelled, LabelledSummary, MetricValue, Metrics, Recent, Windows,
-    failover_metrics, operation_counters, overload_metrics, stall_metrics,
+    failover_metrics, integrity_metrics, operation_counters, overload_metrics, stall_metrics,
 };
 use crate::status::history::History;
 use crate::status::open_listings::{Key, ListingReader, OpenListings};
@@ -57,6 +57,8 @@ pub struct PeerStatusProvider<'a> {
     pub learners_since: &'a BTreeMap<Sid, Millis>,
     /// The server's recent role changes and notable events.
     pub past: &'a History,
+    /// The number of connections to other servers that were closed because their bytes had changed.
+    pub(crate) checksum_mismatches: u64,
     /// The recent values of the summaries. Reading the gauges takes a sample.
     pub(crate) windows: &'a Mutex<Windows>,
     pub(crate) listings: &'a OpenListings,
@@ -315,6 +317,7 @@ impl StatusProvider for PeerStatusProvider<'_> {
         gauges.extra.extend(overload_metrics(peer, &view));
         gauges.extra.extend(failover_metrics(peer));
         gauges.extra.extend(stall_metrics(peer, self.now));
+        gauges.extra.extend(integrity_metrics(peer, self.checksum_mismatches));
         self.with_recent(gauges)
     }
     fn metrics(&self) -> &Metrics {

@@ -159,6 +159,12 @@ impl Machine for TappedMachine {
     fn read_limit(&self, link: LinkId) -> usize {
         self.inner.read_limit(link)
     }
+    fn wants_checksums(&self) -> bool {
+        self.inner.wants_checksums()
+    }
+    fn holds_only_copy(&self) -> bool {
+        self.inner.holds_only_copy()
+    }
 }
 
 pub(super) struct TappedHost {
@@ -230,6 +236,9 @@ impl Host<TappedMachine> for TappedHost {
     }
     fn refused(&mut self, now: Now, port: Port, remote: Option<SocketAddr>, why: &str) {
         self.inner.refused(now, port, remote, why);
+    }
+    fn checksum_mismatch(&mut self, now: Now, port: Port) {
+        self.inner.checksum_mismatch(now, port);
     }
     fn listening(&mut self, port: Port, address: SocketAddr) {
         // The server's own client port is the first to be reported. A later one is the secure client port.
