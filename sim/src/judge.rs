@@ -11,6 +11,7 @@
 //! | `service` | L11 L12 L13 C6 C13, in service runs | four times within the bound on an answer, a changed role, a closed connection, an expiry |
 //! | `claims` | Z20 U3 | twice per tick, recovery, the start of an election |
 //! | `disks` | Z13 Z14 against the bytes on disk, U7 | each acknowledgement, recovery |
+//! | `integrity` | Z22 U10 U11, U3 for repairs | changed bytes, a completed pass, a repair, recovery |
 //! | `mixed` | Z21 | each packet for a ZooKeeper learner |
 //! | `procedures` | J5 J6 J7, L12 for `members resolve` | each write of an operator, the state after healing |
 //! | `protocol` | P1 to P7 | each step of a server |
@@ -20,6 +21,7 @@ mod claims;
 mod disks;
 mod failover;
 mod fairness;
+mod integrity;
 mod join;
 mod liveness;
 mod mixed;
@@ -94,6 +96,7 @@ pub(crate) struct Panel {
     service: Option<service::Service>,
     claims: Option<claims::Claims>,
     disks: Option<disks::Disks>,
+    integrity: Option<integrity::Integrity>,
     mixed: Option<mixed::Mixed>,
     procedures: Option<procedures::Procedures>,
     protocol: Option<protocol::Protocol>,
@@ -114,6 +117,7 @@ impl Panel {
             service: service::Service::new(spec, settings),
             claims: claims::Claims::new(spec, settings),
             disks: Some(disks::Disks::new(spec)),
+            integrity: Some(integrity::Integrity::new(spec)),
             mixed: Some(mixed::Mixed),
             procedures: Some(procedures::Procedures),
             protocol: protocol::Protocol::new(spec, settings),
@@ -134,6 +138,7 @@ impl Panel {
         self.service.observe(world, moment, findings);
         self.claims.observe(world, moment, findings);
         self.disks.observe(world, moment, findings);
+        self.integrity.observe(world, moment, findings);
         self.mixed.observe(world, moment, findings);
         self.procedures.observe(world, moment, findings);
         self.protocol.observe(world, moment, findings);

@@ -4,6 +4,7 @@
 pub(crate) mod application;
 mod auth;
 mod cases;
+mod checksums;
 pub(crate) mod client;
 mod clients;
 pub mod conversation;
@@ -48,7 +49,7 @@ use crate::check::trigger::{TriggerKind, Triggers};
 use crate::report::{Reporter, Wire};
 use crate::spec::effect::Effect;
 use crate::spec::quorum::Quorum;
-use crate::spec::{At, ExplicitOp, RunSettings, RunSpec, When};
+use crate::spec::{At, ExplicitOp, FaultKind, RunSettings, RunSpec, When};
 use crate::world::client::Client;
 use crate::world::faults::FaultState;
 use crate::world::healing::Progress;
@@ -109,7 +110,7 @@ pub(crate) struct Leadership {
 pub(crate) struct Relaxations {
     /// Whether a fault outside the fault model has occurred.
     pub(crate) outside_fault_model: bool,
-    /// Whether traffic between servers was corrupted.
+    /// Whether a server may have received corrupted bytes.
     pub(crate) bytes_corrupted: bool,
     /// Whether a server's clock has stood still or run at another rate.
     pub(crate) has_bad_clock: bool,
@@ -121,6 +122,8 @@ pub(crate) struct Relaxations {
 pub(crate) struct World<'a> {
     pub(crate) spec: &'a RunSpec,
     pub(crate) settings: RunSettings,
+    /// See [`World::has_checksums`].
+    has_default_checksums: bool,
     pub(crate) ensemble: Arc<Configuration>,
     pub(crate) now: Micros,
     pub(crate) queue: Queue,
@@ -228,6 +231,7 @@ impl<'a> World<'a> {
             credentials: ((spec.topology.sasl || spec.topology.quorum_logins) && setup::impostor(spec).is_none())
                 .then(|| setup::credential_store(spec, 0)),
             znodes: None,
+            has_default_checksums: settings.generation.version > 1 && spec.has_fault(FaultKind::Corrupt),
             settings,
         };
         world.journal.coverage = options.reach.then(|| Recorder::new(spec.servers()));
@@ -478,7 +482,7 @@ impl<'a> World<'a> {
             let sent = match action {
                 Action::Send { payload, .. } => {
                     let shared = if let Payload::Shared(b) = payload { Some(b) } else { None };
-                    Sent { bytes: out.bytes_of(payload), shared }
+                    Sent { bytes: out.bytes_of(payload), shared, payload: None }
                 }
                 _ => Sent::bytes(&[]),
             };
@@ -632,6 +636,7 @@ impl<'a> World<'a> {
                 self.leadership.established_at = self.now;
                 self.record_diverged_leader(n);
             }
+            Event::RoleChanged { role: Role::Recovering, .. } => self.record_lost_memory(n),
             Event::Recovered { last_logged, health, .. } => self.record_recovery(n, *last_logged, *health),
             Event::NewLeaderAcked { .. } => self.nodes[n].ground_truth.wiped = false,
             Event::Durable(zxid) => self.nodes[n].ground_truth.durable = *zxid,

@@ -5,6 +5,7 @@ use super::{File, FileChange, Inode, SimDisk, formats, slot};
 use crate::base::rng::Stream;
 use quorate_core::error::DiskError;
 use quorate_core::event::{Dir, FileName};
+use quorate_core::ids::Zxid;
 
 /// The way in which a byte range is damaged.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -176,6 +177,43 @@ impl SimDisk {
         let names: Vec<&str> = snaps.iter().map(|(n, ..)| n.as_str()).collect();
         let how = if unreadable { "truncated to half length" } else { "deleted" };
         (!names.is_empty()).then(|| format!("{}: {how}", names.join(", ")))
+    }
+
+    /// Deletes one file, those of one directory, or all. Returns a description of the damage.
+    pub(crate) fn lose_files(&mut self, stream: &mut Stream) -> Option<String> {
+        let dirs = [Dir::Data, Dir::Log, Dir::Side];
+        let files = dirs.into_iter().flat_map(|dir| self.names(dir).map(move |name| FileName::new(dir, name)));
+        let mut files: Vec<FileName> = files.collect();
+        let one = files.get(stream.index(files.len().max(1)))?.clone();
+        match stream.below(6) {
+            0..3 => files = vec![one],
+            3 => files.retain(|file| file.dir == one.dir),
+            4 => files.retain(|file| file.dir != Dir::Side),
+            _ => {}
+        }
+        for FileName { dir, name } in &files {
+            let directory = &mut self.directories[slot(*dir)];
+            directory.durable.remove(&**name);
+            directory.cache.remove(&**name);
+            directory.unsynced.iter_mut().for_each(|change| change.retain(|(other, _)| **other != **name));
+        }
+        let names: Vec<&str> = files.iter().map(|file| &*file.name).collect();
+        (!names.is_empty()).then(|| format!("{}: deleted", names.join(", ")))
+    }
+
+    /// Returns whether the server's own files would show that its history reached this zxid.
+    pub(crate) fn attests(&self, zxid: Zxid) -> bool {
+        let durable = |dir, name| self.durable_bytes(&FileName::new(dir, name));
+        let mark = durable(Dir::Side, "watermark").and_then(formats::Mark::newest);
+        let has_epochs = durable(Dir::Side, "state").and(durable(Dir::Data, "acceptedEpoch")).is_some();
+        has_epochs && zxid > Zxid::ZERO && mark.is_some_and(|mark| mark.place.zxid >= zxid)
+    }
+
+    /// Returns whether the state record says that the server is damaged, or would after a power loss.
+    pub(crate) fn is_marked_damaged(&self) -> bool {
+        let file = FileName::new(Dir::Side, "state");
+        let records = [self.durable_bytes(&file), self.bytes(&file)].into_iter().flatten();
+        records.filter_map(formats::State::read).any(|state| state.trust == formats::Trust::Damaged)
     }
 
     /// Creates files that an interrupted process may leave behind: incomplete temporary files and an empty newest log

@@ -90,6 +90,18 @@ pub(crate) fn record_at(bytes: &[u8], at: usize) -> Option<Record<'_>> {
     Some(Record { zxid: header.zxid()?, time: header.long()?, sum, end: bytes.len() - fields.0.len(), payload })
 }
 
+/// Returns whether the checksum of a record fits its payload up to some non-zero byte, whatever its length says.
+pub(crate) fn has_whole_payload(record: &[u8]) -> bool {
+    let mut fields = Fields(record);
+    let (Some(stored), Some(_)) = (fields.long(), fields.int()) else { return false };
+    let mut sum = Adler::new();
+    fields.0.iter().enumerate().any(|(length, byte)| {
+        let fits = *byte != 0 && length >= TXN_HEADER && i64::from(sum.sum()) == stored;
+        sum.write(&[*byte]);
+        fits
+    })
+}
+
 /// Returns the records from the offset `at` up to the first that is not valid.
 pub(crate) fn records(bytes: &[u8], at: usize) -> impl Iterator<Item = Record<'_>> {
     std::iter::successors(record_at(bytes, at), |record| record_at(bytes, record.end))

@@ -42,13 +42,17 @@ impl Disks {
 
     fn check_event(&mut self, world: &World<'_>, n: usize, event: &Event, findings: &mut Findings) {
         let disk = &world.nodes[n].disk;
-        if let Some(lacks) = self.durability[n].check_event(event, disk) {
+        let has_lost_files = world.nodes[n].ground_truth.lost_files_at.is_some();
+        if let Some(lacks) = self.durability[n].check_event(event, disk)
+            && !findings.exceptions.allow(Exception::CorruptDisk, has_lost_files)
+        {
             findings.unkept(n, "Z13", event, lacks);
         }
         // An observer without a log has no copy to lose, and changed bytes can forge a leader's proof.
         let has_no_log = world.spec.topology.forgetful_observers && !world.spec.is_voter(n);
         if let Some(erased) = self.erasure.observe(n, event, disk)
             && !findings.exceptions.allow(Exception::ObserverWithoutLog, has_no_log)
+            && !findings.exceptions.allow(Exception::CorruptDisk, has_lost_files)
             && !findings.exceptions.allow(Exception::CorruptVotes, world.relaxations.bytes_corrupted)
         {
             findings.unkept(n, "U7", event, erased);

@@ -145,7 +145,7 @@ struct Areas {
 impl Areas {
     fn observe(&mut self, world: &World<'_>, n: usize, step: &Step<'_>, exceptions: &Exceptions) {
         // The rules of storage concern only one server and its disk, so they hold outside the fault model too.
-        self.storage.observe(world, n, step, &mut self.rulebook);
+        self.storage.observe(world, n, step, exceptions, &mut self.rulebook);
         if world.relaxations.outside_fault_model {
             return;
         }

@@ -206,7 +206,7 @@ pub(super) fn check_stored_data(world: &World<'_>, n: usize, findings: &mut Find
     let node = &world.nodes[n];
     let Some(peer) = node.server().filter(|_| world.serves(n)) else { return };
     let mut statements = Vec::from(about_tree(peer.tree()));
-    let is_idle = node.lanes.iter().all(|lane| lane.ops.is_empty());
+    let is_idle = node.lanes.iter().all(|lane| lane.ops.is_empty()) && !node.is_repairing();
     if is_idle && peer.backup_status(Now::default()).is_ok() && !world.relaxations.outside_fault_model {
         let is_whole = inspect(&node.disk) == Some(peer.logged_zxid());
         statements.push(("an inspection of its files finds its whole log", is_whole));

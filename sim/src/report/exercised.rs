@@ -4,7 +4,7 @@
 //! never exercises an invariant says nothing about it.
 
 use quorate_core::error::ErrorCode;
-use quorate_core::event::{Event, JoinEvent, SyncKind};
+use quorate_core::event::{Event, Health, JoinEvent, SyncKind};
 use quorate_core::jute::Reader;
 use quorate_core::wire::client::Request;
 use quorate_core::wire::opcode::{Opcode, WriteOp};
@@ -57,6 +57,9 @@ triggers! {
     Resume "a session is resumed",
     Crash "a server stops",
     Corruption "durable data is corrupted",
+    ChangedBytes "traffic is corrupted",
+    Verified "a server finds its files intact in a run with passes",
+    Damaged "a server recovers as damaged",
     Unlink "a server removes a file",
     LogFailure "a log write fails",
     Outside "the faults exceed the fault model",
@@ -127,6 +130,7 @@ rules! {
     Z19 Impostor "an unauthenticated server cannot take part in the ensemble",
     Z20 Reconfig "a server’s active configuration is the committed one",
     Z21 Mixed "a ZooKeeper learner receives nothing that it would mishandle",
+    Z22 ChangedBytes "no changed message takes effect between servers with checksums",
     D1 Apply "servers at the same zxid have the same tree",
     D2 Snapshot "recovery restores the same tree",
     D3 Write "znode stats are exact",
@@ -163,6 +167,8 @@ rules! {
     U7 Rewind "a server never discards a transaction that it knows to be committed",
     U8 Sync "no server reports conflicting histories within the fault budget",
     U9 End "a backup holds only committed transactions, and restores the committed tree",
+    U10 Verified "after a pass over its files, a server would survive a restart",
+    U11 Damaged "a damaged server never understates how far its log went",
     L1 Healed "a leader is elected in time",
     L2 Healed "all healed servers follow the leader in time",
     L3 Healed "writes resume in time",
@@ -213,6 +219,7 @@ pub struct Exercised {
     is_polled: bool,
     has_operator: bool,
     has_budget: bool,
+    scrubs: bool,
     /// The number of clients, from the first on, that are greedy towards servers with a budget of work.
     greedy: usize,
     has_rate_limit: bool,
@@ -230,6 +237,7 @@ impl Exercised {
             epoch_len: crate::spec::setup::epoch_len(spec),
             impostor: crate::spec::setup::impostor(spec),
             has_operator: settings.operator_steps.is_some(),
+            scrubs: settings.scrub_interval.is_some_and(|ms| ms > 0),
             is_polled: spec.checks.monitoring,
             zookeepers: spec.topology.zookeeper.iter().filter_map(|name| crate::base::names::server(name)).collect(),
             has_budget: !spec.limits.memory_budget.is_empty(),
@@ -263,6 +271,7 @@ impl Exercised {
         Some(match event {
             Event::Established { .. } if self.has(Trigger::Established) => Trigger::Failover,
             Event::Established { .. } => Trigger::Established,
+            Event::Recovered { health: Health::Damaged, .. } => Trigger::Damaged,
             Event::EpochAccepted(_) => Trigger::Epoch,
             Event::NewLeaderAcked { .. } => Trigger::Sync,
             Event::SyncChosen { kind, .. } if *kind != SyncKind::Diff => Trigger::Rewind,
@@ -362,6 +371,8 @@ impl Check for Exercised {
             Obs::Stopped { .. } => Some(Trigger::Crash),
             Obs::Disk { fault: DiskFault::Lasting, .. } => Some(Trigger::Corruption),
             Obs::Disk { fault: DiskFault::Error | DiskFault::Full, log: true, .. } => Some(Trigger::LogFailure),
+            Obs::Mended { .. } if self.scrubs => Some(Trigger::Verified),
+            Obs::Fault(fault) if fault.kind == FaultKind::Corrupt => Some(Trigger::ChangedBytes),
             Obs::Unlinked { .. } => Some(Trigger::Unlink),
             Obs::Outside { .. } => Some(Trigger::Outside),
             Obs::Healed { .. } => Some(Trigger::Healed),

@@ -234,6 +234,12 @@ pub enum Fault {
         /// The length of the longest request.
         bytes: u64,
     },
+    /// Files vanish while their server keeps running.
+    #[non_exhaustive]
+    LoseFiles {
+        /// Selects the files.
+        choice: Choice,
+    },
 }
 
 /// The future effect of a server at which a power loss or kill is injected.
@@ -361,6 +367,7 @@ impl FaultSpec {
             K::DisconnectClient => Fault::DisconnectClient,
             K::Standalone => Fault::Standalone,
             K::PacketLoss => Fault::PacketLoss { permille: size(100) },
+            K::LoseFiles => Fault::LoseFiles { choice },
             K::MaxBuffer => Fault::MaxBuffer { bytes: least(1, 0xf_ffff) },
             K::DropReply => Fault::DropReply { count: u32::try_from(least(1, 1)).unwrap_or(u32::MAX) },
             K::DelayClient => Fault::DelayClient { by_ms: least(0, 100) },
@@ -452,6 +459,7 @@ impl Fault {
             Self::DisconnectClient => (K::DisconnectClient, None),
             Self::Standalone => (K::Standalone, None),
             Self::PacketLoss { permille } => (K::PacketLoss, number(permille)),
+            Self::LoseFiles { choice } => (K::LoseFiles, Some(choice.0)),
             Self::MaxBuffer { bytes } => (K::MaxBuffer, number(bytes)),
             Self::DropReply { count } => (K::DropReply, Some(i64::from(count))),
             Self::DelayClient { by_ms } => (K::DelayClient, number(by_ms)),

@@ -134,8 +134,8 @@ named! {
     AddressChange "address-change",
     /// An external connection sends malformed data: random bytes, a huge length or half a frame (N14).
     Garbage "garbage",
-    /// Bits flip in the traffic of one kind of port (N14). This is outside the fault model, except on the election
-    /// port.
+    /// Bits flip in the traffic of one kind of port (N14). This is outside the fault model on the client port, and on
+    /// the quorum port of servers without checksums.
     Corrupt "corrupt",
     /// Chunks in flight are lost like datagrams (N3, N4). This is outside the fault model.
     Lose "lose",
@@ -206,6 +206,8 @@ named! {
         PacketLoss "packet-loss",
         /// A server gets another `jute.maxbuffer`, which applies from its next start.
         MaxBuffer "set-maxbuffer",
+        /// Files vanish while their server keeps running.
+        LoseFiles "lose-files",
     ]
 }
 

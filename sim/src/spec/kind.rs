@@ -60,6 +60,12 @@ impl RunSpec {
         self.kind_with(&RunSettings::of(self))
     }
 
+    /// Returns whether the run lists or generates faults of this kind.
+    pub(crate) fn has_fault(&self, kind: FaultKind) -> bool {
+        let listed = self.faults.explicit.iter().map(|fault| fault.kind);
+        listed.chain(self.faults.generate.iter().map(|generator| generator.kind)).any(|other| other == kind)
+    }
+
     pub(crate) fn kind_with(&self, settings: &RunSettings) -> RunKind {
         if !self.checks.liveness {
             RunKind::Safety

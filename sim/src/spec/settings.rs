@@ -144,6 +144,9 @@ settings! {
     SmallSnapshot small_snapshot Number(0, MAX_BYTES), "Up to these bytes, only snap_count makes a snapshot due.";
     SnapSize snap_size Number(0, 1 << 40), "The bytes of log that make a snapshot due; 0 is never.";
     Compression compression Number(0, 2), "Snapshots are named as 0 uncompressed, 1 gzip or 2 Snappy files.";
+    FileCheck file_check Millis(0), "The time between two checks that the files are there; 0s turns repairs off.";
+    ScrubInterval scrub_interval Millis(0), "The time between two passes over the files (quorate.scrubInterval).";
+    Checksums checksums Flag, "Connections between servers have checksums. By default, if the run corrupts traffic.";
 
     TreeDigest tree_digest Flag, "Transactions and snapshots carry the tree digest (digest.enabled).";
     LeaderServes leader_serves Flag, "The leader accepts clients (leaderServes).";

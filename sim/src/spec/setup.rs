@@ -259,6 +259,8 @@ pub(crate) fn peer_options(spec: &RunSpec, settings: &RunSettings) -> PeerOption
         options.budget_error = BudgetError::BadArguments;
     }
     options.keeper_dialect = settings.keeper_dialect.unwrap_or(true);
+    options.file_check_interval_ms = number(settings.file_check, options.file_check_interval_ms);
+    options.scrub_interval_ms = number(settings.scrub_interval, options.scrub_interval_ms);
     options.knobs = settings.knobs;
     let has_failover = spec.limits.failover_hold_ms > 0;
     options.leader_timeout_ms =
@@ -405,9 +407,8 @@ mod tests {
         let options = json!(PeerOptions::default());
         let mut fields: Vec<&String> = options.as_object().expect("a struct").keys().collect();
         fields.sort();
-        assert_eq!(
-            fields,
-            ["budget_error", "join", "keeper_dialect", "knobs", "leader_timeout_ms", "tolerates_stalls"]
-        );
+        let known = "budget_error file_check_interval_ms join keeper_dialect knobs leader_timeout_ms scrub_interval_ms \
+                     tolerates_stalls";
+        assert_eq!(fields, known.split(' ').collect::<Vec<_>>());
     }
 }

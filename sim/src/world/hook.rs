@@ -44,6 +44,8 @@ pub(crate) enum Moment<'a> {
     DiskDone(usize, &'a DiskOp),
     /// A ZooKeeper learner would mishandle what the server has sent to it.
     Mishandled { n: usize, happened: &'a str, rule: &'a str },
+    /// The server is about to receive changed bytes, which its checksums should have withheld.
+    ChangedBytes(usize),
     /// A client is about to read the end of this connection.
     EndOfStream { client: usize, conn: ConnId },
     /// This fault has found its target.
@@ -76,6 +78,8 @@ pub(crate) enum Finding {
     Unkept { node: usize, invariant: &'static str, event: Event, lacks: String },
     /// See [`Obs::Mended`].
     Repaired { node: usize },
+    /// The running server has verified its files, and none is damaged.
+    Verified { node: usize },
     /// See [`Obs::Drained`].
     Drained { conn: u64, client: usize },
     /// The run ends with this verdict.
@@ -153,6 +157,10 @@ impl World<'_> {
                     Obs::Unkept { node, invariant, event, lacks }
                 }
                 Finding::Repaired { node } => Obs::Mended { node },
+                Finding::Verified { node } => {
+                    self.record_verified(node);
+                    Obs::Mended { node }
+                }
                 Finding::Drained { conn, client } => Obs::Drained { conn, client },
                 Finding::Failure(verdict, violation) => {
                     self.fail(verdict, violation);

@@ -134,6 +134,7 @@ impl World<'_> {
                 self.leave_fault_model("power was lost after an fsync falsely reported success");
             }
         }
+        self.record_lost_memory(n);
         for (conn, side) in held {
             if cut {
                 let in_flight = self.net.bytes_in_flight(conn, side);

@@ -56,6 +56,7 @@ impl World<'_> {
         let to = target.map_or(n, |(node, _)| node) as u32;
         let conn = self.net.open(port, from, to);
         self.nodes[n].dialed(link, conn, port);
+        self.add_checksums(conn, 0);
         let delay = self.net.delay(n as u32, to, self.now);
         let plan = if target.is_some() { SimEvent::Syn(conn) } else { SimEvent::Refuse(conn) };
         self.queue.push(self.now + delay, plan);
@@ -167,6 +168,7 @@ impl World<'_> {
             self.queue.push(self.now, SimEvent::Deliver { conn: id, dir: 0 });
         }
         self.queue.push(self.now + delay, SimEvent::Deliver { conn: id, dir: 1 });
+        self.add_checksums(id, 1);
         let event = LinkEvent::Opened { port, remote: self.remote(remote) };
         self.step(to as usize, Input::Link { link, event });
         self.present_certificate(to as usize, link, remote.host);
@@ -221,8 +223,8 @@ impl World<'_> {
         }
         let at = match self.rewrite_for_zookeeper(n, id, side, sent.bytes) {
             Some(bytes) if bytes.is_empty() => return,
-            Some(bytes) => self.net.send(id, side as u8, self.now, &Sent::bytes(&bytes)),
-            None => self.net.send(id, side as u8, self.now, sent),
+            Some(bytes) => self.send_checked(id, side, &Sent::bytes(&bytes)),
+            None => self.send_checked(id, side, sent),
         };
         self.report_messages();
         self.arm(id, side, at);
@@ -230,6 +232,15 @@ impl World<'_> {
         if let Some(full) = self.net.overflowed.take() {
             self.cut(full, self.now);
         }
+    }
+
+    /// Queues a server's bytes with their checksums, if it has any. Returns the time of a delivery to schedule.
+    fn send_checked(&mut self, id: ConnId, side: usize, sent: &Sent<'_>) -> Option<Micros> {
+        let conn = self.net.get(id)?;
+        let Some(end) = &mut conn.checked[side] else { return self.net.send(id, side as u8, self.now, sent) };
+        let wire = end.send(sent.bytes);
+        conn.dirs[side].overhead += wire.len().saturating_sub(sent.bytes.len()) as u64;
+        self.net.send(id, side as u8, self.now, &Sent { payload: Some(sent.bytes), ..Sent::bytes(&wire) })
     }
 
     /// Sends bytes from a client or on an external connection.
@@ -289,6 +300,9 @@ impl World<'_> {
             dir.draining = false;
             let gone = dir.to_report();
             dir.drained += gone;
+            let overhead = dir.overhead.min(gone);
+            let gone = gone - overhead;
+            dir.overhead -= overhead;
             if gone > 0 && end.alive {
                 self.push_input(n, Input::Link { link: end.link, event: LinkEvent::Drained(gone as usize) });
             }
@@ -502,16 +516,23 @@ impl World<'_> {
     fn deliver_to_server(&mut self, id: ConnId, d: usize, receiver: End, chunk: &Chunk) {
         let host = receiver.host as usize;
         let same = self.nodes[host].incarnation == receiver.incarnation;
-        let bytes = chunk.bytes();
+        let port = self.net.get(id).filter(|c| c.ends[1 - d].alive && same).map(|c| c.port);
+        let verified = port.and_then(|_| self.verify(id, d, chunk.bytes()));
+        let bytes = verified.as_ref().map_or(chunk.bytes(), |(bytes, _)| bytes);
         self.arrived(id, d, bytes);
-        let Some(port) = self.net.get(id).filter(|c| c.ends[1 - d].alive).map(|c| c.port) else { return };
-        if bytes.is_empty() || !same {
-            return;
+        // As in `quorate-net`, a part of a record shows that the other server is alive.
+        let is_partial = matches!(verified, Some((_, Ok(())))) && !chunk.bytes().is_empty();
+        if let Some(port) = port.filter(|port| !bytes.is_empty() || (is_partial && *port == Port::Quorum)) {
+            if let Some(coverage) = &mut self.journal.coverage {
+                coverage.read(host, port, bytes);
+            }
+            self.step(host, Input::Link { link: receiver.link, event: LinkEvent::Bytes(bytes) });
         }
-        if let Some(coverage) = &mut self.journal.coverage {
-            coverage.read(host, port, bytes);
+        if matches!(verified, Some((_, Err(_)))) && self.net.get(id).is_some_and(|c| c.ends[1 - d].alive) {
+            self.journal.note_of(host, format_args!("checksum mismatch: closing the connection"));
+            self.hang_up(id, 1 - d, true);
+            self.notify_closed(id, receiver);
         }
-        self.step(host, Input::Link { link: receiver.link, event: LinkEvent::Bytes(bytes) });
     }
 
     /// Handles data that arrives at a closed end, by sending a reset to the sender.

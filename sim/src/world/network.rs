@@ -19,6 +19,7 @@ use crate::base::rng::{Purpose, Stream};
 use crate::base::time::Micros;
 use crate::report::{SendOutcome, Wire};
 use crate::spec::{Dist, Limits, Network as NetworkSpec};
+use crate::world::checksums::CheckedEnd;
 
 /// The maximum number of bytes that are reported to a sender as `Drained` but not yet read by the receiver.
 const WINDOW: u64 = 256 << 10;
@@ -70,6 +71,8 @@ pub(crate) struct Direction {
     pub(crate) sent: u64,
     pub(crate) received: u64,
     pub(crate) drained: u64,
+    /// The bytes that checksums have added, as far as they have not drained.
+    pub(crate) overhead: u64,
     /// The arrival time of the FIN, if the sender has closed.
     pub(crate) fin: Option<Micros>,
     /// Whether a [`crate::world::queue::Plan::Deliver`] is scheduled.
@@ -109,6 +112,8 @@ pub(crate) struct Conn {
     pub(crate) connecting: bool,
     /// Whether a closed end sends no reset when more data arrives.
     pub(crate) silent: bool,
+    /// The checksums of the ends that have them.
+    pub(super) checked: [Option<Box<CheckedEnd>>; 2],
 }
 
 /// A rule that blocks traffic from one set of hosts to another.
@@ -261,11 +266,19 @@ impl Network {
         if let Some(slot) = self.free.pop() {
             let conn = &mut self.conns[slot as usize];
             let generation = conn.generation;
-            *conn = Conn { generation, port, ends, dirs, connecting: true, silent: false };
+            *conn = Conn { generation, port, ends, dirs, connecting: true, silent: false, checked: [None, None] };
             return ConnId { slot, generation };
         }
         let slot = self.conns.len() as u32;
-        self.conns.push(Conn { generation: 0, port, ends, dirs, connecting: true, silent: false });
+        self.conns.push(Conn {
+            generation: 0,
+            port,
+            ends,
+            dirs,
+            connecting: true,
+            silent: false,
+            checked: [None, None],
+        });
         ConnId { slot, generation: 0 }
     }
 
@@ -295,10 +308,15 @@ impl Network {
     }
 
     /// Reports sent bytes and their outcome to the message tracker.
-    fn report(&mut self, id: ConnId, dir: usize, bytes: &[u8], fate: impl FnOnce() -> SendOutcome) {
-        if let Some(messages) = &mut self.messages {
-            messages.sent(id.number(), dir, bytes, fate());
-        }
+    fn report(&mut self, id: ConnId, dir: usize, sent: &Sent<'_>, fate: impl FnOnce() -> SendOutcome) {
+        let Some(messages) = &mut self.messages else { return };
+        let fate = match (fate(), sent.payload) {
+            (SendOutcome::Queued { repeated, damaged, .. }, Some(payload)) => {
+                SendOutcome::Queued { bytes: payload.len(), repeated, damaged }
+            }
+            (fate, _) => fate,
+        };
+        messages.sent(id.number(), dir, sent.payload.unwrap_or(sent.bytes), fate);
     }
 
     /// Returns all connections with at least one open end, in slot order.
@@ -324,7 +342,7 @@ impl Network {
         if dir.fin.is_some() {
             // The connection was reset, so further bytes drain from the sender but never arrive.
             dir.received += bytes.len() as u64;
-            self.report(id, d, bytes, || SendOutcome::Lost);
+            self.report(id, d, sent, || SendOutcome::Lost);
             return None;
         }
         // Large shared buffers are not copied, because a thousand servers may send their configuration to each other at
@@ -345,7 +363,7 @@ impl Network {
             newest.append(bytes);
             dir.last = dir.last.max(now + delay_more);
             *at = dir.last;
-            self.report(id, d, bytes, || SendOutcome::whole(bytes));
+            self.report(id, d, sent, || SendOutcome::whole(bytes));
             return None;
         }
         let copies = sent.shared.is_none() || bytes.len() <= 1024;
@@ -355,7 +373,7 @@ impl Network {
             && newest.is_own()
         {
             newest.append(bytes);
-            self.report(id, d, bytes, || SendOutcome::whole(bytes));
+            self.report(id, d, sent, || SendOutcome::whole(bytes));
             return None;
         }
         dir.sent_at = now;
@@ -367,11 +385,11 @@ impl Network {
             let dir = &mut self.get(id)?.dirs[d];
             if !arrives {
                 dir.received += bytes.len() as u64;
-                self.report(id, d, bytes, || SendOutcome::Lost);
+                self.report(id, d, sent, || SendOutcome::Lost);
                 return None;
             }
         }
-        self.report(id, d, bytes, || SendOutcome::of(bytes, chunk.bytes()));
+        self.report(id, d, sent, || SendOutcome::of(bytes, chunk.bytes()));
         let dir = &mut self.get(id)?.dirs[d];
         dir.last = dir.last.max(now + delay);
         let at = dir.last;

@@ -112,6 +112,12 @@ pub(crate) struct DiskGroundTruth {
     pub(crate) accepted: Epoch,
     /// Whether durable data was corrupted.
     pub(crate) corrupt: bool,
+    /// The number of faults that have damaged the disk.
+    pub(crate) damage_count: u32,
+    /// Whether all corruption came under the running server, whose memory still has everything.
+    pub(crate) is_repairable: bool,
+    /// What was durable when files last vanished, unless the server has recovered or verified its files since.
+    pub(crate) lost_files_at: Option<Zxid>,
     /// Whether corruption since the last recovery may make the last record look like an interrupted write.
     pub(crate) has_corrupt_log_end: bool,
     /// Whether the disk was erased and the server has not resynced yet.
@@ -337,5 +343,15 @@ impl Node {
         self.busy_until = 0;
         let Sockets { dialed, accepted, .. } = std::mem::take(&mut self.held);
         dialed.into_iter().map(|(conn, _)| (conn, 0)).chain(accepted.into_iter().map(|(conn, _)| (conn, 1))).collect()
+    }
+
+    /// Returns whether the server is repairing its files, which holds back its writes like a slow disk.
+    pub(crate) fn is_repairing(&self) -> bool {
+        self.server().is_some_and(quorate_core::internal::needs_repair)
+    }
+
+    /// Returns whether the server waits for nothing that its disk does.
+    pub(crate) fn is_disk_idle(&self) -> bool {
+        self.lanes.iter().all(|lane| lane.ops.is_empty() && lane.completions.is_empty()) && !self.is_repairing()
     }
 }

@@ -145,7 +145,7 @@ impl Context<'_> {
 
     /// Returns whether no disk operation is pending. This is exact only at the end of a turn.
     fn is_disk_idle(&self) -> bool {
-        self.node.lanes.iter().all(|lane| lane.ops.is_empty() && lane.completions.is_empty())
+        self.node.is_disk_idle()
     }
 
     /// Returns whether a file of this server may be unreadable or missing.

@@ -24,6 +24,7 @@ use quorate_core::ids::{DiskOpId, Millis, Zxid};
 
 use super::{Rulebook, Step, rules};
 use crate::base::time::Micros;
+use crate::check::trigger::{Exception, Exceptions};
 use crate::disk::{SimDisk, formats};
 use crate::spec::FaultKind;
 use crate::world::World;
@@ -211,6 +212,8 @@ struct Shadow {
     health: Option<Health>,
     /// Whether the corrupt data that recovery has found is still there.
     has_corrupt_data: bool,
+    /// Whether the process has lost files or has begun a repair. The rules describe neither.
+    is_suspended: bool,
     /// The zxid of the TRUNC that the server is carrying out.
     truncation: Option<Zxid>,
     /// The first operation on the snapshot that the server is receiving or installing.
@@ -314,7 +317,9 @@ impl Shadow {
             recovery.completed(ticket, &op, result);
         }
         match (&op, result) {
-            (DiskOp::ReadRange(file, at, _), Ok(DiskReply::Data(bytes))) => self.purge.read(scene, file, *at, bytes),
+            (DiskOp::ReadRange(file, at, length), Ok(DiskReply::Data(bytes))) => {
+                self.purge.read(scene, file, [*at, *length], bytes)
+            }
             (_, Ok(_)) => self.mark.is_dirty |= self.log.succeeded(ticket),
             (DiskOp::Unlink(_) | DiskOp::Preserve { .. } | DiskOp::List(_), Err(DiskError::NotFound)) => {}
             (_, Err(_)) => {
@@ -433,12 +438,24 @@ impl Monitor {
         self.harmless_faults == world.faults.injected.len()
     }
 
-    pub(super) fn observe(&mut self, world: &World<'_>, n: usize, step: &Step<'_>, rulebook: &mut Rulebook) {
+    pub(super) fn observe(
+        &mut self,
+        world: &World<'_>,
+        n: usize,
+        step: &Step<'_>,
+        exceptions: &Exceptions,
+        rulebook: &mut Rulebook,
+    ) {
         if world.relaxations.outside_fault_model && !self.trusts_packets(world) {
             return;
         }
         let (shadow, node) = (&mut self.shadows[n], &world.nodes[n]);
         let Some(peer) = node.server() else { return };
+        let is_repairing = node.is_repairing() || node.ground_truth.lost_files_at.is_some();
+        shadow.is_suspended = shadow.is_suspended || exceptions.allow(Exception::RepairedFiles, is_repairing);
+        if shadow.is_suspended && !matches!(step, Step::Started) {
+            return;
+        }
         let scene = &mut Scene { node, time: world.now, disk: &node.disk, peer, rulebook };
         match step {
             Step::Started => {

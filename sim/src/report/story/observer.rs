@@ -207,7 +207,9 @@ impl StoryCheck {
                 self.builder.leader().map_or(Disruption::Instant, Disruption::Interruption)
             }
             (K::Heal | K::Start | K::Resume | K::Backup | K::Cut | K::HalfOpen | K::Garbage | K::ClockJump, _)
-            | (K::BitRot | K::LatentError | K::Misdirected | K::StaleRead | K::MaxBuffer, _) => Disruption::Instant,
+            | (K::BitRot | K::LatentError | K::Misdirected | K::StaleRead | K::LoseFiles | K::MaxBuffer, _) => {
+                Disruption::Instant
+            }
             (kind, Some(server)) if stops_server(kind) => Disruption::Down([server].into()),
             (_, Some(server)) => Disruption::Impaired([server].into()),
             (_, None) => Disruption::Other,

@@ -229,6 +229,7 @@ fn disk_rows() -> Vec<Row> {
         ("latent-error", K::LatentError, "A sector becomes unreadable.", vec![node(), pick()]),
         ("misdirected", K::Misdirected, "A write lands in the wrong sector.", vec![node(), pick()]),
         ("stale-read", K::StaleRead, "A sector returns older contents.", vec![node(), pick()]),
+        ("lose-files", K::LoseFiles, "One file, a directory's or all vanish under a server.", vec![node(), pick()]),
         ("leftovers", K::Leftovers, "A server is killed and finds temporary files.", vec![node(), pick(), lasts()]),
         (
             "lose-snapshots",

@@ -6,6 +6,7 @@
 
 mod classical;
 mod failover;
+mod integrity;
 mod join;
 mod own;
 mod pipeline;
@@ -110,8 +111,9 @@ impl Row {
 
 /// Returns all known bugs in catalogue order.
 pub fn rows() -> impl Iterator<Item = &'static Row> {
-    [sync::ROWS, pipeline::ROWS, tree::ROWS, classical::ROWS, own::ROWS, failover::ROWS, own::LATER_ROWS, join::ROWS]
+    [sync::ROWS, pipeline::ROWS, tree::ROWS, classical::ROWS, own::ROWS, failover::ROWS, own::LATER_ROWS]
         .into_iter()
+        .chain([join::ROWS, integrity::ROWS])
         .flatten()
 }
 

@@ -6,6 +6,7 @@
 
 mod features;
 mod initial;
+mod integrity;
 mod limits;
 mod operators;
 mod settings;
@@ -35,6 +36,9 @@ pub(super) fn generate(seed: u64) -> RunSpec {
     kinds::shape(kind, &mut spec);
     situation.stage(&mut spec);
     features::reconcile(&mut spec);
+    if kind != Kind::Service && !situation.is_scripted() {
+        integrity::add_faults(&mut spec);
+    }
     spec.faults.swarm = false;
     spec.faults.hostile = false;
     spec.checks.twice = seed.is_multiple_of(TWICE_ONE_IN);

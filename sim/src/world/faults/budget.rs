@@ -4,6 +4,7 @@
 use quorate_core::event::Health;
 use quorate_core::event::Role;
 use quorate_core::ids::Zxid;
+use quorate_core::internal::damaged_log_end;
 
 use crate::base::names::host_name;
 use crate::base::rng::{Purpose, Stream};
@@ -123,14 +124,45 @@ impl World<'_> {
 
     /// Records permanent damage to a server's disk, and checks whether the damage exceeds the fault budget.
     pub(super) fn record_permanent_damage(&mut self, n: usize) {
-        self.nodes[n].ground_truth.corrupt |= !self.nodes[n].ground_truth.wiped;
+        let node = &mut self.nodes[n];
+        let is_serving = node.server().is_some_and(|peer| peer.role() != Role::Recovering);
+        let truth = &mut node.ground_truth;
+        truth.is_repairable = is_serving && !truth.wiped && (truth.is_repairable || !truth.corrupt);
+        truth.corrupt |= !truth.wiped;
+        truth.damage_count += 1;
         self.journal.observe(Obs::Disk { node: n, fault: DiskFault::Lasting, log: false });
+        self.check_budget();
+    }
+
+    /// Records that server `n` no longer has its data in memory, so that any damage to its files now counts.
+    pub(crate) fn record_lost_memory(&mut self, n: usize) {
+        let Node { ground_truth: truth, disk, .. } = &mut self.nodes[n];
+        if let Some(durable) = truth.lost_files_at {
+            let allowed = &self.faults.allowed;
+            let has_spare = !self.spec.topology.reconfig && allowed.good_copy.is_none() && !allowed.victims.is_empty();
+            if !(disk.attests(durable) && (has_spare || allowed.victims.contains(&n))) {
+                self.leave_fault_model("a server has lost both its files and its memory");
+            }
+        }
+        if std::mem::take(&mut self.nodes[n].ground_truth.is_repairable) {
+            self.check_budget();
+        }
+    }
+
+    /// Records that server `n` has verified its files, and that none is damaged.
+    pub(crate) fn record_verified(&mut self, n: usize) {
+        let truth = &mut self.nodes[n].ground_truth;
+        (truth.corrupt, truth.is_repairable) = (false, false);
+        (truth.lost_files_at, truth.has_corrupt_log_end) = (None, false);
+    }
+
+    fn check_budget(&mut self) {
         let voters = self.spec.topology.voters as usize;
         let voting = &self.nodes[..voters];
         // A voter that never had any data can elect a leader together with a wiped voter.
         let forgets = voting.iter().any(|node| node.ground_truth.wiped)
             && voting.iter().any(|node| node.ground_truth.durable > Zxid::ZERO);
-        let damaged = |node: &Node| node.ground_truth.corrupt || node.ground_truth.wiped;
+        let damaged = |Node { ground_truth: truth, .. }: &Node| (truth.corrupt && !truth.is_repairable) || truth.wiped;
         let lacks = |node: &Node| damaged(node) || (forgets && node.ground_truth.durable == Zxid::ZERO);
         let quorum = Quorum::of(&self.spec.topology);
         // Generated faults respect the budget, but faults from a scenario file or a minimised run may not.
@@ -147,8 +179,10 @@ impl World<'_> {
     /// Records that the log of server `n` ends at `last` after recovery. Leaves the fault model if the server has lost
     /// a record in a way that it cannot tell from an interrupted write.
     pub(crate) fn record_recovery(&mut self, n: usize, last: Zxid, health: Health) {
-        let disk = &mut self.nodes[n].ground_truth;
-        let is_undetected = disk.has_corrupt_log_end && last < disk.durable && health == Health::Intact;
+        let known_end = self.nodes[n].server().and_then(damaged_log_end).map(|(_, zxid)| zxid);
+        let (disk, end) = (&mut self.nodes[n].ground_truth, known_end.or((health == Health::Intact).then_some(last)));
+        let is_undetected = disk.has_corrupt_log_end && end.is_some_and(|end| end < disk.durable);
+        disk.lost_files_at = None;
         // The state file now records the epochs, so corruption of another epoch file is again a single fault.
         (disk.durable, disk.has_corrupt_log_end, disk.corrupt_epoch_file) = (last, false, None);
         if is_undetected {

@@ -36,6 +36,7 @@ impl World<'_> {
                 self.apply_node_fault(f.id, n, Fault::Start)
             }
             (fault @ Fault::PacketLoss { .. }, _) => self.apply_link_fault(f, fault),
+            (fault @ Fault::LoseFiles { .. }, Some(n)) => self.apply_storage_fault(f.id, n, fault),
             (Fault::MaxBuffer { bytes }, Some(n)) => {
                 self.nodes[n].frame_max = Some(bytes as usize);
                 true

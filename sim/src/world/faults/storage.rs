@@ -1,6 +1,6 @@
 //! Faults that affect stored data: corrupt, lost, outdated or leftover files.
 
-use quorate_core::event::Dir;
+use quorate_core::event::{Dir, Role};
 use quorate_core::ids::Zxid;
 
 use crate::base::rng::{Purpose, Stream};
@@ -22,6 +22,7 @@ impl World<'_> {
         let rng = |choice: Choice| Stream::new(seed, Purpose::Rot, 1 + choice.number());
         let what = match fault {
             Fault::BitRot { choice } => return self.rot(n, &mut rng(choice)),
+            Fault::LoseFiles { choice } => self.lose_files(n, &mut rng(choice)),
             Fault::Backup => {
                 let copy = self.nodes[n].disk.copy();
                 self.nodes[n].backup = Some(copy);
@@ -92,6 +93,16 @@ impl World<'_> {
         if let Some(old) = old {
             node.disk.copy_own_files(&old);
         }
+    }
+
+    fn lose_files(&mut self, n: usize, stream: &mut Stream) -> Option<String> {
+        let node = &mut self.nodes[n];
+        // A file that vanishes during recovery stops the server, as it does before.
+        node.server().filter(|peer| peer.role() != Role::Recovering)?;
+        let what = node.disk.lose_files(stream)?;
+        let truth = &mut node.ground_truth;
+        truth.lost_files_at = Some(truth.durable);
+        Some(what)
     }
 
     fn rot(&mut self, n: usize, stream: &mut Stream) -> bool {

@@ -43,9 +43,8 @@ impl World<'_> {
                 self.net.tap = Some(Tap { id, from, to, conn: None, bytes: Vec::new() });
             }
             Fault::Corrupt { port } => {
-                self.relaxations.bytes_corrupted = true;
-                if port != Port::Election {
-                    self.leave_fault_model(UNRELIABLE_CONNECTION);
+                if port == Port::Client || !self.has_checksums() || !self.mixed.zookeepers.is_empty() {
+                    self.accept_changed_bytes(port);
                 }
                 self.net.noise.push(self.noise(id, [from, to], Some(port), NoiseKind::Corrupt, CORRUPT_PERMILLE));
             }
@@ -60,6 +59,14 @@ impl World<'_> {
             _ => self.block(id, [from, to], false, None),
         }
         true
+    }
+
+    /// Relaxes the checks, because changed bytes can reach a server on this port.
+    pub(in crate::world) fn accept_changed_bytes(&mut self, port: Port) {
+        self.relaxations.bytes_corrupted = true;
+        if port != Port::Election {
+            self.leave_fault_model(UNRELIABLE_CONNECTION);
+        }
     }
 
     fn noise(&self, id: u32, ends: [Vec<bool>; 2], port: Option<Port>, what: NoiseKind, permille: u64) -> Noise {

@@ -8,12 +8,14 @@ pub(crate) struct Sent<'a> {
     pub(crate) bytes: &'a [u8],
     /// The same bytes as a shared buffer, if the sender has one.
     pub(crate) shared: Option<&'a Bytes>,
+    /// The server's own bytes, if checksums were added to them.
+    pub(crate) payload: Option<&'a [u8]>,
 }
 
 impl<'a> Sent<'a> {
     /// Wraps bytes that are in no shared buffer.
     pub(crate) fn bytes(bytes: &'a [u8]) -> Self {
-        Self { bytes, shared: None }
+        Self { bytes, shared: None, payload: None }
     }
 }
 

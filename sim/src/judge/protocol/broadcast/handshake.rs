@@ -16,6 +16,7 @@ pub(super) mod learner_flag {
     pub(in super::super) const HEARTBEATS: i32 = 4;
     pub(in super::super) const CLAIM: i32 = 8;
     pub(in super::super) const SAMPLES: i32 = 16;
+    pub(in super::super) const LOG_END: i32 = 32;
     pub(in super::super) const CONTACT: i32 = 256;
     pub(in super::super) const AWAITS_MOVES: i32 = 512;
     pub(in super::super) const PRE_VOTE: i32 = 1024;
@@ -66,6 +67,8 @@ pub(super) struct LearnerInfo {
     /// `None` if the learner is not Quorate.
     pub(super) flags: Option<i32>,
     pub(super) claim: Option<Claim>,
+    /// The newest epoch and zxid that a damaged learner can have acknowledged.
+    pub(super) log_end: Option<(Epoch, Zxid)>,
 }
 
 impl LearnerInfo {
@@ -75,7 +78,11 @@ impl LearnerInfo {
         let flags = flags(&mut r);
         let has_claim = flags.is_some_and(|flags| flags & learner_flag::CLAIM != 0);
         let claim = position(&mut r).zip(position(&mut r)).filter(|_| has_claim);
-        Some(Self { sid, config_version, flags, claim: claim.map(|(committed, logged)| Claim { committed, logged }) })
+        let claim = claim.map(|(committed, logged)| Claim { committed, logged });
+        let has_end = flags.is_some_and(|flags| flags & learner_flag::LOG_END != 0);
+        let mut end = Reader::new(data.last_chunk::<16>()?);
+        let log_end = end.i64().ok().zip(end.i64().ok().map(Zxid)).filter(|_| has_end);
+        Some(Self { sid, config_version, flags, claim, log_end })
     }
 
     pub(super) fn has(&self, flag: i32) -> bool {

@@ -9,6 +9,7 @@ use quorate_core::election::Election;
 use quorate_core::error::CloseReason;
 use quorate_core::event::{Action, AdminCommand, Event, Health, Input, LinkEvent, Port, Role};
 use quorate_core::ids::{Epoch, LinkId, Millis, Now, Sid};
+use quorate_core::internal::damaged_log_end;
 use quorate_core::message::{Vote, VoterState};
 use quorate_core::{Configuration, Peer};
 
@@ -390,6 +391,8 @@ impl Server {
             && own.empty == (status.health == Health::Empty)
             && if own.damaged { may_abstain } else { !must_abstain };
         rulebook.require(Rule::OwnHistory, is_true, || format!("the server votes with {own:?}"));
+        let may_support = !is_superseded && !peer.conflicts(now).contains(&me);
+        self.model.votes.log_end = damaged_log_end(peer).filter(|_| may_support);
         if peer.config().features.reconfig {
             self.model.reconfigure(Electorate::at_election(&self.model.votes.members.active, peer));
         }

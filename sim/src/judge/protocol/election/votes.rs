@@ -7,7 +7,7 @@ use quorate_core::config::PeerConfig;
 use quorate_core::config::PeerOptions;
 use quorate_core::election::OwnHistory;
 use quorate_core::election::links::Announcement;
-use quorate_core::ids::{Millis, Sid, Zxid};
+use quorate_core::ids::{Epoch, Millis, Sid, Zxid};
 use quorate_core::knob::{Knob, Knobs};
 use quorate_core::message::Vote;
 use quorate_core::message::VoterState::{self, Following, Leading, Looking, Observing};
@@ -53,6 +53,8 @@ pub(super) struct Votes {
     pub(super) round: i64,
     pub(super) vote: Vote,
     pub(super) own: OwnHistory,
+    /// The newest epoch and zxid that this server can have acknowledged, if it is damaged and knows them.
+    pub(super) log_end: Option<(Epoch, Zxid)>,
     pub(super) members: Electorate,
     pub(super) voters: Vec<Sid>,
     /// The number of consecutive wins after which no quorum connected.
@@ -105,6 +107,7 @@ impl Votes {
             round: 0,
             vote: Vote { leader: NO_CANDIDATE, zxid: Zxid::NONE, epoch: 0 },
             own: OwnHistory { zxid: Zxid::ZERO, epoch: 0, damaged: false, empty: false },
+            log_end: None,
             members,
             voters,
             failed_wins: 0,
@@ -159,6 +162,11 @@ impl Votes {
         self.members.is_voter(self.me) && !may_have_lost_data
     }
 
+    /// Returns whether this server's vote counts. That of a damaged one does once it has found a candidate.
+    fn has_valid_vote(&self) -> bool {
+        self.can_vote() || (self.log_end.is_some() && self.members.is_voter(self.me) && self.vote.leader != self.me)
+    }
+
     fn is_new_voter(&self) -> bool {
         self.is_looking() && self.members.is_new(self.me) && self.can_vote()
     }
@@ -199,7 +207,7 @@ impl Votes {
     fn cast(&mut self, now: Millis, vote: Vote) {
         self.vote = vote;
         let agreeing = self.counted.iter().filter(|(_, n)| (n.round, n.vote) == (self.round, vote));
-        self.supporters = agreeing.map(|(sid, _)| *sid).chain(self.can_vote().then_some(self.me)).collect();
+        self.supporters = agreeing.map(|(sid, _)| *sid).chain(self.has_valid_vote().then_some(self.me)).collect();
         self.quorum_since = self.has_quorum().then_some(now);
     }
 
@@ -395,9 +403,13 @@ impl Votes {
 
     /// Handles the vote of a LOOKING voter.
     fn compare(&mut self, now: Millis, sid: Sid, n: Announcement, is_introduced: bool) -> Response {
-        if self.members.is_voter(self.me) && !self.can_vote() {
-            self.rule = Rule::Abstention;
-            return Response::Nothing;
+        if self.members.is_voter(self.me) && !self.has_valid_vote() {
+            let may_win = n.round >= 1 && (is_introduced || self.may_win(n.vote.leader));
+            if !(self.log_end.is_some() && may_win && self.prefers(sid, n.vote, self.vote)) {
+                self.rule = Rule::Abstention;
+                return Response::Nothing;
+            }
+            self.round = n.round;
         }
         if n.round < self.round {
             self.rule = Rule::OlderRound;
@@ -438,6 +450,8 @@ impl Votes {
             None => theirs.leader != self.me || (theirs.zxid, theirs.epoch) == (self.own.zxid, self.own.epoch),
         };
         let loses_ties = own.leader == self.me && self.defers();
+        let has_enough = |end| theirs.leader != self.me && (theirs.epoch, theirs.zxid) >= end;
+        let is_allowed = is_allowed && (!self.members.is_voter(self.me) || self.log_end.is_none_or(has_enough));
         is_allowed && self.beats(theirs, if loses_ties { Vote { leader: NO_CANDIDATE, ..own } } else { own })
     }
 

@@ -70,7 +70,7 @@ pub(super) struct Roles {
 
 /// Returns whether the server has learned the result of all its disk operations.
 fn is_disk_idle(cx: &Context<'_, '_>) -> bool {
-    cx.world.nodes[cx.n].lanes.iter().all(|lane| lane.ops.is_empty() && lane.completions.is_empty())
+    cx.world.nodes[cx.n].is_disk_idle()
 }
 
 impl Roles {

@@ -106,7 +106,10 @@ impl Tear {
         let is_foreign = !(is_log && may_begin_record(first));
         let declared = rest.get(8..).and_then(|length| Fields(length).int()).filter(|length| *length > 0);
         let end = declared.map(|length| PREFIX + length as usize + 1);
-        let is_complete = last.is_some_and(|last| rest[last] == b'B' || Some(last + 1) == end);
+        let is_complete = last.is_some_and(|last| {
+            let has_length = at > 0 && declared.is_some();
+            rest[last] == b'B' || Some(last + 1) == end || (has_length && formats::has_whole_payload(&rest[..=last]))
+        });
         let continues = precedes_record || last >= Some(end.unwrap_or(LOG_HEADER + PREFIX));
         let is_interrupted = !(continues || is_complete || is_foreign) && (at == 0 || may_begin_record(rest));
         Some(Self { file, at, is_interrupted, precedes_record, is_foreign })

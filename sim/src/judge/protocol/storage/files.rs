@@ -92,7 +92,8 @@ impl Shadow {
             }
             (_, "currentEpoch.tmp") if contents.is_some() => {
                 let trust = self.files.state.unwrap_or_default().trust;
-                let is_recorded = self.health == Some(Health::Intact) || trust >= Trust::Doubtful;
+                let is_recorded =
+                    self.health == Some(Health::Intact) || self.has_corrupt_data || trust >= Trust::Doubtful;
                 scene.rulebook.require(Rule::Intent, is_recorded && epoch() >= Some(self.log.last.epoch()), happened);
             }
             _ => {}

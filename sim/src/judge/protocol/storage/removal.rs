@@ -15,6 +15,7 @@ pub(super) struct Purge {
     /// The snapshots that the server has read to their end, and those that were corrupt when it began to.
     verified: Vec<Zxid>,
     corrupt: Vec<Zxid>,
+    read_but_last_byte: Vec<Zxid>,
     /// The files whose removal has failed.
     strays: Vec<FileName>,
     /// Whether any operation on the bulk lane has failed, and whether one was an fsync of the snapshots' directory.
@@ -29,9 +30,14 @@ pub(super) struct Purge {
 }
 
 impl Purge {
-    pub(super) fn read(&mut self, scene: &Scene<'_>, file: &FileName, at: u64, bytes: &[u8]) {
+    pub(super) fn read(&mut self, scene: &Scene<'_>, file: &FileName, [at, length]: [u64; 2], bytes: &[u8]) {
         let Some(zxid) = formats::snapshot_zxid(&file.name) else { return };
         let contents = scene.disk.bytes(file).unwrap_or_default();
+        // A check reads a single byte, and so may a purge that has read all the others.
+        if length <= 1 && !(length == 1 && self.read_but_last_byte.contains(&zxid)) {
+            return;
+        }
+        self.read_but_last_byte.extend((at as usize + bytes.len() + 1 == contents.len()).then_some(zxid));
         if at == 0 {
             self.corrupt.retain(|corrupt| *corrupt != zxid);
             self.corrupt.extend((!formats::is_snapshot(contents)).then_some(zxid));

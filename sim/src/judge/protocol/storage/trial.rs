@@ -11,10 +11,10 @@ use quorate_core::disk::resolution_file;
 use quorate_core::event::{Action, Dir, DiskOp, Event, FileName, Health, Input, Outbox, Resolution};
 use quorate_core::ids::{Position, Sid, Zxid};
 
-use super::{Rule, Scene, Shadow, log_file, state_file};
+use super::{Rule, Scene, Shadow, log_file};
 use crate::base::rng::{Purpose, Stream};
 use crate::disk::SimDisk;
-use crate::disk::formats::{self, LOG_HEADER, State, Trust};
+use crate::disk::formats::{self, LOG_HEADER};
 
 /// The most trials in one run, and the largest disk that is copied, in bytes.
 const TRIALS_MAX: u32 = 10;
@@ -73,9 +73,7 @@ impl Trials {
         let truth = &scene.node.ground_truth;
         let is_sound = shadow.health.is_some_and(|health| health != Health::Damaged) && !truth.corrupt && !truth.wiped;
         // A server that a leader has repaired records that only after ACK(NEWLEADER).
-        let records = [scene.disk.durable_bytes(&state_file()), scene.disk.bytes(&state_file())];
-        let is_marked =
-            records.into_iter().flatten().filter_map(State::read).any(|state| state.trust == Trust::Damaged);
+        let is_marked = scene.disk.is_marked_damaged();
         if trial.changes.is_empty() && is_sound && !is_marked && scene.disk.is_intact() {
             let is_resolving = scene.disk.names(Dir::Side).any(|name| name == "resolution");
             let durable =

@@ -9,7 +9,7 @@ use crate::base::rng::Stream;
 use crate::spec::generate::Version;
 use crate::spec::generate::kinds::Kind;
 use crate::spec::latency::round_trip;
-use crate::spec::{RunSettings, RunSpec, Setting};
+use crate::spec::{FaultKind, RunSettings, RunSpec, Setting};
 
 /// The share of runs, per thousand, that have a given knob, without and with a script. A knob may derail a script.
 const KNOB_PERMILLE: [u64; 2] = [250, 80];
@@ -56,6 +56,7 @@ fn value(setting: Setting, kind: Kind, spec: &RunSpec, before: &RunSettings, s: 
     let shortest_timeout = if safety { tick / 5 } else { (tick / 2).max(round_trip(spec) / 1000) };
     // A leader that may be left alone must serve the clients.
     let has_followers = !top.forced_members && top.scaling.is_empty() && top.voters > 2;
+    let damages_files = [FaultKind::LoseFiles, FaultKind::BitRot].into_iter().any(|kind| spec.has_fault(kind));
     let (is_possible, permille, draw) = match setting {
         S::ConnectLimit => (faulty, 150, Range(1, 10)),
         S::CnxTimeout => (faulty, 200, Range(if safety { tick / 5 } else { tick }, 8 * tick)),
@@ -90,6 +91,11 @@ fn value(setting: Setting, kind: Kind, spec: &RunSpec, before: &RunSettings, s: 
         S::SmallSnapshot => (limits.snapshot_log_permille > 0, 400, OneOf(&[1000, 2000, 4000, 4 << 20])),
         S::SnapSize => (faulty, 200, OneOf(&[0, 400, 1000, 3000, 10_000])),
         S::Compression => (faulty, 100, OneOf(&[1, 2])),
+        S::FileCheck => (true, if damages_files { 850 } else { 150 }, Range(tick, 10 * tick)),
+        S::ScrubInterval => (true, if damages_files { 700 } else { 150 }, Range(tick, 10 * tick)),
+        // An earlier release has none.
+        S::Checksums if spec.has_fault(FaultKind::Corrupt) => (true, 150, OFF),
+        S::Checksums => (true, 200, ON),
         S::TreeDigest => (!has_diverged_tree(spec), 80, OFF),
         S::LeaderServes => (has_followers, 80, OFF),
         S::KeeperDialect => (top.xid64_clients == 0, 100, OFF),

@@ -159,7 +159,7 @@ impl Leader {
     pub(super) fn settle_commits(&self, cx: &mut Context<'_>) {
         // A leader that a reconfiguration has deposed commits nothing further.
         let is_deposed = self.is_activating() && cx.peer.is_transferring_leadership();
-        if self.phase == Phase::Established && !is_deposed && !self.was_log_full {
+        if self.phase == Phase::Established && !is_deposed && !self.was_log_full && !cx.node.is_repairing() {
             let next = self.next_to_commit();
             require!(cx, CommitDue, !self.has_quorum_for(next), "it does not commit {next}");
         }

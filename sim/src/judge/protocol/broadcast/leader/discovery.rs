@@ -216,9 +216,10 @@ impl Leader {
         let is_empty =
             if link.is_quorate() { link.info.has(learner_flag::EMPTY) } else { (current, last) == (0, Zxid::ZERO) };
         let counts = !is_empty || (self.discovery.trusts_empty && self.discovery.counts_empty_voters() == Some(true));
+        let is_covered = link.info.log_end.is_some_and(|end| end <= self.discovery.summary);
         let progress = &mut self.discovery.servers[link.server];
         progress.is_empty |= is_empty;
-        if last != Zxid::NONE && current >= 0 && counts {
+        if (last != Zxid::NONE || is_covered) && current >= 0 && counts {
             progress.has_promised = true;
             progress.is_sound |= !link.info.has(learner_flag::DOUBTFUL);
         } else if last != Zxid::NONE && current < 0 && link.is_voter {

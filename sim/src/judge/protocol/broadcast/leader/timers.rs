@@ -182,6 +182,7 @@ impl Leader {
             || self.news.ends_leadership
             || is_exhausted
             || cx.is_log_stalled(cx.sync_ms())
+            || cx.node.is_repairing()
             || cx.replica.has_diverged
             || cx.replica.is_stopping;
         require!(cx, LeaderStays, has_reason, "it steps down");

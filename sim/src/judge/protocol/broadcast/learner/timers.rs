@@ -93,7 +93,7 @@ impl Learner {
                 require!(cx, Connect, cx.now >= self.attempts.deadline, "it stops connecting early");
             }
             CloseReason::Timeout(_) => {
-                let is_stalled = stage == Stage::Up && cx.is_log_stalled(cx.sync_ms());
+                let is_stalled = stage == Stage::Up && (cx.is_log_stalled(cx.sync_ms()) || cx.node.is_repairing());
                 let holds = is_stalled || self.silence_limit(cx).is_some_and(|limit| silent >= limit);
                 require!(cx, LeaderKept, holds, "it times out in the stage {stage:?} after {silent} ms of silence");
             }

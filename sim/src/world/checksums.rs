@@ -1,0 +1,74 @@
+//! Runs the core's [`Checksums`] on the connections between servers, and compares what they pass on with what was sent.
+
+use std::collections::VecDeque;
+
+use quorate_core::event::Port;
+use quorate_core::internal::{Checksums, Mismatch};
+
+use super::World;
+use crate::world::hook::Moment;
+use crate::world::network::ConnId;
+
+/// The checksums at one end of a connection.
+#[derive(Debug)]
+pub(crate) struct CheckedEnd {
+    checksums: Checksums,
+    /// What the server has sent and the other one has not received yet, and the number of bytes before that.
+    in_flight: VecDeque<u8>,
+    delivered: usize,
+    /// Whether the other server has received something else.
+    is_changed: bool,
+}
+
+impl CheckedEnd {
+    /// Returns what goes on the connection for these bytes of the server.
+    pub(super) fn send(&mut self, bytes: &[u8]) -> Vec<u8> {
+        let mut wire = Vec::new();
+        self.checksums.send(bytes, &mut wire);
+        self.in_flight.extend(bytes);
+        wire
+    }
+
+    /// Notes what the other server has received. Returns the offset of the first wrong byte, once.
+    fn compare(&mut self, received: &[u8]) -> Option<usize> {
+        let sent = self.in_flight.drain(..received.len().min(self.in_flight.len()));
+        let equal = sent.zip(received).take_while(|(sent, received)| sent == *received).count();
+        self.delivered += equal;
+        (equal < received.len() && !std::mem::replace(&mut self.is_changed, true)).then_some(self.delivered)
+    }
+}
+
+impl World<'_> {
+    /// Returns whether the servers other than ZooKeeper have checksums. They change nothing unless bytes are corrupted,
+    /// so other runs do without them by default.
+    pub(crate) fn has_checksums(&self) -> bool {
+        self.settings.checksums.unwrap_or(self.has_default_checksums)
+    }
+
+    /// Gives one end of a new connection its checksums, if it has any.
+    pub(super) fn add_checksums(&mut self, id: ConnId, side: usize) {
+        let has_checksums = self.has_checksums();
+        let Some(conn) = self.net.get(id).filter(|conn| has_checksums && conn.port != Port::Client) else { return };
+        let n = conn.ends[side].host as usize;
+        if let Some(peer) = self.nodes[n].server().filter(|_| !self.mixed.zookeepers.contains(&n)) {
+            let checksums = Checksums::new(conn.port, side == 0).planted(peer.config().mutants);
+            let end = CheckedEnd { checksums, in_flight: VecDeque::new(), delivered: 0, is_changed: false };
+            conn.checked[side] = Some(Box::new(end));
+        }
+    }
+
+    /// Returns what a server gets for the bytes that arrive in direction `d`, or `None` if it has no checksums.
+    pub(super) fn verify(&mut self, id: ConnId, d: usize, wire: &[u8]) -> Option<(Vec<u8>, Result<(), Mismatch>)> {
+        let conn = self.net.get(id)?;
+        let (receiver, mut bytes) = (conn.checked[1 - d].as_mut()?, Vec::new());
+        let result = receiver.checksums.receive(wire, &mut bytes);
+        let (port, n) = (conn.port, conn.ends[1 - d].host as usize);
+        let changed = conn.checked[d].as_mut().and_then(|end| end.compare(&bytes).map(|at| end.checksums.protects(at)));
+        match changed {
+            Some(true) if !self.relaxations.outside_fault_model => self.show(&Moment::ChangedBytes(n)),
+            Some(_) => self.accept_changed_bytes(port),
+            None => {}
+        }
+        Some((bytes, result))
+    }
+}
