@@ -5,7 +5,6 @@ use std::io::{self, Read as _};
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
-use quorate_core::disk::inspect::log_zxid;
 use quorate_core::ids::Zxid;
 use quorate_core::wire::txnlog::HEADER_LEN;
 use quorate_net::disk::{DataDirs, DirLock, sync_dir};
@@ -142,7 +141,7 @@ fn lock_data_dir(log: &DataFile, data_dir: Option<&Path>) -> Result<Option<DirLo
     let base = side.as_deref().and_then(Path::parent);
     let claim = base.map(|base| DataDirs::under(base).claim()).transpose().map_err(|e| e.to_string())?;
     // Also look for open log files, because ZooKeeper takes no lock and a separate dataLogDir has no lock file.
-    match process_using(sources::directory(&log.path)) {
+    match sources::process_using(sources::directory(&log.path)) {
         Some(pid) => {
             Err(format!("{}: process {pid} has a log in this directory open; stop the server first", log.shown()))
         }
@@ -155,19 +154,6 @@ fn side_dir(log: &DataFile, data_dir: Option<&Path>) -> Option<PathBuf> {
         Some(dir) => sources::side_dir(&sources::snapshots_in(dir).ok()?.last()?.path),
         None => sources::side_dir(&log.path),
     }
-}
-
-/// Returns the id of a process that has a log in this directory open, among those that `/proc` shows to this user.
-fn process_using(dir: &Path) -> Option<u32> {
-    let dir = fs::canonicalize(dir).ok()?;
-    let is_log = |file: PathBuf| {
-        file.parent() == Some(&dir) && file.file_name().is_some_and(|name| log_zxid(&name.to_string_lossy()).is_some())
-    };
-    fs::read_dir("/proc").ok()?.flatten().find_map(|process| {
-        let pid = process.file_name().to_str()?.parse().ok()?;
-        let mut open = fs::read_dir(process.path().join("fd")).ok()?.flatten();
-        open.any(|fd| fs::read_link(fd.path()).is_ok_and(is_log)).then_some(pid)
-    })
 }
 
 fn plan_cut(log: &DataFile, after: Zxid, out: &mut Out) -> Result<CutPlan> {

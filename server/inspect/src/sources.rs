@@ -222,3 +222,17 @@ fn list(dir: &Path, names: Names) -> Result<Vec<DataFile>> {
     found.dedup_by(|later, earlier| later.zxid == earlier.zxid && later.is_renamed());
     Ok(found)
 }
+
+/// Returns the id of a process that has a log in this directory open, among those that `/proc` shows to this user.
+pub(super) fn process_using(dir: &Path) -> Option<u32> {
+    let dir = fs::canonicalize(dir).ok()?;
+    let is_log = |file: PathBuf| {
+        file.parent() == Some(&dir)
+            && file.file_name().is_some_and(|name| inspect::log_zxid(&name.to_string_lossy()).is_some())
+    };
+    fs::read_dir("/proc").ok()?.flatten().find_map(|process| {
+        let pid = process.file_name().to_str()?.parse().ok()?;
+        let mut open = fs::read_dir(process.path().join("fd")).ok()?.flatten();
+        open.any(|fd| fs::read_link(fd.path()).is_ok_and(is_log)).then_some(pid)
+    })
+}

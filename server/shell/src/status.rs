@@ -203,13 +203,13 @@ impl Report {
         ];
         let non_voter = if self.size.is_some() { "no vote" } else { "observer" };
         print_line(&table::lines(columns, self.rows.iter().map(|row| row.cells(non_voter))).join("\n"));
+        self.print_files();
         print_line(&format!("\n{} {}", self.verdict.text, self.verdict.more));
         if let Some(Size { desired, voters, source }) = &self.size {
             let desired = desired.map_or_else(|| "unknown".to_owned(), |size| size.to_string());
             let setter = if source == "external" { "the StatefulSet's replicas" } else { "quorate members resize" };
             print_line(&format!("Voters: {voters}. Desired: {desired}, set by {setter}."));
         }
-        self.print_files();
         for Finding { title, why, remedy, .. } in &self.findings {
             print_line(&format!("\n{}\n  {}\n  What to do: {}", name(title), name(why), name(remedy)));
         }
@@ -220,7 +220,7 @@ impl Report {
             self.rows.iter().filter_map(|row| Some(format!("s{} {} ago", row.id?, format_duration(row.file_ages[0]?))));
         let ages: Vec<String> = ages.collect();
         if !ages.is_empty() {
-            print_line(&format!("Files verified: {}.", ages.join(", ")));
+            print_line(&format!("\nFiles verified: {}.", ages.join(", ")));
         }
         for row in &self.rows {
             let repair = row.files.as_ref().and_then(|files| files.last_repair.as_ref());

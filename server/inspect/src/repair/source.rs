@@ -101,7 +101,7 @@ impl Source {
             return Err("the directory is in use by a running server or another repair; stop that first".to_owned());
         }
         // ZooKeeper takes no lock.
-        let user = process_using(&self.dirs.log);
+        let user = sources::process_using(&self.dirs.log);
         user.map_or(Ok(()), |pid| Err(format!("process {pid} has a log open; stop the server first")))
     }
 
@@ -156,17 +156,4 @@ pub(super) fn names_in(dir: &Path) -> Result<Vec<(String, u64)>> {
         }
     }
     Ok(names)
-}
-
-/// Returns the id of a process that has a log in this directory open, among those that `/proc` shows to this user.
-fn process_using(dir: &Path) -> Option<u32> {
-    let dir = fs::canonicalize(dir).ok()?;
-    let is_log = |file: PathBuf| {
-        file.parent() == Some(&dir) && file.file_name().is_some_and(|name| log_zxid(&name.to_string_lossy()).is_some())
-    };
-    fs::read_dir("/proc").ok()?.flatten().find_map(|process| {
-        let pid = process.file_name().to_str()?.parse().ok()?;
-        let mut open = fs::read_dir(process.path().join("fd")).ok()?.flatten();
-        open.any(|fd| fs::read_link(fd.path()).is_ok_and(is_log)).then_some(pid)
-    })
 }
