@@ -270,7 +270,10 @@ impl LogScan {
         let within = search.found.is_some();
         let foreign = txnlog::is_foreign(&self.start);
         let end = broken.as_ref().and_then(|broken| broken.end);
-        let is_garbage = broken.as_ref().is_some_and(|broken| broken.is_garbage || broken.payload.is_whole);
+        let previous = self.previous.as_ref().map_or(self.setup.base, |record| record.zxid);
+        let next = if at > HEADER_LEN as u64 { previous.next() } else { self.first };
+        let is_garbage = |broken: &Broken| broken.is_garbage || (at > 0 && !broken.payload.may_be_interrupted(next));
+        let is_garbage = broken.as_ref().is_some_and(is_garbage);
         // Data beyond this record follows a hole, which may have held acknowledged records.
         let continues = search.has_data_from(end.unwrap_or(at + START_LEN as u64));
         let interrupted = search.breaks_off(end) && !continues && !is_garbage && !foreign;

@@ -377,32 +377,46 @@ pub(crate) fn last_nonzero(bytes: &[u8]) -> Option<usize> {
     bytes[..bytes.len() - zeros].iter().rposition(|b| *b != 0)
 }
 
-/// Finds out whether a corrupt record was written completely, whatever its length and its end marker say: the checksum
-/// fits the payload up to some non-zero byte. No interrupted write leaves that.
+/// Finds out whether the payload of a corrupt record rules out an interrupted write, whatever its length and its end
+/// marker say.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct PayloadSearch {
     prefix: Vec<u8>,
     /// The length of the payload so far, and the two halves of its Adler-32. The first lacks its initial 1.
     len: usize,
     sums: [u32; 2],
-    pub(crate) is_whole: bool,
+    /// Whether the checksum fits the payload up to some non-zero byte, so that it was written completely.
+    is_whole: bool,
+    /// The counter of the zxid. A byte that was not written is zero.
+    counter: [u8; 4],
 }
 
 impl PayloadSearch {
     /// Adds the next bytes of the record, as far as a payload of `max` bytes reaches.
     pub(crate) fn feed(&mut self, bytes: &[u8], max: usize) {
         const MODULUS: u32 = 65_521;
+        const COUNTER_AT: usize = 16;
         let (start, payload) = bytes.split_at(bytes.len().min(PREFIX_LEN - self.prefix.len()));
         self.prefix.extend_from_slice(start);
         let (stored, [mut low, mut high]) = (prefix(&self.prefix).0, self.sums);
         for byte in payload.iter().take(max.saturating_sub(self.len)) {
             let fits = || self.len >= TxnHeader::LEN && i64::from((high << 16) | ((low + 1) % MODULUS)) == stored;
             self.is_whole |= *byte != 0 && fits();
+            if let Some(place) = self.len.checked_sub(COUNTER_AT).and_then(|at| self.counter.get_mut(at)) {
+                *place = *byte;
+            }
             low = (low + u32::from(*byte)) % MODULUS;
             high = (high + low + 1) % MODULUS;
             self.len += 1;
         }
         self.sums = [low, high];
+    }
+
+    /// Returns whether an interrupted write of the record with the zxid `next` can have left these bytes. A record may
+    /// also begin an epoch, and ZooKeeper may repeat a zxid.
+    pub(crate) fn may_be_interrupted(&self, next: Zxid) -> bool {
+        let is_part_of = |all: u32| self.counter.iter().zip(all.to_be_bytes()).all(|(byte, of)| [0, of].contains(byte));
+        !self.is_whole && [next.counter(), next.counter().wrapping_sub(1), 1].into_iter().any(is_part_of)
     }
 }
 

@@ -327,14 +327,17 @@ impl SimDisk {
             && (is_hit(directory.cache.get(&*name.name)) || is_hit(directory.durable.get(&*name.name)))
     }
 
-    /// Returns whether a log is corrupt both in the end marker of its last record and in another byte.
+    /// Returns whether a log is corrupt both in the end marker of its last record and in that record's length.
     pub(crate) fn has_corrupt_log_end(&self) -> bool {
         let logs =
             self.directories.iter().flat_map(|dir| dir.durable.iter()).filter(|(name, _)| name.starts_with("log."));
         logs.filter_map(|(_, inode)| Some((*inode, self.files.get(inode)?))).any(|(inode, file)| {
             let used = file.durable.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
-            let ends = || self.bad_ranges.iter().filter(|bad| bad.inode == inode).map(|bad| bad.to);
-            ends().any(|to| to >= used) && ends().any(|to| to < used)
+            let valid = formats::records(&file.durable, formats::LOG_HEADER).last();
+            // The length follows a checksum of 8 bytes.
+            let length = valid.map_or(formats::LOG_HEADER, |record| record.end) + 8;
+            let ranges = || self.bad_ranges.iter().filter(|bad| bad.inode == inode);
+            ranges().any(|bad| bad.to >= used) && ranges().any(|bad| bad.from < length + 4 && length < bad.to)
         })
     }
 

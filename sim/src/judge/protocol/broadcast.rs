@@ -155,7 +155,7 @@ impl Context<'_> {
 
     /// Returns whether a log write has been in flight for longer than `limit` ms.
     fn is_log_stalled(&self, limit: Millis) -> bool {
-        self.replica.write.is_some_and(|write| self.now - write.since > limit)
+        self.replica.write.is_some_and(|write| self.now - write.since > limit) && !self.node.is_repairing()
     }
 
     /// Returns whether the log is so far behind, with `waiting` bytes in memory, that the server must take no more.

@@ -106,8 +106,9 @@ impl Replica {
 
     pub(super) fn on_disk_op(&mut self, op: &DiskOp) {
         self.has_installed_log |= matches!(op, DiskOp::Rename(_, file) if file.dir == Dir::Log);
+        // After a repair, a write that has failed is issued again.
         if let DiskOp::WriteAt(file, ..) = op
-            && self.write.is_none()
+            && self.write.is_none_or(|write| write.since < self.input.ms)
             && self.durable < self.logged
             && file.dir == Dir::Log
             && file.name.starts_with("log.")

@@ -91,6 +91,13 @@ fn may_begin_record(bytes: &[u8]) -> bool {
     bytes.iter().take(4).all(|byte| *byte == 0) && bytes.get(8).is_none_or(|byte| *byte < 0x80)
 }
 
+/// Returns whether the counter in a record's zxid can be a part of that of `next`, of the one before, or of a first one.
+fn may_have_zxid(record: &[u8], next: Zxid) -> bool {
+    let written = record.iter().skip(PREFIX + 16);
+    let fits = |counter: u32| written.clone().zip(counter.to_be_bytes()).all(|(byte, of)| *byte == 0 || *byte == of);
+    fits(next.counter()) || fits(next.counter().wrapping_sub(1)) || fits(1)
+}
+
 impl Tear {
     fn find(file: Zxid, bytes: &[u8], at: usize) -> Option<Self> {
         let rest = &bytes[at..];
@@ -107,11 +114,12 @@ impl Tear {
         let declared = rest.get(8..).and_then(|length| Fields(length).int()).filter(|length| *length > 0);
         let end = declared.map(|length| PREFIX + length as usize + 1);
         let is_complete = last.is_some_and(|last| {
-            let has_length = at > 0 && declared.is_some();
-            rest[last] == b'B' || Some(last + 1) == end || (has_length && formats::has_whole_payload(&rest[..=last]))
+            rest[last] == b'B' || Some(last + 1) == end || (at > 0 && formats::has_whole_payload(&rest[..=last]))
         });
         let continues = precedes_record || last >= Some(end.unwrap_or(LOG_HEADER + PREFIX));
-        let is_interrupted = !(continues || is_complete || is_foreign) && (at == 0 || may_begin_record(rest));
+        let next = formats::records(bytes, LOG_HEADER).last().map_or(file, |record| record.zxid.next());
+        let may_begin = may_begin_record(rest) && may_have_zxid(rest, next);
+        let is_interrupted = !(continues || is_complete || is_foreign) && (at == 0 || may_begin);
         Some(Self { file, at, is_interrupted, precedes_record, is_foreign })
     }
 }
