@@ -96,19 +96,19 @@ def each_way_out(context: Context, role: str) -> None:
         load.verify()
 
 
-@test("integrity.missing.standalone", ci=False)
+@test("integrity.missing.standalone")
 def standalone(context: Context) -> None:
     """A standalone server without its directory acknowledges nothing, and stays up until it can store its data."""
     each_way_out(context, "standalone")
 
 
-@test("integrity.missing.follower", ci=False)
+@test("integrity.missing.follower")
 def follower(context: Context) -> None:
     """A follower without its directory acknowledges nothing, and stays up until it can store its data."""
     each_way_out(context, "follower")
 
 
-@test("integrity.missing.leader", ci=False)
+@test("integrity.missing.leader")
 def leader(context: Context) -> None:
     """A leader without its directory acknowledges nothing, and stays up until it can store its data."""
     each_way_out(context, "leader")

@@ -17,7 +17,7 @@ from pathlib import Path
 
 from ..cloud import isolated_test
 from ..ensemble import Server
-from ..harness import Context, check, equal, until
+from ..harness import Context, check, equal, test, until
 from .load import Load
 from .relays import ELECTION, QUORUM, Change, Relays, Stream
 from .servers import MISMATCH, Cluster, Output, corrupt, numbered_files, used_bytes
@@ -73,9 +73,9 @@ class Rounds:
         if rng.random() < 0.3:
             self._change_handshake(rng, kind)
         else:
-            self._change_established(rng, kind)
+            self.change_established(rng, kind)
 
-    def _change_established(self, rng: random.Random, kind: str) -> None:
+    def change_established(self, rng: random.Random, kind: str) -> None:
         leader = self.cluster.ensemble.leader()
         follower = rng.choice([server for server in self.servers if server is not leader])
         sender, receiver = rng.sample([leader, follower] if kind == QUORUM else self.servers, 2)
@@ -171,3 +171,14 @@ def rounds(context: Context) -> None:
         stage.run(seed)
     stage.load.stop()
     context.say(f"{ROUNDS} rounds: {stage.mismatches} checksum mismatches, {stage.repairs} repairs, {stage.load}")
+
+
+@test("integrity.changed")
+def changed(context: Context) -> None:
+    """A changed byte between a leader and a follower is reported, and never used."""
+    stage = Rounds(context)
+    for seed in range(3):
+        stage.load.progress()
+        stage.change_established(random.Random(seed), QUORUM)
+    stage.load.verify()
+    stage.load.stop()

@@ -73,7 +73,13 @@ pub(super) fn outage(all: &[ServerState], quorum: &Quorum<'_>) -> Vec<Finding> {
     if !faults.is_empty() {
         let why = "A voter that may have lost acknowledged writes cannot elect a leader until it has heard from the \
              other voters.";
-        let remedy = if missing.is_empty() {
+        let is_damaged = |s: &ServerState| s.data_fault.as_deref() == Some("damaged");
+        let remedy = if all.iter().filter(|s| s.votes).all(is_damaged) {
+            format!(
+                "stop the servers and run “quorate repair”, which assembles one history from their directories. If it \
+                 refuses, start them and {resolve}"
+            )
+        } else if missing.is_empty() {
             format!("wait a few seconds. If no leader is elected, {resolve}")
         } else if (quorum.is)(&running) {
             format!("{start} If that is not possible, {resolve}")
