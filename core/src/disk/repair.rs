@@ -30,6 +30,8 @@ use crate::wire::txnlog::{self, Record};
 /// The delay before a failed step is tried again, and the interval between two errors about it, in ms.
 const RETRY_DELAY_MS: Millis = 1000;
 const ERROR_INTERVAL_MS: Millis = 60_000;
+/// A repair within this many ms of the previous one counts as a repetition.
+const REPEATED_MS: u64 = 2000;
 /// The number of findings that a message names.
 const FINDINGS_MAX: usize = 8;
 
@@ -378,8 +380,10 @@ impl Disk {
             format!("the data files are repaired; what was left of the old ones is in {KEPT_DIR}/{}", repair.set);
         self.late.push(DiskEvent::Warning(text));
         self.scrub.status.repairs += 1;
-        self.scrub.status.last_repair = Some(CompletedRepair { at_ms: self.wall, what: repair.findings.join("; ") });
-        // Whatever removed the files may have removed the new ones too.
-        self.scrub.check_at(self.now);
+        let completed = CompletedRepair { at_ms: self.wall, what: repair.findings.join("; ") };
+        let previous = self.scrub.status.last_repair.replace(completed);
+        // Whatever removed the files may have removed the new ones too. If it keeps doing so, repairs must pause.
+        let is_repeated = previous.is_some_and(|previous| previous.at_ms.abs_diff(self.wall) <= REPEATED_MS);
+        self.scrub.check_at(self.now + if is_repeated { RETRY_DELAY_MS } else { 0 });
     }
 }

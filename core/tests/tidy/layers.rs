@@ -48,7 +48,7 @@ const MODULES: &[(&str, Layers)] = &[
         &[
             "client clock files key_limit machine outqueue race remote thread timers unreachable",
             "tls",
-            "handshakes",
+            "checked handshakes",
             "disk link resolver",
             "settings table",
             "listeners",

@@ -483,6 +483,11 @@ impl Checks {
         inherited::known(g, n, *last_logged);
         epochs::recovered(g, n, *accepted_epoch, *current_epoch)?;
         log::recovered(g, n, *last_logged, *health)?;
+        // Nobody has seen the proposals that a standalone server has lost, so a first leader may use their zxids.
+        let is_alone = g.leaders.values().all(|leader| *leader == n) && g.contains(g.servers[n].logged, g.tip);
+        if std::mem::take(&mut g.servers[n].was_standalone) && is_alone {
+            g.forget_after(g.servers[n].logged);
+        }
         if *health == Health::Intact && last_logged.epoch() > *current_epoch {
             let second = format!("the log ends at {last_logged}, in a later epoch");
             let first = format!("recovery finds currentEpoch {current_epoch} and reports the disk as intact");
@@ -682,7 +687,8 @@ impl Checks {
                 // An I/O error before the restart no longer justifies a failure: it leaves nothing worse behind than a
                 // power loss does.
                 (s.corrupted_since_start, s.failing) = (false, false);
-                (s.found, s.is_standalone) = (None, false);
+                s.was_standalone |= std::mem::take(&mut s.is_standalone);
+                s.found = None;
                 self.proposals.digests &= *digests;
                 Ok(())
             }

@@ -52,6 +52,8 @@ pub(super) struct Server {
     pub(super) found: Option<InheritedConfig>,
     /// Whether the server runs without an ensemble.
     pub(super) is_standalone: bool,
+    /// Whether it has been standalone since its last recovery as a member.
+    pub(super) was_standalone: bool,
     /// Whether the server's next proposal must be the inherited configuration.
     pub(super) must_propose_inherited: bool,
     pub(super) role: Role,
@@ -189,6 +191,7 @@ impl ProposalTree {
                 cut: false,
                 snapshot: false,
                 is_standalone: false,
+                was_standalone: false,
                 found: None,
                 must_propose_inherited: false,
                 corrupted: false,

@@ -1,42 +1,11 @@
 //! Runs the core's [`Checksums`] on the connections between servers, and compares what they pass on with what was sent.
 
-use std::collections::VecDeque;
-
 use quorate_core::event::Port;
 use quorate_core::internal::{Checksums, Mismatch};
 
 use super::World;
 use crate::world::hook::Moment;
-use crate::world::network::ConnId;
-
-/// The checksums at one end of a connection.
-#[derive(Debug)]
-pub(crate) struct CheckedEnd {
-    checksums: Checksums,
-    /// What the server has sent and the other one has not received yet, and the number of bytes before that.
-    in_flight: VecDeque<u8>,
-    delivered: usize,
-    /// Whether the other server has received something else.
-    is_changed: bool,
-}
-
-impl CheckedEnd {
-    /// Returns what goes on the connection for these bytes of the server.
-    pub(super) fn send(&mut self, bytes: &[u8]) -> Vec<u8> {
-        let mut wire = Vec::new();
-        self.checksums.send(bytes, &mut wire);
-        self.in_flight.extend(bytes);
-        wire
-    }
-
-    /// Notes what the other server has received. Returns the offset of the first wrong byte, once.
-    fn compare(&mut self, received: &[u8]) -> Option<usize> {
-        let sent = self.in_flight.drain(..received.len().min(self.in_flight.len()));
-        let equal = sent.zip(received).take_while(|(sent, received)| sent == *received).count();
-        self.delivered += equal;
-        (equal < received.len() && !std::mem::replace(&mut self.is_changed, true)).then_some(self.delivered)
-    }
-}
+use crate::world::network::{CheckedEnd, ConnId};
 
 impl World<'_> {
     /// Returns whether the servers other than ZooKeeper have checksums. They change nothing unless bytes are corrupted,
@@ -52,8 +21,7 @@ impl World<'_> {
         let n = conn.ends[side].host as usize;
         if let Some(peer) = self.nodes[n].server().filter(|_| !self.mixed.zookeepers.contains(&n)) {
             let checksums = Checksums::new(conn.port, side == 0).planted(peer.config().mutants);
-            let end = CheckedEnd { checksums, in_flight: VecDeque::new(), delivered: 0, is_changed: false };
-            conn.checked[side] = Some(Box::new(end));
+            conn.checked[side] = Some(Box::new(CheckedEnd::new(checksums)));
         }
     }
 

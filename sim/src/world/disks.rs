@@ -74,8 +74,9 @@ impl World<'_> {
         if timed && self.effect(n, effect, When::Before) {
             return;
         }
-        // Purging also syncs directories, on the bulk lane, but no acknowledgement depends on that.
-        let log = lane == 0 && SimDisk::is_log_path(&op);
+        // Purging also syncs directories, on the bulk lane, but no acknowledgement depends on that. During a repair, a
+        // failed write is repeated in a new file.
+        let log = lane == 0 && SimDisk::is_log_path(&op) && !self.nodes[n].is_repairing();
         let failure = if timed { self.disk_failure(n, (effect, log), &op) } else { None };
         let node = &mut self.nodes[n];
         let result =

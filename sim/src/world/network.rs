@@ -3,9 +3,11 @@
 //! This module holds their state, and [`crate::world`] advances it. A partition only stalls a connection and loses no
 //! data on it.
 
+mod checked;
 mod chunk;
 mod noise;
 
+pub(crate) use checked::CheckedEnd;
 pub(crate) use chunk::{Chunk, Sent};
 pub(crate) use noise::{Delay, Noise, NoiseKind, PacketLimit, Tap};
 
@@ -19,7 +21,6 @@ use crate::base::rng::{Purpose, Stream};
 use crate::base::time::Micros;
 use crate::report::{SendOutcome, Wire};
 use crate::spec::{Dist, Limits, Network as NetworkSpec};
-use crate::world::checksums::CheckedEnd;
 
 /// The maximum number of bytes that are reported to a sender as `Drained` but not yet read by the receiver.
 const WINDOW: u64 = 256 << 10;

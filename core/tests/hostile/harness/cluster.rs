@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
 
 use bytes::Bytes;
-use quorate_core::config::{Configuration, Ensemble, Member, MemberKind, PeerConfig};
+use quorate_core::config::{Configuration, Ensemble, Member, MemberKind, PeerConfig, PeerOptions};
 use quorate_core::error::{CloseReason, DiskError};
 use quorate_core::event::{Action, DiskOp, DiskReply, Event, Input, LinkEvent, Outbox, Port, Role};
 use quorate_core::ids::{DiskOpId, LinkId, Millis, Now, SessionId, Sid};
@@ -92,7 +92,10 @@ impl Cluster {
         let servers = sids.iter().map(|sid| {
             let ensemble = ensemble.then(|| configuration.clone());
             let cfg = PeerConfig { sid: Sid(*sid), ensemble, ..cfg.clone() };
-            let peer = Peer::new(cfg, now);
+            let mut options = PeerOptions::default();
+            // This disk stores nothing.
+            options.file_check_interval_ms = 0;
+            let peer = Peer::with_options(cfg, options, now);
             Server { peer, out: Outbox::new(), accepted: LinkId::ACCEPTED, listens: BTreeSet::new() }
         });
         let mut cluster = Self {

@@ -61,7 +61,12 @@ impl Image {
             let length = rest.len().min(chunk.len());
             rest[..length].copy_from_slice(&chunk[..length]);
         }
-        let is_lasting = |at: &&usize| failures.iter().filter(|other| other == at).count() >= READ_ATTEMPTS;
+        // The search for the end of a damaged log reads a part of it again, in other chunks.
+        let next =
+            |at: &usize| chunks.iter().find(|(from, chunk)| from == at && !chunk.is_empty()).map(|c| at + c.1.len());
+        let scanned = std::iter::successors(Some(0), next).last().filter(|_| file.dir == Dir::Log).unwrap_or(0);
+        let is_lasting =
+            |at: &&usize| **at >= scanned && failures.iter().filter(|other| other == at).count() >= READ_ATTEMPTS;
         let unreadable = failures.iter().filter(is_lasting).min().filter(|at| **at <= bytes.len());
         bytes.truncate(unreadable.copied().unwrap_or(usize::MAX));
         (bytes, unreadable.is_none())

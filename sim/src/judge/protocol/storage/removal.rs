@@ -33,6 +33,8 @@ impl Purge {
     pub(super) fn read(&mut self, scene: &Scene<'_>, file: &FileName, [at, length]: [u64; 2], bytes: &[u8]) {
         let Some(zxid) = formats::snapshot_zxid(&file.name) else { return };
         let contents = scene.disk.bytes(file).unwrap_or_default();
+        // A pass begins with an empty read.
+        self.has_other_reads |= length == 0;
         // A check reads a single byte, and so may a purge that has read all the others.
         if length <= 1 && !(length == 1 && self.read_but_last_byte.contains(&zxid)) {
             return;
