@@ -42,7 +42,6 @@ exceptions! {
     ObserverWithoutLog "observer-without-log" "An observer that keeps no log has no durable copy.",
     ZooKeeperServer "zookeeper-server" "ZooKeeper lacks the extensions of the protocol that the promise needs.",
     CorruptVotes "corrupt-messages" "Changed bytes can state anything in a handshake, or between servers without checksums.",
-    RepairedFiles "repaired-files" "A repair replaces files out of the usual order. What it leaves is checked instead.",
     ElectionRace "election-race" "An election can end with outdated votes, which discovery then rejects.",
     UnseenOrder "unseen-order" "The actions of one input do not always show in which order its steps ran.",
     LateLogin "late-login" "A server that does not require logins takes a silent peer for one that has none.",

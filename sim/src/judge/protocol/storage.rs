@@ -452,7 +452,8 @@ impl Monitor {
         let (shadow, node) = (&mut self.shadows[n], &world.nodes[n]);
         let Some(peer) = node.server() else { return };
         let is_repairing = node.is_repairing() || node.ground_truth.lost_files_at.is_some();
-        shadow.is_suspended = shadow.is_suspended || exceptions.allow(Exception::RepairedFiles, is_repairing);
+        let cause = if node.ground_truth.damage_count > 0 { Exception::CorruptDisk } else { Exception::FailedDisk };
+        shadow.is_suspended = shadow.is_suspended || exceptions.allow(cause, is_repairing);
         if shadow.is_suspended && !matches!(step, Step::Started) {
             return;
         }

@@ -169,8 +169,11 @@ impl Cases {
         op: &DiskOp,
         error: Option<&DiskError>,
     ) {
-        if let DiskOp::ReadRange(file, ..) = op {
-            return self.on_read(n, disk, file, matches!(error, Some(DiskError::Io(_))));
+        match op {
+            // A check of the files reads a single byte.
+            DiskOp::ReadRange(_, _, 0 | 1) => return,
+            DiskOp::ReadRange(file, ..) => return self.on_read(n, disk, file, matches!(error, Some(DiskError::Io(_)))),
+            _ => {}
         }
         let (server, counts) = (&mut self.servers[n], &mut self.counts);
         let (role, history) = (server.process.role, &mut server.disk);
