@@ -49,7 +49,7 @@ use crate::check::trigger::{TriggerKind, Triggers};
 use crate::report::{Reporter, Wire};
 use crate::spec::effect::Effect;
 use crate::spec::quorum::Quorum;
-use crate::spec::{At, ExplicitOp, FaultKind, RunSettings, RunSpec, When};
+use crate::spec::{At, ExplicitOp, RunSettings, RunSpec, When};
 use crate::world::client::Client;
 use crate::world::faults::FaultState;
 use crate::world::healing::Progress;
@@ -122,8 +122,8 @@ pub(crate) struct Relaxations {
 pub(crate) struct World<'a> {
     pub(crate) spec: &'a RunSpec,
     pub(crate) settings: RunSettings,
-    /// See [`World::has_checksums`].
-    has_default_checksums: bool,
+    /// See [`RunSettings::has_checksums`].
+    has_checksums: bool,
     pub(crate) ensemble: Arc<Configuration>,
     pub(crate) now: Micros,
     pub(crate) queue: Queue,
@@ -231,7 +231,7 @@ impl<'a> World<'a> {
             credentials: ((spec.topology.sasl || spec.topology.quorum_logins) && setup::impostor(spec).is_none())
                 .then(|| setup::credential_store(spec, 0)),
             znodes: None,
-            has_default_checksums: settings.generation.version > 1 && spec.has_fault(FaultKind::Corrupt),
+            has_checksums: settings.has_checksums(spec),
             settings,
         };
         world.journal.coverage = options.reach.then(|| Recorder::new(spec.servers()));

@@ -6,7 +6,7 @@ pub(super) mod stored;
 
 use quorate_core::knob::{Knob, Knobs};
 
-use super::{Generation, RunSpec};
+use super::{FaultKind, Generation, RunSpec};
 
 /// The name of the generator's version. It is absent for generator 1.
 const GENERATOR: &str = "generator";
@@ -198,6 +198,12 @@ impl RunSettings {
         let top = &spec.topology;
         let is_plain = top.observers == 0 && top.groups.is_empty() && top.scaling.is_empty() && !top.forced_members;
         is_plain && top.voters == 5 && top.clients > 0 && top.reconfig && top.super_digest
+    }
+
+    /// Returns whether the servers other than ZooKeeper have checksums. They change nothing unless bytes are corrupted,
+    /// so other runs do without them by default.
+    pub(crate) fn has_checksums(&self, spec: &RunSpec) -> bool {
+        self.checksums.unwrap_or_else(|| self.generation.version > 1 && spec.has_fault(FaultKind::Corrupt))
     }
 
     /// Returns whether the run verifies the claims and timeouts of servers.

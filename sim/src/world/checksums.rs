@@ -8,15 +8,9 @@ use crate::world::hook::Moment;
 use crate::world::network::{CheckedEnd, ConnId};
 
 impl World<'_> {
-    /// Returns whether the servers other than ZooKeeper have checksums. They change nothing unless bytes are corrupted,
-    /// so other runs do without them by default.
-    pub(crate) fn has_checksums(&self) -> bool {
-        self.settings.checksums.unwrap_or(self.has_default_checksums)
-    }
-
     /// Gives one end of a new connection its checksums, if it has any.
     pub(super) fn add_checksums(&mut self, id: ConnId, side: usize) {
-        let has_checksums = self.has_checksums();
+        let has_checksums = self.has_checksums;
         let Some(conn) = self.net.get(id).filter(|conn| has_checksums && conn.port != Port::Client) else { return };
         let n = conn.ends[side].host as usize;
         if let Some(peer) = self.nodes[n].server().filter(|_| !self.mixed.zookeepers.contains(&n)) {

@@ -43,7 +43,7 @@ impl World<'_> {
                 self.net.tap = Some(Tap { id, from, to, conn: None, bytes: Vec::new() });
             }
             Fault::Corrupt { port } => {
-                if port == Port::Client || !self.has_checksums() || !self.mixed.zookeepers.is_empty() {
+                if port == Port::Client || !self.has_checksums || !self.mixed.zookeepers.is_empty() {
                     self.accept_changed_bytes(port);
                 }
                 self.net.noise.push(self.noise(id, [from, to], Some(port), NoiseKind::Corrupt, CORRUPT_PERMILLE));
