@@ -229,6 +229,11 @@ impl Disk {
         (snap.exact_digest != Some(own.digest) && snap.end <= snap.zxid).then_some(snap)
     }
 
+    /// Returns whether a snapshot is getting its name. One that it replaces is not trusted meanwhile.
+    pub(super) fn is_renaming_snapshot(&self) -> bool {
+        self.own.writing.as_ref().is_some_and(|own| own.renaming)
+    }
+
     /// Gives a durable snapshot its name, once the log has its transactions too. A crash would otherwise leave a gap
     /// in the log, and the older snapshots would be of no use if this one became unreadable.
     pub(super) fn rename_local_snapshot(&mut self, io: &mut Io<'_>) {

@@ -255,7 +255,8 @@ impl Disk {
         }
         // A learner's sync or a purge has found the newest snapshot unreadable, and the older ones are of no use.
         let has_no_base = self.newest_snapshot().is_none_or(|zxid| zxid < self.state.behind);
-        if let Some(snap) = self.files.snaps.last().filter(|_| has_no_base && self.repair.is_none()) {
+        let is_unreadable = has_no_base && self.repair.is_none() && !self.is_renaming_snapshot();
+        if let Some(snap) = self.files.snaps.last().filter(|_| is_unreadable) {
             self.report_damage(Damage::of(&snap.name, false), format!("{} cannot be read", snap.name.name));
         }
         if self.repair.is_some() {
