@@ -15,6 +15,7 @@
 //! | `mixed` | Z21 | each packet for a ZooKeeper learner |
 //! | `procedures` | J5 J6 J7, L12 for `members resolve` | each write of an operator, the state after healing |
 //! | `protocol` | P1 to P7 | each step of a server |
+//! | `twins` | T1 to T5, in production runs | the end of the run |
 //! | `liveness` | the deadlines of L1 to L7, J4 | once per tick after healing |
 
 mod claims;
@@ -30,16 +31,18 @@ pub(crate) mod protocol;
 mod reports;
 mod service;
 mod timeouts;
+mod twins;
 
 use quorate_core::event::Event;
 
 use crate::Options;
-use crate::check::observe::{Check, Outcome};
+use crate::check::observe::{Check, Outcome, Violation};
 use crate::check::trigger::{Exceptions, Triggers};
 use crate::spec::{RunSettings, RunSpec};
 use crate::world::World;
 use crate::world::hook::{Finding, Judges, Moment, Ruling};
 pub(crate) use liveness::has_recovered;
+pub use twins::{Comparison, Shortfall};
 
 /// Runs the simulation described by `spec`, and passes every observation to `check`.
 pub fn run<'a>(spec: &'a RunSpec, check: &'a mut dyn Check, options: Options<'a>) -> Outcome {
@@ -49,6 +52,14 @@ pub fn run<'a>(spec: &'a RunSpec, check: &'a mut dyn Check, options: Options<'a>
 /// Like [`run`], but also returns how often the run triggered each rule, knob, exception and case.
 pub fn run_counted<'a>(spec: &'a RunSpec, check: &'a mut dyn Check, options: Options<'a>) -> (Outcome, Triggers) {
     World::new(spec, check, Box::new(Panel::new(spec)), options).run()
+}
+
+/// Returns what `spec` costs its clients on Quorate, and on a model of ZooKeeper. No invariant is checked.
+///
+/// # Errors
+/// Returns the panic of a server.
+pub fn compare_with_zookeeper(spec: &RunSpec) -> Result<Comparison, Violation> {
+    twins::compare(spec, Panel::of_twin)
 }
 
 /// Checks one group of properties.
@@ -86,7 +97,7 @@ impl Findings {
 }
 
 /// The judges of one run. The rulings of `liveness` and `procedures` are never left out, because they end the run.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Panel {
     fairness: Option<fairness::Fairness>,
     reports: Option<reports::Reports>,
@@ -100,6 +111,7 @@ pub(crate) struct Panel {
     mixed: Option<mixed::Mixed>,
     procedures: Option<procedures::Procedures>,
     protocol: Option<protocol::Protocol>,
+    twins: Option<twins::Twins>,
     liveness: liveness::Liveness,
     findings: Findings,
 }
@@ -121,9 +133,15 @@ impl Panel {
             mixed: Some(mixed::Mixed),
             procedures: Some(procedures::Procedures),
             protocol: protocol::Protocol::new(spec, settings),
+            twins: twins::Twins::new(spec, settings, Self::of_twin),
             liveness: liveness::Liveness::default(),
             findings: Findings::default(),
         }
+    }
+
+    /// Returns the judges of a run that is only measured.
+    fn of_twin() -> Box<dyn Judges> {
+        Box::<Self>::default()
     }
 
     /// The first violation ends the run, so this order decides which invariant a failure names.
@@ -142,6 +160,7 @@ impl Panel {
         self.mixed.observe(world, moment, findings);
         self.procedures.observe(world, moment, findings);
         self.protocol.observe(world, moment, findings);
+        self.twins.observe(world, moment, findings);
         self.liveness.observe(world, moment, findings);
     }
 }

@@ -46,6 +46,7 @@ use crate::check::fact::Kind;
 use crate::check::fact::Origin;
 use crate::check::observe::{Check, Down, Obs, Outcome, Verdict, Violation};
 use crate::check::trigger::{TriggerKind, Triggers};
+use crate::report::costs::Ledger;
 use crate::report::{Reporter, Wire};
 use crate::spec::effect::Effect;
 use crate::spec::quorum::Quorum;
@@ -198,8 +199,8 @@ impl<'a> World<'a> {
             progress: Progress::default(),
             attachable: (0..spec.servers().min(spec.topology.attachable as usize)).collect(),
             work: WorkloadState {
-                // Without clients, no operations can be performed.
-                left: if spec.topology.clients == 0 { 0 } else { u64::from(spec.workload.generate.ops) },
+                // Without clients that work, no operations can be performed.
+                left: if settings.worker(spec, 0).1 == 0 { 0 } else { u64::from(spec.workload.generate.ops) },
                 writes_permille: crate::spec::workload::writes_permille(spec),
                 refilled: (0, 0),
                 recorded: options.record.then(Vec::new),
@@ -235,15 +236,21 @@ impl<'a> World<'a> {
             settings,
         };
         world.journal.coverage = options.reach.then(|| Recorder::new(spec.servers()));
+        world.journal.ledger = world.settings.is_production().then(|| Ledger::new(spec));
         world
     }
 
     /// Runs the simulation to its end. Also returns how often it triggered each rule, knob, exception and case.
     pub(crate) fn run(mut self) -> (Outcome, Triggers) {
-        self.prepare();
-        self.catch_panic(Self::execute_all);
+        self.play();
         let triggers = self.take_triggers();
         (self.outcome(), triggers)
+    }
+
+    /// Executes all events of the run.
+    pub(crate) fn play(&mut self) {
+        self.prepare();
+        self.catch_panic(Self::execute_all);
     }
 
     /// Installs the initial disks and schedules the start of every server.

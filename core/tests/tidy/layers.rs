@@ -85,7 +85,7 @@ const MODULES: &[(&str, Layers)] = &[
     (
         "sim/cli",
         &[
-            "args recording",
+            "args recording twins",
             "seed_run",
             "bench conclusion",
             "campaign exhaust reach report source",

@@ -78,7 +78,7 @@ pub enum SimCommand {
     #[command(after_help = help::TRACE_HELP, arg = seeds::generator())]
     Run(Run),
     /// Replay scenario files, directories of them, or a server recording, and compare with the expected results
-    #[command(after_help = help::REPLAY_HELP)]
+    #[command(after_help = help::REPLAY_HELP, arg = seeds::zookeeper())]
     Replay(Replay),
     /// Write a commented example of a scenario file
     New(New),

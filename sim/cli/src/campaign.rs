@@ -17,6 +17,7 @@ use crate::args::Connections;
 pub use crate::args::{Shard, Span};
 use crate::conclusion::Conclusion;
 use crate::seed_run::{PARTLY_CHECKED, RunResult, UNEXPECTED};
+use crate::twins::Totals;
 pub(crate) use coverage::Coverage;
 pub use service::{OUTAGE_BOUNDS_MS, Service};
 
@@ -531,7 +532,9 @@ impl Summary {
         if let Some(caveat) = self.caveat() {
             let _ = write!(out, "\n  {:<18} {caveat}", "partly checked");
         }
-        for (what, text) in self.service.rows(true).into_iter().chain(coverage.into_iter().flat_map(Coverage::rows)) {
+        let twins = coverage.and_then(|coverage| coverage.twins.as_ref());
+        let rows = self.service.rows(true).into_iter().chain(coverage.into_iter().flat_map(Coverage::rows));
+        for (what, text) in rows.chain(twins.into_iter().flat_map(Totals::summary)) {
             let _ = write!(out, "\n  {what:<18} {text}");
         }
         let _ = writeln!(out, "\n  {:<18} {:>14} {:>10} {:>12}", "", "total", "min", "mean");

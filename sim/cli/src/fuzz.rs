@@ -12,6 +12,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use quorate_sim::corpus::{Corpus, CorpusBuilder};
 use quorate_sim::generate::Version;
+use quorate_sim::internal::Comparison;
 use quorate_sim::scenario::{DETERMINISM, Scenario};
 use quorate_sim::trigger::Triggers;
 use quorate_sim::{Options, RunSpec};
@@ -27,6 +28,7 @@ use crate::ci::Results;
 use crate::minimise::{self, Bounds};
 use crate::reach::Reach;
 use crate::seed_run::{self, Connections, RunResult, UNEXPECTED};
+use crate::twins::Totals;
 use crate::{findings, report, shown, source};
 
 /// The interval between progress lines.
@@ -56,21 +58,25 @@ pub struct Plan<'a> {
     pub scenario: Option<&'a Scenario>,
 }
 
-/// Runs the seeds of a plan with the newest generator, and returns the range that has run.
+/// Runs the seeds of a plan with the default generator, and returns the range that has run.
 ///
 /// `each` is called with every result as it arrives, and with `None` periodically while there is none. It returns
 /// whether to continue.
 pub fn run_plan(plan: &Plan<'_>, stop: &Stop, mut each: impl FnMut(Option<RunResult>) -> bool) -> Result<Span, String> {
-    run_seeds(plan, Version::default(), None, stop, |ran| each(ran.map(|(ran, _)| ran)))
+    run_seeds(plan, Version::default(), None, &SeedOptions::default(), stop, |ran| each(ran.map(|(ran, ..)| ran)))
 }
+
+/// A run with what it has triggered, and its comparison with a twin if that was asked for.
+type SeedResult = (RunResult, Triggers, Option<Comparison>);
 
 /// Like [`run_plan`]. With a `list` of seeds, the ranges are of positions in that list.
 fn run_seeds(
     plan: &Plan<'_>,
     generator: Version,
     list: Option<&[u64]>,
+    more: &SeedOptions,
     stop: &Stop,
-    mut each: impl FnMut(Option<(RunResult, Triggers)>) -> bool,
+    mut each: impl FnMut(Option<SeedResult>) -> bool,
 ) -> Result<Span, String> {
     plan.mutant.map_or(Ok(()), seed_run::can_plant)?;
     let next = AtomicU64::new(plan.seeds.from);
@@ -85,7 +91,14 @@ fn run_seeds(
                     // The counter never passes the end of the range, so its final value shows which seeds have run.
                     let claim = |at: u64| (at < plan.seeds.to).then_some(at + 1);
                     let Ok(at) = next.fetch_update(Ordering::Relaxed, Ordering::Relaxed, claim) else { break };
-                    if send.send(run_seed(generator, list.map_or(at, |list| list[at as usize]), plan)).is_err() {
+                    let seed = list.map_or(at, |list| list[at as usize]);
+                    if more.kind.as_ref().is_some_and(|kind| kind != RunSpec::generated(generator, seed).kind().name())
+                    {
+                        continue;
+                    }
+                    let (ran, triggers) = run_seed(generator, seed, plan);
+                    let twins = more.compares.then(|| seed_run::twins_of(&ran.spec)).flatten();
+                    if send.send((ran, triggers, twins)).is_err() {
                         break;
                     }
                 }
@@ -199,6 +212,9 @@ fn read_corpus(file: &Path) -> Result<Corpus, String> {
 pub(crate) fn fuzz_with(options: &Fuzz, more: &SeedOptions) -> SimExit {
     let mutant = options.common.mutant.as_deref();
     let prepare = || -> Result<_, String> {
+        if more.kind.as_deref() == Some("production") && more.generator.unwrap_or_default() < Version::V3 {
+            return Err("this generator has no production runs; add --generator 3".into());
+        }
         let corpus = more.corpus.as_deref().map(read_corpus).transpose()?;
         let positions = corpus.as_ref().map(|corpus| (None, Span { from: 0, to: corpus.seeds.len() as u64 }));
         let seeds = positions.map_or_else(|| seeds_of(options), Ok)?;
@@ -226,33 +242,36 @@ pub(crate) fn fuzz_with(options: &Fuzz, more: &SeedOptions) -> SimExit {
     if options.seeds.is_none() && list.is_none() {
         eprintln!("starting at seed {}", seeds.from);
     }
-    let floors = !options.no_floors && mutant.is_none() && of_file.is_none();
+    let floors = !options.no_floors && mutant.is_none() && of_file.is_none() && more.kind.is_none();
     let connections = options.common.connections;
     let settings = Settings {
         mutant: options.common.mutant.clone(),
         connections,
         twice: options.twice,
         floors,
-        whole,
+        whole: whole.filter(|_| more.kind.is_none()),
         scenario: options.file.as_deref().zip(scenario).map(|(file, scenario)| identify(file, scenario)),
         ..Settings::default()
     };
     let mut totals = Summary::new(settings, options.shard);
     let mut digests = options.digests.as_ref().map(|_| BTreeMap::new());
-    let mut progress = Progress { began, last_report: began, count, until };
+    let mut progress = Progress { began, last_report: began, count: count.filter(|_| more.kind.is_none()), until };
     let (mut first, mut noted_rate) = (false, false);
     let reach = options.reach.is_some() || more.write_corpus.is_some();
     let plan = Plan { seeds, mutant, jobs: options.jobs, connections, reach, twice: options.twice, until, scenario };
     let (mut reached, mut coverage, mut chosen) =
         (Reach::default(), Coverage::new(generator), CorpusBuilder::default());
-    let result = run_seeds(&plan, generator, list, &stop, |ran| {
-        if let Some((ran, triggers)) = ran {
+    let mut of_kind = Vec::new();
+    let result = run_seeds(&plan, generator, list, more, &stop, |ran| {
+        if let Some((ran, triggers, twins)) = ran {
+            of_kind.extend(more.kind.as_ref().map(|_| Span { from: ran.seed, to: ran.seed + 1 }));
+            twins.iter().for_each(|twins| Totals::join(&mut coverage.twins, &Totals::of(twins)));
             coverage.add(&ran.spec, &triggers);
             if let Some(outcome) = ran.outcome.as_ref().filter(|_| more.write_corpus.is_some() && !ran.failed()) {
                 chosen.add(outcome, &triggers, &ran.exercised);
             }
             first |= options.first && ran.failed();
-            record_run(&ran, scenario, options, &mut totals);
+            record_run(&ran, twins.as_ref(), scenario, options, &mut totals);
             if let Some(note) = findings::unreached_rate(&ran).filter(|_| !std::mem::replace(&mut noted_rate, true)) {
                 eprintln!("note: seed {}: {note}", ran.seed);
             }
@@ -278,6 +297,10 @@ pub(crate) fn fuzz_with(options: &Fuzz, more: &SeedOptions) -> SimExit {
     };
     match list {
         Some(list) => totals.add_seeds(list[..span.to as usize].iter().map(|seed| Span { from: *seed, to: seed + 1 })),
+        None if more.kind.is_some() && of_kind.is_empty() && totals.ended == Ended::Complete => {
+            return output::usage("none of these seeds is a run of that kind; give more seeds");
+        }
+        None if more.kind.is_some() => totals.add_seeds(of_kind),
         None => totals.seeds = Vec::from([span]),
     }
     totals.seconds = began.elapsed().as_secs_f64();
@@ -303,7 +326,8 @@ pub(crate) fn fuzz_with(options: &Fuzz, more: &SeedOptions) -> SimExit {
             (_, Some(file)) => format!("--corpus {}", report::shell_word(file)),
             _ => format!("{range} --generator {generator}"),
         };
-        eprintln!("{why}; to repeat: quorate sim fuzz {arguments}");
+        let kind = more.kind.as_ref().map(|kind| format!(" --kind {kind}")).unwrap_or_default();
+        eprintln!("{why}; to repeat: quorate sim fuzz {arguments}{kind}");
     }
     if written { exit } else { exit.worse(SimExit::Usage) }
 }
@@ -358,7 +382,13 @@ fn first_of_each(failures: &[Failure]) -> Vec<&Failure> {
 }
 
 /// Reports one run and adds it to the totals.
-fn record_run(ran: &RunResult, scenario: Option<&Scenario>, options: &Fuzz, totals: &mut Summary) {
+fn record_run(
+    ran: &RunResult,
+    twins: Option<&Comparison>,
+    scenario: Option<&Scenario>,
+    options: &Fuzz,
+    totals: &mut Summary,
+) {
     let mutant = ran.spec.mutant.as_deref();
     let file = findings::save_failure_of(scenario, ran, &options.common.out);
     if options.html && ran.failed() {
@@ -367,9 +397,9 @@ fn record_run(ran: &RunResult, scenario: Option<&Scenario>, options: &Fuzz, tota
     }
     totals.add(ran, &ran.spec, file.as_ref().map(|f| f.display().to_string()));
     if options.common.json {
-        print(&report::json(ran, mutant, file.as_deref(), None));
+        print(&report::json_with_cases(ran, mutant, file.as_deref(), None, None, twins));
     } else if ran.failed() {
-        print(&report::text(ran, file.as_deref()));
+        print(&(report::text(ran, file.as_deref()) + &twins.map(crate::twins::text).unwrap_or_default()));
     }
 }
 

@@ -28,6 +28,7 @@ pub mod seed_run;
 pub mod shown;
 pub mod source;
 mod suite;
+mod twins;
 
 use std::process::ExitCode;
 
@@ -51,7 +52,7 @@ pub fn sim(options: &Sim) -> ExitCode {
 fn execute(command: &SimCommand, seeds: &SeedOptions) -> SimExit {
     match command {
         SimCommand::Run(o) => replay::run_with(o, seeds.generator.unwrap_or_default()),
-        SimCommand::Replay(o) => replay::replay(o),
+        SimCommand::Replay(o) => replay::replay_with(o, seeds.compares),
         SimCommand::New(o) => authoring::new(o),
         SimCommand::Schema(o) => authoring::schema(o),
         SimCommand::Convert(o) => authoring::convert(o),

@@ -66,7 +66,7 @@ pub struct DiagramInfo {
     rule: Option<&'static str>,
     /// The story of a simulated run, as data and as text. A recording has none, because it covers one server.
     story: Option<Story>,
-    story_sections: Vec<(&'static str, Vec<String>)>,
+    pub(crate) story_sections: Vec<(&'static str, Vec<String>)>,
     timeline: Timeline,
 }
 

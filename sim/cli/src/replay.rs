@@ -62,11 +62,16 @@ fn written_or(written: bool, exit: SimExit) -> SimExit {
 /// Runs `quorate sim replay`.
 #[must_use]
 pub fn replay(options: &Replay) -> SimExit {
+    replay_with(options, false)
+}
+
+/// Like [`replay`]. With `compares`, each scenario also runs on the model of ZooKeeper.
+pub(crate) fn replay_with(options: &Replay, compares: bool) -> SimExit {
     if let Err(e) = output::check_writable(options.reports.files().chain(options.shown.html.as_deref())) {
         return usage(&e);
     }
     if !options.more.is_empty() || options.file.is_dir() {
-        return suite::replay(options);
+        return suite::replay(options, compares);
     }
     let name = options.file.display();
     let mut suite = Suite::new(options);
@@ -82,12 +87,19 @@ pub fn replay(options: &Replay) -> SimExit {
         if wants_reports {
             return usage(&format!("{name}: --junit, --markdown and --html-report do not apply to server recordings"));
         }
+        if compares {
+            return usage(&format!("{name}: --zookeeper does not apply to server recordings"));
+        }
         return replay_recording(options, &bytes);
     }
     if let Some(text) = std::str::from_utf8(&bytes).ok().filter(|text| Choices::claims(text)) {
-        return if wants_reports { suite::replay(options) } else { exhaust::replay(options, text) };
+        return if wants_reports || compares {
+            suite::replay(options, compares)
+        } else {
+            exhaust::replay(options, text)
+        };
     }
-    match ScenarioRun::new(&options.file, &bytes, options) {
+    match ScenarioRun::new(&options.file, &bytes, options, compares) {
         Ok(run) => {
             print(&if options.json { run.json() } else { run.text() });
             suite.add_run(&run);

@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 use std::path::Path;
 
 use quorate_sim::coverage::Reached;
+use quorate_sim::internal::Comparison;
 use quorate_sim::report::plain_text;
 use quorate_sim::report::story::Story;
 use quorate_sim::scenario::Scenario;
@@ -63,6 +64,8 @@ pub struct RunJson<'a> {
     note: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     cases: Option<&'a [&'a str]>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    twins: Option<&'a Comparison>,
     story: &'a Story,
     /// Whether the story's count of lost writes is complete.
     lost_writes_known: bool,
@@ -99,16 +102,17 @@ pub struct Replayed {
 /// Returns the result of a run as one line of JSON, including the newline.
 #[must_use]
 pub fn json(ran: &RunResult, mutant: Option<&str>, file: Option<&Path>, replayed: Option<Replayed>) -> String {
-    json_with_cases(ran, mutant, file, replayed, None)
+    json_with_cases(ran, mutant, file, replayed, None, None)
 }
 
-/// Like [`json`], with the names of the cases that the run has reached.
+/// Like [`json`], with the names of the cases that the run has reached, and its comparison with a twin.
 pub(crate) fn json_with_cases(
     ran: &RunResult,
     mutant: Option<&str>,
     file: Option<&Path>,
     replayed: Option<Replayed>,
     cases: Option<&[&str]>,
+    twins: Option<&Comparison>,
 ) -> String {
     let (differences, idle_faults, note) =
         replayed.map_or((None, None, None), |r| (Some(r.differences), Some(r.idle_faults), r.note));
@@ -140,6 +144,7 @@ pub(crate) fn json_with_cases(
         idle_faults,
         note,
         cases,
+        twins,
         story: &ran.story,
         lost_writes_known: ran.story.knows_lost_writes(),
     };

@@ -4,6 +4,7 @@ use std::cell::OnceCell;
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
+use quorate_sim::internal::Comparison;
 use quorate_sim::observe::RunKind;
 use quorate_sim::report::plain_text;
 use quorate_sim::report::story::duration_text;
@@ -17,7 +18,7 @@ use crate::ci::{Case, Status, describe_failure};
 use crate::conclusion::{Conclusion, unchecked};
 use crate::seed_run::{self, RunResult, UNEXPECTED};
 use crate::shown::run_and_compare;
-use crate::{findings, report, source};
+use crate::{findings, report, source, twins};
 
 /// The result of replaying a scenario file. Differences and notes start with their position in the file.
 #[derive(Debug)]
@@ -30,6 +31,7 @@ pub(crate) struct ScenarioRun {
     notes: Vec<String>,
     cases: Vec<&'static str>,
     diagram_written: bool,
+    pub(crate) twins: Option<Comparison>,
 }
 
 /// Returns what the author of a file may not have intended, although the run does not fail.
@@ -51,7 +53,7 @@ fn notes(scenario: &Scenario, ran: &RunResult) -> impl Iterator<Item = Differenc
 
 impl ScenarioRun {
     /// Runs the scenario in `bytes`, which were read from `file`. Fails if they are not a valid scenario.
-    pub(crate) fn new(file: &Path, bytes: &[u8], options: &Replay) -> Result<Self, String> {
+    pub(crate) fn new(file: &Path, bytes: &[u8], options: &Replay, compares: bool) -> Result<Self, String> {
         let (scenario, text) = source::read(file, bytes, options.mutant.as_deref())?;
         let locator = Locator::new(&file.display().to_string(), text);
         let place = |d: Difference| locator.problem(d.field, d.what).to_string();
@@ -64,6 +66,7 @@ impl ScenarioRun {
             };
             findings::compare(&scenario, ran, triggers()).into_iter().partition(is_tolerated)
         };
+        let twins = compares.then(|| seed_run::twins_of(spec)).flatten();
         let (ran, diagram_written) = run_and_compare(
             spec,
             &scenario.name,
@@ -75,6 +78,7 @@ impl ScenarioRun {
                 ran
             },
             |ran| compare(ran).1.into_iter().map(place).collect(),
+            twins.as_ref(),
         );
         let (tolerated, differences) = compare(&ran);
         let tolerated = tolerated
@@ -89,6 +93,7 @@ impl ScenarioRun {
             cases: triggers().iter().filter(|(kind, ..)| *kind == TriggerKind::Case).map(|(_, name, _)| name).collect(),
             ran,
             diagram_written,
+            twins,
         })
     }
 
@@ -108,6 +113,7 @@ impl ScenarioRun {
             Some(&self.file),
             Some(replayed),
             Some(&self.cases),
+            self.twins.as_ref(),
         )
     }
 
@@ -117,7 +123,13 @@ impl ScenarioRun {
     }
 
     fn text_as(&self, name: &str) -> String {
-        report::text_of(Some(name), &self.ran, !self.differences.is_empty(), None) + &self.comparison()
+        report::text_of(Some(name), &self.ran, !self.differences.is_empty(), None)
+            + &self.twins_text()
+            + &self.comparison()
+    }
+
+    fn twins_text(&self) -> String {
+        self.twins.as_ref().map(twins::text).unwrap_or_default()
     }
 
     fn conclusion(&self) -> Conclusion {
@@ -136,7 +148,8 @@ impl ScenarioRun {
             _ => format!("longest outage {}", duration_text(story.longest_outage_ms)),
         };
         let writes = || format!("{} writes acknowledged, {}", story.writes.acknowledged, story.lost_text());
-        format!("{}: {file}, {outage}, {}\n", self.conclusion().words(), unchecked(&self.ran).unwrap_or_else(writes))
+        let writes = unchecked(&self.ran).unwrap_or_else(writes);
+        format!("{}: {file}, {outage}, {writes}\n{}", self.conclusion().words(), self.twins_text())
     }
 
     fn comparison(&self) -> String {
@@ -164,7 +177,7 @@ impl ScenarioRun {
         let comparison = if result == UNEXPECTED { String::new() } else { self.comparison() };
         Case {
             message,
-            details: format!("{}{comparison}", ran.story),
+            details: format!("{}{}{comparison}", ran.story, self.twins_text()),
             file: Some(self.file.clone()),
             seconds: ran.took.as_secs_f64(),
             longest_outage_ms: (!ran.story.outages.is_empty()).then_some(ran.story.longest_outage_ms),

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use quorate_core::mutant::Planted;
 use quorate_sim::check::{Checks, ReplyCounts};
 use quorate_sim::generate::Version;
+use quorate_sim::internal::{Comparison, compare_with_zookeeper};
 use quorate_sim::report::exercised::Exercised;
 use quorate_sim::report::story::{Story, StoryCheck};
 use quorate_sim::scenario::{DETERMINISM, Expect, Scenario, VERSION, verdict_of};
@@ -253,7 +254,14 @@ fn once(spec: &RunSpec, options: Options<'_>, triggers: &mut Triggers) -> RunRes
     }
 }
 
-/// Like [`generate`], with the newest generator.
+/// Returns what `spec` costs its clients on Quorate and on the model of ZooKeeper, or says why that is not known.
+pub(crate) fn twins_of(spec: &RunSpec) -> Option<Comparison> {
+    let note =
+        |panic: Violation| eprintln!("note: seed {} has no twin, because a server panics: {}", spec.seed, panic.text);
+    compare_with_zookeeper(spec).map_err(note).ok()
+}
+
+/// Like [`generate`], with the default generator.
 pub fn spec_of(seed: u64, mutant: Option<&str>) -> Result<RunSpec, String> {
     generate(Version::default(), seed, mutant)
 }

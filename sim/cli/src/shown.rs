@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use quorate_sim::internal::Comparison;
 use quorate_sim::report::{HEADER, Picture};
 use quorate_sim::{Options, RunSpec};
 use quorate_support::output::print_line;
@@ -22,10 +23,11 @@ pub fn run_with_output(
     shown: &TraceOptions,
     run: impl FnOnce(Options<'_>) -> RunResult,
 ) -> (RunResult, bool) {
-    run_and_compare(spec, name, file, shown, run, |_| Vec::new())
+    run_and_compare(spec, name, file, shown, run, |_| Vec::new(), None)
 }
 
-/// Like [`run_with_output`]. `misses` tells the diagram which expectations the run misses.
+/// Like [`run_with_output`]. `misses` tells the diagram which expectations the run misses, and `twins` what it
+/// costs on ZooKeeper.
 pub(crate) fn run_and_compare(
     spec: &RunSpec,
     name: &str,
@@ -33,6 +35,7 @@ pub(crate) fn run_and_compare(
     shown: &TraceOptions,
     run: impl FnOnce(Options<'_>) -> RunResult,
     misses: impl FnOnce(&RunResult) -> Vec<String>,
+    twins: Option<&Comparison>,
 ) -> (RunResult, bool) {
     let mut line = print_line;
     if shown.trace {
@@ -43,6 +46,7 @@ pub(crate) fn run_and_compare(
     let ran = run(Options { trace, messages: shown.messages, picture: picture.as_mut(), ..Options::default() });
     let written = picture.zip(shown.html.as_ref()).is_none_or(|(mut picture, html)| {
         let mut about = picture::DiagramInfo::of_run(name, spec, file, &ran);
+        about.story_sections.extend(twins.map(|twins| ("twins", crate::twins::lines(twins))));
         about.failures = misses(&ran);
         about.result = Some(Conclusion::of(&ran, !about.failures.is_empty()));
         picture::write(html, &about, &mut picture)
@@ -61,5 +65,5 @@ pub(crate) fn write_diagram_of(spec: &RunSpec, file: &Path, missed: Option<&str>
     let name = file.file_stem().map(|n| n.to_string_lossy().into_owned()).unwrap_or_default();
     let only = TraceOptions { trace: false, messages: false, html: Some(file.with_extension("html")) };
     let misses = |_: &RunResult| missed.into_iter().map(String::from).collect();
-    run_and_compare(spec, &name, Some(file), &only, |options| seed_run::run_with_options(spec, options), misses).1
+    run_and_compare(spec, &name, Some(file), &only, |options| seed_run::run_with_options(spec, options), misses, None).1
 }

@@ -21,6 +21,7 @@ use crate::args::Replay;
 use crate::campaign::{Settings, Summary};
 use crate::ci::{Case, Results, Status};
 use crate::scenario_run::ScenarioRun;
+use crate::twins::Totals;
 use crate::{exhaust, recording, report};
 
 /// What a worker made of one file.
@@ -91,7 +92,7 @@ fn other_kind(bytes: &[u8]) -> Option<&'static str> {
     }
 }
 
-fn replay_file(file: &Path, named: bool, options: &Replay) -> Outcome {
+fn replay_file(file: &Path, named: bool, options: &Replay, compares: bool) -> Outcome {
     let name = file.display();
     // Reading a pipe that happens to be in a directory would never end.
     if !named && fs::metadata(file).is_ok_and(|meta| !meta.is_file()) {
@@ -108,10 +109,10 @@ fn replay_file(file: &Path, named: bool, options: &Replay) -> Outcome {
         return Outcome::Skipped(kind);
     }
     match std::str::from_utf8(&bytes).ok().filter(|text| Choices::claims(text)) {
+        Some(_) if compares => Outcome::Invalid(format!("{name}: --zookeeper does not apply to a list of choices")),
         Some(text) => Outcome::Choices(text.to_owned()),
-        None => {
-            ScenarioRun::new(file, &bytes, options).map_or_else(Outcome::Invalid, |run| Outcome::Ran(Box::new(run)))
-        }
+        None => ScenarioRun::new(file, &bytes, options, compares)
+            .map_or_else(Outcome::Invalid, |run| Outcome::Ran(Box::new(run))),
     }
 }
 
@@ -121,17 +122,19 @@ pub(crate) struct Suite<'a> {
     began: Instant,
     cases: Vec<Case>,
     totals: Summary,
+    twins: Option<Totals>,
     exit: SimExit,
 }
 
 impl<'a> Suite<'a> {
     pub(crate) fn new(options: &'a Replay) -> Self {
         let totals = Summary::new(Settings { mutant: options.mutant.clone(), ..Settings::default() }, None);
-        Self { options, began: Instant::now(), cases: Vec::new(), totals, exit: SimExit::Clean }
+        Self { options, began: Instant::now(), cases: Vec::new(), totals, twins: None, exit: SimExit::Clean }
     }
 
     pub(crate) fn add_run(&mut self, run: &ScenarioRun) {
         self.totals.add(&run.ran, &run.ran.spec, None);
+        run.twins.iter().for_each(|twins| Totals::join(&mut self.twins, &Totals::of(twins)));
         self.cases.push(run.case());
         self.exit = self.exit.worse(run.exit());
     }
@@ -229,6 +232,7 @@ impl<'a> Suite<'a> {
             cases: self.cases,
             of_files: true,
             coverage: Vec::new(),
+            twins: self.twins,
             totals: &self.totals,
         };
         if results.write(&self.options.reports) { exit } else { exit.worse(SimExit::Usage) }
@@ -236,7 +240,7 @@ impl<'a> Suite<'a> {
 }
 
 /// Replays several files, and prints their results in order.
-pub(crate) fn replay(options: &Replay) -> SimExit {
+pub(crate) fn replay(options: &Replay, compares: bool) -> SimExit {
     if options.shown.trace || options.shown.html.is_some() {
         return usage("--trace and --html show one run: name one file, or use --html-report for a page about all");
     }
@@ -255,7 +259,7 @@ pub(crate) fn replay(options: &Replay) -> SimExit {
                 while !stop.is_set() {
                     let index = next.fetch_add(1, Ordering::Relaxed);
                     let Some((file, named)) = files.get(index) else { break };
-                    let _ = send.send((index, replay_file(file, *named, options)));
+                    let _ = send.send((index, replay_file(file, *named, options, compares)));
                 }
             });
         }

@@ -28,7 +28,8 @@ pub(crate) struct Ballot {
     pub(crate) is_looking: bool,
     pub(crate) leader: Sid,
     pub(crate) zxid: Zxid,
-    epoch: Epoch,
+    pub(crate) epoch: Epoch,
+    pub(crate) round: i64,
     /// The offset of the round in the bytes.
     pub(crate) round_at: usize,
 }
@@ -49,6 +50,7 @@ pub(crate) fn all(bytes: &[u8]) -> impl Iterator<Item = Ballot> {
             leader: Sid(long(bytes, frame + 4)?),
             zxid: Zxid(long(bytes, frame + 12)?),
             epoch: long(bytes, frame + 28)?,
+            round: long(bytes, frame + 20)?,
             round_at: frame + 20,
         })
     })

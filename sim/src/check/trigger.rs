@@ -51,6 +51,7 @@ exceptions! {
     UntrustedQuorum "untrusted-quorum" "Servers that cannot trust their disks wait, rather than risk committed writes.",
     PlannedElection "planned-election" "A reconfiguration, the last zxid of an epoch or a knob may cause an election.",
     SlowRecovery "slow-recovery" "No fixed deadline fits disks and links that stay slow after healing.",
+    LockSafety "lock-safety" "A server that is cut off for half of a session's timeout must close its connection.",
 }
 
 /// Counts the exceptions that checks make. A count is not part of a check's state, so it is not hashed.

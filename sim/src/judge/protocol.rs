@@ -177,7 +177,9 @@ impl Protocol {
         };
         let is_checked = |id: &str| !spec.checks.skip.iter().any(|skipped| skipped == id);
         let has_work = is_checked(SELF_CHECK) || protocol_rules().any(|rule| is_checked(rule.invariant));
-        let is_wanted = has_work && (spec.mutant.is_none() || settings.generation.monitors_planted_bugs);
+        let is_wanted = has_work
+            && settings.outcomes_only != Some(true)
+            && (spec.mutant.is_none() || settings.generation.monitors_planted_bugs);
         is_wanted.then(|| Self { areas, packets: Packets::new(servers), turns: 0 })
     }
 

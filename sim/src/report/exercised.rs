@@ -79,6 +79,7 @@ triggers! {
     Leave "a server decides that it may stop",
     Operated "a transaction is committed in a run with an operator",
     Held "a server keeps connections through a leader change",
+    Compared "the faults of a production run end",
     Drained "a server closes a connection in good order",
 }
 
@@ -189,6 +190,11 @@ rules! {
     J5 Operated "no procedure splits the ensemble or loses a write that it does not give up",
     J6 Operated "only an operator makes the ensemble smaller",
     J7 Operated "an operator who follows the servers’ advice gets the desired ensemble",
+    T1 Compared "clients lose no session, request or event that ZooKeeper keeps",
+    T2 Compared "clients lose no connection that ZooKeeper keeps",
+    T3 Compared "dead sessions, containers and TTL znodes go as soon as on ZooKeeper",
+    T4 Compared "clients wait at most one election longer than on ZooKeeper",
+    T5 Compared "a stall within the leader timeout causes no election",
     P1 Commit "a server’s counters and indexes match its state",
     P2 Vote "each step of an election has its precondition",
     P3 Reconfig "each step of a reconfiguration has its precondition",
@@ -224,7 +230,8 @@ pub struct Exercised {
     greedy: usize,
     has_rate_limit: bool,
     verifies_claims: bool,
-    judges_service: bool,
+    kind: RunKind,
+    has_monitor: bool,
 }
 
 impl Exercised {
@@ -244,7 +251,8 @@ impl Exercised {
             greedy: if spec.limits.turn_work > 0 { spec.topology.greedy_clients as usize } else { 0 },
             has_rate_limit: !spec.limits.rate_limits.is_empty(),
             verifies_claims: settings.verifies_claims(spec),
-            judges_service: spec.kind_with(&settings) == RunKind::Service,
+            has_monitor: settings.outcomes_only != Some(true),
+            kind: spec.kind_with(&settings),
         }
     }
 
@@ -254,7 +262,8 @@ impl Exercised {
         let checks = &spec.checks;
         let is_checked = |id: &&str| {
             let needs_deadline = matches!(*id, "L1" | "L2" | "L3" | "L4" | "L5" | "L6" | "L7" | "J4" | "J7");
-            checks.safety && (checks.liveness || !needs_deadline) && !checks.skip.iter().any(|skip| skip == id)
+            let is_skipped = checks.skip.iter().any(|skip| skip == id) || (id.starts_with('P') && !self.has_monitor);
+            checks.safety && (checks.liveness || !needs_deadline) && !is_skipped
         };
         RULES.iter().filter(|rule| self.has(rule.trigger)).map(|rule| rule.id).filter(is_checked).collect()
     }
@@ -347,7 +356,7 @@ impl Check for Exercised {
                 if self.has_rate_limit {
                     self.mark(Trigger::RateLimit);
                 }
-                if self.judges_service {
+                if self.kind == RunKind::Service {
                     self.mark(Trigger::Steady);
                 }
                 self.reply(request, err == ErrorCode::Ok);
@@ -375,7 +384,12 @@ impl Check for Exercised {
             Obs::Fault(fault) if fault.kind == FaultKind::Corrupt => Some(Trigger::ChangedBytes),
             Obs::Unlinked { .. } => Some(Trigger::Unlink),
             Obs::Outside { .. } => Some(Trigger::Outside),
-            Obs::Healed { .. } => Some(Trigger::Healed),
+            Obs::Healed { .. } => {
+                if self.kind == RunKind::Production {
+                    self.mark(Trigger::Compared);
+                }
+                Some(Trigger::Healed)
+            }
             Obs::End => Some(Trigger::End),
             Obs::Fault(fault)
                 if matches!(
@@ -383,7 +397,7 @@ impl Check for Exercised {
                     FaultKind::HandOver | FaultKind::TransferLeader | FaultKind::Stop | FaultKind::Shutdown
                 ) =>
             {
-                if self.judges_service {
+                if self.kind == RunKind::Service {
                     self.mark(Trigger::Command);
                 }
                 Some(Trigger::Transfer)

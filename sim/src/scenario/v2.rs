@@ -243,6 +243,9 @@ fn check_settings(scenario: &Scenario, mix: &Value, reader: &mut Reader) {
         let needs = r#"needs five servers, a client, "reconfig" and "super_digest", and no other change of members"#;
         reader.reject("settings.operator_steps", needs);
     }
+    if RunSettings::of(spec).idle_clients > Some(top.clients.into()) {
+        reader.reject("settings.idle_clients", format!("there are only {} clients", top.clients));
+    }
     if top.forced_members && !top.reconfig {
         reader.reject("topology.forced_members", r#"needs "reconfig": true"#);
     }

@@ -5,6 +5,7 @@
 mod kinds;
 mod v1;
 mod v2;
+mod v3;
 
 use std::fmt;
 use std::str::FromStr;
@@ -15,7 +16,7 @@ use crate::spec::{Generator, PartitionMode, RunSpec, Schedule};
 pub use v1::swarm;
 pub(crate) use v1::{epoch_len, snap_count, window};
 
-/// A version of the generator. The default is the newest.
+/// A version of the generator.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]
 #[serde(try_from = "u32", into = "u32")]
 #[non_exhaustive]
@@ -25,10 +26,14 @@ pub enum Version {
     /// Every seed can draw every feature and setting, for a safety run, a convergence run or a service run.
     #[default]
     V2 = 2,
+    /// Adds production runs, which are compared with a model of ZooKeeper.
+    V3 = 3,
 }
 
 #[doc(hidden)]
 impl Version {
+    pub(crate) const NEWEST: Self = Self::V3;
+
     /// Returns the version that `spec` comes from, or whose rules it follows.
     #[must_use]
     pub fn of(spec: &RunSpec) -> Self {
@@ -57,7 +62,8 @@ impl FromStr for Version {
         match text {
             "1" => Ok(Self::V1),
             "2" => Ok(Self::V2),
-            _ => Err(format!("unknown generator {}; this version of Quorate has 1 and 2", text.escape_debug())),
+            "3" => Ok(Self::V3),
+            _ => Err(format!("unknown generator {}; this version of Quorate has 1, 2 and 3", text.escape_debug())),
         }
     }
 }
@@ -75,6 +81,7 @@ impl RunSpec {
         match version {
             Version::V1 => Self::seeded(seed),
             Version::V2 => v2::generate(seed),
+            Version::V3 => v3::generate(seed),
         }
     }
 }

@@ -25,6 +25,9 @@ pub(crate) struct Generation {
     pub(crate) times_all_disk_operations: bool,
     /// Whether corruption can hit the lineage file.
     pub(crate) corrupts_lineage: bool,
+    /// Whether disks are also damaged beside ZooKeeper servers and while files change the size of the ensemble, and
+    /// erased while it can be reconfigured.
+    pub(crate) damages_any_ensemble: bool,
     /// Whether leftover files leave alone a snapshot that is being installed.
     pub(crate) spares_installs: bool,
     /// Whether the swarm of every seed can include the actions of an operator.
@@ -65,7 +68,11 @@ pub(crate) struct Generation {
 
 impl Generation {
     pub(crate) const fn of(version: u32) -> &'static Self {
-        if version > 1 { &SECOND } else { &FIRST }
+        match version {
+            ..=1 => &FIRST,
+            2 => &SECOND,
+            _ => &THIRD,
+        }
     }
 }
 
@@ -79,6 +86,7 @@ const FIRST: Generation = Generation {
     operations_after_healing: 16,
     times_all_disk_operations: false,
     corrupts_lineage: false,
+    damages_any_ensemble: false,
     spares_installs: false,
     always_draws_operator_actions: false,
     schedule_pause_divisor: 1,
@@ -108,6 +116,7 @@ const SECOND: Generation = Generation {
     operations_after_healing: 6,
     times_all_disk_operations: true,
     corrupts_lineage: true,
+    damages_any_ensemble: false,
     spares_installs: true,
     always_draws_operator_actions: true,
     schedule_pause_divisor: 4,
@@ -126,3 +135,5 @@ const SECOND: Generation = Generation {
     has_early_deadlines: false,
     stuck_ticks: 30,
 };
+
+const THIRD: Generation = Generation { version: 3, damages_any_ensemble: true, ..SECOND };

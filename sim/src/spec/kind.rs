@@ -28,7 +28,7 @@ const DISTURBING_SETTINGS: &[Setting] = &[
     Setting::EnsembleNames,
 ];
 
-/// What a run is judged by. Each kind has the checks of those before it.
+/// What a run is judged by. The last two kinds have the checks of the first two.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum RunKind {
@@ -38,6 +38,8 @@ pub enum RunKind {
     Convergence,
     /// There is at most one fault or command, so delays, closed connections and errors have exact bounds.
     Service,
+    /// The run has the conditions of production, and its clients must fare no worse than on a model of ZooKeeper.
+    Production,
 }
 
 impl RunKind {
@@ -48,6 +50,7 @@ impl RunKind {
             Self::Safety => "safety",
             Self::Convergence => "convergence",
             Self::Service => "service",
+            Self::Production => "production",
         }
     }
 }
@@ -69,6 +72,8 @@ impl RunSpec {
     pub(crate) fn kind_with(&self, settings: &RunSettings) -> RunKind {
         if !self.checks.liveness {
             RunKind::Safety
+        } else if settings.is_production() {
+            RunKind::Production
         } else if self.checks.service && is_within(self, 1) && has_one_fault(self) && is_undisturbed(self, settings) {
             RunKind::Service
         } else {

@@ -18,12 +18,16 @@ const fn high_mean(dist: Dist) -> Micros {
     }
 }
 
+/// Returns the longest time from one host to another when no fault is active.
+pub(crate) fn longest_hop(spec: &RunSpec) -> Micros {
+    let links = spec.network.links.iter().map(|link| link.delay);
+    links.chain([spec.network.delay]).map(high_mean).max().unwrap_or(0)
+}
+
 /// Returns the longest time that one request spends in the network and on disks when no fault is active.
 pub(crate) fn round_trip(spec: &RunSpec) -> Micros {
-    let links = spec.network.links.iter().map(|link| link.delay);
-    let hop = links.chain([spec.network.delay]).map(high_mean).max().unwrap_or(0);
     let disk = high_mean(spec.disk.write).saturating_add(high_mean(spec.disk.fsync));
-    hop.saturating_mul(HOPS).saturating_add(disk.saturating_mul(DISK_STEPS))
+    longest_hop(spec).saturating_mul(HOPS).saturating_add(disk.saturating_mul(DISK_STEPS))
 }
 
 /// Returns whether a round trip takes at most this many ticks.

@@ -109,6 +109,10 @@ macro_rules! settings {
 }
 
 settings! {
+    Production production Flag, "Default intervals, TCP's back-off, the Java client's timing, and a ZooKeeper twin.";
+    IdleClients idle_clients Number(0, MAX_COUNT), "This many clients, from c1 on, send only their listed operations.";
+    OutcomesOnly outcomes_only Flag, "The protocol rules and self-checks, P1 to P7, are off, which halves the time.";
+
     ConnectLimit connect_limit Number(0, 100_000), "The ticks in which a learner must connect to its leader.";
     CnxTimeout cnx_timeout Millis(1), "The time in which an election connection must open.";
     MinNotification min_notification Millis(1), "The first wait for a vote, and the wait for a better one.";
@@ -178,7 +182,7 @@ settings! {
 fn values_of(name: &str) -> Option<Values> {
     let of_servers = Setting::ALL.iter().find(|setting| setting.name() == name).map(|setting| setting.values());
     let of_knob = || Knob::ALL.iter().any(|knob| knob.name() == name).then_some(Values::Flag);
-    of_servers.or_else(of_knob).or_else(|| (name == GENERATOR).then_some(Values::Number(2, 2)))
+    of_servers.or_else(of_knob).or_else(|| (name == GENERATOR).then_some(Values::Number(2, 3)))
 }
 
 impl RunSettings {
@@ -204,6 +208,17 @@ impl RunSettings {
     /// so other runs do without them by default.
     pub(crate) fn has_checksums(&self, spec: &RunSpec) -> bool {
         self.checksums.unwrap_or_else(|| self.generation.version > 1 && spec.has_fault(FaultKind::Corrupt))
+    }
+
+    /// Returns whether servers, the network and clients behave as in production (docs/production-runs.md).
+    pub(crate) fn is_production(&self) -> bool {
+        self.production == Some(true)
+    }
+
+    /// Returns the position of a client among those that generate operations, if it does, and their number.
+    pub(crate) fn worker(&self, spec: &RunSpec, client: usize) -> (Option<usize>, usize) {
+        let idle = self.idle_clients.unwrap_or(0) as usize;
+        (client.checked_sub(idle), (spec.topology.clients as usize).saturating_sub(idle))
     }
 
     /// Returns whether the run verifies the claims and timeouts of servers.

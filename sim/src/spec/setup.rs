@@ -85,10 +85,11 @@ fn number<T: TryFrom<i64>>(setting: Option<i64>, default: T) -> T {
     setting.and_then(|value| value.try_into().ok()).unwrap_or(default)
 }
 
-/// A simulated tick is short, so the defaults of the other intervals are in proportion to it.
+/// A simulated tick is short, so the other intervals are in proportion to it, except in production.
 fn timing(spec: &RunSpec, settings: &RunSettings) -> Timing {
     let (t, default) = (&spec.timing, Timing::default());
     let tick = t.tick_ms;
+    let interval = |setting, real, scaled| number(setting, if settings.is_production() { real } else { scaled });
     Timing {
         tick_ms: tick,
         init_limit: t.init_limit,
@@ -96,13 +97,17 @@ fn timing(spec: &RunSpec, settings: &RunSettings) -> Timing {
         connect_limit: number(settings.connect_limit, default.connect_limit),
         min_session_ms: t.session_ms[0],
         max_session_ms: t.session_ms[1],
-        cnx_timeout_ms: number(settings.cnx_timeout, tick * 3),
-        min_notification_ms: number(settings.min_notification, (tick / 5).max(1)),
-        max_notification_ms: number(settings.max_notification, tick * 300),
-        leader_connect_retry_ms: number(settings.leader_connect_retry, (tick / 10).max(1)),
-        observer_delay_ms: number(settings.observer_delay, (tick / 10).max(1)),
-        sessionless_ms: number(settings.sessionless, tick * 20),
-        container_check_ms: number(settings.container_check, tick * 20),
+        cnx_timeout_ms: interval(settings.cnx_timeout, default.cnx_timeout_ms, tick * 3),
+        min_notification_ms: interval(settings.min_notification, default.min_notification_ms, (tick / 5).max(1)),
+        max_notification_ms: interval(settings.max_notification, default.max_notification_ms, tick * 300),
+        leader_connect_retry_ms: interval(
+            settings.leader_connect_retry,
+            default.leader_connect_retry_ms,
+            (tick / 10).max(1),
+        ),
+        observer_delay_ms: interval(settings.observer_delay, default.observer_delay_ms, (tick / 10).max(1)),
+        sessionless_ms: interval(settings.sessionless, default.sessionless_ms, tick * 20),
+        container_check_ms: interval(settings.container_check, default.container_check_ms, tick * 20),
         container_never_used_ms: rules(spec).never_used_ms,
         container_max_per_minute: number(settings.container_max_per_minute, default.container_max_per_minute),
         // The world sets this, because simulated ZooKeeper servers lack the feature.

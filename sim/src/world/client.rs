@@ -3,7 +3,7 @@
 //! Like a real client, it pings after a third of its session timeout and abandons a silent server after two thirds. It
 //! carries its session, last seen zxid and watches to the next server, and starts a new session when the old one has
 //! expired. From generator 2 on, it restarts its xids on each connection, as kazoo does, and gives up a session that
-//! has been disconnected for its timeout, as Curator does.
+//! has been disconnected for its timeout, as Curator does. In production, its timing is that of the Java client.
 
 mod conduct;
 mod handshake;
@@ -14,6 +14,7 @@ mod observer;
 mod pending;
 mod receive;
 mod steps;
+mod timing;
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -166,7 +167,7 @@ impl Connection {
 /// A client's upcoming operations and server assignments.
 #[derive(Debug, Default)]
 struct Agenda {
-    /// The time at which the next operation is generated.
+    /// The time at which the next operation is generated, if there is one.
     next_op: Micros,
     /// Scenario operations to send as soon as possible.
     given: VecDeque<(At, Op)>,
@@ -177,6 +178,8 @@ struct Agenda {
     home: Option<usize>,
     /// The server of the last connection attempt.
     recorded_home: Option<usize>,
+    /// The attempts to connect since the last one that succeeded.
+    attempts: u64,
     /// The server that a scenario has told the client to move to.
     next_server: Option<usize>,
     /// The server at which the client has just tried a wrong password. It tries the next one there too.
@@ -190,6 +193,8 @@ struct Agenda {
 struct ClientBehaviour {
     /// The mean time between two operations, in µs.
     gap: Micros,
+    /// The number of servers, if the client has the timing of the Java client.
+    java_servers: Option<u64>,
     tick: Micros,
     /// The maximum number of requests in flight.
     pipeline: usize,
@@ -279,8 +284,10 @@ impl Client {
         let takes_read_only = takes_read_only.or(wide_xids.then_some(false));
         let least_pipeline = if is_among(spec.topology.greedy_clients) { GREEDY_PIPELINE } else { 1 };
         let host = (spec.servers() + number) as u32;
-        let gap = 1_000_000 * u64::from(spec.topology.clients.max(1)) / u64::from(g.rate.max(1));
-        let state = State::Down(stream.below(50_000));
+        let (worker, workers) = run.worker(spec, number);
+        let gap = 1_000_000 * workers.max(1) as u64 / u64::from(g.rate.max(1));
+        let start = if run.is_production() { timing::PRODUCTION_START_US } else { 0 };
+        let state = State::Down(start + stream.below(50_000));
         let session = Session {
             id: SessionId::NONE,
             password: [0; 16],
@@ -293,6 +300,7 @@ impl Client {
         };
         let behaviour = ClientBehaviour {
             gap,
+            java_servers: run.is_production().then_some(spec.servers() as u64),
             tick: spec.timing.tick_ms.unsigned_abs() * 1000,
             pipeline: least_pipeline.max(g.pipeline as usize),
             hasty: u64::from(g.hasty),
@@ -322,7 +330,7 @@ impl Client {
             attached: 0,
             session,
             connection: Connection::default(),
-            agenda: Agenda::default(),
+            agenda: Agenda { next_op: worker.map_or(NEVER, |_| 0), ..Agenda::default() },
             behaviour,
             next_xid: if wide_xids { first_wide_xid(spec.seed, number) } else { 0 },
             abandoned_xid: FIRST_ABANDONED_XID,
@@ -393,13 +401,13 @@ impl Client {
             _ if self.paused => NEVER,
             State::Gone => NEVER,
             State::Down(until) => until,
-            State::Connecting | State::Handshake => self.connection.last_received + self.session.timeout / 3,
+            State::Connecting | State::Handshake => self.connection.last_received + self.connect_timeout(),
             State::Attached => {
                 if self.connection.silent_until > 0 {
                     return self.connection.silent_until;
                 }
                 let keep = (self.connection.last_received + self.session.timeout * 2 / 3)
-                    .min(self.connection.last_sent + self.session.timeout / 3);
+                    .min(self.connection.last_sent + self.ping_interval());
                 let keep = keep.min(self.connection.read_only.unwrap_or(NEVER)).min(self.abandoned_due());
                 let can_send = !self.connection.closing && !self.connection.is_starting();
                 let has_capacity = self.connection.pending.len() < self.behaviour.pipeline && can_send;
@@ -436,7 +444,7 @@ impl Client {
                 }
             }
             State::Connecting | State::Handshake => {
-                if now >= self.connection.last_received + self.session.timeout / 3 {
+                if now >= self.connection.last_received + self.connect_timeout() {
                     self.disconnect(ctx);
                 }
             }
@@ -464,7 +472,7 @@ impl Client {
                 if !self.connection.closing {
                     self.work(ctx);
                 }
-                if self.state == State::Attached && now >= self.connection.last_sent + self.session.timeout / 3 {
+                if self.state == State::Attached && now >= self.connection.last_sent + self.ping_interval() {
                     self.put_frame(xid::PING.into(), &Request::Ping.op().to_be_bytes(), ctx);
                     self.connection.pings += 1;
                     self.connection.last_sent = now;
@@ -556,6 +564,7 @@ impl Client {
     fn send_op(&mut self, op: &Op, ctx: &mut ClientCtx<'_, '_>) {
         match op.kind {
             Kind::Move => {
+                ctx.journal.ledger.iter_mut().for_each(|ledger| ledger.moves(self.number));
                 if self.linger(ctx) {
                     self.session.conduct.may_have_moved = true;
                     return;
@@ -633,7 +642,7 @@ impl Client {
     pub(crate) fn closed(&mut self, ctx: &mut ClientCtx<'_, '_>) {
         self.lost(ctx);
         if self.state != State::Gone {
-            self.state = State::Down(ctx.now + self.stream.between(1_000, 100_000));
+            self.state = State::Down(ctx.now + self.reconnect_delay());
         }
     }
 

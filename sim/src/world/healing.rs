@@ -310,7 +310,7 @@ impl World<'_> {
             return self.obey(self.ruling(false));
         }
         let wanted = self.counters.commits < self.spec.workload.generate.min_commits && self.work.writes_permille > 0;
-        if self.work.left == 0 && wanted && !self.clients.is_empty() {
+        if self.work.left == 0 && wanted && self.settings.worker(self.spec, 0).1 > 0 {
             self.work.left += 16;
             self.work.refilled = (self.now, (self.now / 1000) as i64 / self.spec.timing.tick_ms.max(1));
             (0..self.clients.len()).for_each(|c| self.schedule_client(c));

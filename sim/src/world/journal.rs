@@ -15,6 +15,7 @@ use crate::check::fact::Origin;
 use crate::check::observe::{Check, Obs, Observation, Violation};
 use crate::disk::SimDisk;
 use crate::report::Reporter;
+use crate::report::costs::Ledger;
 use crate::spec::RunSpec;
 use crate::world::cases::Cases;
 use requests::RequestTriggers;
@@ -31,6 +32,8 @@ pub(crate) struct Journal<'a> {
     pub(crate) coverage: Option<Recorder>,
     pub(crate) requests: RequestTriggers,
     pub(crate) cases: Cases,
+    /// Present if the run is compared with a twin.
+    pub(crate) ledger: Option<Ledger>,
 }
 
 impl<'a> Journal<'a> {
@@ -46,6 +49,7 @@ impl<'a> Journal<'a> {
             coverage: None,
             requests,
             cases: Cases::new(spec),
+            ledger: None,
         }
     }
 
@@ -59,6 +63,9 @@ impl<'a> Journal<'a> {
         self.seq += 1;
         self.requests.observe(&what);
         self.cases.observe(self.now, &what);
+        if let Some(ledger) = &mut self.ledger {
+            ledger.observe(self.now / 1000, &what);
+        }
         if let Some(coverage) = &mut self.coverage {
             match what {
                 Obs::Server { node, event } => coverage.event(node, event),

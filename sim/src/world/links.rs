@@ -9,7 +9,7 @@ use crate::base::time::Micros;
 use crate::check::ballot::own_votes;
 use crate::check::observe::Obs;
 use crate::world::hook::Moment;
-use crate::world::network::{Chunk, ConnId, End, Sent, address_of};
+use crate::world::network::{Chunk, Conn, ConnId, End, Sent, address_of, next_retransmission};
 use crate::world::queue::SimEvent;
 
 /// The connect timeout in µs.
@@ -21,6 +21,8 @@ const DRAIN_DELAY_US: Micros = 300;
 const SLOW_READ_INTERVAL_US: Micros = 20_000;
 /// The probability, per thousand, that a chunk is split in two on arrival.
 const SPLIT_PERMILLE: u64 = 8;
+/// A server resets a quorum connection that it closes after this much silence, as `quorate-net` does.
+const SILENCE_BEFORE_RESET_US: Micros = 400_000;
 /// The link id of a connection end that no simulated server owns.
 const NO_LINK: LinkId = LinkId(0);
 /// The time in µs for which an injected external connection stays open.
@@ -106,6 +108,12 @@ impl World<'_> {
         }
     }
 
+    /// Returns whether TCP must send a segment again. The kernel of a paused process still accepts it.
+    fn is_lost(&self, from: u32, to: u32, port: Port) -> bool {
+        let is_off = || self.nodes.get(to as usize).is_some_and(|node| !node.power);
+        self.settings.is_production() && (self.net.blocked_by(from, to, port).is_some() || is_off())
+    }
+
     /// Returns whether a slow-receiver fault stops the host from reading entirely.
     fn is_not_reading(&mut self, host: u32) -> bool {
         let Some(slow) = self.nodes.get(host as usize).and_then(|n| n.active_faults.slow_receiver) else {
@@ -137,7 +145,9 @@ impl World<'_> {
         let Some(conn) = self.net.get(id) else { return };
         let (from, to, port) = (conn.ends[0].host, conn.ends[1].host, conn.port);
         if self.net.blocked(from, to, port) || self.net.blocked(to, from, port) || self.is_unresponsive(to) {
+            let is_lost = self.is_lost(from, to, port) || self.is_lost(to, from, port);
             let Some(conn) = self.net.get(id) else { return };
+            conn.dirs[0].lost_at = is_lost.then(|| conn.dirs[0].lost_at.unwrap_or(self.now));
             if !conn.dirs[0].draining {
                 // Reuse `draining` to mark that the timeout is scheduled; a connection that is not established has
                 // nothing to drain.
@@ -159,7 +169,7 @@ impl World<'_> {
         let Some(conn) = self.net.get(id) else { return };
         conn.connecting = false;
         conn.ends[1] = End { host: to, incarnation, link, alive: true, opened: true };
-        conn.dirs[0].draining = false;
+        (conn.dirs[0].draining, conn.dirs[0].lost_at) = (false, None);
         conn.dirs[1].last = self.now + delay;
         conn.dirs[1].armed = true;
         conn.dirs[0].armed = !conn.dirs[0].chunks.is_empty();
@@ -317,8 +327,35 @@ impl World<'_> {
 
     /// Closes a link of server `n`.
     pub(super) fn close(&mut self, n: usize, link: LinkId) {
-        if let Some((id, side)) = self.nodes[n].find(link) {
-            self.hang_up(id, side, true);
+        let Some((id, side)) = self.nodes[n].find(link) else { return };
+        let may_reset = self.settings.is_production() && !self.mixed.zookeepers.contains(&n);
+        let is_silent = |conn: &&Conn| {
+            let incoming = &conn.dirs[1 - side];
+            may_reset
+                && conn.port == Port::Quorum
+                && incoming.received > 0
+                && incoming.received_at + SILENCE_BEFORE_RESET_US <= self.now
+        };
+        let resets = self.net.peek(id).filter(is_silent).is_some();
+        self.hang_up(id, side, !resets);
+        if resets {
+            self.send_reset(id, side);
+        }
+    }
+
+    /// Sends a reset from a closed end. It overtakes what that end could not deliver, and is never sent again.
+    fn send_reset(&mut self, id: ConnId, side: usize) {
+        let Some(conn) = self.net.get(id) else { return };
+        let (from, to, port, dir) = (conn.ends[side].host, conn.ends[1 - side].host, conn.port, &mut conn.dirs[side]);
+        if dir.lost_at.take().is_some() {
+            dir.chunks.clear();
+            (dir.armed, dir.stalled, dir.fin, dir.last) = (false, false, None, self.now);
+            self.net.cut(id, side, 0);
+        }
+        if !self.is_lost(from, to, port) {
+            let delay = self.net.delay(from, to, self.now);
+            let at = self.net.end_direction(id, side, self.now + delay);
+            self.arm(id, side, at);
         }
     }
 
@@ -356,14 +393,17 @@ impl World<'_> {
             let Some(conn) = self.net.get(id) else { continue };
             conn.dirs[d].stalled = false;
             let (connecting, from, to) = (conn.connecting, conn.ends[d].host, conn.ends[1 - d].host);
+            let lost_at = conn.dirs[d].lost_at;
             let delay = self.net.delay(from, to, self.now);
+            let round_trip = (!connecting).then_some(2 * delay);
+            let at = lost_at.map_or(self.now + delay, |lost_at| next_retransmission(lost_at, round_trip, self.now));
             if connecting {
-                self.queue.push(self.now + delay, SimEvent::Syn(id));
+                self.queue.push(at, SimEvent::Syn(id));
             } else if let Some(conn) = self.net.get(id)
                 && !conn.dirs[d].armed
             {
                 conn.dirs[d].armed = true;
-                self.arm(id, d, Some(self.now + delay));
+                self.arm(id, d, Some(at));
             }
         }
     }
@@ -373,7 +413,9 @@ impl World<'_> {
         conn.dirs[d].armed = false;
         let (from, to, port) = (conn.ends[d].host, conn.ends[1 - d].host, conn.port);
         if self.net.blocked(from, to, port) || self.is_unresponsive(to) || self.is_not_reading(to) {
+            let is_lost = self.is_lost(from, to, port);
             if let Some(conn) = self.net.get(id) {
+                conn.dirs[d].lost_at = is_lost.then(|| conn.dirs[d].lost_at.unwrap_or(self.now));
                 conn.dirs[d].stalled = true;
                 let unanswered = d == 1 && !conn.ends[0].opened;
                 self.net.stalls = true;
@@ -382,6 +424,9 @@ impl World<'_> {
                 }
             }
             return;
+        }
+        if let Some(conn) = self.net.get(id).filter(|conn| conn.ends[1 - d].alive) {
+            conn.dirs[d].lost_at = None;
         }
         while self.deliver_next(id, d) {
             if self.over.is_some() || self.journal.violation.is_some() || self.is_unresponsive(to) {
@@ -538,17 +583,15 @@ impl World<'_> {
     /// Handles data that arrives at a closed end, by sending a reset to the sender.
     fn reset(&mut self, id: ConnId, d: usize, sender: End) {
         let Some(conn) = self.net.get(id) else { return };
-        let had = !conn.dirs[d].chunks.is_empty() || conn.dirs[d].fin.is_some();
-        conn.dirs[d].chunks.clear();
-        let (silent, from) = (conn.silent, conn.ends[1 - d].host);
+        let dir = &mut conn.dirs[d];
+        let had = dir.lost_at.take().is_some() || !dir.chunks.is_empty() || dir.fin.is_some();
+        dir.chunks.clear();
+        let silent = conn.silent;
         if let Some(messages) = &mut self.net.messages {
             messages.cut(id.number(), d, 0);
         }
         if sender.alive && had && !silent {
-            let to = sender.host;
-            let delay = self.net.delay(from, to, self.now);
-            let at = self.net.end_direction(id, 1 - d, self.now + delay);
-            self.arm(id, 1 - d, at);
+            self.send_reset(id, 1 - d);
         }
         self.net.release(id);
     }

@@ -3,10 +3,12 @@
 //! This module holds their state, and [`crate::world`] advances it. A partition only stalls a connection and loses no
 //! data on it.
 
+mod backoff;
 mod checked;
 mod chunk;
 mod noise;
 
+pub(crate) use backoff::next_retransmission;
 pub(crate) use checked::CheckedEnd;
 pub(crate) use chunk::{Chunk, Sent};
 pub(crate) use noise::{Delay, Noise, NoiseKind, PacketLimit, Tap};
@@ -80,6 +82,8 @@ pub(crate) struct Direction {
     pub(crate) armed: bool,
     /// Whether delivery is stalled by a partition, a pause or a powered-off machine.
     pub(crate) stalled: bool,
+    /// When the network lost the oldest segment that has not arrived yet, in a run with TCP's back-off.
+    pub(crate) lost_at: Option<Micros>,
     /// Whether the receiving process has paused reading.
     pub(crate) read_paused: bool,
     /// Whether this direction is in the sender's list of pending `Drained` notifications.

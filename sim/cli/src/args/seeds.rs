@@ -1,33 +1,47 @@
-//! The options that say which generator and which seeds a command uses.
+//! The options that say which generator and which seeds a command uses, and whether its runs get twins.
 //!
 //! Callers can write the structs of the commands as literals, so those gain no fields. A command with one of these
 //! options is parsed as [`SimCommand::WithSeedOptions`].
 
 use std::path::PathBuf;
 
-use clap::{Arg, ArgMatches, Args, Command, FromArgMatches, value_parser};
+use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, value_parser};
 use quorate_sim::generate::Version;
 
 use super::{Sim, SimCommand, help};
 
-/// `--generator`, `--corpus` and `--write-corpus`.
+/// `--generator`, `--kind`, `--corpus`, `--write-corpus` and `--zookeeper`.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct SeedOptions {
     pub(crate) generator: Option<Version>,
+    pub(crate) kind: Option<String>,
+    pub(crate) compares: bool,
     pub(crate) corpus: Option<PathBuf>,
     pub(crate) write_corpus: Option<PathBuf>,
 }
 
 pub(super) fn generator() -> Arg {
-    let help = "Version of the generator that turns a seed into a run: 2 by default, or 1 for older seeds";
+    let help = "Version of the generator that turns a seed into a run: 2 by default, 3 with production runs, or 1 for older seeds";
     Arg::new("generator").long("generator").value_name("N").value_parser(value_parser!(Version)).help(help)
 }
 
-pub(super) fn of_fuzz() -> [Arg; 3] {
+pub(super) fn zookeeper() -> Arg {
+    let help = "Repeat each run on a model of ZooKeeper, and show what it costs clients on both";
+    Arg::new("zookeeper").long("zookeeper").action(ArgAction::SetTrue).help(help)
+}
+
+pub(super) fn of_fuzz() -> [Arg; 5] {
     let file =
         |name, help| Arg::new(name).long(name).value_name("FILE").value_parser(value_parser!(PathBuf)).help(help);
     [
         generator().conflicts_with("file"),
+        Arg::new("kind")
+            .long("kind")
+            .value_name("KIND")
+            .value_parser(["safety", "convergence", "service", "production"])
+            .help("Run only the seeds of this kind; production needs --generator 3")
+            .conflicts_with_all(["file", "corpus", "shard"]),
+        zookeeper(),
         file("corpus", "Run the seeds that this file lists, with the generator that it names").conflicts_with_all([
             "file",
             "seeds",
@@ -64,7 +78,8 @@ impl FromArgMatches for Sim {
             matches.subcommand()?.1.try_get_one(name).ok()?.cloned()
         }
         let (corpus, write_corpus) = (get(matches, "corpus"), get(matches, "write-corpus"));
-        let options = SeedOptions { generator: get(matches, "generator"), corpus, write_corpus };
+        let (kind, compares) = (get(matches, "kind"), get(matches, "zookeeper").unwrap_or_default());
+        let options = SeedOptions { generator: get(matches, "generator"), kind, compares, corpus, write_corpus };
         let command = Derived::from_arg_matches(matches)?.command;
         let is_plain = options == SeedOptions::default();
         Ok(Self { command: if is_plain { command } else { SimCommand::WithSeedOptions(Box::new(command), options) } })

@@ -8,6 +8,8 @@ use quorate_sim::generate::Version;
 use quorate_sim::trigger::{Exception, TriggerKind, Triggers};
 use serde::{Deserialize, Serialize};
 
+use crate::twins::Totals;
+
 type Counts = BTreeMap<String, u64>;
 
 /// The fields of a report that [`super::Summary`] lacks, because callers can write it as a literal. The default is what
@@ -20,12 +22,14 @@ pub(crate) struct Coverage {
     rules: Counts,
     knobs: Counts,
     exceptions: Counts,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) twins: Option<Totals>,
 }
 
 impl Default for Coverage {
     fn default() -> Self {
         let [kinds, rules, knobs, exceptions] = Default::default();
-        Self { generator: Version::V1, kinds, rules, knobs, exceptions }
+        Self { generator: Version::V1, kinds, rules, knobs, exceptions, twins: None }
     }
 }
 
@@ -40,7 +44,7 @@ impl Coverage {
         let rules = quorate_sim::protocol_rules().map(|rule| (rule.name.into(), 0)).collect();
         let knobs = Knob::ALL.iter().map(|knob| (knob.name().into(), 0)).collect();
         let exceptions = Exception::ALL.iter().map(|exception| (exception.name().into(), 0)).collect();
-        Self { generator, kinds: Counts::new(), rules, knobs, exceptions }
+        Self { generator, kinds: Counts::new(), rules, knobs, exceptions, twins: None }
     }
 
     pub(crate) fn add(&mut self, spec: &RunSpec, triggers: &Triggers) {
@@ -60,6 +64,7 @@ impl Coverage {
         for (mine, theirs) in mine.into_iter().zip([&other.kinds, &other.rules, &other.knobs, &other.exceptions]) {
             theirs.iter().for_each(|(name, count)| add(mine, name, *count));
         }
+        other.twins.iter().for_each(|twins| Totals::join(&mut self.twins, twins));
     }
 
     /// Returns the figures as labels and texts.

@@ -7,6 +7,7 @@ use quorate_sim::report::story::duration_text;
 
 use super::{Case, MAX_DESCRIBED, Results, Status, coverage, escape};
 use crate::campaign::{OUTAGE_BOUNDS_MS, Summary};
+use crate::twins::{Figure, REFERENCE, Totals};
 
 const STYLE: &str = include_str!("report.css");
 
@@ -26,6 +27,7 @@ pub(super) fn document(results: &Results<'_>, file: &Path) -> String {
     }
     out += "</table></section>\n";
     out += &outages(totals);
+    out.extend(results.twins.as_ref().map(twins));
     out += "</div>\n";
     out += &failures(results, file);
     out += "<div class=\"columns\">\n";
@@ -40,9 +42,13 @@ pub(super) fn document(results: &Results<'_>, file: &Path) -> String {
 
 /// Returns two table cells: a count, and a bar that shows it as a share of `whole`.
 fn bar(count: u64, whole: u64) -> String {
+    labelled_bar(&count.to_string(), count, whole)
+}
+
+fn labelled_bar(label: &str, count: u64, whole: u64) -> String {
     let percent = (100.0 * count as f64 / whole.max(1) as f64).min(100.0);
     let bar = if count == 0 { String::new() } else { format!("<div style=\"width:{percent:.1}%\"></div>") };
-    format!("<td class=\"number\">{count}</td><td class=\"bar\">{bar}</td>")
+    format!("<td class=\"number\">{label}</td><td class=\"bar\">{bar}</td>")
 }
 
 fn outages(totals: &Summary) -> String {
@@ -57,6 +63,18 @@ fn outages(totals: &Summary) -> String {
             (None, to) => format!("under {}", to.unwrap_or_default()),
         };
         let _ = writeln!(out, "<tr><th>{label}</th>{}</tr>", bar(count, most));
+    }
+    out + "</table></section>\n"
+}
+
+fn twins(totals: &Totals) -> String {
+    let mut out = format!(
+        "<section id=\"twins\"><h2>Costs to clients</h2>\n<p>ZooKeeper's own code did not run.</p><table>\n\
+         <tr class=\"head\"><th></th><th colspan=\"2\">Quorate</th><th colspan=\"2\">{REFERENCE}</th></tr>\n"
+    );
+    for Figure { name, values, format } in totals.figures() {
+        let cells = values.map(|value| labelled_bar(&format(value), value, values[0].max(values[1])));
+        let _ = writeln!(out, "<tr><th>{name}</th>{}</tr>", cells.concat());
     }
     out + "</table></section>\n"
 }

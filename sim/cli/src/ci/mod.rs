@@ -18,6 +18,7 @@ use crate::args::Reports;
 use crate::campaign::{Coverage, Ended, Failure, Summary};
 use crate::conclusion::Conclusion;
 use crate::report;
+use crate::twins::Totals;
 
 /// The most failures that the Markdown and HTML reports describe. GitHub rejects a step summary above 1 MiB.
 const MAX_DESCRIBED: usize = 50;
@@ -102,12 +103,13 @@ pub(crate) struct Results<'a> {
     pub(crate) totals: &'a Summary,
     /// The generator and what was triggered, as labels and texts.
     pub(crate) coverage: Vec<(&'static str, String)>,
+    pub(crate) twins: Option<Totals>,
 }
 
 impl<'a> Results<'a> {
     /// Describes a finished campaign.
     pub(crate) fn of_campaign(totals: &'a Summary, coverage: &Coverage, exit: SimExit) -> Self {
-        let coverage = coverage.rows();
+        let (coverage, twins) = (coverage.rows(), coverage.twins.clone());
         let mut cases: Vec<Case> = totals.failures.iter().map(Case::of_failure).collect();
         let mut add = |name: &str, status, result: &str, message: String| {
             cases.push(Case { message, ..Case::new(name, status, result) });
@@ -151,6 +153,7 @@ impl<'a> Results<'a> {
             of_files: false,
             totals,
             coverage,
+            twins,
         }
     }
 
@@ -186,6 +189,7 @@ impl<'a> Results<'a> {
         rows.extend(totals.service.rows(!self.of_files));
         rows.extend(totals.settings.mutant.clone().map(|id| ("planted bug", id)));
         rows.extend(self.coverage.iter().cloned());
+        rows.extend(self.twins.iter().flat_map(Totals::summary));
         rows.push(("version", totals.settings.version.clone()));
         rows
     }

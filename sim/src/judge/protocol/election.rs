@@ -1,9 +1,11 @@
 //! The rules of elections, and the authentication of other servers.
 //!
-//! A reference model receives the same inputs as each server and predicts every message, connection and result. Each
-//! prediction names the rule that requires it.
+//! The first rules concern only the votes that were sent, and are in `ballots`. For the others, a reference model
+//! receives the same inputs as each server and predicts every message, connection and result. Each prediction names the
+//! rule that requires it.
 
 mod auth;
+mod ballots;
 mod links;
 mod model;
 mod pre_vote;
@@ -20,10 +22,17 @@ use quorate_core::ids::{LinkId, Sid};
 use super::{Rulebook, Step, rules};
 use crate::check::trigger::{Exception, Exceptions};
 use crate::world::World;
+use ballots::Ballots;
 use model::Model;
 use server::Server;
 
 rules! { P2 Election;
+    VoteWasStated "vote-was-stated" "a vote for another server has a history that this candidate has stated itself",
+    VoteCoversOwn "vote-covers-own-history" "a voter supports only a candidate with at least its own epoch and zxid",
+    VoteNeverWorse "vote-never-worse" "within a round, a voter never changes to a candidate with an older history",
+    DamagedAbstains "damaged-is-no-candidate" "a damaged server never states a history for itself",
+    LeaderHasQuorum "winner-has-quorum" "a server wins a round only if a quorum has sent a vote for it in that round",
+    PreVoteHasContact "pre-vote-has-contact" "a pre-vote succeeds only if a quorum was heard within its timeout",
     OwnHistory "own-history"
         "a server enters an election with its last zxid, its current epoch and the health of its data",
     FirstVote "first-vote" "an election starts the next round with the server's own vote, which goes to every voter",
@@ -119,11 +128,14 @@ impl fmt::Display for Output {
 /// What the rules of this area remember. A server has no model after an ambiguous input, until it restarts. Nor
 /// has a server with `--join`, because the model does not know probes.
 #[derive(Debug)]
-pub(super) struct Monitor(Vec<Option<Server>>);
+pub(super) struct Monitor {
+    servers: Vec<Option<Server>>,
+    ballots: Ballots,
+}
 
 impl Monitor {
     pub(super) fn new(servers: usize) -> Self {
-        Self((0..servers).map(|_| None).collect())
+        Self { servers: (0..servers).map(|_| None).collect(), ballots: Ballots::new(servers) }
     }
 
     pub(super) fn observe(
@@ -134,13 +146,16 @@ impl Monitor {
         exceptions: &Exceptions,
         rulebook: &mut Rulebook,
     ) {
-        let (node, is_small) = (&world.nodes[n], self.0.len() <= MAX_SERVERS);
-        let Some(peer) = node.server() else { return self.0[n] = None };
-
-        if matches!(step, Step::Started) && is_small && !world.settings.joins(world.spec) {
-            self.0[n] = Model::new(peer.config(), peer.options()).map(Server::new);
+        let (node, is_small) = (&world.nodes[n], self.servers.len() <= MAX_SERVERS);
+        let Some(peer) = node.server() else { return self.servers[n] = None };
+        if is_small {
+            let is_trusted = || !exceptions.allow(Exception::CorruptVotes, world.relaxations.bytes_corrupted);
+            self.ballots.observe(world, n, step, is_trusted, rulebook);
         }
-        let Some(server) = &mut self.0[n] else { return };
+        if matches!(step, Step::Started) && is_small && !world.settings.joins(world.spec) {
+            self.servers[n] = Model::new(peer.config(), peer.options()).map(Server::new);
+        }
+        let Some(server) = &mut self.servers[n] else { return };
         let had_violation = rulebook.violation.is_some();
         let result = match *step {
             Step::Input(input) => {
@@ -153,7 +168,7 @@ impl Monitor {
             Step::Started | Step::Stopped | Step::Sent(..) => return,
         };
         if exceptions.allow(Exception::UnseenOrder, result.is_err()) || rulebook.violation.is_some() != had_violation {
-            self.0[n] = None;
+            self.servers[n] = None;
         }
     }
 }

@@ -91,7 +91,7 @@ rules! { P5 Sessions;
     DigestCompared "digest-compared" "a server that serves compares its tree with the digest in each new record",
     DigestMismatch "digest-mismatch" "a member stops serving at its first digest mismatch",
     OwnSync "own-sync"
-        "a server's own sync completes only when it has applied all that its leader had committed at its start",
+        "a server's own sync completes only when it has applied and logged all that was committed at its start",
 }
 
 /// What the rules of this area remember.

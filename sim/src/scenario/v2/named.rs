@@ -9,8 +9,11 @@ use super::shape::{Shape, Unit, key};
 use crate::spec::generate::Version;
 use crate::spec::{RunSettings, RunSpec, Setting, Values};
 
+/// The settings that came with generator 3.
+const OF_GENERATOR_3: [Setting; 3] = [Setting::Production, Setting::IdleClients, Setting::OutcomesOnly];
+
 pub(super) fn generator() -> Shape {
-    Shape::Int(1, u32::from(Version::default()).into())
+    Shape::Int(1, u32::from(Version::NEWEST).into())
 }
 
 pub(super) fn settings() -> Shape {
@@ -49,6 +52,9 @@ pub(super) fn lower(file: &Value, version: Version, spec: &mut RunSpec, reader: 
     }
     for setting in Setting::ALL {
         if let Some(value) = file["settings"][setting.name()].as_u64() {
+            if version == Version::V2 && OF_GENERATOR_3.contains(setting) {
+                reader.reject(&format!("settings.{}", setting.name()), r#"needs "generator": 3"#);
+            }
             settings.set(*setting, value);
         }
     }

@@ -19,8 +19,8 @@ use std::collections::BTreeSet;
 pub use size::Size;
 pub use steps::remove_steps;
 
-use crate::check::observe::{Outcome, Verdict};
-use crate::spec::RunSpec;
+use crate::check::observe::{Outcome, RunKind, Verdict};
+use crate::spec::{RunSpec, Timing};
 
 /// The levels of effort, used in order. Each gives the number of additional seeds per candidate, and the number of
 /// consecutive misses after which the random search stops.
@@ -130,7 +130,7 @@ impl<'a> Shrinker<'a> {
         let mut indexes = Vec::new();
         for (place, candidate) in candidates.into_iter().enumerate() {
             let own = candidate.seed;
-            if candidate == self.best {
+            if candidate == self.best || leaves_production(&self.best, &candidate) {
                 continue;
             }
             for seed in std::iter::once(own).chain((0..self.seeds).filter(|seed| *seed != own)) {
@@ -179,6 +179,12 @@ impl<'a> Shrinker<'a> {
         change(&mut spec);
         spec
     }
+}
+
+/// Returns whether `candidate` is a production run with other settings than `best`, which no user may have.
+fn leaves_production(best: &RunSpec, candidate: &RunSpec) -> bool {
+    let timing = |spec: &RunSpec| Timing { fault_ticks: 0, max_ticks: 0, ..spec.timing.clone() };
+    candidate.kind() == RunKind::Production && (timing(best), &best.limits) != (timing(candidate), &candidate.limits)
 }
 
 fn digest(spec: &RunSpec) -> u64 {

@@ -142,7 +142,8 @@ impl OpGenerator {
         let mix = super::mix(spec);
         let weights: Vec<u64> = OPS.iter().map(|op| u64::from(*mix.get(*op).unwrap_or(&0))).collect();
         let mut queued = VecDeque::new();
-        if client == 0 {
+        let (worker, workers) = settings.worker(spec, client);
+        if worker == Some(0) {
             let uses = |op: &str| mix.get(op).is_some_and(|weight| *weight > 0);
             let parents = [
                 ("/q", true),
@@ -160,8 +161,8 @@ impl OpGenerator {
             queued.extend(parents.into_iter().filter(|(_, there)| *there).map(|(p, _)| create(Create::PLAIN, p)));
         }
         let is_orderly = !spec.faults.client_quirks && ["create", "delete"].iter().all(|op| !mix.contains_key(*op));
-        let registers =
-            (client..if is_orderly { g.paths as usize } else { 0 }).step_by(spec.topology.clients.max(1) as usize);
+        let paths = if is_orderly { g.paths as usize } else { 0 };
+        let registers = (worker.unwrap_or(paths)..paths).step_by(workers.max(1));
         let share: Vec<String> = registers.map(|n| format!("/r{n}")).collect();
         queued.extend(share.iter().map(|path| create(Create::PLAIN, path.as_str())));
         let servers = super::settings(settings);
@@ -282,6 +283,18 @@ impl OpGenerator {
         items[self.stream.index(items.len())]
     }
 
+    /// Pipelines requests at one parent that all clients share. They depend on its children, while sessions that own
+    /// those are ending.
+    fn crowd(&mut self) -> Op {
+        let (child, remove) = (create(Create::EPHEMERAL, format!("/p/c{}", self.client)), Op::new(Kind::Delete, "/p"));
+        match self.stream.below(3) {
+            0 => self.burst.extend([child, Op::new(Kind::Renew, "")]),
+            1 => self.burst.extend([remove.clone(), remove]),
+            _ => self.burst.extend([child.clone(), Op::new(Kind::Delete, child.path), remove]),
+        }
+        create(Create::PLAIN, "/p")
+    }
+
     fn make(&mut self, name: &str) -> Op {
         if self.generation.tries_boundaries
             && let Some(op) = self.boundary(name)
@@ -323,6 +336,7 @@ impl OpGenerator {
                 self.burst.push_back(Op { data: credentials.into(), ..Op::new(Kind::Auth, "digest") });
                 return create(Create::with(AclKind::Creator), format!("/e/mine{}", self.count));
             }
+            "crowd" => return self.crowd(),
             "container" => return self.container(),
             "ttl" => {
                 let (n, ttl) = (self.stream.below(4), self.stream.between(200, 3000) as i32);

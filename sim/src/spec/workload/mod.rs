@@ -65,10 +65,11 @@ pub const OPS: &[&str] = &[
     "long-acl",
     "late-auth",
     "edge",
+    "crowd",
 ];
 
 /// The operations of a mix that schema 1 cannot express. No random mix names them.
-pub(crate) const SCHEMA_2_OPS: &[&str] = &["keeper", "flood", "joins", "long-acl", "late-auth", "edge"];
+pub(crate) const SCHEMA_2_OPS: &[&str] = &["keeper", "flood", "joins", "long-acl", "late-auth", "edge", "crowd"];
 
 /// The operations that a random mix never includes. They occur only if a mix lists them or a generator adds them.
 const NEVER_RANDOM: &[&str] = &["members", "weights", "ports"];

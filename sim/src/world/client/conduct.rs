@@ -23,10 +23,6 @@ impl Client {
         self.state == State::Attached && self.connection.silent_until == 0 && !self.paused
     }
 
-    pub(crate) const fn ping_interval(&self) -> Micros {
-        self.session.timeout / 3
-    }
-
     pub(crate) const fn timeout_ms(&self) -> Millis {
         (self.session.timeout / 1000) as Millis
     }

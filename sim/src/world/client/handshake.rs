@@ -45,7 +45,11 @@ impl Client {
             self.drop_abandoned(ctx);
             self.reset_session();
         }
-        if !self.behaviour.quirks
+        let is_java = self.behaviour.java_servers.is_some();
+        if is_java {
+            any = ctx.servers[self.number % ctx.servers.len()];
+        }
+        if (is_java || !self.behaviour.quirks)
             && let Some(last) = self.agenda.recorded_home
         {
             // Real clients go through their list of servers in turn.
@@ -59,7 +63,9 @@ impl Client {
             .or(self.agenda.guessed_at.take())
             .filter(|home| ctx.servers.contains(home))
             .unwrap_or(any);
-        if self.agenda.recorded_home.replace(node) != Some(node) {
+        self.agenda.attempts += 1;
+        // The order of the Java client needs no record, which would tie the clients of a twin to these servers.
+        if self.agenda.recorded_home.replace(node) != Some(node) && !is_java {
             self.record(&Op::new(Kind::Attach, host_name(node)), At::Us { us: ctx.now }, ctx);
         }
         self.connection.node = node;
@@ -146,6 +152,7 @@ impl Client {
         self.session.timeout = u64::try_from(response.timeout).unwrap_or(0).max(1) * 1000;
         self.state = State::Attached;
         self.attached += 1;
+        self.agenda.attempts = 0;
         if self.behaviour.generation.has_xids_per_connection && !self.behaviour.wide_xids {
             self.next_xid = 0;
         }

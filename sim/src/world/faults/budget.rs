@@ -11,7 +11,7 @@ use crate::base::rng::{Purpose, Stream};
 use crate::check::fact::Origin;
 use crate::check::observe::{DiskFault, Obs};
 use crate::spec::quorum::Quorum;
-use crate::spec::{Budget, RunSpec};
+use crate::spec::{Budget, Generation, RunSpec};
 use crate::world::World;
 use crate::world::node::Node;
 
@@ -48,9 +48,12 @@ impl CorruptionTargets {
             // Every configuration has at least three voters, so it tolerates the loss of any one server.
             victims.truncate(1);
         }
-        if !spec.topology.zookeeper.is_empty() || !spec.topology.scaling.is_empty() {
+        let (zookeepers, sizes) = (&spec.topology.zookeeper, &spec.topology.scaling);
+        if !zookeepers.is_empty() || !sizes.is_empty() {
             // ZooKeeper cannot say that it has lost data, and one or two servers have no copy to spare.
-            victims.clear();
+            let has_spare = Generation::of(spec.generator()).damages_any_ensemble && sizes.iter().all(|size| *size > 2);
+            victims.retain(|n| has_spare && !zookeepers.contains(&host_name(*n)));
+            victims.truncate(1);
         }
         Self { victims, good_copy }
     }
@@ -81,9 +84,12 @@ impl World<'_> {
 
     /// Returns whether the fault budget allows erasing this server's disk now.
     pub(super) fn may_wipe(&self, node: usize) -> bool {
-        if self.spec.topology.reconfig {
-            // With reconfiguration, the set of voters that must hold this server's data keeps changing.
-            return false;
+        if self.spec.topology.reconfig || !self.spec.topology.scaling.is_empty() {
+            // The voters keep changing, so every server that may become one must have this server's data.
+            let durable = self.nodes[node].ground_truth.durable;
+            let has_all = |n: usize| !self.has_damaged_disk(n) && self.nodes[n].ground_truth.durable >= durable;
+            let is_redundant = durable > Zxid::ZERO && (0..self.nodes.len()).all(has_all);
+            return self.settings.generation.damages_any_ensemble && is_redundant;
         }
         let quorum = Quorum::of(&self.spec.topology);
         let has = |n: usize| {

@@ -3,6 +3,7 @@
 
 use quorate_core::event::Port;
 
+use super::backoff::MIN_TIMEOUT_US;
 use super::{Chunk, ConnId, Network};
 use crate::base::rng::Stream;
 use crate::base::time::Micros;
@@ -13,8 +14,6 @@ use crate::spec::Dist;
 const HEALED_MIN_DELAY_US: u64 = 5000;
 const HEALED_MEAN_DELAY_US: u64 = 25_000;
 
-/// The first retransmission timeout in µs, which is Linux's minimum. It doubles with each further loss.
-const RETRANSMIT_US: Micros = 200_000;
 /// The last retransmission always arrives, so that no delay outlasts its fault by more than 3 s.
 const MAX_RETRANSMISSIONS: u32 = 4;
 
@@ -202,7 +201,7 @@ impl Delay {
             Self::More(us) => us,
             Self::Mirror(us) => 2 * (us - now % us),
             Self::Retransmit(permille) => {
-                (0..MAX_RETRANSMISSIONS).take_while(|_| rng.permille(permille)).map(|n| RETRANSMIT_US << n).sum()
+                (0..MAX_RETRANSMISSIONS).take_while(|_| rng.permille(permille)).map(|n| MIN_TIMEOUT_US << n).sum()
             }
         }
     }

@@ -77,9 +77,12 @@ impl Tree {
             self.exact_after = cx.peer.logged_zxid();
         }
         if let Some((number, committed)) = self.sync.take_if(|(number, _)| cx.peer.own_syncs().completed >= *number) {
-            let applied = cx.peer.applied_zxid();
-            cx.rulebook.require(Rule::OwnSync, applied >= committed || !cx.peer.serving(), || {
-                format!("the server completes its sync {number} at {applied}, although {committed} was committed")
+            let cfg = cx.peer.config();
+            let keeps_log = cfg.storage.observer_sync || cx.peer.role() != Role::Observing;
+            let durable = if keeps_log { cx.world.nodes[cx.n].ground_truth.durable } else { committed };
+            let reached = cx.peer.applied_zxid().min(durable);
+            cx.rulebook.require(Rule::OwnSync, reached >= committed || !cx.peer.serving(), || {
+                format!("the server completes its sync {number} at {reached}, although {committed} was committed")
             });
         }
         self.sync.take_if(|_| !cx.peer.serving());

@@ -1,0 +1,192 @@
+//! When the costs of a run count as worse than those of its references.
+
+use serde::Serialize;
+
+use crate::check::trigger::{Exception, Exceptions};
+use crate::report::costs::{ClientCosts, Costs};
+use crate::report::story::duration_text;
+use crate::spec::latency::longest_hop;
+use crate::spec::{At, Fault, FaultSpec, RunSettings, RunSpec, setup};
+
+/// The pause that one election may add, apart from its round trips.
+const ELECTION_MS: u64 = 1500;
+const ELECTION_ROUND_TRIPS: u64 = 10;
+/// The longest time for which the Java client sleeps before it tries a server.
+const RECONNECT_MS: u64 = 2000;
+/// Linux's shortest retransmission timeout.
+const RETRANSMISSION_MS: u64 = 200;
+
+/// One way in which Quorate's clients fare worse.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+pub struct Shortfall {
+    /// The invariant, from `T1` to `T5`.
+    pub invariant: &'static str,
+    /// What the clients saw on both kinds of server.
+    pub text: String,
+}
+
+/// A fault on servers or their network, with its times in ms.
+#[derive(Clone, Copy)]
+struct Stall {
+    from: u64,
+    /// How long the fault lasts.
+    lasts: u64,
+    /// The longest time for which it can keep a server from the others.
+    silence: u64,
+    /// Whether it only suspends the traffic.
+    is_blip: bool,
+}
+
+impl Stall {
+    fn of(fault: &FaultSpec, spec: &RunSpec, round_trip: u64) -> Option<Self> {
+        let from = match fault.at {
+            At::Us { us } => us / 1000,
+            At::Tick { tick } => (tick * spec.timing.tick_ms).unsigned_abs(),
+            _ => 0,
+        };
+        let lasts = fault.hold_ms.map_or(duration_ms(spec).saturating_sub(from), i64::unsigned_abs);
+        // TCP's back-off can double the time of a loss.
+        let loss = 2 * lasts + RETRANSMISSION_MS + round_trip;
+        let (silence, is_blip) = match fault.fault() {
+            _ if fault.kind.is_on_clients() || fault.node.as_ref().is_some_and(|node| node.starts_with('c')) => {
+                return None;
+            }
+            Fault::Partition | Fault::OneWay => (loss, true),
+            Fault::Pause => (lasts, true),
+            Fault::SlowLink { more_ms } => (4 * more_ms, false),
+            Fault::SlowDisk { .. } => (0, false),
+            _ => (loss, false),
+        };
+        Some(Self { from, lasts, silence, is_blip })
+    }
+}
+
+const fn duration_ms(spec: &RunSpec) -> u64 {
+    (spec.timing.fault_ticks * spec.timing.tick_ms).unsigned_abs()
+}
+
+struct Rules<'a> {
+    spec: &'a RunSpec,
+    own: &'a Costs,
+    references: &'a [Costs],
+    exceptions: &'a Exceptions,
+    stalls: Vec<Stall>,
+    round_trip: u64,
+}
+
+/// Returns where `own`, the costs of a run of `spec`, is worse than every one of the references.
+pub(super) fn shortfalls(spec: &RunSpec, own: &Costs, references: &[Costs], made: &Exceptions) -> Vec<Shortfall> {
+    let round_trip = 2 * longest_hop(spec) / 1000;
+    let stalls = spec.faults.explicit.iter().filter_map(|fault| Stall::of(fault, spec, round_trip)).collect();
+    let rules = Rules { spec, own, references, exceptions: made, stalls, round_trip };
+    let all = [
+        ("T1", rules.losses()),
+        ("T2", rules.closes()),
+        ("T3", rules.timers()),
+        ("T4", rules.pause()),
+        ("T5", rules.elections()),
+    ];
+    all.into_iter().filter_map(|(invariant, text)| Some(Shortfall { invariant, text: text? })).collect()
+}
+
+impl Rules<'_> {
+    /// Returns the highest count of client `c` in any reference, if `count` is worse. Where both suffer, the numbers
+    /// depend on where clients happen to reconnect, so it must be more than twice as high.
+    fn exceeded(&self, c: usize, count: u64, of: fn(&ClientCosts) -> u64) -> Option<u64> {
+        let most = self.references.iter().map(|costs| of(&costs.clients[c])).max()?;
+        (count > 2 * most).then_some(most)
+    }
+
+    fn losses(&self) -> Option<String> {
+        self.own.clients.iter().enumerate().find_map(|(c, client)| {
+            let worse = |what: &str, of: fn(&ClientCosts) -> u64| {
+                let most = self.exceeded(c, of(client), of)?;
+                Some(format!("{what} of client {}: {}, and {most} on the model of ZooKeeper", c + 1, of(client)))
+            };
+            // A persistent watch misses events while its client has no connection, which T2 judges.
+            let is_connected = client.closes_ms.is_empty();
+            worse("lost sessions", |client| client.lost_sessions)
+                .or_else(|| worse("errors", |client| client.errors))
+                .or_else(|| worse("lost events", |client| client.lost_events).filter(|_| is_connected))
+        })
+    }
+
+    fn closes(&self) -> Option<String> {
+        let closes = |client: &ClientCosts| client.closes_ms.len() as u64;
+        self.own.clients.iter().enumerate().find_map(|(c, client)| {
+            self.exceeded(c, closes(client), closes)?;
+            let is_excused =
+                |at: &&u64| self.exceptions.allow(Exception::LockSafety, self.may_lack_contact(client, **at));
+            let needless: Vec<&u64> = client.closes_ms.iter().filter(|at| !is_excused(at)).collect();
+            let most = self.exceeded(c, needless.len() as u64, closes)?;
+            Some(format!(
+                "closed connections of client {}: {}, the first at {}, and {most} on the model of ZooKeeper",
+                c + 1,
+                needless.len(),
+                duration_text(*needless[0])
+            ))
+        })
+    }
+
+    /// Returns whether a fault can by itself have kept the client's server from a quorum for half of its timeout.
+    fn may_lack_contact(&self, client: &ClientCosts, at: u64) -> bool {
+        // Contact is confirmed four times per tick, and takes two round trips.
+        let age = self.spec.timing.tick_ms.unsigned_abs() / 4 + 2 * self.round_trip;
+        let explains = |stall: &Stall| {
+            let until = stall.from + stall.lasts.max(stall.silence) + client.timeout_ms / 2;
+            stall.silence + age >= client.timeout_ms / 2 && (stall.from..=until).contains(&at)
+        };
+        self.stalls.iter().any(explains)
+    }
+
+    fn election_ms(&self) -> u64 {
+        ELECTION_MS + ELECTION_ROUND_TRIPS * self.round_trip
+    }
+
+    fn timers(&self) -> Option<String> {
+        self.references[0].removed_ms.keys().find_map(|path| {
+            let times = self.references.iter().map(|costs| costs.removed_ms.get(path).copied());
+            let latest = times.collect::<Option<Vec<u64>>>()?.into_iter().max()?;
+            let remains = self.own.remaining.contains(path).then(|| duration_ms(self.spec));
+            let own = self.own.removed_ms.get(path).copied().or(remains)?;
+            // Where ZooKeeper ends a living session, Quorate need not.
+            let has_lost_sessions = self.references.iter().any(|costs| costs.lost_sessions > 0);
+            let stalls = self.stalls.iter().filter(|stall| stall.from < own && stall.silence > 0);
+            let stalled: u64 = stalls.map(|stall| stall.lasts.max(stall.silence) + self.election_ms()).sum();
+            // Sessions expire at the end of a tick.
+            let allowed = latest + stalled + 2 * self.spec.timing.tick_ms.unsigned_abs();
+            (own > allowed && !has_lost_sessions).then(|| {
+                let (own, latest) = (duration_text(own), duration_text(latest));
+                format!("{path} exists until {own}, and until {latest} on the model of ZooKeeper")
+            })
+        })
+    }
+
+    fn pause(&self) -> Option<String> {
+        let longest = self.references.iter().map(|costs| costs.longest_pause_ms).max()?;
+        // A client that has lost its connection waits for as long as the fault lasts, and T2 judges that.
+        let has_reference_closes = self.references.iter().any(|costs| costs.closed_connections > 0);
+        let is_compared = |client: &&ClientCosts| client.closes_ms.is_empty() || has_reference_closes;
+        let allowed = |client: &ClientCosts| {
+            longest + self.election_ms() + if client.closes_ms.is_empty() { 0 } else { RECONNECT_MS }
+        };
+        let is_worse =
+            |(_, client): &(usize, &ClientCosts)| is_compared(client) && client.longest_pause_ms > allowed(client);
+        let (c, client) = self.own.clients.iter().enumerate().find(is_worse)?;
+        let (own, longest) = (duration_text(client.longest_pause_ms), duration_text(longest));
+        Some(format!(
+            "client {} waits for {own}, and no client for more than {longest} on the model of ZooKeeper",
+            c + 1
+        ))
+    }
+
+    fn elections(&self) -> Option<String> {
+        let timeout = setup::leader_timeout_ms(self.spec, &RunSettings::of(self.spec))?.unsigned_abs();
+        // The last PING may be a quarter of the timeout old when the fault begins.
+        let is_short = |stall: &Stall| stall.is_blip && stall.lasts <= timeout * 3 / 4;
+        let is_calm = self.references.iter().all(|costs| costs.leader_changes == 0);
+        let at = self.own.elections_ms.first().filter(|_| is_calm && self.stalls.iter().all(is_short))?;
+        let longest = self.stalls.iter().map(|stall| stall.lasts).max().unwrap_or(0);
+        Some(format!("there is a new leader at {}, although no fault lasts more than {longest} ms", duration_text(*at)))
+    }
+}

@@ -1,0 +1,243 @@
+//! What a run has cost its clients, by what they saw themselves (docs/production-runs.md, "Twins").
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use quorate_core::error::ErrorCode;
+use quorate_core::event::Event;
+use quorate_core::ids::Epoch;
+use quorate_core::wire::client::{EventKind, Request};
+use serde::{Deserialize, Serialize};
+
+use crate::check::observe::Obs;
+use crate::spec::request::is_write;
+use crate::spec::workload::{Kind, Lifetime, Op};
+use crate::spec::{FaultKind, Host, RunSpec};
+
+/// The costs of all clients of a run. A client that is paused for good counts as dead, and has none.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct Costs {
+    /// The sessions that expired, or that their clients gave up.
+    pub lost_sessions: u64,
+    /// The replies with an error that says nothing about a znode.
+    pub errors: u64,
+    /// The acknowledged changes that a persistent watch did not report.
+    pub lost_events: u64,
+    /// The established connections that ended against the will of their clients.
+    pub closed_connections: u64,
+    /// The longest time that a client waited for the reply to a write, or had no connection.
+    pub longest_pause_ms: u64,
+    /// The leaders that were established after the first one.
+    pub leader_changes: u64,
+    /// When each listed ephemeral, container or TTL znode was removed, if that was before the final healing.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty", default)]
+    pub removed_ms: BTreeMap<String, u64>,
+    #[serde(skip)]
+    pub(crate) clients: Vec<ClientCosts>,
+    /// When each of the later leaders was established.
+    #[serde(skip)]
+    pub(crate) elections_ms: Vec<u64>,
+    /// The listed znodes that were still there at the final healing.
+    #[serde(skip)]
+    pub(crate) remaining: BTreeSet<String>,
+}
+
+/// The costs of one client.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(crate) struct ClientCosts {
+    pub(crate) lost_sessions: u64,
+    pub(crate) errors: u64,
+    pub(crate) lost_events: u64,
+    /// When each of its connections was closed.
+    pub(crate) closes_ms: Vec<u64>,
+    pub(crate) longest_pause_ms: u64,
+    pub(crate) timeout_ms: u64,
+}
+
+#[derive(Debug, Default)]
+struct Account {
+    costs: ClientCosts,
+    is_dead: bool,
+    /// Whether the client has a session that it means to keep.
+    has_session: bool,
+    /// Whether the client is about to leave its connection on purpose.
+    is_leaving: bool,
+    /// When it lost its connection. That counts once it tries again, because all clients leave at the end of a run.
+    detached_ms: Option<u64>,
+    /// Since when it has waited for a connection, or for a write that it sent on the last one.
+    waiting_ms: Option<u64>,
+    /// When each unanswered write was sent.
+    writes_ms: VecDeque<u64>,
+    /// For each path with a persistent watch, the acknowledged changes less the events.
+    events_due: BTreeMap<String, i64>,
+}
+
+impl Account {
+    fn waited(&mut self, ms: u64) {
+        self.costs.longest_pause_ms = self.costs.longest_pause_ms.max(ms);
+    }
+
+    fn end_session(&mut self) {
+        self.costs.lost_sessions += u64::from(std::mem::take(&mut self.has_session));
+        self.costs.lost_events += self.missing_events();
+        self.events_due.clear();
+    }
+
+    fn missing_events(&self) -> u64 {
+        self.events_due.values().map(|due| due.max(&0).unsigned_abs()).sum()
+    }
+}
+
+/// Collects the [`Costs`] of a run from its observations.
+#[derive(Debug)]
+pub(crate) struct Ledger {
+    accounts: Vec<Account>,
+    /// The listed znodes that a leader removes by itself, and whether each has been created.
+    timed: BTreeMap<String, bool>,
+    removed_ms: BTreeMap<String, u64>,
+    /// The zxid of the newest tree. A server that is behind says nothing about those znodes.
+    newest: i64,
+    epoch: Option<Epoch>,
+    elections_ms: Vec<u64>,
+    is_healed: bool,
+}
+
+impl Ledger {
+    pub(crate) fn new(spec: &RunSpec) -> Self {
+        let is_timed = |op: &Op| matches!(op.kind, Kind::Create(c) if c.ephemeral || c.life != Lifetime::Plain);
+        let timed = spec.workload.explicit.iter().filter_map(Op::from_explicit).filter(is_timed);
+        Self {
+            accounts: (0..spec.topology.clients).map(|_| Account::default()).collect(),
+            timed: timed.map(|op| (op.path, false)).collect(),
+            removed_ms: BTreeMap::new(),
+            newest: 0,
+            epoch: None,
+            elections_ms: Vec::new(),
+            is_healed: false,
+        }
+    }
+
+    /// Records that a client moves to another server on purpose.
+    pub(crate) fn moves(&mut self, client: usize) {
+        self.accounts[client].is_leaving = true;
+    }
+
+    pub(crate) fn observe(&mut self, now_ms: u64, what: &Obs<'_>) {
+        match *what {
+            Obs::Server { event: Event::Established { epoch, .. }, .. } if self.epoch < Some(*epoch) => {
+                self.elections_ms.extend(self.epoch.replace(*epoch).map(|_| now_ms));
+            }
+            Obs::Tree { tree, at, .. } if at.0 > self.newest && !self.is_healed => {
+                self.newest = at.0;
+                for (path, seen) in &mut self.timed {
+                    if tree.node(path).is_some() {
+                        *seen = true;
+                    } else if *seen && !self.removed_ms.contains_key(path) {
+                        self.removed_ms.insert(path.clone(), now_ms);
+                    }
+                }
+            }
+            Obs::Healed { .. } => self.is_healed = true,
+            Obs::Fault(fault) if fault.kind == FaultKind::Pause && fault.hold_ms.is_none() => {
+                self.of(fault.node.as_ref(), |account| account.is_dead = true);
+            }
+            Obs::Fault(fault) if fault.kind == FaultKind::Resume => {
+                self.of(fault.node.as_ref(), |account| account.is_dead = false);
+            }
+            Obs::Replied { client, request, err, asked_ms, .. } => {
+                self.replied(client, request, err, now_ms - asked_ms.unsigned_abs());
+            }
+            _ => self.observe_client(now_ms, what),
+        }
+    }
+
+    fn of(&mut self, hosts: Option<&String>, change: impl Fn(&mut Account)) {
+        for host in Host::list(hosts) {
+            if let Host::Client(number) = host {
+                self.accounts.get_mut(number as usize - 1).into_iter().for_each(&change);
+            }
+        }
+    }
+
+    fn observe_client(&mut self, now_ms: u64, what: &Obs<'_>) {
+        match *what {
+            Obs::Attached { client, timeout_ms, .. } => {
+                let account = &mut self.accounts[client];
+                (account.has_session, account.costs.timeout_ms) = (true, timeout_ms.unsigned_abs());
+                account.waiting_ms.take().into_iter().for_each(|since| account.waited(now_ms - since));
+            }
+            Obs::Detached { client, .. } => {
+                let account = &mut self.accounts[client];
+                let oldest = std::mem::take(&mut account.writes_ms).pop_front();
+                if !std::mem::take(&mut account.is_leaving) {
+                    (account.detached_ms, account.waiting_ms) = (Some(now_ms), oldest.or(Some(now_ms)));
+                }
+            }
+            Obs::Connecting { client, resuming } => {
+                let account = &mut self.accounts[client];
+                account.costs.closes_ms.extend(account.detached_ms.take());
+                if !resuming {
+                    account.end_session();
+                }
+            }
+            Obs::Asked { client, request: Request::CloseSession, .. } => {
+                let account = &mut self.accounts[client];
+                (account.has_session, account.is_leaving) = (false, true);
+            }
+            Obs::Asked { client, request, .. } if is_write(request.op()) => {
+                self.accounts[client].writes_ms.push_back(now_ms);
+            }
+            Obs::Watch { client, kind: EventKind::DataChanged, path, .. } => {
+                self.accounts[client].events_due.get_mut(path).into_iter().for_each(|due| *due -= 1);
+            }
+            _ => {}
+        }
+    }
+
+    fn replied(&mut self, client: usize, request: &Request<'_>, err: ErrorCode, took_ms: u64) {
+        use ErrorCode as E;
+        let account = &mut self.accounts[client];
+        if is_write(request.op()) && *request != Request::CloseSession {
+            account.writes_ms.pop_front();
+            account.waited(took_ms);
+        }
+        match (err, request) {
+            (E::RuntimeInconsistency | E::UnknownSession | E::SessionMoved | E::NotReadOnly | E::ThrottledOp, _) => {
+                account.costs.errors += 1;
+            }
+            (E::Ok, Request::AddWatch { path: Some(path), .. }) => {
+                account.events_due.entry(path.to_string()).or_default();
+            }
+            (E::Ok, Request::RemoveWatches { path: Some(path), .. }) => _ = account.events_due.remove(&**path),
+            (E::Ok, Request::SetData { path: Some(path), .. }) => {
+                let watches = self.accounts.iter_mut().filter_map(|account| account.events_due.get_mut(&**path));
+                watches.for_each(|due| *due += 1);
+            }
+            _ => {}
+        }
+    }
+
+    pub(crate) fn costs(&self) -> Costs {
+        let of = |account: &Account| match account.is_dead {
+            true => ClientCosts::default(),
+            false => {
+                let lost_events = account.costs.lost_events + account.missing_events();
+                ClientCosts { lost_events, ..account.costs.clone() }
+            }
+        };
+        let clients: Vec<ClientCosts> = self.accounts.iter().map(of).collect();
+        let sum = |count: fn(&ClientCosts) -> u64| clients.iter().map(count).sum();
+        let created = self.timed.iter().filter(|(_, seen)| **seen).map(|(path, _)| path);
+        Costs {
+            lost_sessions: sum(|client| client.lost_sessions),
+            errors: sum(|client| client.errors),
+            lost_events: sum(|client| client.lost_events),
+            closed_connections: sum(|client| client.closes_ms.len() as u64),
+            longest_pause_ms: clients.iter().map(|client| client.longest_pause_ms).max().unwrap_or(0),
+            leader_changes: self.elections_ms.len() as u64,
+            removed_ms: self.removed_ms.clone(),
+            elections_ms: self.elections_ms.clone(),
+            remaining: created.filter(|path| !self.removed_ms.contains_key(*path)).cloned().collect(),
+            clients,
+        }
+    }
+}
