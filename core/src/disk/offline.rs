@@ -4,12 +4,11 @@ use alloc::vec::Vec;
 
 use crate::config::PeerConfig;
 use crate::disk::Disk;
-use crate::disk::frame::unframe_versioned;
 use crate::disk::state::{StateRecord, Trust};
 use crate::disk::watermark::{self, Mark, Watermark};
 use crate::event::DiskOp;
 use crate::ids::{Epoch, Zxid};
-use crate::lineage::{EnsembleId, Lineage, Provenance, read_identity, read_position};
+use crate::lineage::{EnsembleId, Lineage};
 
 /// The contents of `quorate/state`. The default stands for a missing or unreadable file.
 #[derive(Clone, Copy, Debug, Default)]
@@ -129,14 +128,7 @@ pub fn stored_lineage(file: &[u8], zxid: Zxid, digest: u64) -> Option<Lineage> {
 /// Returns the ensemble that `quorate/lineage-provenance` names.
 #[must_use]
 pub fn stored_ensemble(file: &[u8]) -> Option<EnsembleId> {
-    let mut r = unframe_versioned(0x5152_5056, 1, file)?;
-    // The writer's reservations, snapshot, anchor and tree come first.
-    for _ in 0..4 {
-        r.i64().ok()?;
-    }
-    read_position(&mut r)?;
-    read_identity(&mut r)?;
-    Some(Provenance::decode(&mut r)?.identity?.id)
+    Some(super::provenance::decode_file(file)?.identity?.id)
 }
 
 #[cfg(test)]

@@ -65,6 +65,11 @@ impl Stored {
     }
 }
 
+/// Returns the provenance in the file's contents, for tools.
+pub(super) fn decode_file(bytes: &[u8]) -> Option<Provenance> {
+    Stored::decode(bytes).map(|stored| stored.provenance)
+}
+
 /// The state of the file.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct ProvenanceFile {

@@ -529,7 +529,7 @@ impl FastLeaderElection {
             if self.damaged_log_end.is_none() || n.round < 1 || !self.prefers(n, &self.vote, introduced) {
                 return Reaction::Nothing;
             }
-            // Nobody moves to the round of a server that abstains.
+            // The others ignore the round of a server that abstains, so it takes theirs.
             self.round = n.round;
         }
         let stale = n.round < self.round;

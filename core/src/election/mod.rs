@@ -45,7 +45,7 @@ pub struct OwnHistory {
     pub zxid: Zxid,
     /// The current epoch, as stored on disk.
     pub epoch: Epoch,
-    /// Whether durable data was lost. A damaged server is no candidate, and votes only if it knows how far its log went.
+    /// Whether durable data was lost. A damaged server cannot lead, and votes only if it knows how far its log went.
     pub damaged: bool,
     /// Whether the server has no history. An empty server votes only if no other server is known to have data, or every
     /// voter is LOOKING.

@@ -3,6 +3,7 @@
 mod ci;
 mod results;
 mod story;
+mod twins;
 
 use std::path::Path;
 use std::process::Output;

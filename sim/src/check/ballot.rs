@@ -10,6 +10,8 @@ const HEAD: usize = 36;
 const PRE_VOTE: usize = 28;
 /// The size above which bytes are not a frame, but a configuration text or an authentication packet.
 const FRAME_MAX: usize = 1 << 19;
+/// The first bytes of an authentication packet.
+pub(crate) const AUTH_MAGIC: i64 = 0x5F24_3501_3501_EDCC;
 
 fn number<const N: usize>(bytes: &[u8], at: usize) -> Option<[u8; N]> {
     bytes.get(at..at.checked_add(N)?)?.try_into().ok()
@@ -34,11 +36,15 @@ pub(crate) struct Ballot {
     pub(crate) round_at: usize,
 }
 
-/// Returns the notifications in `bytes`, which must start with a frame or with the connection's handshake. The
-/// configuration text at the end of the last frame may be missing.
+/// Returns the notifications in `bytes`, which must start with a frame, an authentication packet or the
+/// connection's handshake. The configuration text at the end of the last frame may be missing.
 pub(crate) fn all(bytes: &[u8]) -> impl Iterator<Item = Ballot> {
-    let has_handshake = long(bytes, 0).is_some_and(|version| version < 0);
-    let mut at = if has_handshake { length(bytes, 16).map_or(bytes.len(), |address| 20 + address) } else { 0 };
+    let mut at = 0;
+    while let Some(head) = long(bytes, at).filter(|head| *head < 0 || *head == AUTH_MAGIC) {
+        // Both end with a length and that many bytes.
+        let length_at = at + if head < 0 { 16 } else { 12 };
+        at = length(bytes, length_at).map_or(bytes.len(), |rest| length_at + 4 + rest);
+    }
     std::iter::from_fn(move || {
         while length(bytes, at) == Some(PRE_VOTE) {
             at += 4 + PRE_VOTE;

@@ -60,6 +60,7 @@ cases! {
     DoubtedLoss "doubtful-after-loss" "a doubtful server really lacks transactions that were durable",
     UnnoticedLoss "unnoticed-loss" "recovery takes a corrupt last record for an interrupted write",
     EmptyAfterEpoch "empty-after-first-epoch" "a server that had an epoch, but no transaction, has lost its data",
+    SnapshotReplaced "snapshot-replaced" "a server replaces an intact snapshot with its own of the same name",
     SnapshotAndLog "recovers-snapshot-and-log" "recovery loads a snapshot with transactions, and a log that goes on",
     SnapshotBeyondLog "snapshot-beyond-log" "recovery loads a snapshot that is newer than the whole log",
     ObserverForgets "observer-forgets-history" "an observer without a log starts empty after it has had transactions",

@@ -22,8 +22,7 @@ use crate::check::ballot;
 
 /// The marker that follows a snapshot sent to a learner.
 pub(crate) const SNAPSHOT_END: &[u8] = b"\0\0\0\x0aBenWasHere";
-/// The first bytes of an authentication packet, and the offset of its token's length.
-const AUTH_MAGIC: [u8; 8] = 0x5F24_3501_3501_EDCC_u64.to_be_bytes();
+/// The offset of the token's length in an authentication packet.
 const AUTH_TOKEN_OFFSET: usize = 12;
 /// The bytes that ZooKeeper reads from a FOLLOWERINFO or OBSERVERINFO, and from a LEADERINFO.
 const LEARNER_INFO_LEN: usize = 20;
@@ -96,7 +95,7 @@ impl QuorumLink {
     fn rewrite_next(&mut self, from_leader: bool, bytes: &[u8], newest: Zxid, out: &mut Vec<u8>) -> Option<usize> {
         let unchanged = if from_leader && self.phase == Phase::Snapshot {
             self.snapshot_len(bytes)?
-        } else if bytes.starts_with(&AUTH_MAGIC) {
+        } else if bytes.starts_with(&ballot::AUTH_MAGIC.to_be_bytes()) {
             let mut token = Reader::new(bytes.get(AUTH_TOKEN_OFFSET..)?);
             token.buffer().ok()?;
             AUTH_TOKEN_OFFSET + token.position()

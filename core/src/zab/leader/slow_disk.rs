@@ -23,8 +23,11 @@ impl Leader {
             return;
         }
         self.slow_ticks += 1;
+        // Without holds, a transfer would close the clients of every server.
+        let has_lasted =
+            self.slow_ticks >= SYNC_LIMITS_BEFORE_TRANSFER * timing.sync_limit && timing.failover_hold_ms > 0;
         // At syncLimit a stalled write ends the leadership, and at the limit on memory the commits stop.
-        let must_leave = self.slow_ticks >= SYNC_LIMITS_BEFORE_TRANSFER * timing.sync_limit
+        let must_leave = has_lasted
             || ctx.disk.writing_ms(now) > timing.tick_ms * (timing.sync_limit - 1)
             || ctx.history.ahead_bytes() > ctx.cfg.limits.slow_log_bytes() / 2;
         let mut followers = Tally::new();

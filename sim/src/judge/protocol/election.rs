@@ -31,7 +31,7 @@ rules! { P2 Election;
     VoteCoversOwn "vote-covers-own-history" "a voter supports only a candidate with at least its own epoch and zxid",
     VoteNeverWorse "vote-never-worse" "within a round, a voter never changes to a candidate with an older history",
     DamagedAbstains "damaged-is-no-candidate" "a damaged server never states a history for itself",
-    LeaderHasQuorum "winner-has-quorum" "a server wins a round only if a quorum has sent a vote for it in that round",
+    LeaderHasQuorum "winner-has-quorum" "a server wins only if a quorum has sent a vote for it in one round of this election",
     PreVoteHasContact "pre-vote-has-contact" "a pre-vote succeeds only if a quorum was heard within its timeout",
     OwnHistory "own-history"
         "a server enters an election with its last zxid, its current epoch and the health of its data",

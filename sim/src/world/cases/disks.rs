@@ -154,8 +154,10 @@ impl Cases {
                 let is_twin = |name: &str| name != &*to.name && snapshot_zxid(name) == snapshot_zxid(&to.name);
                 self.counts.reach_if(Case::SnapshotTwin, node.disk.names(Dir::Data).any(is_twin));
             }
-            DiskOp::Rename(_, file) if server.is(Role::Leading) && is_snapshot(file) => {
-                self.counts.reach_if(Case::SnapshotRewritten, node.disk.is_damaged(file));
+            DiskOp::Rename(_, file) if is_snapshot(file) => {
+                let (exists, is_damaged) = (node.disk.bytes(file).is_some(), node.disk.is_damaged(file));
+                self.counts.reach_if(Case::SnapshotRewritten, is_damaged && server.is(Role::Leading));
+                self.counts.reach_if(Case::SnapshotReplaced, exists && !is_damaged);
             }
             _ => {}
         }

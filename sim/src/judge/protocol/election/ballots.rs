@@ -20,6 +20,8 @@ type History = (Epoch, Zxid);
 /// What one process has done in its elections.
 #[derive(Clone, Debug, Default)]
 struct Voter {
+    /// The round with which its election began.
+    first_round: i64,
     /// The round and the history of its latest vote in this election.
     latest: Option<(i64, History)>,
     /// Whether its election has started in the current input, as when the previous leader names the winner.
@@ -72,11 +74,17 @@ impl Ballots {
                 ballot::all(bytes).for_each(|ballot| self.on_ballot(n, peer, &ballot, &is_trusted, rulebook));
             }
             Step::Action(Action::Event(event), _) => match *event {
-                Event::ElectionStarted { .. } => (voter.latest, voter.has_just_started) = (None, true),
+                Event::ElectionStarted { round, .. } => {
+                    (voter.first_round, voter.latest, voter.has_just_started) = (round, None, true);
+                }
                 Event::Elected { leader, .. } if leader == peer.config().sid && !voter.has_just_started => {
-                    let round = peer.election().map_or(0, |election| election.announcement().round);
-                    let holds = has_quorum(peer, |sid| self.cast.contains(&(leader, round, sid))) || !is_trusted();
-                    rulebook.require(Rule::LeaderHasQuorum, holds, || format!("the server wins round {round}"));
+                    let first = voter.first_round;
+                    let is_won = |round| has_quorum(peer, |sid| self.cast.contains(&(leader, round, sid)));
+                    let mut votes = self.cast.range((leader, first, Sid(i64::MIN))..=(leader, i64::MAX, Sid(i64::MAX)));
+                    let holds = is_won(first) || votes.any(|(_, round, _)| is_won(*round)) || !is_trusted();
+                    rulebook.require(Rule::LeaderHasQuorum, holds, || {
+                        format!("the server wins the election that began with round {first}")
+                    });
                 }
                 Event::PreVote { timeout_ms, .. } => voter.pre_vote_timeout_ms = timeout_ms,
                 Event::PreVoteWon(leader) => {

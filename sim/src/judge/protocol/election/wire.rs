@@ -14,7 +14,7 @@ const TOKEN_MAX: usize = 64 << 10;
 const PRE_VOTE: [u8; 4] = *b"QRPV";
 const STATES: [VoterState; 4] =
     [VoterState::Looking, VoterState::Following, VoterState::Leading, VoterState::Observing];
-pub(super) const AUTH_MAGIC: [u8; 8] = 0x5F24_3501_3501_EDCC_u64.to_be_bytes();
+pub(super) const AUTH_MAGIC: [u8; 8] = crate::check::ballot::AUTH_MAGIC.to_be_bytes();
 
 /// Why no message could be taken from the start of some bytes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

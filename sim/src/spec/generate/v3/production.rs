@@ -79,7 +79,7 @@ fn configure(s: &mut Stream, spec: &mut RunSpec) {
     spec.checks.core = HealedQuorum::All;
     let faults = &mut spec.faults;
     (faults.swarm, faults.restart_after_healing, faults.client_quirks) = (false, false, false);
-    let rate = s.log_between(3, 10) as u32;
+    let rate = s.log_between(1, 10) as u32;
     spec.workload.generate = Generate { rate, ops: Generate::UNTIL_HEALED, min_commits: 0, ..Generate::default() };
 }
 

@@ -1,0 +1,111 @@
+//! Production runs, and what `--zookeeper` shows.
+
+use std::fs::read_to_string;
+
+use serde_json::{Value, json};
+
+use super::{json_lines, write};
+use crate::support::{TempDir, output_text, run_sim};
+
+const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../scenarios/examples/leader-dies-in-production.json");
+
+/// Returns the example with other values for some keys.
+fn example_with(changes: &Value) -> String {
+    let mut file: Value = serde_json::from_str(&read_to_string(EXAMPLE).expect("readable")).expect("JSON");
+    changes.as_object().into_iter().flatten().for_each(|(key, value)| file[key] = value.clone());
+    file.to_string()
+}
+
+fn replay(file: &str) -> (Option<i32>, Value) {
+    let out = run_sim(&["replay", file, "--zookeeper", "--json"]);
+    (out.status.code(), json_lines(&out).pop().unwrap_or_else(|| panic!("{out:?}")))
+}
+
+#[test]
+fn a_dead_leader_costs_only_its_own_clients_their_connections() {
+    let (exit, result) = replay(EXAMPLE);
+    let twins = &result["twins"];
+    assert_eq!((exit, &twins["reference"], &twins["findings"]), (Some(0), &json!("model"), &json!([])), "{result}");
+    let both = |figure: &str| ["quorate", "zookeeper"].map(|side| twins[side][figure].as_u64().expect("a number"));
+    assert_eq!([both("closed_connections"), both("lost_sessions"), both("leader_changes")], [[2, 6], [0, 0], [1, 1]]);
+}
+
+#[test]
+fn every_report_shows_both_and_calls_the_reference_a_model() {
+    let dir = TempDir::new("twin-reports");
+    let files = ["r.xml", "r.md", "r.html"].map(|name| dir.file(name));
+    let reports = ["--zookeeper", "--junit", &files[0], "--markdown", &files[1], "--html-report", &files[2]];
+    let diagram = dir.file("run.html");
+    let out = run_sim(&[&["replay", EXAMPLE, "--html", &diagram][..], &reports].concat());
+    let written = files.iter().chain([&diagram]).map(|file| read_to_string(file).expect("written"));
+    for text in written.chain([output_text(&out)]) {
+        assert!(text.contains("2 on Quorate, 6 on the model of ZooKeeper"), "{text:.2000}");
+    }
+
+    let (first, second) = (dir.file("0.json"), dir.file("1.json"));
+    for (shard, report) in [("0/2", &first), ("1/2", &second)] {
+        let seeds = ["fuzz", EXAMPLE, "--seeds", "0..2", "--shard", shard, "--report", report, "--zookeeper"];
+        assert!(run_sim(&seeds).status.success());
+    }
+    let merged = json_lines(&run_sim(&["merge", &first, &second, "--json"])).pop().expect("a summary");
+    let twins = &merged["twins"];
+    assert_eq!((&twins["runs"], &twins["zookeeper"]["closed_connections"]), (&json!(2), &json!(12)), "{merged}");
+}
+
+/// docs/failover.md describes each of these.
+#[test]
+fn the_known_costs_of_needless_elections_are_found() {
+    let dir = TempDir::new("twin-findings");
+    let blip = |time: &str| json!({"at": "10s", "do": "partition", "from": "all", "to": "all", "for": time});
+    let dies = json!({"at": "8s", "do": "pause", "node": "c1"});
+    let mut recurring = blip("800ms");
+    recurring["repeat"] = json!({"times": 6, "every": "12s"});
+    let slow_winner = [
+        json!({"at": "6s", "do": "slow-disk", "node": "s4", "factor": 2000}),
+        json!({"at": "20s", "do": "kill", "node": "s5"}),
+    ];
+    let cases = [
+        ("T1", json!({"faults": [blip("800ms")], "topology": {"clients": 6, "local_sessions": true}})),
+        ("T2", json!({"faults": [blip("3s")]})),
+        ("T3", json!({"faults": [dies, recurring], "duration": "90s"})),
+        ("T4", json!({"faults": slow_winner, "duration": "50s", "topology": {"servers": 5, "clients": 6}})),
+        ("T5", json!({"faults": [blip("350ms")]})),
+    ];
+    for (invariant, changes) in cases {
+        let (exit, result) = replay(&write(&dir.join("case.json"), &example_with(&changes)));
+        assert_eq!((exit, &result["invariant"]), (Some(1), &json!(invariant)), "{result}");
+    }
+}
+
+#[test]
+fn only_a_production_run_fails_for_its_twin() {
+    let dir = TempDir::new("twin-option");
+    let faults = json!([{"at": "10s", "do": "partition", "from": "all", "to": "all", "for": "4s"}]);
+    let (exit, result) = replay(&write(&dir.join("a.json"), &example_with(&json!({"faults": faults, "settings": {}}))));
+    assert_eq!((exit, &result["twins"]["findings"][0]["invariant"]), (Some(0), &json!("T2")), "{result}");
+}
+
+#[test]
+fn production_seeds_violate_no_other_invariant() {
+    let dir = TempDir::new("production-seeds");
+    let seeds = ["--generator", "3", "--kind", "production", "--seeds", "0..90", "--out", &dir.file("")];
+    let mut lines = json_lines(&run_sim(&[&["fuzz", "--json"][..], &seeds].concat()));
+    let summary = lines.pop().expect("a summary");
+    assert!(lines.len() > 3 && summary["kinds"] == json!({"production": lines.len()}), "{summary}");
+    for line in lines {
+        assert!(line["end_ms"].as_u64() >= Some(60_000), "{line}");
+        assert!(line["invariant"].as_str().is_none_or(|id| id.starts_with('T')), "{line}");
+    }
+}
+
+#[test]
+fn production_needs_generator_3() {
+    let dir = TempDir::new("production-generator");
+    let file = write(&dir.join("a.json"), &example_with(&json!({"generator": 2})));
+    for (arguments, advice) in
+        [(&["replay", &file][..], r#"needs "generator": 3"#), (&["fuzz", "--kind", "production"], "add --generator 3")]
+    {
+        let out = run_sim(arguments);
+        assert!(out.status.code() == Some(2) && output_text(&out).contains(advice), "{out:?}");
+    }
+}
