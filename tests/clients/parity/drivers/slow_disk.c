@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <sys/mman.h>
 #include <sys/syscall.h>
+#include <time.h>
 #include <unistd.h>
 
 static struct {
@@ -23,13 +24,20 @@ __attribute__((constructor)) static void map_control(void) {
     close(file);
 }
 
+static int64_t now_us(void) {
+    struct timespec now;
+    clock_gettime(CLOCK_MONOTONIC, &now);
+    return now.tv_sec * INT64_C(1000000) + now.tv_nsec / 1000;
+}
+
 /* Sleeps in steps, so that a call in progress ends when the test lowers the delay. */
 static int delayed(long call, int file) {
     enum { STEP_US = 10000 };
     if (control->delay_us > 0)
         control->delayed++;
-    for (int64_t slept = 0; slept < control->delay_us; slept += STEP_US)
-        usleep(STEP_US);
+    int64_t began = now_us();
+    for (int64_t left; (left = began + control->delay_us - now_us()) > 0;)
+        usleep(left < STEP_US ? left : STEP_US);
     return syscall(call, file);
 }
 
