@@ -40,6 +40,7 @@ class Client(Session):
         super().__init__(observed, f"client {number}", timeout_s)
         self._source = f"127.1.{number // 250}.{number % 250 + 1}"
         self._ports = ports
+        self._turns = itertools.cycle(ports)
         self._random = random.Random(number)
         self._session = wire.Session(int(timeout_s * 1000))
         self._writer: asyncio.StreamWriter | None = None
@@ -49,6 +50,7 @@ class Client(Session):
         self._sent = self._heard = 0.0
         self._data_watches: set[str] = set()
         self._absent_watches: list[str] = []
+        self._persistent_watches: list[str] = []
         self._recursive_watches: list[str] = []
         self._task = asyncio.create_task(self._run())
 
@@ -103,7 +105,7 @@ class Client(Session):
     async def watch_absent(self, paths: Sequence[str]) -> None:
         """Watches for the creation of many znodes. It sends setWatches, which is cheaper than one request each."""
         self._absent_watches += paths
-        await self.pipeline(((SET_WATCHES_2, body) for body in self._watch_lists([], paths, [])), 1)
+        await self.pipeline(((SET_WATCHES_2, body) for body in self._watch_lists([], paths, [], [])), 1)
 
     async def close(self) -> None:
         """Closes the session."""
@@ -138,16 +140,18 @@ class Client(Session):
         self._writer.write(frame)
         self._sent = time.monotonic()
 
-    def _watch_lists(self, data: Sequence[str], absent: Sequence[str], recursive: Sequence[str]) -> list[bytes]:
-        step = SET_WATCHES_BYTES // max(map(len, [*data, *absent, *recursive]), default=1)
+    def _watch_lists(
+        self, data: Sequence[str], absent: Sequence[str], persistent: Sequence[str], recursive: Sequence[str]
+    ) -> list[bytes]:
+        lists = (data, absent, [], persistent, recursive)
+        step = SET_WATCHES_BYTES // max(map(len, itertools.chain(*lists)), default=1)
         return [
-            struct.pack(">q", self._session.last_zxid)
-            + b"".join(vector(paths[at : at + step]) for paths in (data, absent, [], [], recursive))
-            for at in range(0, max(len(data), len(absent), len(recursive)), step)
+            struct.pack(">q", self._session.last_zxid) + b"".join(vector(paths[at : at + step]) for paths in lists)
+            for at in range(0, max(map(len, lists)), step)
         ]
 
     async def _run(self) -> None:
-        for port in itertools.cycle(self._ports):
+        for port in self._turns:
             try:
                 with contextlib.suppress(OSError, EOFError):
                     await self._serve(await self._connect(port))
@@ -159,17 +163,25 @@ class Client(Session):
                     if not reply.done():
                         reply.set_result(LOST)
                 self._pending.clear()
-            await asyncio.sleep(self._random.uniform(0.1, 0.5))
+            await asyncio.sleep(self._back_off_s())
+
+    def _back_off_s(self) -> float:
+        """Returns the time to wait before the next attempt to connect."""
+        return self._random.uniform(0.1, 0.5)
+
+    async def _dial(self, port: int) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+        return await asyncio.open_connection("127.0.0.1", port, local_addr=(self._source, 0))
 
     async def _connect(self, port: int) -> asyncio.StreamReader:
         async with asyncio.timeout(self.timeout_s / len(self._ports)):
-            reader, self._writer = await asyncio.open_connection("127.0.0.1", port, local_addr=(self._source, 0))
+            reader, self._writer = await self._dial(port)
             self._write(self._session.hello())
             response = await reader.readexactly(int.from_bytes(await reader.readexactly(4), "big"))
         if not self._session.accept(response):
             self._on_expiry()
             raise EOFError
-        for body in self._watch_lists(list(self._data_watches), self._absent_watches, self._recursive_watches):
+        watches = (list(self._data_watches), self._absent_watches, self._persistent_watches, self._recursive_watches)
+        for body in self._watch_lists(*watches):
             self._write(wire.request(SET_WATCHES_XID, SET_WATCHES_2, body))
         self._heard, self._pings = time.monotonic(), 0
         self._on_connect()

@@ -20,6 +20,8 @@ from .tools import JAVA, slow_disk_library
 class Member(Server):
     """Quorate gets the memory as a limit on all its data. ZooKeeper gets it as its heap, and the JVM's on top."""
 
+    host = "127.0.0.1"
+
     def __init__(self, context: Context, directory: Path, sid: int, kind: str, memory_mib: int) -> None:
         super().__init__(context, directory, sid, kind)
         self.memory_mib = memory_mib
@@ -56,7 +58,7 @@ class Member(Server):
         """Returns the response to a four-letter word, which is empty if there was none."""
         with contextlib.suppress(OSError):
             async with asyncio.timeout(timeout_s):
-                reader, writer = await asyncio.open_connection("127.0.0.1", self.client_port)
+                reader, writer = await asyncio.open_connection(self.host, self.client_port)
                 with contextlib.closing(writer):
                     writer.write(word.encode())
                     return (await reader.read()).decode(errors="replace")
