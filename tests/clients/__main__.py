@@ -54,6 +54,8 @@ for module in (
     importlib.import_module(f".{module}", __package__)
 
 parity_report = importlib.import_module(".parity.report", __package__)
+drawn = importlib.import_module(".parity.drawn.suite", __package__)
+drawn_report = importlib.import_module(".parity.drawn.report", __package__)
 
 LOG_LINES_SHOWN = 30
 LOG_LINE_WIDTH = 240
@@ -86,6 +88,7 @@ def main() -> int:
     # kazoo logs what the tests provoke on purpose.
     logging.basicConfig(level=logging.CRITICAL)
 
+    selected = drawn.expand(selected, arguments, options)
     root = (target / "clients").resolve()
     # Another run may be using the other directories.
     for test in selected:
@@ -104,11 +107,12 @@ def main() -> int:
     failed = lanes.failures(selected, passes, arguments.jobs)
     if options.kinds != ["java"]:
         parity_report.finish(root, selected)
+    models_agree = drawn_report.finish(root, selected)
     if failed:
         print(f"failed: {' '.join(failed)}\nTheir servers' directories: {relative(root)}")
     print(f"{time.monotonic() - began:.0f} s in all, servers: {arguments.server}")
     print(f"{len(selected) - len(failed)} passed, {len(failed)} failed")
-    return 1 if failed else 0
+    return 1 if failed or not models_agree else 0
 
 
 def parse_arguments() -> argparse.Namespace:
@@ -137,8 +141,9 @@ def parse_arguments() -> argparse.Namespace:
         "--reuse",
         type=Path,
         metavar="DIRECTORY",
-        help="parity: take ZooKeeper's results for unchanged conditions from here (target/clients-parity/zookeeper)",
+        help="parity, drawn: take ZooKeeper's unchanged results from here (target/clients-parity/zookeeper)",
     )
+    drawn.add_arguments(parser)
     arguments = parser.parse_args()
     if arguments.reuse and not arguments.reuse.is_dir():
         parser.error(f"--reuse: {arguments.reuse} is not a directory; a run of parity without --reuse creates it")
