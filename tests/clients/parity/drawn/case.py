@@ -186,7 +186,7 @@ def _read(file: Json) -> Case:
     known("the file", file, f"{labels} {parts}", schema="quorate-scenario/2", random_faults=False)
     # These sizes, `network.delay` and `disk.write` stand for what a real machine does by itself.
     known("limits", file.get("limits", {}), "purge_interval chunk snap_chunk prealloc")
-    settings = known("settings", file["settings"], "idle_clients", production=True)
+    settings = known("settings", file["settings"], "idle_clients outcomes_only", production=True)
     topology = known("topology", file.get("topology", {}), "servers observers clients local_sessions")
     timing = known("timing", file["timing"], "tick session_timeout max_duration", **TIMING)
     network = known("network", file.get("network", {}), "delay links")
@@ -199,7 +199,8 @@ def _read(file: Json) -> Case:
     clients = [f"c{n + 1}" for n in range(topology.get("clients", 3))]
     everyone = servers + clients
     delays_s = {}
-    for link in network.get("links", []):
+    # The first entry for a route counts.
+    for link in reversed(network.get("links", [])):
         known("network.links", link, "from to delay")
         delays_s |= dict.fromkeys(routes(link, everyone), seconds(link["delay"]))
     return Case(

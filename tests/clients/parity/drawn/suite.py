@@ -152,8 +152,7 @@ def compare(context: Context, file: Path, case: Case) -> None:
     SAVED.mkdir(parents=True, exist_ok=True)
     replay = simulate(context.options, "replay", file, "--zookeeper")
     twins, leader = replay["twins"], replay["story"]["leaders"][0]["server"]
-    figures = [field.name for field in dataclasses.fields(Costs)]
-    models = {server: Costs(**{name: twins[server][name] for name in figures}) for server in SERVERS}
+    models = {server: Costs(**{"removed_ms": {}} | twins[server]) for server in SERVERS}
     try:
         real = {"zookeeper": reference(context, case, leader), "quorate": measure(context, "quorate", case, leader)}
         row = judge(models, real, round(case.duration_s * 1000))
