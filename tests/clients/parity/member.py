@@ -42,6 +42,7 @@ class Member(Server):
             return ["prlimit", f"--data={self.memory_mib << 20}", "--core=0", *super().command]
         # zkServer.sh also ends a server that runs out of memory.
         options = [f"-Xmx{self.memory_mib}m", "-XX:+ExitOnOutOfMemoryError"]
+        options += [f"-Dorg.slf4j.simpleLogger.{key}" for key in ("showDateTime=true", "dateTimeFormat=HH:mm:ss.SSS")]
         main = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
         return [*JAVA, *options, "-cp", zookeeper_classpath(), main, str(self.cfg)]
 
