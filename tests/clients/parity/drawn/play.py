@@ -110,7 +110,8 @@ class Stage:
         # Among empty servers the highest id wins, so nobody may hear from a higher voter until the election is over.
         higher = machines[leader.sid : self._case.voters]
         electors = [machine for machine in reversed(machines) if machine not in higher]
-        for group in (higher, electors):
+        # Quorate's servers start one by one, because together they would elect a leader before they are frozen.
+        for group in (higher, electors) if leader.kind == "java" else ([each] for each in higher + electors):
             await asyncio.gather(*(machine.boot_until_election() for machine in group))
         for machine in electors:
             machine.thaw()
