@@ -79,6 +79,15 @@ impl Direction {
         self.sum.update(bytes);
         self.sum.clone().finalize()
     }
+
+    fn is_between_records(&self) -> bool {
+        self.stage == Stage::Checked && self.held.is_empty()
+    }
+
+    fn put_record(&mut self, payload: &[u8], wire: &mut Vec<u8>) {
+        wire.extend_from_slice(&header(payload.len() as u32, self.add_to_sum(payload)));
+        wire.extend_from_slice(payload);
+    }
 }
 
 /// The checksums of one end of one connection.
@@ -122,6 +131,9 @@ impl Checksums {
 
     /// Appends to `wire` what goes on the connection for these bytes of the server.
     pub fn send(&mut self, bytes: &[u8], wire: &mut Vec<u8>) {
+        if self.sending.is_between_records() && self.receiving.stage != Stage::Unchecked {
+            return bytes.chunks(PAYLOAD_MAX).for_each(|payload| self.sending.put_record(payload, wire));
+        }
         let mut held = core::mem::take(&mut self.sending.held);
         held.process(bytes, |all| {
             let mut used = 0;
@@ -134,8 +146,20 @@ impl Checksums {
         self.sending.held = held;
     }
 
-    /// Appends to `bytes` what the server gets for these bytes of the connection.
-    pub fn receive(&mut self, wire: &[u8], bytes: &mut Vec<u8>) -> Result<(), Mismatch> {
+    /// Returns what the server gets for these bytes of the connection, and whether a mismatch follows. One whole record
+    /// is the usual case, and needs no copy. Anything else is collected in `buffer`.
+    pub fn receive<'a>(&mut self, wire: &'a [u8], buffer: &'a mut Vec<u8>) -> (&'a [u8], Result<(), Mismatch>) {
+        let is_one_record = wire.len() > HEADER_LEN && payload_len(wire) as usize == wire.len() - HEADER_LEN;
+        if is_one_record && self.receiving.is_between_records() {
+            let payload = self.verify_record(wire);
+            return (payload.ok().flatten().unwrap_or_default(), payload.map(drop));
+        }
+        buffer.clear();
+        let result = self.collect(wire, buffer);
+        (buffer, result)
+    }
+
+    fn collect(&mut self, wire: &[u8], bytes: &mut Vec<u8>) -> Result<(), Mismatch> {
         let mut held = core::mem::take(&mut self.receiving.held);
         let result = held.process(wire, |all| {
             let mut used = 0;
@@ -169,8 +193,8 @@ impl Checksums {
             (Stage::Greeting | Stage::Checked, _) => {
                 let payload = &bytes[..bytes.len().min(PAYLOAD_MAX)];
                 self.sending.stage = Stage::Checked;
-                wire.extend_from_slice(&header(payload.len() as u32, self.sending.add_to_sum(payload)));
-                payload.len()
+                self.sending.put_record(payload, wire);
+                return Some(payload.len());
             }
         };
         wire.extend_from_slice(&bytes[..len]);
@@ -200,7 +224,11 @@ impl Checksums {
     /// Decodes the start of `wire` and returns its length, or `None` if it is incomplete.
     fn decode(&mut self, wire: &[u8], bytes: &mut Vec<u8>) -> Result<Option<usize>, Mismatch> {
         let unchecked = match self.receiving.stage {
-            Stage::Checked => return self.verify_record(wire, bytes),
+            Stage::Checked => {
+                let payload = self.verify_record(wire)?;
+                bytes.extend_from_slice(payload.unwrap_or_default());
+                return Ok(payload.map(|payload| HEADER_LEN + payload.len()));
+            }
             Stage::Unchecked => Some(wire.len()),
             Stage::Handshake => pass_handshake(wire, &mut self.receiving, &mut self.sending),
             Stage::Greeting if may_be_login(wire) => pass_login(wire, &mut self.receiving),
@@ -241,9 +269,10 @@ impl Checksums {
         Ok(Some(end + PACKET_TAIL.len()))
     }
 
-    fn verify_record(&mut self, wire: &[u8], bytes: &mut Vec<u8>) -> Result<Option<usize>, Mismatch> {
+    /// Returns the payload of the record at the start of `wire`, once that is complete.
+    fn verify_record<'a>(&mut self, wire: &'a [u8]) -> Result<Option<&'a [u8]>, Mismatch> {
         let Some((head, rest)) = wire.split_first_chunk::<HEADER_LEN>() else { return Ok(None) };
-        let (len, sum) = (number_at(head, RECORD_START.len()), number_at(head, HEADER_LEN - 4));
+        let (len, sum) = (payload_len(head), number_at(head, HEADER_LEN - 4));
         // A wrong length must not make the receiver wait for bytes that never come.
         if *head != header(len, sum) || len as usize > PAYLOAD_MAX {
             return Err(Mismatch);
@@ -254,8 +283,7 @@ impl Checksums {
         if computed != sum {
             return Err(Mismatch);
         }
-        bytes.extend_from_slice(payload);
-        Ok(Some(HEADER_LEN + payload.len()))
+        Ok(Some(payload))
     }
 }
 
@@ -264,6 +292,10 @@ fn header(len: u32, sum: u32) -> [u8; HEADER_LEN] {
     header[..RECORD_START.len()].copy_from_slice(&RECORD_START);
     header[RECORD_START.len()..].copy_from_slice([len, !len, sum].map(u32::to_be_bytes).as_flattened());
     header
+}
+
+fn payload_len(header: &[u8]) -> u32 {
+    number_at(header, RECORD_START.len())
 }
 
 fn number_at(bytes: &[u8], at: usize) -> u32 {
@@ -342,8 +374,19 @@ mod tests {
 
     /// Passes `wire` to `end` a byte at a time, and returns what the server gets.
     fn received(end: &mut Checksums, wire: &[u8]) -> (Vec<u8>, Result<(), Mismatch>) {
-        let mut bytes = Vec::new();
-        let result = wire.iter().try_for_each(|byte| end.receive(&[*byte], &mut bytes));
+        received_in(end, wire.chunks(1))
+    }
+
+    fn received_in<'a>(
+        end: &mut Checksums,
+        parts: impl IntoIterator<Item = &'a [u8]>,
+    ) -> (Vec<u8>, Result<(), Mismatch>) {
+        let (mut bytes, mut buffer) = (Vec::new(), Vec::new());
+        let result = parts.into_iter().try_for_each(|part| {
+            let (verified, result) = end.receive(part, &mut buffer);
+            bytes.extend_from_slice(verified);
+            result
+        });
         (bytes, result)
     }
 
@@ -371,8 +414,9 @@ mod tests {
             for (at, change) in (opening.len()..wire.len()).flat_map(|at| (1..=255).map(move |change| (at, change))) {
                 let mut changed = wire.clone();
                 changed[at] ^= change;
-                let mut bytes = Vec::new();
-                let result = Checksums::new(port, !is_initiator).receive(&changed, &mut bytes);
+                // The last record arrives by itself, and so is verified in place.
+                let (first, last) = changed.split_at(wire.len() - HEADER_LEN - messages[1].len());
+                let (bytes, result) = received_in(&mut Checksums::new(port, !is_initiator), [first, last]);
                 assert!(result.is_err() && whole.starts_with(&bytes), "{port:?} {is_initiator} {at} {change}");
             }
         }

@@ -287,14 +287,13 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
         let Transport::Checked(checked) = &mut link.transport else {
             return self.link_event(id, LinkEvent::Bytes(bytes));
         };
-        let mut verified = mem::take(&mut self.io.verified);
-        verified.clear();
-        let result = checked.checksums.receive(bytes, &mut verified);
+        let mut buffer = mem::take(&mut self.io.verified);
+        let (verified, result) = checked.checksums.receive(bytes, &mut buffer);
         // On a slow link, a part of a record must still show that the other server is alive.
         if !verified.is_empty() || (result.is_ok() && link.port == Port::Quorum) {
-            self.link_event(id, LinkEvent::Bytes(&verified));
+            self.link_event(id, LinkEvent::Bytes(verified));
         }
-        self.io.verified = verified;
+        self.io.verified = buffer;
         if result.is_err() {
             self.on_mismatch(slot, id);
         }

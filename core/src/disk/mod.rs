@@ -582,6 +582,7 @@ impl Disk {
 
     /// Returns the time, in monotonic ms, at which [`Disk::tick`] must be called next.
     #[must_use]
+    #[inline]
     pub fn next_deadline(&self) -> Option<Millis> {
         if self.dead || !matches!(self.phase, Phase::Ready) {
             return None;

@@ -22,15 +22,15 @@ impl World<'_> {
     /// Returns what a server gets for the bytes that arrive in direction `d`, or `None` if it has no checksums.
     pub(super) fn verify(&mut self, id: ConnId, d: usize, wire: &[u8]) -> Option<(Vec<u8>, Result<(), Mismatch>)> {
         let conn = self.net.get(id)?;
-        let (receiver, mut bytes) = (conn.checked[1 - d].as_mut()?, Vec::new());
-        let result = receiver.checksums.receive(wire, &mut bytes);
+        let (receiver, mut buffer) = (conn.checked[1 - d].as_mut()?, Vec::new());
+        let (bytes, result) = receiver.checksums.receive(wire, &mut buffer);
         let (port, n) = (conn.port, conn.ends[1 - d].host as usize);
-        let changed = conn.checked[d].as_mut().and_then(|end| end.compare(&bytes).map(|at| end.checksums.protects(at)));
+        let changed = conn.checked[d].as_mut().and_then(|end| end.compare(bytes).map(|at| end.checksums.protects(at)));
         match changed {
             Some(true) if !self.relaxations.outside_fault_model => self.show(&Moment::ChangedBytes(n)),
             Some(_) => self.accept_changed_bytes(port),
             None => {}
         }
-        Some((bytes, result))
+        Some((bytes.to_vec(), result))
     }
 }

@@ -79,12 +79,13 @@ pub(super) fn shortfalls(spec: &RunSpec, own: &Costs, references: &[Costs], made
     let round_trip = 2 * longest_hop(spec) / 1000;
     let stalls = spec.faults.explicit.iter().filter_map(|fault| Stall::of(fault, spec, round_trip)).collect();
     let rules = Rules { spec, own, references, exceptions: made, stalls, round_trip };
+    // A failure names the first, so a cause comes before its effects.
     let all = [
+        ("T5", rules.elections()),
         ("T1", rules.losses()),
         ("T2", rules.closes()),
-        ("T3", rules.timers()),
         ("T4", rules.pause()),
-        ("T5", rules.elections()),
+        ("T3", rules.timers()),
     ];
     all.into_iter().filter_map(|(invariant, text)| Some(Shortfall { invariant, text: text? })).collect()
 }

@@ -193,9 +193,9 @@ fn add_clients(s: &mut Stream, spec: &mut RunSpec) -> u32 {
     let all = job.into_iter().map(|op| (0, op)).chain(holders);
     spec.workload.explicit = all.map(|(c, op)| op.explicit(c, At::Us { us: SETUP_MS * 1000 })).collect();
     add(spec, s.between(SETUP_MS + 3000, FAULT_MS[1]), on(Host::Client(1), Fault::Pause));
-    // An ephemeral znode would make a local session global.
-    let ephemerals = u32::from(!spec.topology.local_sessions);
-    let mix = [("set", 60), ("get", 8), ("create-seq", 1), ("create-eph", ephemerals)];
+    // These creates are often ephemeral, which would make a local session global.
+    let creates = u32::from(!spec.topology.local_sessions);
+    let mix = [("set", 60), ("get", 8), ("create-seq", creates), ("create-eph", creates)];
     spec.workload.generate.mix = mix.map(|(op, weight)| (op.into(), weight)).into();
     servers as u32 + 1
 }
