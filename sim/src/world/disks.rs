@@ -1,7 +1,7 @@
 //! Runs the two lanes of a server's disk, and determines the completion time and result of each operation.
 
 use quorate_core::error::DiskError;
-use quorate_core::event::{DiskOp, Input, Lane as LaneName};
+use quorate_core::event::{Dir, DiskOp, Input, Lane as LaneName};
 use quorate_core::ids::DiskOpId;
 
 use crate::base::time::NEVER;
@@ -32,7 +32,13 @@ impl World<'_> {
             node.lanes[lane].due = None;
             return;
         };
-        let dist = if matches!(op, DiskOp::Fsync(_) | DiskOp::FsyncDir(_)) { &spec.fsync } else { &spec.write };
+        // ZooKeeper syncs no directory, and has no files beside `version-2`.
+        let is_zookeeper = self.settings.is_production() && self.mixed.zookeepers.contains(&n);
+        let dist = match op {
+            DiskOp::Fsync(file) if !is_zookeeper || file.dir != Dir::Side => &spec.fsync,
+            DiskOp::FsyncDir(_) if !is_zookeeper => &spec.fsync,
+            _ => &spec.write,
+        };
         let slow = node.active_faults.slow_disk;
         let latency = if SimDisk::is_untimed(op) && !self.settings.generation.times_all_disk_operations {
             0
