@@ -394,7 +394,7 @@ fn what_cannot_be_honoured_is_refused() {
         (r#""faults": [{"id": 1, "at": {"after": 1, "delay": "1s"}, "do": "heal"}]"#.into(), "wait for each other"),
         (r#""faults": [{"at": {"after": 5, "delay": "1s"}, "do": "heal"}]"#.into(), "no fault has the id 5"),
         (r#""faults": {"swarm": false}"#.into(), "quorate sim convert"),
-        (r#""generator": 3, "later_key": 1"#.into(), "unknown generator 3"),
+        (r#""generator": 4, "later_key": 1"#.into(), "unknown generator 4"),
         (r#""knobs": ["needless-snap"]"#.into(), r#"needs "generator": 2"#),
         (r#""generator": 2, "knobs": ["needles-snap"]"#.into(), r#"did you mean "needless-snap"?"#),
         (r#""generator": 2, "settings": {"path_dept": 3}"#.into(), r#"did you mean "path_depth"?"#),

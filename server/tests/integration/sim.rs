@@ -48,7 +48,7 @@ fn usage_errors_exit_with_2() {
         &["run"][..],
         &["run", "--seed", "x"],
         &["fuzz", "--seeds", "5..5"],
-        &["run", "--seed", "1", "--generator", "3"],
+        &["run", "--seed", "1", "--generator", "4"],
         &["fuzz", "--corpus", &bad_name],
         &["freeze", &bad_name, "--generator", "1", "-o", &bad_name],
         &["replay", "/nowhere/x.json"],

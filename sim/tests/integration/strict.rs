@@ -544,7 +544,8 @@ fn invariants_are_those_of_the_checks() {
                 let text = std::fs::read_to_string(&path).expect("readable");
                 let is_id = |s: &&str| {
                     // J01 is a planted bug.
-                    let number = s.strip_prefix(['C', 'D', 'J', 'L', 'P', 'U', 'Z']).filter(|n| !n.starts_with('0'));
+                    let number =
+                        s.strip_prefix(['C', 'D', 'J', 'L', 'P', 'T', 'U', 'Z']).filter(|n| !n.starts_with('0'));
                     number.is_some_and(|n| (1..3).contains(&n.len()) && n.bytes().all(|b| b.is_ascii_digit()))
                 };
                 out.extend(text.split('"').filter(is_id).map(str::to_owned));

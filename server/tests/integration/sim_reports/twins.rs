@@ -60,7 +60,12 @@ fn the_known_costs_of_needless_elections_are_found() {
     let dies = json!({"at": "8s", "do": "pause", "node": "c1"});
     let mut recurring = blip("800ms");
     recurring["repeat"] = json!({"times": 6, "every": "12s"});
+    let slow_winner = json!([
+        {"at": "6s", "do": "slow-disk", "node": "s4", "factor": 2000}, {"at": "20s", "do": "kill", "node": "s5"}
+    ]);
+    let idle = json!({"servers": 5, "clients": 6});
     let cases = [
+        ("T4", json!({"faults": slow_winner, "duration": "50s", "topology": idle, "workload": false})),
         ("T1", json!({"faults": [blip("800ms")], "topology": {"clients": 6, "local_sessions": true}})),
         ("T2", json!({"faults": [blip("3s")]})),
         ("T3", json!({"faults": [dies, recurring], "duration": "90s"})),
