@@ -84,9 +84,10 @@ fn the_known_costs_of_needless_elections_are_found() {
 #[test]
 fn only_a_production_run_fails_for_its_twin() {
     let dir = TempDir::new("twin-option");
-    let faults = json!([{"at": "10s", "do": "partition", "from": "all", "to": "all", "for": "4s"}]);
-    let (exit, result) = replay(&write(&dir.join("a.json"), &example_with(&json!({"faults": faults, "settings": {}}))));
-    assert_eq!((exit, &result["twins"]["findings"][0]["invariant"]), (Some(0), &json!("T2")), "{result}");
+    let faults = json!([{"at": "10s", "do": "partition", "from": "all", "to": "all", "for": "2s"}]);
+    let changes = json!({"faults": faults, "settings": {}, "topology": {"clients": 6, "local_sessions": true}});
+    let (exit, result) = replay(&write(&dir.join("a.json"), &example_with(&changes)));
+    assert_eq!((exit, &result["twins"]["findings"][0]["invariant"]), (Some(0), &json!("T1")), "{result}");
 }
 
 #[test]
