@@ -65,7 +65,8 @@ fn the_first_seeds_draw_every_feature() {
 #[test]
 fn the_first_seeds_exercise_every_invariant_and_knob() {
     let (mut exercised, mut triggers) = (BTreeSet::new(), Triggers::default());
-    for spec in specs(FIRST_SEEDS) {
+    let production = RunSpec::generated(Version::V3, 113);
+    for spec in specs(FIRST_SEEDS).chain([production]) {
         let mut checks = (Exercised::new(&spec), Checks::new(&spec));
         let (outcome, counted) = run_counted(&spec, &mut checks, Options::default());
         assert!(matches!(outcome.verdict, Verdict::Pass | Verdict::Excused), "{}: {:?}", spec.seed, outcome.violation);
@@ -122,7 +123,7 @@ fn a_program_can_change_the_settings_in_the_weights() {
 fn a_setting_must_be_known_and_in_range() {
     let mut spec = RunSpec::default();
     assert_eq!((spec.set_setting("path_depth", 4), spec.setting("path_depth")), (Ok(()), Some(4)));
-    for (name, value) in [("s1", 1), ("path_depth", -1), ("skip_acl", 2), ("needless-snap", 2), ("generator", 3)] {
+    for (name, value) in [("s1", 1), ("path_depth", -1), ("skip_acl", 2), ("needless-snap", 2), ("generator", 4)] {
         assert!(spec.set_setting(name, value).is_err(), "{name}");
     }
     assert_eq!(spec.generator(), 1);
