@@ -245,7 +245,7 @@ mod tests {
             ("\"index\": 0", "\"index\": 2", "shard.index: index 2"),
             ("\"schema\": 1", "\"schema\": 2", "schema: version 2 is not supported"),
             ("\"schema\": 1", "\"schema\": 1, \"more\": 1", "more: unknown field"),
-            ("\"schema\": 1", "\"schema\": 1, \"generator\": 3", "unknown generator 3"),
+            ("\"schema\": 1", "\"schema\": 1, \"generator\": 4", "unknown generator 4"),
             ("\"campaign\"", "\"run\"", "kind: not a campaign summary"),
         ] {
             let bad = pretty.replacen(from, to, 1);

@@ -136,7 +136,7 @@ mod tests {
     #[test]
     fn errors_name_the_line() {
         for (text, error) in [
-            ("generator 3\n7", "c:1: unknown generator 3"),
+            ("generator 4\n7", "c:1: unknown generator 4"),
             ("generator 2\n7 # fine\n8 9", "c:3: expected one decimal seed"),
             ("generator 2\n18446744073709551615", "c:2: expected one decimal seed"),
             ("generator 1\ngenerator 2", "c:2: the generator is named twice"),
