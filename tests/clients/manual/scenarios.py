@@ -14,7 +14,7 @@ from .runbook import ROOT
 INVALID = [
     {"topolgy": {}},
     {"seed": -1},
-    {"generator": 3},
+    {"generator": 4},
     {"generator": 2, "settings": {"skip_acl": 1}},
     {"generator": 2, "knobs": ["unknown"]},
     {"topology": {"servers": 0}},
