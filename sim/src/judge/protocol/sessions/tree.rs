@@ -23,6 +23,8 @@ pub(super) struct Tree {
     /// The end of the log when the server last began to serve. A fuzzy snapshot contains nothing later.
     exact_after: Zxid,
     has_differed: bool,
+    /// The zxid of the snapshot that last replaced the tree. The log need not contain anything up to there.
+    replaced_at: Zxid,
     /// The number of the oldest own sync that is followed, and the newest commit when it started.
     sync: Option<(u64, Zxid)>,
 }
@@ -45,6 +47,7 @@ impl Tree {
             {
                 commits.digested = (zxid, hash);
             }
+            Event::TreeReplaced { zxid, .. } => self.replaced_at = zxid,
             Event::Decided(zxid) if role == Some(Role::Leading) => {
                 commits.newest = commits.newest.max((zxid, Some(cx.peer.config().sid)));
             }
@@ -80,7 +83,7 @@ impl Tree {
             let cfg = cx.peer.config();
             let keeps_log = cfg.storage.observer_sync || cx.peer.role() != Role::Observing;
             let durable = if keeps_log { cx.world.nodes[cx.n].ground_truth.durable } else { committed };
-            let reached = cx.peer.applied_zxid().min(durable);
+            let reached = cx.peer.applied_zxid().min(durable.max(self.replaced_at));
             cx.rulebook.require(Rule::OwnSync, reached >= committed || !cx.peer.serving(), || {
                 format!("the server completes its sync {number} at {reached}, although {committed} was committed")
             });
