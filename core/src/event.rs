@@ -654,6 +654,7 @@ pub enum Event {
     /// The server made a poor choice because this knob is on.
     KnobUsed(Knob),
     /// This server asks the other voters whether they still follow a leader, which may be itself (docs/failover.md).
+    /// For the first quarter of the timeout, a learner asks only its leader.
     PreVote {
         /// The id of the leader.
         leader: Sid,
@@ -672,6 +673,15 @@ pub enum Event {
     EpochStarted(Epoch),
     /// This leader has begun to transfer leadership, because its log is this many ms behind the quorum.
     LeavesSlowDisk(Millis),
+    /// This leader continues timers of its predecessor, which had only stalled (docs/failover.md).
+    TimersResumed {
+        /// The epoch of the predecessor.
+        epoch: Epoch,
+        /// The number of sessions whose earlier silence now counts.
+        sessions: usize,
+        /// The time of the next check for container and TTL znodes, in ms of the monotonic clock.
+        next_check_ms: Millis,
+    },
 }
 
 impl Event {

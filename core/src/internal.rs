@@ -7,7 +7,8 @@ use crate::config::Limits;
 pub use crate::disk::members::{MEMBERS_FILE, stored_members, with_forced_members};
 pub use crate::disk::offline::{StoredMark, StoredState, stored_ensemble, stored_lineage};
 pub use crate::disk::scrub::{CompletedRepair, FileStatus};
-use crate::ids::{Epoch, Zxid};
+use crate::election::Election;
+use crate::ids::{Epoch, Millis, Zxid};
 pub use crate::join::advice::Advice;
 pub use crate::join::resize::{founds_again, is_restored};
 pub use crate::join::start::stored_elsewhere;
@@ -36,6 +37,24 @@ pub fn needs_repair(peer: &Peer) -> bool {
 #[must_use]
 pub fn damaged_log_end(peer: &Peer) -> Option<(Epoch, Zxid)> {
     peer.disk().damaged_log_end()
+}
+
+/// Returns whether a server lets others win its current election, because its disk is slow.
+#[must_use]
+pub fn defers_for_slow_disk(peer: &Peer) -> bool {
+    peer.election().is_some_and(Election::has_slow_disk)
+}
+
+/// Returns the silence in ms after which a server's leader is suspected, if fast detection is in use.
+#[must_use]
+pub fn leader_timeout_ms(peer: &Peer) -> Option<Millis> {
+    peer.leader_timeout_ms()
+}
+
+/// Returns whether a server's disk is slow at the time `now`, in ms of the monotonic clock.
+#[must_use]
+pub fn has_slow_disk(peer: &Peer, now: Millis) -> bool {
+    peer.disk().is_slow(now)
 }
 
 /// Returns a tree that closes its gaps as that of a server with these limits does.

@@ -125,7 +125,8 @@ impl Lineage {
         prefix
     }
 
-    fn end_of(&self, epoch: Epoch) -> Option<Position> {
+    /// Returns the last transaction of this history in `epoch`.
+    pub(crate) fn end_of(&self, epoch: Epoch) -> Option<Position> {
         self.ends.iter().rev().find(|end| end.zxid.epoch() == epoch).copied()
     }
 

@@ -409,7 +409,7 @@ planted! {
     Q102 StandaloneEpochIsNotRecorded,
     /// The unsent output of a closed connection still counts as buffered.
     Q103 OutputOfClosedConnectionStaysCounted,
-    /// A held connection gets replies to its pings.
+    /// A held connection gets replies to its pings even without confirmed contact.
     Q104 PingAnsweredDuringHold,
     /// A connection is held until the server has a leader again.
     Q105 HoldWithoutDeadline,
@@ -475,6 +475,16 @@ planted! {
     Q128 ScrubSkipsTheLog,
     /// A damaged voter takes its last readable record for the last that it has acknowledged.
     Q129 DamagedLogEndsAtTheDamage,
+    /// A leader change closes the connections of local sessions.
+    Q130 LocalSessionsAreNotHeld,
+    /// A hold after a stall ends as soon as one after a crash.
+    Q131 StallHoldIsShort,
+    /// A stalled leader does not pass its timers on.
+    Q132 ElectionRestartsTimers,
+    /// An election ignores the speed of disks.
+    Q133 SlowDiskWinsTie,
+    /// A pre-vote is decided before the other side can answer.
+    Q134 PreVoteDoesNotWait,
 }
 
 /// The former name of [`Planted`].

@@ -283,7 +283,6 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
     /// Reports received bytes to the core. If some have changed on their way, closes the connection instead.
     pub(crate) fn report_bytes(&mut self, slot: usize, id: LinkId, bytes: &[u8]) {
         let Some(link) = self.io.links.at(slot) else { return };
-        link.note_input(&self.io.clock);
         let Transport::Checked(checked) = &mut link.transport else {
             return self.link_event(id, LinkEvent::Bytes(bytes));
         };
@@ -493,7 +492,9 @@ impl Io {
             Phase::Open => {
                 debug!("closing link {}: {why}", id.0);
                 link.phase = Phase::Closing;
-                link.reset_if_silent(now);
+                if timed_out && link.port == Port::Quorum {
+                    link.end_with_reset();
+                }
                 if self.discard_output(slot, Some(why)) {
                     return;
                 }

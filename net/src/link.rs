@@ -12,13 +12,9 @@ use socket2::SockRef;
 use tracing::warn;
 
 use crate::checked::Checked;
-use crate::clock::Clock;
 use crate::handshakes::HandshakeStep;
 use crate::outqueue::{BufferPool, OutQueue};
 use crate::tls::{Credentials, DecryptResult, HANDSHAKE_RECORD_TYPE, SendFailure, Session, TlsMode};
-
-/// The silence, in ms, after which TCP may have stopped sending: twice its shortest retransmission timeout.
-const SILENT_MS: Millis = 400;
 
 /// The number of bytes after which a link stops writing for the current loop iteration.
 const WRITE_BYTES_PER_TURN: usize = 1 << 20;
@@ -144,8 +140,6 @@ pub(crate) struct Link {
     blocked: bool,
     /// Whether any bytes have been received.
     has_received: bool,
-    /// When the state machine last got bytes from this link, if it connects a leader and a learner.
-    heard_ms: Option<Millis>,
     /// Whether the link ends with a reset once its queue is written.
     resets: bool,
     /// Whether the poller has reported that the peer closed its write side. Reading must continue until EOF, because no
@@ -186,7 +180,6 @@ impl Link {
             ready: false,
             blocked: false,
             has_received: false,
-            heard_ms: None,
             resets: false,
             peer_closing: false,
             eof: false,
@@ -194,19 +187,12 @@ impl Link {
         }
     }
 
-    /// Records that bytes have arrived.
-    pub(crate) fn note_input(&mut self, clock: &Clock) {
-        if self.port == Port::Quorum {
-            self.heard_ms = Some(clock.now().mono_ms);
-        }
-    }
-
-    /// Makes a closing link end with a reset if the other server has fallen silent.
+    /// Makes a closing link end with a reset.
     ///
     /// If only the other's packets are lost, TCP holds back the FIN behind the data that it has not seen acknowledged.
     /// A reset is sent at once, so that the followers of a leader that hears nothing learn when it steps down.
-    pub(crate) fn reset_if_silent(&mut self, now: Millis) {
-        if let Some(stream) = self.stream.as_ref().filter(|_| self.heard_ms.is_some_and(|at| now - at >= SILENT_MS)) {
+    pub(crate) fn end_with_reset(&mut self) {
+        if let Some(stream) = &self.stream {
             self.resets = SockRef::from(stream).set_linger(Some(Duration::ZERO)).is_ok();
         }
     }

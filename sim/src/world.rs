@@ -32,6 +32,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use quorate_core::config::{Configuration, PeerConfig};
+use quorate_core::error::CloseReason;
 use quorate_core::event::{Action, Dir, Event, FileName, Input, Payload, Port, Role};
 use quorate_core::ids::{Epoch, SessionId, Zxid};
 use quorate_core::knob::Knob;
@@ -604,9 +605,9 @@ impl<'a> World<'a> {
                     reporter.note(self.now, who, Kind::Closed, [0; 4], format_args!("closes a connection: {why}"));
                 }
                 self.show(&Moment::Close(n, *link, why));
-                self.close(n, *link);
+                self.close(n, *link, matches!(why, CloseReason::Timeout(_)));
             }
-            Action::FourLetter { link, .. } => self.close(n, *link),
+            Action::FourLetter { link, .. } => self.close(n, *link, false),
             Action::Pause(link) => self.read(n, *link, false),
             Action::Resume(link) => self.read(n, *link, true),
             Action::Disk { lane, ticket, op } => {

@@ -39,6 +39,8 @@ pub struct PeerOptions {
     /// Has no effect. Every server applies what is committed without waiting for its own disk, and overlaps the fsyncs
     /// of an election (docs/failover.md).
     pub tolerates_stalls: bool,
+    /// Whether a leader transfers leadership before its slow disk stops the ensemble (`quorate.transferOnSlowDisk`).
+    pub transfers_on_slow_disk: bool,
 }
 
 impl PeerOptions {
@@ -61,6 +63,7 @@ impl Default for PeerOptions {
             leader_timeout_ms: Self::LEADER_TIMEOUT_MS,
             scrub_interval_ms: Self::SCRUB_INTERVAL_MS,
             tolerates_stalls: true,
+            transfers_on_slow_disk: true,
         }
     }
 }

@@ -11,7 +11,7 @@ use crate::disk::epochs::write_small;
 use crate::disk::files::{name, side};
 use crate::disk::frame::{frame_versioned, unframe_versioned};
 use crate::disk::io::{Io, Job};
-use crate::event::{DiskOp, Event, Lane, Outbox};
+use crate::event::{Dir, DiskOp, Event, Lane, Outbox};
 use crate::ids::Zxid;
 use crate::jute::Put as _;
 use crate::knob::Knob;
@@ -80,7 +80,8 @@ impl Disk {
         let tmp = side(name::LINEAGE_TMP);
         let write = write_small(&tmp, encode(&self.described, &lineage.up_to(snapshot.0)));
         let mut io = Io { out, jobs: &mut self.jobs };
-        for op in write.into_iter().chain([DiskOp::Rename(tmp, side(name::LINEAGE))]) {
+        // A snapshot that survives a power loss without its lineage makes the next truncation keep a copy of all files.
+        for op in write.into_iter().chain([DiskOp::Rename(tmp, side(name::LINEAGE)), DiskOp::FsyncDir(Dir::Side)]) {
             io.op(Lane::Bulk, op, Job::Unawaited);
         }
     }

@@ -30,6 +30,7 @@ mod resolution;
 mod scan;
 pub(crate) mod scrub;
 mod snapwriter;
+mod speed;
 mod state;
 mod stream;
 mod truncate;
@@ -242,6 +243,7 @@ pub struct Disk {
     state: state::StateRecord,
     /// The epochs that are known to be durable.
     epochs: epochs::Epochs,
+    speed: speed::Speed,
     health: Health,
     /// Whether the state record has changed and must be written by the next flush.
     trust_dirty: bool,
@@ -306,6 +308,7 @@ impl Disk {
             knobs: Knobs::default(),
             dead: false,
             now: 0,
+            speed: speed::Speed::default(),
             wall: 0,
             state: state::StateRecord::default(),
             epochs: epochs::Epochs::default(),
@@ -525,6 +528,7 @@ impl Disk {
             None => {
                 let c = self.log.complete_group(&mut self.files.logs);
                 self.mark.advance(c.file, c.last, c.end, c.sum);
+                self.speed.record(self.now - c.since);
                 ctx.events.push(DiskEvent::FsyncTook(self.now - c.since));
                 ctx.events.push(DiskEvent::Durable(c.last));
             }

@@ -130,6 +130,8 @@ pub struct FastLeaderElection {
     pub(super) knobs: Knobs,
     /// Whether `quorate.leaderTimeout` is on, and with it the rules that shorten an election.
     pub(super) is_fast: bool,
+    /// Whether this server's disk was slow when its latest election began.
+    pub(super) has_slow_disk: bool,
     /// The leader that a pre-vote has put in doubt, until it speaks or the election ends. Its vote is not waited for.
     pub(super) silent_leader: Option<Sid>,
     looking_since: Millis,
@@ -186,6 +188,7 @@ impl FastLeaderElection {
             damaged_log_end: None,
             knobs: Knobs::default(),
             is_fast: true,
+            has_slow_disk: false,
             silent_leader: None,
             looking_since: 0,
         }
@@ -514,7 +517,7 @@ impl FastLeaderElection {
             return false;
         }
         let matches_own_history = (theirs.zxid, theirs.epoch) == (self.own.zxid, self.own.epoch);
-        let to = if to.leader == self.me && (self.holds_back() || self.restricted_to.is_some()) {
+        let to = if to.leader == self.me && (self.holds_back() || self.restricted_to.is_some() || self.loses_ties()) {
             Vote { leader: NO_CANDIDATE, ..*to }
         } else {
             *to

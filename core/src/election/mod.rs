@@ -315,6 +315,16 @@ impl Election {
         self.fle.damaged_log_end = end;
     }
 
+    /// Sets whether this server's disk is slow, from the next election on. A healthy one then wins among equal
+    /// histories.
+    pub(crate) const fn set_slow_disk(&mut self, is_slow: bool) {
+        self.fle.has_slow_disk = is_slow && self.fle.is_fast;
+    }
+
+    pub(crate) const fn has_slow_disk(&self) -> bool {
+        self.fle.has_slow_disk
+    }
+
     /// Sets what a server with `--join` knows about its ensemble.
     pub(crate) fn set_ensemble(&mut self, id: Option<EnsembleId>, founding: Founding, out: &mut Outbox) {
         self.fle.census.set_founding(founding);

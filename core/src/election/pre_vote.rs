@@ -1,8 +1,9 @@
 //! The pre-vote: a server leaves a silent leader only when a quorum has given that leader up (docs/failover.md).
 //!
-//! A server that suspects its leader repeats that to every voter, and each answers with its state. A voter agrees if it
-//! suspects the same leader, is LOOKING, or has a later leader. Safety rests on epochs, so a wrong result costs only an
-//! election.
+//! A learner first asks only its leader, because TCP may keep the quorum connection silent long after the network is
+//! back. Without an answer it repeats its suspicion to every voter, and each answers with its state. A voter agrees if
+//! it suspects the same leader, is LOOKING, or has a later leader. Safety rests on epochs, so a wrong result costs only
+//! an election.
 
 use serde::{Deserialize, Serialize};
 
@@ -79,12 +80,19 @@ impl Election {
     pub(crate) fn pre_vote(&mut self, now: Now, suspicion: &Suspicion, quorums: &Verifier, out: &mut Outbox) -> bool {
         let Suspicion { leader, epoch, since, timeout_ms } = *suspicion;
         let own = PreVote { leader, epoch };
+        // A leader waits too, because a follower that has only asked it has not given it up.
+        let has_waited = now.mono_ms >= since + heartbeat_interval(timeout_ms);
+        plant!(quorums.mutants(), PreVoteDoesNotWait => let has_waited = true);
+        let asks_all = has_waited || leader == self.fle.me();
         if self.next_pre_vote(suspicion) <= now.mono_ms {
             self.pre_votes.sent_ms = Some(now.mono_ms);
             out.event(Event::PreVote { leader, epoch, timeout_ms, suspected_ms: now.mono_ms - since });
-            self.links.send_pre_vote(suspicion, &mut Ctx { now, own: self.fle.announcement(), out });
+            self.links.send_pre_vote(suspicion, asks_all, &mut Ctx { now, own: self.fle.announcement(), out });
         }
         self.pre_votes.has_news = false;
+        if !has_waited {
+            return false;
+        }
         let oldest = now.mono_ms - timeout_ms / 2;
         plant!(quorums.mutants(), StalePreVoteCounts => let oldest = Millis::MIN);
         let PreVotes { suspects, states, .. } = &self.pre_votes;
@@ -104,10 +112,11 @@ impl Election {
         is_won
     }
 
-    /// Returns the voters that have reported following the suspected leader since the suspicion began.
+    /// Returns the voters that have reported following the suspected leader, or being it, since the suspicion began.
     pub(crate) fn loyal_voters(&self, suspicion: Suspicion) -> impl Iterator<Item = Sid> {
         let follows = move |n: &ReceivedNotification| {
-            (n.state, n.vote.leader, n.vote.epoch) == (VoterState::Following, suspicion.leader, suspicion.epoch)
+            let state = if n.sid == suspicion.leader { VoterState::Leading } else { VoterState::Following };
+            (n.state, n.vote.leader, n.vote.epoch) == (state, suspicion.leader, suspicion.epoch)
         };
         self.pre_votes
             .states

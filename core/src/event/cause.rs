@@ -45,6 +45,8 @@ causes! {
     AddressLimit "maxClientCnxns",
     /// A client's frame is longer than the server allows.
     FrameLimit "jute.maxbuffer",
+    /// A leader steps down because it hears no quorum, and this learner is among the silent ones.
+    SilentQuorum "no quorum has answered within quorate.leaderTimeout",
 }
 
 impl CloseReason {

@@ -8,11 +8,10 @@ use crate::config::{Features, PeerConfig};
 use crate::error::{CloseReason, DecodeError};
 use crate::event::{CloseCause, Role};
 use crate::front::conn::Stage;
-use crate::front::hold::silence_limit;
 use crate::front::keeper::{Handshake, without_compression_flag};
 use crate::front::xids::Xids;
 use crate::front::{Front, FrontCtx, FrontEffect, ServeInfo};
-use crate::ids::{SessionId, Zxid, earlier};
+use crate::ids::{SessionId, Zxid};
 use crate::mutant::plant;
 use crate::wire::client::{ConnectRequest, ConnectResponse, frame_len, words};
 use crate::wire::opcode::Opcode;
@@ -135,7 +134,7 @@ impl Front {
         let timeout = i64::from(request.timeout).min(timing.max_session_ms).max(timing.min_session_ms);
         let timeout = i32::try_from(timeout).unwrap_or(i32::MAX);
         self.conns[slot].timeout = timeout;
-        self.shortest_silence_limit = earlier(self.shortest_silence_limit, Some(silence_limit(timeout, ctx.cfg)));
+        self.note_silence_limit(slot, ctx.cfg);
         if request.session == SessionId::NONE {
             return self.create_session(slot, timeout, request.read_only, ctx);
         }

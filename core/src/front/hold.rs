@@ -1,9 +1,11 @@
 //! Holds client connections through a leader change, and resumes them afterwards (docs/failover.md).
 //!
 //! A held connection keeps its identities, watches and pending requests. Its input is not parsed and its output is
-//! withheld, because any frame restarts the client's timer while a leader elsewhere may expire the session. The new
-//! leader's history is applied as usual, which answers the writes that survived. The others can never commit, so they
-//! are sent again.
+//! withheld. The new leader's history is applied as usual, which answers the writes that survived. The others can never
+//! commit, so they are sent again.
+//!
+//! Any frame tells a client that its session is alive. Pings are therefore answered only while confirmed contact proves
+//! that.
 
 mod invariants;
 
@@ -25,15 +27,36 @@ use crate::ids::{LinkId, Millis, SessionId, Zxid};
 use crate::mutant::plant;
 use crate::wire::opcode::{Opcode, WriteOp};
 
+/// How a server has lost its leader, or a leader its quorum.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct Loss {
+    /// The last contact, in ms of the monotonic clock.
+    pub(crate) contact: Millis,
+    /// Whether a quorum has confirmed that contact.
+    pub(crate) is_confirmed: bool,
+    /// If fast detection has ended the role, the time until which ZooKeeper would have waited.
+    pub(crate) stall_ends_at: Option<Millis>,
+}
+
+/// How a held connection gets replies to its pings.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(super) struct HeldPings {
+    /// The zxid of the last reply before the hold. Later ones wait in the spool.
+    pub(super) zxid: Zxid,
+    /// When the client last got a frame.
+    pub(super) replied_at: Millis,
+}
+
 /// A leader change in progress.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Hold {
     since: Millis,
+    loss: Loss,
     /// When the hold ends, unless it is extended.
     until: Millis,
     /// Whether the server is joining a leader, so that only the limit of each session applies.
     is_extended: bool,
-    /// When each connection is closed.
+    /// When each connection is closed, or needs a frame before that.
     deadlines: IdleQueue,
     keeper_writes: bool,
 }
@@ -47,14 +70,35 @@ pub(super) struct Submission {
     pub(super) ids: usize,
 }
 
-/// Returns how long a session is served without news from the leader, in ms. Half of the timeout leaves a margin for
-/// activity that the leader has not heard of. PINGs are half a tick apart, so less than a tick would close healthy
-/// connections.
-pub(super) fn silence_limit(timeout: i32, cfg: &PeerConfig) -> Millis {
-    (Millis::from(timeout) / 2).max(cfg.timing.tick_ms)
-}
-
 impl Conn {
+    /// Returns how long the session is served without news from the leader, in ms.
+    ///
+    /// Half of the timeout leaves a margin for activity that the leader has not heard of. PINGs are half a tick apart,
+    /// so less than a tick would close healthy connections. A local session holds no lock and cannot move, so it waits
+    /// as long as on ZooKeeper.
+    pub(super) fn silence_limit(&self, cfg: &PeerConfig) -> Millis {
+        let ticks = if self.local { cfg.timing.sync_limit.max(1) } else { 1 };
+        (Millis::from(self.timeout) / 2).max(ticks * cfg.timing.tick_ms)
+    }
+
+    /// Returns when this held connection next needs a frame or is closed.
+    fn next_held_timer(&self, contact: Millis, cfg: &PeerConfig) -> Millis {
+        match self.held_pings {
+            Some(_) => self.needs_frame_at().min(contact + self.silence_limit(cfg)),
+            // The client needs time to move before it gives up a silent server.
+            None => (contact + self.silence_limit(cfg)).min(self.replied_at + self.half_timeout(cfg)),
+        }
+    }
+
+    fn half_timeout(&self, cfg: &PeerConfig) -> Millis {
+        (Millis::from(self.timeout) / 2).max(cfg.timing.tick_ms)
+    }
+
+    /// Returns whether the client may be waiting for this server.
+    fn may_be_waiting(&self) -> bool {
+        self.paused || !self.inbox.is_empty() || !self.pending.is_empty() || self.unsent() > 0
+    }
+
     pub(super) const fn is_held(&self) -> bool {
         self.spool.is_held
     }
@@ -69,7 +113,12 @@ impl Conn {
     }
 
     /// Returns why this connection cannot be held, if it cannot.
-    fn obstacle_to_hold(&self, moves_committed: Option<Zxid>, ctx: &FrontCtx<'_>) -> Option<Fallback> {
+    fn obstacle_to_hold(
+        &self,
+        moves_committed: Option<Zxid>,
+        holds_local: bool,
+        ctx: &FrontCtx<'_>,
+    ) -> Option<Fallback> {
         let ends = |p: &PendingRequest| {
             matches!(
                 p.state,
@@ -85,7 +134,7 @@ impl Conn {
             Stage::Creating(_) | Stage::Revalidating(_) | Stage::ResumingLocal(_) => Some(Fallback::Handshake),
             _ if self.awaits_move_record(moves_committed) => Some(Fallback::Handshake),
             _ if self.moved => Some(Fallback::Moved),
-            _ if self.local || may_be_local => Some(Fallback::LocalSession),
+            _ if (self.local || may_be_local) && !holds_local => Some(Fallback::LocalSession),
             _ => (self.pending.iter().position(ends) != expected_end).then_some(Fallback::Closing),
         }
     }
@@ -96,6 +145,16 @@ impl Front {
     #[must_use]
     pub const fn is_holding(&self) -> bool {
         self.hold.is_some()
+    }
+
+    /// Returns until when a hold waits for a leader that may only have stalled.
+    pub(crate) fn stall_ends_at(&self) -> Option<Millis> {
+        self.hold.as_ref()?.loss.stall_ends_at
+    }
+
+    /// Returns whether a hold has any connection left.
+    pub(crate) fn holds_any(&self) -> bool {
+        self.conns.iter().any(|(_, conn)| conn.is_held())
     }
 
     pub(super) fn slots_where(&self, filter: impl Fn(&Conn) -> bool) -> Vec<usize> {
@@ -124,31 +183,39 @@ impl Front {
         self.on_stop_serving(ctx);
     }
 
-    /// Stops serving and holds the connections. `contact` is the last contact with the leader or its quorum, in ms.
-    pub(super) fn on_suspend(&mut self, contact: Millis, ctx: &mut FrontCtx<'_>) {
+    /// Stops serving and holds the connections. `holds_local` is whether the history shows every local session that
+    /// was refused on another server.
+    pub(super) fn on_suspend(&mut self, loss: Loss, holds_local: bool, ctx: &mut FrontCtx<'_>) {
         let since = ctx.now.mono_ms;
-        let until = since + ctx.cfg.timing.failover_hold_ms;
+        let until = loss.stall_ends_at.unwrap_or(since).max(since + ctx.cfg.timing.failover_hold_ms);
+        plant!(ctx.cfg.mutants, StallHoldIsShort => let until = since + ctx.cfg.timing.failover_hold_ms);
         plant!(ctx.cfg.mutants, HoldWithoutDeadline => let until = Millis::MAX);
         let mut deadlines = IdleQueue::new(1);
         self.serving = None;
         for slot in self.slots_where(|_| true) {
-            if let Some(reason) = self.conns[slot].obstacle_to_hold(self.moves_committed, ctx) {
+            if let Some(reason) = self.conns[slot].obstacle_to_hold(self.moves_committed, holds_local, ctx) {
                 self.fall_back(slot, reason, ctx);
                 continue;
             }
+            let is_served = self.conns[slot].stage == Stage::Live && !self.lacks_enforced_auth(slot, ctx.cfg);
             let conn = &mut self.conns[slot];
+            // A client that is behind may not have got the reply with the zxid `seen`.
+            let answers_pings = loss.is_confirmed && is_served && conn.spool.is_empty();
+            conn.held_pings = answers_pings.then_some(HeldPings { zxid: conn.seen, replied_at: conn.replied_at });
             conn.spool.is_held = true;
-            let deadline = contact.min(conn.replied_at) + silence_limit(conn.timeout, ctx.cfg);
+            let deadline = conn.next_held_timer(loss.contact, ctx.cfg);
             plant!(ctx.cfg.mutants, HoldWithoutDeadline => let deadline = until);
             if deadline < Millis::MAX {
                 deadlines.schedule(conn.link, deadline);
             }
             self.update_flow_control(slot, ctx);
         }
-        self.local.clear();
+        if !holds_local {
+            self.local.clear();
+        }
         self.syncs.clear();
-        self.hold =
-            Some(Hold { since, until, is_extended: false, deadlines, keeper_writes: self.offers_keeper_writes() });
+        let keeper_writes = self.offers_keeper_writes();
+        self.hold = Some(Hold { since, loss, until, is_extended: false, deadlines, keeper_writes });
     }
 
     /// Returns when [`Front::expire_hold`] must next be called.
@@ -162,7 +229,7 @@ impl Front {
         self.hold.iter_mut().for_each(|hold| hold.is_extended = is_extended);
     }
 
-    /// Closes the held connections whose time is up.
+    /// Closes the held connections whose time is up, and keeps the clients of the others from giving up.
     pub(super) fn on_expire_hold(&mut self, ctx: &mut FrontCtx<'_>) {
         let now = ctx.now.mono_ms;
         if self.hold.as_ref().is_some_and(|hold| hold.until <= now && !hold.is_extended) {
@@ -171,10 +238,30 @@ impl Front {
         while let Some(links) = self.hold.as_mut().and_then(|hold| hold.deadlines.pop_due(now)) {
             for link in links {
                 if let Some(slot) = self.slot(link) {
-                    self.fall_back(slot, Fallback::Deadline, ctx);
+                    self.review_held(slot, ctx);
                 }
             }
         }
+    }
+
+    fn review_held(&mut self, slot: usize, ctx: &mut FrontCtx<'_>) {
+        let (Some(hold), conn, now) = (&self.hold, &self.conns[slot], ctx.now.mono_ms) else { return };
+        let contact = hold.loss.contact;
+        if conn.held_pings.is_none() || contact + conn.silence_limit(ctx.cfg) <= now {
+            return self.fall_back(slot, Fallback::Deadline, ctx);
+        }
+        if conn.needs_frame_at() <= now {
+            if conn.may_be_waiting() {
+                self.send_early_ping(slot, ctx);
+            } else {
+                // An idle client pings by itself, and might take this frame for the reply to its next request.
+                self.conns[slot].held_pings.iter_mut().for_each(|held| held.replied_at = now);
+            }
+        }
+        let conn = &self.conns[slot];
+        self.hold
+            .iter_mut()
+            .for_each(|hold| hold.deadlines.schedule(conn.link, conn.next_held_timer(contact, ctx.cfg)));
     }
 
     /// Serves the held connections again. Every transaction of earlier epochs must have been applied.
@@ -193,9 +280,12 @@ impl Front {
         let mut resent = 0;
         for link in &links {
             let Some(slot) = self.slot(*link) else { continue };
-            self.conns[slot].spool.is_held = false;
+            let conn = &mut self.conns[slot];
+            // The leader has heard of earlier activity, and a dead client must not be renewed by every election.
+            let is_active = !hold.loss.is_confirmed || conn.heard_at >= hold.loss.contact || conn.may_be_waiting();
+            (conn.spool.is_held, conn.held_pings) = (false, None);
             self.send_spooled(slot, ctx);
-            self.touch_if(true, self.session_info(slot), ctx);
+            self.touch_if(is_active, self.session_info(slot), ctx);
             resent += self.resend(slot, ctx);
             plant!(ctx.cfg.mutants, InputOvertakesResend => self.submit_input_first(slot, ctx));
         }
@@ -225,6 +315,10 @@ impl Front {
                     let ids = if *ids == conn.ids.len() { conn.ids.clone() } else { conn.ids[..*ids].into() };
                     plant!(ctx.cfg.mutants, ResendWithLaterIdentities => let ids = conn.ids.clone());
                     conn.submit_as(ids, (p.xid, *code), body, ctx.effects);
+                }
+                RequestState::Upgrade => {
+                    let request = (p.xid, Opcode::CreateSession.code());
+                    conn.submit_as(conn.ids.clone(), request, &conn.timeout.to_be_bytes(), ctx.effects);
                 }
                 RequestState::Sync { len } => {
                     plant!(ctx.cfg.mutants, SyncIsNotResent => continue);
@@ -262,10 +356,15 @@ impl Front {
         self.shortest_silence_limit
     }
 
+    /// Lowers that bound to the limit of a connection that has got a session, or has upgraded it.
+    pub(super) fn note_silence_limit(&mut self, slot: usize, cfg: &PeerConfig) {
+        self.shortest_silence_limit = earlier(self.shortest_silence_limit, Some(self.conns[slot].silence_limit(cfg)));
+    }
+
     /// Closes the connections whose sessions might expire elsewhere, because the last contact was `silence` ms ago.
     pub(super) fn on_close_without_contact(&mut self, silence: Millis, ctx: &mut FrontCtx<'_>) {
         let cfg = ctx.cfg;
-        let limit = |conn: &Conn| (conn.timeout > 0).then(|| silence_limit(conn.timeout, cfg));
+        let limit = |conn: &Conn| (conn.timeout > 0).then(|| conn.silence_limit(cfg));
         self.fall_back_where(Fallback::NoContact, |conn| limit(conn).is_some_and(|limit| limit <= silence), ctx);
         self.shortest_silence_limit = self.conns.iter().filter_map(|(_, conn)| limit(conn)).min();
     }

@@ -166,7 +166,10 @@ impl Front {
 
     fn check_local_sessions(&self) -> Checked {
         self.local.check_invariants()?;
-        invariant!(self.serving.is_some() || self.local.len() == 0, "local sessions end with the service");
+        invariant!(
+            self.serving.is_some() || self.is_holding() || self.local.len() == 0,
+            "local sessions end with the service"
+        );
         for conn in self.all().filter(|conn| conn.stage != Stage::Closing) {
             let expected = conn.local.then_some(conn.timeout);
             invariant!(self.local.timeout_of(conn.session) == expected, "a session is tracked here if it is local");

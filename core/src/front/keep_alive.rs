@@ -6,7 +6,7 @@
 //! all the same just before they would give up.
 
 use crate::front::conn::{Conn, Stage};
-use crate::front::spool::Sink;
+use crate::front::spool::{Sink, Spool};
 use crate::front::{Front, FrontCtx};
 use crate::ids::Millis;
 use crate::wire::client::next_frame;
@@ -25,8 +25,9 @@ impl Conn {
 
     /// Returns when a client that does not ping needs a frame. The C and Java clients give up after 2/3 of their
     /// timeout.
-    fn needs_frame_at(&self) -> Millis {
-        self.replied_at + Millis::from(self.timeout) * 11 / 20
+    pub(super) fn needs_frame_at(&self) -> Millis {
+        let replied_at = self.held_pings.map_or(self.replied_at, |held| held.replied_at);
+        replied_at + (Millis::from(self.timeout) * 11 / 20).max(1)
     }
 
     fn is_ping(&self, frame: &[u8]) -> bool {
@@ -78,10 +79,11 @@ impl Front {
         }
     }
 
-    /// Answers the pings that have arrived behind a request that has waited for long.
+    /// Answers the pings that have arrived behind a request that has waited for long, or during a hold.
     pub(super) fn answer_overtaking_pings(&mut self, slot: usize, ctx: &mut FrontCtx<'_>) {
         let conn = &self.conns[slot];
-        if !conn.account.is_overtaken() || conn.moved || conn.is_held() || self.lacks_enforced_auth(slot, ctx.cfg) {
+        let may_overtake = if conn.is_held() { conn.held_pings.is_some() } else { conn.account.is_overtaken() };
+        if !may_overtake || conn.moved || self.lacks_enforced_auth(slot, ctx.cfg) {
             return;
         }
         loop {
@@ -107,10 +109,16 @@ impl Front {
         }
     }
 
-    fn send_early_ping(&mut self, slot: usize, ctx: &mut FrontCtx<'_>) {
+    pub(super) fn send_early_ping(&mut self, slot: usize, ctx: &mut FrontCtx<'_>) {
         let conn = &mut self.conns[slot];
-        let mut sink = Sink { link: conn.link, outbox: ctx.out, spool: &mut conn.spool };
-        let bytes = conn.xids.send_early_ping(&mut sink, conn.seen);
+        let (spool, zxid) = match &mut conn.held_pings {
+            Some(held) => {
+                held.replied_at = ctx.now.mono_ms;
+                (&mut Spool::default(), held.zxid)
+            }
+            None => (&mut conn.spool, conn.seen),
+        };
+        let bytes = conn.xids.send_early_ping(&mut Sink { link: conn.link, outbox: ctx.out, spool }, zxid);
         conn.replied_at = ctx.now.mono_ms;
         self.count_sent(slot, bytes, 1);
     }

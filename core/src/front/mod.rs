@@ -70,6 +70,7 @@ use conn::{Conn, RequestState, Stage};
 pub use flow::RateLimitUsage;
 use flow::{Flow, Load};
 use hold::Hold;
+pub(crate) use hold::Loss;
 use idle::IdleQueue;
 use keeper::KeeperState;
 use local::LocalSessions;
@@ -169,7 +170,7 @@ pub struct Front {
     hold: Option<Hold>,
     /// The last committed zxid, if the leader logs moves.
     moves_committed: Option<Zxid>,
-    /// A lower bound on [`hold::silence_limit`] over all connections.
+    /// A lower bound on [`Conn::silence_limit`] over all connections.
     shortest_silence_limit: Option<Millis>,
     is_draining: bool,
     ids: SessionIdGenerator,
@@ -475,6 +476,10 @@ impl Front {
         let conn = &mut self.conns[slot];
         conn.meter.total.bytes_received += bytes.len() as u64;
         conn.account.note_received(bytes.len());
+        conn.heard_at = ctx.now.mono_ms;
+        if conn.local && conn.is_held() {
+            self.local.touch(conn.session, conn.timeout, ctx.now.mono_ms);
+        }
         plant!(ctx.cfg.mutants, PingAnsweredDuringHold => conn.ping_if_held(ctx.out));
         if conn.inbox.is_empty() {
             // Parse directly from the input, so that complete frames are not copied.

@@ -241,6 +241,7 @@ impl Front {
         let (session, timeout) = (conn.session, conn.timeout);
         conn.pending.push_back(PendingRequest { xid: 0, since: ctx.now.mono_ms, state: RequestState::Upgrade });
         self.flow.in_flight.add(RequestState::Upgrade.load());
+        self.note_silence_limit(slot, ctx.cfg);
         self.submit(slot, 0, Opcode::CreateSession.code(), &timeout.to_be_bytes(), ctx);
         plant!(ctx.cfg.mutants, UpgradedSessionStaysLocal => return true);
         self.local.remove(session);

@@ -26,6 +26,8 @@ pub(super) struct Clients {
     unlogged_syncs: VecDeque<(Zxid, u64)>,
     /// The epoch in which this server last served clients, if that leader logs session moves.
     pub(super) served_epoch: Option<Epoch>,
+    /// Whether that leader also logs the sessions that it refuses, without which no local session is held.
+    pub(super) leader_logs_refusals: bool,
     /// A lower bound on the last contact with the leader or its quorum. It is refreshed only when it looks too old.
     pub(super) contact: Millis,
 }
@@ -40,6 +42,7 @@ impl Clients {
             own_syncs: OwnSyncs::default(),
             unlogged_syncs: VecDeque::new(),
             served_epoch: None,
+            leader_logs_refusals: false,
             contact: 0,
         }
     }

@@ -156,6 +156,7 @@ impl Peer {
             | Effect::ResumedAtHome(..)
             | Effect::Touch(..)
             | Effect::LearnerSync(_)
+            | Effect::Timers(..)
             | Effect::Resumed(_) => state.serve_learner(effect, clients, &mut replica.ctx(now, out)),
         }
     }
@@ -182,6 +183,7 @@ impl State {
             }
             (Self::Leading(leader), Effect::Touch(session, timeout)) => leader.touch(session, timeout, ctx),
             (Self::Leading(leader), Effect::LearnerSync(link)) => leader.zab.sync(SyncOrigin::Learner(link), ctx),
+            (Self::Leading(leader), Effect::Timers(epoch, data)) => leader.resume_timers(epoch, &data, ctx),
             (Self::Following(master), Effect::Revalidate { from, link, session, timeout }) => {
                 master.forward_observer_revalidation((link, from), session, timeout, ctx);
             }

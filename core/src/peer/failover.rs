@@ -2,10 +2,10 @@
 
 mod invariants;
 
-use crate::config::{MemberKind, PeerConfig};
+use crate::config::{MemberKind, PeerConfig, PeerOptions};
 use crate::event::Role;
 use crate::failover::Fallback;
-use crate::front::{Front, FrontEffect, ServeInfo};
+use crate::front::{Front, FrontEffect, Loss, ServeInfo};
 use crate::ids::{Millis, earlier};
 use crate::mutant::plant;
 use crate::peer::clients::Clients;
@@ -14,14 +14,25 @@ use crate::peer::state::State;
 use crate::zab::Ctx;
 use crate::zab::history::SLOW_LOG_MS;
 use crate::zab::leader::Mode;
+use crate::zab::learner::Learner;
+
+/// The fsyncs that a server waits for, one after another, while it joins a leader.
+const FSYNCS_TO_JOIN: Millis = 5;
 
 pub(super) const fn holds_connections(cfg: &PeerConfig) -> bool {
     cfg.timing.failover_hold_ms > 0
 }
 
+/// Returns whether this server's disk would make it miss the end of a hold.
+fn is_too_slow_to_join(ctx: &Ctx<'_>) -> bool {
+    let (now, hold_ms) = (ctx.now.mono_ms, ctx.cfg.timing.failover_hold_ms);
+    ctx.history.log_lag_ms(now) >= SLOW_LOG_MS.max(hold_ms / 2)
+        || (ctx.disk.is_slow(now) && FSYNCS_TO_JOIN * ctx.disk.expected_fsync_ms(now) >= hold_ms)
+}
+
 impl Clients {
     /// Returns the last contact with the leader that a quorum has confirmed. A contact under an earlier leader stays
-    /// valid, because each new leader grants every session a full timeout.
+    /// valid, because no later leader expires a session sooner than that one could have.
     fn last_contact(&self, state: &State, ctx: &Ctx<'_>) -> Millis {
         let in_role = match state {
             // Closed connections would find no new leader before syncLimit, and lose sessions that ZooKeeper keeps.
@@ -78,14 +89,19 @@ impl Clients {
         }
     }
 
-    /// Returns the time of the last contact in the role that is about to end.
-    pub(super) fn before_leaving_role(&mut self, state: &State, ctx: &mut Ctx<'_>) -> Millis {
+    /// Returns how the role that is about to end has lost its leader or its quorum.
+    pub(super) fn before_leaving_role(&mut self, state: &State, options: &PeerOptions, ctx: &mut Ctx<'_>) -> Loss {
         self.end_hold_at_snapshot(state, ctx);
-        if holds_connections(ctx.cfg) { self.last_contact(state, ctx) } else { ctx.now.mono_ms }
+        let (now, timing) = (ctx.now.mono_ms, &ctx.cfg.timing);
+        let contact = if holds_connections(ctx.cfg) { self.last_contact(state, ctx) } else { now };
+        let is_confirmed = state.has_fast_detection();
+        let timeout_ms = state.learner().and_then(Learner::timeout_ms).unwrap_or(options.leader_timeout_ms);
+        let stall = contact + timeout_ms..contact + timing.tick_ms * timing.sync_limit;
+        Loss { contact, is_confirmed, stall_ends_at: (is_confirmed && stall.contains(&now)).then_some(stall.end) }
     }
 
     /// Holds or closes the connections after a role has ended. `reloads` is whether the tree is about to be reloaded.
-    pub(super) fn hold_or_close(&mut self, contact: Millis, reloads: bool, ctx: &mut Ctx<'_>) {
+    pub(super) fn hold_or_close(&mut self, loss: Loss, reloads: bool, ctx: &mut Ctx<'_>) {
         let role = self.front.serving().map(|info| info.role);
         let may_hold = self.front.is_holding() || role.is_some_and(|role| role != Role::ReadOnly);
         if !holds_connections(ctx.cfg) || !may_hold {
@@ -94,14 +110,16 @@ impl Clients {
             self.close_connections(Fallback::Snapshot, ctx);
         } else if self.served_epoch.is_none() {
             self.close_connections(Fallback::LeaderUnsupported, ctx);
-        } else if ctx.history.log_lag_ms(ctx.now.mono_ms) >= SLOW_LOG_MS.max(ctx.cfg.timing.failover_hold_ms / 2) {
-            // Joining a leader takes several fsyncs, so the hold would only keep the clients from moving.
+        } else if loss.stall_ends_at.is_none() && is_too_slow_to_join(ctx) {
+            // ZooKeeper closes them too, and the hold would only keep the clients from moving to a healthy server.
             self.close_connections(Fallback::Deadline, ctx);
         } else if !self.front.is_holding() {
             // These requests are still pending, and would otherwise be submitted twice.
             self.effects.list.retain(|effect| !matches!(effect, FrontEffect::Submit { .. }));
-            self.contact = contact;
-            self.with(ctx, |front, ctx| front.suspend(contact, ctx));
+            self.contact = loss.contact;
+            let holds_local = self.leader_logs_refusals;
+            plant!(ctx.cfg.mutants, LocalSessionsAreNotHeld => let holds_local = false);
+            self.with(ctx, |front, ctx| front.suspend(loss, holds_local, ctx));
         }
     }
 
@@ -166,6 +184,7 @@ impl Clients {
     pub(super) fn serve(&mut self, info: ServeInfo, state: &State, ctx: &mut Ctx<'_>) {
         let is_same_epoch = self.served_epoch == Some(state.epoch());
         self.served_epoch = state.leader_logs_moves_since().map(|_| state.epoch());
+        self.leader_logs_refusals = state.leader_logs_refusals();
         // Under the same leader, sessions are still owned through the previous observer master.
         let is_observer = member_kind(ctx.cfg, ctx.verifier) == MemberKind::Observer;
         let may_be_relayed = ctx.cfg.observer_port.is_some() && (is_observer || ctx.cfg.features.reconfig);

@@ -185,9 +185,18 @@ impl LeaderState {
         plant!(ctx.cfg.mutants, DeposedLeaderEndsSession => if !is_valid {
             return self.answer_unconfirmed(origin(link, session, is_valid), clients, ctx);
         });
-        if !is_valid || self.log_move(link, session, ctx) {
-            self.zab.sync(origin(link, session, is_valid), ctx);
+        // A session that is unknown here may be local to a server that holds a connection which its client has left.
+        let is_logged = if is_valid {
+            self.zab.logs_moves_since.is_some()
+        } else {
+            self.zab.logs_refusals && !self.tracker.contains(session)
+        };
+        if is_logged {
+            // Without a record the client gets no answer, and its connection is closed when the role ends.
+            let Some(zxid) = self.log_move(session, ctx) else { return };
+            self.moves.extend(is_valid.then_some((link, session, zxid)));
         }
+        self.zab.sync(origin(link, session, is_valid), ctx);
     }
 
     /// Answers a session revalidation after a quorum has confirmed this server's leadership. If the session was valid
@@ -210,20 +219,15 @@ impl LeaderState {
         }
     }
 
-    /// Proposes the move record of a resumed session, if this leader logs moves. Returns false if it can propose no
-    /// more. The client then gets no answer, and its connection is closed when the role ends.
-    fn log_move(&mut self, link: LinkId, session: SessionId, ctx: &mut Ctx<'_>) -> bool {
-        if self.zab.logs_moves_since.is_none() {
-            return true;
-        }
-        let Some(zxid) = self.next_zxid(ctx) else { return false };
+    /// Proposes the move record of a session and returns its zxid, unless this leader can propose no more.
+    fn log_move(&mut self, session: SessionId, ctx: &mut Ctx<'_>) -> Option<Zxid> {
+        let zxid = self.next_zxid(ctx)?;
         let header = TxnHeader { session, cxid: MOVE_CXID, zxid, time: ctx.now.wall_ms, kind: Opcode::Error.code() };
         let mut record = Vec::new();
         encode_record(&header, &Txn::Error(ErrorCode::SessionMoved), None, &mut record);
         let payload = ctx.history.copy_payload(&record);
         self.zab.propose(Record { zxid, payload }, ctx);
-        self.moves.insert((link, session, zxid));
-        true
+        Some(zxid)
     }
 
     /// Returns the zxid of the oldest move record that awaits an answer for this session on this link, and forgets it.

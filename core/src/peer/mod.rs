@@ -20,6 +20,7 @@ mod disk;
 mod effects;
 mod failover;
 pub(crate) mod feed;
+mod handover;
 mod invariants;
 mod join;
 mod leading;
@@ -54,11 +55,13 @@ use crate::error::CloseReason;
 use crate::event::{Action, AdminCommand, Event, Input, LinkEvent, Outbox, Port, Role};
 use crate::ids::{Epoch, LinkId, Millis, Now, Sid};
 use crate::quorum_auth::QuorumAuth;
+use crate::suspicion::LearntTimeout;
 use crate::tree::Applied;
 use crate::zab::BroadcastStats;
 use crate::zab::leader::{Mode, ProposalSizes};
 use backoff::Backoff;
 use clients::Clients;
+use handover::Handover;
 use join::Joining;
 pub use log_status::LogStatus;
 use membership::Membership;
@@ -82,6 +85,7 @@ struct RoleHistory {
     highest_accepted_epoch: Epoch,
     /// The next leader, if the previous leader named one. The election is then skipped.
     transferee: Option<Sid>,
+    learnt_timeout: LearntTimeout,
 }
 
 /// Scratch buffers that are reused across inputs to avoid allocations.
@@ -105,6 +109,8 @@ pub struct Peer {
     backoff: Backoff,
     standoff: Standoff,
     role_history: RoleHistory,
+    /// The timers that this server had as a leader, from the stall that ended that role until it serves again.
+    handover: Option<Handover>,
     options: PeerOptions,
     next_purge: Millis,
     reported: (Role, Epoch),
@@ -144,6 +150,7 @@ impl Peer {
             backoff: Backoff::default(),
             standoff: Standoff::default(),
             role_history: RoleHistory::default(),
+            handover: None,
             options,
             next_purge: now.mono_ms + cfg.storage.purge_interval_ms.max(1),
             reported: (Role::Recovering, 0),

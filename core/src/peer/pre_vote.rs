@@ -36,6 +36,12 @@ impl Peer {
         // The packets of this input come first, and may end the role.
         self.drain_effects(now, out);
         let (Some(suspicion), Some(election)) = (self.state.suspicion(), &mut self.election) else { return };
+        if let State::Following(learner) = &mut self.state
+            && election.loyal_voters(suspicion).any(|sid| sid == suspicion.leader)
+            && learner.accept_answer(now.mono_ms)
+        {
+            return;
+        }
         if election.pre_vote(now, &suspicion, &self.replica.verifier, out) {
             self.step_down(now, "a quorum of voters has given up the leader; starting an election", out);
         } else if let State::Leading(leader) = &mut self.state {

@@ -13,6 +13,8 @@ const BATCHES_PER_MINUTE: u32 = 600;
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(super) struct Reaper {
     next: Millis,
+    /// When the schedule was started, until its first check.
+    started: Option<Millis>,
     /// The zxid of the most recently proposed deletion.
     asked: Zxid,
 }
@@ -20,12 +22,20 @@ pub(super) struct Reaper {
 impl Reaper {
     /// Creates a reaper that stays idle until [`Reaper::start`] is called.
     pub(super) const fn new() -> Self {
-        Self { next: Millis::MAX, asked: Zxid::ZERO }
+        Self { next: Millis::MAX, started: None, asked: Zxid::ZERO }
     }
 
     /// Schedules the first check for one check interval after `now`. Called when a leader is established.
     pub(super) const fn start(&mut self, now: Millis, timing: &Timing) {
         self.next = now.saturating_add(timing.container_check_ms);
+        self.started = Some(now);
+    }
+
+    /// Continues the schedule of the previous leader, whose next check was `remaining_ms` away.
+    pub(super) fn resume(&mut self, remaining_ms: Millis) {
+        if let Some(started) = self.started.take() {
+            self.next = self.next.min(started + remaining_ms);
+        }
     }
 
     /// Returns the time of the next check, in monotonic ms.
@@ -39,6 +49,7 @@ impl Reaper {
         if self.next > now {
             return 0;
         }
+        self.started = None;
         let (batch_size, pause) = pace(timing.container_max_per_minute);
         if self.asked > applied {
             self.next = now.saturating_add(pause);

@@ -16,6 +16,7 @@ use crate::hash::nth_random;
 use crate::ids::{Epoch, Now, Sid, Zxid};
 use crate::mutant::plant;
 use crate::peer::backoff::Delay;
+use crate::peer::handover::Handover;
 use crate::peer::leading::LeaderState;
 use crate::peer::membership::Fact;
 use crate::peer::{Peer, Replica, Shutdown, State};
@@ -97,6 +98,8 @@ impl Peer {
         if let Some(election) = &mut self.election {
             election.restrict_vote(awaited);
             election.set_damaged_log_end(log_end);
+            election.set_slow_disk(self.replica.disk.is_slow(now.mono_ms));
+            plant!(self.replica.cfg.mutants, SlowDiskWinsTie => election.set_slow_disk(false));
             election.look(now, own, out, &mut decision);
         }
         self.on_election_result(now, decision, out);
@@ -171,10 +174,15 @@ impl Peer {
         // Only the zxid shows whether the leader is empty. The epoch in its vote may be its first one and not yet on
         // disk.
         let empty = vote.zxid <= Zxid::ZERO;
-        let (options, ctx) = (RoleOptions::of(&self.options), &mut self.replica.ctx(now, out));
+        let (options, ctx) = (self.role_options(), &mut self.replica.ctx(now, out));
         let mut learner = Learner::with_options(leader, address, observer, empty, options, ctx);
         learner.master = master;
+        learner.holds_clients = self.clients.front.holds_any();
         self.state = State::Following(Box::new(learner));
+    }
+
+    const fn role_options(&self) -> RoleOptions {
+        RoleOptions::of(&self.options, self.role_history.learnt_timeout)
     }
 
     fn start_leading(&mut self, now: Now, census: Census, out: &mut Outbox) {
@@ -182,9 +190,9 @@ impl Peer {
         let (pending, inherited) = (self.membership.pending(&log), self.membership.inherited(&log));
         // The epoch that completes a reconfiguration must be higher than the epoch that proposed it.
         let proposed_in = inherited.as_ref().map_or(0, |next| Zxid(next.version).epoch());
-        let ctx = &mut self.replica.ctx(now, out);
+        let (options, ctx) = (self.role_options(), &mut self.replica.ctx(now, out));
         let max_accepted = self.role_history.highest_accepted_epoch.max(proposed_in);
-        let mut zab = Leader::elected_with(max_accepted, census, RoleOptions::of(&self.options), ctx);
+        let mut zab = Leader::elected_with(max_accepted, census, options, ctx);
         zab.set_proposed_version(pending.map_or(Zxid::ZERO, |next| Zxid(next.version)));
         zab.inherited = inherited.map(|next| next.text().clone());
         self.state = State::Leading(Box::new(LeaderState::new(zab, &self.options, ctx)));
@@ -200,8 +208,8 @@ impl Peer {
             self.halt(Halt::BadData(message.to_string()), out);
             return;
         }
-        let ctx = &mut self.replica.ctx(now, out);
-        let zab = Leader::standalone_with(RoleOptions::of(&self.options), ctx);
+        let (options, ctx) = (self.role_options(), &mut self.replica.ctx(now, out));
+        let zab = Leader::standalone_with(options, ctx);
         self.state = State::Leading(Box::new(LeaderState::new(zab, &self.options, ctx)));
     }
 
@@ -257,7 +265,10 @@ impl Peer {
     }
 
     fn begin_serving(&mut self, now: Now, out: &mut Outbox) {
-        let (state, clients, ctx) = (&self.state, &mut self.clients, &mut self.replica.ctx(now, out));
+        let (state, clients, ctx) = (&mut self.state, &mut self.clients, &mut self.replica.ctx(now, out));
+        if let Some(handover) = self.handover.take() {
+            handover.deliver(state, ctx);
+        }
         self.backoff.forget_failures();
         self.standoff.end();
         ctx.history.confirm();
@@ -287,11 +298,16 @@ impl Peer {
         }
         let (is_observer, is_flushing) = (self.replica.is_observer(), self.is_flushing());
         let ctx = &mut self.replica.ctx(now, out);
-        let contact = self.clients.before_leaving_role(&self.state, ctx);
+        let loss = self.clients.before_leaving_role(&self.state, &self.options, ctx);
         let mut reload = false;
         match &mut self.state {
             State::Leading(leader) if leader.zab.mode == Mode::Ensemble => {
+                if let Some(until) = loss.stall_ends_at.filter(|_| leader.zab.established() && !leader.zab.is_leaving())
+                {
+                    self.handover = Some(Handover::of(leader, loss.contact, until, ctx));
+                }
                 let zab = &mut leader.zab;
+                self.role_history.learnt_timeout = zab.learnt_timeout();
                 self.role_history.highest_accepted_epoch = zab.highest_accepted_epoch();
                 self.standoff.leadership_ended(zab, ctx);
                 zab.stop(ctx);
@@ -306,6 +322,7 @@ impl Peer {
                 }
             }
             State::Following(learner) => {
+                self.role_history.learnt_timeout = learner.learnt_timeout();
                 if learner.is_up()
                     && learner.next_deadline(ctx.cfg) <= now.mono_ms
                     && let Some(election) = &mut self.election
@@ -327,7 +344,7 @@ impl Peer {
         if is_flushing {
             self.clients.with(ctx, Front::stop_serving);
         } else {
-            self.clients.hold_or_close(contact, reload, ctx);
+            self.clients.hold_or_close(loss, reload, ctx);
         }
         ctx.effects.clear();
         self.clients.syncs.clear();

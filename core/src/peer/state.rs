@@ -68,6 +68,15 @@ impl State {
         }
     }
 
+    /// Returns whether the leader logs a move record for a session that it refuses.
+    pub(super) fn leader_logs_refusals(&self) -> bool {
+        match self {
+            Self::Leading(leader) => leader.zab.logs_refusals,
+            Self::Following(learner) => learner.leader_logs_refusals(),
+            _ => false,
+        }
+    }
+
     pub(super) const fn is_recovering(&self) -> bool {
         matches!(self, Self::Recovering)
     }

@@ -170,6 +170,16 @@ impl Peer {
         self.election.is_some() && self.serving() && self.state.has_fast_detection()
     }
 
+    /// Returns the silence in ms after which the leader is suspected, if fast detection is in use.
+    pub(crate) fn leader_timeout_ms(&self) -> Option<Millis> {
+        let timeout_ms = match &self.state {
+            State::Leading(leader) => leader.zab.timeout_ms(),
+            State::Following(learner) => learner.timeout_ms(),
+            _ => None,
+        };
+        timeout_ms.filter(|_| self.has_fast_detection())
+    }
+
     /// Returns size statistics for the proposals of this epoch, or `None` if this server is not the leader.
     #[must_use]
     pub fn proposal_sizes(&self) -> Option<ProposalSizes> {

@@ -73,6 +73,8 @@ struct Session {
     owner: Option<Origin>,
     /// Whether the session has expired or its closeSession is ordered. Nothing revives it then.
     closing: bool,
+    /// Whether `last_active` is only the time at which this leader took over.
+    is_inherited: bool,
 }
 
 /// The record of a session that ended recently.
@@ -137,7 +139,8 @@ impl SessionTracker {
     pub fn add(&mut self, now: Millis, session: SessionId, timeout: i32, owner: Option<Origin>) {
         self.pause_detector.begin(now);
         plant!(self.mutants, TouchesLostWithLeader => let now = owner.map_or(now - Millis::from(timeout), |_| now));
-        self.sessions.insert(session, Session { timeout, last_active: now, owner, closing: false });
+        let is_inherited = owner.is_none();
+        self.sessions.insert(session, Session { timeout, last_active: now, owner, closing: false, is_inherited });
         self.expiry.touch(now, session, timeout.into());
     }
 
@@ -172,8 +175,32 @@ impl SessionTracker {
         {
             known.last_active = now;
             known.timeout = timeout;
+            known.is_inherited = false;
             self.expiry.touch(now, session, timeout.into());
         }
+    }
+
+    /// Returns each session that was idle at the time `at`, with its timeout and the ms since its last activity.
+    pub(crate) fn idle_at(
+        &self,
+        at: Millis,
+        sessions: impl Iterator<Item = SessionId>,
+    ) -> Vec<(SessionId, i32, Millis)> {
+        let tracked = sessions.filter_map(|id| Some((id, self.sessions.get(&id)?)));
+        tracked.filter(|(_, s)| s.last_active < at).map(|(id, s)| (id, s.timeout, at - s.last_active)).collect()
+    }
+
+    /// Counts the `idle_ms` for which the previous leader had not heard of a session, unless this one has since. Returns
+    /// whether it does.
+    pub(crate) fn resume(&mut self, now: Millis, session: SessionId, timeout: i32, idle_ms: Millis) -> bool {
+        let Some(known) = self.sessions.get_mut(&session).filter(|s| s.is_inherited && !s.closing) else {
+            return false;
+        };
+        known.is_inherited = false;
+        known.timeout = known.timeout.max(timeout);
+        known.last_active = (known.last_active - idle_ms.max(0)).max(now - Millis::from(known.timeout));
+        self.expiry.touch(known.last_active, session, known.timeout.into());
+        true
     }
 
     /// Handles a client resuming its session at `origin`. If the session is alive, moves it there and returns `true`.
@@ -348,6 +375,18 @@ mod tests {
         assert_eq!(tracker.check(A, TWO), SessionStatus::Good);
         assert_eq!(tracker.check(A, ONE), SessionStatus::Moved);
         assert_eq!(tracker.check(SessionId(9), ONE), SessionStatus::Unknown);
+    }
+
+    #[test]
+    fn silence_under_the_previous_leader_counts_once_and_only_without_news() {
+        let b = SessionId(A.0 + 1);
+        let mut tracker = SessionTracker::new(1000);
+        tracker.add(5000, A, 10_000, None);
+        tracker.add(5000, b, 10_000, None);
+        tracker.touch(5000, b, 10_000);
+        let resumed = [A, A, b].map(|session| tracker.resume(6000, session, 10_000, 4000));
+        assert_eq!(resumed, [true, false, false]);
+        assert_eq!(tracker.buckets(), [(12_000, alloc::vec![A]), (16_000, alloc::vec![b])]);
     }
 
     #[test]

@@ -16,6 +16,11 @@ impl DataTree {
         self.ephemerals.get(&session).map_or(0, |ids| ids.len())
     }
 
+    /// Returns the largest number of ephemeral znodes that one session has.
+    pub(crate) fn most_ephemerals(&self) -> usize {
+        self.ephemerals.values().map(|ids| ids.len()).max().unwrap_or(0)
+    }
+
     /// Returns the paths of a session's ephemeral znodes that start with `prefix`. It builds only those paths, so that
     /// the cost is not the number of ephemerals times the length of their paths.
     pub fn ephemerals_with_prefix<'a>(

@@ -46,6 +46,10 @@ pub mod kind {
     /// Quorate extension, leader to learner: returns a clock reading of the learner, as of which a quorum has confirmed
     /// the leader.
     pub const CONTACT: i32 = 0x5152_5405;
+    /// Quorate extension, learner to leader: the zxid is 1 while the learner's disk is slow, and 0 once it no longer is.
+    pub const SLOW_DISK: i32 = 0x5152_5406;
+    /// Quorate extension, from a leader that has stalled to the next one: its timers of sessions and containers.
+    pub const TIMERS: i32 = 0x5152_5407;
 }
 
 /// A packet type from [`kind`] as an enum. Unexpected packets are ignored during broadcast, so the leader and the
@@ -77,6 +81,8 @@ pub enum PacketKind {
     /// Any other type. The number is still available in the packet.
     Unknown,
     Contact,
+    SlowDisk,
+    Timers,
 }
 
 impl PacketKind {
@@ -107,6 +113,8 @@ impl PacketKind {
             kind::TRANSFEREE => Self::Successor,
             kind::TAKE_OVER => Self::TakeOver,
             kind::CONTACT => Self::Contact,
+            kind::SLOW_DISK => Self::SlowDisk,
+            kind::TIMERS => Self::Timers,
             _ => Self::Unknown,
         }
     }
@@ -140,6 +148,8 @@ pub fn kind_name(k: i32) -> &'static str {
         kind::CONFLICT => "CONFLICT",
         kind::LINEAGE => "LINEAGE",
         kind::CONTACT => "CONTACT",
+        kind::SLOW_DISK => "SLOWDISK",
+        kind::TIMERS => "TIMERS",
         _ => usize::try_from(k.saturating_sub(1)).ok().and_then(|i| NAMES.get(i)).copied().unwrap_or("UNKNOWN"),
     }
 }

@@ -40,6 +40,9 @@ pub(crate) const FLAG_AWAITS_MOVES: i32 = 512;
 /// Learner flag: the learner starts a pre-vote when the timeout in a PING has passed without bytes from the leader.
 pub(crate) const FLAG_PRE_VOTE: i32 = 1024;
 
+/// Learner flag: the learner holds client connections, so it prefers any length of log to a snapshot.
+pub(crate) const FLAG_HOLDS: i32 = 2048;
+
 /// What a Quorate leader tells a Quorate learner in LEADERINFO, after the protocol version.
 ///
 /// The encoding is the marker, the flags, and then the optional fields that the flags announce.
@@ -58,6 +61,8 @@ pub(crate) struct LeaderExtension {
     pub(crate) confirms_contact: bool,
     /// Whether the periodic PINGs after UPTODATE carry a timeout in ms, which is 0 while pre-votes are off.
     pub(crate) sends_timeout: bool,
+    /// Whether the leader also logs a move record for a session that it refuses, so that local sessions can be held.
+    pub(crate) logs_refusals: bool,
     /// The verdict on the learner's claim, if the leader checks claims.
     pub(crate) verdict: Option<Verdict>,
     /// The leader's current epoch at its election, if it logs a move record for every resumed session
@@ -79,6 +84,7 @@ impl LeaderExtension {
     const PROVENANCE: i32 = 128;
     const CONTACT: i32 = 256;
     const TIMEOUT: i32 = 512;
+    const LOGS_REFUSALS: i32 = 1024;
 
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         let flags = [
@@ -90,6 +96,7 @@ impl LeaderExtension {
             (Self::PROVENANCE, self.provenance.is_some()),
             (Self::CONTACT, self.confirms_contact),
             (Self::TIMEOUT, self.sends_timeout),
+            (Self::LOGS_REFUSALS, self.logs_refusals),
         ];
         let verdicts = Self::VERDICTS.map(|(bits, verdict)| (bits, self.verdict == Some(verdict)));
         out.put_i32(QUORATE_MARKER);
@@ -117,6 +124,7 @@ impl LeaderExtension {
             inherits: has(Self::INHERITS),
             confirms_contact: has(Self::CONTACT),
             sends_timeout: has(Self::TIMEOUT),
+            logs_refusals: has(Self::LOGS_REFUSALS),
             verdict: verdict.map(|(_, verdict)| *verdict),
             logs_moves_since: if has(Self::LOGS_MOVES) { r.i64().ok() } else { None },
             provenance: if has(Self::PROVENANCE) { r.bool().ok().zip(Provenance::decode(&mut r)) } else { None },

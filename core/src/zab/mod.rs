@@ -49,6 +49,7 @@ use crate::knob::Knobs;
 use crate::mutant::plant;
 use crate::quorum::Verifier;
 use crate::request::QueuedRequest;
+use crate::suspicion::LearntTimeout;
 use crate::tree::DataTree;
 use crate::wire::packet::{Packet, kind};
 use crate::wire::records::Id;
@@ -58,16 +59,20 @@ use history::History;
 #[doc(hidden)]
 pub use crate::compat::zab::*;
 
-/// The part of [`PeerOptions`] that a leader or learner is created with. The default has every option off.
+/// The part of [`PeerOptions`] that a leader or learner is created with, and what earlier ones have learnt. The default
+/// has every option off.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct RoleOptions {
     pub(crate) knobs: Knobs,
     leader_timeout_ms: Millis,
+    transfers_on_slow_disk: bool,
+    learnt_timeout: LearntTimeout,
 }
 
 impl RoleOptions {
-    pub(crate) const fn of(options: &PeerOptions) -> Self {
-        Self { knobs: options.knobs, leader_timeout_ms: options.leader_timeout_ms }
+    pub(crate) const fn of(options: &PeerOptions, learnt_timeout: LearntTimeout) -> Self {
+        let PeerOptions { knobs, leader_timeout_ms, transfers_on_slow_disk, .. } = *options;
+        Self { knobs, leader_timeout_ms, transfers_on_slow_disk, learnt_timeout }
     }
 }
 
@@ -145,6 +150,8 @@ pub enum Effect {
     Conflict(Conflict),
     /// On a leader: a quorum has confirmed the server's own `sync` with this number.
     OwnSyncDone(u64),
+    /// On a leader: the leader of this epoch has only stalled, and sends a part of its timers.
+    Timers(Epoch, Bytes),
 }
 
 /// A history conflict: a leader lacks transactions that a learner knows to be committed.

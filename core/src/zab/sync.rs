@@ -77,6 +77,13 @@ pub fn plan(history: &History, end: Zxid, learner_last: Zxid, runs_quorate: bool
     }
 }
 
+/// Returns the zxid from which a learner that is older than the in-memory history is synced. That is the leader's last
+/// one in the learner's epoch if the learner has more of that epoch, as a deposed leader does.
+pub(super) fn last_shared(history: &History, learner_last: Zxid) -> Zxid {
+    let end = history.lineage().end_of(learner_last.epoch()).filter(|end| end.zxid.counter() > 0);
+    end.map_or(learner_last, |end| end.zxid.min(learner_last))
+}
+
 #[cfg(test)]
 mod exhaustive;
 

@@ -122,28 +122,19 @@ fn a_paused_link_that_is_reset_is_reported() {
 }
 
 #[test]
-fn only_a_silent_learner_is_reset() {
-    for is_silent in [false, true] {
+fn only_a_learner_that_has_timed_out_is_reset() {
+    for has_timed_out in [false, true] {
         let ports = Ports { quorum: loopback(), ..Ports::default() };
         let listen = |out: &mut Outbox| out.push(Action::Listen(Port::Quorum));
-        let mut learner = None;
         let world = TestServer::with(ports, None, listen, move |seen, out| {
             if let Seen::Bytes(link, _) = seen {
-                learner = Some(*link);
-            }
-            if let Some(link) = learner.take_if(|_| !is_silent || matches!(seen, Seen::Admin(_))) {
-                out.send(link, b"last words");
-                out.close(link, CloseReason::Done);
+                out.send(*link, b"last words");
+                out.close(*link, if has_timed_out { CloseReason::Timeout("syncLimit") } else { CloseReason::Done });
             }
         });
         let mut stream = client(world.listening(Port::Quorum));
         stream.write_all(b"x").unwrap();
-        if is_silent {
-            world.wait(|seen| matches!(seen, Seen::Bytes(..)).then_some(()));
-            thread::sleep(Duration::from_millis(500));
-            world.remote.send(AdminCommand::Sync);
-        }
-        assert_eq!(read_all(&mut stream), (b"last words".to_vec(), !is_silent));
+        assert_eq!(read_all(&mut stream), (b"last words".to_vec(), !has_timed_out));
     }
 }
 

@@ -19,6 +19,7 @@ pub(crate) const BUDGET_ERROR: &str = "quorate.memory.budgetError";
 pub(crate) const KEEPER_ENABLED: &str = "quorate.keeper.enabled";
 pub(crate) const LEADER_TIMEOUT: &str = "quorate.leaderTimeout";
 pub(crate) const SCRUB_INTERVAL: &str = "quorate.scrubInterval";
+pub(crate) const TRANSFER_ON_SLOW_DISK: &str = "quorate.transferOnSlowDisk";
 
 /// The values of the keys. A field is `None` if its key is absent.
 pub(crate) struct Options {
@@ -26,6 +27,7 @@ pub(crate) struct Options {
     keeper_enabled: Option<bool>,
     pub(crate) leader_timeout_ms: Option<Millis>,
     scrub_interval_ms: Option<Millis>,
+    transfers_on_slow_disk: Option<bool>,
     pub(crate) join_list: Option<MemberList>,
     pub(crate) join_size: Option<Size>,
     pub(crate) join_id: Option<Sid>,
@@ -42,6 +44,9 @@ impl Options {
             keeper_enabled: value(properties, KEEPER_ENABLED, |text| text.to_ascii_lowercase().parse().ok()),
             leader_timeout_ms: value(properties, LEADER_TIMEOUT, |text| whole_number(text, false)),
             scrub_interval_ms: value(properties, SCRUB_INTERVAL, |text| whole_number(text, false)),
+            transfers_on_slow_disk: value(properties, TRANSFER_ON_SLOW_DISK, |text| {
+                text.to_ascii_lowercase().parse().ok()
+            }),
             join_list: value(properties, LIST, |text| text.parse().ok()),
             join_size: value(properties, SIZE, |text| size(text).ok()),
             join_id: value(properties, ID, |text| whole_number(text, false).map(Sid)),
@@ -87,6 +92,7 @@ impl ServerConfig {
         options.leader_timeout_ms = given.leader_timeout_ms.unwrap_or(PeerOptions::LEADER_TIMEOUT_MS);
         options.scrub_interval_ms = given.scrub_interval_ms.unwrap_or(PeerOptions::SCRUB_INTERVAL_MS);
         options.keeper_dialect = given.keeper_enabled.unwrap_or(true);
+        options.transfers_on_slow_disk = given.transfers_on_slow_disk.unwrap_or(true);
         options.join = self.join_options(given);
         options
     }

@@ -164,11 +164,14 @@ impl EventLog {
             ),
             Event::PreVote { leader, timeout_ms, suspected_ms, .. } if suspected_ms * 4 < *timeout_ms => {
                 info!(target: LOG_TARGET,
-                    "missing heartbeats (timeout {timeout_ms} ms); asking the voters whether server {leader} leads"
+                    "missing heartbeats (timeout {timeout_ms} ms); asking whether server {leader} still leads"
                 )
             }
             Event::LeavesSlowDisk(lag_ms) => warn!(target: LOG_TARGET,
                 "transferring leadership, because the log is {lag_ms} ms behind the quorum; check this server's disk"
+            ),
+            Event::TimersResumed { epoch, sessions, .. } => info!(target: LOG_TARGET,
+                "the leader of epoch {epoch} had only stalled; continuing its timers of {sessions} idle sessions"
             ),
             Event::Join(step) => info!(target: LOG_TARGET, "{step}"),
             Event::Warning(text) => warn!(target: LOG_TARGET, "{text}"),

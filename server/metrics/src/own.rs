@@ -2,7 +2,7 @@
 
 use quorate_core::failover::Fallback;
 use quorate_core::ids::Now;
-use quorate_core::internal::file_status;
+use quorate_core::internal::{file_status, has_slow_disk, leader_timeout_ms};
 use quorate_core::peer::{Peer, View};
 use quorate_core::wire::records::op;
 
@@ -108,8 +108,12 @@ pub fn failover_fallbacks(peer: &Peer) -> Option<Labelled> {
 /// Returns the metrics of failure detection and of a slow disk. A standalone server has none.
 #[must_use]
 pub fn stall_metrics(peer: &Peer, now: Now) -> Vec<Extra> {
-    let all =
-        [("quorate_log_lag_ms", peer.log_lag_ms(now)), ("quorate_fast_detection", peer.has_fast_detection().into())];
+    let all = [
+        ("quorate_log_lag_ms", peer.log_lag_ms(now)),
+        ("quorate_fast_detection", peer.has_fast_detection().into()),
+        ("quorate_leader_timeout_ms", leader_timeout_ms(peer).unwrap_or(0)),
+        ("quorate_slow_disk", has_slow_disk(peer, now.mono_ms).into()),
+    ];
     let shown = all.into_iter().filter(|_| peer.config().ensemble.is_some());
     shown.map(|(name, n)| Extra { name, kind: "gauge", value: MetricValue::Whole(n) }).collect()
 }

@@ -521,7 +521,8 @@ fn the_minimiser_writes_schema_2() {
 /// These files were written when schema 2 or one of its keys was introduced (`tests/vectors/releases/README.md`).
 #[test]
 fn kept_files_of_schema_2_pass() {
-    for name in ["commented.json", "converted.json", "frozen.json", "integrity.json", "reaches.json"] {
+    for name in ["commented.json", "converted.json", "frozen.json", "integrity.json", "reaches.json", "slow-disk.json"]
+    {
         let text = std::fs::read_to_string(root().join("server/tests/vectors/releases/schema-2").join(name)).unwrap();
         let (code, result) = replay(&text, &[]);
         assert_eq!(code, 0, "{name}: {result}");

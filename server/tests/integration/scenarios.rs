@@ -86,12 +86,8 @@ fn files_run_the_default_server_unless_they_say_so() {
 }
 
 /// The released files that keep their verdict, but miss a count that depends on the timing of 0.1.0's server.
-const MISSED_COUNTS: [(&str, &str, &str); 6] = [
-    ("86d3871", "a-record-of-trust-that-rots.json", "expect.min_faults"),
+const MISSED_COUNTS: [(&str, &str, &str); 2] = [
     ("86d3871", "a-torn-record-while-another-is-away.json", "expect.min_commits"),
-    ("86d3871", "half-a-history-after-a-wipe.json", "expect.min_faults"),
-    ("0.2.0", "corrupt-health-record-is-not-trusted.json", "expect.min_faults"),
-    ("0.2.0", "partly-synced-server-counts-in-no-quorum.json", "expect.min_faults"),
     ("0.2.0", "torn-write-keeps-bare-quorum-available.json", "expect.min_commits"),
 ];
 

@@ -91,6 +91,12 @@ cases! {
     // Quorums.
     FollowersGiveUp "followers-give-up-leader" "a follower leaves its leader after a pre-vote",
     LeaderGivesUp "leader-hears-no-quorum" "an established leader steps down while it doubts that it has a quorum",
+    FollowerReassured "follower-hears-leader-again" "a follower applies a transaction after it has suspected its leader",
+    TimersResumed "timers-resumed" "a leader continues the session timers of a predecessor that had only stalled",
+    ConnectionsKept "connections-kept" "a server resumes the connections that it has held",
+    LongHold "hold-outlasts-failover-hold" "a server resumes connections after a stall longer than its failoverHold",
+    SlowLeaderCommits "slow-leader-commits" "a leader whose disk is slow commits a transaction",
+    SlowDiskLoses "slow-disk-loses-tie" "a voter with a slow disk elects one with the same history and a smaller id",
     LeaderReassured "leader-hears-quorum-again" "a leader commits again after it has doubted its quorum",
     QuorumReturns "quorum-returns" "a leader is established after too few voters were running",
     ObserversOutnumber "majority-only-with-observers" "a majority of the servers is running, but no quorum of voters",

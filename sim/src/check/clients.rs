@@ -188,6 +188,15 @@ pub(super) struct Session {
     /// The server that replied last, and when that request was sent. The server cannot have touched the session earlier
     /// than that.
     last_contact: Option<(Option<Sid>, Millis)>,
+    /// When the client sent the last request that an earlier leader answered.
+    earlier_contact: Option<Millis>,
+}
+
+impl Session {
+    fn contact_with(&self, leader: Sid, since: Millis) -> Option<Millis> {
+        let own = self.last_contact.filter(|(server, at)| *server == Some(leader) && *at >= since);
+        own.map(|(_, at)| at).max(self.earlier_contact)
+    }
 }
 
 /// The state that the checks track for all simulated clients.
@@ -456,11 +465,15 @@ impl Clients {
         self.ending.insert(session);
     }
 
-    /// Returns the earliest time at which server `sid` can have last touched the session, if it sent the session's
-    /// latest reply.
-    pub(super) fn last_contact(&self, session: SessionId, sid: Sid) -> Option<Millis> {
-        let (server, at) = self.sessions.get(&session.0)?.last_contact?;
-        (server == Some(sid)).then_some(at)
+    /// Returns the earliest time at which a leader can have last touched the session, by the replies that leaders have
+    /// sent. Server `sid` has been the leader from `since` on.
+    pub(super) fn last_contact(&self, session: SessionId, sid: Sid, since: Millis) -> Option<Millis> {
+        self.sessions.get(&session.0)?.contact_with(sid, since)
+    }
+
+    /// Remembers the requests that server `sid` has answered as the leader, which it has been from `since` on.
+    pub(super) fn remember_contacts(&mut self, sid: Sid, since: Millis) {
+        self.sessions.values_mut().for_each(|session| session.earlier_contact = session.contact_with(sid, since));
     }
 
     /// Returns whether the client has requested to close this session.

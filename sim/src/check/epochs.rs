@@ -111,7 +111,7 @@ pub(super) fn established(g: &mut ProposalTree, n: usize, epoch: Epoch, now: Mil
     }
     s.synced_epoch = epoch;
     s.health = Health::Intact;
-    s.leading_since = Some(now);
+    (s.leading_since, s.has_resumed_timers) = (Some(now), false);
     let sid = s.sid;
     let acked = |s: &Server| s.sid == sid || s.newleader >= epoch;
     if !g.can_commit(end, acked) {

@@ -280,6 +280,11 @@ impl Checks {
         }
         let check_durability = |g: &ProposalTree| storage::check_acknowledged_durable(g, || format!("{event:?}"));
         let g = &mut self.proposals;
+        if let (Event::ElectionStarted { .. } | Event::RoleChanged { .. }, Some(since)) =
+            (event, g.servers[n].leading_since)
+        {
+            self.clients.remember_contacts(g.servers[n].sid, since);
+        }
         match event {
             Event::Applied { zxid, hash, digest, compared } => order::applied(g, n, *zxid, *hash, (*digest, *compared)),
             Event::Logged { zxid, hash } => {
@@ -411,8 +416,13 @@ impl Checks {
                 inherited::reported(g, n, text.as_deref());
                 Ok(())
             }
+            Event::TimersResumed { .. } => {
+                g.servers[n].has_resumed_timers = true;
+                Ok(())
+            }
             Event::SessionExpired { session, idle_ms, timeout_ms } => {
-                let heard = self.clients.last_contact(*session, g.servers[n].sid);
+                let heard =
+                    self.clients.last_contact(*session, g.servers[n].sid, g.servers[n].leading_since.unwrap_or(now));
                 session::expired(
                     g,
                     n,

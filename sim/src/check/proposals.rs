@@ -72,6 +72,8 @@ pub(super) struct Server {
     pub(super) synced_epoch: Epoch,
     /// The time at which the server was established as leader, if it currently leads.
     pub(super) leading_since: Option<Millis>,
+    /// Whether it continues the session timers of the previous leader.
+    pub(super) has_resumed_timers: bool,
     /// Set when a leader has ordered a truncation or snapshot, which may or may not be on disk if this server crashes.
     pub(super) resync: Option<Zxid>,
     /// The newest committed entry when a leader of a mixed ensemble ordered `resync`. Such a leader also truncates its
@@ -185,6 +187,7 @@ impl ProposalTree {
                 newleader: 0,
                 synced_epoch: 0,
                 leading_since: None,
+                has_resumed_timers: false,
                 resync: None,
                 resync_tip: None,
                 resyncs_as_observer: false,

@@ -41,18 +41,18 @@ pub(super) fn expired(
     }
     // Each of the two clock readings can be off by less than 1 ms. A stopped clock only delays expiry.
     let least = timeout - 2;
-    if now - since < least {
+    if now - since < least && !s.has_resumed_timers {
         let second = format!(
             "the leader was established only {} ms ago and must give every session its full timeout",
             now - since
         );
         return broken_by("C6", what(), second, EarlierFact::of(Kind::Established, n));
     }
-    if let Some(at) = last_contact.filter(|at| *at >= since && now - at < least) {
+    if let Some(at) = last_contact.filter(|at| now - at < least) {
         return broken(
             "C6",
             what(),
-            format!("the leader answered a request that the client sent only {} ms ago", now - at),
+            format!("a leader answered a request that the client sent only {} ms ago", now - at),
         );
     }
     Ok(())

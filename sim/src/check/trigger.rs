@@ -50,7 +50,7 @@ exceptions! {
     UnsettledSession "unsettled-session" "A handshake or a closeSession can take effect although it gets no reply.",
     UntrustedQuorum "untrusted-quorum" "Servers that cannot trust their disks wait, rather than risk committed writes.",
     PlannedElection "planned-election" "A reconfiguration, the last zxid of an epoch or a knob may cause an election.",
-    SlowRecovery "slow-recovery" "No fixed deadline fits disks and links that stay slow after healing.",
+    SlowRecovery "slow-recovery" "No fixed deadline fits a slow disk or a slow link.",
     LockSafety "lock-safety" "A server that is cut off for half of a session's timeout must close its connection.",
 }
 

@@ -5,6 +5,7 @@ mod expiry;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quorate_core::config::Timing;
 use quorate_core::error::CloseReason;
 use quorate_core::event::{AdminCommand, Event, Input, LinkEvent, Port, Role};
 use quorate_core::ids::{Epoch, LinkId, Millis};
@@ -52,8 +53,15 @@ pub(super) struct Failover {
 }
 
 /// Returns the longest time in ms for which a session may be served or held without news from the leader.
-pub(super) fn silence_limit(timeout_ms: Millis, tick_ms: Millis) -> Millis {
-    (timeout_ms / 2).max(tick_ms)
+pub(super) fn silence_limit(timeout_ms: Millis, is_local: bool, timing: &Timing) -> Millis {
+    (timeout_ms / 2).max(timing.tick_ms * if is_local { timing.sync_limit.max(1) } else { 1 })
+}
+
+/// Returns the longest time in ms for which a server may hold connections without a new leader.
+pub(super) fn longest_hold(peer: &Peer) -> Millis {
+    let timing = &peer.config().timing;
+    let stall_ms = if peer.options().leader_timeout_ms > 0 { timing.tick_ms * timing.sync_limit } else { 0 };
+    timing.failover_hold_ms.max(stall_ms)
 }
 
 /// Returns whether this is a command to stop or to transfer leadership, which destroys no reply.
@@ -168,17 +176,21 @@ impl Failover {
         let Some(c) = world.hold_ms(n).and_then(|_| attached_client(world, n, link)) else { return };
         let server = &self.servers[n];
         let silence = own_ms(world, n) - server.heard_at;
-        let needs_contact = |peer: &Peer| match (peer.role(), &peer.config().ensemble) {
+        let Some(peer) = world.nodes[n].server() else { return };
+        let needs_contact = match (peer.role(), &peer.config().ensemble) {
+            _ if server.unserved_since.is_some() => true,
             // The role is the one after the step, which may have ended read-only mode after this frame.
             _ if server.is_read_only || !setup::requires_contact(world.spec, &world.settings) => false,
             (Role::Following | Role::Observing, _) => true,
             (Role::Leading, Some(members)) => !is_quorum_of(members, |voter| voter == peer.config().sid),
             _ => false,
         };
-        let rule = if server.unserved_since.is_some() {
+        let may_be_local =
+            world.spec.topology.local_sessions && !peer.tree().sessions().contains_key(&world.clients[c].session());
+        let rule = if server.unserved_since.is_some() && peer.options().leader_timeout_ms == 0 {
             "it has no leader".to_owned()
-        } else if silence > silence_limit(world.clients[c].timeout_ms(), world.spec.timing.tick_ms)
-            && world.nodes[n].server().is_some_and(needs_contact)
+        } else if needs_contact
+            && silence > silence_limit(world.clients[c].timeout_ms(), may_be_local, &peer.config().timing)
         {
             format!("it has heard from no other server for {silence} ms, over half of the session timeout")
         } else {
@@ -189,7 +201,7 @@ impl Failover {
 
     /// Checks after a step that server `n` holds no connection beyond its deadline.
     fn check_hold(&mut self, world: &World<'_>, n: usize, findings: &mut Findings) {
-        let (Some(hold), Some(peer)) = (world.hold_ms(n), world.nodes[n].server()) else { return };
+        let Some(peer) = world.hold_ms(n).and(world.nodes[n].server()) else { return };
         let server = &mut self.servers[n];
         if peer.serving() {
             server.unserved_since = None;
@@ -198,15 +210,16 @@ impl Failover {
         }
         let now = own_ms(world, n);
         let held = now - *server.unserved_since.get_or_insert(now);
-        let hold = if peer.epoch() > 0 { Millis::MAX } else { hold };
-        let timeout = peer.front().connections().filter_map(|conn| conn.session.map(|_| conn.timeout_ms)).min();
-        if timeout.is_some_and(|timeout| held > hold.min(silence_limit(timeout.into(), world.spec.timing.tick_ms))) {
+        let hold = if peer.epoch() > 0 { Millis::MAX } else { longest_hold(peer) };
+        let sessions = peer.front().connections().filter(|conn| conn.session.is_some());
+        let limit = sessions.map(|conn| silence_limit(conn.timeout_ms.into(), conn.local, &peer.config().timing)).min();
+        if limit.is_some_and(|limit| held > hold.min(limit)) {
             let happened = format!("the server has held a connection for {held} ms without a leader");
             findings.unjustified(
                 n,
                 "C15",
                 &happened,
-                "a hold ends after half of the session timeout, or after quorate.failoverHold without a new leader",
+                "a hold ends after half of the session timeout, or after quorate.failoverHold and syncLimit without a new leader",
             );
         }
     }

@@ -152,13 +152,16 @@ pub(super) fn event(at: Micros, node: usize, event: &Event) -> Option<Fact> {
         }
         Event::KnobUsed(knob) => (Kind::Note, [0; 4], format!("uses the knob {}", knob.name())),
         Event::PreVote { leader, suspected_ms: 0, .. } => {
-            (Kind::Note, [0; 4], format!("asks the voters whether s{leader} still leads"))
+            (Kind::Note, [0; 4], format!("asks whether s{leader} still leads"))
         }
         Event::PreVoteWon(leader) => (Kind::Note, [0; 4], format!("finds that a quorum has given up s{leader}")),
         Event::EpochChosen(epoch) => (Kind::Note, [0; 4], format!("offers epoch {epoch}")),
         Event::EpochStarted(epoch) => (Kind::Note, [0; 4], format!("starts epoch {epoch}")),
         Event::LeavesSlowDisk(ms) => {
             (Kind::Note, [0; 4], format!("transfers leadership, because its log is {ms} ms behind"))
+        }
+        Event::TimersResumed { epoch, sessions, .. } => {
+            (Kind::Note, [0; 4], format!("continues the timers of epoch {epoch} for {sessions} sessions"))
         }
         Event::Login(_)
         | Event::PortMoves { .. }

@@ -10,7 +10,7 @@ const HOPS: u64 = 8;
 const DISK_STEPS: u64 = 6;
 
 /// Returns a latency that the mean of a few samples exceeds with negligible probability.
-const fn high_mean(dist: Dist) -> Micros {
+pub(crate) const fn high_mean(dist: Dist) -> Micros {
     match dist {
         Dist::Const { us } => us,
         Dist::Uniform { max_us, .. } => max_us,

@@ -150,6 +150,7 @@ settings! {
     Compression compression Number(0, 2), "Snapshots are named as 0 uncompressed, 1 gzip or 2 Snappy files.";
     FileCheck file_check Millis(0), "The time between two checks that the files are there; 0s turns repairs off.";
     ScrubInterval scrub_interval Millis(0), "The time between two passes over the files (quorate.scrubInterval).";
+    SlowDiskTransfer slow_disk_transfer Flag, "A leader leaves a disk that stalls (quorate.transferOnSlowDisk).";
     Checksums checksums Flag, "Connections between servers have checksums. By default, if the run corrupts traffic.";
 
     TreeDigest tree_digest Flag, "Transactions and snapshots carry the tree digest (digest.enabled).";

@@ -266,6 +266,7 @@ pub(crate) fn peer_options(spec: &RunSpec, settings: &RunSettings) -> PeerOption
     options.keeper_dialect = settings.keeper_dialect.unwrap_or(true);
     options.file_check_interval_ms = number(settings.file_check, options.file_check_interval_ms);
     options.scrub_interval_ms = number(settings.scrub_interval, options.scrub_interval_ms);
+    options.transfers_on_slow_disk = settings.slow_disk_transfer.unwrap_or(true);
     options.knobs = settings.knobs;
     let has_failover = spec.limits.failover_hold_ms > 0;
     options.leader_timeout_ms =
@@ -413,7 +414,7 @@ mod tests {
         let mut fields: Vec<&String> = options.as_object().expect("a struct").keys().collect();
         fields.sort();
         let known = "budget_error file_check_interval_ms join keeper_dialect knobs leader_timeout_ms scrub_interval_ms \
-                     tolerates_stalls";
+                     tolerates_stalls transfers_on_slow_disk";
         assert_eq!(fields, known.split(' ').collect::<Vec<_>>());
     }
 }

@@ -16,6 +16,8 @@ mod receive;
 mod steps;
 mod timing;
 
+pub(crate) use timing::JAVA_SLEEP_US;
+
 use std::collections::{BTreeSet, VecDeque};
 
 use quorate_core::ids::{SessionId, Zxid};

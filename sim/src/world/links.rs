@@ -9,7 +9,7 @@ use crate::base::time::Micros;
 use crate::check::ballot::own_votes;
 use crate::check::observe::Obs;
 use crate::world::hook::Moment;
-use crate::world::network::{Chunk, Conn, ConnId, End, Sent, address_of, next_retransmission};
+use crate::world::network::{Chunk, ConnId, End, Sent, address_of, next_retransmission};
 use crate::world::queue::SimEvent;
 
 /// The connect timeout in µs.
@@ -21,8 +21,6 @@ const DRAIN_DELAY_US: Micros = 300;
 const SLOW_READ_INTERVAL_US: Micros = 20_000;
 /// The probability, per thousand, that a chunk is split in two on arrival.
 const SPLIT_PERMILLE: u64 = 8;
-/// A server resets a quorum connection that it closes after this much silence, as `quorate-net` does.
-const SILENCE_BEFORE_RESET_US: Micros = 400_000;
 /// The link id of a connection end that no simulated server owns.
 const NO_LINK: LinkId = LinkId(0);
 /// The time in µs for which an injected external connection stays open.
@@ -325,18 +323,11 @@ impl World<'_> {
         true
     }
 
-    /// Closes a link of server `n`.
-    pub(super) fn close(&mut self, n: usize, link: LinkId) {
+    /// Closes a link of server `n`. As in `quorate-net`, a quorum connection that has timed out is reset.
+    pub(super) fn close(&mut self, n: usize, link: LinkId, has_timed_out: bool) {
         let Some((id, side)) = self.nodes[n].find(link) else { return };
-        let may_reset = self.settings.is_production() && !self.mixed.zookeepers.contains(&n);
-        let is_silent = |conn: &&Conn| {
-            let incoming = &conn.dirs[1 - side];
-            may_reset
-                && conn.port == Port::Quorum
-                && incoming.received > 0
-                && incoming.received_at + SILENCE_BEFORE_RESET_US <= self.now
-        };
-        let resets = self.net.peek(id).filter(is_silent).is_some();
+        let may_reset = has_timed_out && self.settings.is_production() && !self.mixed.zookeepers.contains(&n);
+        let resets = may_reset && self.net.peek(id).is_some_and(|conn| conn.port == Port::Quorum);
         self.hang_up(id, side, !resets);
         if resets {
             self.send_reset(id, side);

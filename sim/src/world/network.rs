@@ -8,7 +8,7 @@ mod checked;
 mod chunk;
 mod noise;
 
-pub(crate) use backoff::next_retransmission;
+pub(crate) use backoff::{MIN_TIMEOUT_US, next_retransmission};
 pub(crate) use checked::CheckedEnd;
 pub(crate) use chunk::{Chunk, Sent};
 pub(crate) use noise::{Delay, Noise, NoiseKind, PacketLimit, Tap};

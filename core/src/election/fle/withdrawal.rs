@@ -2,6 +2,8 @@
 //!
 //! Voters relay votes, so one working link is enough for the best candidate to win every election. If the other voters
 //! cannot connect to it, they fail to join it and then elect it again, although they could elect one of their own.
+//!
+//! A candidate with a slow disk withdraws for a moment too, because every write would wait while it starts its epoch.
 
 use serde::{Deserialize, Serialize};
 
@@ -29,6 +31,8 @@ enum Status {
     Partitioned,
     /// The server has withdrawn until this time, because voters did not connect to its quorum port.
     SitsOut(Millis),
+    /// The server has withdrawn until it first resends its vote, because its disk is slow.
+    SlowDisk,
 }
 
 /// The evidence that decides whether this server withdraws.
@@ -69,6 +73,7 @@ impl FastLeaderElection {
     pub(in crate::election) const fn withdrawal_reason(&self) -> Option<&'static str> {
         match self.withdrawal.status {
             Status::Candidate => None,
+            Status::SlowDisk => Some("letting another server win this election, because this server's disk is slow"),
             Status::Partitioned => Some(
                 "withdrawing from the election until a quorum of voters is reachable, so that the others can elect a \
                  leader; check that they are running and that their election ports are reachable",
@@ -78,6 +83,11 @@ impl FastLeaderElection {
                  check that its quorum port is reachable",
             ),
         }
+    }
+
+    /// Returns whether this server prefers another candidate with the same history to itself.
+    pub(super) fn loses_ties(&self) -> bool {
+        self.withdrawal.status == Status::SlowDisk
     }
 
     /// Records that no quorum connected to this server after it won an election.
@@ -97,7 +107,7 @@ impl FastLeaderElection {
         let withdrawal = &mut self.withdrawal;
         withdrawal.contact.clear();
         withdrawal.supported_since = None;
-        withdrawal.status = Status::Candidate;
+        withdrawal.status = if self.has_slow_disk { Status::SlowDisk } else { Status::Candidate };
         if withdrawal.failed_terms >= MAX_FAILED_WINS {
             withdrawal.status = Status::SitsOut(until);
             withdrawal.failed_terms = 0;
@@ -125,6 +135,7 @@ impl FastLeaderElection {
     pub(super) fn review_withdrawal(&mut self, now: Millis) {
         match self.withdrawal.status {
             Status::SitsOut(until) if now >= until => self.withdrawal.status = Status::Candidate,
+            Status::SlowDisk => self.withdrawal.status = Status::Candidate,
             Status::Candidate if self.blocks_election(now) => {
                 self.withdrawal.status = Status::Partitioned;
                 // A new round is needed, because no voter returns to a worse vote within a round.

@@ -8,12 +8,15 @@ use crate::suspicion::Suspicion;
 use crate::wire::notification::PreVote;
 
 impl Links {
-    /// Sends a pre-vote to every voter whose connection is free, and connects to those that have none. Every pre-vote
-    /// is answered, so a connection that stays silent for the timeout is replaced.
-    pub(in crate::election) fn send_pre_vote(&mut self, suspicion: &Suspicion, ctx: &mut Ctx<'_>) {
+    /// Sends a pre-vote to the leader or to all voters. It skips a busy connection, and connects where there is none.
+    /// Every pre-vote is answered, so a connection that stays silent for the timeout is replaced.
+    pub(in crate::election) fn send_pre_vote(&mut self, suspicion: &Suspicion, to_all: bool, ctx: &mut Ctx<'_>) {
         let pre_vote = PreVote { leader: suspicion.leader, epoch: suspicion.epoch };
         for i in 0..self.voters.len() {
             let sid = self.voters[i];
+            if !to_all && sid != suspicion.leader {
+                continue;
+            }
             self.drop_if_silent(sid, suspicion.since, suspicion.timeout_ms, ctx);
             let remote = self.remotes.or_default(sid);
             match remote.channel {

@@ -9,7 +9,7 @@ use crate::config::PeerConfig;
 use crate::error::ErrorCode;
 use crate::failover::Fallback;
 use crate::front::flow::Line;
-use crate::front::{Front, FrontCtx, ServeInfo};
+use crate::front::{Front, FrontCtx, Loss, ServeInfo};
 use crate::ids::{LinkId, Millis, SessionId, Zxid};
 use crate::sasl::Answer;
 use crate::tree::Applied;
@@ -47,7 +47,7 @@ inputs! {
     pub fn start_serving(info: ServeInfo) => on_start_serving;
     pub fn stop_serving() => on_stop_serving;
     pub(crate) fn abandon_connections(reason: Fallback) => on_abandon_connections;
-    pub(crate) fn suspend(contact: Millis) => on_suspend;
+    pub(crate) fn suspend(loss: Loss, holds_local: bool) => on_suspend;
     pub(crate) fn expire_hold() => on_expire_hold;
     pub(crate) fn resume(info: ServeInfo, is_same_epoch: bool) => on_resume;
     pub(crate) fn close_without_contact(silence: Millis) => on_close_without_contact;

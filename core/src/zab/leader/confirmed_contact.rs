@@ -8,15 +8,14 @@
 //! CONTACT once a quorum has confirmed a later time. No two clocks are ever compared.
 
 use alloc::collections::VecDeque;
-use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use super::heartbeats::Heartbeats;
-use crate::ids::{Millis, Sid, Zxid};
+use super::rounds::Round;
+use crate::ids::{Millis, Zxid};
 use crate::invariant::{Checked, invariant};
 use crate::mutant::plant;
-use crate::quorum::{Tally, Verifier};
+use crate::quorum::Verifier;
 use crate::suspicion::heartbeat_interval;
 use crate::wire::packet::kind;
 use crate::zab::Ctx;
@@ -38,31 +37,14 @@ pub(super) fn ping_interval(leader_timeout_ms: Millis, ctx: &Ctx<'_>) -> Millis 
     }
 }
 
-/// The times in one learner's exchange of PINGs, in ms of the leader's clock.
+/// The arrival time and value of each clock reading of a learner that has not been returned, oldest first.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(super) struct Echoes {
-    /// The sequence number and time of each timed PING that has no echo yet, oldest first.
-    awaited: VecDeque<(u64, Millis)>,
-    /// When the newest PING that has an echo was sent.
-    confirmed: Option<Millis>,
-    /// The arrival time and value of each clock reading that has not been returned, oldest first.
-    readings: VecDeque<(Millis, Millis)>,
-}
+pub(super) struct Readings(VecDeque<(Millis, Millis)>);
 
 impl Handler {
-    /// Queues a PING whose echo will confirm the leader's contact as of now.
-    pub(super) fn ping_for_contact(&mut self, last_proposed: Zxid, heartbeats: &Heartbeats, ctx: &mut Ctx<'_>) {
-        let timeout = heartbeats.announcement(self);
-        self.pings.0 += 1;
-        self.send(ctx.out, kind::PING, last_proposed, timeout.as_ref().map(|bytes| &bytes[..]));
-        if self.stage == Stage::Up && ctx.cfg.timing.failover_hold_ms > 0 {
-            self.echoes.awaited.push_back((self.pings.0, ctx.now.mono_ms));
-        }
-    }
-
     /// Sends back the newest clock reading that arrived by the time `confirmed`.
     fn return_reading(&mut self, confirmed: Millis, ctx: &mut Ctx<'_>) {
-        let readings = &mut self.echoes.readings;
+        let readings = &mut self.readings.0;
         let due = readings.partition_point(|(arrived, _)| *arrived <= confirmed);
         let newest = readings.drain(..due).next_back();
         if let Some((_, reading)) = newest {
@@ -72,42 +54,31 @@ impl Handler {
 }
 
 impl Leader {
-    /// Records an echo that has been counted in `h.pings`. `reading` is the learner's clock, if it sends that.
-    pub(super) fn note_echo(&mut self, h: &mut Handler, reading: Millis, ctx: &mut Ctx<'_>) {
-        let Some(&(_, sent)) = h.echoes.awaited.front().filter(|(ping, _)| *ping <= h.pings.1) else { return };
-        h.echoes.awaited.pop_front();
-        h.echoes.confirmed = Some(sent);
-        h.liveness.measure(ctx.now.mono_ms - sent, self.options.leader_timeout_ms);
+    /// Handles the echo of `round`. `reading` is the learner's clock, if it sends that.
+    pub(super) fn note_reading(&mut self, h: &mut Handler, round: Round, reading: Millis, ctx: &mut Ctx<'_>) {
         self.contact.has_news = true;
         if !h.confirms_contact {
             return;
         }
         // The first echo may precede the activity of the sessions that the learner has held.
-        if h.pings.1 > 1 {
-            h.echoes.readings.push_back((ctx.now.mono_ms, reading));
+        if round.is_heartbeat && h.pings.1 > 1 {
+            h.readings.0.push_back((ctx.now.mono_ms, reading));
         }
-        if h.pings.1 <= PROMPT_ECHOES {
-            h.ping_for_contact(self.last_proposed, &self.heartbeats, ctx);
+        if h.pings.1 > PROMPT_ECHOES {
+            return;
         }
+        let next = self.round.advance(ctx.now.mono_ms, true);
+        self.heartbeats.send(h, next, self.last_proposed, ctx.out);
         if h.pings.1 == PROMPT_ECHOES {
             for voter in self.handlers.values_mut().filter(|other| other.stage == Stage::Up && !other.observer) {
-                voter.ping_for_contact(self.last_proposed, &self.heartbeats, ctx);
+                self.heartbeats.send(voter, next, self.last_proposed, ctx.out);
             }
         }
     }
 
-    /// Returns the followers with the time that each has confirmed, newest first.
-    fn confirmations(&self) -> Vec<(Sid, Millis)> {
-        let followers = self.handlers.values().filter(|h| !h.observer);
-        let mut confirmed: Vec<(Sid, Millis)> = followers.filter_map(|h| h.sid.zip(h.echoes.confirmed)).collect();
-        confirmed.sort_unstable_by_key(|(_, at)| core::cmp::Reverse(*at));
-        confirmed
-    }
-
     /// Returns the latest time at which no newer leader existed, according to a quorum.
     pub(crate) fn quorum_contact(&self, now: Millis, verifier: &Verifier) -> Millis {
-        let own = [(self.me, now)].into_iter();
-        confirmed_by_quorum(own.chain(self.confirmations()), verifier).max(self.contact.quorum_ms)
+        self.echoed_rounds().by_quorum([self.me], now, verifier).max(self.contact.quorum_ms)
     }
 
     /// Records the contact with the quorum, before a follower is forgotten.
@@ -119,14 +90,18 @@ impl Leader {
 
     /// Sends back the clock readings that the latest echoes have confirmed.
     pub(super) fn confirm_contacts(&mut self, ctx: &mut Ctx<'_>) {
-        if !core::mem::take(&mut self.contact.has_news) || self.mode == Mode::ObserverMaster {
+        let has_readings = |h: &Handler| !h.readings.0.is_empty();
+        if !core::mem::take(&mut self.contact.has_news)
+            || self.mode == Mode::ObserverMaster
+            || !self.handlers.values().any(|h| has_readings(h))
+        {
             return;
         }
-        let (me, now, confirmations) = (self.me, ctx.now.mono_ms, self.confirmations());
-        for h in self.handlers.values_mut().filter(|h| !h.echoes.readings.is_empty()) {
+        let (me, now, echoed) = (self.me, ctx.now.mono_ms, self.echoed_rounds());
+        for h in self.handlers.values_mut().filter(|h| has_readings(h)) {
             // A follower counts for itself: it uses the reading only if it still follows this leader.
-            let present = [Some(me), h.sid.filter(|_| !h.observer)].into_iter().flatten().map(|sid| (sid, now));
-            let confirmed = confirmed_by_quorum(present.chain(confirmations.iter().copied()), ctx.verifier);
+            let present = [Some(me), h.sid.filter(|_| !h.observer)].into_iter().flatten();
+            let confirmed = echoed.by_quorum(present, now, ctx.verifier);
             plant!(ctx.cfg.mutants, ContactIsNotConfirmed => let confirmed = now);
             h.return_reading(confirmed, ctx);
         }
@@ -138,26 +113,15 @@ impl Leader {
     }
 }
 
-/// Returns the time of the confirmation that completes a quorum, given the newest first, or `Millis::MIN`.
-fn confirmed_by_quorum(mut confirmations: impl Iterator<Item = (Sid, Millis)>, verifier: &Verifier) -> Millis {
-    let mut tally = Tally::new();
-    let completes_quorum = |(sid, _): &(Sid, Millis)| {
-        tally.add(verifier, *sid);
-        tally.is_quorum(verifier)
-    };
-    confirmations.find(completes_quorum).map_or(Millis::MIN, |(_, at)| at)
-}
-
 /// The self-check.
 impl Leader {
     /// Checks that no clock reading waits although a quorum has confirmed it. The quorum rules must not have changed.
     pub(super) fn check_readings(&self, verifier: &Verifier) -> Checked {
         for h in self.handlers.values() {
-            let Echoes { awaited, readings, .. } = &h.echoes;
-            invariant!(awaited.iter().is_sorted_by(|a, b| a.0 < b.0), "timed PINGs are in the order of their numbers");
-            invariant!(h.confirms_contact || readings.is_empty(), "only learners that want them get readings back");
-            let Some(&(arrived, _)) = readings.front() else { continue };
-            let confirms = |other: &Handler| other.link == h.link || other.echoes.confirmed >= Some(arrived);
+            let Some(&(arrived, _)) = h.readings.0.front() else { continue };
+            invariant!(h.confirms_contact, "only learners that want them get readings back");
+            let confirms =
+                |other: &Handler| other.link == h.link || other.echoed().is_some_and(|round| round.sent_ms >= arrived);
             invariant!(!self.has_quorum(verifier, confirms), "a reading is returned once a quorum has confirmed it");
         }
         Ok(())

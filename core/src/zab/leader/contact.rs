@@ -46,12 +46,22 @@ impl Leader {
 
     /// Returns whether the leader and the followers that match `filter` form a quorum.
     pub(super) fn has_quorum(&self, verifier: &Verifier, filter: impl Fn(&Handler) -> bool) -> bool {
-        let mut tally = Tally::new();
+        let mut tally = self.tally_followers(verifier, filter);
         tally.add(verifier, self.me);
+        tally.is_quorum(verifier)
+    }
+
+    /// Returns whether the followers that match `filter` form a quorum without the leader.
+    pub(super) fn followers_form_quorum(&self, verifier: &Verifier, filter: impl Fn(&Handler) -> bool) -> bool {
+        self.tally_followers(verifier, filter).is_quorum(verifier)
+    }
+
+    fn tally_followers(&self, verifier: &Verifier, filter: impl Fn(&Handler) -> bool) -> Tally {
+        let mut tally = Tally::new();
         for h in self.handlers.values().filter(|h| !h.observer && filter(h)) {
             h.sid.into_iter().for_each(|sid| _ = tally.add(verifier, sid));
         }
-        tally.is_quorum(verifier)
+        tally
     }
 
     /// Returns the time in ms since this leader was elected.

@@ -184,6 +184,7 @@ impl Leader {
             keeper_writes: self.keeper_writes,
             inherits: self.inherited.is_some() && !self.established(),
             logs_moves_since: self.logs_moves_since,
+            logs_refusals: self.logs_refusals,
             ..LeaderExtension::default()
         }
     }

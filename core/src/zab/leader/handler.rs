@@ -21,8 +21,9 @@ use crate::wire::inbuf::InBuf;
 use crate::wire::packet::{Packet, activation, kind};
 use crate::wire::txnlog::Record;
 use crate::zab::extensions::decode_observer_id;
-use crate::zab::leader::confirmed_contact::Echoes;
+use crate::zab::leader::confirmed_contact::Readings;
 use crate::zab::leader::lag::Lag;
+use crate::zab::leader::rounds::Echoes;
 use crate::zab::{PacketCounts, send_packet, send_proposal_and_commit, send_record};
 
 /// The largest packet data, in bytes, that is copied for each learner. Larger data is shared.
@@ -109,7 +110,10 @@ pub struct Handler {
     pub(super) confirms_contact: bool,
     /// Whether the learner delays the requests of a resumed session until its move record is committed.
     pub(super) awaits_moves: bool,
+    /// Whether the learner holds client connections, which a snapshot would close.
+    pub(super) holds_clients: bool,
     pub(super) echoes: Echoes,
+    pub(super) readings: Readings,
     pub(super) liveness: Liveness,
     /// When the learner last made progress. Unlike `heard_ms`, this ignores heartbeat PINGs.
     pub advanced_ms: Millis,
@@ -135,15 +139,13 @@ pub struct Handler {
     pub(crate) relays_java_syncs: bool,
     /// The newest proposal that the learner has not acknowledged; zero if there is none.
     pub(crate) unacknowledged: Zxid,
-    /// The sequence number of the PING that the learner was sent when a leader transfer began.
-    pub(crate) transfer_ping: Option<u64>,
     /// The newest proposal that a non-Quorate learner has not acknowledged; zero if there is none.
     pub owes: Zxid,
     /// ACKs of proposals that arrived before the ACK of NEWLEADER (ZOOKEEPER-4685).
     pub early_acks: Vec<Zxid>,
     /// The number of PINGs queued since UPTODATE, and the number of echoes received.
     pub pings: (u64, u64),
-    /// The sequence number of the PING whose echo counts for the current confirmation round.
+    /// Has no effect. The leader numbers its rounds of PINGs for all learners.
     pub confirm_at: Option<u64>,
     /// Whether [`TinyLearnerQueues`](crate::knob::Knob::TinyLearnerQueues) is on.
     pub(super) has_tiny_queue: bool,
@@ -183,7 +185,9 @@ impl Handler {
             heard_ms: now,
             confirms_contact: false,
             awaits_moves: false,
+            holds_clients: false,
             echoes: Echoes::default(),
+            readings: Readings::default(),
             liveness: Liveness::default(),
             advanced_ms: now,
             lag: None,
@@ -195,7 +199,6 @@ impl Handler {
             unordered_syncs: 0,
             relays_java_syncs: false,
             unacknowledged: Zxid::ZERO,
-            transfer_ping: None,
             owes: Zxid::ZERO,
             early_acks: Vec::new(),
             pings: (0, 0),
@@ -380,7 +383,6 @@ impl Handler {
     pub fn up_to_date(&mut self, out: &mut Outbox) {
         assert_eq!(self.stage, Stage::Acked, "UPTODATE follows ACK(NEWLEADER)");
         self.stage = Stage::Up;
-        // Learners do not echo PINGs that they receive before UPTODATE.
         self.pings = (0, 0);
         self.send(out, kind::UPTODATE, Zxid::NONE, None);
         let held = core::mem::take(&mut self.held);
@@ -388,7 +390,7 @@ impl Handler {
         out.send(self.link, &held);
     }
 
-    /// Queues a PING.
+    /// Queues a PING that belongs to no round.
     pub fn ping(&mut self, out: &mut Outbox, last_proposed: Zxid) {
         self.pings.0 += 1;
         self.send(out, kind::PING, last_proposed, None);
@@ -417,13 +419,7 @@ impl Handler {
             self.early_acks.is_empty() || self.stage == Stage::Forwarding,
             "early ACKs count with the ACK of NEWLEADER"
         );
-        invariant!(
-            [self.confirm_at, self.transfer_ping]
-                .into_iter()
-                .flatten()
-                .all(|ping| ping <= self.pings.0 && self.stage == Stage::Up && !self.observer),
-            "the leader awaits only echoes of PINGs that it has sent to a synced follower"
-        );
+        self.check_rounds()?;
         invariant!(
             self.owes == if self.ours { Zxid::ZERO } else { self.unacknowledged },
             "only a ZooKeeper follower owes its newest ACK"

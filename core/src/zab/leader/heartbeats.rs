@@ -7,34 +7,41 @@ use serde::{Deserialize, Serialize};
 
 use super::confirmed_contact::ping_interval;
 use super::handler::{Handler, Stage};
+use super::rounds::Round;
 use super::{Leader, Mode};
-use crate::ids::{Millis, Sid};
-use crate::suspicion::Suspicion;
-use crate::zab::{Ctx, Effect};
+use crate::event::{CloseCause, Outbox};
+use crate::ids::{Millis, Sid, Zxid};
+use crate::suspicion::{LearntTimeout, Suspicion, heartbeat_interval};
+use crate::zab::{Ctx, Effect, RoleOptions};
 
 /// A learner's timeout is `quorate.leaderTimeout` plus this many round trips.
 const ROUND_TRIPS: Millis = 3;
-/// The timeout grows to at most this many times `quorate.leaderTimeout`, so that short sessions outlast an election.
+/// Round trips make the timeout at most this many times `quorate.leaderTimeout`.
 const MAX_TIMEOUT_FACTOR: Millis = 3;
 /// The longest recent round trip shrinks by 1/N with each echo.
 const DECAY_DIVISOR: Millis = 64;
+/// The ephemeral znodes that even a busy server deletes in one ms, when their session ends.
+const EPHEMERALS_PER_MS: usize = 100;
 
-/// The failure detection of one leadership.
+/// The failure detection of one leadership. Times are in ms.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(super) struct Heartbeats {
     leader_timeout_ms: Millis,
+    learnt_timeout: LearntTimeout,
+    /// Whether this leader has already learnt that its election was needless.
+    was_needless: bool,
+    /// Half of the shortest session timeout, or `syncLimit`. From then on, waiting for a leader closes connections.
+    longest_wait_ms: Millis,
+    /// How long the end of the largest session keeps a server from sending.
+    longest_step_ms: Millis,
+    /// Whether any server has a slow disk, which would take seconds to join another leader.
+    is_election_slow: bool,
     /// Whether learners may start pre-votes. A learner that cannot would go on serving after a fast election.
     is_active: bool,
     /// When the last periodic PINGs were sent.
     sent_ms: Millis,
-    /// Since when no quorum has been heard for half of the timeout, and that timeout.
-    doubt: Option<(Millis, Millis)>,
-}
-
-impl Heartbeats {
-    pub(super) const fn new(leader_timeout_ms: Millis, now: Millis) -> Self {
-        Self { leader_timeout_ms, is_active: leader_timeout_ms > 0, sent_ms: now, doubt: None }
-    }
+    /// Since when no quorum has been heard for the timeout.
+    doubts_since: Option<Millis>,
 }
 
 /// The failure detection of one learner.
@@ -42,6 +49,8 @@ impl Heartbeats {
 pub(super) struct Liveness {
     /// Whether both sides have pre-votes on.
     pub(super) pre_votes: bool,
+    /// What the learner has last reported about its disk, and those of its observers.
+    pub(super) has_slow_disk: bool,
     /// The longest recent round trip in ms, including the delays of both processes. It is unknown until the first echo.
     round_trip_ms: Option<Millis>,
     silent_ms: Millis,
@@ -53,17 +62,56 @@ impl Liveness {
         self.round_trip_ms = Some(round_trip_ms.min(leader_timeout_ms).max(earlier));
     }
 
-    fn timeout_ms(&self, least: Millis) -> Millis {
-        (least + ROUND_TRIPS * self.round_trip_ms.unwrap_or(least)).min(MAX_TIMEOUT_FACTOR * least)
+    pub(super) const fn has_missed_heartbeat(&self) -> bool {
+        self.silent_ms > 0
     }
 }
 
 impl Heartbeats {
-    /// Returns the data of a periodic PING for this learner.
-    pub(super) fn announcement(&self, h: &Handler) -> Option<[u8; 4]> {
-        let timeout_ms = if self.is_active { h.liveness.timeout_ms(self.leader_timeout_ms) } else { 0 };
-        (h.liveness.pre_votes && h.stage == Stage::Up)
-            .then(|| i32::try_from(timeout_ms).unwrap_or(i32::MAX).to_be_bytes())
+    pub(super) const fn new(options: RoleOptions, now: Millis) -> Self {
+        Self {
+            leader_timeout_ms: options.leader_timeout_ms,
+            learnt_timeout: options.learnt_timeout,
+            was_needless: false,
+            longest_wait_ms: 0,
+            longest_step_ms: 0,
+            is_election_slow: false,
+            is_active: options.leader_timeout_ms > 0,
+            sent_ms: now,
+            doubts_since: None,
+        }
+    }
+
+    /// Adapts the timeout to the sessions. Runs once per tick.
+    pub(super) fn review_sessions(&mut self, ctx: &Ctx<'_>) {
+        if self.leader_timeout_ms > 0 {
+            let halves = ctx.tree.sessions().values().map(|timeout| Millis::from(*timeout) / 2);
+            self.longest_wait_ms = halves.fold(ctx.cfg.timing.tick_ms * ctx.cfg.timing.sync_limit, Millis::min);
+            self.longest_step_ms = (ctx.tree.most_ephemerals() / EPHEMERALS_PER_MS) as Millis;
+        }
+    }
+
+    /// Returns the timeout that the network has proved to need, given its round trip. It leaves time for an election
+    /// before connections are closed.
+    fn learnt_ms(&self, round_trip_ms: Millis) -> Millis {
+        let (least, most) = (self.leader_timeout_ms, MAX_TIMEOUT_FACTOR * self.leader_timeout_ms);
+        let earlier = self.learnt_timeout.timeout_ms(self.sent_ms).min(most.max(self.longest_wait_ms / 2));
+        (least + ROUND_TRIPS * round_trip_ms).min(most).max(earlier)
+    }
+
+    fn timeout_ms(&self, liveness: &Liveness) -> Millis {
+        let longest = self.longest_wait_ms.max(MAX_TIMEOUT_FACTOR * self.leader_timeout_ms);
+        let learnt = self.learnt_ms(liveness.round_trip_ms.unwrap_or(self.leader_timeout_ms));
+        if self.is_election_slow { longest } else { longest.min(learnt + self.longest_step_ms) }
+    }
+
+    /// Queues the PING of a round of heartbeats. It announces the timeout, and what a later leader should start from.
+    pub(super) fn send(&self, h: &mut Handler, round: Round, last_proposed: Zxid, out: &mut Outbox) {
+        let timeout_ms = if self.is_active { self.timeout_ms(&h.liveness) } else { 0 };
+        let learnt_ms = self.learnt_ms(h.liveness.round_trip_ms.unwrap_or(0));
+        let data = [timeout_ms, learnt_ms].map(|ms| i32::try_from(ms).unwrap_or(i32::MAX).to_be_bytes());
+        let announces = h.liveness.pre_votes && h.stage == Stage::Up;
+        h.send_round(round, last_proposed, announces.then_some(data.as_flattened()), out);
     }
 }
 
@@ -71,6 +119,11 @@ impl Leader {
     /// Returns whether this leader would be replaced quickly if it fell silent.
     pub(crate) const fn has_fast_detection(&self) -> bool {
         self.heartbeats.is_active
+    }
+
+    /// Returns the longest timeout in ms that this leader announces to a learner.
+    pub(crate) fn timeout_ms(&self) -> Option<Millis> {
+        self.handlers.values().filter(|h| h.stage == Stage::Up).map(|h| self.heartbeats.timeout_ms(&h.liveness)).max()
     }
 
     /// Tells an observer master whether its own leader has pre-votes on.
@@ -82,11 +135,30 @@ impl Leader {
     /// that takes a quorum's response to a later packet.
     pub(super) fn stop_pre_votes(&mut self, ctx: &mut Ctx<'_>) {
         if self.mode == Mode::Ensemble && core::mem::take(&mut self.heartbeats.is_active) {
-            self.heartbeats.doubt = None;
+            self.heartbeats.doubts_since = None;
+            let round = self.round.advance(ctx.now.mono_ms, true);
             for h in self.handlers.values_mut().filter(|h| h.stage == Stage::Up) {
-                h.ping_for_contact(self.last_proposed, &self.heartbeats, ctx);
+                self.heartbeats.send(h, round, self.last_proposed, ctx.out);
             }
         }
+    }
+
+    /// Returns what this leader has learnt about the network.
+    pub(crate) const fn learnt_timeout(&self) -> LearntTimeout {
+        self.heartbeats.learnt_timeout
+    }
+
+    /// Doubles the timeout, because the previous leader has only stalled.
+    pub(crate) fn note_needless_election(&mut self, now: Millis) {
+        let heartbeats = &mut self.heartbeats;
+        if !core::mem::replace(&mut heartbeats.was_needless, true) {
+            heartbeats.learnt_timeout = LearntTimeout::new(2 * heartbeats.learnt_ms(0), now);
+        }
+    }
+
+    /// Returns whether any learner has reported a slow disk.
+    pub(crate) fn has_slow_learner(&self) -> bool {
+        self.handlers.values().any(|h| h.liveness.has_slow_disk)
     }
 
     /// Counts the silence of each learner before the periodic PINGs, which were due at `due`.
@@ -105,6 +177,7 @@ impl Leader {
             liveness.silent_ms = if h.heard_ms >= previous { 0 } else { liveness.silent_ms + interval };
         }
         if self.mode == Mode::Ensemble {
+            self.heartbeats.is_election_slow = ctx.disk.is_slow(now) || self.has_slow_learner();
             self.heartbeats.is_active = self.handlers.values().all(|h| h.sid.is_none() || h.liveness.pre_votes);
             self.check_quorum(ctx);
         }
@@ -116,34 +189,34 @@ impl Leader {
         self.check_quorum(ctx);
     }
 
-    /// Starts or ends the doubt about the quorum, and steps down if that has been silent for the whole timeout.
+    /// Starts or ends the doubt about the quorum, and steps down if the pre-vote has not ended it in time.
+    ///
+    /// Nothing is sent on the election connections before the timeout has passed, because TCP would back off there too.
     pub(super) fn check_quorum(&mut self, ctx: &mut Ctx<'_>) {
-        let timeout_ms = self.options.leader_timeout_ms;
-        let hears = |parts: Millis| {
+        let (heartbeats, interval) = (&self.heartbeats, ping_interval(self.options.leader_timeout_ms, ctx));
+        let hears = |limit: fn(Millis) -> Millis| {
             self.has_quorum(ctx.verifier, |h| {
-                h.heard_ms >= self.heartbeats.sent_ms
-                    || h.liveness.silent_ms * parts < h.liveness.timeout_ms(timeout_ms)
+                // The learner was last heard during the interval before the first one that counts.
+                h.heard_ms >= heartbeats.sent_ms
+                    || h.liveness.silent_ms + interval < limit(heartbeats.timeout_ms(&h.liveness))
             })
         };
-        let applies = self.heartbeats.is_active && self.mode == Mode::Ensemble && self.established();
-        if !applies || hears(2) {
-            self.heartbeats.doubt = None;
-        } else if hears(1) || !self.has_quorum(ctx.verifier, |_| true) {
-            // A follower that has only lost its connection has until the next check of liveness to come back.
-            self.heartbeats.doubt.get_or_insert((ctx.now.mono_ms, timeout_ms));
+        let applies = heartbeats.is_active && self.mode == Mode::Ensemble && self.established();
+        if !applies || hears(|timeout_ms| timeout_ms) {
+            self.heartbeats.doubts_since = None;
+        } else if hears(|ms| ms + heartbeat_interval(ms)) || !self.followers_form_quorum(ctx.verifier, |_| true) {
+            // Followers that could elect nobody else gain nothing from a step-down. One that has only lost its
+            // connection has until the next check of liveness to come back.
+            self.heartbeats.doubts_since.get_or_insert(ctx.now.mono_ms);
         } else {
             self.contact.silence = true;
-            ctx.effects.push(Effect::StepDown("no quorum has answered within quorate.leaderTimeout"));
+            ctx.effects.push(Effect::StepDown(CloseCause::SilentQuorum.text()));
         }
     }
 
     #[inline]
     pub(crate) fn suspicion(&self) -> Option<Suspicion> {
-        self.heartbeats.doubt.map(|(since, timeout_ms)| Suspicion {
-            leader: self.me,
-            epoch: self.epoch,
-            since,
-            timeout_ms,
-        })
+        let (leader, epoch, timeout_ms) = (self.me, self.epoch, self.options.leader_timeout_ms);
+        self.heartbeats.doubts_since.map(|since| Suspicion { leader, epoch, since, timeout_ms })
     }
 }

@@ -2,6 +2,8 @@
 
 use alloc::vec::Vec;
 
+use bytes::Bytes;
+
 use crate::error::CloseReason;
 use crate::event::CloseCause;
 use crate::ids::SessionId;
@@ -14,7 +16,7 @@ use crate::session::Origin;
 use crate::wire::opcode::{Opcode, WriteOp};
 use crate::wire::packet::{ForwardedRequest, LearnerInfo, Packet, PacketKind, decode_ack_epoch, decode_touches, kind};
 use crate::zab::extensions::{
-    FLAG_AWAITS_MOVES, FLAG_CLAIM, FLAG_CONTACT, FLAG_DOUBTFUL, FLAG_EMPTY, FLAG_HEARTBEATS, FLAG_LOG_END,
+    FLAG_AWAITS_MOVES, FLAG_CLAIM, FLAG_CONTACT, FLAG_DOUBTFUL, FLAG_EMPTY, FLAG_HEARTBEATS, FLAG_HOLDS, FLAG_LOG_END,
     FLAG_PRE_VOTE, FLAG_SAMPLES, QUORATE_MARKER, decode_observer_id,
 };
 use crate::zab::leader::handler::{Handler, Stage};
@@ -136,6 +138,7 @@ impl Leader {
         h.beats = runs_quorate && flags & FLAG_HEARTBEATS != 0;
         h.confirms_contact = runs_quorate && flags & FLAG_CONTACT != 0 && ctx.cfg.timing.failover_hold_ms > 0;
         h.awaits_moves = runs_quorate && flags & FLAG_AWAITS_MOVES != 0;
+        h.holds_clients = runs_quorate && flags & FLAG_HOLDS != 0;
         h.liveness.pre_votes = runs_quorate && flags & FLAG_PRE_VOTE != 0 && self.options.leader_timeout_ms > 0;
         if !h.liveness.pre_votes {
             self.stop_pre_votes(ctx);
@@ -167,8 +170,12 @@ impl Leader {
                 for (session, timeout) in decode_touches(p.data).map_err(undecodable)? {
                     ctx.effects.push(Effect::Touch(session, timeout));
                 }
-                self.on_ping_echo(h, ctx);
-                self.note_echo(h, p.zxid.0, ctx);
+                self.on_echo(h, p.zxid.0, ctx);
+            }
+            PacketKind::SlowDisk => h.liveness.has_slow_disk = p.zxid != Zxid::ZERO,
+            PacketKind::Timers => {
+                let data = Bytes::copy_from_slice(p.data.unwrap_or_default());
+                ctx.effects.push(Effect::Timers(p.zxid.epoch(), data));
             }
             PacketKind::Revalidate => {
                 let mut r = Reader::new(p.data.unwrap_or_default());

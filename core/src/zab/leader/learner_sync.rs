@@ -13,7 +13,7 @@ use crate::quorum::Tally;
 use crate::wire::packet::kind;
 use crate::zab::leader::handler::{Handler, Stage, SyncSource};
 use crate::zab::leader::{Leader, Mode, Phase, reconfig};
-use crate::zab::sync::{SyncPlan, plan};
+use crate::zab::sync::{SyncPlan, last_shared, plan};
 use crate::zab::{Ctx, Effect};
 
 impl Leader {
@@ -56,18 +56,23 @@ impl Leader {
                 h.sent = to;
                 self.start_forwarding(h, ctx);
             }
-            SyncPlan::LogThenSnap { from } if ctx.disk.log_proves(from) && self.log_is_cheap(from, ctx) => {
-                let others = self.count_disk_syncs(|source| !matches!(source, SyncSource::Snapshot(..)));
-                if h.observer && others >= ctx.cfg.limits.max_diff_syncs {
-                    let why = "too many DIFF syncs are in progress (leader.maxConcurrentDiffSyncs)";
-                    Self::drop_handler(h, CloseReason::Refused(why), ctx);
-                    return;
-                }
-                let reader = ctx.disk.open_log(from, ctx.out);
-                h.stage = Stage::Feeding(SyncSource::Probe(reader));
-            }
-            SyncPlan::LogThenSnap { .. } | SyncPlan::Snap => self.start_snap(h, ctx),
+            SyncPlan::LogThenSnap { from } => self.search_log(h, last_shared(ctx.history, from), ctx),
+            SyncPlan::Snap => self.start_snap(h, ctx),
         }
+    }
+
+    /// Starts to look for `from` in the log on disk, unless a snapshot is better.
+    fn search_log(&mut self, h: &mut Handler, from: Zxid, ctx: &mut Ctx<'_>) {
+        if !ctx.disk.log_proves(from) || !Self::log_is_cheap(h, from, ctx) {
+            return self.start_snap(h, ctx);
+        }
+        let others = self.count_disk_syncs(|source| !matches!(source, SyncSource::Snapshot(..)));
+        if h.observer && others >= ctx.cfg.limits.max_diff_syncs {
+            let why = "too many DIFF syncs are in progress (leader.maxConcurrentDiffSyncs)";
+            return Self::drop_handler(h, CloseReason::Refused(why), ctx);
+        }
+        h.sent = from;
+        h.stage = Stage::Feeding(SyncSource::Probe(ctx.disk.open_log(from, ctx.out)));
     }
 
     /// Returns whether [`Knob::NeedlessSnap`] applies to a sync that starts now.
@@ -79,10 +84,14 @@ impl Leader {
 
     /// Returns whether the log after `from` is small enough to send, by `snapshotSizeFactor` (docs/protocol/quorum.md
     /// 5.1).
-    fn log_is_cheap(&self, from: Zxid, ctx: &Ctx<'_>) -> bool {
+    fn log_is_cheap(h: &Handler, from: Zxid, ctx: &Ctx<'_>) -> bool {
         let factor = ctx.cfg.storage.snapshot_size_factor_permille;
         if factor < 0 {
             return false;
+        }
+        if h.holds_clients {
+            // The learner has missed only the seconds of its hold, and a snapshot would close its connections.
+            return true;
         }
         if ctx.disk.newest_snapshot().is_some_and(|zxid| zxid <= from) {
             // A snapshot would move the learner backwards, and even more of the log would have to follow it.
@@ -219,15 +228,19 @@ impl Leader {
             if let Stage::Feeding(SyncSource::Probe(_)) = h.stage {
                 // The log may end early because a received snapshot superseded it (ZOOKEEPER-2846).
                 let ends_early =
-                    *ends == LogEnd::Last && records.last().map_or(h.peer_last, |r| r.zxid) < ctx.history.floor();
+                    *ends == LogEnd::Last && records.last().map_or(h.sent, |r| r.zxid) < ctx.history.floor();
                 if *ends == LogEnd::Gap || ends_early {
                     ctx.disk.close_reader(reader);
                     leader.start_snap(h, ctx);
                     return Ok(());
                 }
-                leader.report_sync(h, SyncKind::Diff, h.peer_last, ctx);
-                h.send(ctx.out, kind::DIFF, leader.history_end(ctx), None);
-                h.sent = h.peer_last;
+                if h.sent < h.peer_last {
+                    leader.report_sync(h, SyncKind::Trunc, h.sent, ctx);
+                    h.send(ctx.out, kind::TRUNC, h.sent, None);
+                } else {
+                    leader.report_sync(h, SyncKind::Diff, h.sent, ctx);
+                    h.send(ctx.out, kind::DIFF, leader.history_end(ctx), None);
+                }
                 leader.announce_commits(h, ctx);
                 h.stage = Stage::Feeding(SyncSource::Log(reader));
             }
@@ -299,8 +312,10 @@ impl Leader {
         ctx.disk.synchronised();
         ctx.out.event(Event::Established { epoch: self.epoch, last_logged: self.initial });
         ctx.effects.push(Effect::Established);
+        self.heartbeats.review_sessions(ctx);
+        let round = self.round.advance(ctx.now.mono_ms, true);
         for h in self.handlers.values_mut().filter(|h| h.stage == Stage::Acked) {
-            Self::admit_to_broadcast(h, self.last_proposed, &self.heartbeats, ctx);
+            Self::admit_to_broadcast(h, round, self.last_proposed, &self.heartbeats, ctx);
         }
     }
 }

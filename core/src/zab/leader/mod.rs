@@ -15,6 +15,7 @@ mod learner_sync;
 #[cfg(feature = "mutants")]
 mod planted;
 pub(crate) mod reconfig;
+mod rounds;
 mod slow_disk;
 mod transfer;
 
@@ -25,7 +26,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::config::PeerConfig;
 use crate::error::CloseReason;
-use crate::event::{Action, Event, LinkEvent, Port};
+use crate::event::{Action, CloseCause, Event, LinkEvent, Port};
 use crate::hash::nth_random;
 use crate::ids::{Epoch, LinkId, Millis, SessionId, Sid, Zxid};
 use crate::knob::Knob;
@@ -41,6 +42,7 @@ pub(crate) use discovery::UNTRUSTED;
 use handler::{Handler, Stage, SyncSource};
 pub(crate) use lag::Response;
 use reconfig::PendingReconfig;
+use rounds::Round;
 use transfer::Transferee;
 
 /// The most proposals that a leader makes before [`Knob::EarlyStepDown`] ends its epoch.
@@ -117,6 +119,8 @@ pub struct Leader {
     pub(crate) keeper_writes: bool,
     /// If this leader logs session moves, its current epoch at the time of its election.
     pub(crate) logs_moves_since: Option<Epoch>,
+    /// Whether this leader also logs a move record for a session that it refuses, which may be local to another server.
+    pub(crate) logs_refusals: bool,
     pub(crate) phase: Phase,
     pub(crate) epoch: Epoch,
     /// The last zxid of the history that this leader started with.
@@ -132,12 +136,13 @@ pub struct Leader {
     /// The proposal sizes that `srvr` reports.
     pub(crate) sizes: ProposalSizes,
     confirm: ConfirmationQueue,
+    /// The newest round of PINGs, and the one that the requests in `confirm` wait for.
+    round: Round,
+    confirming_round: Round,
     next_ping: Millis,
     next_check: Millis,
     contact: Contact,
     heartbeats: heartbeats::Heartbeats,
-    /// The ticks at which the local log was slow, less those at which it was not.
-    slow_ticks: i64,
     /// The reconfiguration in progress.
     change: Option<PendingReconfig>,
     /// The text of the inherited configuration that this leader was elected with.
@@ -170,6 +175,7 @@ impl Leader {
         leader.deadline = ctx.now.mono_ms + timing.tick_ms * timing.sync_limit.min(timing.init_limit);
         plant!(ctx.cfg.mutants, AbandonedLeaderWaitsForever => leader.deadline = Millis::MAX);
         leader.logs_moves_since = (ctx.cfg.timing.failover_hold_ms > 0).then(|| ctx.disk.current_epoch());
+        leader.logs_refusals = leader.logs_moves_since.is_some() && ctx.cfg.features.local_sessions;
         leader.choose_epoch(ctx);
         leader
     }
@@ -208,6 +214,7 @@ impl Leader {
             mode: if ctx.cfg.ensemble.is_some() { Mode::Ensemble } else { Mode::Standalone },
             keeper_writes: ctx.cfg.features.keeper_writes,
             logs_moves_since: None,
+            logs_refusals: false,
             phase,
             epoch: 0,
             initial,
@@ -219,11 +226,12 @@ impl Leader {
             last_proposed: Zxid::ZERO,
             sizes: ProposalSizes::NONE,
             confirm: ConfirmationQueue::default(),
+            round: Round::default(),
+            confirming_round: Round::default(),
             next_ping: ctx.now.mono_ms + ping_interval(options.leader_timeout_ms, ctx),
             next_check: ctx.now.mono_ms + ctx.cfg.timing.tick_ms,
             contact: Contact::new(ctx.now.mono_ms),
-            heartbeats: heartbeats::Heartbeats::new(options.leader_timeout_ms, ctx.now.mono_ms),
-            slow_ticks: 0,
+            heartbeats: heartbeats::Heartbeats::new(options, ctx.now.mono_ms),
             change: None,
             inherited: None,
             successor: None,
@@ -443,23 +451,22 @@ impl Leader {
         if !self.confirm.in_round() {
             return;
         }
-        let last = self.last_proposed;
+        self.confirming_round = self.round.advance(ctx.now.mono_ms, false);
         for h in self.handlers.values_mut().filter(|h| h.stage == Stage::Up && !h.observer) {
-            h.ping(ctx.out, last);
-            h.confirm_at = Some(h.pings.0);
+            h.send_round(self.round, self.last_proposed, None, ctx.out);
         }
     }
 
-    pub(crate) fn on_ping_echo(&mut self, h: &mut Handler, ctx: &mut Ctx<'_>) {
-        h.pings.1 += 1;
-        if h.confirm_at.is_some_and(|at| h.pings.1 >= at) {
-            h.confirm_at = None;
-            if let Some(sid) = h.sid
-                && self.confirm.in_round()
-            {
-                self.confirm.echo(ctx.verifier, sid);
-            }
+    /// Handles the echo of a PING. `reading` is the learner's clock, if it sends that.
+    fn on_echo(&mut self, h: &mut Handler, reading: Millis, ctx: &mut Ctx<'_>) {
+        let Some(round) = h.receive_echo() else { return };
+        if let Some(sid) = h.sid.filter(|_| !h.observer && round >= self.confirming_round && self.confirm.in_round()) {
+            self.confirm.echo(ctx.verifier, sid);
         }
+        if round.is_heartbeat {
+            h.liveness.measure(ctx.now.mono_ms - round.sent_ms, self.options.leader_timeout_ms);
+        }
+        self.note_reading(h, round, reading, ctx);
     }
 
     fn runs_quorate(&self, link: LinkId) -> bool {
@@ -581,7 +588,8 @@ impl Leader {
         if self.phase == Phase::Broadcast {
             self.try_commit(ctx);
             if let Some(h) = self.handlers.get_mut(&link).filter(|h| h.stage == Stage::Acked) {
-                Self::admit_to_broadcast(h, self.last_proposed, &self.heartbeats, ctx);
+                let round = self.round.advance(ctx.now.mono_ms, true);
+                Self::admit_to_broadcast(h, round, self.last_proposed, &self.heartbeats, ctx);
             }
             self.confirm_contacts(ctx);
         }
@@ -590,13 +598,14 @@ impl Leader {
     /// Sends UPTODATE. A server that has held connections needs confirmed contact soon, so a PING follows.
     fn admit_to_broadcast(
         h: &mut Handler,
+        round: Round,
         last_proposed: Zxid,
         heartbeats: &heartbeats::Heartbeats,
         ctx: &mut Ctx<'_>,
     ) {
         h.up_to_date(ctx.out);
         if ctx.cfg.timing.failover_hold_ms > 0 {
-            h.ping_for_contact(last_proposed, heartbeats, ctx);
+            heartbeats.send(h, round, last_proposed, ctx.out);
         }
     }
 
@@ -626,15 +635,10 @@ impl Leader {
         if now >= self.next_ping {
             self.count_silence(self.next_ping, ctx);
             self.next_ping = now + ping_interval(self.options.leader_timeout_ms, ctx);
-            let last = self.last_proposed;
-            let in_round = self.confirm.in_round();
             self.ping_waiting(ctx);
+            let round = self.round.advance(now, true);
             for h in self.handlers.values_mut().filter(|h| h.forwarding()) {
-                h.ping_for_contact(last, &self.heartbeats, ctx);
-                if in_round && h.stage == Stage::Up && !h.observer && h.confirm_at.is_none() {
-                    // The follower has finished syncing since the confirmation round started.
-                    h.confirm_at = Some(h.pings.0);
-                }
+                self.heartbeats.send(h, round, self.last_proposed, ctx.out);
             }
         }
         if now >= self.next_check {
@@ -642,6 +646,7 @@ impl Leader {
             if self.mode == Mode::Ensemble {
                 self.transfer_if_not_voter(ctx);
                 self.review_disk(ctx);
+                self.heartbeats.review_sessions(ctx);
             }
             self.check_liveness(ctx);
         }
@@ -657,7 +662,9 @@ impl Leader {
     /// Stops leading: closes all learner connections and the quorum port.
     pub fn stop(&mut self, ctx: &mut Ctx<'_>) {
         for (_, mut h) in core::mem::take(&mut self.handlers) {
-            Self::drop_handler(&mut h, CloseReason::Done, ctx);
+            let is_silent = self.contact.silence && h.liveness.has_missed_heartbeat();
+            let why = if is_silent { CloseReason::Timeout(CloseCause::SilentQuorum.text()) } else { CloseReason::Done };
+            Self::drop_handler(&mut h, why, ctx);
         }
         if self.mode != Mode::Standalone {
             ctx.out.push(Action::Unlisten(Port::Quorum));

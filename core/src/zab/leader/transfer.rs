@@ -16,6 +16,7 @@ use crate::quorum::Verifier;
 use crate::wire::packet::kind;
 use crate::zab::leader::Leader;
 use crate::zab::leader::handler::{Handler, Stage};
+use crate::zab::leader::rounds::Round;
 use crate::zab::{Ctx, send_packet};
 
 /// The time limit of a leader transfer in ms, or one tick if that is shorter. It is short because a shutdown waits for
@@ -37,7 +38,8 @@ pub(super) enum Transferee {
 pub(super) struct Transfer {
     /// The follower that the operator has named, if any.
     to: Option<Sid>,
-    began: Millis,
+    /// The round of PINGs with which the transfer began.
+    round: Round,
     /// When to stop waiting for followers that have not responded. After that, it equals `deadline`.
     ///
     /// This is not an `Option`, because Rust before 1.97.1 miscompiles the choice between it and `deadline`
@@ -52,11 +54,11 @@ impl Transfer {
     const fn waits(&self) -> bool {
         self.next_timer < self.deadline
     }
-}
 
-/// Returns whether this follower has responded to the PING that was sent for the transfer, and was sent everything.
-fn has_responded(h: &Handler) -> bool {
-    h.transfer_ping.is_some_and(|ping| h.pings.1 >= ping) && h.lag.is_none()
+    /// Returns whether this follower has responded since the transfer began, and was sent everything.
+    fn has_response_of(&self, h: &Handler) -> bool {
+        h.echoed() >= Some(self.round) && h.lag.is_none()
+    }
 }
 
 impl Leader {
@@ -67,13 +69,15 @@ impl Leader {
         }
         plant!(ctx.cfg.mutants, TransferIgnoresRequestedServer => let to = None);
         let likely = self.candidates(ctx.verifier).filter(|(sid, _)| to.is_none_or(|to| to == *sid));
-        let (next, _) =
-            likely.min_by_key(|(_, h)| (!h.ours, h.undrained)).ok_or("no matching follower is a synced voter")?;
+        let (next, _) = likely
+            .min_by_key(|(_, h)| (!h.ours, h.liveness.has_slow_disk, h.undrained))
+            .ok_or("no matching follower is a synced voter")?;
         let (began, timing) = (ctx.now.mono_ms, &ctx.cfg.timing);
         let limit = timing.tick_ms.min(MAX_TRANSFER_MS);
         // Unless the operator named a follower, silent ones get only as much time as an election would give them.
         let wait = if to.is_some() { limit / 2 } else { timing.min_notification_ms.min(limit / 2) };
-        let transfer = Transfer { to, began, next_timer: began + wait, deadline: began + limit };
+        let round = self.round.advance(began, false);
+        let transfer = Transfer { to, round, next_timer: began + wait, deadline: began + limit };
         self.successor = Some(Transferee::Asked(transfer));
         self.review_transfer(ctx);
         Ok(next)
@@ -86,10 +90,9 @@ impl Leader {
         if ctx.now.mono_ms >= transfer.next_timer {
             transfer.next_timer = transfer.deadline;
         }
-        for h in self.handlers.values_mut().filter(|h| h.stage == Stage::Up && !h.observer && h.transfer_ping.is_none())
-        {
-            h.ping(ctx.out, self.last_proposed);
-            h.transfer_ping = Some(h.pings.0);
+        let followers = self.handlers.values_mut().filter(|h| h.stage == Stage::Up && !h.observer);
+        for h in followers.filter(|h| !h.was_sent(transfer.round)) {
+            h.send_round(transfer.round, self.last_proposed, None, ctx.out);
         }
     }
 
@@ -101,7 +104,10 @@ impl Leader {
 
     /// Returns the transferee, or `None` while the leader waits for responses.
     fn choose_transferee(&self, transfer: &Transfer, quorums: &Verifier) -> Option<Sid> {
-        plant!(quorums.mutants(), TransferToSilentFollower => let has_responded = (|_| true) as fn(&Handler) -> bool);
+        let has_responded = |h: &Handler| {
+            plant!(quorums.mutants(), TransferToSilentFollower => return true);
+            transfer.has_response_of(h)
+        };
         let waits = transfer.waits();
         if let Some((sid, h)) = self.candidates(quorums).find(|(sid, _)| Some(*sid) == transfer.to)
             && (waits || has_responded(h))
@@ -110,7 +116,7 @@ impl Leader {
         }
         // A follower with a stalled disk responds too, but could not start an epoch. A Quorate follower needs no
         // election.
-        let rank = |h: &Handler| (h.unacknowledged > Zxid::ZERO, !h.ours);
+        let rank = |h: &Handler| (h.unacknowledged > Zxid::ZERO, !h.ours, h.liveness.has_slow_disk);
         let responsive = self.candidates(quorums).filter(|(_, h)| has_responded(h));
         let (sid, best) = responsive.min_by_key(|(_, h)| (rank(h), h.undrained))?;
         let better_may_respond =
@@ -140,7 +146,7 @@ impl Leader {
                 let done = self.outstanding.is_empty() && applied == self.last_known();
                 // ZooKeeper learners drop proposals that they have not logged when their leader disconnects
                 // (ZOOKEEPER-4409).
-                let is_alive = |h: &Handler| transfer.waits() || h.heard_ms > transfer.began;
+                let is_alive = |h: &Handler| transfer.waits() || h.heard_ms > transfer.round.sent_ms;
                 let acks_pending = || self.handlers.values().any(|h| h.owes > Zxid::ZERO && is_alive(h));
                 if !done || acks_pending() {
                     return None;
@@ -196,16 +202,12 @@ impl Leader {
 impl Leader {
     pub(super) fn check_transfer(&self) -> Checked {
         if let Some(Transferee::Asked(transfer)) = self.successor {
-            let Transfer { began, next_timer, deadline, .. } = transfer;
+            let Transfer { round: Round { sent_ms: began, .. }, next_timer, deadline, .. } = transfer;
             invariant!(
                 [began, next_timer, deadline, began + MAX_TRANSFER_MS].is_sorted(),
                 "the timers of a transfer are within its time limit"
             );
         }
-        invariant!(
-            self.is_leaving() || self.handlers.values().all(|h| h.transfer_ping.is_none()),
-            "only a transfer asks followers to respond"
-        );
         Ok(())
     }
 }

@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use crate::ids::{SessionId, Zxid};
+use crate::ids::{Epoch, SessionId, Zxid};
 use crate::jute::{Put, frame};
 use crate::mutant::plant;
 use crate::wire::opcode::{Opcode, WriteOp};
@@ -96,6 +96,13 @@ impl Learner {
             self.forward(&ForwardedRequest { session, cxid: 0, op: Opcode::Ping.code(), body: &[] }, &[], ctx);
         }
         self.leader_runs_quorate()
+    }
+
+    /// Sends the leader a part of the timers that this server had as the leader of `epoch`.
+    pub(crate) fn send_timers(&mut self, epoch: Epoch, data: &[u8], ctx: &mut Ctx<'_>) {
+        if self.has_fast_detection() {
+            self.send(ctx, kind::TIMERS, Zxid::new(epoch, 0), Some(data));
+        }
     }
 
     /// Records activity on a session, which the reply to the leader's next PING reports.

@@ -6,14 +6,18 @@
 use serde::{Deserialize, Serialize};
 
 use super::Learner;
-use crate::ids::Millis;
+use crate::ids::{Millis, Zxid};
 use crate::jute::Reader;
-use crate::suspicion::{Suspicion, heartbeat_interval};
-use crate::wire::packet::Packet;
+use crate::suspicion::{LearntTimeout, Suspicion, heartbeat_interval};
+use crate::wire::packet::{Packet, kind};
+use crate::zab::Ctx;
 use crate::zab::extensions::LeaderExtension;
 
 /// The steps of the timeout. The first takes half of it, so that no timer fires while heartbeats arrive.
 const STEPS: u32 = 3;
+/// How often in a row an answer on the election connection stands in for a heartbeat. TCP's back-off at most doubles a
+/// silence, so after that the quorum connection is broken.
+const MAX_ANSWERS: u32 = 3;
 
 /// How long the leader has been silent on one connection.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
@@ -23,19 +27,45 @@ pub(super) struct Silence {
     /// The steps that have passed, and when the last one did.
     steps: u32,
     step_ms: Millis,
+    /// How often the leader has answered on its election connection since it was last heard on this one.
+    answers: u32,
+    /// What the leader was last told about the disks here.
+    has_reported_slow_disk: bool,
 }
 
 impl Learner {
-    /// Takes the timeout from a PING after UPTODATE, if it has one.
-    pub(super) fn read_timeout(&mut self, p: &Packet<'_>) {
-        if let Ok(timeout_ms) = Reader::new(p.data.unwrap_or_default()).i32()
+    /// Takes the timeout from a PING after UPTODATE, if it has one, and tells the leader what should lengthen it.
+    pub(super) fn read_timeout(&mut self, p: &Packet<'_>, ctx: &mut Ctx<'_>) {
+        let mut data = Reader::new(p.data.unwrap_or_default());
+        if let Ok(timeout_ms) = data.i32()
             && self.leader_sends_timeout()
             && self.options.leader_timeout_ms > 0
         {
             self.silence.timeout_ms = Some(timeout_ms.max(0).into());
             let is_active = self.has_fast_detection();
             self.observers_mut().into_iter().for_each(|zab| zab.relay_fast_detection(is_active));
+            if let Ok(learnt_ms) = data.i32() {
+                self.options.learnt_timeout = LearntTimeout::new(learnt_ms.max(0).into(), ctx.now.mono_ms);
+            }
+            self.report_disk(ctx);
         }
+    }
+
+    fn report_disk(&mut self, ctx: &mut Ctx<'_>) {
+        let is_slow = ctx.disk.is_slow(ctx.now.mono_ms) || self.observers().is_some_and(|zab| zab.has_slow_learner());
+        if core::mem::replace(&mut self.silence.has_reported_slow_disk, is_slow) != is_slow {
+            self.send(ctx, kind::SLOW_DISK, Zxid(is_slow.into()), None);
+        }
+    }
+
+    /// Returns the timeout in ms that the leader has announced last.
+    pub(crate) const fn timeout_ms(&self) -> Option<Millis> {
+        self.silence.timeout_ms
+    }
+
+    /// Returns what the leaders so far have learnt about the network.
+    pub(crate) const fn learnt_timeout(&self) -> LearntTimeout {
+        self.options.learnt_timeout
     }
 
     const fn leader_sends_timeout(&self) -> bool {
@@ -51,7 +81,16 @@ impl Learner {
     #[inline]
     pub(super) const fn hear(&mut self, now: Millis) {
         self.heard_ms = now;
-        self.silence.steps = 0;
+        (self.silence.steps, self.silence.answers) = (0, 0);
+    }
+
+    /// Notes that the leader has answered on its election connection. Returns whether that ends the suspicion.
+    pub(crate) const fn accept_answer(&mut self, now: Millis) -> bool {
+        let counts = self.silence.answers < MAX_ANSWERS;
+        if counts {
+            self.silence = Silence { steps: 0, step_ms: now, answers: self.silence.answers + 1, ..self.silence };
+        }
+        counts
     }
 
     /// Returns when [`Learner::count_silence`] must be called.
@@ -60,6 +99,7 @@ impl Learner {
         let timeout_ms = self.silence.timeout_ms.filter(|ms| *ms > 0 && self.is_synced() && !self.is_paused())?;
         let interval = heartbeat_interval(timeout_ms);
         match self.silence.steps {
+            0 if self.silence.answers > 0 => Some(self.silence.step_ms + timeout_ms - 2 * interval),
             0 => Some(self.heard_ms + timeout_ms - 2 * interval),
             STEPS => None,
             _ => Some(self.silence.step_ms + interval),
@@ -73,7 +113,7 @@ impl Learner {
 
     #[inline]
     pub(crate) fn suspicion(&self) -> Option<Suspicion> {
-        let Silence { timeout_ms, steps, step_ms: since } = self.silence;
+        let Silence { timeout_ms, steps, step_ms: since, .. } = self.silence;
         let timeout_ms = timeout_ms.filter(|_| steps == STEPS)?;
         Some(Suspicion { leader: self.leader, epoch: self.epoch, since, timeout_ms })
     }

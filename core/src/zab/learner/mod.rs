@@ -36,7 +36,7 @@ use crate::wire::packet::{ForwardedRequest, LearnerInfo, Packet, PacketKind, kin
 use crate::wire::txn::decode_record;
 use crate::wire::txnlog::Record;
 use crate::zab::extensions::{
-    FLAG_AWAITS_MOVES, FLAG_CLAIM, FLAG_CONTACT, FLAG_DOUBTFUL, FLAG_EMPTY, FLAG_HEARTBEATS, FLAG_LOG_END,
+    FLAG_AWAITS_MOVES, FLAG_CLAIM, FLAG_CONTACT, FLAG_DOUBTFUL, FLAG_EMPTY, FLAG_HEARTBEATS, FLAG_HOLDS, FLAG_LOG_END,
     FLAG_PRE_VOTE, FLAG_SAMPLES, LeaderExtension, QUORATE_MARKER,
 };
 use crate::zab::{Ctx, Effect, RoleOptions, disk_is_behind, log, packet_max, send_packet};
@@ -70,6 +70,8 @@ pub struct Learner {
     pub leader: Sid,
     /// The server that this learner syncs from: the leader or, for an observer, an observer master.
     pub master: Sid,
+    /// Whether this server holds client connections as it joins.
+    pub(crate) holds_clients: bool,
     address: alloc::sync::Arc<str>,
     learner_kind: LearnerKind,
     conn: Option<Connection>,
@@ -154,6 +156,7 @@ impl Learner {
         let mut learner = Self {
             leader,
             master: leader,
+            holds_clients: false,
             address,
             learner_kind,
             options,
@@ -319,7 +322,8 @@ impl Learner {
             (_, None) => FLAG_CONTACT | FLAG_AWAITS_MOVES,
         };
         let pre_vote = if self.options.leader_timeout_ms > 0 { FLAG_PRE_VOTE } else { 0 };
-        data.put_i32(FLAG_HEARTBEATS | FLAG_CLAIM | FLAG_SAMPLES | history | failover | pre_vote);
+        let holds = if self.holds_clients { FLAG_HOLDS } else { 0 };
+        data.put_i32(FLAG_HEARTBEATS | FLAG_CLAIM | FLAG_SAMPLES | history | failover | pre_vote | holds);
         self.put_claim(&mut data, ctx);
         log_end.into_iter().flat_map(|(epoch, zxid)| [epoch, zxid.0]).for_each(|field| data.put_i64(field));
         let packet_kind = if self.is_observer() { kind::OBSERVERINFO } else { kind::FOLLOWERINFO };
@@ -542,7 +546,7 @@ impl Learner {
             }
             PacketKind::Ping if self.is_synced() => {
                 Self::check_log_progress(ctx)?;
-                self.read_timeout(p);
+                self.read_timeout(p, ctx);
                 plant!(ctx.cfg.mutants, ObserverOmitsSessionActivity => if self.is_observer() {
                     self.touches.drain();
                 });
@@ -612,6 +616,8 @@ impl Learner {
             | PacketKind::LeaderInfo
             | PacketKind::AckEpoch
             | PacketKind::TakeOver
+            | PacketKind::SlowDisk
+            | PacketKind::Timers
             | PacketKind::Unknown => {}
         }
         Ok(())
@@ -736,6 +742,10 @@ impl Learner {
     /// Returns whether the leader has announced that it prepares the writes of Keeper's dialect.
     pub(crate) const fn leader_prepares_keeper_writes(&self) -> bool {
         matches!(self.extension, Some(LeaderExtension { keeper_writes: true, .. }))
+    }
+    /// Returns whether the leader logs a move record for a session that it refuses.
+    pub(crate) const fn leader_logs_refusals(&self) -> bool {
+        matches!(self.extension, Some(LeaderExtension { logs_refusals: true, .. }))
     }
     /// Returns the leader's current epoch at the time of its election, if it logs session moves.
     pub(crate) fn leader_logs_moves_since(&self) -> Option<Epoch> {

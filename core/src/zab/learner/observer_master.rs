@@ -47,6 +47,7 @@ impl Learner {
             ctx.out.push(Action::Listen(Port::Quorum));
             let mut zab = Leader::observer_master(self.epoch, self.leader_prepares_keeper_writes(), self.options, ctx);
             zab.logs_moves_since = self.leader_logs_moves_since();
+            zab.logs_refusals = self.leader_logs_refusals();
             zab.relay_fast_detection(self.has_fast_detection());
             self.relay = Some(Box::new(ObserverMaster {
                 zab,

@@ -23,7 +23,9 @@ pub enum DecodeState {
     Election {
         hello: bool,
     },
-    Quorum,
+    Quorum {
+        is_up_to_date: bool,
+    },
     /// The snapshot that follows a SNAP packet is being decoded.
     Snapshot(Box<StreamDecoder>, SnapshotSummary),
     ClientRequests {
@@ -40,7 +42,7 @@ impl DecodeState {
     pub fn new(port: Port, initiator: bool) -> Self {
         match (port, initiator) {
             (Port::Election, _) => Self::Election { hello: initiator },
-            (Port::Quorum, _) => Self::Quorum,
+            (Port::Quorum, _) => Self::Quorum { is_up_to_date: false },
             (Port::Client, true) => Self::ClientRequests { first: true },
             (Port::Client, false) => Self::ClientReplies { first: true },
         }
@@ -138,7 +140,7 @@ impl Tap {
                 };
                 Ok(Some((4 + frame.len(), Some(("election", line)))))
             }
-            DecodeState::Quorum => {
+            DecodeState::Quorum { is_up_to_date } => {
                 let bad = |e| ("quorum", format!("quorum: bytes that are no packet ({e})"));
                 let Some((packet, n)) = Packet::decode(buf, 16 << 20).map_err(bad)? else { return Ok(None) };
                 let category = match packet.kind {
@@ -146,7 +148,8 @@ impl Tap {
                     kind::CONTACT => "contact",
                     _ => "quorum",
                 };
-                let line = (category, format!("quorum {}", quorum(&packet)));
+                *is_up_to_date |= packet.kind == kind::UPTODATE;
+                let line = (category, format!("quorum {}", quorum(&packet, *is_up_to_date)));
                 if packet.kind == kind::SNAP {
                     self.view = DecodeState::Snapshot(Box::default(), SnapshotSummary::default());
                 }
@@ -160,7 +163,7 @@ impl Tap {
                 }
                 let line =
                     format!("quorum   snapshot stream: {} sessions, znodes {}", seen.sessions, seen.paths.join(" "));
-                self.view = DecodeState::Quorum;
+                self.view = DecodeState::Quorum { is_up_to_date: false };
                 Ok(Some((used, Some(("quorum", line)))))
             }
             DecodeState::ClientRequests { first } => {
@@ -279,7 +282,7 @@ fn request(opcode: i32, body: &[u8]) -> String {
 }
 
 /// Returns a one-line description of a packet.
-pub fn quorum(p: &Packet<'_>) -> String {
+pub fn quorum(p: &Packet<'_>, is_up_to_date: bool) -> String {
     let data = p.data.unwrap_or_default();
     let name = kind_name(p.kind);
     let broken = |what: &str| format!("{name} {} with {what}", p.zxid);
@@ -313,6 +316,9 @@ pub fn quorum(p: &Packet<'_>) -> String {
             Ok(f) => format!("{name} session {} cxid {} {}", f.session, f.cxid, request(f.op, f.body)),
             Err(_) => broken("undecodable request"),
         },
+        kind::PING if data.len() == 8 && is_up_to_date => {
+            format!("{name} {} timeout {} ms", p.zxid, Reader::new(data).i32().unwrap_or_default())
+        }
         kind::PING if data.len() == 8 => {
             format!("{name} {} committed {}", p.zxid, Zxid(Reader::new(data).i64().unwrap_or_default()))
         }
@@ -323,10 +329,7 @@ pub fn quorum(p: &Packet<'_>) -> String {
                 format!("{name} {} touches {}", p.zxid, list.join(", "))
             }
             Ok(_) => format!("{name} {}{}", p.zxid, if p.data.is_some() { " echo" } else { "" }),
-            Err(_) => match <[u8; 4]>::try_from(data) {
-                Ok(timeout) => format!("{name} {} timeout {} ms", p.zxid, i32::from_be_bytes(timeout)),
-                Err(_) => broken("undecodable touches"),
-            },
+            Err(_) => broken("undecodable touches"),
         },
         kind::REVALIDATE => {
             let mut r = Reader::new(data);

@@ -26,6 +26,10 @@ fn an_accepted_option_takes_effect() {
     let mut config = good("dataDir=DATA\nclientPort=1\nquorate.leaderTimeout=0x3e8\nquorate.keeper.enabled=FALSE");
     let options = config.peer_options();
     assert_eq!((options.leader_timeout_ms, options.keeper_dialect), (1000, false));
+    assert!(options.transfers_on_slow_disk);
+    assert!(
+        !good("dataDir=DATA\nclientPort=1\nquorate.transferOnSlowDisk=false").peer_options().transfers_on_slow_disk
+    );
     // A program can set these keys only through the properties.
     config.properties.insert("zookeeper.quorate.leaderTimeout".into(), "70".into());
     assert_eq!(config.peer_options().leader_timeout_ms, 70);

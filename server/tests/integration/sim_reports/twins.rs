@@ -52,46 +52,28 @@ fn every_report_shows_both_and_calls_the_reference_a_model() {
     assert_eq!((&twins["runs"], &twins["zookeeper"]["closed_connections"]), (&json!(2), &json!(12)), "{merged}");
 }
 
-/// docs/failover.md describes each of these.
+/// These servers cannot sync from their logs, and a snapshot closes connections that ZooKeeper keeps. The planted bugs
+/// Q130 to Q134 cover each finding.
 #[test]
-fn the_known_costs_of_needless_elections_are_found() {
-    let dir = TempDir::new("twin-findings");
-    let blip = |time: &str| json!({"at": "10s", "do": "partition", "from": "all", "to": "all", "for": time});
-    let dies = json!({"at": "8s", "do": "pause", "node": "c1"});
-    let mut recurring = blip("800ms");
-    recurring["repeat"] = json!({"times": 6, "every": "12s"});
-    let slow_winner = json!([
-        {"at": "6s", "do": "slow-disk", "node": "s4", "factor": 2000}, {"at": "20s", "do": "kill", "node": "s5"}
-    ]);
-    let idle = json!({"servers": 5, "clients": 6});
-    let cases = [
-        ("T4", json!({"faults": slow_winner, "duration": "50s", "topology": idle, "workload": false})),
-        ("T1", json!({"faults": [blip("800ms")], "topology": {"clients": 6, "local_sessions": true}})),
-        ("T2", json!({"faults": [blip("3s")]})),
-        ("T3", json!({"faults": [dies, recurring], "duration": "90s"})),
-        (
-            "T2",
-            json!({"faults": [{"at": "6s", "do": "slow-disk", "node": "leader", "factor": 1000}], "duration": "60s"}),
-        ),
-        ("T5", json!({"faults": [blip("350ms")]})),
-    ];
-    for (invariant, changes) in cases {
-        let (exit, result) = replay(&write(&dir.join("case.json"), &example_with(&changes)));
-        assert_eq!((exit, &result["invariant"]), (Some(1), &json!(invariant)), "{result}");
+fn only_a_production_run_fails_for_its_twin() {
+    let dir = TempDir::new("twin-option");
+    for (is_production, expected) in [(true, (Some(1), json!("T2"))), (false, (Some(0), Value::Null))] {
+        let changes = json!({
+            "faults": [{"at": "10s", "do": "pause", "node": "leader", "for": "2s"}],
+            "settings": {"production": is_production},
+            "timing": {"tick": "2s", "session_timeout": "18s", "snap_count": 100_000, "window": 1},
+            "limits": {"diff_log_permille": -1},
+            "workload": {"rate": 40, "mix": {"set": 1}},
+        });
+        let (exit, result) = replay(&write(&dir.join("a.json"), &example_with(&changes)));
+        let closed = |side: &str| result["twins"][side]["closed_connections"].as_u64();
+        assert!(closed("quorate") > closed("zookeeper"), "{result}");
+        assert_eq!((exit, result["invariant"].clone()), expected, "{result}");
     }
 }
 
 #[test]
-fn only_a_production_run_fails_for_its_twin() {
-    let dir = TempDir::new("twin-option");
-    let faults = json!([{"at": "10s", "do": "partition", "from": "all", "to": "all", "for": "2s"}]);
-    let changes = json!({"faults": faults, "settings": {}, "topology": {"clients": 6, "local_sessions": true}});
-    let (exit, result) = replay(&write(&dir.join("a.json"), &example_with(&changes)));
-    assert_eq!((exit, &result["twins"]["findings"][0]["invariant"]), (Some(0), &json!("T1")), "{result}");
-}
-
-#[test]
-fn production_seeds_violate_no_other_invariant() {
+fn production_seeds_pass() {
     let dir = TempDir::new("production-seeds");
     let seeds = ["--generator", "3", "--kind", "production", "--seeds", "0..90", "--out", &dir.file("")];
     let mut lines = json_lines(&run_sim(&[&["fuzz", "--json"][..], &seeds].concat()));
@@ -99,7 +81,7 @@ fn production_seeds_violate_no_other_invariant() {
     assert!(lines.len() > 3 && summary["kinds"] == json!({"production": lines.len()}), "{summary}");
     for line in lines {
         assert!(line["end_ms"].as_u64() >= Some(60_000), "{line}");
-        assert!(line["invariant"].as_str().is_none_or(|id| id.starts_with('T')), "{line}");
+        assert_eq!(line["verdict"], "pass", "{line}");
     }
 }
 

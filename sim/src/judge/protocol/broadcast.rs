@@ -65,7 +65,7 @@ rules! { P4 Broadcast;
     SyncDue "prompt-sync-response" "a leader answers a sync once all is committed and a quorum has echoed every PING",
     Pings "leader-pings" "a leader pings each learner at its interval, with the last proposed zxid",
     Timeout "announced-timeout"
-        "a PING announces one to three times quorate.leaderTimeout, or 0 exactly if a learner lacks pre-votes",
+        "a PING announces quorate.leaderTimeout up to thrice that or syncLimit, or 0 exactly if a learner lacks pre-votes",
     LearnerKept "learner-kept" "a leader drops no learner that obeys the protocol before its time is up",
     LearnerDropped "silent-learner-dropped" "a leader drops a learner within a tick after its time is up",
     LeaderStays "leader-stays" "an established leader with a synced quorum steps down only for a reason",

@@ -63,9 +63,10 @@ rules! { P6 Connections;
     SyncMemory "sync-memory" "a learner logs the transactions of a sync whenever they fill a batch",
     HoldBegins "hold-begins"
         "a connection is held only if its leader logs moves, and its handshake and move record are complete",
-    HoldIsSilent "hold-is-silent" "a server sends nothing on a held connection until it has a leader again",
+    HoldIsSilent "hold-is-silent"
+        "a held connection gets nothing until there is a leader again, but replies to pings under fast detection",
     HoldEnds "hold-ends"
-        "a hold ends after quorate.failoverHold, or half of the session timeout after the last reply or contact",
+        "a hold ends after quorate.failoverHold or syncLimit, or half of the session timeout after the last contact",
     KeepIsSafe "keep-is-safe"
         "a connection is kept only with the same, complete tree, under a leader whose history has every move since",
     FallbackHasCause "fallback-has-cause" "a connection that is not kept meets the condition that the server names",
@@ -143,6 +144,11 @@ struct Ctx<'a> {
 impl Ctx<'_> {
     fn session(&self, conn: &Conn) -> Session {
         self.ensemble.sessions.get(&conn.session).copied().unwrap_or_default()
+    }
+
+    /// Returns whether the server may have had fast detection, under which it answers the pings of held connections.
+    const fn may_answer_held_pings(&self) -> bool {
+        self.peer.options().leader_timeout_ms > 0
     }
 
     /// Returns whether the leader may have handled another handshake of the session after this connection's.

@@ -52,12 +52,13 @@ rules! { P2 Election;
         "a damaged server abstains, and so does an empty one that knows of data until all voters look",
     NewVoter "new-voter"
         "a voter of only the proposed configuration is introduced, and is the candidate of last resort",
-    Withdrawal "withdrawal" "a candidate withdraws while it reaches no quorum, and after two wins without followers",
+    Withdrawal "withdrawal"
+        "a candidate withdraws while it reaches no quorum, after two wins without followers, and for a slow disk",
     Resend "resend-votes" "a LOOKING server resends its vote to every voter at doubling intervals",
     Result "election-result" "an election ends when a quorum agrees, and all voters have spoken or the wait is over",
     FirstLeader "first-leader" "an empty server starts a history only when no voter may still be loading its data",
     Join "join-leader" "a server joins a leader that reports LEADING, once a quorum follows it or the wait is over",
-    PreVote "pre-vote" "a pre-vote goes to every voter, over a new connection if the old one has stayed silent",
+    PreVote "pre-vote" "a pre-vote goes to the leader and then to every voter, and replaces a silent connection",
     PreVoteAnswer "pre-vote-answer" "a server answers each pre-vote with its state",
     PreVoteQuorum "pre-vote-quorum" "a pre-vote succeeds only if a quorum has agreed within half of the timeout",
     LeaderAddress "leader-address" "a follower connects to the quorum address of the server that it has elected",

@@ -42,13 +42,13 @@ rules! { P5 Sessions;
     RequestProposed "request-proposed"
         "a leader proposes one transaction for each forwarded write, at once and in order",
     MoveRecord "move-record"
-        "a leader that logs moves proposes a move record exactly for each live session that is resumed",
+        "a leader that logs moves proposes a move record for each resumed session that is live or may be local",
     Resumed "resumed"
         "a leader lets a session resume only if it was alive when asked, and its close is not proposed yet",
     NotResumed "not-resumed" "a leader reports a session as expired only if it is unknown or its close is committed",
     TrackedSessions "tracked-sessions" "a leader has a timer exactly for each session that is created and not closing",
     SessionTimer "session-timer"
-        "a session expires in the tick after its timeout, counted from its last activity, the election or a pause",
+        "a session expires in the tick after its timeout, counted from its last activity, a pause or a new leader",
     ExpiryDue "expiry-due"
         "a leader expires a session only when its timer is due, and not while it resumes or during a leader transfer",
     ExpiryPrompt "expiry-prompt"
@@ -58,7 +58,7 @@ rules! { P5 Sessions;
     LocalTimer "local-timer"
         "a local session expires in the tick after its timeout, counted from its last activity or a pause",
     LocalLifetime "local-lifetime"
-        "a local session lasts until it expires, its client closes or upgrades it, or the server stops serving",
+        "a local session lasts until it expires, its client closes or upgrades it, or the server closes all connections",
     ActivityReported "activity-reported"
         "a learner's echo of a PING reports every global session that was active since the last one",
     ActivityReal "activity-real"

@@ -2,19 +2,24 @@
 
 use serde::Serialize;
 
+use crate::base::names::server;
 use crate::check::trigger::{Exception, Exceptions};
 use crate::report::costs::{ClientCosts, Costs};
 use crate::report::story::duration_text;
-use crate::spec::latency::longest_hop;
+use crate::spec::latency::{high_mean, longest_hop};
 use crate::spec::{At, Fault, FaultSpec, RunSettings, RunSpec, setup};
+use crate::world::client::JAVA_SLEEP_US;
+use crate::world::network::MIN_TIMEOUT_US;
 
 /// The pause that one election may add, apart from its round trips.
 const ELECTION_MS: u64 = 1500;
 const ELECTION_ROUND_TRIPS: u64 = 10;
+/// The fsyncs in sequence that ZooKeeper lacks: of directories and of the watermark, which protect data.
+const EXTRA_FSYNCS: u64 = 5;
+/// The fsyncs in sequence from the loss of a leader to the first reply, on Quorate.
+const ELECTION_FSYNCS: u64 = 8;
 /// The longest time for which the Java client sleeps before it tries a server.
-const RECONNECT_MS: u64 = 2000;
-/// Linux's shortest retransmission timeout.
-const RETRANSMISSION_MS: u64 = 200;
+const RECONNECT_MS: u64 = 2 * JAVA_SLEEP_US / 1000;
 
 /// One way in which Quorate's clients fare worse.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
@@ -46,7 +51,7 @@ impl Stall {
         };
         let lasts = fault.hold_ms.map_or(duration_ms(spec).saturating_sub(from), i64::unsigned_abs);
         // TCP's back-off can double the time of a loss.
-        let loss = 2 * lasts + RETRANSMISSION_MS + round_trip;
+        let loss = 2 * lasts + MIN_TIMEOUT_US / 1000 + round_trip;
         let (silence, is_blip) = match fault.fault() {
             _ if fault.kind.is_on_clients() || fault.node.as_ref().is_some_and(|node| node.starts_with('c')) => {
                 return None;
@@ -107,6 +112,7 @@ impl Rules<'_> {
             // A persistent watch misses events while its client has no connection, which T2 judges.
             let is_connected = client.closes_ms.is_empty();
             worse("lost sessions", |client| client.lost_sessions)
+                .filter(|_| !self.may_lose_session(client))
                 .or_else(|| worse("errors", |client| client.errors))
                 .or_else(|| worse("lost events", |client| client.lost_events).filter(|_| is_connected))
         })
@@ -140,6 +146,44 @@ impl Rules<'_> {
         self.stalls.iter().any(explains)
     }
 
+    /// Returns whether the client may have found no server for a whole timeout after it had to leave its own.
+    fn may_lose_session(&self, client: &ClientCosts) -> bool {
+        let lasts = |stall: &Stall| stall.silence + self.election_ms() + RECONNECT_MS >= client.timeout_ms * 3 / 2;
+        let was_cut_off =
+            client.closes_ms.iter().any(|at| self.may_lack_contact(client, *at)) && self.stalls.iter().any(lasts);
+        let election_ms = self.needed_fsync_ms().filter(|_| self.own.leader_changes > 0).map(|ms| ms * ELECTION_FSYNCS);
+        self.exceptions.allow(Exception::LockSafety, was_cut_off)
+            || self
+                .exceptions
+                .allow(Exception::SlowRecovery, election_ms.is_some_and(|ms| ms + RECONNECT_MS >= client.timeout_ms))
+    }
+
+    /// Returns how long the slowest disk takes for an fsync, if the voters without any fault are no quorum.
+    fn needed_fsync_ms(&self) -> Option<u64> {
+        let faults = &self.spec.faults.explicit;
+        let usual_us = high_mean(self.spec.disk.fsync);
+        let slowest =
+            |fault: &FaultSpec| if let Fault::SlowDisk { factor } = fault.fault() { Some(factor) } else { None };
+        let is_faulty = |n: &usize| {
+            faults
+                .iter()
+                .flat_map(|fault| [&fault.node, &fault.from, &fault.to])
+                .flatten()
+                .any(|name| server(name) == Some(*n))
+        };
+        let voters = self.spec.topology.voters as usize;
+        let is_needed = 2 * (0..voters).filter(is_faulty).count() >= voters;
+        faults.iter().filter_map(slowest).max().filter(|_| is_needed).map(|factor| factor * usual_us / 1000)
+    }
+
+    /// Returns the time that slow disks and links may add to a pause. Only an election takes further round trips.
+    fn slowness_ms(&self) -> u64 {
+        let delay =
+            |fault: &FaultSpec| if let Fault::SlowLink { more_ms } = fault.fault() { Some(more_ms) } else { None };
+        let delay_ms = self.spec.faults.explicit.iter().filter_map(delay).max().filter(|_| self.own.leader_changes > 0);
+        ELECTION_ROUND_TRIPS * delay_ms.unwrap_or(0) + EXTRA_FSYNCS * self.needed_fsync_ms().unwrap_or(0)
+    }
+
     fn election_ms(&self) -> u64 {
         ELECTION_MS + ELECTION_ROUND_TRIPS * self.round_trip
     }
@@ -171,8 +215,12 @@ impl Rules<'_> {
         let allowed = |client: &ClientCosts| {
             longest + self.election_ms() + if client.closes_ms.is_empty() { 0 } else { RECONNECT_MS }
         };
-        let is_worse =
-            |(_, client): &(usize, &ClientCosts)| is_compared(client) && client.longest_pause_ms > allowed(client);
+        let is_worse = |(_, client): &(usize, &ClientCosts)| {
+            let excess_ms = client.longest_pause_ms.saturating_sub(allowed(client));
+            is_compared(client)
+                && excess_ms > 0
+                && !self.exceptions.allow(Exception::SlowRecovery, excess_ms <= self.slowness_ms())
+        };
         let (c, client) = self.own.clients.iter().enumerate().find(is_worse)?;
         let (own, longest) = (duration_text(client.longest_pause_ms), duration_text(longest));
         Some(format!(

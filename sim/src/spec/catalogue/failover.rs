@@ -7,7 +7,7 @@ const fn row(id: &'static str, mutation: &'static str, violates: &'static [&'sta
 }
 
 pub(super) const ROWS: &[Row] = &[
-    row("Q104", "A held connection gets replies to its pings", &["C15"]),
+    row("Q104", "A held connection gets replies to its pings even without confirmed contact", &["C15"]),
     row("Q105", "A connection is held until the server has a leader again", &["C15"]),
     row("Q106", "Writes are sent again before the new leader's history is applied", &["C15", "C1", "C2"]),
     row("Q107", "Writes are sent again to the leader that may already have them", &["C1", "C2"]),

@@ -2,6 +2,7 @@
 
 use quorate_core::event::{Event, Health, Port, Role, SyncKind};
 use quorate_core::ids::{Epoch, Millis, Zxid};
+use quorate_core::internal::{defers_for_slow_disk, has_slow_disk};
 
 use super::{Cases, Process, Scene, Server, Term, index};
 use crate::base::time::Micros;
@@ -63,7 +64,7 @@ impl Cases {
             }
             Event::RoleChanged { role, .. } => self.on_role(n, role),
             Event::ElectionStarted { .. } => counts.reach_if(Case::StandaloneReturns, server.has_own_writes),
-            Event::Elected { leader, took_ms } => self.on_elected(n, index(leader), took_ms),
+            Event::Elected { leader, took_ms } => self.on_elected(scene, n, index(leader), took_ms),
             Event::EpochAcked(_) => server.term.has_acked_epoch = true,
             Event::EpochCurrent(epoch) => server.current_epoch = epoch,
             Event::EpochStarted(epoch) => {
@@ -88,6 +89,7 @@ impl Cases {
             Event::Decided(zxid) => self.on_commit(scene, n, zxid),
             Event::Applied { zxid, .. } => {
                 (server.applied, server.has_applied) = (zxid, true);
+                counts.reach_if(Case::FollowerReassured, server.is(Role::Following) && server.term.doubts);
                 server.term.has_applied_in_sync |=
                     server.is_syncing() && server.sync.is_some() && server.term.has_logged;
             }
@@ -111,6 +113,11 @@ impl Cases {
             Event::Conflict { .. } => counts.reach(Case::Conflict),
             Event::PreVote { .. } => server.term.doubts = true,
             Event::PreVoteWon(_) => counts.reach_if(Case::FollowersGiveUp, server.is(Role::Following)),
+            Event::TimersResumed { sessions, .. } => counts.reach_if(Case::TimersResumed, sessions > 0),
+            Event::ConnectionsKept { pause_ms, .. } => {
+                counts.reach(Case::ConnectionsKept);
+                counts.reach_if(Case::LongHold, pause_ms > scene.spec.limits.failover_hold_ms);
+            }
             _ => {}
         }
     }
@@ -134,12 +141,14 @@ impl Cases {
         server.term = Term::default();
     }
 
-    fn on_elected(&mut self, n: usize, leader: usize, took_ms: Millis) {
+    fn on_elected(&mut self, scene: &Scene<'_>, n: usize, leader: usize, took_ms: Millis) {
         self.servers[n].process.leader = Some(leader);
         let (Some(winner), own, counts) = (self.servers.get(leader), &self.servers[n], &mut self.counts) else {
             return;
         };
         let is_longer = own.logged.epoch() < winner.logged.epoch() && own.logged.counter() > winner.logged.counter();
+        let is_slow = scene.nodes[n].server().is_some_and(defers_for_slow_disk);
+        counts.reach_if(Case::SlowDiskLoses, is_slow && leader < n && own.logged == winner.logged);
         counts.reach_if(Case::LongElection, took_ms > LONG_ELECTION_MS);
         counts.reach_if(Case::OlderEpochLoses, is_longer && !winner.term.serves);
         counts.reach_if(Case::EmptyServerLoses, own.is_empty() && leader < n && winner.logged > Zxid::ZERO);
@@ -196,6 +205,9 @@ impl Cases {
 
     fn on_commit(&mut self, scene: &Scene<'_>, n: usize, zxid: Zxid) {
         self.committed = self.committed.max(zxid);
+        let node = &scene.nodes[n];
+        let is_slow = node.server().is_some_and(|peer| has_slow_disk(peer, node.clock.now(scene.now).mono_ms));
+        self.counts.reach_if(Case::SlowLeaderCommits, is_slow);
         self.counts.reach_if(Case::LeaderReassured, std::mem::take(&mut self.servers[n].term.doubts));
         for (other, server) in self.servers.iter().enumerate() {
             self.counts.reach_if(Case::RejoinedVoterNeeded, server.term.joined_alone && Self::needs(scene, other));

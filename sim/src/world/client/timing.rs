@@ -8,7 +8,7 @@ pub(super) const PRODUCTION_START_US: Micros = 3_000_000;
 /// The Java client pings at least this often.
 const JAVA_PING_US: Micros = 10_000_000;
 /// The Java client sleeps for up to this long before each attempt, and for this long after it has tried every server.
-const JAVA_SLEEP_US: Micros = 1_000_000;
+pub(crate) const JAVA_SLEEP_US: Micros = 1_000_000;
 
 impl Client {
     /// Returns the time after its last request at which the client pings.

@@ -3,7 +3,7 @@
 use crate::base::time::Micros;
 
 /// Linux's shortest retransmission timeout, which it adds to the round trip.
-pub(super) const MIN_TIMEOUT_US: Micros = 200_000;
+pub(crate) const MIN_TIMEOUT_US: Micros = 200_000;
 /// Linux's first timeout for a connection that is being opened.
 const SYN_TIMEOUT_US: Micros = 1_000_000;
 /// The timeout doubles with every loss, up to this.

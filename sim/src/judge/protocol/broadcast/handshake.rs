@@ -20,6 +20,7 @@ pub(super) mod learner_flag {
     pub(in super::super) const CONTACT: i32 = 256;
     pub(in super::super) const AWAITS_MOVES: i32 = 512;
     pub(in super::super) const PRE_VOTE: i32 = 1024;
+    pub(in super::super) const HOLDS: i32 = 2048;
 }
 
 /// The flags of LEADERINFO.
@@ -33,6 +34,7 @@ pub(super) mod leader_flag {
     pub(in super::super) const PROVENANCE: i32 = 128;
     pub(in super::super) const CONTACT: i32 = 256;
     pub(in super::super) const TIMEOUT: i32 = 512;
+    pub(in super::super) const LOGS_REFUSALS: i32 = 1024;
 }
 
 /// Returns `flag` if it applies, and otherwise no flag.
@@ -47,7 +49,7 @@ pub(super) fn server_of(packet: Packet<'_>) -> Option<Sid> {
 
 /// Returns the timeout in ms that a PING announces.
 pub(super) fn timeout_of(packet: Packet<'_>) -> Option<Millis> {
-    packet.data.try_into().ok().map(|bytes| i32::from_be_bytes(bytes).into())
+    packet.data.first_chunk().map(|bytes| i32::from_be_bytes(*bytes).into())
 }
 
 /// Reads the flags behind Quorate's marker.

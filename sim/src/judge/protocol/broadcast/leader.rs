@@ -12,7 +12,7 @@ mod transfer;
 use std::collections::VecDeque;
 
 use quorate_core::error::CloseReason;
-use quorate_core::event::{Action, AdminCommand, Event, Input, LinkEvent, Port};
+use quorate_core::event::{Action, AdminCommand, CloseCause, Event, Input, LinkEvent, Port};
 use quorate_core::ids::{Epoch, LinkId, Millis, Sid, Zxid};
 use quorate_core::knob::Knob;
 use quorate_core::wire::packet::kind;
@@ -153,8 +153,9 @@ impl Leader {
                     self.links[i].on_bytes_sent(bytes, cx.now);
                 }
             }
-            // A leader that steps down closes every link as done, and then its port.
-            Step::Action(Action::Close { why: CloseReason::Done, .. }, _) => {}
+            // A leader that steps down closes every link, and then its port.
+            Step::Action(Action::Close { why, .. }, _)
+                if *why == CloseReason::Done || why.cause() == Some(CloseCause::SilentQuorum) => {}
             Step::Action(Action::Close { link, why }, _) => {
                 if let Some(i) = self.find(*link) {
                     self.check_close(i, why, cx);

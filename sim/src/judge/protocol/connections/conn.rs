@@ -128,6 +128,8 @@ pub(super) struct Conn {
     pub(super) served_epoch: Option<Epoch>,
     /// When its hold ends, if it is held.
     pub(super) held_until: Option<Bounds<Millis>>,
+    /// The bytes that had been received when its last hold began.
+    pub(super) received_before_hold: u64,
     /// Whether the tree was replaced or reloaded during its life.
     pub(super) has_lost_tree: bool,
     /// The zxid of its own move record, if it has one.
@@ -171,6 +173,7 @@ impl Conn {
             drained_from: None,
             served_epoch: None,
             held_until: None,
+            received_before_hold: 0,
             has_lost_tree: false,
             own_move: Bounds::exactly(Zxid::ZERO),
             last_move: (Zxid::ZERO, 0),

@@ -5,17 +5,19 @@ use quorate_core::event::{Event, Role};
 use quorate_core::failover::Fallback;
 use quorate_core::ids::Now;
 use quorate_core::ids::{Epoch, Millis, Zxid};
+use quorate_core::internal::has_slow_disk;
 use quorate_core::jute::Reader;
 
 use super::conn::{Bounds, Conn, Request};
 use super::{Ctx, Packet, Rule, Server};
-use crate::judge::failover::{DRAIN_MS, silence_limit};
+use crate::judge::failover::{DRAIN_MS, longest_hold, silence_limit};
 
 /// Quorate's marker in a LEADERINFO, and the flags that follow it (docs/protocol/quorum.md).
 const MARKER: i32 = 0x5152_5431;
 const FLAGS_VERDICT: i32 = 12;
 const FLAG_LOGS_MOVES: i32 = 64;
 const FLAG_CONTACT: i32 = 256;
+const FLAG_LOGS_REFUSALS: i32 = 1024;
 
 /// How a server serves its clients.
 #[derive(Debug, Default)]
@@ -35,6 +37,8 @@ pub(super) struct Service {
     previous_epoch: Option<Epoch>,
     /// The flags in that leader's LEADERINFO.
     flags: i32,
+    /// Whether the leader under which it last began to serve does not log the sessions that it refuses.
+    lacks_refusals: bool,
     /// Its own current epoch.
     current_epoch: Epoch,
     /// Whether something has happened since it last began to serve for which it may replace its tree.
@@ -109,6 +113,11 @@ fn is_joining(ctx: &Ctx<'_>) -> bool {
     ctx.peer.epoch() > 0
 }
 
+/// Returns the latest time at which a hold that begins now ends without a new leader.
+fn latest_end(ctx: &Ctx<'_>) -> Millis {
+    ctx.now + longest_hold(ctx.peer)
+}
+
 /// Returns whether a session may have been owned through an observer master.
 fn may_be_relayed(ctx: &Ctx<'_>) -> bool {
     ctx.cfg.observer_port.is_some() && (ctx.cfg.features.reconfig || ctx.cfg.kind == MemberKind::Observer)
@@ -117,7 +126,13 @@ fn may_be_relayed(ctx: &Ctx<'_>) -> bool {
 impl Conn {
     /// Returns how long its session may be served or held without contact, in ms.
     pub(super) fn silence_limit(&self, ctx: &Ctx<'_>) -> Millis {
-        silence_limit(self.timeout, ctx.cfg.timing.tick_ms)
+        silence_limit(self.timeout, false, &ctx.cfg.timing)
+    }
+
+    /// Like [`Conn::silence_limit`], but allows for a session that may be local.
+    fn longest_silence(&self, ctx: &Ctx<'_>) -> Millis {
+        let may_be_local = ctx.cfg.features.local_sessions && !ctx.peer.tree().sessions().contains_key(&self.session);
+        silence_limit(self.timeout, may_be_local, &ctx.cfg.timing)
     }
 
     /// Records a move record that may be this connection's own.
@@ -154,10 +169,12 @@ impl Conn {
         // Replies in the spool are not visible yet.
         let replied_at = if self.undrained > 0 { ctx.now } else { self.replied_at.high };
         let low = (contact.low.min(self.replied_at.low) + self.silence_limit(ctx)).min(ctx.now + hold_ms);
-        let high = contact.high.min(replied_at) + self.silence_limit(ctx);
+        let last = if ctx.may_answer_held_pings() { contact.high } else { contact.high.min(replied_at) };
+        let high = last + self.longest_silence(ctx);
         (self.held_until, self.is_report_due) = (Some(Bounds { low, high }), false);
+        self.received_before_hold = self.received;
         let wakes_at = ctx.peer.next_deadline();
-        let is_timed = wakes_at.is_some_and(|at| at <= high && (at <= ctx.now + hold_ms || is_joining(ctx)));
+        let is_timed = wakes_at.is_some_and(|at| at <= high && (at <= latest_end(ctx) || is_joining(ctx)));
         ctx.require(Rule::HoldEnds, self, is_timed, || format!("is held until {high}, with a timer at {wakes_at:?}"));
     }
 }
@@ -193,8 +210,12 @@ impl Server {
             Event::NewLeaderAcked { last_logged, .. } => service.initial = *last_logged,
             Event::Established { epoch, last_logged } => {
                 (service.epoch, service.initial, service.has_begun) = (*epoch, *last_logged, true);
+                service.lacks_refusals = false;
             }
-            Event::UpToDate { epoch, .. } => (service.epoch, service.has_begun) = (*epoch, true),
+            Event::UpToDate { epoch, .. } => {
+                (service.epoch, service.has_begun) = (*epoch, true);
+                service.lacks_refusals = service.flags & FLAG_LOGS_REFUSALS == 0;
+            }
             Event::ConnectionsKept { .. } => self.on_kept(ctx),
             _ => {}
         }
@@ -220,7 +241,10 @@ impl Server {
             ctx.require(Rule::KeepIsSafe, conn, is_safe, || format!("is kept from epoch {served:?} with {service:?}"));
             (conn.served_epoch, conn.idle.output_at) = (service.served_epoch(), ctx.now);
             conn.requests.iter_mut().for_each(|request| request.is_forwarded = false);
-            conn.is_report_due = matches!(ctx.peer.role(), Role::Following | Role::Observing);
+            let is_global = ctx.peer.tree().sessions().contains_key(&conn.session);
+            let has_spoken = conn.received > conn.received_before_hold;
+            conn.is_report_due =
+                has_spoken && is_global && matches!(ctx.peer.role(), Role::Following | Role::Observing);
         }
     }
 
@@ -243,14 +267,14 @@ impl Server {
                 ctx.require(Rule::HoldEnds, conn, is_in_time, || format!("is still held, until {}", until.high));
             } else {
                 if needs_contact && !conn.is_new {
-                    let limit = conn.silence_limit(ctx);
+                    let limit = conn.longest_silence(ctx);
                     let is_recent = contact.may_be_after(ctx.now - limit, ctx);
                     ctx.require(Rule::ContactDeadline, conn, is_recent, || {
                         format!("has had no contact for {limit} ms")
                     });
                 }
                 if role.is_none() {
-                    service.hold_ends_at = ctx.now + ctx.cfg.timing.failover_hold_ms;
+                    service.hold_ends_at = latest_end(ctx);
                     conn.hold(contact.bounds(ctx), ctx);
                 }
             }
@@ -274,10 +298,10 @@ impl Server {
             Fallback::Handshake => has_lost_leader && (!conn.is_open() || conn.own_move.high > service.applied),
             Fallback::Closing => has_lost_leader && conn.may_be_ending(ctx),
             Fallback::Moved => (has_lost_leader || is_held) && ctx.may_have_moved(conn),
-            Fallback::LocalSession => has_lost_leader && features.local_sessions,
+            Fallback::LocalSession => has_lost_leader && features.local_sessions && service.lacks_refusals,
             Fallback::Deadline => {
-                let has_slow_log =
-                    2 * peer.log_lag_ms(Now { mono_ms: ctx.now, wall_ms: 0 }) + 1 >= ctx.cfg.timing.failover_hold_ms;
+                let lag_ms = peer.log_lag_ms(Now { mono_ms: ctx.now, wall_ms: 0 });
+                let has_slow_log = 2 * lag_ms + 1 >= ctx.cfg.timing.failover_hold_ms || has_slow_disk(peer, ctx.now);
                 let is_overdue =
                     self.contact.lower_bound(ctx).min(conn.replied_at.low) + conn.silence_limit(ctx) <= ctx.now;
                 conn.held_until.is_some_and(|until| until.low <= ctx.now)

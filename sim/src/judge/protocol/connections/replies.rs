@@ -18,10 +18,8 @@ impl Server {
     /// Checks the frames that begin in bytes sent to a client. The rest of a long one may follow in other buffers.
     pub(super) fn on_frames(&mut self, link: LinkId, mut bytes: &[u8], ctx: &mut Ctx<'_>) {
         let Some(at) = self.conns.iter().position(|conn| conn.link == link && conn.has_session()) else { return };
-        let conn = &self.conns[at];
-        if conn.held_until.is_some() {
-            ctx.require(Rule::HoldIsSilent, conn, self.service.has_begun, || "gets a frame".into());
-        }
+        // A hold may have begun with the current input.
+        let is_held = !self.service.has_begun && (self.conns[at].held_until.is_some() || ctx.peer.front().is_holding());
         while !bytes.is_empty() {
             let conn = &mut self.conns[at];
             if conn.frame_left == 0 {
@@ -32,6 +30,12 @@ impl Server {
                 if matches!(conn.stage, Stage::Handshake(_)) {
                     self.on_response(at, frame, ctx);
                 } else {
+                    let is_ping = conn.read_xid(&mut Reader::new(frame)) == Some(xid::PING.into());
+                    if is_held && conn.held_until.is_some() {
+                        let may_send = is_ping && ctx.may_answer_held_pings();
+                        ctx.require(Rule::HoldIsSilent, conn, may_send, || "gets a frame".into());
+                    }
+                    conn.was_delayed |= is_held && is_ping;
                     conn.on_frame(frame, self.service.is_draining, ctx);
                 }
             }

@@ -9,7 +9,7 @@ use quorate_core::election::Election;
 use quorate_core::error::CloseReason;
 use quorate_core::event::{Action, AdminCommand, Event, Health, Input, LinkEvent, Port, Role};
 use quorate_core::ids::{Epoch, LinkId, Millis, Now, Sid};
-use quorate_core::internal::damaged_log_end;
+use quorate_core::internal::{damaged_log_end, defers_for_slow_disk};
 use quorate_core::message::{Vote, VoterState};
 use quorate_core::{Configuration, Peer};
 
@@ -402,6 +402,7 @@ impl Server {
         if current.skips {
             self.model.votes.skip(own);
         } else {
+            self.model.votes.has_slow_disk = defers_for_slow_disk(peer);
             self.model.look(own, status.awaits);
         }
         let holds = round == self.model.votes.round;

@@ -42,6 +42,7 @@ enum Candidacy {
 enum Withdrawn {
     Partitioned,
     Until(Millis),
+    SlowDisk,
 }
 
 /// What a server must know about its elections.
@@ -83,6 +84,7 @@ pub(super) struct Votes {
     resend_at: Millis,
     candidacy: Candidacy,
     withdrawn: Option<Withdrawn>,
+    pub(super) has_slow_disk: bool,
     /// The last round in which this server joined a leader on its followers' reports alone.
     hearsay: Option<i64>,
     /// Whether `quorate.leaderTimeout` is on.
@@ -130,6 +132,7 @@ impl Votes {
             resend_at: 0,
             candidacy: Candidacy::Defers,
             withdrawn: None,
+            has_slow_disk: false,
             hearsay: None,
             is_fast: options.leader_timeout_ms > 0,
             silent_leader: None,
@@ -247,7 +250,7 @@ impl Votes {
         self.counted.clear();
         self.heard_at.clear();
         self.candidacy = if self.candidacy == Candidacy::Yielded { Candidacy::Stands(now) } else { Candidacy::Defers };
-        (self.nominated_since, self.withdrawn) = (None, None);
+        (self.nominated_since, self.withdrawn) = (None, self.has_slow_disk.then_some(Withdrawn::SlowDisk));
         if self.failed_wins >= 2 {
             self.withdrawn = Some(Withdrawn::Until(now + self.connect_ms + self.silence_ms()));
             (self.rule, self.failed_wins) = (Rule::Withdrawal, 0);
@@ -449,7 +452,7 @@ impl Votes {
             Some(backed) => theirs.leader != self.me && (sid == backed || theirs.leader == backed),
             None => theirs.leader != self.me || (theirs.zxid, theirs.epoch) == (self.own.zxid, self.own.epoch),
         };
-        let loses_ties = own.leader == self.me && self.defers();
+        let loses_ties = own.leader == self.me && (self.defers() || self.withdrawn == Some(Withdrawn::SlowDisk));
         let has_enough = |end| theirs.leader != self.me && (theirs.epoch, theirs.zxid) >= end;
         let is_allowed = is_allowed && (!self.members.is_voter(self.me) || self.log_end.is_none_or(has_enough));
         is_allowed && self.beats(theirs, if loses_ties { Vote { leader: NO_CANDIDATE, ..own } } else { own })
@@ -555,6 +558,7 @@ impl Votes {
         let blocks = is_nominated && self.vote.leader == self.me && self.quorum_since.is_none();
         match self.withdrawn {
             Some(Withdrawn::Until(until)) if now >= until => self.withdrawn = None,
+            Some(Withdrawn::SlowDisk) => self.withdrawn = None,
             None if blocks && !self.reaches_quorum(now) => {
                 self.withdrawn = Some(Withdrawn::Partitioned);
                 self.next_round(now);

@@ -36,6 +36,7 @@ struct Connection {
     session: Option<SessionId>,
     timeout: i32,
     has_long_xids: bool,
+    spoke_in_hold: bool,
 }
 
 /// A client's request to resume a session.
@@ -86,6 +87,7 @@ impl Clients {
             _ => return,
         };
         let Some(conn) = self.connections.get_mut(&link) else { return };
+        conn.spoke_in_hold |= cx.peer.front().is_holding();
         if conn.stage == Stage::Live && !conn.has_long_xids {
             let is_one_frame = int_at(bytes, 0).is_some_and(|len| i64::from(len) + 4 == bytes.len() as i64);
             let xid = int_at(bytes, 4).filter(|xid| is_one_frame && (*xid > 0 || *xid == PING_XID));
@@ -160,11 +162,12 @@ impl Clients {
             let by_clock = (cx.input.wall_ms << 16) & SEQUENCE;
             self.next_id = own.map(|session| (session.0 & SEQUENCE) + 1).fold(self.next_id.max(by_clock), i64::max);
         } else {
-            // The clients of held connections could not ping. A connection is held only after its handshake.
+            // A connection is held only after its handshake. The clients that have spoken during the hold are active.
             let is_unfinished = |conn: &Connection| conn.stage != Stage::Live && conn.session.is_some();
             cx.rulebook.cases.reach_if(Case::UnfinishedHandshake, self.connections.values().any(is_unfinished));
-            let held = self.connections.values().filter(|conn| conn.stage == Stage::Live);
+            let held = self.connections.values().filter(|conn| conn.stage == Stage::Live && conn.spoke_in_hold);
             self.active = held.filter_map(|conn| Some((conn.session?, conn.timeout))).collect();
+            self.connections.values_mut().for_each(|conn| conn.spoke_in_hold = false);
         }
     }
 

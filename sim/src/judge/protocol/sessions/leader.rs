@@ -245,6 +245,11 @@ impl Leader {
                 });
                 self.to_close.push(session);
             }
+            // C6 and C17 judge how much of the earlier silence may count.
+            Event::TimersResumed { next_check_ms, .. } => {
+                self.live.values_mut().for_each(|known| known.timer.may_resume(cx));
+                self.reaper.resume(next_check_ms, cx);
+            }
             _ => {}
         }
     }

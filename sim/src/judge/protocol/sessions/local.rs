@@ -56,7 +56,11 @@ impl LocalSessions {
     }
 
     pub(super) fn end_input(&mut self, cx: &mut Context<'_, '_>) {
-        if !self.0.is_empty() && cx.peer.front().serving().is_none() {
+        if cx.input.served_as.is_none() && cx.peer.front().local_session_count() == 0 {
+            // A hold can fail in the input with which the server begins to serve.
+            self.0.clear();
+        }
+        if !self.0.is_empty() && cx.peer.front().serving().is_none() && !cx.peer.front().is_holding() {
             self.0.clear();
             let left = cx.peer.front().local_session_count();
             cx.rulebook.require(Rule::LocalLifetime, left == 0, || {

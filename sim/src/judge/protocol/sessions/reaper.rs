@@ -49,6 +49,14 @@ impl Reaper {
         self.check = Some(Check { deletions, next: cx.input.now + wait.max(1) });
     }
 
+    /// Continues the schedule of the previous leader.
+    pub(super) fn resume(&mut self, next: Millis, cx: &mut Context<'_, '_>) {
+        let latest = cx.input.now + cx.peer.config().timing.container_check_ms.max(60_000);
+        cx.rulebook
+            .require(Rule::ReaperTimer, next <= latest, || format!("the server puts its next check off to {next}"));
+        (self.times, self.check) = (vec![next], None);
+    }
+
     pub(super) const fn deleted(&mut self, zxid: Zxid) {
         self.deletions += 1;
         self.last_deletion = zxid;

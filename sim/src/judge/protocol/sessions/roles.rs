@@ -269,6 +269,7 @@ impl Roles {
         if cx.input.is_tick
             && cx.peer.config().features.read_only_mode
             && self.shutdown.is_none()
+            && !cx.peer.front().is_holding()
             && self.looking_since.take_if(|since| now - *since >= read_only_delay(cx)).is_some()
         {
             let history = cx.peer.history_status();

@@ -77,6 +77,13 @@ impl Timer {
         self.latest = self.latest.max(next_tick(cx.input.now + self.timeouts.1, cx));
     }
 
+    /// Allows for silence under the previous leader, and for the timeout that it had on record.
+    pub(super) fn may_resume(&mut self, cx: &Context<'_, '_>) {
+        self.timeouts.1 = self.timeouts.1.max(cx.peer.config().timing.max_session_ms);
+        self.earliest = self.earliest.min(next_tick(cx.input.now, cx));
+        self.may_restart(cx);
+    }
+
     pub(super) fn pause(&mut self, pause: Pause, cx: &Context<'_, '_>) {
         match pause {
             Pause::No => {}

@@ -95,6 +95,8 @@ fn value(setting: Setting, kind: Kind, spec: &RunSpec, before: &RunSettings, s: 
         S::FileCheck => (true, if damages_files { 850 } else { 150 }, Range(tick, 10 * tick)),
         S::ScrubInterval => (true, if damages_files { 700 } else { 150 }, Range(tick, 10 * tick)),
         // An earlier release has none.
+        // Generator 3 draws it.
+        S::SlowDiskTransfer => return None,
         S::Checksums if spec.has_fault(FaultKind::Corrupt) => (true, 150, OFF),
         S::Checksums => (true, 200, ON),
         S::TreeDigest => (!has_diverged_tree(spec), 80, OFF),

@@ -9,6 +9,7 @@ use crate::spec::{FaultKind, Generator, RunSettings, RunSpec};
 const CROWD_PERMILLE: u64 = 100;
 const SASL_PERMILLE: u64 = 300;
 const DAMAGE_PERMILLE: u64 = 300;
+const NO_SLOW_DISK_TRANSFER_PERMILLE: u64 = 150;
 
 pub(super) fn add(spec: &mut RunSpec) {
     if spec.kind() == RunKind::Service || RunSettings::of(spec).operator_steps.is_some() {
@@ -19,6 +20,9 @@ pub(super) fn add(spec: &mut RunSpec) {
         boost_ops(seed, spec, &[("crowd", 60)]);
         let load = &mut spec.workload.generate;
         (load.rate, load.pipeline) = (2 * load.rate, load.pipeline.max(8));
+    }
+    if stream(seed, "slow disk transfer").permille(NO_SLOW_DISK_TRANSFER_PERMILLE) {
+        RunSettings { slow_disk_transfer: Some(false), ..RunSettings::of(spec) }.store_in(spec);
     }
     let topology = &mut spec.topology;
     topology.sasl |= topology.reconfig && stream(seed, "sasl").permille(SASL_PERMILLE);

@@ -29,7 +29,9 @@ impl Leader {
         let is_expected = stage >= Stage::Forwarding || (stage >= Stage::Waiting && link.is_quorate());
         let has_zxid = self.master.is_some() || self.phase < Phase::Syncing || zxid == self.last_proposed();
         require!(cx, Pings, is_expected && has_zxid, "it sends PING {zxid} to server {sid} in the stage {stage:?}");
-        if let Ok(announced) = Reader::new(packet.data).i64().map(Zxid) {
+        if let Ok(announced) = Reader::new(packet.data).i64().map(Zxid)
+            && stage < Stage::Up
+        {
             let committed = if self.phase == Phase::Established { self.committed } else { cx.replica.applied };
             require!(
                 cx,
@@ -38,15 +40,15 @@ impl Leader {
                 "it has committed {committed} and announces {announced}"
             );
         }
-        if let Some(announced) = timeout_of(packet) {
+        if let Some(announced) = timeout_of(packet).filter(|_| stage == Stage::Up) {
             let least = cx.leader_timeout_ms();
             let all_pre_vote = self.links.iter().all(|link| link.info.has(learner_flag::PRE_VOTE));
             let holds = if announced == 0 {
                 !cx.spec.topology.zookeeper.is_empty()
             } else {
-                (least..=3 * least).contains(&announced) && (all_pre_vote || self.master.is_some())
+                (least..=cx.sync_ms().max(3 * least)).contains(&announced) && (all_pre_vote || self.master.is_some())
             };
-            require!(cx, Timeout, holds && stage == Stage::Up, "it announces {announced} ms to server {sid}");
+            require!(cx, Timeout, holds, "it announces {announced} ms to server {sid}");
         }
         let link = &mut self.links[i];
         link.pinged_ms = cx.now;

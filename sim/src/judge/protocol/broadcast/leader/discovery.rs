@@ -118,6 +118,7 @@ impl Leader {
             | flag_if(link.is_voter && !link.is_observer && cx.cfg.features.reconfig, leader_flag::VOTES)
             | flag_if(discovery.keeper_writes, leader_flag::KEEPER_WRITES)
             | flag_if(discovery.previous_epoch.is_some(), leader_flag::LOGS_MOVES)
+            | flag_if(discovery.previous_epoch.is_some() && cx.cfg.features.local_sessions, leader_flag::LOGS_REFUSALS)
             | flag_if(link.info.has(learner_flag::SAMPLES), leader_flag::PROVENANCE)
             | flag_if(link.info.has(learner_flag::PRE_VOTE) && cx.leader_timeout_ms() > 0, leader_flag::TIMEOUT)
             | flag_if(link.info.has(learner_flag::CONTACT) && has_failover, leader_flag::CONTACT);

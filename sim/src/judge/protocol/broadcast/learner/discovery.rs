@@ -23,6 +23,10 @@ impl Learner {
             | flag_if(has_failover, learner_flag::CONTACT)
             | flag_if(cx.leader_timeout_ms() > 0, learner_flag::PRE_VOTE)
             | flag_if(has_failover && cx.cfg.observer_port.is_none(), learner_flag::AWAITS_MOVES);
+        // The connections that it held at its election may have been closed since.
+        let holds_any = cx.peer.front().is_holding() && cx.peer.front().connections().any(|c| c.session.is_some());
+        let claims_hold = has_failover && sent.as_ref().is_some_and(|sent| sent.has(learner_flag::HOLDS));
+        let flags = flags | flag_if(holds_any || claims_hold, learner_flag::HOLDS);
         let expected = (cx.cfg.sid, cx.cfg.ensemble.as_ref().map_or(0, |own| own.version), Some(flags));
         let holds = self.conn.stage == Stage::Connecting
             && zxid == Zxid::new(cx.replica.accepted, 0)

@@ -90,7 +90,13 @@ impl Leader {
             pending.was_over |= !is_live;
             pending.has_seen_close &= !is_live;
         }
-        let Some(known) = self.live.get_mut(&session) else { return self.record_end(session, false, is_certain, cx) };
+        let Some(known) = self.live.get_mut(&session) else {
+            if logs_moves(cx) && cx.peer.config().features.local_sessions {
+                let is_unknown = !self.closing.contains_key(&session) && !self.ended.contains_key(&session);
+                self.questions.moves.push((session, is_certain && is_unknown));
+            }
+            return self.record_end(session, false, is_certain, cx);
+        };
         known.has_moved_away = origin != Origin::leader(cx);
         if is_certain {
             (known.owner, known.timer) = (Owner::Known(origin), Timer::new(timeout, cx));
