@@ -215,8 +215,9 @@ class Client(Session):
         if xid == EVENT_XID:
             self.events += 1
             self._data_watches.discard(frame[28:].decode())
-        elif xid == wire.PING_XID and self._pings:
-            self._pings -= 1
+        elif xid == wire.PING_XID and (self._pings or self._pending):
+            # A server may reassure a client that waits for a reply and sends no ping.
+            self._pings = max(0, self._pings - 1)
         elif self._pending and xid == self._pending[0][0]:
             reply, (_, waiting) = wire.Reply.parse(frame), self._pending.popleft()
             self._session.last_zxid = max(self._session.last_zxid, reply.zxid)

@@ -140,7 +140,7 @@ async def lose_packets(ports: Iterable[int], percent: int, seconds: float) -> in
     private = os.readlink("/proc/thread-self/ns/net") != os.readlink(f"/proc/{os.getppid()}/ns/net")
     check(private, "packets are dropped only in a network namespace of the test")
     listed = ", ".join(map(str, ports))
-    drop = f"{{ {listed} }} numgen random mod 100 < {percent} counter drop"
+    drop = f"{{ {listed} }} numgen random mod 100 <= {percent - 1} counter drop"
     chain = f"type filter hook input priority 0; tcp dport {drop}; tcp sport {drop};"
     run("nft", f"table ip loss {{ chain input {{ {chain} }}; }}")
     await asyncio.sleep(seconds)

@@ -62,9 +62,25 @@ async def slow_disk_on_follower(rig: Rig) -> None:
 
 @condition(session_s=6)
 async def slow_disk_on_leader(rig: Rig) -> None:
-    """The leader takes 2 s for every fsync, and sessions time out after 6 s."""
+    """The leader takes 2 s for every fsync, for four times syncLimit, and sessions time out after 6 s."""
     with slow(rig, 2, rig.leader):
-        await asyncio.sleep(12)
+        await asyncio.sleep(40)
+
+
+@condition()
+async def disk_hangs_on_leader(rig: Rig) -> None:
+    """The leader's disk hangs for 14 s, which is longer than syncLimit."""
+    with slow(rig, 14, rig.leader):
+        await asyncio.sleep(14)
+
+
+@condition()
+async def stall_beside_slow_disk(rig: Rig) -> None:
+    """One follower takes 1 s for every fsync, and the leader is stopped for 2 s."""
+    with slow(rig, 1, rig.followers[0]):
+        await asyncio.sleep(4)
+        await rig.leader.pause(2)
+        await asyncio.sleep(8)
 
 
 @condition()

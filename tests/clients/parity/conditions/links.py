@@ -77,6 +77,16 @@ async def lossy_servers(rig: Rig) -> None:
     rig.prove(dropped >= 5, f"{dropped} packets were dropped")
 
 
+@condition(lossy=True, libraries=True, session_s=30)
+async def network_blips(rig: Rig) -> None:
+    """All packets between the servers are lost for 0.3 s, 0.8 s, 1.5 s and 3 s, under eight client libraries."""
+    ports = [port for server in rig.servers for port in (server.quorum_port, server.election_port)]
+    for seconds in (0.3, 0.8, 1.5, 3):
+        dropped = await lose_packets(ports, 100, seconds)
+        rig.prove(dropped, f"{dropped} packets were dropped in {seconds} s")
+        await asyncio.sleep(2 + 2 * seconds)
+
+
 @condition(lossy=True, libraries=True)
 async def lossy_clients(rig: Rig) -> None:
     """5% of the packets between the servers and eight client libraries are lost."""

@@ -51,6 +51,30 @@ async def paused_leader(rig: Rig) -> None:
     await pause(rig, 3.2, rig.leader)
 
 
+@condition(libraries=True, session_s=30)
+async def long_paused_leader(rig: Rig) -> None:
+    """The leader is stopped for 8 s, which is just within syncLimit, under eight client libraries."""
+    await pause(rig, 8, rig.leader)
+
+
+@condition()
+async def paused_busy_leader(rig: Rig) -> None:
+    """The leader is stopped for 2 s among 20,000 writes, so that it misses more than the others keep in memory."""
+    await rig.fill(["/busy"])
+    writer = await rig.client(rig.followers[0])
+    writes = asyncio.ensure_future(writer.pipeline([(wire.SET_DATA, wire.set_data("/busy", b"x"))] * 20_000, 100))
+    await asyncio.sleep(0.3)
+    await pause(rig, 2, rig.leader)
+    rig.prove(await writes == 20_000, "all writes succeeded")
+
+
+@condition(session_s=20)
+async def repeated_pauses(rig: Rig) -> None:
+    """Each server in turn is stopped for 1.2 s, three times over."""
+    for server in rig.servers * 3:
+        await pause(rig, 1.2, server)
+
+
 @condition()
 async def silent_leader(rig: Rig) -> None:
     """The leader is stopped for 16 s, while the followers have ten idle 6 s sessions."""

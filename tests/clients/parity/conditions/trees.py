@@ -80,3 +80,15 @@ async def full_memory(rig: Rig) -> None:
     # No server stores without end. The size is compared instead of the refusals, and any other error counts.
     rig.observed.stored_mb = stored // 20
     rig.observed.failures = {cause: n for cause, n in rig.observed.failures.items() if not REFUSAL.search(cause)}
+
+
+@condition()
+async def large_session_ends(rig: Rig) -> None:
+    """A session with 100,000 ephemeral znodes ends, which keeps every server busy at once."""
+    owner = await rig.client(rig.followers[0])
+    await rig.fill((f"/{number:x}" for number in range(100_000)), owner=owner)
+    before = await rig.leader.measure("ephemerals_count")
+    await owner.close()
+    await asyncio.sleep(3)
+    ended = before - await rig.leader.measure("ephemerals_count")
+    rig.prove(ended == 100_000, f"{ended} ephemeral znodes were deleted")

@@ -92,6 +92,8 @@ class Case:
     workload: Workload
     operations: list[Operation]
     faults: list[Fault]
+    # Whether the clients are kazoo, of which the simulator has no model.
+    uses_kazoo: bool = False
 
 
 def require(condition: object, problem: str) -> None:

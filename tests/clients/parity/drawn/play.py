@@ -21,6 +21,7 @@ from ..rig import LONGEST_SESSION_S, SETTINGS
 from .actor import Actor
 from .case import Case, Fault, require
 from .costs import Costs
+from .kazoo_actor import KazooActor
 from .machine import Machine
 from .switch import WITNESS, Switch, open_tun
 
@@ -135,7 +136,7 @@ class Stage:
         await self._until(CONNECT_AT_S)
         for first, name in zip(itertools.cycle(range(len(machines))), case.clients):
             servers = {machine.client_port: machine.host for machine in machines[first:] + machines[:first]}
-            self._actors[name] = Actor(name, servers, case.session_s)
+            self._actors[name] = (KazooActor if case.uses_kazoo else Actor)(name, servers, case.session_s)
         for fault in case.faults:
             group.create_task(self._inject(fault))
         busy = list(self._actors.values())[case.idle_clients :]

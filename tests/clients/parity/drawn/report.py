@@ -42,11 +42,13 @@ def markdown(rows: Sequence[Json]) -> str:
     ]
     errors = [(row["case"], *error.values()) for row in rows for error in row.get("model_errors", [])]
     verdicts = collections.Counter(row["verdict"] for row in rows)
+    worse = [row["case"] for row in rows if row.get("real", {}).get("worse") == "Quorate"]
     paragraphs = [
         table(("case", "conditions", "worse in the simulator", "worse on real servers", "verdict"), cases),
         "Figures are Quorate / ZooKeeper 3.9.6.",
         table(("case", "server", "figure that differs", "model", "real"), errors) if errors else "",
         f"Cases: {', '.join(f'{count} {verdict}' for verdict, count in verdicts.items())}.",
+        f"Quorate is worse on real servers in: {', '.join(worse) or 'no case'}.",
     ]
     return "\n\n".join(filter(None, paragraphs)) + "\n"
 

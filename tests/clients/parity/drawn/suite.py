@@ -31,7 +31,7 @@ ATTEMPTS = 2
 LIMIT_S = 3600
 SEEDS_PER_CASE = 2000
 # The modules that decide what ZooKeeper's clients see.
-APPARATUS = ("actor", "machine", "play", "switch", "../client", "../member", "../observed")
+APPARATUS = ("actor", "kazoo_actor", "machine", "play", "switch", "../client", "../member", "../observed")
 
 
 @test("drawn", on_request=True)
@@ -45,6 +45,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     group.add_argument("--first-seed", type=int, default=0, metavar="SEED", help="the first seed to try (0)")
     group.add_argument("--cases", type=int, default=60, metavar="N", help="the number of cases (60)")
     group.add_argument("--longest", type=float, default=100, metavar="SECONDS", help="skip longer cases (100)")
+    group.add_argument("--kazoo-every", type=int, default=5, metavar="N", help="kazoo plays each Nth case; 0: none (5)")
     group.add_argument("--scenario", type=Path, nargs="+", metavar="FILE", help="play these files instead")
 
 
@@ -84,19 +85,21 @@ def expand(selected: list[Test], arguments: argparse.Namespace, options: Options
         drawn = draw(options, arguments.first_seed, arguments.longest)
         files = arguments.scenario or list(itertools.islice(drawn, max(0, arguments.cases)))
         check(len({file.stem for file in files}) == len(files) > 0, "it needs one or more cases with different names")
-        return others + [as_test(file) for file in files]
+        every = arguments.kazoo_every
+        return others + [as_test(file, every > 0 and n % every == 0) for n, file in enumerate(files, 1)]
     except Failure as problem:
         sys.exit(f"drawn: {problem}")
 
 
-def as_test(file: Path) -> Test:
+def as_test(file: Path, uses_kazoo: bool) -> Test:
     try:
-        case = read(json.loads(file.read_text()))
+        case = dataclasses.replace(read(json.loads(file.read_text())), uses_kazoo=uses_kazoo)
     except (OSError, ValueError, Unplayable) as problem:
         raise Failure(f"{file}: {problem}") from None
     body = functools.partial(compare, file=file, case=case)
     faults = ", ".join(dict.fromkeys(map(str, case.faults))) or "no fault"
     body.__doc__ = f"{len(case.servers)} servers, {case.workload.rate} requests/s, {case.duration_s:.0f} s: {faults}"
+    body.__doc__ += ", with kazoo" * uses_kazoo
     return Test(f"drawn.{file.stem}", body, LIMIT_S, ci=False, on_request=True)
 
 
@@ -156,6 +159,8 @@ def compare(context: Context, file: Path, case: Case) -> None:
     try:
         real = {"zookeeper": reference(context, case, leader), "quorate": measure(context, "quorate", case, leader)}
         row = judge(models, real, round(case.duration_s * 1000))
+        if case.uses_kazoo and row["verdict"] != "unproven":
+            row |= {"model": None, "model_errors": [], "verdict": "without a model"}
     except Disturbed as cause:
         row = {"verdict": "disturbed", "reason": str(cause)}
     context.say(row["verdict"])
