@@ -47,9 +47,9 @@ pub mod kind {
     /// the leader.
     pub const CONTACT: i32 = 0x5152_5405;
     /// Quorate extension, learner to leader: the zxid is 1 while the learner's disk is slow, and 0 once it no longer is.
-    pub const SLOW_DISK: i32 = 0x5152_5406;
+    pub(crate) const SLOW_DISK: i32 = 0x5152_5406;
     /// Quorate extension, from a leader that has stalled to the next one: its timers of sessions and containers.
-    pub const TIMERS: i32 = 0x5152_5407;
+    pub(crate) const TIMERS: i32 = 0x5152_5407;
 }
 
 /// A packet type from [`kind`] as an enum. Unexpected packets are ignored during broadcast, so the leader and the
