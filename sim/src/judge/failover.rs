@@ -178,11 +178,16 @@ impl Failover {
         let silence = own_ms(world, n) - server.heard_at;
         let Some(peer) = world.nodes[n].server() else { return };
         let needs_contact = match (peer.role(), &peer.config().ensemble) {
+            // The only voter has nobody to hear from.
+            (Role::Leading | Role::Looking | Role::Recovering, Some(members))
+                if is_quorum_of(members, |voter| voter == peer.config().sid) =>
+            {
+                false
+            }
             _ if server.unserved_since.is_some() => true,
             // The role is the one after the step, which may have ended read-only mode after this frame.
             _ if server.is_read_only || !setup::requires_contact(world.spec, &world.settings) => false,
-            (Role::Following | Role::Observing, _) => true,
-            (Role::Leading, Some(members)) => !is_quorum_of(members, |voter| voter == peer.config().sid),
+            (Role::Following | Role::Observing, _) | (Role::Leading, Some(_)) => true,
             _ => false,
         };
         let may_be_local =
