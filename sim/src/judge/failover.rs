@@ -178,7 +178,7 @@ impl Failover {
         let silence = own_ms(world, n) - server.heard_at;
         let Some(peer) = world.nodes[n].server() else { return };
         let needs_contact = match (peer.role(), &peer.config().ensemble) {
-            // The only voter has nobody to hear from.
+            // The only voter needs no contact with another server.
             (Role::Leading | Role::Looking | Role::Recovering, Some(members))
                 if is_quorum_of(members, |voter| voter == peer.config().sid) =>
             {

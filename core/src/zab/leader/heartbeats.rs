@@ -205,7 +205,7 @@ impl Leader {
         if !applies || hears(|timeout_ms| timeout_ms) {
             self.heartbeats.doubts_since = None;
         } else if hears(|ms| ms + heartbeat_interval(ms)) || !self.followers_form_quorum(ctx.verifier, |_| true) {
-            // Followers that could elect nobody else gain nothing from a step-down. One that has only lost its
+            // Followers that cannot elect another leader gain nothing from a step-down. One that has only lost its
             // connection has until the next check of liveness to come back.
             self.heartbeats.doubts_since.get_or_insert(ctx.now.mono_ms);
         } else {
