@@ -24,8 +24,9 @@ pub(super) struct Upkeep {
     read_at: Millis,
     /// Until then, a following backup replays only for its chores or a snapshot, however often it changes servers.
     replay_allowed_at: Millis,
-    /// Whether a single run only has obsolete files left to delete.
-    is_finishing: bool,
+    /// The number of snapshots that a single run had added when it applied retention. It then only has obsolete files
+    /// left to delete, unless a gap makes it add another.
+    retained_after: Option<u64>,
 }
 
 impl Upkeep {
@@ -38,7 +39,7 @@ impl Upkeep {
             chores_at: now,
             read_at: now,
             replay_allowed_at: now,
-            is_finishing: false,
+            retained_after: None,
         }
     }
 
@@ -46,7 +47,7 @@ impl Upkeep {
     pub(super) fn restart(&mut self, now: Millis, has_damage: bool, task: Option<&Task>) {
         self.wants_snapshot |= self.waiting.take().is_some() || matches!(task, Some(Task::Snapshot));
         self.chores_at = now;
-        self.is_finishing = false;
+        self.retained_after = None;
         if has_damage {
             self.read_at = now;
         }
@@ -92,7 +93,7 @@ impl Upkeep {
         if turn.task.is_some() || self.waiting.is_some() {
             return Ok(());
         }
-        if self.is_finishing {
+        if self.retained_after == Some(turn.summary.snapshots) {
             return if turn.destination.obsolete().is_empty() { Err(Exit::Done) } else { Ok(()) };
         }
         if follows && turn.now() >= self.chores_at {
@@ -192,7 +193,7 @@ impl Upkeep {
         if reads_newest && is_restorable {
             self.read_at = now + tuning.read_interval_ms;
         }
-        self.is_finishing = is_restorable && !cx.settings.follow;
+        self.retained_after = (is_restorable && !cx.settings.follow).then_some(turn.summary.snapshots);
         if cx.settings.follow {
             turn.summary.last = turn.destination.end();
             turn.requests.push(Request::Report(is_restorable && feed.is_up_to_date));
