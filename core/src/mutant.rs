@@ -485,6 +485,8 @@ planted! {
     Q133 SlowDiskWinsTie,
     /// A pre-vote is decided before the other side can answer.
     Q134 PreVoteDoesNotWait,
+    /// Each pause of the leader grants every session a full timeout.
+    Q135 PauseRenewsSessions,
 }
 
 /// The former name of [`Planted`].

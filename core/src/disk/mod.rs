@@ -572,7 +572,7 @@ impl Disk {
         let mut jobs = core::mem::take(&mut self.jobs);
         let mut io = Io { out, jobs: &mut jobs };
         if self.updates_watermark() {
-            self.mark.pump(self.now, &mut io);
+            self.mark.pump(self.now, self.is_slow(self.now), &mut io);
         }
         self.rename_local_snapshot(&mut io);
         self.continue_truncation(&mut io);
@@ -603,7 +603,7 @@ impl Disk {
         if !self.dead && matches!(self.phase, Phase::Ready) {
             self.with_io(out, |disk, io| {
                 if disk.updates_watermark() {
-                    disk.mark.pump(disk.now, io);
+                    disk.mark.pump(disk.now, disk.is_slow(disk.now), io);
                 }
                 disk.run_scrub(io);
                 disk.continue_repair(io);

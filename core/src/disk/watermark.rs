@@ -22,7 +22,7 @@ use crate::jute::Put as _;
 const WRITE_INTERVAL_MS: Millis = 50;
 /// The minimum interval between two fsyncs of the watermark, in ms.
 const SYNC_INTERVAL_MS: Millis = 1000;
-/// On a slow disk, that interval is this many times the duration of an fsync, during which appends must wait.
+/// On a slow disk, that interval is this many times the duration of an fsync, which competes with those of the log.
 const SYNC_INTERVAL_FACTOR: Millis = 8;
 /// The longest interval, in ms. By then Linux has written the slot back anyway.
 const MAX_SYNC_INTERVAL_MS: Millis = 30_000;
@@ -163,33 +163,38 @@ impl Watermark {
     }
 
     /// Issues the write and the fsync, if they are due.
-    pub(super) fn pump(&mut self, now: Millis, io: &mut Io<'_>) {
+    ///
+    /// On a slow disk the fsync runs on the other lane, so that appends do not wait for it. The lanes have no common
+    /// order, so it is then never in flight together with a write.
+    pub(super) fn pump(&mut self, now: Millis, is_slow: bool, io: &mut Io<'_>) {
         if self.next_deadline().is_none_or(|at| at > now) {
             return;
         }
+        let is_sync_due = self.last_sync.is_none_or(|at| at + self.sync_interval() <= now);
+        if is_slow && is_sync_due && self.unsynced {
+            return self.sync(Lane::Bulk, now, io);
+        }
         let mut ops = Vec::new();
         self.create(&mut ops);
-        let free = 1 - self.stable;
         if self.dirty {
             self.dirty = false;
             self.unsynced = true;
             self.last_write = Some(now);
-            let op = self.slot(free);
-            ops.push(op);
+            ops.push(self.slot(1 - self.stable));
         }
-        let mut sync = None;
-        if self.last_sync.is_none_or(|at| at + self.sync_interval() <= now) {
-            self.last_sync = Some(now);
-            self.unsynced = false;
-            sync = Some(DiskOp::Fsync(side(name::WATERMARK)));
-        }
-        self.in_flight += ops.len() + usize::from(sync.is_some());
+        self.in_flight += ops.len();
         for op in ops {
             io.op(Lane::Log, op, Job::Watermark(MarkJob::Write));
         }
-        if let Some(op) = sync {
-            io.op(Lane::Log, op, Job::Watermark(MarkJob::Sync(free)));
+        if is_sync_due && !is_slow {
+            self.sync(Lane::Log, now, io);
         }
+    }
+
+    fn sync(&mut self, lane: Lane, now: Millis, io: &mut Io<'_>) {
+        (self.last_sync, self.unsynced) = (Some(now), false);
+        self.in_flight += 1;
+        io.op(lane, DiskOp::Fsync(side(name::WATERMARK)), Job::Watermark(MarkJob::Sync(1 - self.stable)));
     }
 
     /// Handles the completion of an operation. Returns `true` on the first failure, which disables further updates.

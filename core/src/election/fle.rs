@@ -347,11 +347,7 @@ impl FastLeaderElection {
     /// `connected` followers. Such voters never join a leader that has no quorum.
     #[must_use]
     pub fn others_are_looking(&self, now: Millis, connected: impl Iterator<Item = (Sid, Millis)>) -> bool {
-        let mut present = Tally::new();
-        present.add(&self.verifier, self.me);
-        for sid in self.still_following(connected) {
-            present.add(&self.verifier, sid);
-        }
+        let present = self.present(connected);
         let since = now - SILENCE_INTERVALS * self.max_interval;
         let mut all = present.clone();
         for (sid, _) in self.looking.iter().filter(|(sid, at)| **at >= since && !present.contains(&self.verifier, *sid))
@@ -360,6 +356,19 @@ impl FastLeaderElection {
         }
         plant!(self.mutants(), WouldBeLeaderWaitsForRestartedVoters => return false);
         all.len() > present.len() && all.is_quorum(&self.verifier)
+    }
+
+    /// While LEADING, returns whether this server and its `connected` followers form a quorum.
+    pub(super) fn is_followed(&self, connected: impl Iterator<Item = (Sid, Millis)>) -> bool {
+        self.present(connected).is_quorum(&self.verifier)
+    }
+
+    fn present(&self, connected: impl Iterator<Item = (Sid, Millis)>) -> Tally {
+        let mut present = Tally::new();
+        for sid in self.still_following(connected).chain([self.me]) {
+            present.add(&self.verifier, sid);
+        }
+        present
     }
 
     /// Filters the `connected` followers, given with their last activity, down to those that have not started LOOKING

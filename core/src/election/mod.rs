@@ -187,6 +187,11 @@ impl Election {
         self.fle.others_are_looking(now.mono_ms, connected)
     }
 
+    /// Returns whether this leader and its `connected` followers form a quorum, which LOOKING voters would join.
+    pub(crate) fn is_followed(&self, connected: impl Iterator<Item = (Sid, Millis)>) -> bool {
+        self.fle.is_followed(connected)
+    }
+
     /// Closes all election connections after this server has received nothing for too long.
     ///
     /// In a one-way partition, the others still receive its votes and would keep electing it. Reconnecting requires
@@ -262,6 +267,10 @@ impl Election {
         });
         for (arrival, address) in arrivals {
             self.note_state(now, &arrival);
+            // A later vote would contradict the result. A server that is still LOOKING sends its own again.
+            if decision.is_some() {
+                continue;
+            }
             let before = self.current();
             let reaction = self.on_notification(now, &arrival, address);
             if self.fle.has_misordered(&arrival, &before) {

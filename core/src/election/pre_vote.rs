@@ -11,7 +11,7 @@ use super::Election;
 use super::by_sid::BySid;
 use super::links::{Ctx, ReceivedNotification};
 use crate::event::{Event, Outbox};
-use crate::ids::{Millis, Now, Sid, Zxid};
+use crate::ids::{Epoch, Millis, Now, Sid, Zxid};
 use crate::message::VoterState;
 use crate::mutant::plant;
 use crate::quorum::{Tally, Verifier};
@@ -25,6 +25,10 @@ pub(super) struct PreVotes {
     states: BySid<(Millis, ReceivedNotification)>,
     /// Whether any of that has arrived since the last count.
     has_news: bool,
+    /// The latest pre-vote in which a leader has named itself, until it is taken.
+    question: Option<PreVote>,
+    /// The voter that has last reported LOOKING, until it is taken.
+    looking: Option<Sid>,
     /// When this server last sent its own pre-vote.
     sent_ms: Option<Millis>,
 }
@@ -45,6 +49,7 @@ impl Election {
     pub(super) fn note_state(&mut self, now: Now, n: &ReceivedNotification) {
         if self.fle.is_fast && self.fle.quorums().is_voter(n.sid) {
             self.pre_votes.states.insert(n.sid, (now.mono_ms, *n));
+            self.pre_votes.looking = (n.state == VoterState::Looking).then_some(n.sid);
             self.pre_votes.has_news = true;
         }
     }
@@ -57,11 +62,17 @@ impl Election {
                 self.pre_votes.has_news = true;
             }
             if pre_vote.leader == sid {
-                // A leader that asks may hear nothing. It could then not vote after it has stepped down.
+                // A leader that asks may hear nothing, so an election need not wait for its vote.
                 self.fle.silent_leader = Some(sid);
+                self.pre_votes.question = Some(pre_vote);
             }
             self.links.send(sid, &mut Ctx { now, own: self.fle.announcement(), out });
         }
+    }
+
+    /// Returns the latest pre-vote in which a leader has asked whether it still has a quorum, once.
+    pub(crate) const fn take_question(&mut self) -> Option<PreVote> {
+        self.pre_votes.question.take()
     }
 
     /// Returns when this server must next repeat its suspicion.
@@ -99,8 +110,9 @@ impl Election {
         let suspects = suspects.iter().filter(|(_, (at, theirs))| *at >= oldest && *theirs == own).map(|(sid, _)| sid);
         let left = states.iter().filter(|(_, (at, n))| *at >= oldest && has_left(n, suspicion)).map(|(sid, _)| sid);
         let mut agreeing = Tally::new();
-        // A leader's pre-vote only asks.
-        for sid in suspects.chain([self.fle.me()]).filter(|sid| *sid != leader).chain(left) {
+        // A leader's pre-vote only asks. Followers that suspect it may yet stay, so it waits until they have left.
+        let counts = |sid: &Sid| *sid != leader && self.fle.me() != leader;
+        for sid in suspects.chain([self.fle.me()]).filter(counts).chain(left) {
             agreeing.add(quorums, sid);
         }
         let is_won = agreeing.is_quorum(quorums);
@@ -110,6 +122,22 @@ impl Election {
             out.event(Event::PreVoteWon(leader));
         }
         is_won
+    }
+
+    /// Returns the voter that has last reported LOOKING, once.
+    #[inline]
+    pub(crate) const fn take_looking_voter(&mut self) -> Option<Sid> {
+        self.pre_votes.looking.take()
+    }
+
+    /// Returns whether a quorum that includes `voter` has suspected this leader of `epoch` since the time `oldest`.
+    pub(crate) fn is_given_up(&self, voter: Sid, epoch: Epoch, oldest: Millis, quorums: &Verifier) -> bool {
+        let own = PreVote { leader: self.fle.me(), epoch };
+        let mut suspects = Tally::new();
+        for (sid, _) in self.pre_votes.suspects.iter().filter(|(_, (at, theirs))| *at >= oldest && *theirs == own) {
+            suspects.add(quorums, sid);
+        }
+        suspects.contains(quorums, voter) && suspects.is_quorum(quorums)
     }
 
     /// Returns the voters that have reported following the suspected leader, or being it, since the suspicion began.

@@ -143,6 +143,8 @@ pub(super) struct Conn {
     pub(super) replied_at: Millis,
     /// When the client last sent anything, in ms of the monotonic clock.
     pub(super) heard_at: Millis,
+    /// When it last sent something while it was waiting for nothing, in ms of the monotonic clock.
+    pub(super) asked_at: Millis,
     pub(super) spool: Spool,
     /// Set while the connection is held and its pings are answered.
     pub(super) held_pings: Option<HeldPings>,
@@ -203,6 +205,7 @@ impl Conn {
             last_move: Zxid::ZERO,
             replied_at: now,
             heard_at: now,
+            asked_at: now,
             spool: Spool::default(),
             held_pings: None,
             paused: false,

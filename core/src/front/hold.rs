@@ -84,10 +84,14 @@ impl Conn {
     /// Returns when this held connection next needs a frame or is closed.
     fn next_held_timer(&self, contact: Millis, cfg: &PeerConfig) -> Millis {
         match self.held_pings {
-            Some(_) => self.needs_frame_at().min(contact + self.silence_limit(cfg)),
+            Some(_) => self.needs_held_frame_at().min(contact + self.silence_limit(cfg)),
             // The client needs time to move before it gives up a silent server.
             None => (contact + self.silence_limit(cfg)).min(self.replied_at + self.half_timeout(cfg)),
         }
+    }
+
+    fn needs_held_frame_at(&self) -> Millis {
+        self.needs_frame_at().max(self.asked_at + self.wait_before_unasked_reply())
     }
 
     fn half_timeout(&self, cfg: &PeerConfig) -> Millis {
@@ -97,6 +101,13 @@ impl Conn {
     /// Returns whether the client may be waiting for this server.
     fn may_be_waiting(&self) -> bool {
         self.paused || !self.inbox.is_empty() || !self.pending.is_empty() || self.unsent() > 0
+    }
+
+    pub(super) fn note_heard(&mut self, now: Millis) {
+        self.heard_at = now;
+        if !self.may_be_waiting() {
+            self.asked_at = now;
+        }
     }
 
     pub(super) const fn is_held(&self) -> bool {
@@ -250,7 +261,7 @@ impl Front {
         if conn.held_pings.is_none() || contact + conn.silence_limit(ctx.cfg) <= now {
             return self.fall_back(slot, Fallback::Deadline, ctx);
         }
-        if conn.needs_frame_at() <= now {
+        if conn.needs_held_frame_at() <= now {
             if conn.may_be_waiting() {
                 self.send_early_ping(slot, ctx);
             } else {

@@ -30,6 +30,12 @@ impl Conn {
         replied_at + (Millis::from(self.timeout) * 11 / 20).max(1)
     }
 
+    /// Returns how long a request waits before its client gets a ping reply unasked, in ms. The client may have been
+    /// idle before, and its ping may be on its way.
+    pub(super) fn wait_before_unasked_reply(&self) -> Millis {
+        Millis::from(self.timeout) / 5
+    }
+
     fn is_ping(&self, frame: &[u8]) -> bool {
         self.xids.split(frame).is_some_and(|(code, _)| code == op::PING)
     }
@@ -101,9 +107,8 @@ impl Front {
             }
         }
         let conn = &self.conns[slot];
-        // The client may have been idle before, and its ping may be on its way.
         let has_waited =
-            conn.account.delayed_for(ctx.now.mono_ms).is_some_and(|ms| ms > Millis::from(conn.timeout) / 5);
+            conn.account.delayed_for(ctx.now.mono_ms).is_some_and(|ms| ms > conn.wait_before_unasked_reply());
         if has_waited && conn.needs_frame_at() <= ctx.now.mono_ms {
             self.send_early_ping(slot, ctx);
         }

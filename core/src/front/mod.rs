@@ -476,7 +476,7 @@ impl Front {
         let conn = &mut self.conns[slot];
         conn.meter.total.bytes_received += bytes.len() as u64;
         conn.account.note_received(bytes.len());
-        conn.heard_at = ctx.now.mono_ms;
+        conn.note_heard(ctx.now.mono_ms);
         if conn.local && conn.is_held() {
             self.local.touch(conn.session, conn.timeout, ctx.now.mono_ms);
         }

@@ -267,6 +267,7 @@ impl Peer {
         if let Some(election) = &mut self.election {
             election.on_link(now, link, event, out, &mut decision);
         }
+        self.forward_question(now);
         if self.adopt_announced_configuration(out) {
             self.restart_election(now, out);
             return;

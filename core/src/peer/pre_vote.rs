@@ -1,5 +1,6 @@
 //! Takes a role's suspicion to the election's pre-vote, and leaves the role if a quorum agrees (docs/failover.md).
 
+use crate::election::Election;
 use crate::event::Outbox;
 use crate::ids::{Millis, Now};
 use crate::peer::{Peer, State};
@@ -32,6 +33,28 @@ impl Peer {
         self.election.as_ref().map(|election| election.pre_vote_deadline(&suspicion))
     }
 
+    /// Passes a leader's question from the election connection to the learner.
+    pub(super) fn forward_question(&mut self, now: Now) {
+        let question = self.election.as_mut().and_then(Election::take_question);
+        if let (Some(question), State::Following(learner)) = (question, &mut self.state) {
+            learner.note_question(now.mono_ms, question.leader, question.epoch);
+        }
+    }
+
+    /// Ends the epoch once a follower has won a pre-vote. If it rejoined in the same epoch, it would have to close the
+    /// connections that have writes pending.
+    #[inline]
+    pub(super) fn step_down_if_given_up(&mut self, now: Now, out: &mut Outbox) {
+        if let Some(election) = &mut self.election
+            && let Some(voter) = election.take_looking_voter()
+            && let State::Leading(leader) = &self.state
+            && let Some(timeout_ms) = leader.zab.timeout_ms()
+            && election.is_given_up(voter, leader.zab.epoch, now.mono_ms - timeout_ms, &self.replica.verifier)
+        {
+            self.step_down(now, "stepping down: a quorum of voters has given up this leader", out);
+        }
+    }
+
     pub(super) fn pre_vote(&mut self, now: Now, out: &mut Outbox) {
         // The packets of this input come first, and may end the role.
         self.drain_effects(now, out);
@@ -45,7 +68,7 @@ impl Peer {
         if election.pre_vote(now, &suspicion, &self.replica.verifier, out) {
             self.step_down(now, "a quorum of voters has given up the leader; starting an election", out);
         } else if let State::Leading(leader) = &mut self.state {
-            let ctx = &mut self.replica.ctx(now, out);
+            let ctx = &self.replica.ctx(now, out);
             election.loyal_voters(suspicion).for_each(|sid| leader.zab.heard_from(sid, ctx));
         }
     }

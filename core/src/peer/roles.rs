@@ -385,7 +385,8 @@ impl Peer {
     /// because they never join a leader that has no quorum.
     pub(super) fn step_down_if_abandoned(&mut self, now: Now, out: &mut Outbox) {
         let (State::Leading(p), Some(election)) = (&self.state, &self.election) else { return };
-        if !p.zab.lacks_quorum() {
+        // Followers that are still syncing will count soon, and an election would make them start again.
+        if !p.zab.lacks_quorum() || (p.zab.established() && election.is_followed(p.zab.connected())) {
             return;
         }
         plant!(self.replica.cfg.mutants, LeaderServesWithoutQuorum => if p.zab.established() { return });

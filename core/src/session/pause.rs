@@ -23,9 +23,14 @@ impl PauseDetector {
     /// Returns whether the process was paused since the last check, and schedules the next check. `now` is in ms of the
     /// monotonic clock.
     pub fn look(&mut self, now: Millis) -> bool {
+        self.measure(now).is_some()
+    }
+
+    /// Like [`PauseDetector::look`], but returns the longest time that the pause can have lasted, in ms.
+    pub(crate) fn measure(&mut self, now: Millis) -> Option<Millis> {
         let late = now.saturating_sub(self.next);
         self.next = now + self.interval;
-        late > self.interval
+        (late > self.interval).then(|| late + self.interval)
     }
 
     /// Starts the periodic checks, unless they are already running.

@@ -264,17 +264,14 @@ impl SessionTracker {
 
     /// Appends the expired sessions to the given list and marks them as closing.
     ///
-    /// If this process was paused, every session gets its full timeout again, as after an election, because client
-    /// traffic may be waiting unread.
+    /// A pause of this process does not count as silence, because client traffic may be waiting unread. The silence
+    /// before it still does, or recurring pauses would keep a dead client's locks for ever.
     pub fn expire(&mut self, now: Millis, expired: &mut Vec<ExpiredSession>) {
-        let was_paused = self.pause_detector.look(now);
-        plant!(self.mutants, SessionsExpireByWallClock => let was_paused = false);
-        plant!(self.mutants, StandstillCountsAsSilence => let was_paused = false);
-        if was_paused {
-            for session in self.expiry.buckets().into_iter().flat_map(|(_, sessions)| sessions) {
-                let timeout = self.sessions.get(&session).map_or(0, |known| known.timeout);
-                self.touch(now, session, timeout);
-            }
+        let pause_ms = self.pause_detector.measure(now);
+        plant!(self.mutants, SessionsExpireByWallClock => let pause_ms = None);
+        plant!(self.mutants, StandstillCountsAsSilence => let pause_ms = None);
+        if let Some(pause_ms) = pause_ms {
+            self.postpone(now, pause_ms);
         }
         if self.expiry.is_empty() {
             self.pause_detector.rest();
@@ -287,6 +284,15 @@ impl SessionTracker {
                 idle_ms: now - known.last_active,
                 timeout_ms: known.timeout.into(),
             });
+        }
+    }
+
+    fn postpone(&mut self, now: Millis, by_ms: Millis) {
+        for session in self.expiry.buckets().into_iter().flat_map(|(_, sessions)| sessions) {
+            let known = self.sessions.get_mut(&session).expect("every session in the expiry queue is tracked");
+            known.last_active = now.min(known.last_active + by_ms);
+            plant!(self.mutants, PauseRenewsSessions => known.last_active = now);
+            self.expiry.touch(known.last_active, session, known.timeout.into());
         }
     }
 
@@ -351,8 +357,8 @@ mod tests {
         let mut expired = Vec::new();
         tracker.expire(17_000, &mut expired);
         assert_eq!(expired, [], "a 14 s pause must not expire the session");
-        assert_eq!(run(&mut tracker, 21_999), []);
-        assert_eq!(run(&mut tracker, 22_000).len(), 1, "the session expires if it stays idle after the pause");
+        assert_eq!(run(&mut tracker, 18_999), []);
+        assert_eq!(run(&mut tracker, 19_000).len(), 1, "the 3 s of silence before the pause still count");
     }
 
     #[test]

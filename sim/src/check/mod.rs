@@ -294,7 +294,7 @@ impl Checks {
             Event::Durable(zxid) => {
                 log::durable(g, n, *zxid)?;
                 let s = &mut g.servers[n];
-                s.writing = (s.durable != s.logged).then_some(now);
+                s.writing = (s.durable != s.logged && s.writing.is_some()).then_some(now);
                 Ok(())
             }
             Event::Acked(zxid) => log::acked(g, n, *zxid),
@@ -313,6 +313,9 @@ impl Checks {
             }
             Event::Decided(zxid) => {
                 let at = order::committed(g, n, *zxid)?;
+                // A leader needs no disk of its own while its followers commit.
+                let s = &mut g.servers[n];
+                s.writing = s.writing.filter(|_| at != s.logged).map(|_| now);
                 self.commit(at)
             }
             Event::Established { epoch, last_logged } => {
@@ -779,6 +782,10 @@ impl Check for Checks {
 
     fn undead(&self) -> Option<Violation> {
         self.undying(|_| false).filter(|b| !self.skips(b.invariant)).map(BrokenInvariant::into_violation)
+    }
+
+    fn last_contact(&self, node: usize, session: SessionId) -> Option<Millis> {
+        session::last_contact(&self.proposals, node, session, &self.clients)
     }
 
     fn excuse(&self, core: &[usize]) -> Option<String> {

@@ -475,6 +475,13 @@ pub trait Check {
         None
     }
 
+    /// Returns when the client of a session sent the last request that server `node` has answered in its current
+    /// leadership, in ms of virtual time.
+    fn last_contact(&self, node: usize, session: SessionId) -> Option<Millis> {
+        let _ = (node, session);
+        None
+    }
+
     /// Called after a liveness failure. Returns a reason if a required record is corrupt or exists only outside the
     /// healed quorum, which makes the run inconclusive.
     fn excuse(&self, core: &[usize]) -> Option<String> {
@@ -503,6 +510,9 @@ impl<A: Check, B: Check> Check for (A, B) {
     }
     fn undead(&self) -> Option<Violation> {
         self.0.undead().or_else(|| self.1.undead())
+    }
+    fn last_contact(&self, node: usize, session: SessionId) -> Option<Millis> {
+        self.0.last_contact(node, session).max(self.1.last_contact(node, session))
     }
     /// Either check can make the run inconclusive.
     fn excuse(&self, core: &[usize]) -> Option<String> {

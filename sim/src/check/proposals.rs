@@ -111,7 +111,8 @@ pub(super) struct Server {
     pub(super) refuses_to_start: bool,
     /// The time of the first failed log write since the process started.
     pub(super) log_failed: Option<Millis>,
-    /// The time since which the server has been waiting for logged entries to become durable.
+    /// The time since which the server has been waiting for logged entries to become durable or, if it leads, to
+    /// commit.
     pub(super) writing: Option<Millis>,
     /// The disk health that recovery reported. Reset when a leader has synced the server.
     pub(super) health: Health,

@@ -58,6 +58,12 @@ pub(super) fn expired(
     Ok(())
 }
 
+/// Returns when the client sent the last request that server `n` has answered in its current leadership.
+pub(super) fn last_contact(g: &ProposalTree, n: usize, session: SessionId, clients: &Clients) -> Option<Millis> {
+    let since = g.servers[n].leading_since?;
+    clients.last_contact(session, g.servers[n].sid, since).filter(|at| *at >= since)
+}
+
 /// Checks that a leader proposes to close a session only if it has expired or its client requested the close.
 pub(super) fn proposed(g: &ProposalTree, n: usize, record: &[u8], clients: &mut Clients, model: &Model) -> Checked {
     let Ok(header) = TxnHeader::decode(&mut Reader::new(record)) else {

@@ -103,9 +103,9 @@ pub(super) fn after_failure(g: &ProposalTree, n: usize, event: &Event, now: Mill
     Ok(())
 }
 
-/// Checks that a server with a hung disk stops serving or leading, because it cannot apply what it logs. It has `bound`
-/// ms to detect the stall and as long again to act; the check allows three times `bound`. `event` is an append or a
-/// commit.
+/// Checks that a server with a hung disk stops serving or leading, unless it leads followers that commit without it. It
+/// has `bound` ms to detect the stall and as long again to act; the check allows three times `bound`. `event` is an
+/// append or a commit.
 pub(super) fn while_writing(g: &ProposalTree, n: usize, event: &Event, now: Millis, bound: Millis) -> Checked {
     let s = &g.servers[n];
     let Some(since) = s.writing.filter(|since| now > since + 3 * bound) else { return Ok(()) };

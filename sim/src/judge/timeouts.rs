@@ -88,20 +88,19 @@ fn check_timeouts(world: &World<'_>, n: usize, event: &Event, findings: &mut Fin
                 findings.unkept(n, "L8", event, lacks);
             }
         }
-        Event::SessionExpired { timeout_ms, .. } => {
-            let node = &world.nodes[n];
-            let awake = world.now - node.resumed_at;
-            let (from, to) = (node.paused_at, node.resumed_at);
-            if to > from
-                && to - from >= DETECTABLE_PAUSE_TICKS * tick
-                && is_too_early(awake, timeout_ms.unsigned_abs() * 1000, findings)
-            {
-                let lacks = format!(
-                    "this server was paused for {} ms and resumed only {} ms ago",
-                    (to - from) / 1000,
-                    awake / 1000
-                );
-                findings.unkept(n, "C6", event, lacks);
+        Event::SessionExpired { session, timeout_ms, .. } => {
+            let (from, to) = (world.nodes[n].paused_at, world.nodes[n].resumed_at);
+            let Some(contact) = world.journal.check().last_contact(n, *session) else { return };
+            let contact = contact.unsigned_abs() * 1000;
+            if contact < from && to >= from + DETECTABLE_PAUSE_TICKS * tick {
+                let silence = world.now - contact - (to - from);
+                if is_too_early(silence + 1000, timeout_ms.unsigned_abs() * 1000, findings) {
+                    let (paused_ms, silence_ms) = ((to - from) / 1000, silence / 1000);
+                    let lacks = format!(
+                        "apart from a pause of {paused_ms} ms, it answered a request that was sent {silence_ms} ms ago"
+                    );
+                    findings.unkept(n, "C6", event, lacks);
+                }
             }
         }
         _ => {}

@@ -71,6 +71,7 @@ fn measure(spec: &RunSpec, umpire: Umpire) -> Result<Costs, Violation> {
     let mut check = NoCheck;
     let mut world = World::new(spec, &mut check, umpire(), Options::default());
     world.journal.ledger = Some(Ledger::new(spec));
+    world.mixed.counts_pauses = true;
     world.play();
     match world.journal.violation.take() {
         Some(panic) if panic.invariant == "panic" => Err(panic),

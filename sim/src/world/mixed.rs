@@ -2,19 +2,22 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_core::event::{Event, Port, Role};
-use quorate_core::ids::Zxid;
+use quorate_core::event::{Event, Input, Port, Role};
+use quorate_core::ids::{Millis, Now, Zxid};
 
 use super::World;
 use crate::check::zookeeper::{QuorumLink, without_rounds};
 use crate::spec::RunSpec;
 use crate::world::hook::Moment;
 use crate::world::network::ConnId;
+use crate::world::process::Process;
 
 /// The ZooKeeper servers of a run and their connections.
 #[derive(Debug)]
 pub(crate) struct Mixed {
     pub(crate) zookeepers: BTreeSet<usize>,
+    /// Whether they count their own pauses against sessions, as ZooKeeper does. C6 forbids that, so only twins do.
+    pub(crate) counts_pauses: bool,
     links: BTreeMap<ConnId, QuorumLink>,
     /// The ZooKeeper servers that have activated a reconfiguration since their last election.
     reconfigured: BTreeSet<usize>,
@@ -24,7 +27,13 @@ pub(crate) struct Mixed {
 impl Mixed {
     pub(super) fn new(spec: &RunSpec) -> Self {
         let zookeepers = spec.topology.zookeeper.iter().filter_map(|name| crate::base::names::server(name)).collect();
-        Self { zookeepers, links: BTreeMap::new(), reconfigured: BTreeSet::default(), newest_proposal: Zxid::ZERO }
+        Self {
+            zookeepers,
+            counts_pauses: false,
+            links: BTreeMap::new(),
+            reconfigured: BTreeSet::default(),
+            newest_proposal: Zxid::ZERO,
+        }
     }
 
     pub(super) fn observe(&mut self, n: usize, event: &Event) {
@@ -40,6 +49,23 @@ impl Mixed {
 }
 
 impl World<'_> {
+    /// Runs the timers that a ZooKeeper leader has missed in a pause, each at its own time, so that it notices none.
+    pub(super) fn run_missed_timers(&mut self, n: usize) {
+        if !self.mixed.counts_pauses || !self.mixed.zookeepers.contains(&n) {
+            return;
+        }
+        let node = &mut self.nodes[n];
+        let (now, mut last) = (node.clock.now(self.now), Millis::MIN);
+        let Some(Process::Server(peer)) = &mut node.process else { return };
+        while matches!(peer.role(), Role::Leading | Role::Standalone)
+            && let Some(due) = peer.next_deadline().map(|at| at.max(last + 1)).filter(|at| *at < now.mono_ms)
+        {
+            last = due;
+            peer.step(Now { mono_ms: due, wall_ms: now.wall_ms - (now.mono_ms - due) }, Input::Tick, &mut node.out);
+        }
+        self.execute_actions(n);
+    }
+
     /// Returns what goes on the wire in place of the bytes that server `n` sends, if ZooKeeper is involved.
     pub(super) fn rewrite_for_zookeeper(&mut self, n: usize, id: ConnId, side: usize, bytes: &[u8]) -> Option<Vec<u8>> {
         let mixed = &mut self.mixed;

@@ -141,8 +141,7 @@ impl Leader {
         }
         let is_establishing = matches!(self.phase, Phase::Promising | Phase::Syncing);
         plant!(ctx.cfg.mutants, WouldBeLeaderWaitsForRestartedVoters => let is_establishing = false);
-        if self.established() && ctx.disk.writing_ms(now) > sync {
-            // No transfer has succeeded, so the quorum may need this disk.
+        if self.established() && self.is_blocked_by_disk(sync, ctx) {
             ctx.effects.push(Effect::StepDown("a write to the transaction log has taken longer than syncLimit"));
         } else if is_establishing && !connected && (self.contact.silence || now - self.contact.joined_ms > sync) {
             // The voters that left may be following another leader, and this server would never be told.

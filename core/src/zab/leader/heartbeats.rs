@@ -1,4 +1,4 @@
-//! The leader's side of fast failure detection: the timeout that its PINGs announce, and check-quorum
+//! The leader's side of fast failure detection: the timeout that its PINGs announce, and its doubt about the quorum
 //! (docs/failover.md).
 //!
 //! Silence is counted in heartbeats that were sent, so a pause of this process does not count against its followers.
@@ -9,10 +9,10 @@ use super::confirmed_contact::ping_interval;
 use super::handler::{Handler, Stage};
 use super::rounds::Round;
 use super::{Leader, Mode};
-use crate::event::{CloseCause, Outbox};
+use crate::event::Outbox;
 use crate::ids::{Millis, Sid, Zxid};
-use crate::suspicion::{LearntTimeout, Suspicion, heartbeat_interval};
-use crate::zab::{Ctx, Effect, RoleOptions};
+use crate::suspicion::{LearntTimeout, Suspicion};
+use crate::zab::{Ctx, RoleOptions};
 
 /// A learner's timeout is `quorate.leaderTimeout` plus this many round trips.
 const ROUND_TRIPS: Millis = 3;
@@ -162,7 +162,7 @@ impl Leader {
     }
 
     /// Counts the silence of each learner before the periodic PINGs, which were due at `due`.
-    pub(super) fn count_silence(&mut self, due: Millis, ctx: &mut Ctx<'_>) {
+    pub(super) fn count_silence(&mut self, due: Millis, ctx: &Ctx<'_>) {
         let timeout_ms = self.options.leader_timeout_ms;
         let (now, interval) = (ctx.now.mono_ms, ping_interval(timeout_ms, ctx));
         let previous = core::mem::replace(&mut self.heartbeats.sent_ms, now);
@@ -184,33 +184,25 @@ impl Leader {
     }
 
     /// Notes that a follower has answered on its election connection. It may be silent only because its link is busy.
-    pub(crate) fn heard_from(&mut self, sid: Sid, ctx: &mut Ctx<'_>) {
+    pub(crate) fn heard_from(&mut self, sid: Sid, ctx: &Ctx<'_>) {
         self.handlers.values_mut().filter(|h| h.sid == Some(sid)).for_each(|h| h.liveness.silent_ms = 0);
         self.check_quorum(ctx);
     }
 
-    /// Starts or ends the doubt about the quorum, and steps down if the pre-vote has not ended it in time.
+    /// Starts or ends the doubt about the quorum. The followers decide whether an election would help.
     ///
     /// Nothing is sent on the election connections before the timeout has passed, because TCP would back off there too.
-    pub(super) fn check_quorum(&mut self, ctx: &mut Ctx<'_>) {
+    pub(super) fn check_quorum(&mut self, ctx: &Ctx<'_>) {
         let (heartbeats, interval) = (&self.heartbeats, ping_interval(self.options.leader_timeout_ms, ctx));
-        let hears = |limit: fn(Millis) -> Millis| {
-            self.has_quorum(ctx.verifier, |h| {
-                // The learner was last heard during the interval before the first one that counts.
-                h.heard_ms >= heartbeats.sent_ms
-                    || h.liveness.silent_ms + interval < limit(heartbeats.timeout_ms(&h.liveness))
-            })
+        // The learner was last heard during the interval before the first one that counts.
+        let is_heard = |h: &Handler| {
+            h.heard_ms >= heartbeats.sent_ms || h.liveness.silent_ms + interval < heartbeats.timeout_ms(&h.liveness)
         };
         let applies = heartbeats.is_active && self.mode == Mode::Ensemble && self.established();
-        if !applies || hears(|timeout_ms| timeout_ms) {
+        if !applies || self.has_quorum(ctx.verifier, is_heard) {
             self.heartbeats.doubts_since = None;
-        } else if hears(|ms| ms + heartbeat_interval(ms)) || !self.followers_form_quorum(ctx.verifier, |_| true) {
-            // Followers that cannot elect another leader gain nothing from a step-down. One that has only lost its
-            // connection has until the next check of liveness to come back.
-            self.heartbeats.doubts_since.get_or_insert(ctx.now.mono_ms);
         } else {
-            self.contact.silence = true;
-            ctx.effects.push(Effect::StepDown(CloseCause::SilentQuorum.text()));
+            self.heartbeats.doubts_since.get_or_insert(ctx.now.mono_ms);
         }
     }
 

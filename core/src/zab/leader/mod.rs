@@ -103,8 +103,7 @@ impl ProposalSizes {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Outstanding {
     zxid: Zxid,
-    /// When the transaction was proposed, for metrics.
-    #[serde(skip)]
+    /// When the transaction was proposed.
     since: Millis,
     acks: Tally,
 }

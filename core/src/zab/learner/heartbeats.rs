@@ -6,7 +6,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::Learner;
-use crate::ids::{Millis, Zxid};
+use super::leader_doubt::LeaderDoubt;
+use crate::ids::{Epoch, Millis, Sid, Zxid, earlier};
 use crate::jute::Reader;
 use crate::suspicion::{LearntTimeout, Suspicion, heartbeat_interval};
 use crate::wire::packet::{Packet, kind};
@@ -29,6 +30,7 @@ pub(super) struct Silence {
     step_ms: Millis,
     /// How often the leader has answered on its election connection since it was last heard on this one.
     answers: u32,
+    doubt: LeaderDoubt,
     /// What the leader was last told about the disks here.
     has_reported_slow_disk: bool,
 }
@@ -79,24 +81,38 @@ impl Learner {
 
     /// Notes that the leader has shown that it is alive, or that its silence until now does not count.
     #[inline]
-    pub(super) const fn hear(&mut self, now: Millis) {
+    pub(super) fn hear(&mut self, now: Millis) {
+        if let Some(timeout_ms) = self.silence.timeout_ms {
+            self.silence.doubt.hear(now, now - self.heard_ms, timeout_ms);
+        }
         self.heard_ms = now;
         (self.silence.steps, self.silence.answers) = (0, 0);
     }
 
     /// Notes that the leader has answered on its election connection. Returns whether that ends the suspicion.
-    pub(crate) const fn accept_answer(&mut self, now: Millis) -> bool {
-        let counts = self.silence.answers < MAX_ANSWERS;
-        if counts {
+    pub(crate) fn accept_answer(&mut self, now: Millis) -> bool {
+        if self.silence.steps == STEPS && self.silence.answers < MAX_ANSWERS {
             self.silence = Silence { steps: 0, step_ms: now, answers: self.silence.answers + 1, ..self.silence };
         }
-        counts
+        self.silence.doubt.note_answer(self.silence.timeout_ms.unwrap_or(0));
+        self.suspicion().is_none()
+    }
+
+    /// Notes that the leader of `epoch` has asked whether this server still follows it.
+    pub(crate) fn note_question(&mut self, now: Millis, leader: Sid, epoch: Epoch) {
+        if (leader, epoch) == (self.leader, self.epoch) && self.active_timeout_ms().is_some() {
+            self.silence.doubt.note_question(now);
+        }
+    }
+
+    fn active_timeout_ms(&self) -> Option<Millis> {
+        self.silence.timeout_ms.filter(|ms| *ms > 0 && self.is_synced() && !self.is_paused())
     }
 
     /// Returns when [`Learner::count_silence`] must be called.
     #[inline]
     pub(crate) fn silence_deadline(&self) -> Option<Millis> {
-        let timeout_ms = self.silence.timeout_ms.filter(|ms| *ms > 0 && self.is_synced() && !self.is_paused())?;
+        let timeout_ms = self.active_timeout_ms()?;
         let interval = heartbeat_interval(timeout_ms);
         match self.silence.steps {
             0 if self.silence.answers > 0 => Some(self.silence.step_ms + timeout_ms - 2 * interval),
@@ -113,8 +129,9 @@ impl Learner {
 
     #[inline]
     pub(crate) fn suspicion(&self) -> Option<Suspicion> {
-        let Silence { timeout_ms, steps, step_ms: since, .. } = self.silence;
-        let timeout_ms = timeout_ms.filter(|_| steps == STEPS)?;
+        let Silence { timeout_ms, steps, step_ms, doubt, .. } = &self.silence;
+        let since = earlier((*steps == STEPS).then_some(*step_ms), doubt.suspected_since)?;
+        let timeout_ms = timeout_ms.filter(|ms| *ms > 0)?;
         Some(Suspicion { leader: self.leader, epoch: self.epoch, since, timeout_ms })
     }
 }

@@ -6,6 +6,7 @@ mod batches;
 mod clients;
 mod heartbeats;
 mod invariants;
+mod leader_doubt;
 mod members;
 mod observer_master;
 mod persist;

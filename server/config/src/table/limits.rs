@@ -78,7 +78,7 @@ pub(super) static KEYS: &[Key] = &[
          trip, after needless elections and while a disk is slow. With 0, only syncLimit ends a leadership.").strict(),
     Key::new(crate::options::TRANSFER_ON_SLOW_DISK, Zookeeper, "", "true", Rule::Flag(|_, _| ()),
         "Lets a leader transfer leadership before its [slow disk](failover.md#a-slow-disk) stops all writes. If \
-         false, writes wait for that disk, and the leader steps down when one takes longer than syncLimit.").strict(),
+         false, writes wait for that disk once too much is in memory.").strict(),
     Key::new(crate::options::SCRUB_INTERVAL, Zookeeper, "ms", "3600000", int(0, MAX, |_, _| ()),
         "The time between two passes that [read the data files](integrity.md) to find corruption. With 0, only the \
          admin command scrub starts one. Missing files are noticed within seconds in either case.").strict(),

@@ -70,7 +70,7 @@ rules! { P4 Broadcast;
     LearnerDropped "silent-learner-dropped" "a leader drops a learner within a tick after its time is up",
     LeaderStays "leader-stays" "an established leader with a synced quorum steps down only for a reason",
     LeaderLeaves "leader-leaves"
-        "a leader steps down when a phase or its log has timed out, or within a tick after it has lost its quorum",
+        "a leader steps down when a phase or a log that it needs has timed out, or a tick after losing its quorum",
     TransferStart "transfer-start" "a leader starts a transfer exactly if it is asked to and has a matching follower",
     TransferChoice "transfer-choice"
         "a transfer names a responsive voter that has everything: the requested one, or else the best one",
@@ -99,7 +99,8 @@ rules! { P4 Broadcast;
     Echo "ping-echo" "a learner answers UPTODATE and each later PING once and at once",
     Heartbeat "sync-heartbeat" "a learner sends a heartbeat every half tick until UPTODATE, if the leader expects it",
     LeaderKept "leader-kept" "a learner gives up no leader that obeys the protocol before its time is up",
-    Suspicion "suspicion" "a learner starts a pre-vote when its leader has been silent for the announced timeout",
+    Suspicion "suspicion"
+        "a learner starts a pre-vote when its leader has been silent for the announced timeout, or hears no quorum",
     LeaderDropped "silent-leader-dropped" "a learner leaves when its leader or its own log has timed out",
     TakeOver "transfer-request" "a synced learner passes a request for a transfer on to a Quorate leader",
 }
@@ -256,6 +257,7 @@ impl Monitor {
             Step::Input(input) => replica.on_input(input, node.clock.now(world.now).mono_ms),
             Step::Action(Action::Event(event), _) => {
                 ledger.on_event(event, replica.logged, cfg.ensemble.is_none());
+                ledger.note_pre_vote(event, cfg.sid);
                 replica.on_event(event, peer);
             }
             _ => {}

@@ -64,7 +64,7 @@ rules! { P6 Connections;
     HoldBegins "hold-begins"
         "a connection is held only if its leader logs moves, and its handshake and move record are complete",
     HoldIsSilent "hold-is-silent"
-        "a held connection gets nothing until there is a leader again, but replies to pings under fast detection",
+        "a held connection gets only ping replies, under fast detection, and unasked only after a long wait",
     HoldEnds "hold-ends"
         "a hold ends after quorate.failoverHold or syncLimit, or half of the session timeout after the last contact",
     KeepIsSafe "keep-is-safe"

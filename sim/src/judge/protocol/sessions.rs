@@ -48,7 +48,7 @@ rules! { P5 Sessions;
     NotResumed "not-resumed" "a leader reports a session as expired only if it is unknown or its close is committed",
     TrackedSessions "tracked-sessions" "a leader has a timer exactly for each session that is created and not closing",
     SessionTimer "session-timer"
-        "a session expires in the tick after its timeout, counted from its last activity, a pause or a new leader",
+        "a session expires in the tick after its timeout, counted without pauses from its last activity or a new leader",
     ExpiryDue "expiry-due"
         "a leader expires a session only when its timer is due, and not while it resumes or during a leader transfer",
     ExpiryPrompt "expiry-prompt"
@@ -222,14 +222,15 @@ impl Server {
         };
         (cx.input, self.progress) = (self.input, Progress::Announced);
         self.has_ticked |= self.input.is_tick;
-        let pause = Pause::after(now - self.input_at.unwrap_or(now), now - self.timers_at, cx.tick_ms());
+        let pause_ms = (now - self.input_at.unwrap_or(now), now - self.timers_at);
+        let pause = Pause::after(pause_ms.0, pause_ms.1, cx.tick_ms());
         self.input_at = Some(now);
         if self.input.runs_timers {
             self.timers_at = now;
         }
         self.local.begin_input(pause, cx);
         if let Some(leader) = &mut self.leader {
-            leader.begin_input(pause, cx);
+            leader.begin_input(pause, pause_ms, cx);
         }
         match input {
             Input::Link { link, event: LinkEvent::Closed } => self.closed(cx, *link),

@@ -14,7 +14,11 @@ use crate::world::network::MIN_TIMEOUT_US;
 /// The pause that one election may add, apart from its round trips.
 const ELECTION_MS: u64 = 1500;
 const ELECTION_ROUND_TRIPS: u64 = 10;
-/// The fsyncs in sequence that ZooKeeper lacks: of directories and of the watermark, which protect data.
+/// The messages in sequence that confirm contact: a PING and its echo twice, and CONTACT.
+const CONTACT_MESSAGES: u64 = 5;
+/// The fsyncs that a resumed session waits for: the one in progress, and that of its move record.
+const MOVE_FSYNCS: u64 = 2;
+/// The fsyncs in sequence that an election lacks on ZooKeeper. They are of directories, and protect data.
 const EXTRA_FSYNCS: u64 = 5;
 /// The fsyncs in sequence from the loss of a leader to the first reply, on Quorate.
 const ELECTION_FSYNCS: u64 = 8;
@@ -40,10 +44,13 @@ struct Stall {
     silence: u64,
     /// Whether it only suspends the traffic.
     is_blip: bool,
+    /// Whether it drops the packets of clients too.
+    cuts_clients: bool,
 }
 
 impl Stall {
-    fn of(fault: &FaultSpec, spec: &RunSpec, round_trip: u64) -> Option<Self> {
+    /// `delays` is how often a slow link delays the next confirmed contact.
+    fn of(fault: &FaultSpec, spec: &RunSpec, round_trip: u64, delays: u64) -> Option<Self> {
         let from = match fault.at {
             At::Us { us } => us / 1000,
             At::Tick { tick } => (tick * spec.timing.tick_ms).unsigned_abs(),
@@ -58,11 +65,13 @@ impl Stall {
             }
             Fault::Partition | Fault::OneWay => (loss, true),
             Fault::Pause => (lasts, true),
-            Fault::SlowLink { more_ms } => (4 * more_ms, false),
+            Fault::SlowLink { more_ms } => (delays * more_ms, false),
             Fault::SlowDisk { .. } => (0, false),
             _ => (loss, false),
         };
-        Some(Self { from, lasts, silence, is_blip })
+        let is_everything = |hosts: &Option<String>| hosts.as_deref() == Some("*");
+        let cuts_clients = is_blip && (is_everything(&fault.from) || is_everything(&fault.to));
+        Some(Self { from, lasts, silence, is_blip, cuts_clients })
     }
 }
 
@@ -82,7 +91,8 @@ struct Rules<'a> {
 /// Returns where `own`, the costs of a run of `spec`, is worse than every one of the references.
 pub(super) fn shortfalls(spec: &RunSpec, own: &Costs, references: &[Costs], made: &Exceptions) -> Vec<Shortfall> {
     let round_trip = 2 * longest_hop(spec) / 1000;
-    let stalls = spec.faults.explicit.iter().filter_map(|fault| Stall::of(fault, spec, round_trip)).collect();
+    let delays = if own.leader_changes > 0 { ELECTION_ROUND_TRIPS } else { CONTACT_MESSAGES };
+    let stalls = spec.faults.explicit.iter().filter_map(|fault| Stall::of(fault, spec, round_trip, delays)).collect();
     let rules = Rules { spec, own, references, exceptions: made, stalls, round_trip };
     // A failure names the first, so a cause comes before its effects.
     let all = [
@@ -148,7 +158,10 @@ impl Rules<'_> {
 
     /// Returns whether the client may have found no server for a whole timeout after it had to leave its own.
     fn may_lose_session(&self, client: &ClientCosts) -> bool {
-        let lasts = |stall: &Stall| stall.silence + self.election_ms() + RECONNECT_MS >= client.timeout_ms * 3 / 2;
+        let lasts = |stall: &Stall| {
+            let needed_ms = stall.lasts.max(stall.silence) + self.election_ms() + RECONNECT_MS;
+            stall.silence > 0 && needed_ms >= client.timeout_ms * 3 / 2
+        };
         let was_cut_off =
             client.closes_ms.iter().any(|at| self.may_lack_contact(client, *at)) && self.stalls.iter().any(lasts);
         let election_ms = self.needed_fsync_ms().filter(|_| self.own.leader_changes > 0).map(|ms| ms * ELECTION_FSYNCS);
@@ -176,12 +189,16 @@ impl Rules<'_> {
         faults.iter().filter_map(slowest).max().filter(|_| is_needed).map(|factor| factor * usual_us / 1000)
     }
 
-    /// Returns the time that slow disks and links may add to a pause. Only an election takes further round trips.
-    fn slowness_ms(&self) -> u64 {
+    /// Returns the time that slow disks and links may add to the client's pause.
+    fn slowness_ms(&self, client: &ClientCosts) -> u64 {
+        let fsync_ms = self.needed_fsync_ms().unwrap_or(0);
+        if self.own.leader_changes == 0 {
+            return if client.closes_ms.is_empty() { 0 } else { MOVE_FSYNCS * fsync_ms };
+        }
         let delay =
             |fault: &FaultSpec| if let Fault::SlowLink { more_ms } = fault.fault() { Some(more_ms) } else { None };
-        let delay_ms = self.spec.faults.explicit.iter().filter_map(delay).max().filter(|_| self.own.leader_changes > 0);
-        ELECTION_ROUND_TRIPS * delay_ms.unwrap_or(0) + EXTRA_FSYNCS * self.needed_fsync_ms().unwrap_or(0)
+        let delay_ms = self.spec.faults.explicit.iter().filter_map(delay).max().unwrap_or(0);
+        ELECTION_ROUND_TRIPS * delay_ms + EXTRA_FSYNCS * fsync_ms
     }
 
     fn election_ms(&self) -> u64 {
@@ -217,9 +234,8 @@ impl Rules<'_> {
         };
         let is_worse = |(_, client): &(usize, &ClientCosts)| {
             let excess_ms = client.longest_pause_ms.saturating_sub(allowed(client));
-            is_compared(client)
-                && excess_ms > 0
-                && !self.exceptions.allow(Exception::SlowRecovery, excess_ms <= self.slowness_ms())
+            let is_slow = excess_ms <= self.slowness_ms(client) || (has_reference_closes && self.may_back_off(client));
+            is_compared(client) && excess_ms > 0 && !self.exceptions.allow(Exception::SlowRecovery, is_slow)
         };
         let (c, client) = self.own.clients.iter().enumerate().find(is_worse)?;
         let (own, longest) = (duration_text(client.longest_pause_ms), duration_text(longest));
@@ -227,6 +243,16 @@ impl Rules<'_> {
             "client {} waits for {own}, and no client for more than {longest} on the model of ZooKeeper",
             c + 1
         ))
+    }
+
+    /// Returns whether the client's pause can be the back-off of its own TCP. If the loss recurs, that may last until
+    /// the client gives the connection up, after two thirds of its timeout.
+    fn may_back_off(&self, client: &ClientCosts) -> bool {
+        let losses = || self.stalls.iter().filter(|stall| stall.cuts_clients);
+        let Some(silence) = losses().map(|stall| stall.silence).max() else { return false };
+        let gives_up_ms = client.timeout_ms * 2 / 3 + RECONNECT_MS;
+        let longest = if losses().count() > 1 { gives_up_ms } else { gives_up_ms.min(silence) };
+        client.longest_pause_ms <= longest + self.election_ms()
     }
 
     fn elections(&self) -> Option<String> {

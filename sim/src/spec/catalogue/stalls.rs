@@ -12,6 +12,7 @@ pub(super) const ROWS: &[Row] = &[
     row("Q132", "A stalled leader does not pass its timers on", &["T3"]),
     row("Q133", "An election ignores the speed of disks", &["T4"]),
     row("Q134", "A pre-vote is decided before the other side can answer", &["T5"]),
+    row("Q135", "Each pause of the leader grants every session a full timeout", &["T3"]),
 ];
 
 /// Only production runs have twins, so the seeds of generator 2 miss these.
@@ -21,4 +22,5 @@ pub(super) const RARE: &[(&str, &str)] = &[
     ("Q132", "failover/dead-client-loses-its-lock-while-stalls-recur.json"),
     ("Q133", "failover/healthy-disk-wins-the-election.json"),
     ("Q134", "failover/short-loss-deposes-no-leader.json"),
+    ("Q135", "session/dead-client-loses-its-lock-while-pauses-recur.json"),
 ];

@@ -273,11 +273,7 @@ impl World<'_> {
             | FaultKind::Leftovers
             | FaultKind::Restore
             | FaultKind::LoseSnapshots => self.ensure_started(n),
-            FaultKind::Standalone => {
-                node.active_faults.standalone = false;
-                self.down(n, Down::Kill);
-                self.ensure_started(n);
-            }
+            FaultKind::Standalone => self.end_standalone(n),
             FaultKind::Clone => {
                 self.end_clone(n);
                 self.ensure_started(n);
@@ -332,6 +328,13 @@ impl World<'_> {
         }
     }
 
+    /// Restarts a standalone server as the member that it was.
+    pub(crate) fn end_standalone(&mut self, n: usize) {
+        self.nodes[n].active_faults.standalone = false;
+        self.down(n, Down::Kill);
+        self.ensure_started(n);
+    }
+
     fn wake_client(&mut self, f: &FaultSpec) {
         if let Some(c) = self.client_of(f) {
             self.clients[c].paused = false;
@@ -364,6 +367,7 @@ impl World<'_> {
                 self.queue.push(self.now, SimEvent::Disk { node: n as u32, incarnation, lane: lane as u8 });
             }
         }
+        self.run_missed_timers(n);
         self.schedule_drain(n);
         self.reschedule_wake(n);
         self.record_active_faults();

@@ -70,6 +70,12 @@ impl World<'_> {
         let all: Vec<usize> = (0..self.nodes.len()).filter(|n| self.is_installed(*n)).collect();
         let Some(acted_at) = self.operators.disaster.acted_at else {
             self.net.blocks.retain(|block| block.id != 0);
+            for n in &all {
+                if self.nodes[*n].active_faults.standalone {
+                    self.journal.note_of(*n, format_args!("an operator returns the server to its ensemble"));
+                    self.end_standalone(*n);
+                }
+            }
             self.heal_servers(all);
             self.operators.disaster.acted_at = Some(self.now);
             return true;

@@ -237,9 +237,10 @@ impl Learner {
                 (self.is_voter, self.is_vote_unclear) = (true, true);
             }
             Event::UpToDate { .. } => self.news.has_begun_serving = true,
-            Event::PreVote { timeout_ms, .. } => {
+            Event::PreVote { timeout_ms, epoch, .. } => {
                 let silent = cx.now - self.conn.heard_ms;
-                let holds = timeout_ms == self.conn.timeout_ms && (1..=silent).contains(&timeout_ms);
+                let has_cause = silent >= timeout_ms || cx.ledger.doubted.contains(&epoch);
+                let holds = timeout_ms == self.conn.timeout_ms && timeout_ms > 0 && has_cause;
                 require!(cx, Suspicion, holds, "it sends a pre-vote for {timeout_ms} ms after {silent} ms of silence");
             }
             _ => self.on_history_event(event, cx),

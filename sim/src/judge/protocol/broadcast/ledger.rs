@@ -1,10 +1,10 @@
 //! Every transaction that a leader has proposed. The histories form a tree, so its last zxid determines a history.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use quorate_core::event::Event;
-use quorate_core::ids::{Epoch, Zxid};
+use quorate_core::ids::{Epoch, Sid, Zxid};
 
 /// The proposals of one epoch.
 #[derive(Debug)]
@@ -20,6 +20,10 @@ pub(super) struct Ledger {
     epochs: BTreeMap<Epoch, Option<Proposals>>,
     /// The highest zxid that a leader has committed, or that may have been committed before the run.
     pub(super) committed: Zxid,
+    /// The epochs whose leaders have asked whether they still have a quorum.
+    pub(super) doubted: BTreeSet<Epoch>,
+    /// The epochs whose leaders a learner has suspected.
+    pub(super) suspected: BTreeSet<Epoch>,
 }
 
 impl Ledger {
@@ -49,6 +53,12 @@ impl Ledger {
                 self.committed = self.committed.max(last_logged);
             }
             _ => {}
+        }
+    }
+
+    pub(super) fn note_pre_vote(&mut self, event: &Event, sender: Sid) {
+        if let Event::PreVote { leader, epoch, .. } = *event {
+            if leader == sender { &mut self.doubted } else { &mut self.suspected }.insert(epoch);
         }
     }
 

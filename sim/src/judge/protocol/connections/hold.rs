@@ -296,7 +296,11 @@ impl Server {
         let (has_lost_leader, is_held) = (!peer.serving(), conn.held_until.is_some());
         match reason {
             Fallback::Handshake => has_lost_leader && (!conn.is_open() || conn.own_move.high > service.applied),
-            Fallback::Closing => has_lost_leader && conn.may_be_ending(ctx),
+            Fallback::Closing => {
+                // A leader drops the writes of a local session that it has refused to another server.
+                let may_be_refused = features.local_sessions && ctx.session(conn).resumes > 0;
+                has_lost_leader && (conn.may_be_ending(ctx) || may_be_refused)
+            }
             Fallback::Moved => (has_lost_leader || is_held) && ctx.may_have_moved(conn),
             Fallback::LocalSession => has_lost_leader && features.local_sessions && service.lacks_refusals,
             Fallback::Deadline => {

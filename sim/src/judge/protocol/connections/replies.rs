@@ -32,7 +32,7 @@ impl Server {
                 } else {
                     let is_ping = conn.read_xid(&mut Reader::new(frame)) == Some(xid::PING.into());
                     if is_held && conn.held_until.is_some() {
-                        let may_send = is_ping && ctx.may_answer_held_pings();
+                        let may_send = is_ping && ctx.may_answer_held_pings() && conn.awaits_any_frame(ctx);
                         ctx.require(Rule::HoldIsSilent, conn, may_send, || "gets a frame".into());
                     }
                     conn.was_delayed |= is_held && is_ping;
@@ -130,6 +130,11 @@ impl Conn {
         if !request.authenticates() {
             self.idle.touched_at = request.arrived;
         }
+    }
+
+    /// Returns whether the client has pinged, or may have waited for so long that it needs a ping reply unasked.
+    fn awaits_any_frame(&self, ctx: &Ctx<'_>) -> bool {
+        self.requests.iter().any(|request| request.op == op::PING) || ctx.now - self.asked_at >= self.timeout / 5
     }
 
     /// Returns whether a request of this connection has waited long enough for pings to pass it.

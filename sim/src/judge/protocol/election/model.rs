@@ -123,6 +123,9 @@ impl Model {
             self.sender = Some(sid);
             self.pre_votes.states.insert(sid, (self.now, n));
             let address = text.and_then(|text| self.read_text(&text, n.vote.leader, &mut news));
+            if winner.is_some() {
+                continue;
+            }
             if self.reconfig {
                 self.votes.align(sid, n);
             }

@@ -127,10 +127,13 @@ impl Leader {
         }
     }
 
-    pub(super) fn begin_input(&mut self, pause: Pause, cx: &Context<'_, '_>) {
-        let pause = if pause == Pause::No && self.was_idle { Pause::Possible } else { pause };
+    /// `pause_ms` has the bounds of the pause's length.
+    pub(super) fn begin_input(&mut self, pause: Pause, pause_ms: (Millis, Millis), cx: &Context<'_, '_>) {
         if pause != Pause::No {
-            self.live.values_mut().for_each(|known| known.timer.pause(pause, cx));
+            self.live.values_mut().for_each(|known| known.timer.postpone(pause, pause_ms, cx));
+        }
+        if self.was_idle || (pause != Pause::No && self.was_transferring) {
+            self.live.values_mut().for_each(|known| known.timer.may_restart(cx));
         }
         self.was_idle = self.live.is_empty() || (self.was_idle && !cx.input.runs_timers);
         self.was_transferring = cx.peer.is_transferring_leadership();

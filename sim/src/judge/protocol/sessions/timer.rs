@@ -92,6 +92,18 @@ impl Timer {
         }
     }
 
+    /// Like [`Timer::pause`], for a server that only leaves the pause out of the count. It has lasted from
+    /// `least_ms` to `most_ms`.
+    pub(super) fn postpone(&mut self, pause: Pause, (least_ms, most_ms): (Millis, Millis), cx: &Context<'_, '_>) {
+        let mut full = *self;
+        full.pause(pause, cx);
+        if pause == Pause::Certain {
+            self.earliest = full.earliest.min(next_tick(self.earliest - cx.tick_ms() + least_ms, cx));
+        }
+        // The pause began at some time after the last check, which may have been half a tick before the last timer.
+        self.latest = full.latest.min(next_tick(self.latest + most_ms + half_tick(cx.tick_ms()), cx));
+    }
+
     /// Allows for a connection with this timeout, which may have been active at any time since the bounds were set.
     pub(super) fn may_touch(&mut self, timeout: i32, cx: &Context<'_, '_>) {
         let timeout = Millis::from(timeout);

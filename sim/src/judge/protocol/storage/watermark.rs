@@ -3,7 +3,7 @@
 use quorate_core::event::{DiskOp, Role};
 use quorate_core::ids::{Millis, Zxid};
 
-use super::{Rule, Scene, Shadow};
+use super::{Kind, Rule, Scene, Shadow};
 use crate::disk::formats::{Mark, SLOT_STRIDE};
 
 /// The intervals between two writes and between two fsyncs, in ms.
@@ -91,7 +91,9 @@ impl Shadow {
     }
 
     pub(super) fn check_mark(&mut self, scene: &mut Scene<'_>) {
-        let (is_lane_free, mark) = (self.is_log_lane_free(), &mut self.mark);
+        let is_syncing = |op: &DiskOp| matches!(op, DiskOp::Fsync(file) if Kind::of(file) == Kind::Watermark);
+        let is_lane_free = self.is_log_lane_free() && !self.lanes[1].iter().any(|pending| is_syncing(&pending.op));
+        let mark = &mut self.mark;
         let has_ticked = std::mem::take(&mut mark.has_ticked);
         let write = mark.is_dirty.then_some(mark.written_at + WRITE_INTERVAL_MS);
         let sync = mark.unsynced.map(|_| mark.deferred_until.max(mark.synced_at + SYNC_INTERVAL_MS));

@@ -111,6 +111,9 @@ fn spread_over_sites(s: &mut Stream, spec: &mut RunSpec) {
     spec.network.links = [(0, 1), (0, 2), (1, 2)].into_iter().flat_map(both_ways).collect();
 }
 
+/// A disk whose fsyncs outlast every fault.
+const HUNG_DISK: Fault = Fault::SlowDisk { factor: 1_000_000 };
+
 /// Returns a disk that takes from 50 ms to 3 s for an fsync.
 fn slow_disk(s: &mut Stream) -> Fault {
     Fault::SlowDisk { factor: s.log_between(50, 3000) }
@@ -135,10 +138,10 @@ fn add_faults(s: &mut Stream, spec: &mut RunSpec) -> u64 {
             between(s, spec, node, Fault::SlowLink { more_ms })
         }
         10..13 => on(target, Fault::Pause),
-        13..16 => {
+        kind @ 13..16 => {
             // A disk that is slow for a moment delays only one write.
             hold_ms = s.log_between(1000, 12 * SYNC_LIMIT_MS);
-            on(target, slow_disk(s))
+            on(target, if kind == 15 { HUNG_DISK } else { slow_disk(s) })
         }
         _ => {
             // No process starts any sooner.

@@ -93,6 +93,7 @@ impl Leader {
                 let holds = is_next && self.phase == Phase::Established && self.transfer.is_none();
                 require!(cx, ProposalOrder, holds, "it proposes {zxid} after {previous}");
                 self.last = zxid;
+                self.note_progress(false, cx);
                 self.waiting.push(zxid, record.len());
                 self.news.concerns_all = true;
             }
@@ -132,6 +133,7 @@ impl Leader {
     /// Records a commit, which each learner is owed.
     pub(super) fn commit(&mut self, zxid: Zxid, cx: &Context<'_>) {
         self.committed = zxid;
+        self.note_progress(true, cx);
         self.news.concerns_all = true;
         let record = cx.ledger.record(zxid).map_or(cx.cfg.limits.frame_max, <[u8]>::len);
         for link in self.links.iter_mut().filter(|link| link.stage >= Stage::Forwarding) {

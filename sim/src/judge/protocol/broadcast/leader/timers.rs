@@ -22,6 +22,8 @@ pub(super) struct Timers {
     is_short: bool,
     /// Since when they have been one again, until the leader's next check is sure to have seen that.
     restored_since: Option<Millis>,
+    /// Since when a proposal has waited without any commit.
+    uncommitted_since: Option<Millis>,
     /// When the learners' timers were last compared with the clock.
     reviewed_ms: Millis,
 }
@@ -33,6 +35,7 @@ impl Timers {
             unconnected_since: None,
             is_short: false,
             restored_since: None,
+            uncommitted_since: None,
             reviewed_ms: cx.now,
         }
     }
@@ -138,6 +141,17 @@ impl Leader {
         timers.unconnected_since = timers.unconnected_since.or(Some(cx.now)).filter(|_| !is_connected);
     }
 
+    /// Records a proposal, or a commit if `has_committed`.
+    pub(super) fn note_progress(&mut self, has_committed: bool, cx: &Context<'_>) {
+        let since = self.timers.uncommitted_since.filter(|_| !has_committed).unwrap_or(cx.now);
+        self.timers.uncommitted_since = (self.committed < self.last).then_some(since);
+    }
+
+    /// Returns whether a commit or a learner may be waiting for the leader's disk.
+    fn may_need_disk(&self) -> bool {
+        self.committed < self.last || self.links.iter().any(|link| link.is_fed(self.phase) || link.may_lag)
+    }
+
     /// Checks that a server that still leads has no reason to step down.
     pub(super) fn settle_leadership(&mut self, news: &News, cx: &mut Context<'_>) {
         if news.changes_voters || self.phase < Phase::Promising {
@@ -155,7 +169,9 @@ impl Leader {
             let is_unused = news.has_lost_link && self.timers.is_short && self.last == Zxid::ZERO;
             require!(cx, LeaderLeaves, !is_unused, "it has lost its quorum before its first proposal, and stays");
             require!(cx, LeaderLeaves, !has_lasted(unconnected_since, tick), "it leads without a connected quorum");
-            require!(cx, LeaderLeaves, !cx.is_log_stalled(cx.sync_ms() + tick), "it leads with a stalled log");
+            let limit = cx.sync_ms() + tick;
+            let is_stuck = cx.is_log_stalled(limit) && has_lasted(self.timers.uncommitted_since, limit + 1);
+            require!(cx, LeaderLeaves, !is_stuck, "it leads with a stalled log, and commits nothing");
             return;
         }
         require!(cx, LeaderLeaves, now < deadline, "it stays in the phase {phase:?} beyond its time limit");
@@ -172,16 +188,12 @@ impl Leader {
         }
         self.note_quorum(cx);
         let is_exhausted = self.last == Zxid::new(self.epoch, cx.cfg.limits.epoch_len);
-        let timeout_ms = cx.leader_timeout_ms();
-        let is_heard = |link: &Link| !link.is_observer && cx.now - link.heard_ms < timeout_ms;
-        let hears_quorum =
-            self.is_quorum(|n| n == cx.n || self.links.iter().any(|link| link.server == n && is_heard(link)));
         let has_reason = self.timers.is_short
-            || (timeout_ms > 0 && !hears_quorum)
             || self.timers.restored_since.is_some()
             || self.news.ends_leadership
+            || cx.ledger.suspected.contains(&self.epoch)
             || is_exhausted
-            || cx.is_log_stalled(cx.sync_ms())
+            || (cx.is_log_stalled(cx.sync_ms()) && self.may_need_disk())
             || cx.node.is_repairing()
             || cx.replica.has_diverged
             || cx.replica.is_stopping;
