@@ -11,7 +11,8 @@ from ..client import MULTI_READ, multi
 from ..compare import condition
 from ..rig import Rig
 
-REFUSAL = re.compile(r"(error|:) -8\b")
+# The libraries for Rust and Go report BadArguments in words.
+REFUSAL = re.compile(r"(error|:) -8\b|rust: bad arguments|go: invalid arguments")
 MULTI_READ_FLAG = 0x40
 
 

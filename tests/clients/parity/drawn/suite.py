@@ -30,6 +30,7 @@ SERVERS = {"zookeeper": "java", "quorate": "quorate"}
 ATTEMPTS = 2
 LIMIT_S = 3600
 SEEDS_PER_CASE = 2000
+SEEDS_PER_BATCH = 160
 # The modules that decide what ZooKeeper's clients see.
 APPARATUS = ("actor", "kazoo_actor", "machine", "play", "switch", "../client", "../member", "../observed")
 
@@ -49,26 +50,32 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     group.add_argument("--scenario", type=Path, nargs="+", metavar="FILE", help="play these files instead")
 
 
-def simulate(options: Options, *words: object) -> Json:
-    """Returns the simulator's JSON line. A run whose checks fail is a case like any other."""
+def simulate(options: Options, *words: object) -> list[Json]:
+    """Returns the simulator's JSON lines. A run whose checks fail is a case like any other."""
     program = shlex.split(options.command)[0]
     with tempfile.TemporaryDirectory() as findings:
-        out = ["--out", findings] if words[0] == "run" else []
+        out = [] if words[0] == "replay" else ["--out", findings]
         done = subprocess.run([program, "sim", *map(str, words), *out, "--json"], capture_output=True, text=True)
     check(done.stdout.startswith("{"), f"`{shlex.join(done.args)}` printed no result: {done.stderr.strip()}")
-    return json.loads(done.stdout.splitlines()[0])
+    return [json.loads(line) for line in done.stdout.splitlines()]
+
+
+def production_seeds(options: Options, first_seed: int) -> Iterator[int]:
+    for base in itertools.count(first_seed, SEEDS_PER_BATCH):
+        seeds = f"{base}..{base + SEEDS_PER_BATCH}"
+        *runs, _summary = simulate(options, "fuzz", "--generator", 3, "--kind", "production", "--seeds", seeds)
+        yield from sorted(int(run["seed"]) for run in runs)
 
 
 def draw(options: Options, first_seed: int, longest_s: float) -> Iterator[Path]:
     """Yields the files of the production runs that are short enough."""
     CASES.mkdir(parents=True, exist_ok=True)
     found = first_seed
-    for seed in itertools.count(first_seed):
+    for seed in production_seeds(options, first_seed):
         check(seed < found + SEEDS_PER_CASE, f"seeds {found} to {seed} have no production run of at most {longest_s} s")
         file = CASES / f"{seed}.json"
         simulate(options, "run", seed, "--generator", 3, "--save", file)
-        scenario = json.loads(file.read_text())
-        if scenario.get("settings", {}).get("production") and seconds(scenario["duration"]) <= longest_s:
+        if seconds(json.loads(file.read_text())["duration"]) <= longest_s:
             found = seed
             yield file
         else:
@@ -153,7 +160,7 @@ def judge(models: dict[str, Costs], real: dict[str, Outcome], end_ms: int) -> Js
 def compare(context: Context, file: Path, case: Case) -> None:
     debian(context, {"iproute2": "ip"})
     SAVED.mkdir(parents=True, exist_ok=True)
-    replay = simulate(context.options, "replay", file, "--zookeeper")
+    replay = simulate(context.options, "replay", file, "--zookeeper")[0]
     twins, leader = replay["twins"], replay["story"]["leaders"][0]["server"]
     models = {server: Costs(**{"removed_ms": {}} | twins[server]) for server in SERVERS}
     try:
