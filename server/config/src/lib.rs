@@ -482,16 +482,13 @@ impl ConfigReader {
             unknown: self.unknown,
             ensemble_problems: Vec::new(),
         };
-        let has_leader_timeout = input.options.leader_timeout_ms.is_some_and(|ms| ms > 0);
+        let leader_timeout_ms = input.options.leader_timeout_ms;
         let mut config = input.build().map_err(|mut e| {
             e.problems.extend(suggestions.into_iter().map(Problem::new));
             e
         })?;
         memory.apply(&mut config);
-        if has_leader_timeout && config.peer.timing.failover_hold_ms == 0 {
-            let key = options::LEADER_TIMEOUT;
-            config.warnings.push(format!("{key}: has no effect, because quorate.failoverHold is 0"));
-        }
+        config.warnings.extend(options::fast_detection_warning(leader_timeout_ms, &config.peer));
         Ok(config)
     }
 }

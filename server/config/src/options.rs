@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_core::config::{BudgetError, MAX_SIZE, MemberList, PeerOptions, SizeSource};
+use quorate_core::config::{BudgetError, MAX_SIZE, MemberKind, MemberList, PeerConfig, PeerOptions, SizeSource};
 use quorate_core::ids::{Millis, Sid};
 
 use crate::ServerConfig;
@@ -82,14 +82,44 @@ pub(crate) fn budget_error(text: &str) -> Result<BudgetError, String> {
     }
 }
 
+/// Returns the setting with which a needless election would close connections that ZooKeeper keeps, if there is one.
+/// Fast detection is then off unless [`LEADER_TIMEOUT`] is set.
+fn costly_election(peer: &PeerConfig) -> Option<&'static str> {
+    let ensemble = peer.ensemble.as_ref()?;
+    let is_observer = ensemble.member(peer.sid).map_or(peer.kind, |own| own.kind) == MemberKind::Observer;
+    if !peer.features.leader_serves {
+        Some("leaderServes=no")
+    } else if is_observer && !peer.storage.observer_sync {
+        Some("syncEnabled=false")
+    } else {
+        (peer.storage.snapshot_size_factor_permille < 0).then_some("a negative snapshotSizeFactor")
+    }
+}
+
+/// Explains why fast detection is off, unless the operator has asked for that. `timeout_ms` is [`LEADER_TIMEOUT`].
+pub(crate) fn fast_detection_warning(timeout_ms: Option<Millis>, peer: &PeerConfig) -> Option<String> {
+    match (timeout_ms, peer.timing.failover_hold_ms) {
+        (Some(1..), 0) => Some(format!("{LEADER_TIMEOUT}: has no effect, because quorate.failoverHold is 0")),
+        (None, 1..) => Some(format!(
+            "fast detection is off in the whole ensemble, because with {} a needless election closes client \
+             connections. A silent leader is replaced after syncLimit. Set {LEADER_TIMEOUT}={} to turn it on, or 0 to \
+             leave it off without this warning",
+            costly_election(peer)?,
+            PeerOptions::LEADER_TIMEOUT_MS
+        )),
+        _ => None,
+    }
+}
+
 impl ServerConfig {
     /// Returns the settings of the state machine that are not in [`ServerConfig::peer`].
     #[must_use]
     pub fn peer_options(&self) -> PeerOptions {
         let given = Options::read(&self.properties);
         let mut options = PeerOptions::default();
+        let default_timeout_ms = if costly_election(&self.peer).is_some() { 0 } else { PeerOptions::LEADER_TIMEOUT_MS };
         options.budget_error = given.budget_error.unwrap_or(BudgetError::BadArguments);
-        options.leader_timeout_ms = given.leader_timeout_ms.unwrap_or(PeerOptions::LEADER_TIMEOUT_MS);
+        options.leader_timeout_ms = given.leader_timeout_ms.unwrap_or(default_timeout_ms);
         options.scrub_interval_ms = given.scrub_interval_ms.unwrap_or(PeerOptions::SCRUB_INTERVAL_MS);
         options.keeper_dialect = given.keeper_enabled.unwrap_or(true);
         options.transfers_on_slow_disk = given.transfers_on_slow_disk.unwrap_or(true);

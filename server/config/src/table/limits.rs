@@ -75,7 +75,8 @@ pub(super) static KEYS: &[Key] = &[
          server stops, and quorate.leaderTimeout."),
     Key::new(crate::options::LEADER_TIMEOUT, Zookeeper, "ms", "500", int(0, MAX, |_, _| ()),
         "The time after which a [silent leader](failover.md) is replaced, if a quorum agrees. It grows with the round \
-         trip, after needless elections and while a disk is slow. With 0, only syncLimit ends a leadership.").strict(),
+         trip, after needless elections and while a disk is slow. With 0, only syncLimit ends a leadership. That is \
+         the default with [a few other settings](failover.md#when-fast-detection-is-off).").strict(),
     Key::new(crate::options::TRANSFER_ON_SLOW_DISK, Zookeeper, "", "true", Rule::Flag(|_, _| ()),
         "Lets a leader transfer leadership before its [slow disk](failover.md#a-slow-disk) stops all writes. If \
          false, writes wait for that disk once too much is in memory.").strict(),

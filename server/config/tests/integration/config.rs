@@ -38,7 +38,7 @@ impl Drop for Scratch {
 
 /// Loads `text` as `zoo.cfg`. `DATA` is replaced with the data directory and `KEYS` with the directory of the test
 /// certificates. The temporary directory is stripped from paths in messages.
-fn read(text: &str, myid: Option<&str>, environment: &Environment) -> Result<ServerConfig, String> {
+pub(crate) fn read(text: &str, myid: Option<&str>, environment: &Environment) -> Result<ServerConfig, String> {
     let scratch = Scratch::new();
     if let Some(myid) = myid {
         scratch.write("data/myid", myid);
@@ -66,7 +66,7 @@ fn bad(text: &str) -> String {
     read(text, None, &Environment::default()).unwrap_err()
 }
 
-const THREE: &str = "dataDir=DATA\ninitLimit=5\nsyncLimit=2\nserver.1=a:2888:3888;2181\nserver.2=b:2888:3888;2181\n\
+pub(crate) const THREE: &str = "dataDir=DATA\ninitLimit=5\nsyncLimit=2\nserver.1=a:2888:3888;2181\nserver.2=b:2888:3888;2181\n\
                      server.3=c:2888:3888:observer;2181\nserver.4=d:2888:3888;2181\n";
 
 #[test]

@@ -1,9 +1,10 @@
 //! Tests of the state machine's settings that a configuration file results in.
 
+use quorate_config::Environment;
 use quorate_core::config::{BudgetError, PeerConfig, PeerOptions};
 use quorate_core::ids::Sid;
 
-use crate::config::good;
+use crate::config::{THREE, good, read};
 
 /// Transcripts, simulations and embedded servers start from the library's defaults, so those must be the server's.
 #[test]
@@ -37,4 +38,23 @@ fn an_accepted_option_takes_effect() {
     let join = "dataDir=DATA\nquorate.join=127.0.0.1:2881:3881,127.0.0.1:2882:3882\nquorate.join.id=0x2";
     let config = good(&format!("{join}\nquorate.join.size=kubernetes:zk"));
     assert_eq!((config.peer.sid, config.joins(), config.stateful_set().as_deref()), (Sid(2), true, Some("zk")));
+}
+
+#[test]
+fn fast_detection_is_off_by_default_where_an_election_closes_connections() {
+    let load = |lines: &str, id| {
+        let config = read(&format!("{THREE}{lines}"), Some(id), &Environment::default()).unwrap();
+        let warning = config.warnings.iter().find(|text| text.starts_with("fast detection is off")).cloned();
+        (config.peer_options().leader_timeout_ms, warning)
+    };
+    let (voter, observer) = ("1", "3");
+    for (line, id) in [("leaderServes=no", voter), ("syncEnabled=false", observer), ("snapshotSizeFactor=-1", voter)] {
+        let (timeout_ms, warning) = load(line, id);
+        assert_eq!(timeout_ms, 0, "{line}");
+        assert!(warning.unwrap().contains(line.split_once('=').unwrap().0));
+        assert_eq!(load(&format!("{line}\nquorate.leaderTimeout=500"), id), (500, None));
+        assert_eq!(load(&format!("{line}\nquorate.leaderTimeout=0"), id), (0, None));
+    }
+    assert_eq!(load("syncEnabled=false", voter), (500, None));
+    assert_eq!(load("", observer), (500, None));
 }
