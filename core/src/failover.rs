@@ -21,8 +21,8 @@ pub enum Fallback {
     NoContact,
     /// The tree was replaced or is wrong, so results and watch events are missing.
     Snapshot,
-    /// The server rejoined the same leader, so no new epoch rules out that a write sent earlier still arrives there,
-    /// over the old connection or through the previous observer master.
+    /// The server rejoined the same leader, and cannot tell whether a write sent earlier will still commit: it is an
+    /// observer, or the write may be on its way through the previous observer master.
     SameEpoch,
     /// The old or the new leader does not log session moves.
     LeaderUnsupported,

@@ -71,24 +71,31 @@ pub(super) enum MarkJob {
 /// The operations in flight, sorted by id. A queue suits them because most complete in the order in which they were
 /// issued.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(super) struct Jobs(VecDeque<(DiskOpId, Job)>);
+pub(super) struct Jobs {
+    queue: VecDeque<(DiskOpId, Job)>,
+    /// The last operation that was issued on the bulk lane.
+    last_bulk: Option<DiskOpId>,
+}
 
 impl Jobs {
     fn push(&mut self, ticket: DiskOpId, job: Job) {
-        debug_assert!(self.0.back().is_none_or(|(last, _)| *last < ticket), "disk operation ids must increase");
-        self.0.push_back((ticket, job));
+        debug_assert!(self.queue.back().is_none_or(|(last, _)| *last < ticket), "disk operation ids must increase");
+        self.queue.push_back((ticket, job));
     }
     fn find(&self, ticket: DiskOpId) -> Option<usize> {
-        match self.0.front() {
+        match self.queue.front() {
             Some((first, _)) if *first == ticket => Some(0),
-            _ => self.0.binary_search_by_key(&ticket, |(ticket, _)| *ticket).ok(),
+            _ => self.queue.binary_search_by_key(&ticket, |(ticket, _)| *ticket).ok(),
         }
     }
     pub(super) fn get(&self, ticket: DiskOpId) -> Option<Job> {
-        self.find(ticket).map(|i| self.0[i].1)
+        self.find(ticket).map(|i| self.queue[i].1)
+    }
+    pub(super) fn is_bulk_lane_idle(&self) -> bool {
+        self.last_bulk.is_none_or(|ticket| self.find(ticket).is_none())
     }
     pub(super) fn remove(&mut self, ticket: DiskOpId) -> Option<Job> {
-        self.find(ticket).and_then(|i| self.0.remove(i)).map(|(_, job)| job)
+        self.find(ticket).and_then(|i| self.queue.remove(i)).map(|(_, job)| job)
     }
 }
 
@@ -102,6 +109,9 @@ impl Io<'_> {
     pub(super) fn op(&mut self, lane: Lane, op: DiskOp, job: Job) -> DiskOpId {
         let ticket = self.out.disk(lane, op);
         self.jobs.push(ticket, job);
+        if lane == Lane::Bulk {
+            self.jobs.last_bulk = Some(ticket);
+        }
         ticket
     }
 }

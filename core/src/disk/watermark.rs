@@ -164,14 +164,15 @@ impl Watermark {
 
     /// Issues the write and the fsync, if they are due.
     ///
-    /// On a slow disk the fsync runs on the other lane, so that appends do not wait for it. The lanes have no common
-    /// order, so it is then never in flight together with a write.
+    /// The fsync runs on the other lane, so that appends do not wait for it. The lanes have no common order, so it is
+    /// then never in flight together with a write. A fast disk uses the log's lane rather than wait behind a snapshot.
     pub(super) fn pump(&mut self, now: Millis, is_slow: bool, io: &mut Io<'_>) {
         if self.next_deadline().is_none_or(|at| at > now) {
             return;
         }
         let is_sync_due = self.last_sync.is_none_or(|at| at + self.sync_interval() <= now);
-        if is_slow && is_sync_due && self.unsynced {
+        let uses_bulk_lane = is_slow || io.jobs.is_bulk_lane_idle();
+        if uses_bulk_lane && is_sync_due && self.unsynced {
             return self.sync(Lane::Bulk, now, io);
         }
         let mut ops = Vec::new();
@@ -186,7 +187,7 @@ impl Watermark {
         for op in ops {
             io.op(Lane::Log, op, Job::Watermark(MarkJob::Write));
         }
-        if is_sync_due && !is_slow {
+        if is_sync_due && !uses_bulk_lane {
             self.sync(Lane::Log, now, io);
         }
     }

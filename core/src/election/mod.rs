@@ -59,6 +59,8 @@ pub struct Election {
     fle: FastLeaderElection,
     started: bool,
     pre_votes: pre_vote::PreVotes,
+    /// Whether the server that this one has elected has since voted for another, until that is taken.
+    has_leader_declined: bool,
     looking_since: Millis,
     /// When to next log why no leader can be elected.
     next_report_at: Millis,
@@ -100,6 +102,7 @@ impl Election {
             fle: FastLeaderElection::new(cfg.sid, verifier.clone(), &cfg.timing),
             started: false,
             pre_votes: pre_vote::PreVotes::default(),
+            has_leader_declined: false,
             looking_since: 0,
             next_report_at: 0,
             reconfig: cfg.features.reconfig,
@@ -267,6 +270,7 @@ impl Election {
         });
         for (arrival, address) in arrivals {
             self.note_state(now, &arrival);
+            self.has_leader_declined |= self.is_declined_by(&arrival);
             // A later vote would contradict the result. A server that is still LOOKING sends its own again.
             if decision.is_some() {
                 continue;
@@ -282,6 +286,22 @@ impl Election {
         if decision.is_none() && self.fle.looking() {
             self.conclude(now, out, decision);
         }
+    }
+
+    /// Returns whether `n` shows that the leader whom this voter follows supports another server.
+    fn is_declined_by(&self, n: &ReceivedNotification) -> bool {
+        let own = self.fle.announcement();
+        self.fle.is_fast
+            && own.state == VoterState::Following
+            && n.sid == own.vote.leader
+            && n.vote.leader != n.sid
+            && n.round >= own.round
+    }
+
+    /// Returns whether the elected server has said that it will not lead, once.
+    #[inline]
+    pub(crate) const fn take_leader_declined(&mut self) -> bool {
+        core::mem::replace(&mut self.has_leader_declined, false)
     }
 
     fn react(&mut self, now: Now, reaction: Reaction, out: &mut Outbox, decision: &mut Option<Decision>) {

@@ -11,7 +11,7 @@ use super::Election;
 use super::by_sid::BySid;
 use super::links::{Ctx, ReceivedNotification};
 use crate::event::{Event, Outbox};
-use crate::ids::{Epoch, Millis, Now, Sid, Zxid};
+use crate::ids::{Millis, Now, Sid, Zxid};
 use crate::message::VoterState;
 use crate::mutant::plant;
 use crate::quorum::{Tally, Verifier};
@@ -27,8 +27,6 @@ pub(super) struct PreVotes {
     has_news: bool,
     /// The latest pre-vote in which a leader has named itself, until it is taken.
     question: Option<PreVote>,
-    /// The voter that has last reported LOOKING, until it is taken.
-    looking: Option<Sid>,
     /// When this server last sent its own pre-vote.
     sent_ms: Option<Millis>,
 }
@@ -49,7 +47,6 @@ impl Election {
     pub(super) fn note_state(&mut self, now: Now, n: &ReceivedNotification) {
         if self.fle.is_fast && self.fle.quorums().is_voter(n.sid) {
             self.pre_votes.states.insert(n.sid, (now.mono_ms, *n));
-            self.pre_votes.looking = (n.state == VoterState::Looking).then_some(n.sid);
             self.pre_votes.has_news = true;
         }
     }
@@ -122,22 +119,6 @@ impl Election {
             out.event(Event::PreVoteWon(leader));
         }
         is_won
-    }
-
-    /// Returns the voter that has last reported LOOKING, once.
-    #[inline]
-    pub(crate) const fn take_looking_voter(&mut self) -> Option<Sid> {
-        self.pre_votes.looking.take()
-    }
-
-    /// Returns whether a quorum that includes `voter` has suspected this leader of `epoch` since the time `oldest`.
-    pub(crate) fn is_given_up(&self, voter: Sid, epoch: Epoch, oldest: Millis, quorums: &Verifier) -> bool {
-        let own = PreVote { leader: self.fle.me(), epoch };
-        let mut suspects = Tally::new();
-        for (sid, _) in self.pre_votes.suspects.iter().filter(|(_, (at, theirs))| *at >= oldest && *theirs == own) {
-            suspects.add(quorums, sid);
-        }
-        suspects.contains(quorums, voter) && suspects.is_quorum(quorums)
     }
 
     /// Returns the voters that have reported following the suspected leader, or being it, since the suspicion began.

@@ -21,9 +21,15 @@ impl Conn {
     /// only if the transaction was proposed after the session moved here. Xids may repeat, so any other match is a
     /// coincidence (docs/protocol/client.md 12).
     fn matching_request(&self, header: &TxnHeader) -> Option<usize> {
-        let waiting = |(i, p): (usize, &PendingRequest)| Some((i, p.xid, p.state.awaited_opcode()?));
-        let (i, xid, op) = self.pending.iter().enumerate().find_map(waiting)?;
-        (header.zxid > self.since && xid == header.cxid && op.may_become(header.kind)).then_some(i)
+        let (i, oldest) = self.pending.iter().enumerate().find(|(_, p)| p.state.awaited_opcode().is_some())?;
+        self.is_answered_by(oldest, header).then_some(i)
+    }
+
+    /// Returns whether this transaction answers `request`, if that is the oldest write by then.
+    pub(super) fn is_answered_by(&self, request: &PendingRequest, header: &TxnHeader) -> bool {
+        header.zxid > self.since
+            && request.xid == header.cxid
+            && request.state.awaited_opcode().is_some_and(|op| op.may_become(header.kind))
     }
 }
 

@@ -1,8 +1,8 @@
 //! Holds client connections through a leader change, and resumes them afterwards (docs/failover.md).
 //!
 //! A held connection keeps its identities, watches and pending requests. Its input is not parsed and its output is
-//! withheld. The new leader's history is applied as usual, which answers the writes that survived. The others can never
-//! commit, so they are sent again.
+//! withheld. The new leader's history is applied as usual, which answers the writes that survived. Those that it lacks
+//! can never commit, so they are sent again.
 //!
 //! Any frame tells a client that its session is alive. Pings are therefore answered only while confirmed contact proves
 //! that.
@@ -10,6 +10,7 @@
 mod invariants;
 
 use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
@@ -26,6 +27,10 @@ use crate::ids::earlier;
 use crate::ids::{LinkId, Millis, SessionId, Zxid};
 use crate::mutant::plant;
 use crate::wire::opcode::{Opcode, WriteOp};
+use crate::wire::txn::TxnHeader;
+
+/// The proposals of each session that are not applied yet, oldest first.
+pub(crate) type Proposals = BTreeMap<SessionId, Vec<TxnHeader>>;
 
 /// How a server has lost its leader, or a leader its quorum.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -116,6 +121,15 @@ impl Conn {
 
     pub(super) fn awaits_transaction(&self) -> bool {
         self.pending.iter().any(|p| p.state.awaited_opcode().is_some())
+    }
+
+    /// Returns the index of the first pending write that is not among `proposals`, or else the number of requests.
+    fn first_unproposed(&self, proposals: &[TxnHeader]) -> usize {
+        let mut rest = proposals.iter();
+        let is_proposed = |p: &&PendingRequest| {
+            p.state.awaited_opcode().is_none() || rest.any(|header| self.is_answered_by(p, header))
+        };
+        self.pending.iter().take_while(is_proposed).count()
     }
 
     /// Returns whether the session was resumed on this connection with a move record that is not committed yet.
@@ -275,11 +289,11 @@ impl Front {
             .for_each(|hold| hold.deadlines.schedule(conn.link, conn.next_held_timer(contact, ctx.cfg)));
     }
 
-    /// Serves the held connections again. Every transaction of earlier epochs must have been applied.
-    pub(super) fn on_resume(&mut self, info: ServeInfo, is_same_epoch: bool, ctx: &mut FrontCtx<'_>) {
+    /// Serves the held connections again. Every transaction of earlier epochs must have been applied. `proposals` is
+    /// `None` if the leader may have proposed writes from here that this server does not know of.
+    pub(super) fn on_resume(&mut self, info: ServeInfo, proposals: Option<&Proposals>, ctx: &mut FrontCtx<'_>) {
         let Some(hold) = self.hold.take() else { return };
-        plant!(ctx.cfg.mutants, ResendInSameEpoch => let is_same_epoch = false);
-        if is_same_epoch {
+        if proposals.is_none() {
             self.fall_back_where(Fallback::SameEpoch, Conn::awaits_transaction, ctx);
         }
         if hold.keeper_writes != self.offers_keeper_writes() {
@@ -297,7 +311,8 @@ impl Front {
             (conn.spool.is_held, conn.held_pings) = (false, None);
             self.send_spooled(slot, ctx);
             self.touch_if(is_active, self.session_info(slot), ctx);
-            resent += self.resend(slot, ctx);
+            let own = proposals.and_then(|proposals| proposals.get(&self.conns[slot].session));
+            resent += self.resend(slot, own.map_or(&[], Vec::as_slice), ctx);
             plant!(ctx.cfg.mutants, InputOvertakesResend => self.submit_input_first(slot, ctx));
         }
         if !links.is_empty() {
@@ -315,12 +330,15 @@ impl Front {
         }
     }
 
-    /// Submits the pending writes and syncs again, and returns their number.
-    fn resend(&mut self, slot: usize, ctx: &mut FrontCtx<'_>) -> usize {
+    /// Submits the pending syncs again, and the writes that are not among `proposals`. Returns their number.
+    fn resend(&mut self, slot: usize, proposals: &[TxnHeader], ctx: &mut FrontCtx<'_>) -> usize {
         let (is_learner, conn) = (self.is_learner(), &self.conns[slot]);
         let (mut bodies, before) = (conn.bodies.bytes(), ctx.effects.list.len());
-        for p in &conn.pending {
+        let first = conn.first_unproposed(proposals);
+        plant!(ctx.cfg.mutants, ResendInSameEpoch => let first = 0);
+        for (i, p) in conn.pending.iter().enumerate() {
             match &p.state {
+                RequestState::Write { .. } | RequestState::Upgrade if i < first => {}
                 RequestState::Write { submission, .. } => {
                     let Submission { code, body, ids } = &**submission.as_ref().expect("holds keep every write");
                     let ids = if *ids == conn.ids.len() { conn.ids.clone() } else { conn.ids[..*ids].into() };

@@ -70,7 +70,7 @@ use conn::{Conn, RequestState, Stage};
 pub use flow::RateLimitUsage;
 use flow::{Flow, Load};
 use hold::Hold;
-pub(crate) use hold::Loss;
+pub(crate) use hold::{Loss, Proposals};
 use idle::IdleQueue;
 use keeper::KeeperState;
 use local::LocalSessions;

@@ -5,12 +5,14 @@ mod invariants;
 use crate::config::{MemberKind, PeerConfig, PeerOptions};
 use crate::event::Role;
 use crate::failover::Fallback;
-use crate::front::{Front, FrontEffect, Loss, ServeInfo};
+use crate::front::{Front, FrontEffect, Loss, Proposals, ServeInfo};
 use crate::ids::{Millis, earlier};
+use crate::jute::Reader;
 use crate::mutant::plant;
 use crate::peer::clients::Clients;
 use crate::peer::replica::member_kind;
 use crate::peer::state::State;
+use crate::wire::txn::TxnHeader;
 use crate::zab::Ctx;
 use crate::zab::history::SLOW_LOG_MS;
 use crate::zab::leader::Mode;
@@ -28,6 +30,20 @@ fn is_too_slow_to_join(ctx: &Ctx<'_>) -> bool {
     let (now, hold_ms) = (ctx.now.mono_ms, ctx.cfg.timing.failover_hold_ms);
     ctx.history.log_lag_ms(now) >= SLOW_LOG_MS.max(hold_ms / 2)
         || (ctx.disk.is_slow(now) && FSYNCS_TO_JOIN * ctx.disk.expected_fsync_ms(now) >= hold_ms)
+}
+
+/// Returns what a leader that this server has rejoined in the same epoch is still to commit, if that is known.
+///
+/// The leader closes the earlier connection before the sync, and then sends a follower all that it has proposed. An
+/// observer gets only what is committed.
+fn outstanding_proposals(state: &State, ctx: &Ctx<'_>) -> Option<Proposals> {
+    state.learner().filter(|learner| learner.kind() == MemberKind::Participant)?;
+    let mut proposals = Proposals::new();
+    for record in ctx.history.tail() {
+        let header = TxnHeader::decode(&mut Reader::new(&record.payload)).ok()?;
+        proposals.entry(header.session).or_default().push(header);
+    }
+    Some(proposals)
 }
 
 impl Clients {
@@ -96,8 +112,13 @@ impl Clients {
         let contact = if holds_connections(ctx.cfg) { self.last_contact(state, ctx) } else { now };
         let is_confirmed = state.has_fast_detection();
         let timeout_ms = state.learner().and_then(Learner::timeout_ms).unwrap_or(options.leader_timeout_ms);
-        let stall = contact + timeout_ms..contact + timing.tick_ms * timing.sync_limit;
-        Loss { contact, is_confirmed, stall_ends_at: (is_confirmed && stall.contains(&now)).then_some(stall.end) }
+        let is_stall = now >= contact + timeout_ms || matches!(state, State::Leading(p) if p.zab.has_just_stalled(now));
+        let stall_end = contact + timing.tick_ms * timing.sync_limit;
+        Loss {
+            contact,
+            is_confirmed,
+            stall_ends_at: (is_confirmed && is_stall && now < stall_end).then_some(stall_end),
+        }
     }
 
     /// Holds or closes the connections after a role has ended. `reloads` is whether the tree is about to be reloaded.
@@ -193,7 +214,8 @@ impl Clients {
         }
         if self.front.is_holding() {
             self.syncs.clear();
-            self.with(ctx, |front, ctx| front.resume(info, is_same_epoch, ctx));
+            let proposals = if is_same_epoch { outstanding_proposals(state, ctx) } else { Some(Proposals::new()) };
+            self.with(ctx, |front, ctx| front.resume(info, proposals.as_ref(), ctx));
         } else {
             // A quorum confirms the handshake of each connection from here on.
             self.contact = ctx.now.mono_ms;

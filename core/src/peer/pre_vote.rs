@@ -41,20 +41,6 @@ impl Peer {
         }
     }
 
-    /// Ends the epoch once a follower has won a pre-vote. If it rejoined in the same epoch, it would have to close the
-    /// connections that have writes pending.
-    #[inline]
-    pub(super) fn step_down_if_given_up(&mut self, now: Now, out: &mut Outbox) {
-        if let Some(election) = &mut self.election
-            && let Some(voter) = election.take_looking_voter()
-            && let State::Leading(leader) = &self.state
-            && let Some(timeout_ms) = leader.zab.timeout_ms()
-            && election.is_given_up(voter, leader.zab.epoch, now.mono_ms - timeout_ms, &self.replica.verifier)
-        {
-            self.step_down(now, "stepping down: a quorum of voters has given up this leader", out);
-        }
-    }
-
     pub(super) fn pre_vote(&mut self, now: Now, out: &mut Outbox) {
         // The packets of this input come first, and may end the role.
         self.drain_effects(now, out);

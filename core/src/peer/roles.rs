@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 
 use crate::config::{Member, MemberKind, PeerConfig};
 use crate::disk::Recovered;
-use crate::election::{Decision, OwnHistory};
+use crate::election::{Decision, Election, OwnHistory};
 use crate::event::{Event, Halt, Health, Outbox, Role};
 use crate::failover::Fallback;
 use crate::front::{Front, ServeInfo};
@@ -386,7 +386,7 @@ impl Peer {
     pub(super) fn step_down_if_abandoned(&mut self, now: Now, out: &mut Outbox) {
         let (State::Leading(p), Some(election)) = (&self.state, &self.election) else { return };
         // Followers that are still syncing will count soon, and an election would make them start again.
-        if !p.zab.lacks_quorum() || (p.zab.established() && election.is_followed(p.zab.connected())) {
+        if !p.zab.lacks_quorum() || election.is_followed(p.zab.connected()) {
             return;
         }
         plant!(self.replica.cfg.mutants, LeaderServesWithoutQuorum => if p.zab.established() { return });
@@ -404,6 +404,16 @@ impl Peer {
                 "stepping down: the voters have withdrawn their votes or are electing another leader",
                 out,
             );
+        }
+    }
+
+    /// Stops waiting for an elected server that has meanwhile heard a better vote, and so will not open its port.
+    #[inline]
+    pub(super) fn leave_if_declined(&mut self, now: Now, out: &mut Outbox) {
+        if self.election.as_mut().is_some_and(Election::take_leader_declined)
+            && self.state.learner().is_some_and(|learner| learner.epoch == 0)
+        {
+            self.step_down(now, "the elected server has voted for another; starting an election", out);
         }
     }
 

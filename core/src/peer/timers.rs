@@ -198,7 +198,7 @@ impl Peer {
                 }
                 if timer == Timer::Election {
                     self.step_down_if_abandoned(now, out);
-                    self.step_down_if_given_up(now, out);
+                    self.leave_if_declined(now, out);
                 }
             },
         );

@@ -63,6 +63,8 @@ struct Process {
     was_unfollowed: bool,
     /// The last server that this one has elected.
     leader: Option<usize>,
+    /// The last epoch in which it has served as a learner.
+    followed_in: Option<Epoch>,
 }
 
 /// What lasts as long as a role.
@@ -72,6 +74,8 @@ struct Term {
     is_connected: bool,
     has_acked_epoch: bool,
     has_begun_sync: bool,
+    /// Whether this learner has served in the same epoch before.
+    has_rejoined: bool,
     /// The epoch that this leader has started.
     started: Option<Epoch>,
     /// Whether the intact voters were no quorum when this leader started its epoch.

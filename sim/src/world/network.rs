@@ -240,7 +240,7 @@ impl Network {
             for slow in self.slow.iter().filter(|s| s.from[f] && s.to[t]) {
                 let more = slow.how.at(now, &mut self.stream);
                 extra += more;
-                if more > 0 || !matches!(slow.how, Delay::Retransmit(_)) {
+                if more > 0 || !matches!(slow.how, Delay::Retransmit { .. }) {
                     self.faults_hit.insert(slow.id);
                 }
             }

@@ -5,7 +5,7 @@ use crate::invariant::{Checked, invariant};
 
 impl Jobs {
     pub(in crate::disk) fn all(&self) -> impl Iterator<Item = Job> {
-        self.0.iter().map(|(_, job)| *job)
+        self.queue.iter().map(|(_, job)| *job)
     }
 
     pub(in crate::disk) fn count(&self, wanted: impl Fn(Job) -> bool) -> usize {
@@ -23,7 +23,7 @@ impl Tasks {
     }
 
     pub(in crate::disk) fn check_invariants(&self, jobs: &Jobs) -> Checked {
-        invariant!(jobs.0.iter().is_sorted_by(|a, b| a.0 < b.0), "the operations in flight are sorted by id");
+        invariant!(jobs.queue.iter().is_sorted_by(|a, b| a.0 < b.0), "the operations in flight are sorted by id");
         let in_flight = jobs.count(|job| matches!(job, Job::Task { .. }));
         invariant!(self.pending == in_flight, "the running step counts its operations in flight");
         invariant!((self.queue.is_empty() || self.is_paused) == (in_flight == 0), "the first task is running");

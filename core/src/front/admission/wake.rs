@@ -9,7 +9,7 @@ use crate::config::PeerConfig;
 use crate::error::ErrorCode;
 use crate::failover::Fallback;
 use crate::front::flow::Line;
-use crate::front::{Front, FrontCtx, Loss, ServeInfo};
+use crate::front::{Front, FrontCtx, Loss, Proposals, ServeInfo};
 use crate::ids::{LinkId, Millis, SessionId, Zxid};
 use crate::sasl::Answer;
 use crate::tree::Applied;
@@ -49,7 +49,7 @@ inputs! {
     pub(crate) fn abandon_connections(reason: Fallback) => on_abandon_connections;
     pub(crate) fn suspend(loss: Loss, holds_local: bool) => on_suspend;
     pub(crate) fn expire_hold() => on_expire_hold;
-    pub(crate) fn resume(info: ServeInfo, is_same_epoch: bool) => on_resume;
+    pub(crate) fn resume(info: ServeInfo, proposals: Option<&Proposals>) => on_resume;
     pub(crate) fn close_without_contact(silence: Millis) => on_close_without_contact;
     pub(crate) fn drain_all() => on_drain_all;
     pub(crate) fn shed(percent: u8) => on_shed;

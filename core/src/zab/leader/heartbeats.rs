@@ -42,6 +42,8 @@ pub(super) struct Heartbeats {
     sent_ms: Millis,
     /// Since when no quorum has been heard for the timeout.
     doubts_since: Option<Millis>,
+    /// When the last such doubt ended.
+    reassured_ms: Option<Millis>,
 }
 
 /// The failure detection of one learner.
@@ -79,6 +81,7 @@ impl Heartbeats {
             is_active: options.leader_timeout_ms > 0,
             sent_ms: now,
             doubts_since: None,
+            reassured_ms: None,
         }
     }
 
@@ -199,11 +202,18 @@ impl Leader {
             h.heard_ms >= heartbeats.sent_ms || h.liveness.silent_ms + interval < heartbeats.timeout_ms(&h.liveness)
         };
         let applies = heartbeats.is_active && self.mode == Mode::Ensemble && self.established();
-        if !applies || self.has_quorum(ctx.verifier, is_heard) {
-            self.heartbeats.doubts_since = None;
-        } else {
+        if applies && !self.has_quorum(ctx.verifier, is_heard) {
             self.heartbeats.doubts_since.get_or_insert(ctx.now.mono_ms);
+        } else if self.heartbeats.doubts_since.take().is_some() {
+            self.heartbeats.reassured_ms = Some(ctx.now.mono_ms);
         }
+    }
+
+    /// Returns whether this leader has missed its quorum within the last timeout. The echoes that a stall has delayed
+    /// arrive just before the news that the followers have left.
+    pub(crate) fn has_just_stalled(&self, now: Millis) -> bool {
+        let Heartbeats { doubts_since, reassured_ms, leader_timeout_ms, .. } = self.heartbeats;
+        doubts_since.is_some() || reassured_ms.is_some_and(|at| now - at <= leader_timeout_ms)
     }
 
     #[inline]

@@ -46,7 +46,7 @@ rules! { P6 Connections;
     FinalReply "final-reply"
         "a connection is closed with the reply to closeSession, an unknown opcode or failed authentication",
     HeadIsHandled "head-is-handled" "the oldest request that a server has read is answered, or waits for the ensemble",
-    ForwardOnce "forward-once" "a learner forwards writes in order, and a write again only in a new epoch",
+    ForwardOnce "forward-once" "a learner forwards writes in order and once per link, and an observer once per epoch",
     ActivityIsReported "activity-is-reported"
         "a learner reports the sessions that were active, held or kept waiting in its next echo",
     EnforcedAuth "enforced-auth" "with enforced authentication, exactly the clients that have authenticated are served",
@@ -281,7 +281,7 @@ impl Server {
             return self.contact.on_learners_packet(link, packet, ctx);
         }
         match packet.kind {
-            kind::LEADERINFO => self.on_leader_info(packet),
+            kind::LEADERINFO => self.on_leader_info(packet, ctx),
             kind::SNAP => self.service.may_replace_tree = true,
             kind::REVALIDATE => self.on_revalidated(packet),
             _ => {}

@@ -18,10 +18,14 @@ const ELECTION_ROUND_TRIPS: u64 = 10;
 const CONTACT_MESSAGES: u64 = 5;
 /// The fsyncs that a resumed session waits for: the one in progress, and that of its move record.
 const MOVE_FSYNCS: u64 = 2;
+/// The fsyncs that a write waits for after those: the one in progress, and its own.
+const WRITE_FSYNCS: u64 = 2;
 /// The fsyncs in sequence that an election lacks on ZooKeeper. They are of directories, and protect data.
 const EXTRA_FSYNCS: u64 = 5;
 /// The fsyncs in sequence from the loss of a leader to the first reply, on Quorate.
 const ELECTION_FSYNCS: u64 = 8;
+/// The fsyncs in sequence of a server that is writing when it loses its leader, and then misses transactions.
+const JOIN_FSYNCS: u64 = 10;
 /// The longest time for which the Java client sleeps before it tries a server.
 const RECONNECT_MS: u64 = 2 * JAVA_SLEEP_US / 1000;
 
@@ -46,6 +50,8 @@ struct Stall {
     is_blip: bool,
     /// Whether it drops the packets of clients too.
     cuts_clients: bool,
+    /// Whether it can leave no server in contact with a leader.
+    hits_all: bool,
 }
 
 impl Stall {
@@ -71,7 +77,15 @@ impl Stall {
         };
         let is_everything = |hosts: &Option<String>| hosts.as_deref() == Some("*");
         let cuts_clients = is_blip && (is_everything(&fault.from) || is_everything(&fault.to));
-        Some(Self { from, lasts, silence, is_blip, cuts_clients })
+        let is_in =
+            |hosts: &Option<String>, n| hosts.iter().flat_map(|list| list.split(',')).any(|h| server(h) == Some(n));
+        let hits = |n| match (is_in(&fault.from, n), is_in(&fault.to, n)) {
+            (true, true) => true,
+            (false, false) => false,
+            // A leader that loses only some of its packets stays, so every other server suffers.
+            _ => matches!(fault.fault(), Fault::PacketLoss { .. }),
+        };
+        Some(Self { from, lasts, silence, is_blip, cuts_clients, hits_all: (0..spec.servers()).all(hits) })
     }
 }
 
@@ -136,6 +150,9 @@ impl Rules<'_> {
                 |at: &&u64| self.exceptions.allow(Exception::LockSafety, self.may_lack_contact(client, **at));
             let needless: Vec<&u64> = client.closes_ms.iter().filter(|at| !is_excused(at)).collect();
             let most = self.exceeded(c, needless.len() as u64, closes)?;
+            if self.exceptions.allow(Exception::SlowRecovery, self.may_outwait_move(c, client)) {
+                return None;
+            }
             Some(format!(
                 "closed connections of client {}: {}, the first at {}, and {most} on the model of ZooKeeper",
                 c + 1,
@@ -145,10 +162,22 @@ impl Rules<'_> {
         })
     }
 
+    /// Returns whether a slow disk costs client `c` its connection in every reference too, and its first write after
+    /// each move record can take longer than it waits for a reply.
+    fn may_outwait_move(&self, c: usize, client: &ClientCosts) -> bool {
+        let is_too_slow = |fsync_ms| (WRITE_FSYNCS + MOVE_FSYNCS) * fsync_ms >= client.timeout_ms * 2 / 3;
+        self.is_always_closed(c) && self.needed_fsync_ms().is_some_and(is_too_slow)
+    }
+
+    fn is_always_closed(&self, c: usize) -> bool {
+        self.references.iter().all(|costs| !costs.clients[c].closes_ms.is_empty())
+    }
+
     /// Returns whether a fault can by itself have kept the client's server from a quorum for half of its timeout.
     fn may_lack_contact(&self, client: &ClientCosts, at: u64) -> bool {
-        // Contact is confirmed four times per tick, and takes two round trips.
-        let age = self.spec.timing.tick_ms.unsigned_abs() / 4 + 2 * self.round_trip;
+        // Contact is confirmed four times per tick, and takes two round trips unless there is an election first.
+        let round_trips = if self.own.leader_changes > 0 { ELECTION_ROUND_TRIPS } else { 2 };
+        let age = self.spec.timing.tick_ms.unsigned_abs() / 4 + round_trips * self.round_trip;
         let explains = |stall: &Stall| {
             let until = stall.from + stall.lasts.max(stall.silence) + client.timeout_ms / 2;
             stall.silence + age >= client.timeout_ms / 2 && (stall.from..=until).contains(&at)
@@ -171,12 +200,28 @@ impl Rules<'_> {
                 .allow(Exception::SlowRecovery, election_ms.is_some_and(|ms| ms + RECONNECT_MS >= client.timeout_ms))
     }
 
-    /// Returns how long the slowest disk takes for an fsync, if the voters without any fault are no quorum.
+    /// Returns whether the client had to leave its server, and has waited only while faults cut off all the others too.
+    fn may_stay_cut_off(&self, client: &ClientCosts) -> bool {
+        let (mut from, mut until, mut longest) = (0, 0, 0);
+        for stall in self.stalls.iter().filter(|stall| stall.hits_all) {
+            // A fault that begins before the client is back prolongs the one before.
+            from = if stall.from < until { from.min(stall.from) } else { stall.from };
+            until = stall.from + stall.lasts.max(stall.silence) + RECONNECT_MS;
+            longest = longest.max(until - from);
+        }
+        client.longest_pause_ms <= longest && client.closes_ms.iter().any(|at| self.may_lack_contact(client, *at))
+    }
+
+    /// Returns how long the slowest disk takes for an fsync, if a fault slows any.
+    fn slow_fsync_ms(&self) -> Option<u64> {
+        let factor =
+            |fault: &FaultSpec| if let Fault::SlowDisk { factor } = fault.fault() { Some(factor) } else { None };
+        Some(self.spec.faults.explicit.iter().filter_map(factor).max()? * high_mean(self.spec.disk.fsync) / 1000)
+    }
+
+    /// Returns that time if the voters without any fault are no quorum.
     fn needed_fsync_ms(&self) -> Option<u64> {
         let faults = &self.spec.faults.explicit;
-        let usual_us = high_mean(self.spec.disk.fsync);
-        let slowest =
-            |fault: &FaultSpec| if let Fault::SlowDisk { factor } = fault.fault() { Some(factor) } else { None };
         let is_faulty = |n: &usize| {
             faults
                 .iter()
@@ -186,7 +231,7 @@ impl Rules<'_> {
         };
         let voters = self.spec.topology.voters as usize;
         let is_needed = 2 * (0..voters).filter(is_faulty).count() >= voters;
-        faults.iter().filter_map(slowest).max().filter(|_| is_needed).map(|factor| factor * usual_us / 1000)
+        self.slow_fsync_ms().filter(|_| is_needed)
     }
 
     /// Returns the time that slow disks and links may add to the client's pause.
@@ -232,10 +277,15 @@ impl Rules<'_> {
         let allowed = |client: &ClientCosts| {
             longest + self.election_ms() + if client.closes_ms.is_empty() { 0 } else { RECONNECT_MS }
         };
-        let is_worse = |(_, client): &(usize, &ClientCosts)| {
+        let is_worse = |(c, client): &(usize, &ClientCosts)| {
             let excess_ms = client.longest_pause_ms.saturating_sub(allowed(client));
-            let is_slow = excess_ms <= self.slowness_ms(client) || (has_reference_closes && self.may_back_off(client));
-            is_compared(client) && excess_ms > 0 && !self.exceptions.allow(Exception::SlowRecovery, is_slow)
+            let is_slow = excess_ms <= self.slowness_ms(client)
+                || (has_reference_closes && self.may_back_off(client))
+                || self.may_wait_on_kept_connection(*c, client);
+            is_compared(client)
+                && excess_ms > 0
+                && !self.exceptions.allow(Exception::LockSafety, self.may_stay_cut_off(client))
+                && !self.exceptions.allow(Exception::SlowRecovery, is_slow)
         };
         let (c, client) = self.own.clients.iter().enumerate().find(is_worse)?;
         let (own, longest) = (duration_text(client.longest_pause_ms), duration_text(longest));
@@ -253,6 +303,20 @@ impl Rules<'_> {
         let gives_up_ms = client.timeout_ms * 2 / 3 + RECONNECT_MS;
         let longest = if losses().count() > 1 { gives_up_ms } else { gives_up_ms.min(silence) };
         client.longest_pause_ms <= longest + self.election_ms()
+    }
+
+    /// Returns whether client `c` has kept a connection that every reference closes, and has only waited for a fault to
+    /// pass or for a slow server to join its leader. A client that has to move escapes both.
+    fn may_wait_on_kept_connection(&self, c: usize, client: &ClientCosts) -> bool {
+        let timing = &self.spec.timing;
+        let silence = self.stalls.iter().filter(|stall| stall.is_blip).map(|stall| stall.silence).max().unwrap_or(0);
+        let fault_ms = silence.min((timing.sync_limit * timing.tick_ms).unsigned_abs());
+        // A server that expects to need longer closes its connections at once.
+        let longest_join_ms = 2 * self.spec.limits.failover_hold_ms.unsigned_abs();
+        let join_ms = self.slow_fsync_ms().filter(|_| self.own.leader_changes > 0).map_or(0, |ms| JOIN_FSYNCS * ms);
+        client.closes_ms.is_empty()
+            && self.is_always_closed(c)
+            && client.longest_pause_ms <= fault_ms.max(join_ms.min(longest_join_ms) + self.election_ms())
     }
 
     fn elections(&self) -> Option<String> {

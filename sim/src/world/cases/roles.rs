@@ -80,7 +80,7 @@ impl Cases {
                 (server.term.receives_snapshot, server.term.has_applied_in_sync) = (false, false);
                 server.disk.on_sync();
             }
-            Event::UpToDate { .. } => self.on_up_to_date(scene, n),
+            Event::UpToDate { epoch, .. } => self.on_up_to_date(scene, n, epoch),
             Event::Proposed { ref record, .. } => self.clients.on_proposal(scene.now, record, &self.servers, counts),
             Event::Logged { zxid, .. } => {
                 (server.logged, server.term.has_logged, self.has_history) = (zxid, true, true);
@@ -114,7 +114,8 @@ impl Cases {
             Event::PreVote { .. } => server.term.doubts = true,
             Event::PreVoteWon(_) => counts.reach_if(Case::FollowersGiveUp, server.is(Role::Following)),
             Event::TimersResumed { sessions, .. } => counts.reach_if(Case::TimersResumed, sessions > 0),
-            Event::ConnectionsKept { pause_ms, .. } => {
+            Event::ConnectionsKept { pause_ms, resent, .. } => {
+                counts.reach_if(Case::ResentInEpoch, server.term.has_rejoined && resent > 0);
                 counts.reach(Case::ConnectionsKept);
                 counts.reach_if(Case::LongHold, pause_ms > scene.spec.limits.failover_hold_ms);
             }
@@ -195,11 +196,12 @@ impl Cases {
         (self.servers[learner].sync, self.servers[learner].term.has_begun_sync) = (Some(kind), true);
     }
 
-    fn on_up_to_date(&mut self, scene: &Scene<'_>, n: usize) {
+    fn on_up_to_date(&mut self, scene: &Scene<'_>, n: usize, epoch: Epoch) {
         let is_cut_off = |other: usize| scene.net.blocked_by(other as u32, n as u32, Port::Election).is_some();
         let server = &mut self.servers[n];
         self.counts.reach_if(Case::CloneSyncs, server.is_clone);
         server.term.joined_alone = server.is(Role::Following) && (0..scene.nodes.len()).any(is_cut_off);
+        server.term.has_rejoined = server.process.followed_in.replace(epoch) == Some(epoch);
         (server.term.serves, server.process.has_served) = (true, true);
     }
 

@@ -32,7 +32,10 @@ impl World<'_> {
                 self.net.slow.push(Slow { id, from, to, how: Delay::Mirror(within_ms * 1000) });
             }
             Fault::PacketLoss { permille } => {
-                let slow = |from, to| Slow { id, from, to, how: Delay::Retransmit(permille) };
+                // Only a production run compares pauses, and so needs the losses to end with the fault.
+                let hold_ms = f.hold_ms.filter(|_| self.settings.is_production());
+                let until = hold_ms.map_or(u64::MAX, |ms| self.now + ms.unsigned_abs() * 1000);
+                let slow = |from, to| Slow { id, from, to, how: Delay::Retransmit { permille, until } };
                 self.net.slow.extend([slow(from.clone(), to.clone()), slow(to, from)]);
             }
             Fault::Bounded { packets, cuts } => self.net.paths.push(PacketLimit { id, from, to, packets, cuts }),

@@ -191,8 +191,9 @@ pub(crate) enum Delay {
     /// Reverses the order within windows of this many µs: the later a chunk is sent in a window, the earlier it arrives
     /// after it.
     Mirror(Micros),
-    /// The wait for retransmissions, if each transmission is lost with this probability per thousand.
-    Retransmit(u64),
+    /// The wait for retransmissions, if each transmission is lost with this probability per thousand until the time
+    /// `until`.
+    Retransmit { permille: u64, until: Micros },
 }
 
 impl Delay {
@@ -200,9 +201,10 @@ impl Delay {
         match self {
             Self::More(us) => us,
             Self::Mirror(us) => 2 * (us - now % us),
-            Self::Retransmit(permille) => {
-                (0..MAX_RETRANSMISSIONS).take_while(|_| rng.permille(permille)).map(|n| MIN_TIMEOUT_US << n).sum()
-            }
+            Self::Retransmit { permille, until } => (0..MAX_RETRANSMISSIONS)
+                .take_while(|n| now + (MIN_TIMEOUT_US << n) - MIN_TIMEOUT_US < until && rng.permille(permille))
+                .map(|n| MIN_TIMEOUT_US << n)
+                .sum(),
         }
     }
 }

@@ -22,8 +22,6 @@ pub(super) struct Ledger {
     pub(super) committed: Zxid,
     /// The epochs whose leaders have asked whether they still have a quorum.
     pub(super) doubted: BTreeSet<Epoch>,
-    /// The epochs whose leaders a learner has suspected.
-    pub(super) suspected: BTreeSet<Epoch>,
 }
 
 impl Ledger {
@@ -57,8 +55,10 @@ impl Ledger {
     }
 
     pub(super) fn note_pre_vote(&mut self, event: &Event, sender: Sid) {
-        if let Event::PreVote { leader, epoch, .. } = *event {
-            if leader == sender { &mut self.doubted } else { &mut self.suspected }.insert(epoch);
+        if let Event::PreVote { leader, epoch, .. } = *event
+            && leader == sender
+        {
+            self.doubted.insert(epoch);
         }
     }
 

@@ -144,7 +144,7 @@ impl Conn {
                     Some(Role::Following | Role::Observing)
                         if !(features.auth.eager_check && features.local_sessions) =>
                     {
-                        head.is_forwarded
+                        head.is_forwarded || head.may_be_proposed(service.epoch)
                     }
                     role => head.is_ordered() && role != Some(Role::ReadOnly),
                 };

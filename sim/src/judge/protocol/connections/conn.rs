@@ -58,6 +58,11 @@ pub(super) struct Request {
 }
 
 impl Request {
+    /// Returns whether this is a write that the leader of `epoch` may have got, perhaps on an earlier link.
+    pub(super) fn may_be_proposed(&self, epoch: Epoch) -> bool {
+        self.is_write() && self.forwarded_in == Some(epoch)
+    }
+
     /// Returns whether the leader must order the request.
     pub(super) const fn is_ordered(&self) -> bool {
         matches!(Opcode::of(self.op), Some(Opcode::Write(_) | Opcode::CloseSession)) || keeper::is_write(self.op)

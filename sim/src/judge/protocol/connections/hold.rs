@@ -35,6 +35,8 @@ pub(super) struct Service {
     pub(super) epoch: Epoch,
     /// The epoch that this leader comes from, if it logs moves.
     previous_epoch: Option<Epoch>,
+    /// Whether it has joined that leader as an observer, which gets no proposals.
+    pub(super) joined_as_observer: bool,
     /// The flags in that leader's LEADERINFO.
     flags: i32,
     /// Whether the leader under which it last began to serve does not log the sessions that it refuses.
@@ -180,10 +182,10 @@ impl Conn {
 }
 
 impl Server {
-    pub(super) fn on_leader_info(&mut self, packet: Packet<'_>) {
+    pub(super) fn on_leader_info(&mut self, packet: Packet<'_>, ctx: &Ctx<'_>) {
         let service = &mut self.service;
         (service.flags, service.previous_epoch) = read_leader_info(packet).unwrap_or_default();
-        service.epoch = packet.zxid.epoch();
+        (service.epoch, service.joined_as_observer) = (packet.zxid.epoch(), ctx.peer.role() == Role::Observing);
     }
 
     pub(super) fn on_service_event(&mut self, event: &Event, ctx: &mut Ctx<'_>) {
@@ -320,7 +322,8 @@ impl Server {
                 service.may_replace_tree || peer.role() == Role::Recovering || (service.has_begun && is_behind)
             }
             Fallback::SameEpoch => {
-                is_held && is_same_epoch && (may_be_relayed(ctx) || conn.requests.iter().any(Request::is_write))
+                let is_unknown = service.joined_as_observer && conn.requests.iter().any(Request::is_write);
+                is_held && is_same_epoch && (may_be_relayed(ctx) || is_unknown)
             }
             Fallback::LeaderUnsupported => conn.served_epoch.is_none() || (is_held && service.previous_epoch.is_none()),
             Fallback::MissedEpoch => is_held && !service.has_every_move(conn.served_epoch),

@@ -49,6 +49,7 @@ impl Server {
     pub(super) fn on_forward(&mut self, packet: Packet<'_>, ctx: &mut Ctx<'_>) {
         let Ok(ForwardedRequest { session, cxid, op, body }) = ForwardedRequest::decode(packet.data) else { return };
         let (epoch, is_draining) = (self.service.epoch, self.service.is_draining);
+        let is_observer = self.service.joined_as_observer;
         let is_the_clients = !matches!(op, op::CREATE_SESSION | op::PING);
         let Some(conn) = self.conn_of(session).filter(|conn| conn.is_open() && is_the_clients) else { return };
         let mask = if conn.has_long_xids { i32::MAX } else { -1 };
@@ -62,7 +63,7 @@ impl Server {
             return;
         }
         let is_right = found.map(|i| &conn.requests[i]).is_some_and(|request| {
-            let is_repeated = request.is_write() && request.forwarded_in == Some(epoch);
+            let is_repeated = request.may_be_proposed(epoch) && is_observer;
             !is_repeated && (request.len == body.len() || op == op::CLOSE_SESSION)
         });
         ctx.require(Rule::ForwardOnce, conn, is_right, || format!("has its xid {cxid} forwarded in epoch {epoch}"));

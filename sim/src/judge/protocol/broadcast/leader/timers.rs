@@ -191,7 +191,6 @@ impl Leader {
         let has_reason = self.timers.is_short
             || self.timers.restored_since.is_some()
             || self.news.ends_leadership
-            || cx.ledger.suspected.contains(&self.epoch)
             || is_exhausted
             || (cx.is_log_stalled(cx.sync_ms()) && self.may_need_disk())
             || cx.node.is_repairing()
