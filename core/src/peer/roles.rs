@@ -385,8 +385,9 @@ impl Peer {
     /// because they never join a leader that has no quorum.
     pub(super) fn step_down_if_abandoned(&mut self, now: Now, out: &mut Outbox) {
         let (State::Leading(p), Some(election)) = (&self.state, &self.election) else { return };
-        // Followers that are still syncing will count soon, and an election would make them start again.
-        if !p.zab.lacks_quorum() || election.is_followed(p.zab.connected()) {
+        // Followers that are still joining will count soon, and an election would make them start again.
+        let is_joined = || p.zab.is_making_progress(&self.replica.verifier) && election.is_followed(p.zab.connected());
+        if !p.zab.lacks_quorum() || is_joined() {
             return;
         }
         plant!(self.replica.cfg.mutants, LeaderServesWithoutQuorum => if p.zab.established() { return });

@@ -85,11 +85,9 @@ fn files_run_the_default_server_unless_they_say_so() {
     }
 }
 
-/// The released files that keep their verdict, but miss a count that depends on the timing of 0.1.0's server.
-const MISSED_COUNTS: [(&str, &str, &str); 2] = [
-    ("86d3871", "a-torn-record-while-another-is-away.json", "expect.min_commits"),
-    ("0.2.0", "torn-write-keeps-bare-quorum-available.json", "expect.min_commits"),
-];
+/// The released files that keep their verdict, but miss a count that depends on the timing of their release's server.
+const MISSED_COUNTS: [(&str, &str, &str); 1] =
+    [("0.2.0", "leader-counts-echo-since-last-heartbeat.json", "expect.min_faults")];
 
 /// The scenario files and frozen runs of every release still load and keep their verdict, and converting them to
 /// schema 2 keeps their run (`tests/vectors/releases/README.md`).

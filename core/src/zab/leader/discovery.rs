@@ -310,6 +310,11 @@ impl Leader {
             && self.has_quorum(verifier, |h| h.stage == Stage::Waiting && !h.promised_before)
     }
 
+    /// Returns whether this leader needs only time, as long as a quorum stays connected.
+    pub(crate) fn is_making_progress(&self, verifier: &Verifier) -> bool {
+        self.phase != Phase::Gathering && !self.waits_for_trusted_disks(verifier)
+    }
+
     /// Once enough voters have accepted the new epoch, persists it as the current epoch and syncs the learners meanwhile.
     fn try_start_epoch(&mut self, ctx: &mut Ctx<'_>) {
         if self.phase != Phase::Promising || !self.discovery.has_enough_acks(ctx.verifier) {
