@@ -120,7 +120,7 @@ def test_a_pause_stops_the_tasks_of_its_client_and_expires_its_session(sim):
         sim.fault("pause", node="c1", for_="8s")
         before = sim.now
         sim.sleep(1)
-        return sim.now - before
+        return round(sim.now - before, 6)
 
     holder = sim.spawn(hold)
     other = sim.client()
