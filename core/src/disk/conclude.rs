@@ -13,7 +13,7 @@ use crate::disk::preserve::keep_unreadable;
 use crate::disk::reconcile::{EpochDifference, EpochFiles, EpochValue, UnknownEpoch, reconcile};
 use crate::disk::recover::{BASE, Recovery, SmallFile, small};
 use crate::disk::resolution::Stored;
-use crate::disk::scan::Verdict;
+use crate::disk::scan::{Tear, Verdict};
 use crate::disk::state::{StateRecord, Trust};
 use crate::disk::watermark::Mark;
 use crate::disk::{Disk, DiskEvent, KEPT_DIR, KeptBecause, Recovered, SESSION_ID_RESERVATION_MS};
@@ -243,6 +243,12 @@ impl Disk {
         if let Some(what) = doubt.filter(|_| !matches!(verdict, Verdict::Damaged(..))) {
             verdict = Verdict::Damaged(what, None);
         }
+        if let Verdict::Torn(tear) = &verdict
+            && self.precedes_current_epoch(r, tear, last)
+        {
+            let what = format!("{}, in a record that was durable before currentEpoch was written", tear.what);
+            verdict = Verdict::Damaged(what, Some(tear.place));
+        }
         if r.base.is_some() && (r.record.is_none() || r.java_since || r.foreign) {
             // ZooKeeper also purges logs, so assume that the log before the oldest snapshot is gone.
             self.state.behind = self.files.snaps.first().map_or(Zxid::ZERO, |s| s.zxid);
@@ -365,6 +371,21 @@ impl Disk {
     fn is_beyond_current_epoch(&self, r: &Recovery, last: Zxid) -> bool {
         let known = r.current.map(|current| EpochFiles::of(&r.small).intent.at_least(current));
         !self.is_standalone() && !r.foreign && known.is_some_and(|known| last.epoch() > known)
+    }
+
+    /// Returns whether the torn record belongs to the history with which `currentEpoch` began. A vote with that epoch
+    /// and without the record would beat the servers that still have it.
+    fn precedes_current_epoch(&self, r: &Recovery, tear: &Tear, last: Zxid) -> bool {
+        let current = self.state.current;
+        let is_own = r.record.is_some() && !r.java_since && !r.foreign;
+        // Outside a sync, the only record that such a log can be waiting for is the first of the epoch.
+        let is_synced = matches!(self.state.trust, Trust::Unknown | Trust::Trusted)
+            && EpochFiles::of(&r.small).intent.at_least(current) == current;
+        is_own
+            && is_synced
+            && !self.is_standalone()
+            && last.epoch() < current
+            && !tear.zxid.is_part_of(Zxid::new(current, 1))
     }
 
     fn determine_health(&mut self, r: &mut Recovery, verdict: &Verdict, last: Zxid) -> (Health, Option<LogPosition>) {

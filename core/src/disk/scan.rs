@@ -15,7 +15,7 @@ use crate::mutant::{Mutants, plant};
 use crate::wire::opcode::Opcode;
 use crate::wire::txn::TxnHeader;
 use crate::wire::txnlog::{
-    self, HEADER_LEN, PAYLOAD_MAX, PayloadSearch, Record, START_LEN, ScanResult, Scanner, TailSearch,
+    self, HEADER_LEN, PAYLOAD_MAX, PartialZxid, PayloadSearch, Record, START_LEN, ScanResult, Scanner, TailSearch,
 };
 
 /// An invalid region at which a log file's valid records end.
@@ -31,6 +31,8 @@ pub(super) struct Tear {
     pub(super) within: bool,
     /// Whether the invalid data is only the beginning of one record, which therefore was never acknowledged.
     pub(super) interrupted: bool,
+    /// What is left of the zxid of the first invalid record.
+    pub(super) zxid: PartialZxid,
     /// Whether the file is not a log at all; see [`txnlog::is_foreign`].
     foreign: bool,
 }
@@ -277,6 +279,7 @@ impl LogScan {
         // Data beyond this record follows a hole, which may have held acknowledged records.
         let continues = search.has_data_from(end.unwrap_or(at + START_LEN as u64));
         let interrupted = search.breaks_off(end) && !continues && !is_garbage && !foreign;
+        let zxid = broken.as_ref().filter(|_| at > 0).map(|broken| broken.payload.zxid).unwrap_or_default();
         let what = match (broken.map(|broken| broken.what), search.found) {
             (Some(what), None) if foreign => {
                 format!("{what} at byte {at}: this is not a transaction log, or it is compressed or encrypted")
@@ -291,7 +294,7 @@ impl LogScan {
         let what = format!("{}: {what}", self.name);
         self.foreign.extend(foreign.then_some(self.file));
         match &mut self.tear {
-            None => self.tear = Some(Tear { place, first: self.first, what, within, interrupted, foreign }),
+            None => self.tear = Some(Tear { place, first: self.first, what, within, interrupted, zxid, foreign }),
             // If two consecutive files are torn, the valid data ends at the first tear.
             Some(_) if within || foreign => self.mark_damaged(what, None),
             Some(first) => first.interrupted &= interrupted,
@@ -373,6 +376,9 @@ impl LogScan {
         let changes_epoch = zxid.epoch() != last.epoch();
         if changes_epoch && let Some(unread) = self.setup.unread.iter().find(|s| **s > last && **s < zxid) {
             return Err(format!("record {zxid} follows {last}, but the snapshot {unread} between them cannot be read"));
+        }
+        if let Some(Mark { zxid: durable, .. }) = self.setup.mark.filter(|mark| mark.zxid > last && mark.zxid < zxid) {
+            return Err(format!("record {zxid} follows {last}, but the log was durable up to {durable}"));
         }
         Ok(())
     }

@@ -88,6 +88,8 @@ pub(super) struct Tear {
     pub(super) at: usize,
     /// Whether they are only the start of one record, which was therefore never acknowledged.
     pub(super) is_interrupted: bool,
+    /// The bytes in the place of the record's zxid.
+    zxid: [u8; 8],
     precedes_record: bool,
     is_foreign: bool,
 }
@@ -125,7 +127,9 @@ impl Tear {
         let next = formats::records(bytes, LOG_HEADER).last().map_or(file, |record| record.zxid.next());
         let may_begin = may_begin_record(rest) && may_have_zxid(rest, next);
         let is_interrupted = !(continues || is_complete || is_foreign) && (at == 0 || may_begin);
-        Some(Self { file, at, is_interrupted, precedes_record, is_foreign })
+        let has_record = at > 0 && rest.iter().take(PREFIX).any(|byte| *byte != 0);
+        let zxid = std::array::from_fn(|i| rest.get(PREFIX + 12 + i).copied().filter(|_| has_record).unwrap_or(0));
+        Some(Self { file, at, zxid, is_interrupted, precedes_record, is_foreign })
     }
 }
 
@@ -156,8 +160,8 @@ impl Scan {
         }
         if zxid > last {
             // Zxids cannot show that the end of an epoch is missing.
-            let may_hide_gap =
-                self.tear.is_some() || unreadable.iter().any(|between| last < *between && *between < zxid);
+            let mut known = unreadable.iter().copied().chain(mark.map(|mark| mark.zxid));
+            let may_hide_gap = self.tear.is_some() || known.any(|between| last < between && between < zxid);
             let begins_epoch = zxid.epoch() > last.epoch() && zxid.counter() == 1 && !may_hide_gap;
             let follows = (zxid == last.next() || begins_epoch) && !self.tear.is_some_and(|tear| tear.precedes_record);
             if !follows || decode_record(record.payload).is_err() {
@@ -333,6 +337,11 @@ pub(super) fn expected(image: &Image, disk: &SimDisk, config: &PeerConfig) -> Ex
     }
     state.accepted = state.accepted.max(state.current).max(epoch);
     scan.is_damaged |= meta.is_untrusted || epoch > state.current;
+    let first = Zxid::new(state.current, 1).0.to_be_bytes();
+    let is_older = |tear: Tear| tear.zxid.iter().zip(first).any(|(byte, of)| ![0, of].contains(byte));
+    let is_synced = state.trust < Trust::Doubtful && intent <= Some(state.current) && epoch < state.current;
+    scan.is_damaged |=
+        is_member && meta.record.is_some() && meta.is_own() && is_synced && scan.tear.is_some_and(is_older);
     if base.is_some() && !(meta.record.is_some() && meta.is_own()) {
         state.log_start = snapshots[0].0;
     }
