@@ -188,14 +188,19 @@ pub(super) struct Session {
     /// The server that replied last, and when that request was sent. The server cannot have touched the session earlier
     /// than that.
     last_contact: Option<(Option<Sid>, Millis)>,
-    /// When the client sent the last request that an earlier leader answered.
-    earlier_contact: Option<Millis>,
+    /// When the client sent the last request that a former leader answered, and when that one was established.
+    earlier_contact: Option<(Millis, Millis)>,
 }
 
 impl Session {
     fn contact_with(&self, leader: Sid, since: Millis) -> Option<Millis> {
-        let own = self.last_contact.filter(|(server, at)| *server == Some(leader) && *at >= since);
-        own.map(|(_, at)| at).max(self.earlier_contact)
+        // A leader that is cut off knows nothing of its successors, and commits no expiry.
+        let earlier = self.earlier_contact.filter(|(_, established)| *established <= since);
+        self.own_contact(leader, since).max(earlier.map(|(at, _)| at))
+    }
+
+    fn own_contact(&self, leader: Sid, since: Millis) -> Option<Millis> {
+        self.last_contact.filter(|(server, at)| *server == Some(leader) && *at >= since).map(|(_, at)| at)
     }
 }
 
@@ -473,7 +478,10 @@ impl Clients {
 
     /// Remembers the requests that server `sid` has answered as the leader, which it has been from `since` on.
     pub(super) fn remember_contacts(&mut self, sid: Sid, since: Millis) {
-        self.sessions.values_mut().for_each(|session| session.earlier_contact = session.contact_with(sid, since));
+        for session in self.sessions.values_mut() {
+            let own = session.own_contact(sid, since).map(|at| (at, since));
+            session.earlier_contact = session.earlier_contact.max(own);
+        }
     }
 
     /// Returns whether the client has requested to close this session.

@@ -12,6 +12,7 @@ use quorate_core::ids::{Epoch, LinkId, Millis};
 use quorate_core::peer::Peer;
 
 use super::{Findings, Judge};
+use crate::check::trigger::Exception;
 use crate::spec::quorum::is_quorum_of;
 use crate::spec::{FaultKind, RunSpec, setup};
 use crate::world::World;
@@ -192,10 +193,15 @@ impl Failover {
         };
         let may_be_local =
             world.spec.topology.local_sessions && !peer.tree().sessions().contains_key(&world.clients[c].session());
+        let limit = silence_limit(world.clients[c].timeout_ms(), may_be_local, &peer.config().timing);
+        // Fast detection begins when the last ZooKeeper server leaves, and takes the contact until then for granted.
+        let unconfirmed_ms = peer.config().timing.tick_ms * (peer.config().timing.sync_limit + 1);
+        let may_be_unconfirmed = !world.mixed.zookeepers.is_empty() && silence <= limit + unconfirmed_ms;
         let rule = if server.unserved_since.is_some() && peer.options().leader_timeout_ms == 0 {
             "it has no leader".to_owned()
         } else if needs_contact
-            && silence > silence_limit(world.clients[c].timeout_ms(), may_be_local, &peer.config().timing)
+            && silence > limit
+            && !findings.exceptions.allow(Exception::ZooKeeperServer, may_be_unconfirmed)
         {
             format!("it has heard from no other server for {silence} ms, over half of the session timeout")
         } else {

@@ -95,8 +95,10 @@ impl Integrity {
             return;
         }
         let is_marked = |health| health == Health::Damaged && node.disk.is_marked_damaged();
+        let has_no_log = damage > 0 && world.spec.topology.forgetful_observers && !world.spec.is_voter(n);
         match restart_copy(world, n, peer) {
             Some((_, health)) if findings.exceptions.allow(Exception::InterruptedSync, is_marked(health)) => {}
+            Some((_, Health::Damaged)) if findings.exceptions.allow(Exception::ObserverWithoutLog, has_no_log) => {}
             Some((last, health)) if health != Health::Damaged && last >= server.promised => {
                 let is_repaired = node.ground_truth.is_repairable && node.disk.is_intact();
                 findings.list.extend(is_repaired.then_some(Finding::Verified { node: n }));

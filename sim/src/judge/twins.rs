@@ -21,7 +21,9 @@ pub use rules::Shortfall;
 
 /// How much longer the faults of the further references are: a quarter, and this many ms.
 const LONGER_MS: i64 = 100;
-const LONGER_REFERENCES: u64 = 3;
+const LONGER_REFERENCES: usize = 3;
+/// The most seeds that are tried for them. With another first leader, a fault may hit a link that nobody uses.
+const SEEDS_MAX: u64 = 8;
 
 /// What a run costs its clients on Quorate, and on the simulator's model of ZooKeeper.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
@@ -53,8 +55,9 @@ fn compare_with(spec: &RunSpec, quorate: Costs, umpire: Umpire, made: &Exception
         *ms += *ms / 4 + LONGER_MS;
     }
     let unused = Exceptions::default();
-    for other in 0..LONGER_REFERENCES {
-        if !findings.is_empty() {
+    for other in 0..SEEDS_MAX {
+        let alike = references[1..].iter().filter(|costs| costs.first_leader == quorate.first_leader).count();
+        if !findings.is_empty() && alike < LONGER_REFERENCES {
             references.push(measure(&RunSpec { seed: spec.seed ^ other, ..twin.clone() }, umpire)?);
             findings = rules::shortfalls(spec, &quorate, &references, &unused);
         }

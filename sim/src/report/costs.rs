@@ -33,6 +33,8 @@ pub struct Costs {
     pub removed_ms: BTreeMap<String, u64>,
     #[serde(skip)]
     pub(crate) clients: Vec<ClientCosts>,
+    #[serde(skip)]
+    pub(crate) first_leader: Option<usize>,
     /// When each of the later leaders was established.
     #[serde(skip)]
     pub(crate) elections_ms: Vec<u64>,
@@ -97,6 +99,7 @@ pub(crate) struct Ledger {
     /// The zxid of the newest tree. A server that is behind says nothing about those znodes.
     newest: i64,
     epoch: Option<Epoch>,
+    first_leader: Option<usize>,
     elections_ms: Vec<u64>,
     is_healed: bool,
 }
@@ -111,6 +114,7 @@ impl Ledger {
             removed_ms: BTreeMap::new(),
             newest: 0,
             epoch: None,
+            first_leader: None,
             elections_ms: Vec::new(),
             is_healed: false,
         }
@@ -123,7 +127,8 @@ impl Ledger {
 
     pub(crate) fn observe(&mut self, now_ms: u64, what: &Obs<'_>) {
         match *what {
-            Obs::Server { event: Event::Established { epoch, .. }, .. } if self.epoch < Some(*epoch) => {
+            Obs::Server { node, event: Event::Established { epoch, .. } } if self.epoch < Some(*epoch) => {
+                self.first_leader.get_or_insert(node);
                 self.elections_ms.extend(self.epoch.replace(*epoch).map(|_| now_ms));
             }
             Obs::Tree { tree, at, .. } if at.0 > self.newest && !self.is_healed => {
@@ -235,6 +240,7 @@ impl Ledger {
             longest_pause_ms: clients.iter().map(|client| client.longest_pause_ms).max().unwrap_or(0),
             leader_changes: self.elections_ms.len() as u64,
             removed_ms: self.removed_ms.clone(),
+            first_leader: self.first_leader,
             elections_ms: self.elections_ms.clone(),
             remaining: created.filter(|path| !self.removed_ms.contains_key(*path)).cloned().collect(),
             clients,

@@ -28,6 +28,8 @@ pub(crate) struct Generation {
     /// Whether disks are also damaged beside ZooKeeper servers and while files change the size of the ensemble, and
     /// erased while it can be reconfigured.
     pub(crate) damages_any_ensemble: bool,
+    /// Whether the fault budget counts a voter without any transaction as lost, once another has lost its disk.
+    pub(crate) counts_empty_voters: bool,
     /// Whether leftover files leave alone a snapshot that is being installed.
     pub(crate) spares_installs: bool,
     /// Whether the swarm of every seed can include the actions of an operator.
@@ -87,6 +89,7 @@ const FIRST: Generation = Generation {
     times_all_disk_operations: false,
     corrupts_lineage: false,
     damages_any_ensemble: false,
+    counts_empty_voters: false,
     spares_installs: false,
     always_draws_operator_actions: false,
     schedule_pause_divisor: 1,
@@ -117,6 +120,7 @@ const SECOND: Generation = Generation {
     times_all_disk_operations: true,
     corrupts_lineage: true,
     damages_any_ensemble: false,
+    counts_empty_voters: false,
     spares_installs: true,
     always_draws_operator_actions: true,
     schedule_pause_divisor: 4,
@@ -136,4 +140,4 @@ const SECOND: Generation = Generation {
     stuck_ticks: 30,
 };
 
-const THIRD: Generation = Generation { version: 3, damages_any_ensemble: true, ..SECOND };
+const THIRD: Generation = Generation { version: 3, damages_any_ensemble: true, counts_empty_voters: true, ..SECOND };

@@ -86,7 +86,7 @@ fn number<T: TryFrom<i64>>(setting: Option<i64>, default: T) -> T {
 }
 
 /// A simulated tick is short, so the other intervals are in proportion to it, except in production.
-fn timing(spec: &RunSpec, settings: &RunSettings) -> Timing {
+pub(crate) fn timing(spec: &RunSpec, settings: &RunSettings) -> Timing {
     let (t, default) = (&spec.timing, Timing::default());
     let tick = t.tick_ms;
     let interval = |setting, real, scaled| number(setting, if settings.is_production() { real } else { scaled });

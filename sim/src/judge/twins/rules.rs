@@ -262,11 +262,21 @@ impl Rules<'_> {
             let stalled: u64 = stalls.map(|stall| stall.lasts.max(stall.silence) + self.election_ms()).sum();
             // Sessions expire at the end of a tick.
             let allowed = latest + stalled + 2 * self.spec.timing.tick_ms.unsigned_abs();
+            let allowed = allowed + self.missed_check_ms(path, latest);
             (own > allowed && !has_lost_sessions).then(|| {
                 let (own, latest) = (duration_text(own), duration_text(latest));
                 format!("{path} exists until {own}, and until {latest} on the model of ZooKeeper")
             })
         })
+    }
+
+    /// Returns the time between two checks for containers, if the znode at `path` still had a child at `checked_ms`.
+    fn missed_check_ms(&self, path: &str, checked_ms: u64) -> u64 {
+        let is_child = |other: &str| other.rsplit_once('/').is_some_and(|(parent, _)| parent == path);
+        let had_child = self.own.removed_ms.iter().any(|(other, at)| is_child(other) && *at >= checked_ms)
+            || self.own.remaining.iter().any(|other| is_child(other));
+        let interval_ms = setup::timing(self.spec, &RunSettings::of(self.spec)).container_check_ms;
+        if had_child { interval_ms.unsigned_abs() } else { 0 }
     }
 
     fn pause(&self) -> Option<String> {
@@ -323,9 +333,11 @@ impl Rules<'_> {
         let timeout = setup::leader_timeout_ms(self.spec, &RunSettings::of(self.spec))?.unsigned_abs();
         // The last PING may be a quarter of the timeout old when the fault begins.
         let is_short = |stall: &Stall| stall.is_blip && stall.lasts <= timeout * 3 / 4;
+        let is_spared = |stall: &Stall| stall.silence == 0 && self.needed_fsync_ms().is_none();
+        let is_harmless = |stall: &Stall| is_short(stall) || is_spared(stall);
         let is_calm = self.references.iter().all(|costs| costs.leader_changes == 0);
-        let at = self.own.elections_ms.first().filter(|_| is_calm && self.stalls.iter().all(is_short))?;
-        let longest = self.stalls.iter().map(|stall| stall.lasts).max().unwrap_or(0);
-        Some(format!("there is a new leader at {}, although no fault lasts more than {longest} ms", duration_text(*at)))
+        let at = self.own.elections_ms.first().filter(|_| is_calm && self.stalls.iter().all(is_harmless))?;
+        let at = duration_text(*at);
+        Some(format!("there is a new leader at {at}, although every fault is short or spares a quorum's disks"))
     }
 }

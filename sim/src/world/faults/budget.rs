@@ -171,9 +171,12 @@ impl World<'_> {
         let damaged = |Node { ground_truth: truth, .. }: &Node| (truth.corrupt && !truth.is_repairable) || truth.wiped;
         let lacks = |node: &Node| damaged(node) || (forgets && node.ground_truth.durable == Zxid::ZERO);
         let quorum = Quorum::of(&self.spec.topology);
+        let has_fixed_voters = !self.spec.topology.reconfig && self.spec.topology.scaling.is_empty();
+        let counts_empty = has_fixed_voters && self.settings.generation.counts_empty_voters;
         // Generated faults respect the budget, but faults from a scenario file or a minimised run may not.
         let within_budget = match self.spec.disk.budget {
             Budget::Unlimited => quorum.is_quorum(|n| !lacks(&voting[n])),
+            Budget::GoodQuorum if counts_empty => quorum.is_quorum(|n| !lacks(&voting[n])),
             Budget::GoodQuorum => quorum.is_quorum(|n| !damaged(&voting[n])),
             Budget::OneGoodCopy => !voting.iter().all(damaged),
         };

@@ -199,11 +199,10 @@ impl Model {
 
     /// Sends the pre-vote for a suspicion that began at `since`.
     pub(super) fn pre_vote(&mut self, suspect: Suspect, since: Millis, timeout_ms: Millis) {
-        self.pre_votes.own = Some((suspect, timeout_ms));
+        let counts_from = since + (timeout_ms / 4).max(1);
+        self.pre_votes.own = Some((suspect, timeout_ms, counts_from));
         let mut turn = Turn { now: self.now, own: self.votes.announcement(), out: &mut self.expected };
-        let has_waited = self.now >= since + (timeout_ms / 4).max(1);
-        let asks_all = has_waited || suspect.0 == self.me;
-        self.pre_votes.own.take_if(|_| !has_waited);
+        let asks_all = self.now >= counts_from || suspect.0 == self.me;
         for sid in self.votes.voters.iter().filter(|sid| **sid != self.me && (asks_all || **sid == suspect.0)) {
             self.links.drop_if_silent(*sid, since, timeout_ms, &mut turn);
             self.links.pre_vote(*sid, suspect, &mut turn);

@@ -14,14 +14,15 @@ pub(super) type Suspect = (Sid, Epoch);
 pub(super) struct PreVotes {
     pub(super) suspects: BTreeMap<Sid, (Millis, Suspect)>,
     pub(super) states: BTreeMap<Sid, (Millis, Announcement)>,
-    /// This server's latest pre-vote, and its timeout in ms.
-    pub(super) own: Option<(Suspect, Millis)>,
+    /// This server's latest pre-vote, its timeout in ms, and the time from which it can succeed.
+    pub(super) own: Option<(Suspect, Millis, Millis)>,
 }
 
 impl PreVotes {
     /// Returns whether server `sid` counts for the pre-vote of server `me`.
     pub(super) fn agrees(&self, sid: Sid, me: Sid, now: Millis) -> bool {
-        let Some((suspect @ (leader, epoch), timeout_ms)) = self.own else { return false };
+        let own = self.own.filter(|(.., counts_from)| now >= *counts_from);
+        let Some((suspect @ (leader, epoch), timeout_ms, _)) = own else { return false };
         let is_fresh = |at: &Millis| now - at <= timeout_ms / 2;
         let suspects =
             sid == me || self.suspects.get(&sid).is_some_and(|(at, named)| is_fresh(at) && *named == suspect);
