@@ -9,6 +9,7 @@
 //! | `timeouts` | C6 L2 L6 L8 L11, as far as a timeout needs a cause | a dropped link or session, a transfer |
 //! | `failover` | C15 C17, the closes of C16 | each input, a frame for a client, kept connections |
 //! | `service` | L11 L12 L13 C6 C13, in service runs | four times within the bound on an answer, a changed role, a closed connection, an expiry |
+//! | `detection` | L11, in production runs | a fault, and each moment until there is a new leader |
 //! | `claims` | Z20 U3 | twice per tick, recovery, the start of an election |
 //! | `disks` | Z13 Z14 against the bytes on disk, U7 | each acknowledgement, recovery |
 //! | `integrity` | Z22 U10 U11, U3 for repairs | changed bytes, a completed pass, a repair, recovery |
@@ -19,6 +20,7 @@
 //! | `liveness` | the deadlines of L1 to L7, J4 | once per tick after healing |
 
 mod claims;
+mod detection;
 mod disks;
 mod failover;
 mod fairness;
@@ -105,6 +107,7 @@ pub(crate) struct Panel {
     timeouts: Option<timeouts::Timeouts>,
     failover: Option<failover::Failover>,
     service: Option<service::Service>,
+    detection: Option<detection::Detection>,
     claims: Option<claims::Claims>,
     disks: Option<disks::Disks>,
     integrity: Option<integrity::Integrity>,
@@ -127,6 +130,7 @@ impl Panel {
             timeouts: Some(timeouts::Timeouts),
             failover: failover::Failover::new(spec),
             service: service::Service::new(spec, settings),
+            detection: detection::Detection::new(spec, settings),
             claims: claims::Claims::new(spec, settings),
             disks: Some(disks::Disks::new(spec)),
             integrity: Some(integrity::Integrity::new(spec)),
@@ -154,6 +158,7 @@ impl Panel {
         self.timeouts.observe(world, moment, findings);
         self.failover.observe(world, moment, findings);
         self.service.observe(world, moment, findings);
+        self.detection.observe(world, moment, findings);
         self.claims.observe(world, moment, findings);
         self.disks.observe(world, moment, findings);
         self.integrity.observe(world, moment, findings);

@@ -1,6 +1,6 @@
 //! Checks the decisions of servers that manage their own membership (J1 to J3), and that they reach the size (J4).
 
-use quorate_core::event::{Event, JoinEvent};
+use quorate_core::event::{Event, JoinEvent, Port};
 use quorate_core::ids::Zxid;
 
 use super::{Findings, Judge};
@@ -41,6 +41,12 @@ fn check_decision(world: &World<'_>, n: usize, decision: &JoinEvent, findings: &
                 let happened = format!("the leader proposes to add or remove server {}", other + 1);
                 findings.unjustified(n, "J2", &happened, &format!("the last size that it has read is {told}"));
             }
+            let reached =
+                (0..world.nodes.len()).filter(|other| next.contains(&sid(*other)) && reaches(world, n, *other));
+            if 2 * reached.count() <= next.len() {
+                let happened = format!("the leader proposes a change to {} voters", next.len());
+                findings.unjustified(n, "J2", &happened, "it has no connections to a majority of them");
+            }
         }
         JoinEvent::MayStop
             if !orchestrator.is_installed(n)
@@ -52,6 +58,12 @@ fn check_decision(world: &World<'_>, n: usize, decision: &JoinEvent, findings: &
         }
         _ => {}
     }
+}
+
+/// Returns whether server `n` is `other`, or has not seen the end of a quorum connection to it.
+fn reaches(world: &World<'_>, n: usize, other: usize) -> bool {
+    let ends = world.net.all().filter(|(_, conn)| conn.port == Port::Quorum).map(|(_, conn)| conn.ends);
+    n == other || ends.into_iter().any(|[far, near]| near.alive && [near.host, far.host] == [n as u32, other as u32])
 }
 
 /// Returns a violation of J4 until the voters are the desired servers, and the others have stopped.

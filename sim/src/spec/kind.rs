@@ -101,7 +101,7 @@ fn has_one_fault(spec: &RunSpec) -> bool {
 }
 
 /// Returns whether nothing but the fault may delay a request or change the leader.
-fn is_undisturbed(spec: &RunSpec, settings: &RunSettings) -> bool {
+pub(crate) fn is_undisturbed(spec: &RunSpec, settings: &RunSettings) -> bool {
     let (topology, limits, default) = (&spec.topology, &spec.limits, Limits::default());
     let has_fixed_members = !topology.reconfig && topology.scaling.is_empty();
     let are_servers_alike = topology.zookeeper.is_empty() && topology.initial.is_empty() && !topology.impostor;

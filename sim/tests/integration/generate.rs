@@ -1,4 +1,4 @@
-//! Tests of generator 2: what its first seeds cover, and that its runs are complete and can be saved.
+//! Tests of generators 2 and 3: what the first seeds cover, and that their runs are complete and can be saved.
 
 use std::collections::BTreeSet;
 
@@ -86,9 +86,9 @@ fn most_runs_have_the_default_failover() {
 
 #[test]
 fn a_run_leaves_nothing_to_the_seed_and_can_be_saved() {
-    for spec in specs(5000) {
+    for spec in specs(5000).chain((0..2000).map(|seed| RunSpec::generated(Version::V3, seed))) {
         let (seed, timing) = (spec.seed, &spec.timing);
-        assert!(spec.generator() == 2 && !spec.faults.swarm && !spec.workload.generate.mix.is_empty(), "{seed}");
+        assert!(spec.generator() >= 2 && !spec.faults.swarm && !spec.workload.generate.mix.is_empty(), "{seed}");
         assert!(timing.snap_count > 0 && timing.window > 0 && timing.epoch_len > 0, "{seed}");
         // A knob would make it a convergence run.
         assert_eq!(spec.checks.service, spec.kind() == RunKind::Service, "{seed}");

@@ -15,7 +15,7 @@ mod situations;
 use super::kinds::{self, Kind};
 use crate::base::rng::{Purpose, Stream, hash_name};
 use crate::spec::RunSpec;
-use situations::Situation;
+pub(super) use situations::{Situation, lengthen};
 
 /// One in this many runs is repeated to check that it is deterministic.
 const TWICE_ONE_IN: u64 = 32;
@@ -23,11 +23,15 @@ const TWICE_ONE_IN: u64 = 32;
 const BOUNDARY_PERMILLE: u64 = 300;
 
 pub(super) fn generate(seed: u64) -> RunSpec {
-    let kind = Kind::of(seed);
+    generate_kind(seed, Kind::of(seed))
+}
+
+pub(super) fn generate_kind(seed: u64, kind: Kind) -> RunSpec {
     let situation = Situation::of(seed, kind);
-    if situation.has_operator(seed) {
-        return operators::generate(seed);
-    }
+    if situation.has_operator(seed) { operators::generate(seed) } else { generate_situation(seed, kind, situation) }
+}
+
+pub(super) fn generate_situation(seed: u64, kind: Kind, situation: Situation) -> RunSpec {
     let mut spec = RunSpec { seed, ..RunSpec::default() };
     features::draw_basics(kind, &mut spec);
     limits::draw(kind, &mut spec);
@@ -56,6 +60,6 @@ fn in_range(s: &mut Stream, low: u64, high: u64) -> u64 {
     if s.permille(BOUNDARY_PERMILLE) { one_of(s, &[low, low, high]) } else { s.log_between(low.max(1), high) }
 }
 
-fn one_of<T: Copy>(s: &mut Stream, values: &[T]) -> T {
+pub(super) fn one_of<T: Copy>(s: &mut Stream, values: &[T]) -> T {
     values[s.index(values.len())]
 }

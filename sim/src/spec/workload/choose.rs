@@ -2,6 +2,7 @@
 
 mod acls;
 mod bounds;
+mod crowd;
 mod flood;
 mod keeper;
 mod quotas;
@@ -281,18 +282,6 @@ impl OpGenerator {
     /// Returns one of the items.
     fn one_of<T: Copy>(&mut self, items: &[T]) -> T {
         items[self.stream.index(items.len())]
-    }
-
-    /// Pipelines requests at one parent that all clients share. They depend on its children, while sessions that own
-    /// those are ending.
-    fn crowd(&mut self) -> Op {
-        let (child, remove) = (create(Create::EPHEMERAL, format!("/p/c{}", self.client)), Op::new(Kind::Delete, "/p"));
-        match self.stream.below(3) {
-            0 => self.burst.extend([child, Op::new(Kind::Renew, "")]),
-            1 => self.burst.extend([remove.clone(), remove]),
-            _ => self.burst.extend([child.clone(), Op::new(Kind::Delete, child.path), remove]),
-        }
-        create(Create::PLAIN, "/p")
     }
 
     fn make(&mut self, name: &str) -> Op {

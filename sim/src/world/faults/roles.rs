@@ -30,6 +30,11 @@ pub(crate) struct Roles {
 }
 
 impl Roles {
+    /// Returns the server that was established as leader last, even if it has failed since.
+    pub(crate) fn newest_leader(&self) -> Option<usize> {
+        self.leaders.last().copied()
+    }
+
     /// Records a new leader. Delayed acknowledgements can establish one that has already been replaced.
     pub(crate) fn established(&mut self, n: usize, epoch: Epoch) {
         if epoch >= self.epoch {
@@ -196,7 +201,7 @@ impl World<'_> {
 
     /// Returns the server that was established as leader last, if it still leads.
     pub(crate) fn established_leader(&self) -> Option<usize> {
-        let n = *self.faults.roles.leaders.last()?;
+        let n = self.faults.roles.newest_leader()?;
         self.nodes[n]
             .server()
             .is_some_and(|peer| matches!(peer.role(), Role::Leading | Role::Standalone) && peer.serving())

@@ -9,7 +9,7 @@ use crate::spec::{Budget, FaultKind, Generator, HealedQuorum, RunSpec, Target, T
 
 /// What sets a run apart. Situations exclude each other.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Situation {
+pub(in crate::spec::generate) enum Situation {
     Plain,
     /// The quorum is hierarchical, sometimes with weights.
     Groups,
@@ -38,7 +38,7 @@ pub(super) enum Situation {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Script {
+pub(in crate::spec::generate) enum Script {
     InterruptChange,
     ReplaceOne,
     NeedNewVoter,
@@ -223,7 +223,7 @@ impl Script {
 }
 
 /// Makes the fault period at least `ticks` long, for about the same number of operations.
-fn lengthen(spec: &mut RunSpec, ticks: i64) {
+pub(in crate::spec::generate) fn lengthen(spec: &mut RunSpec, ticks: i64) {
     let (timing, load) = (&mut spec.timing, &mut spec.workload.generate);
     let ticks = ticks.max(timing.fault_ticks);
     load.rate = (i64::from(load.rate) * timing.fault_ticks / ticks).max(1) as u32;
