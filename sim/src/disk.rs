@@ -274,6 +274,8 @@ pub struct SimDisk {
     /// Whether an fsync has reported success without making pending changes durable.
     lied: bool,
     bad_ranges: Vec<damage::BadRange>,
+    /// The zxid in the name of the newest log that a fault has deleted.
+    lost_log: Option<quorate_core::ids::Zxid>,
     /// The ids of the faults that reads have hit, which the world marks as effective.
     pub(crate) faults_hit: Vec<u32>,
     /// The files in `quorate-kept`, oldest first. No server reads them.
@@ -315,6 +317,7 @@ impl SimDisk {
             full: false,
             lying: false,
             lied: false,
+            lost_log: None,
             bad_ranges: Vec::new(),
             faults_hit: Vec::new(),
             kept: Vec::new(),
@@ -482,7 +485,19 @@ impl SimDisk {
     /// Hashes all state that operations and power losses can reveal, so disks with equal hashes behave identically.
     /// Inode numbers are not observable, so files are hashed in the order of their first reference.
     pub(crate) fn hash<H: Hasher>(&self, hasher: &mut H) {
-        let Self { directories, files, next: _, sector, full, lying, lied, bad_ranges, faults_hit, kept: _ } = self;
+        let Self {
+            directories,
+            files,
+            next: _,
+            sector,
+            full,
+            lying,
+            lied,
+            bad_ranges,
+            faults_hit,
+            kept: _,
+            lost_log: _,
+        } = self;
         let mut known: Vec<Inode> = Vec::new();
         let mut file = |inode: Inode, hasher: &mut H| {
             let at = known.iter().position(|i| *i == inode);

@@ -198,6 +198,7 @@ impl SimDisk {
             directory.unsynced.iter_mut().for_each(|change| change.retain(|(other, _)| **other != **name));
         }
         let names: Vec<&str> = files.iter().map(|file| &*file.name).collect();
+        self.lost_log = names.iter().copied().filter_map(formats::log_zxid).max().or(self.lost_log);
         (!names.is_empty()).then(|| format!("{}: deleted", names.join(", ")))
     }
 
@@ -206,7 +207,11 @@ impl SimDisk {
         let durable = |dir, name| self.durable_bytes(&FileName::new(dir, name));
         let mark = durable(Dir::Side, "watermark").and_then(formats::Mark::newest);
         let has_epochs = durable(Dir::Side, "state").and(durable(Dir::Data, "acceptedEpoch")).is_some();
-        has_epochs && zxid > Zxid::ZERO && mark.is_some_and(|mark| mark.place.zxid >= zxid)
+        // The first record of an epoch can follow any other, so only a watermark before it shows a gap.
+        let later = self.names(Dir::Log).filter_map(formats::log_zxid).filter(|log| Some(*log) > self.lost_log);
+        let after_gap = self.lost_log.and(later.min()).filter(|next| next.counter() == 1);
+        let shows_loss = |marked: Zxid| marked >= zxid && after_gap.is_none_or(|next| marked < next);
+        has_epochs && zxid > Zxid::ZERO && mark.is_some_and(|mark| shows_loss(mark.place.zxid))
     }
 
     /// Returns whether the state record says that the server is damaged, or would after a power loss.

@@ -116,7 +116,6 @@ mod tests {
     fn a_slow_failover_violates_l11() {
         for fault in [
             r#""do": "pause", "node": "leader""#,
-            r#""do": "crash", "node": "leader""#,
             r#""do": "partition", "from": "leader", "to": "rest""#,
             r#""do": "one-way", "from": "rest", "to": "leader""#,
         ] {

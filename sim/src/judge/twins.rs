@@ -63,7 +63,10 @@ fn compare_with(spec: &RunSpec, quorate: Costs, umpire: Umpire, made: &Exception
         }
     }
     if !findings.is_empty() {
-        let again = measure(&RunSpec { seed: spec.seed ^ 1, ..spec.clone() }, umpire)?;
+        // The seed decides when clients write, so the second one needs a reference that the faults hit alike.
+        let alike = (1..).zip(&references[2..]).find(|(_, costs)| costs.first_leader == quorate.first_leader);
+        let again =
+            measure(&RunSpec { seed: spec.seed ^ alike.map_or(1, |(other, _)| other), ..spec.clone() }, umpire)?;
         let repeated = rules::shortfalls(spec, &again, &references, &unused);
         findings.retain(|finding| repeated.iter().any(|other| other.invariant == finding.invariant));
     }

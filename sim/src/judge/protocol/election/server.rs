@@ -510,7 +510,8 @@ impl Server {
         } else if self.elected_at == now {
             probe(now, None);
         }
-        if current.has_run_timers && !self.has_learners && !peer.serving() {
+        let needs_others = || !votes.members.is_quorum_of_either(|sid| sid == peer.config().sid);
+        if current.has_run_timers && !self.has_learners && !peer.serving() && needs_others() {
             let ticks = (now - self.elected_at) / peer.config().timing.tick_ms;
             let backoff = self.step_downs.checked_sub(1).map_or(0, |doublings| 1 << doublings.min(3));
             let (is_outvoted, others_look) = votes.prospects(now, None);
