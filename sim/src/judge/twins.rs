@@ -22,7 +22,7 @@ pub use rules::Shortfall;
 /// How much longer the faults of the further references are: a quarter, and this many ms.
 const LONGER_MS: i64 = 100;
 const LONGER_REFERENCES: usize = 3;
-/// The most seeds that are tried for them. With another first leader, a fault may hit a link that nobody uses.
+/// The maximum number of seeds for those references. With another first leader, a fault may affect an unused link.
 const SEEDS_MAX: u64 = 8;
 
 /// What a run costs its clients on Quorate, and on the simulator's model of ZooKeeper.
