@@ -2,6 +2,7 @@
 
 mod ci;
 mod results;
+mod resume;
 mod story;
 mod twins;
 

@@ -8,6 +8,7 @@ use quorate_support::exit::SimExit;
 use quorate_support::output::{print, usage};
 
 use crate::args::{Convert, New, Schema};
+use crate::report::replace;
 use crate::source;
 
 /// The file that `quorate sim new` writes.
@@ -78,19 +79,4 @@ fn converted(file: &Path) -> Result<(String, bool), String> {
             Err(format!("{name}: schema 2 does not accept this scenario: {}: {}", problem.field, problem.what))
         }
     }
-}
-
-/// Writes a file so that a failure leaves its old contents, which may be the only copy.
-fn replace(file: &Path, text: &str) -> std::io::Result<()> {
-    let Ok(old) = std::fs::metadata(file).map(|old| old.is_file().then_some(old)) else {
-        file.parent().map_or(Ok(()), std::fs::create_dir_all)?;
-        return std::fs::write(file, text);
-    };
-    let Some(old) = old else { return std::fs::write(file, text) };
-    let file = file.canonicalize()?;
-    let temporary = file.with_extension(format!("{}.tmp", std::process::id()));
-    let written = std::fs::write(&temporary, text)
-        .and_then(|()| std::fs::set_permissions(&temporary, old.permissions()))
-        .and_then(|()| std::fs::rename(&temporary, &file));
-    written.inspect_err(|_| _ = std::fs::remove_file(&temporary))
 }

@@ -637,8 +637,19 @@ impl Summary {
         self.add_seeds(other.seeds);
     }
 
+    /// Adds a seed that has run. Seeds arrive nearly in order, so few ranges have to move.
+    pub(crate) fn add_seed(&mut self, seed: u64) {
+        let mut span = Span { from: seed, to: seed + 1 };
+        let touching =
+            self.seeds.partition_point(|s| s.to < span.from)..self.seeds.partition_point(|s| s.from <= span.to);
+        for other in &self.seeds[touching.clone()] {
+            span = Span { from: span.from.min(other.from), to: span.to.max(other.to) };
+        }
+        self.seeds.splice(touching, [span]);
+    }
+
     /// Adds ranges of seeds that have run, and joins those that touch.
-    pub(crate) fn add_seeds(&mut self, spans: impl IntoIterator<Item = Span>) {
+    fn add_seeds(&mut self, spans: impl IntoIterator<Item = Span>) {
         self.seeds.extend(spans);
         self.seeds.sort_unstable();
         self.seeds.retain(|s| s.from < s.to);

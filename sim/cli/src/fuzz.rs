@@ -27,6 +27,7 @@ use crate::campaign::{Coverage, Ended, Failure, ScenarioFile, Settings, Span, Su
 use crate::ci::Results;
 use crate::minimise::{self, Bounds};
 use crate::reach::Reach;
+use crate::resume::{Checkpoint, first_unused};
 use crate::seed_run::{self, Connections, RunResult, UNEXPECTED};
 use crate::twins::Totals;
 use crate::{findings, report, shown, source};
@@ -63,17 +64,19 @@ pub struct Plan<'a> {
 /// `each` is called with every result as it arrives, and with `None` periodically while there is none. It returns
 /// whether to continue.
 pub fn run_plan(plan: &Plan<'_>, stop: &Stop, mut each: impl FnMut(Option<RunResult>) -> bool) -> Result<Span, String> {
-    run_seeds(plan, Version::default(), None, &SeedOptions::default(), stop, |ran| each(ran.map(|(ran, ..)| ran)))
+    run_seeds(plan, Version::default(), None, &[], &SeedOptions::default(), stop, |ran| each(ran.map(|(ran, ..)| ran)))
 }
 
 /// A run with what it has triggered, and its comparison with a twin if that was asked for.
 type SeedResult = (RunResult, Triggers, Option<Comparison>);
 
-/// Like [`run_plan`]. With a `list` of seeds, the ranges are of positions in that list.
+/// Like [`run_plan`]. With a `list` of seeds, the ranges are of positions in that list. The `used` seeds
+/// are left out.
 fn run_seeds(
     plan: &Plan<'_>,
     generator: Version,
     list: Option<&[u64]>,
+    used: &[Span],
     more: &SeedOptions,
     stop: &Stop,
     mut each: impl FnMut(Option<SeedResult>) -> bool,
@@ -89,8 +92,11 @@ fn run_seeds(
             scope.spawn(move || {
                 while !stop.is_set() && !ended.is_set() && plan.until.is_none_or(|at| Instant::now() < at) {
                     // The counter never passes the end of the range, so its final value shows which seeds have run.
-                    let claim = |at: u64| (at < plan.seeds.to).then_some(at + 1);
+                    let claim = |at| (at < plan.seeds.to).then(|| first_unused(used, at).clamp(at + 1, plan.seeds.to));
                     let Ok(at) = next.fetch_update(Ordering::Relaxed, Ordering::Relaxed, claim) else { break };
+                    if first_unused(used, at) != at {
+                        continue;
+                    }
                     let seed = list.map_or(at, |list| list[at as usize]);
                     if more.kind.as_ref().is_some_and(|kind| kind != RunSpec::generated(generator, seed).kind().name())
                     {
@@ -141,6 +147,8 @@ fn fresh_base() -> u64 {
 struct Progress {
     began: Instant,
     last_report: Instant,
+    /// The runs of the campaign before this process began, and at its end.
+    earlier: u64,
     count: Option<u64>,
     until: Option<Instant>,
 }
@@ -151,7 +159,7 @@ impl Progress {
             return;
         }
         self.last_report = Instant::now();
-        let rate = totals.runs as f64 / self.began.elapsed().as_secs_f64();
+        let rate = (totals.runs - self.earlier) as f64 / self.began.elapsed().as_secs_f64();
         let mut line = format!("{} runs", totals.runs);
         let mut left = self.until.map(|at| at.saturating_duration_since(Instant::now()).as_secs_f64());
         if let Some(count) = self.count {
@@ -173,8 +181,8 @@ impl Progress {
 const DEFAULT_DURATION: Duration = Duration::from_secs(60);
 
 /// Returns the seeds of the whole campaign, unless it is open-ended, and the seeds that this process runs.
-fn seeds_of(options: &Fuzz) -> Result<(Option<Span>, Span), String> {
-    let from = options.base.unwrap_or_else(fresh_base);
+fn seeds_of(options: &Fuzz, checkpoint: Option<&Checkpoint<'_>>) -> Result<(Option<Span>, Span), String> {
+    let from = options.base.or_else(|| checkpoint?.first_seed()).unwrap_or_else(fresh_base);
     let counted = options.runs.map(|runs| {
         let to = from.checked_add(runs).ok_or("--base plus --runs exceeds the largest 64-bit number");
         to.map(|to| Span { from, to })
@@ -217,14 +225,15 @@ pub(crate) fn fuzz_with(options: &Fuzz, more: &SeedOptions) -> SimExit {
         }
         let corpus = more.corpus.as_deref().map(read_corpus).transpose()?;
         let positions = corpus.as_ref().map(|corpus| (None, Span { from: 0, to: corpus.seeds.len() as u64 }));
-        let seeds = positions.map_or_else(|| seeds_of(options), Ok)?;
+        let checkpoint = more.resume.as_deref().map(Checkpoint::open).transpose()?;
+        let seeds = positions.map_or_else(|| seeds_of(options, checkpoint.as_ref()), Ok)?;
         let scenario = options.file.as_ref().map(|file| source::file(file, mutant)).transpose()?;
-        let files = [&options.report, &options.digests, &options.reach, &more.write_corpus];
+        let files = [&options.report, &options.digests, &options.reach, &more.write_corpus, &more.resume];
         output::check_writable(files.into_iter().filter_map(Option::as_deref).chain(options.reports.files()))?;
         output::check_dir_writable(&options.common.out)?;
-        Ok((seeds, scenario, corpus))
+        Ok((seeds, scenario, corpus, checkpoint))
     };
-    let ((whole, seeds), scenario, corpus) = match prepare() {
+    let ((whole, seeds), scenario, corpus, mut checkpoint) = match prepare() {
         Ok(prepared) => prepared,
         Err(e) => return output::usage(&e),
     };
@@ -239,9 +248,6 @@ pub(crate) fn fuzz_with(options: &Fuzz, more: &SeedOptions) -> SimExit {
     let began = Instant::now();
     let duration = options.duration.or_else(|| count.is_none().then_some(DEFAULT_DURATION));
     let until = duration.map(|d| began + d);
-    if options.seeds.is_none() && list.is_none() {
-        eprintln!("starting at seed {}", seeds.from);
-    }
     let floors = !options.no_floors && mutant.is_none() && of_file.is_none() && more.kind.is_none();
     let connections = options.common.connections;
     let settings = Settings {
@@ -253,18 +259,24 @@ pub(crate) fn fuzz_with(options: &Fuzz, more: &SeedOptions) -> SimExit {
         scenario: options.file.as_deref().zip(scenario).map(|(file, scenario)| identify(file, scenario)),
         ..Settings::default()
     };
-    let mut totals = Summary::new(settings, options.shard);
+    let (mut totals, mut coverage) = (Summary::new(settings, options.shard), Coverage::new(generator));
+    if let Some(Err(e)) = checkpoint.as_mut().map(|checkpoint| checkpoint.restore(&mut totals, &mut coverage)) {
+        return output::usage(&e);
+    }
+    let (used, earlier_failures, earlier_seconds) = (totals.seeds.clone(), totals.failures.len(), totals.seconds);
+    if options.seeds.is_none() && list.is_none() {
+        eprintln!("starting at seed {}", first_unused(&used, seeds.from));
+    }
     let mut digests = options.digests.as_ref().map(|_| BTreeMap::new());
-    let mut progress = Progress { began, last_report: began, count: count.filter(|_| more.kind.is_none()), until };
-    let (mut first, mut noted_rate) = (false, false);
+    let count = count.filter(|_| more.kind.is_none());
+    let mut progress = Progress { began, last_report: began, earlier: totals.runs, count, until };
+    let (mut first, mut noted_rate, mut written) = (false, false, true);
     let reach = options.reach.is_some() || more.write_corpus.is_some();
     let plan = Plan { seeds, mutant, jobs: options.jobs, connections, reach, twice: options.twice, until, scenario };
-    let (mut reached, mut coverage, mut chosen) =
-        (Reach::default(), Coverage::new(generator), CorpusBuilder::default());
-    let mut of_kind = Vec::new();
-    let result = run_seeds(&plan, generator, list, more, &stop, |ran| {
+    let (mut reached, mut chosen) = (Reach::default(), CorpusBuilder::default());
+    let result = run_seeds(&plan, generator, list, &used, more, &stop, |ran| {
         if let Some((ran, triggers, twins)) = ran {
-            of_kind.extend(more.kind.as_ref().map(|_| Span { from: ran.seed, to: ran.seed + 1 }));
+            totals.add_seed(ran.seed);
             twins.iter().for_each(|twins| Totals::join(&mut coverage.twins, &Totals::of(twins)));
             coverage.add(&ran.spec, &triggers);
             if let Some(outcome) = ran.outcome.as_ref().filter(|_| more.write_corpus.is_some() && !ran.failed()) {
@@ -282,8 +294,10 @@ pub(crate) fn fuzz_with(options: &Fuzz, more: &SeedOptions) -> SimExit {
                 digests.insert(ran.seed, ran.outcome.as_ref().map(|o| o.digest));
             }
         }
+        totals.seconds = earlier_seconds + began.elapsed().as_secs_f64();
         progress.report(&totals);
-        !first
+        written &= checkpoint.as_mut().is_none_or(|checkpoint| checkpoint.save_if_due(&totals, &coverage));
+        !first && written
     });
     let span = match result {
         Ok(span) => span,
@@ -292,28 +306,26 @@ pub(crate) fn fuzz_with(options: &Fuzz, more: &SeedOptions) -> SimExit {
     totals.ended = match span.to == seeds.to {
         true => Ended::Complete,
         false if first => Ended::First,
-        false if stop.is_set() => Ended::Stopped,
+        false if stop.is_set() || !written => Ended::Stopped,
         false => Ended::Time,
     };
-    match list {
-        Some(list) => totals.add_seeds(list[..span.to as usize].iter().map(|seed| Span { from: *seed, to: seed + 1 })),
-        None if more.kind.is_some() && of_kind.is_empty() && totals.ended == Ended::Complete => {
-            return output::usage("none of these seeds is a run of that kind; give more seeds");
-        }
-        None if more.kind.is_some() => totals.add_seeds(of_kind),
-        None => totals.seeds = Vec::from([span]),
+    if more.kind.is_some() && totals.runs == 0 && totals.ended == Ended::Complete {
+        return output::usage("none of these seeds is a run of that kind; give more seeds");
     }
-    totals.seconds = began.elapsed().as_secs_f64();
+    if totals.seeds.is_empty() && list.is_none() && more.kind.is_none() {
+        totals.seeds = Vec::from([span]);
+    }
     if options.minimise {
-        minimise_findings(&totals, options, &stop);
+        minimise_findings(&totals.failures[earlier_failures..], options, &stop);
     }
-    let mut written = digests.is_none_or(|d| write_digests(options.digests.as_deref(), generator, &d));
+    written &= digests.is_none_or(|d| write_digests(options.digests.as_deref(), generator, &d));
     written &= more.write_corpus.as_ref().is_none_or(|file| write(file, &chosen.build(generator).to_string()));
     if let Some(file) = &options.reach {
         eprintln!("{}", reached.words(span.from));
         written &= write(file, &reached.lines());
     }
     let exit = conclude_with(&mut totals, Some(&coverage), options.common.json, options.report.as_deref());
+    written &= checkpoint.as_mut().is_none_or(|checkpoint| checkpoint.save(&totals, &coverage));
     written &= Results::of_campaign(&totals, &coverage, exit).write(&options.reports);
     if options.operations {
         eprint!("{}", totals.operations_table());
@@ -327,14 +339,15 @@ pub(crate) fn fuzz_with(options: &Fuzz, more: &SeedOptions) -> SimExit {
             _ => format!("{range} --generator {generator}"),
         };
         let kind = more.kind.as_ref().map(|kind| format!(" --kind {kind}")).unwrap_or_default();
-        eprintln!("{why}; to repeat: quorate sim fuzz {arguments}{kind}");
+        let resume = if checkpoint.is_some() { "to continue, run the same command again; " } else { "" };
+        eprintln!("{why}; {resume}to repeat: quorate sim fuzz {arguments}{kind}");
     }
     if written { exit } else { exit.worse(SimExit::Usage) }
 }
 
 /// Minimises the lowest failing seed of each violated invariant, missed expectation and panic location.
-fn minimise_findings(totals: &Summary, options: &Fuzz, stop: &Stop) {
-    for failure in first_of_each(&totals.failures) {
+fn minimise_findings(failures: &[Failure], options: &Fuzz, stop: &Stop) {
+    for failure in first_of_each(failures) {
         if stop.is_set() {
             break;
         }

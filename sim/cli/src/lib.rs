@@ -23,6 +23,7 @@ pub mod recording;
 pub mod renew;
 pub mod replay;
 pub mod report;
+mod resume;
 mod scenario_run;
 pub mod seed_run;
 pub mod shown;

@@ -1,6 +1,6 @@
 //! `quorate sim merge`: combines the reports of a campaign's shards into one.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use quorate_sim::scenario::Problem;
 use quorate_support::exit::SimExit;
@@ -8,7 +8,7 @@ use quorate_support::input::{self, Limit};
 use quorate_support::output;
 
 use crate::args::Merge;
-use crate::campaign::{Coverage, SCHEMA, Shard, Span, Summary};
+use crate::campaign::{Coverage, SCHEMA, Settings, Shard, Span, Summary};
 use crate::ci::Results;
 use crate::fuzz;
 
@@ -36,14 +36,18 @@ pub fn merge(options: &Merge) -> SimExit {
     }
 }
 
-/// Reads the reports, and sums their coverage. A file holds either the summary alone or the output of `fuzz --json`,
-/// which ends with the summary.
+/// Reads a report. A file holds either the summary alone or the output of `fuzz --json`, which ends with the summary.
+pub(crate) fn read(file: &Path) -> Result<(Summary, Coverage), String> {
+    let name = file.display().to_string();
+    parse(&name, &input::read_text(file, Limit::REPORT).map_err(|e| format!("{name}: {e}"))?)
+}
+
+/// Reads the reports, and sums their coverage.
 fn read_all(files: &[PathBuf]) -> Result<(Vec<(String, Summary)>, Coverage), String> {
     let (mut parts, mut all) = (Vec::<(String, Summary)>::new(), Coverage::default());
     for file in files {
         let name = file.display().to_string();
-        let text = input::read_text(file, Limit::REPORT).map_err(|e| format!("{name}: {e}"))?;
-        let (part, coverage) = parse(&name, &text)?;
+        let (part, coverage) = read(file)?;
         if let Some((first, _)) = parts.first().filter(|_| all.generator != coverage.generator) {
             let (own, other) = (coverage.generator, all.generator);
             return Err(format!("{name}: its seeds are of generator {own}, but those of {first} are of {other}"));
@@ -100,6 +104,19 @@ fn parse(name: &str, text: &str) -> Result<(Summary, Coverage), String> {
     }
 }
 
+/// Returns a setting that shows two reports to be of different campaigns. Shards must also split the same seeds.
+pub(crate) fn differing_setting(a: &Settings, b: &Settings, is_split: bool) -> Option<&'static str> {
+    let differs = [
+        ("version", a.version != b.version),
+        ("mutant", a.mutant != b.mutant),
+        ("twice", a.twice != b.twice),
+        ("floors", a.floors != b.floors),
+        ("scenario", a.scenario.as_ref().map(|s| &s.hash) != b.scenario.as_ref().map(|s| &s.hash)),
+        ("whole", is_split && a.whole != b.whole),
+    ];
+    differs.into_iter().find_map(|(field, differs)| differs.then_some(field))
+}
+
 /// Merges named reports into one summary and records missing shards. Fails if they overlap or belong to different
 /// campaigns.
 fn join(parts: Vec<(String, Summary)>) -> Result<Summary, String> {
@@ -131,16 +148,7 @@ fn join(parts: Vec<(String, Summary)>) -> Result<Summary, String> {
         match &mut whole {
             None => whole = Some((name, part)),
             Some((first, whole)) => {
-                let (a, b) = (&whole.settings, &part.settings);
-                let differs = [
-                    ("version", a.version != b.version),
-                    ("mutant", a.mutant != b.mutant),
-                    ("twice", a.twice != b.twice),
-                    ("floors", a.floors != b.floors),
-                    ("scenario", a.scenario.as_ref().map(|s| &s.hash) != b.scenario.as_ref().map(|s| &s.hash)),
-                    ("whole", a.whole != b.whole && !(shards.is_empty())),
-                ];
-                if let Some((field, _)) = differs.iter().find(|(_, differs)| *differs) {
+                if let Some(field) = differing_setting(&whole.settings, &part.settings, !shards.is_empty()) {
                     return Err(format!(
                         "{name}: settings.{field} differs from {first}; reports of different campaigns cannot be \
                          merged"
@@ -182,7 +190,6 @@ fn join(parts: Vec<(String, Summary)>) -> Result<Summary, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::campaign::Settings;
 
     fn part(index: u64, of: u64) -> (String, Summary) {
         let whole = Span { from: 0, to: 100 };

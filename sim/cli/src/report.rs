@@ -229,3 +229,18 @@ pub fn save_text(text: &str, file: &Path) -> bool {
         }
     }
 }
+
+/// Writes a file so that a failure leaves its old contents, which may be the only copy.
+pub(crate) fn replace(file: &Path, text: &str) -> std::io::Result<()> {
+    let Ok(old) = std::fs::metadata(file).map(|old| old.is_file().then_some(old)) else {
+        file.parent().map_or(Ok(()), std::fs::create_dir_all)?;
+        return std::fs::write(file, text);
+    };
+    let Some(old) = old else { return std::fs::write(file, text) };
+    let file = file.canonicalize()?;
+    let temporary = file.with_extension(format!("{}.tmp", std::process::id()));
+    let written = std::fs::write(&temporary, text)
+        .and_then(|()| std::fs::set_permissions(&temporary, old.permissions()))
+        .and_then(|()| std::fs::rename(&temporary, &file));
+    written.inspect_err(|_| _ = std::fs::remove_file(&temporary))
+}

@@ -148,7 +148,12 @@ fn commands(text: &str) -> Vec<String> {
     let joined = text.replace("\n          --", " --").replace("\n      --", " --");
     let commands = joined.lines().filter(|line| line.starts_with("    "));
     let commands = commands.filter_map(|line| line.trim_start().strip_prefix("quorate sim "));
-    let smaller = [("--runs 1000", "--runs 1"), ("--runs 200", "--runs 2"), ("0..2000", "0..2"), ("20m", "1s")];
+    let smaller = [
+        ("--runs 1000", "--runs 1"),
+        ("--runs 200", "--runs 2"),
+        ("0..2000", "0..2"),
+        ("--for 20m", "--for 1s --base 0"),
+    ];
     commands.map(|command| smaller.iter().fold(command.to_owned(), |text, (a, b)| text.replace(a, b))).collect()
 }
 

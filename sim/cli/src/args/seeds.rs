@@ -10,7 +10,7 @@ use quorate_sim::generate::Version;
 
 use super::{Sim, SimCommand, help};
 
-/// `--generator`, `--kind`, `--corpus`, `--write-corpus` and `--zookeeper`.
+/// `--generator`, `--kind`, `--corpus`, `--write-corpus`, `--resume` and `--zookeeper`.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct SeedOptions {
     pub(crate) generator: Option<Version>,
@@ -18,6 +18,7 @@ pub struct SeedOptions {
     pub(crate) compares: bool,
     pub(crate) corpus: Option<PathBuf>,
     pub(crate) write_corpus: Option<PathBuf>,
+    pub(crate) resume: Option<PathBuf>,
 }
 
 pub(super) fn generator() -> Arg {
@@ -30,7 +31,7 @@ pub(super) fn zookeeper() -> Arg {
     Arg::new("zookeeper").long("zookeeper").action(ArgAction::SetTrue).help(help)
 }
 
-pub(super) fn of_fuzz() -> [Arg; 5] {
+pub(super) fn of_fuzz() -> [Arg; 6] {
     let file =
         |name, help| Arg::new(name).long(name).value_name("FILE").value_parser(value_parser!(PathBuf)).help(help);
     [
@@ -52,6 +53,8 @@ pub(super) fn of_fuzz() -> [Arg; 5] {
         ]),
         file("write-corpus", "Write a short list of seeds that reach every rule, knob, invariant and state reached")
             .conflicts_with("file"),
+        file("resume", "Keep the summary in this file while running, and continue the campaign if the file exists")
+            .conflicts_with_all(["corpus", "write-corpus", "digests", "reach"]),
     ]
 }
 
@@ -79,7 +82,8 @@ impl FromArgMatches for Sim {
         }
         let (corpus, write_corpus) = (get(matches, "corpus"), get(matches, "write-corpus"));
         let (kind, compares) = (get(matches, "kind"), get(matches, "zookeeper").unwrap_or_default());
-        let options = SeedOptions { generator: get(matches, "generator"), kind, compares, corpus, write_corpus };
+        let (generator, resume) = (get(matches, "generator"), get(matches, "resume"));
+        let options = SeedOptions { generator, kind, compares, corpus, write_corpus, resume };
         let command = Derived::from_arg_matches(matches)?.command;
         let is_plain = options == SeedOptions::default();
         Ok(Self { command: if is_plain { command } else { SimCommand::WithSeedOptions(Box::new(command), options) } })

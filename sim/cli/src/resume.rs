@@ -1,0 +1,75 @@
+//! `quorate sim fuzz --resume`: keeps a campaign's report up to date, and continues the campaign from it.
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use crate::campaign::{Coverage, Ended, Span, Summary};
+use crate::{merge, report};
+
+/// The interval between two saves, which is all that a killed campaign loses.
+const SAVE_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The report of a campaign that can be resumed.
+#[derive(Debug)]
+pub(crate) struct Checkpoint<'a> {
+    file: &'a Path,
+    /// What the file held at the start, if it existed.
+    earlier: Option<(Summary, Coverage)>,
+    saved_at: Instant,
+}
+
+impl<'a> Checkpoint<'a> {
+    pub(crate) fn open(file: &'a Path) -> Result<Self, String> {
+        let exists = file.try_exists().map_err(|e| format!("{}: {e}", file.display()))?;
+        Ok(Self { file, earlier: exists.then(|| merge::read(file)).transpose()?, saved_at: Instant::now() })
+    }
+
+    /// Returns the seed at which the campaign began.
+    pub(crate) fn first_seed(&self) -> Option<u64> {
+        let (earlier, _) = self.earlier.as_ref()?;
+        earlier.settings.whole.or(earlier.seeds.first().copied()).map(|span| span.from)
+    }
+
+    /// Adds the earlier runs to the empty totals of this process. Fails if they are of another campaign.
+    pub(crate) fn restore(&mut self, totals: &mut Summary, coverage: &mut Coverage) -> Result<(), String> {
+        let Some((earlier, covered)) = self.earlier.take() else { return Ok(()) };
+        let is_split = totals.shard.is_some() || earlier.shard.is_some();
+        let differs = merge::differing_setting(&earlier.settings, &totals.settings, is_split)
+            .map(|field| format!("settings.{field}"))
+            .or_else(|| (earlier.shard != totals.shard).then(|| "shard".into()))
+            .or_else(|| (covered.generator != coverage.generator).then(|| "generator".into()));
+        if let Some(field) = differs {
+            return Err(format!(
+                "{}: {field} differs from this campaign's; use the same options and version of Quorate as before, or \
+                 name a new file",
+                self.file.display()
+            ));
+        }
+        eprintln!("resuming after {} runs, of which {} failed", earlier.runs, earlier.failed());
+        totals.join(earlier);
+        coverage.join(&covered);
+        Ok(())
+    }
+
+    /// Saves the totals of a campaign that is still running, if that is due. Returns `false` if that fails.
+    pub(crate) fn save_if_due(&mut self, totals: &Summary, coverage: &Coverage) -> bool {
+        if self.saved_at.elapsed() < SAVE_INTERVAL {
+            return true;
+        }
+        let mut totals = Summary { ended: Ended::Stopped, ..totals.clone() };
+        totals.finish();
+        self.save(&totals, coverage)
+    }
+
+    /// Replaces the file, and returns whether that has succeeded.
+    pub(crate) fn save(&mut self, totals: &Summary, coverage: &Coverage) -> bool {
+        self.saved_at = Instant::now();
+        let written = report::replace(self.file, &totals.json_with(Some(coverage)));
+        written.inspect_err(|e| eprintln!("error: cannot write {}: {e}", self.file.display())).is_ok()
+    }
+}
+
+/// Returns the first seed from `seed` on that is in none of the ranges. They are sorted, and do not touch.
+pub(crate) fn first_unused(used: &[Span], seed: u64) -> u64 {
+    used.get(used.partition_point(|span| span.to <= seed)).filter(|span| span.from <= seed).map_or(seed, |span| span.to)
+}
