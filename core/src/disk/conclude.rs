@@ -6,6 +6,7 @@ use alloc::string::String;
 use alloc::vec;
 use alloc::vec::Vec;
 
+use crate::disk::epoch_ends::EpochEnds;
 use crate::disk::epochs::{write_epoch, write_state};
 use crate::disk::files::{LogFile, LogPosition, incoming_log_name, name};
 use crate::disk::io::{Io, Task, TaskOutcome};
@@ -13,7 +14,7 @@ use crate::disk::preserve::keep_unreadable;
 use crate::disk::reconcile::{EpochDifference, EpochFiles, EpochValue, UnknownEpoch, reconcile};
 use crate::disk::recover::{BASE, Recovery, SmallFile, small};
 use crate::disk::resolution::Stored;
-use crate::disk::scan::{Tear, Verdict};
+use crate::disk::scan::Verdict;
 use crate::disk::state::{StateRecord, Trust};
 use crate::disk::watermark::Mark;
 use crate::disk::{Disk, DiskEvent, KEPT_DIR, KeptBecause, Recovered, SESSION_ID_RESERVATION_MS};
@@ -117,6 +118,10 @@ impl Disk {
         }
         let current = r.current.unwrap_or_default();
         self.state = StateRecord { accepted: accepted.unwrap_or_default(), current, ..record };
+        if r.java_since {
+            // ZooKeeper may have truncated the log.
+            self.state.ends = EpochEnds::default();
+        }
         Ok(())
     }
 
@@ -243,12 +248,6 @@ impl Disk {
         if let Some(what) = doubt.filter(|_| !matches!(verdict, Verdict::Damaged(..))) {
             verdict = Verdict::Damaged(what, None);
         }
-        if let Verdict::Torn(tear) = &verdict
-            && self.precedes_current_epoch(r, tear, last)
-        {
-            let what = format!("{}, in a record that was durable before currentEpoch was written", tear.what);
-            verdict = Verdict::Damaged(what, Some(tear.place));
-        }
         if r.base.is_some() && (r.record.is_none() || r.java_since || r.foreign) {
             // ZooKeeper also purges logs, so assume that the log before the oldest snapshot is gone.
             self.state.behind = self.files.snaps.first().map_or(Zxid::ZERO, |s| s.zxid);
@@ -281,6 +280,7 @@ impl Disk {
         self.files.chain = r.base.map_or(Zxid::ZERO, |i| self.files.snaps[i].zxid);
         self.files.holed = Zxid::ZERO;
         self.apply_log_damage(truncate_at, health, last);
+        self.log.ends = r.scan.as_ref().map(|scan| scan.epoch_ends).unwrap_or_default();
         self.log.reset(last);
         self.health = health;
         self.first_start = health != Health::Damaged && self.files.snaps.is_empty() && self.files.logs.is_empty();
@@ -371,21 +371,6 @@ impl Disk {
     fn is_beyond_current_epoch(&self, r: &Recovery, last: Zxid) -> bool {
         let known = r.current.map(|current| EpochFiles::of(&r.small).intent.at_least(current));
         !self.is_standalone() && !r.foreign && known.is_some_and(|known| last.epoch() > known)
-    }
-
-    /// Returns whether the torn record belongs to the history with which `currentEpoch` began. A vote with that epoch
-    /// and without the record would beat the servers that still have it.
-    fn precedes_current_epoch(&self, r: &Recovery, tear: &Tear, last: Zxid) -> bool {
-        let current = self.state.current;
-        let is_own = r.record.is_some() && !r.java_since && !r.foreign;
-        // Outside a sync, the only record that such a log can be waiting for is the first of the epoch.
-        let is_synced = matches!(self.state.trust, Trust::Unknown | Trust::Trusted)
-            && EpochFiles::of(&r.small).intent.at_least(current) == current;
-        is_own
-            && is_synced
-            && !self.is_standalone()
-            && last.epoch() < current
-            && !tear.zxid.is_part_of(Zxid::new(current, 1))
     }
 
     fn determine_health(&mut self, r: &mut Recovery, verdict: &Verdict, last: Zxid) -> (Health, Option<LogPosition>) {

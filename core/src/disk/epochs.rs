@@ -131,6 +131,7 @@ impl Disk {
         self.state.current = self.state.current.max(epoch);
         // The accepted epoch must never be lower than the current epoch.
         self.state.accepted = self.state.accepted.max(epoch);
+        self.state.ends = self.log.durable_ends();
         let current = self.state.current;
         let mut jobs = core::mem::take(&mut self.jobs);
         let mut io = Io { out, jobs: &mut jobs };

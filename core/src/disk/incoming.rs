@@ -168,6 +168,7 @@ impl Disk {
         let newest_snap = self.files.snaps.last().map_or(Zxid::ZERO, |s| s.zxid);
         let install = Install { zxid, logs_to: newest_log, snaps_to: newest_snap };
         self.state.fresh = false;
+        (self.state.ends, self.log.ends) = Default::default();
         if zxid < self.log.last && self.state.trust != Trust::Damaged {
             // The watermark does not cover the new log yet, so recovery could not tell whether it is complete.
             self.state.trust = Trust::Doubtful;

@@ -4,6 +4,7 @@ use alloc::string::String;
 
 use bytes::Bytes;
 
+use super::epoch_ends::EpochEnds;
 use super::files::{LogFile, LogPosition, SnapFile};
 use super::scan::{LogScan, ScanParams, Verdict};
 use super::watermark;
@@ -75,9 +76,13 @@ impl LogCheck {
     /// Like [`LogCheck::new`], if the snapshots at these zxids cannot be read. The log must then cover them.
     #[must_use]
     pub fn with_unreadable(base: Zxid, watermark: Option<&[u8]>, snapshots: &[Zxid]) -> Self {
+        Self::with_ends(base, watermark, snapshots, EpochEnds::default())
+    }
+
+    pub(super) fn with_ends(base: Zxid, watermark: Option<&[u8]>, snapshots: &[Zxid], ends: EpochEnds) -> Self {
         let mark = watermark.and_then(watermark::read).map(|slot| slot.mark);
         let (unread, mutants) = (snapshots.to_vec(), Mutants::default());
-        let scan = LogScan::new(ScanParams { base, mark, unread, max: SEARCH_PAYLOAD_MAX, mutants });
+        let scan = LogScan::new(ScanParams { base, mark, ends, unread, max: SEARCH_PAYLOAD_MAX, mutants });
         Self { scan, files: 0, needed: snapshots.iter().copied().fold(base, Zxid::max) }
     }
 

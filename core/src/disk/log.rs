@@ -17,6 +17,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::cache::Cache;
+use crate::disk::epoch_ends::EpochEnds;
 use crate::disk::files::{LogFile, log_name};
 use crate::disk::io::{Io, Job, LogJob};
 use crate::error::DiskError;
@@ -77,6 +78,8 @@ pub(super) struct Log {
     pub(super) last: Zxid,
     /// The zxid of the last durable record.
     pub(super) durable: Zxid,
+    /// The ends of the epochs before that of `last`.
+    pub(super) ends: EpochEnds,
     active: Option<ActiveFile>,
     group: Option<Group>,
     roll: bool,
@@ -99,6 +102,7 @@ impl Log {
             buffered_sum: 0,
             last: Zxid::ZERO,
             durable: Zxid::ZERO,
+            ends: EpochEnds::default(),
             active: None,
             group: None,
             roll: false,
@@ -115,8 +119,13 @@ impl Log {
         assert!(self.is_idle(), "the log must be idle when its end is reset");
         self.last = last;
         self.durable = last;
+        self.ends = self.ends.up_to(last);
         self.active = None;
         self.roll = false;
+    }
+
+    pub(super) fn durable_ends(&self) -> EpochEnds {
+        self.ends.up_to(self.durable)
     }
 
     /// Returns whether every appended record is durable.
@@ -130,6 +139,9 @@ impl Log {
 
     pub(super) fn append(&mut self, zxid: Zxid, payload: &[u8]) {
         assert!(zxid > self.last, "log zxids must increase: {zxid} appended after {}", self.last);
+        if zxid.epoch() != self.last.epoch() {
+            self.ends = self.ends.up_to(self.last);
+        }
         self.last = zxid;
         self.buffered_first.get_or_insert(zxid);
         self.buffer.reserve(payload.len() + FRAME_LEN);

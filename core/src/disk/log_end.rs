@@ -58,8 +58,9 @@ impl Disk {
         if has_renamed_log || !(problem.is_some() || r.scan.clone().is_some_and(is_damaged)) {
             return false;
         }
-        let (max, mutants) = (self.search_payload_max(), self.cfg.mutants);
-        let mut scan = LogScan::new(ScanParams { base: mark.zxid, mark: Some(mark), unread: Vec::new(), max, mutants });
+        let (ends, max, mutants) = (self.state.ends, self.search_payload_max(), self.cfg.mutants);
+        let mut scan =
+            LogScan::new(ScanParams { base: mark.zxid, mark: Some(mark), ends, unread: Vec::new(), max, mutants });
         let stream = self.read_log_from(file, mark.offset - 1, &mut scan, io);
         scan.skip_to(mark.offset);
         r.search(Box::new(EndSearch { problem: problem.clone(), scan, file, stream, is_before_mark: true }));

@@ -5,6 +5,7 @@
 //! execute on the log lane, one task at a time.
 
 mod conclude;
+mod epoch_ends;
 mod epochs;
 mod files;
 mod frame;
@@ -736,6 +737,7 @@ impl Disk {
             self.health = Health::Intact;
             self.log_end = None;
             self.state.trust = state::Trust::Trusted;
+            self.state.ends = self.log.durable_ends();
             self.trust_dirty = true;
         }
     }

@@ -4,6 +4,8 @@ use alloc::vec::Vec;
 
 use crate::config::PeerConfig;
 use crate::disk::Disk;
+use crate::disk::epoch_ends::EpochEnds;
+use crate::disk::inspect::LogCheck;
 use crate::disk::state::{StateRecord, Trust};
 use crate::disk::watermark::{self, Mark, Watermark};
 use crate::event::DiskOp;
@@ -51,6 +53,18 @@ impl StoredState {
         self.0.behind
     }
 
+    /// Returns a zxid in each of the newest epochs, up to which the log was durable. Unused places are zero.
+    #[must_use]
+    pub const fn epoch_ends(&self) -> [Zxid; 3] {
+        self.0.ends.0
+    }
+
+    /// Like [`LogCheck::with_unreadable`], for logs that must also have the recorded ends of epochs.
+    #[must_use]
+    pub fn log_check(&self, base: Zxid, watermark: Option<&[u8]>, unreadable: &[Zxid]) -> LogCheck {
+        LogCheck::with_ends(base, watermark, unreadable, self.0.ends)
+    }
+
     /// Returns this state with both epochs raised to at least these values.
     #[must_use]
     pub fn with_epochs(self, accepted: Epoch, current: Epoch) -> Self {
@@ -75,7 +89,8 @@ impl StoredState {
     pub const fn rewritten(self, base: Zxid) -> Self {
         // A new reservation shows that `quorate/lineage-provenance` was not written for this history.
         let ids = self.0.ids.saturating_add(1);
-        Self(StateRecord { trust: Trust::Doubtful, fresh: false, install: None, behind: base, ids, ..self.0 })
+        let ends = EpochEnds([Zxid::ZERO; 3]);
+        Self(StateRecord { trust: Trust::Doubtful, fresh: false, install: None, ends, behind: base, ids, ..self.0 })
     }
 }
 

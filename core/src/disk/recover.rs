@@ -484,6 +484,7 @@ impl Disk {
         let setup = ScanParams {
             base,
             mark: r.mark.map(|slot| slot.mark).filter(|_| !(r.java_since || r.foreign)),
+            ends: self.state.ends,
             unread: r.unread.iter().copied().filter(|s| *s > base).collect(),
             max: self.search_payload_max(),
             mutants: self.cfg.mutants,

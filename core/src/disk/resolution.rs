@@ -9,6 +9,7 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
+use crate::disk::epoch_ends::EpochEnds;
 use crate::disk::epochs::{write_epoch, write_small, write_state};
 use crate::disk::files::{LogPosition, data, name, side};
 use crate::disk::frame::{frame_versioned, unframe_versioned};
@@ -162,6 +163,7 @@ impl Disk {
         let state = &mut self.state;
         state.trust = Trust::Trusted;
         state.fresh = base.is_none();
+        state.ends = EpochEnds::default();
         state.behind = state.behind.min(base.unwrap_or_default());
         state.current = r.current.unwrap_or_default().max(last.epoch());
         state.accepted = state.accepted.max(state.current);

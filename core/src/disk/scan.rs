@@ -8,6 +8,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::disk::epoch_ends::EpochEnds;
 use crate::disk::files::{LogPosition, RENAMED, follows};
 use crate::disk::watermark::Mark;
 use crate::ids::Zxid;
@@ -15,7 +16,7 @@ use crate::mutant::{Mutants, plant};
 use crate::wire::opcode::Opcode;
 use crate::wire::txn::TxnHeader;
 use crate::wire::txnlog::{
-    self, HEADER_LEN, PAYLOAD_MAX, PartialZxid, PayloadSearch, Record, START_LEN, ScanResult, Scanner, TailSearch,
+    self, HEADER_LEN, PAYLOAD_MAX, PayloadSearch, Record, START_LEN, ScanResult, Scanner, TailSearch,
 };
 
 /// An invalid region at which a log file's valid records end.
@@ -31,8 +32,6 @@ pub(super) struct Tear {
     pub(super) within: bool,
     /// Whether the invalid data is only the beginning of one record, which therefore was never acknowledged.
     pub(super) interrupted: bool,
-    /// What is left of the zxid of the first invalid record.
-    pub(super) zxid: PartialZxid,
     /// Whether the file is not a log at all; see [`txnlog::is_foreign`].
     foreign: bool,
 }
@@ -66,11 +65,20 @@ pub(super) struct ScanParams {
     pub(super) base: Zxid,
     /// The watermark, unless ZooKeeper has run on the directory or the files were replaced since it was written.
     pub(super) mark: Option<Mark>,
+    /// The ends in the state record.
+    pub(super) ends: EpochEnds,
     /// The zxids of unreadable snapshots after `base`. An epoch change that skips over one of them may hide a gap.
     pub(super) unread: Vec<Zxid>,
     /// The largest record payload, in bytes, to search for after a corrupt record.
     pub(super) max: usize,
     pub(super) mutants: Mutants,
+}
+
+impl ScanParams {
+    /// Returns the zxids that are known to have been durable.
+    fn durable(&self) -> impl Iterator<Item = Zxid> {
+        self.mark.map(|mark| mark.zxid).into_iter().chain(self.ends.0)
+    }
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -94,6 +102,8 @@ pub(super) struct LogScan {
     mode: Mode,
     /// The zxid of the last delivered record, initially the snapshot's zxid.
     pub(super) last: Zxid,
+    /// The ends of the epochs up to `last`.
+    pub(super) epoch_ends: EpochEnds,
     /// The previous record, whether it was delivered or skipped.
     previous: Option<Record>,
     tear: Option<Tear>,
@@ -118,6 +128,7 @@ impl LogScan {
     pub(super) fn new(setup: ScanParams) -> Self {
         Self {
             last: setup.base,
+            epoch_ends: EpochEnds::default().up_to(setup.base),
             setup,
             file: 0,
             name: String::new(),
@@ -279,7 +290,6 @@ impl LogScan {
         // Data beyond this record follows a hole, which may have held acknowledged records.
         let continues = search.has_data_from(end.unwrap_or(at + START_LEN as u64));
         let interrupted = search.breaks_off(end) && !continues && !is_garbage && !foreign;
-        let zxid = broken.as_ref().filter(|_| at > 0).map(|broken| broken.payload.zxid).unwrap_or_default();
         let what = match (broken.map(|broken| broken.what), search.found) {
             (Some(what), None) if foreign => {
                 format!("{what} at byte {at}: this is not a transaction log, or it is compressed or encrypted")
@@ -294,7 +304,7 @@ impl LogScan {
         let what = format!("{}: {what}", self.name);
         self.foreign.extend(foreign.then_some(self.file));
         match &mut self.tear {
-            None => self.tear = Some(Tear { place, first: self.first, what, within, interrupted, zxid, foreign }),
+            None => self.tear = Some(Tear { place, first: self.first, what, within, interrupted, foreign }),
             // If two consecutive files are torn, the valid data ends at the first tear.
             Some(_) if within || foreign => self.mark_damaged(what, None),
             Some(first) => first.interrupted &= interrupted,
@@ -353,7 +363,7 @@ impl LogScan {
                 self.mark_damaged(format!("{}: record {zxid} at byte {start}: {what}", self.name), here);
                 return;
             }
-            self.last = zxid;
+            (self.last, self.epoch_ends) = (zxid, self.epoch_ends.up_to(zxid));
             if let Some(tear) = self.tear.take() {
                 self.warnings
                     .push(format!("{}; no records are missing, because the next file continues the log", tear.what));
@@ -377,7 +387,7 @@ impl LogScan {
         if changes_epoch && let Some(unread) = self.setup.unread.iter().find(|s| **s > last && **s < zxid) {
             return Err(format!("record {zxid} follows {last}, but the snapshot {unread} between them cannot be read"));
         }
-        if let Some(Mark { zxid: durable, .. }) = self.setup.mark.filter(|mark| mark.zxid > last && mark.zxid < zxid) {
+        if let Some(durable) = self.setup.durable().filter(|durable| last < *durable && *durable < zxid).max() {
             return Err(format!("record {zxid} follows {last}, but the log was durable up to {durable}"));
         }
         Ok(())
@@ -399,10 +409,10 @@ impl LogScan {
             let what = format!("the log ends at {}, but a snapshot refers to the later zxid {newest}", self.last);
             return Verdict::Damaged(also(what), at);
         }
-        let beyond = self.setup.mark.filter(|mark| mark.zxid > self.last);
+        let beyond = self.setup.durable().max().filter(|durable| *durable > self.last);
         plant!(self.setup.mutants, DamagedRecordEndsLog => let beyond = None);
-        if let Some(mark) = beyond {
-            let what = format!("the log ends at {}, but it was durable up to {}", self.last, mark.zxid);
+        if let Some(durable) = beyond {
+            let what = format!("the log ends at {}, but it was durable up to {durable}", self.last);
             return Verdict::Damaged(also(what), at);
         }
         match tear {

@@ -1,10 +1,11 @@
-//! The state record, `quorate/state`. It holds a checksummed copy of ZooKeeper's two epoch files, the trust level and
-//! any unfinished snapshot installation.
+//! The state record, `quorate/state`. It holds a checksummed copy of ZooKeeper's two epoch files, the trust level, and
+//! either an unfinished snapshot installation or the ends of the newest epochs.
 
 use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
+use crate::disk::epoch_ends::EpochEnds;
 use crate::disk::frame::{frame_versioned, unframe};
 use crate::ids::{Epoch, Millis, Zxid};
 use crate::jute::Put as _;
@@ -44,6 +45,8 @@ pub(super) struct StateRecord {
     /// Whether the history starts at zxid 0 and no snapshot has been written yet, so that the log alone is complete.
     pub(super) fresh: bool,
     pub(super) install: Option<Install>,
+    /// How far the log was durable when `current` was written. It is lowered before those records are truncated.
+    pub(super) ends: EpochEnds,
     /// The zxid before which the log was purged or replaced by a snapshot. Recovery needs a snapshot at or after it. An
     /// older snapshot leaves a gap, which the zxids do not reveal if a new epoch follows.
     pub(super) behind: Zxid,
@@ -52,7 +55,8 @@ pub(super) struct StateRecord {
 }
 
 const MAGIC: i32 = 0x5152_5354;
-/// The current format version. Version 2 added `behind`, and version 3 added `ids`.
+/// The version in the file. Version 2 added `behind`, and version 3 added `ids`. Format 4 keeps this number: it stores
+/// `ends` in the place of an absent installation, which earlier releases ignore and overwrite with zeros.
 const VERSION: i32 = 3;
 
 impl StateRecord {
@@ -68,11 +72,8 @@ impl StateRecord {
             });
             out.put_bool(self.fresh);
             out.put_bool(self.install.is_some());
-            let install =
-                self.install.unwrap_or(Install { zxid: Zxid::ZERO, logs_to: Zxid::ZERO, snaps_to: Zxid::ZERO });
-            out.put_i64(install.zxid.0);
-            out.put_i64(install.logs_to.0);
-            out.put_i64(install.snaps_to.0);
+            let zxids = self.install.map_or(self.ends.0, |install| [install.zxid, install.logs_to, install.snaps_to]);
+            zxids.iter().for_each(|zxid| out.put_i64(zxid.0));
             out.put_i64(self.behind.0);
             out.put_i64(self.ids);
         })
@@ -100,18 +101,27 @@ impl StateRecord {
         };
         let fresh = r.bool().ok()?;
         let installing = r.bool().ok()?;
-        let install =
-            Install { zxid: Zxid(r.i64().ok()?), logs_to: Zxid(r.i64().ok()?), snaps_to: Zxid(r.i64().ok()?) };
+        let zxids @ [zxid, logs_to, snaps_to] = [Zxid(r.i64().ok()?), Zxid(r.i64().ok()?), Zxid(r.i64().ok()?)];
         let behind = if version > 1 { Zxid(r.i64().ok()?) } else { Zxid::ZERO };
         let ids = if version > 2 { r.i64().ok()? } else { 0 };
-        let install = installing.then_some(install);
-        (r.remaining() == 0).then_some(Self { accepted, current, trust, fresh, install, behind, ids })
+        let install = installing.then_some(Install { zxid, logs_to, snaps_to });
+        let ends = if installing { EpochEnds::default() } else { EpochEnds(zxids) };
+        (r.remaining() == 0).then_some(Self { accepted, current, trust, fresh, install, ends, behind, ids })
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn format_4_stays_readable() {
+        let sample = include_bytes!("../../tests/vectors/side-files/state-4");
+        let ends = EpochEnds([Zxid::new(4, 2), Zxid::new(2, 7), Zxid::new(1, 4)]);
+        let state = StateRecord { accepted: 6, current: 5, ends, ids: 1 << 41, ..StateRecord::default() };
+        assert_eq!(StateRecord::decode(sample), Some(state));
+        assert_eq!(state.encode(), sample);
+    }
 
     #[test]
     fn round_trips_and_detects_every_flipped_bit() {
@@ -124,6 +134,7 @@ mod tests {
                 trust: Trust::Damaged,
                 fresh: true,
                 install,
+                ends: EpochEnds::default(),
                 behind: Zxid(4),
                 ids: 1 << 41,
             },
@@ -133,6 +144,7 @@ mod tests {
                 trust: Trust::Doubtful,
                 fresh: false,
                 install: None,
+                ends: EpochEnds([Zxid::new(8, 2), Zxid::new(7, 5), Zxid::ZERO]),
                 behind: Zxid(0x7_0000_0001),
                 ids: 0,
             },

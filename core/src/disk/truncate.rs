@@ -12,6 +12,7 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use crate::disk::conclude::{record_truncation, truncation_steps};
+use crate::disk::epochs::write_state;
 use crate::disk::files::{LogPosition, follows};
 use crate::disk::io::{Io, Task, TaskOutcome};
 use crate::disk::state::Trust;
@@ -246,8 +247,8 @@ impl Disk {
         }
     }
 
-    /// Performs the truncation: first lowers the watermark, then removes the later snapshots, and finally truncates the
-    /// log.
+    /// Performs the truncation: first lowers the watermark and the ends in the state record, then removes the later
+    /// snapshots, and finally truncates the log.
     fn write_truncation(&mut self, io: &mut Io<'_>) {
         let Some(cut) = &mut self.cut else { return };
         cut.step = Step::Writing;
@@ -266,12 +267,14 @@ impl Disk {
         let keep = self.preserve.take().map(|set| self.preserve_ops(&set, Some(place))).unwrap_or_default();
         let snaps = self.remove_snapshots_after(to);
         self.mark.uncommit(to);
-        let mut task =
-            Task::new(TaskOutcome::Truncated { last, ok }).step(keep).step(self.mark.lower(mark)).step(snaps);
-        for step in truncation_steps(&self.files.logs, place) {
-            task = task.step(step);
+        let mut steps = vec![keep, self.mark.lower(mark)];
+        if self.state.ends.last() > last {
+            self.state.ends = self.state.ends.up_to(last);
+            steps.extend(write_state(&self.state));
         }
-        self.tasks.push(task, io);
+        steps.push(snaps);
+        steps.extend(truncation_steps(&self.files.logs, place));
+        self.tasks.push(steps.into_iter().fold(Task::new(TaskOutcome::Truncated { last, ok }), Task::step), io);
         record_truncation(&mut self.files.logs, place);
         self.files.chain = self.files.chain.min(base);
     }
@@ -295,7 +298,7 @@ impl Disk {
         self.state.trust = Trust::Damaged;
         self.health = Health::Damaged;
         let done = TaskOutcome::Truncated { last: self.log.last, ok: false };
-        let [write, rename] = super::epochs::write_state(&self.state);
+        let [write, rename] = write_state(&self.state);
         self.tasks.push(Task::new(done).step(write).step(rename), io);
     }
 

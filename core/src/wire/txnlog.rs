@@ -387,36 +387,22 @@ pub(crate) struct PayloadSearch {
     sums: [u32; 2],
     /// Whether the checksum fits the payload up to some non-zero byte, so that it was written completely.
     is_whole: bool,
-    pub(crate) zxid: PartialZxid,
-}
-
-/// The zxid in a record that cannot be read. A byte that was not written is zero.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct PartialZxid([u8; 8]);
-
-impl PartialZxid {
-    /// Returns whether an interrupted write of `zxid` can have left these bytes.
-    pub(crate) fn is_part_of(self, zxid: Zxid) -> bool {
-        is_part_of(&self.0, &zxid.0.to_be_bytes())
-    }
-}
-
-fn is_part_of(written: &[u8], all: &[u8]) -> bool {
-    written.iter().zip(all).all(|(byte, of)| [0, *of].contains(byte))
+    /// The counter of the zxid. A byte that was not written is zero.
+    counter: [u8; 4],
 }
 
 impl PayloadSearch {
     /// Adds the next bytes of the record, as far as a payload of `max` bytes reaches.
     pub(crate) fn feed(&mut self, bytes: &[u8], max: usize) {
         const MODULUS: u32 = 65_521;
-        const ZXID_AT: usize = 12;
+        const COUNTER_AT: usize = 16;
         let (start, payload) = bytes.split_at(bytes.len().min(PREFIX_LEN - self.prefix.len()));
         self.prefix.extend_from_slice(start);
         let (stored, [mut low, mut high]) = (prefix(&self.prefix).0, self.sums);
         for byte in payload.iter().take(max.saturating_sub(self.len)) {
             let fits = || self.len >= TxnHeader::LEN && i64::from((high << 16) | ((low + 1) % MODULUS)) == stored;
             self.is_whole |= *byte != 0 && fits();
-            if let Some(place) = self.len.checked_sub(ZXID_AT).and_then(|at| self.zxid.0.get_mut(at)) {
+            if let Some(place) = self.len.checked_sub(COUNTER_AT).and_then(|at| self.counter.get_mut(at)) {
                 *place = *byte;
             }
             low = (low + u32::from(*byte)) % MODULUS;
@@ -429,8 +415,8 @@ impl PayloadSearch {
     /// Returns whether an interrupted write of the record with the zxid `next` can have left these bytes. A record may
     /// also begin an epoch, and ZooKeeper may repeat a zxid.
     pub(crate) fn may_be_interrupted(&self, next: Zxid) -> bool {
-        let has_counter = |counter: u32| is_part_of(&self.zxid.0[4..], &counter.to_be_bytes());
-        !self.is_whole && [next.counter(), next.counter().wrapping_sub(1), 1].into_iter().any(has_counter)
+        let is_part_of = |all: u32| self.counter.iter().zip(all.to_be_bytes()).all(|(byte, of)| [0, of].contains(byte));
+        !self.is_whole && [next.counter(), next.counter().wrapping_sub(1), 1].into_iter().any(is_part_of)
     }
 }
 

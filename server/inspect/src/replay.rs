@@ -7,7 +7,7 @@ use std::thread;
 use std::time::Duration;
 
 use quorate_core::config::TtlForms;
-use quorate_core::disk::inspect::{Finding, LogCheck};
+use quorate_core::disk::inspect::Finding;
 use quorate_core::ids::{Millis, Zxid};
 use quorate_core::tree::{Applied, DataTree, DigestCheck};
 use quorate_core::wire::snapshot::{SnapSink, StreamDecoder, Trailer};
@@ -16,7 +16,7 @@ use quorate_support::text;
 
 use crate::out::Out;
 use crate::reader::{self, CHUNK_BYTES, LogItem, OnDamage};
-use crate::sources::{self, DataFile};
+use crate::sources::{self, DataFile, Durable};
 use crate::{Result, snapshot_file};
 
 /// How long a running server gets to finish the record that it was writing while the log was read.
@@ -152,9 +152,9 @@ impl<'a> Backup<'a> {
         let unusable = |what| Ok(Err(Incomplete { what, good: None }));
         let snapshots = sources::snapshots(self.path)?;
         // Read before the logs are listed: a running server raises the watermark only after it has written the records.
-        let watermark = match snapshots.last() {
-            Some(newest) if self.path.is_dir() => sources::watermark(&newest.path)?,
-            _ => None,
+        let durable = match snapshots.last() {
+            Some(newest) if self.path.is_dir() => Durable::read(&newest.path)?,
+            _ => Durable::default(),
         };
         let logs = self.logs()?;
         logs.iter().try_for_each(sources::refuse_snapshot)?;
@@ -204,7 +204,7 @@ impl<'a> Backup<'a> {
             let exact = stored == Some(base) || (base == Zxid::ZERO && tree.digest() == TxnDigest::INITIAL);
             tree.finish_load(if logs.is_empty() { end } else { base }, exact);
             let mut replay = Replay::new(tree, end, self.to, unreadable);
-            let done = replay.run(&logs, watermark.as_deref(), out)?;
+            let done = replay.run(&logs, &durable, out)?;
             let (Replay { tree, transactions, time, .. }, source) = (replay, source.clone());
             return Ok(done.map(|()| Replayed { tree, source, trailer, transactions, time, skipped_damage }));
         }
@@ -249,14 +249,14 @@ impl Replay {
         }
     }
 
-    fn run(&mut self, logs: &[DataFile], watermark: Option<&[u8]>, out: &mut Out) -> Checked<()> {
-        let mut finding = self.read(logs, watermark, out)?;
+    fn run(&mut self, logs: &[DataFile], durable: &Durable, out: &mut Out) -> Checked<()> {
+        let mut finding = self.read(logs, durable, out)?;
         if finding != Finding::Whole && !self.is_over() && logs.last().is_some_and(|log| reader::is_fresh(&log.path)) {
             // A running server may have been appending to the log. If more records are readable now, the log was not
             // damaged.
             thread::sleep(APPEND_DELAY);
             let before = self.tree.last_zxid();
-            finding = self.read(logs, watermark, out)?;
+            finding = self.read(logs, durable, out)?;
             if self.tree.last_zxid() > before {
                 finding = Finding::Whole;
             }
@@ -286,9 +286,9 @@ impl Replay {
     }
 
     /// Applies the records that follow the tree's last zxid.
-    fn read(&mut self, logs: &[DataFile], watermark: Option<&[u8]>, out: &mut Out) -> Result<Finding> {
+    fn read(&mut self, logs: &[DataFile], durable: &Durable, out: &mut Out) -> Result<Finding> {
         let base = self.tree.last_zxid();
-        let mut check = LogCheck::new(base, watermark);
+        let mut check = durable.log_check(base, &[]);
         for (index, log) in logs.iter().enumerate().skip(sources::first_after(logs, base)) {
             let on_damage = OnDamage::Check { check: &mut check, is_newest: index + 1 == logs.len() };
             reader::read(log, on_damage, &mut |item| {

@@ -4,8 +4,9 @@ use std::fs;
 use std::io::{ErrorKind, Read as _};
 use std::path::{Path, PathBuf};
 
-use quorate_core::disk::inspect::{self, renamed_log, renamed_snapshot};
+use quorate_core::disk::inspect::{self, LogCheck, renamed_log, renamed_snapshot};
 use quorate_core::ids::Zxid;
+use quorate_core::internal::StoredState;
 use quorate_core::wire::txnlog;
 use quorate_net::DataDirs;
 use quorate_support::input::{self, Limit};
@@ -136,12 +137,28 @@ pub(super) fn siblings(file: &Path) -> Result<(Vec<DataFile>, Vec<DataFile>)> {
     Ok((list(directory(file), LOGS)?, list(directory(file), SNAPSHOTS)?))
 }
 
-/// Reads `quorate/watermark` from the data directory that holds this file. Returns `None` if there is no watermark.
-pub(super) fn watermark(file: &Path) -> Result<Option<Vec<u8>>> {
-    let Some(path) = side_dir(file).map(|side| side.join("watermark")) else { return Ok(None) };
-    match input::read(&path, Limit::VALUE) {
-        Err(e) if e.kind() == ErrorKind::NotFound => Ok(None),
-        read => read.map(Some).map_err(|e| format!("{}: {e}", path.display())),
+/// What `quorate/` says about how far the log was durable. The default says nothing.
+#[derive(Debug, Default)]
+pub(super) struct Durable {
+    watermark: Option<Vec<u8>>,
+    state: StoredState,
+}
+
+impl Durable {
+    /// Reads the records of the data directory that holds this file.
+    pub(super) fn read(file: &Path) -> Result<Self> {
+        let Some(side) = side_dir(file) else { return Ok(Self::default()) };
+        let read = |name: &str| match input::read(side.join(name), Limit::VALUE) {
+            Err(e) if e.kind() == ErrorKind::NotFound => Ok(None),
+            read => read.map(Some).map_err(|e| format!("{}: {e}", side.join(name).display())),
+        };
+        let state = read("state")?.as_deref().and_then(StoredState::decode).unwrap_or_default();
+        Ok(Self { watermark: read("watermark")?, state })
+    }
+
+    /// Returns a check of the records after `base`, which must also cover the `unreadable` snapshots.
+    pub(super) fn log_check(&self, base: Zxid, unreadable: &[Zxid]) -> LogCheck {
+        self.state.log_check(base, self.watermark.as_deref(), unreadable)
     }
 }
 

@@ -13,7 +13,7 @@ use serde::Serialize;
 
 use crate::out::Out;
 use crate::reader::{self, LogItem, OnDamage};
-use crate::sources::{self, DataFile};
+use crate::sources::{self, DataFile, Durable};
 use crate::{Result, snapshot_file};
 
 /// How many times recently modified logs are checked again, because a server may have been in the middle of writing a
@@ -100,9 +100,9 @@ fn report(logs: &[DataFile], out: &mut Out) -> Result<Report> {
     // The watermark describes the end of the newest log. An older log needs none, because its successor shows where it
     // must end.
     let newest = logs.last().is_some_and(sources::is_newest_log);
-    let watermark = if newest { sources::watermark(&logs[0].path)? } else { None };
+    let durable = if newest { Durable::read(&logs[0].path)? } else { Durable::default() };
     let zxids: Vec<Zxid> = snapshots.iter().filter_map(|snapshot| snapshot.zxid).collect();
-    let start = Start { base: Zxid(first_zxid(&logs[0])?.0 - 1), watermark: watermark.as_deref(), unreadable: &[] };
+    let start = Start { base: Zxid(first_zxid(&logs[0])?.0 - 1), durable: &durable, unreadable: &[] };
     let CheckResult { finding, last, contents } = check_logs(logs, start, &zxids, out)?;
     let is_sound = finding == Finding::Whole || (newest && matches!(finding, Finding::Torn { .. }));
     // A file under another name is not among those that a server would read.
@@ -187,9 +187,9 @@ fn recover(snapshots: &[DataFile], logs: &[DataFile], sound: bool, out: &mut Out
         found.damage = Some("no snapshot can be read".to_owned());
     } else if !sound || !found.unreadable.is_empty() {
         let beside = snapshots.last().or(logs.last()).filter(|_| !logs.is_empty());
-        let watermark = beside.map_or(Ok(None), |file| sources::watermark(&file.path))?;
+        let durable = beside.map(|file| Durable::read(&file.path)).transpose()?.unwrap_or_default();
         let unreadable: Vec<Zxid> = found.unreadable.iter().filter_map(|(snapshot, _)| snapshot.zxid).collect();
-        let start = Start { base: found.last, watermark: watermark.as_deref(), unreadable: &unreadable };
+        let start = Start { base: found.last, durable: &durable, unreadable: &unreadable };
         let checked = check_logs(&logs[sources::first_after(logs, found.last)..], start, &[], out)?;
         found.last = checked.last;
         found.damage = if let Finding::Damaged { what, .. } = checked.finding { Some(what) } else { None };
@@ -233,7 +233,7 @@ fn first_zxid(log: &DataFile) -> Result<Zxid> {
 struct Start<'a> {
     /// The zxid that the first record must follow.
     base: Zxid,
-    watermark: Option<&'a [u8]>,
+    durable: &'a Durable,
     /// The zxids of unreadable snapshots, which the logs must cover.
     unreadable: &'a [Zxid],
 }
@@ -248,7 +248,7 @@ fn check_logs(logs: &[DataFile], start: Start<'_>, snapshots: &[Zxid], out: &mut
         contents[from..]
             .iter_mut()
             .for_each(|content| *content = Content { file: content.file.clone(), ..Content::default() });
-        let mut check = LogCheck::with_unreadable(base, start.watermark, start.unreadable);
+        let mut check = start.durable.log_check(base, start.unreadable);
         for (i, log) in logs.iter().enumerate().skip(from) {
             if check.is_over() {
                 break;

@@ -179,3 +179,19 @@ fn a_standalone_server_is_repaired_from_a_copy_of_its_own_data_only() {
     assert!(contents(Path::new(&copy)) == before);
     assert_serve(&server.start([1]), RECORDS);
 }
+
+#[test]
+fn a_lost_epoch_is_noticed_although_it_changed_no_znode() {
+    let stopped = Stopped::new(3);
+    let logs = ["data1", "logs2", "data3"].map(|dir| stopped.dir.join(dir));
+    let is_log = |file: &PathBuf| file.file_name().is_some_and(|name| name.to_string_lossy().starts_with("log."));
+    let list = || -> Vec<PathBuf> { logs.iter().flat_map(|dir| contents(dir).into_keys()).filter(is_log).collect() };
+    let open_session = || drop(Client::connect(stopped.start(1..=3)[0].client));
+    let earlier = list();
+    open_session();
+    let lost: Vec<PathBuf> = list().into_iter().filter(|file| !earlier.contains(file)).collect();
+    open_session();
+    lost.iter().for_each(|file| fs::remove_file(file).unwrap());
+    assert_exit(&run_quorate(&["log", "--verify", &stopped.dir.file("data1")]), 1, "durable up to");
+    assert_error(&stopped.repair(&[]), 1, "00000001");
+}

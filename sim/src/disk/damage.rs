@@ -206,12 +206,16 @@ impl SimDisk {
     pub(crate) fn attests(&self, zxid: Zxid) -> bool {
         let durable = |dir, name| self.durable_bytes(&FileName::new(dir, name));
         let mark = durable(Dir::Side, "watermark").and_then(formats::Mark::newest);
-        let has_epochs = durable(Dir::Side, "state").and(durable(Dir::Data, "acceptedEpoch")).is_some();
-        // The first record of an epoch can follow any other, so only a watermark before it shows a gap.
+        let state = durable(Dir::Side, "state");
+        let has_epochs = state.and(durable(Dir::Data, "acceptedEpoch")).is_some();
+        let ends = state.and_then(formats::State::read).unwrap_or_default().epoch_ends;
+        // The first record of an epoch can follow any other, so only a recorded zxid before it shows a gap.
         let later = self.names(Dir::Log).filter_map(formats::log_zxid).filter(|log| Some(*log) > self.lost_log);
         let after_gap = self.lost_log.and(later.min()).filter(|next| next.counter() == 1);
-        let shows_loss = |marked: Zxid| marked >= zxid && after_gap.is_none_or(|next| marked < next);
-        has_epochs && zxid > Zxid::ZERO && mark.is_some_and(|mark| shows_loss(mark.place.zxid))
+        let mut recorded = mark.map(|mark| mark.place.zxid).into_iter().chain(ends);
+        let reaches_end = recorded.clone().any(|at| at >= zxid);
+        let shows_gap = after_gap.is_none_or(|next| recorded.any(|at| Some(at) >= self.lost_log && at < next));
+        has_epochs && zxid > Zxid::ZERO && reaches_end && shows_gap
     }
 
     /// Returns whether the state record says that the server is damaged, or would after a power loss.

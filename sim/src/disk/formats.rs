@@ -153,6 +153,8 @@ pub(crate) struct State {
     /// Whether the log is complete without a snapshot.
     pub(crate) is_fresh: bool,
     pub(crate) install: Option<Install>,
+    /// A zxid in each of the three newest epochs, up to which the log was durable. Unused places are zero.
+    pub(crate) epoch_ends: [Zxid; 3],
     /// The zxid before which the log may be gone.
     pub(crate) log_start: Zxid,
     /// The end of the reservation of session ids.
@@ -165,8 +167,10 @@ impl State {
         let (_version, accepted, current) = (f.int()?, f.long()?, f.long()?);
         let trust = *[Trust::Unknown, Trust::Trusted, Trust::Doubtful, Trust::Damaged].get(f.int()? as usize)?;
         let (is_fresh, is_installing) = (f.flag()?, f.flag()?);
-        let install = is_installing.then_some(Install { zxid: f.zxid()?, logs_to: f.zxid()?, snapshots_to: f.zxid()? });
-        Some(Self { accepted, current, trust, is_fresh, install, log_start: f.zxid()?, ids: f.long()? })
+        let zxids @ [zxid, logs_to, snapshots_to] = [f.zxid()?, f.zxid()?, f.zxid()?];
+        let install = is_installing.then_some(Install { zxid, logs_to, snapshots_to });
+        let epoch_ends = if is_installing { [Zxid::ZERO; 3] } else { zxids };
+        Some(Self { accepted, current, trust, is_fresh, install, epoch_ends, log_start: f.zxid()?, ids: f.long()? })
     }
 }
 

@@ -111,7 +111,8 @@ impl Disk {
         plant!(self.cfg.mutants, ScrubSkipsTheLog => let logs = VecDeque::new());
         plant!(self.cfg.mutants, ScrubSkipsTheLog => let mark = None);
         let (max, mutants) = (self.search_payload_max(), self.cfg.mutants);
-        let scan = LogScan::new(ScanParams { base: base.unwrap_or_default(), mark, unread: [].into(), max, mutants });
+        let (ends, unread) = (self.state.ends, [].into());
+        let scan = LogScan::new(ScanParams { base: base.unwrap_or_default(), mark, ends, unread, max, mutants });
         let snapshot = self.files.newest_trusted().map(|snap| (snap.clone(), FileDecoder::new()));
         let pass =
             Pass { base, snapshot, logs, padded, scan, at: 0, attempts: 0, read: None, next_read: Some(self.now) };

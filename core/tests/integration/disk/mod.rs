@@ -2,6 +2,7 @@
 
 mod behaviour;
 mod crash;
+mod epoch_ends;
 mod harness;
 mod hostile;
 mod matrix;

@@ -115,7 +115,7 @@ impl<'a> History<'a> {
         // A directory can have reached the epoch without having a readable record of it.
         let synced = self.dirs.iter().filter(|dir| dir.epoch() >= first.epoch()).flat_map(|dir| {
             let is_current = |zxid: &Zxid| dir.snapshots.iter().all(|snapshot| snapshot.zxid <= *zxid);
-            dir.tail.map(|tail| tail.after).filter(is_current).into_iter().chain([dir.last()])
+            dir.tail.map(|tail| tail.after).filter(is_current).into_iter().chain(dir.epoch_ends()).chain([dir.last()])
         });
         let all = logged.chain(synced).chain(self.dirs.iter().map(Index::committed));
         let exists = |zxid: &Zxid| zxid.counter() > 0 || self.snapshot_at(*zxid).is_some();

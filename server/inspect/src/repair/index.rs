@@ -219,7 +219,15 @@ impl<'a> Index<'a> {
         let marked = self.diagnosis.damage.as_ref().map(|_| self.mark.zxid.max(self.diagnosis.state.log_start()));
         let tail = self.tail.filter(|tail| !tail.is_interrupted || tail.after.counter() > 0).map(|tail| tail.after);
         let logged = self.entries.last().map(|entry| entry.zxid).into_iter().chain(marked).chain(tail);
-        logged.chain(self.snapshots.iter().map(Snapshot::end)).fold(self.committed(), Zxid::max)
+        logged
+            .chain(self.epoch_ends())
+            .chain(self.snapshots.iter().map(Snapshot::end))
+            .fold(self.committed(), Zxid::max)
+    }
+
+    /// Returns the ends of epochs that a damaged directory has recorded. The log of an intact one shows them itself.
+    pub(super) fn epoch_ends(&self) -> impl Iterator<Item = Zxid> {
+        self.diagnosis.damage.iter().flat_map(|_| self.diagnosis.state.epoch_ends())
     }
 
     /// Returns the newest transaction that the directory shows to be committed, or zero.

@@ -88,8 +88,6 @@ pub(super) struct Tear {
     pub(super) at: usize,
     /// Whether they are only the start of one record, which was therefore never acknowledged.
     pub(super) is_interrupted: bool,
-    /// The bytes in the place of the record's zxid.
-    zxid: [u8; 8],
     precedes_record: bool,
     is_foreign: bool,
 }
@@ -127,9 +125,7 @@ impl Tear {
         let next = formats::records(bytes, LOG_HEADER).last().map_or(file, |record| record.zxid.next());
         let may_begin = may_begin_record(rest) && may_have_zxid(rest, next);
         let is_interrupted = !(continues || is_complete || is_foreign) && (at == 0 || may_begin);
-        let has_record = at > 0 && rest.iter().take(PREFIX).any(|byte| *byte != 0);
-        let zxid = std::array::from_fn(|i| rest.get(PREFIX + 12 + i).copied().filter(|_| has_record).unwrap_or(0));
-        Some(Self { file, at, zxid, is_interrupted, precedes_record, is_foreign })
+        Some(Self { file, at, is_interrupted, precedes_record, is_foreign })
     }
 }
 
@@ -147,8 +143,8 @@ pub(super) struct Scan {
 }
 
 impl Scan {
-    /// Adds a record, and returns whether it continues the log.
-    fn add(&mut self, file: Zxid, record: &Record<'_>, mark: Option<Place>, unreadable: &[Zxid]) -> bool {
+    /// Adds a record, and returns whether it continues the log. Other files show that the history had the `known` zxids.
+    fn add(&mut self, file: Zxid, record: &Record<'_>, mark: Option<Place>, known: &[Zxid]) -> bool {
         let (zxid, last) = (record.zxid, self.last);
         if let Some(previous) = self.end.filter(|previous| zxid <= previous.zxid) {
             // ZooKeeper repeats a zxid with an error transaction.
@@ -160,7 +156,7 @@ impl Scan {
         }
         if zxid > last {
             // Zxids cannot show that the end of an epoch is missing.
-            let mut known = unreadable.iter().copied().chain(mark.map(|mark| mark.zxid));
+            let mut known = known.iter().copied().chain(mark.map(|mark| mark.zxid));
             let may_hide_gap = self.tear.is_some() || known.any(|between| last < between && between < zxid);
             let begins_epoch = zxid.epoch() > last.epoch() && zxid.counter() == 1 && !may_hide_gap;
             let follows = (zxid == last.next() || begins_epoch) && !self.tear.is_some_and(|tear| tear.precedes_record);
@@ -176,12 +172,12 @@ impl Scan {
     }
 
     /// Adds a file, and returns whether the scan can continue after it.
-    fn add_file(&mut self, file: Zxid, contents: (Vec<u8>, bool), mark: Option<Place>, unreadable: &[Zxid]) -> bool {
+    fn add_file(&mut self, file: Zxid, contents: (Vec<u8>, bool), mark: Option<Place>, known: &[Zxid]) -> bool {
         let ((bytes, is_readable), mut at) = (contents, 0);
         if bytes.len() >= LOG_HEADER && bytes.starts_with(&LOG_START[..4]) {
             at = LOG_HEADER;
             for record in formats::records(&bytes, at) {
-                if !self.add(file, &record, mark, unreadable) {
+                if !self.add(file, &record, mark, known) {
                     return false;
                 }
                 at = record.end;
@@ -196,10 +192,10 @@ impl Scan {
     }
 
     /// Returns whether the log lacks something that was durable.
-    fn has_lost_data(&self, mark: Option<Place>, unreadable: &[Zxid]) -> bool {
+    fn has_lost_data(&self, mark: Option<Place>, known: &[Zxid]) -> bool {
         let was_durable =
             |tear: Tear| mark.map_or(tear.precedes_record, |mark| (tear.file, tear.at) < (mark.file, mark.offset));
-        unreadable.iter().chain(mark.as_ref().map(|mark| &mark.zxid)).any(|zxid| *zxid > self.last)
+        known.iter().chain(mark.as_ref().map(|mark| &mark.zxid)).any(|zxid| *zxid > self.last)
             || self.tear.is_some_and(|tear| tear.is_foreign || was_durable(tear))
     }
 }
@@ -267,6 +263,9 @@ impl Metadata {
         }
         let accepted = accepted.unwrap_or(0);
         let mut state = State { accepted, current: current.unwrap_or(0), ..record.unwrap_or_default() };
+        if has_zookeeper_run {
+            state.epoch_ends = Default::default();
+        }
         let mut mark = image.small(disk, Dir::Side, "watermark").and_then(Mark::newest);
         let is_marked = mark.is_some_and(|mark| mark.place.zxid > Zxid::ZERO);
         let had_files = |record: State| !record.is_fresh || record.current > 0 || record.log_start > Zxid::ZERO;
@@ -324,10 +323,10 @@ pub(super) fn expected(image: &Image, disk: &SimDisk, config: &PeerConfig) -> Ex
     if is_scanned {
         let first = logs.iter().rposition(|(first, _)| base.is_some_and(|base| *first <= base.next())).unwrap_or(0);
         let mark = meta.mark.filter(|_| meta.is_own()).map(|mark| mark.place);
-        let unreadable: Vec<Zxid> = unreadable.iter().map(|(zxid, _)| *zxid).collect();
+        let known: Vec<Zxid> = unreadable.iter().map(|(zxid, _)| *zxid).chain(meta.state.epoch_ends).collect();
         let is_read =
-            logs[first..].iter().all(|(first, file)| scan.add_file(*first, image.large(disk, file), mark, &unreadable));
-        scan.is_damaged = !is_read || scan.has_lost_data(mark, &unreadable);
+            logs[first..].iter().all(|(first, file)| scan.add_file(*first, image.large(disk, file), mark, &known));
+        scan.is_damaged = !is_read || scan.has_lost_data(mark, &known);
     }
     let (mut state, epoch) = (meta.state, scan.last.epoch());
     state.current = meta.current.unwrap_or(epoch);
@@ -337,11 +336,6 @@ pub(super) fn expected(image: &Image, disk: &SimDisk, config: &PeerConfig) -> Ex
     }
     state.accepted = state.accepted.max(state.current).max(epoch);
     scan.is_damaged |= meta.is_untrusted || epoch > state.current;
-    let first = Zxid::new(state.current, 1).0.to_be_bytes();
-    let is_older = |tear: Tear| tear.zxid.iter().zip(first).any(|(byte, of)| ![0, of].contains(byte));
-    let is_synced = state.trust < Trust::Doubtful && intent <= Some(state.current) && epoch < state.current;
-    scan.is_damaged |=
-        is_member && meta.record.is_some() && meta.is_own() && is_synced && scan.tear.is_some_and(is_older);
     if base.is_some() && !(meta.record.is_some() && meta.is_own()) {
         state.log_start = snapshots[0].0;
     }

@@ -192,6 +192,8 @@ impl Shadow {
         let is_lowered =
             |bytes: &[u8]| Mark::newest(bytes).is_some_and(|mark| mark.committed.max(mark.place.zxid) <= to);
         scene.require_durable(Rule::MarkLowered, &FileName::new(Dir::Side, "watermark"), is_lowered, "cuts its log");
+        let is_lowered = |bytes: &[u8]| State::read(bytes).is_some_and(|state| state.epoch_ends[0] <= to);
+        scene.require_durable(Rule::MarkLowered, &state_file(), is_lowered, "cuts its log");
     }
 }
 
