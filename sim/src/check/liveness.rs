@@ -159,9 +159,10 @@ impl Checks {
         }
         // An empty server counts only if no server has data. A corrupted vote can announce data that does not exist,
         // and an empty server remembers that. An epoch without proposals is not data, unless a damaged server cannot
-        // tell what it had.
+        // tell what it had. With `--join`, any damaged server may have had data.
         let data = g.entries.len() > 1
             || self.injected.contains(&FaultKind::Corrupt)
+            || (g.joins && g.servers.iter().any(|s| s.health == Health::Damaged))
             || g.servers.iter().any(|s| s.current > 0 && (s.corrupted || s.health == Health::Damaged));
         // A server that refuses to start because of its disk does not take part in elections.
         let available = |s: &Server| !s.refuses_to_start && core.iter().any(|n| g.servers[*n].sid == s.sid);

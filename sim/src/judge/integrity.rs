@@ -60,7 +60,11 @@ impl Integrity {
     fn check_event(&mut self, world: &World<'_>, n: usize, event: &Event, findings: &mut Findings) {
         let promised = &mut self.0[n].promised;
         match *event {
-            Event::EpochAcked(_) | Event::RoleChanged { role: Role::Observing, .. } => *promised = Zxid::ZERO,
+            Event::EpochAcked(_) => *promised = Zxid::ZERO,
+            // A server that is not a member yet reports no ACKEPOCH, and its sync begins here.
+            Event::EpochAccepted(_) if world.nodes[n].server().is_some_and(|peer| peer.role() == Role::Following) => {
+                *promised = Zxid::ZERO;
+            }
             Event::Acked(zxid) | Event::NewLeaderAcked { last_logged: zxid, .. } => *promised = zxid,
             Event::Recovered { health: Health::Damaged, .. } => {
                 let end = world.nodes[n].server().and_then(damaged_log_end).map(|(_, zxid)| zxid);
