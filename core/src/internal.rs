@@ -39,6 +39,12 @@ pub fn damaged_log_end(peer: &Peer) -> Option<(Epoch, Zxid)> {
     peer.disk().damaged_log_end()
 }
 
+/// Returns a server's durable `acceptedEpoch`.
+#[must_use]
+pub fn accepted_epoch(peer: &Peer) -> Epoch {
+    peer.disk().accepted_epoch()
+}
+
 /// Returns whether a server lets others win its current election, because its disk is slow.
 #[must_use]
 pub fn defers_for_slow_disk(peer: &Peer) -> bool {

@@ -127,6 +127,8 @@ pub struct FastLeaderElection {
     restricted_to: Option<Sid>,
     /// The newest epoch and zxid that this server can have acknowledged, if it is damaged and knows them.
     pub(super) damaged_log_end: Option<(Epoch, Zxid)>,
+    /// The epoch that this server had accepted when its latest election began.
+    pub(super) accepted_epoch: Epoch,
     pub(super) knobs: Knobs,
     /// Whether `quorate.leaderTimeout` is on, and with it the rules that shorten an election.
     pub(super) is_fast: bool,
@@ -186,6 +188,7 @@ impl FastLeaderElection {
             withdrawal: Withdrawal::new(timing),
             restricted_to: None,
             damaged_log_end: None,
+            accepted_epoch: 0,
             knobs: Knobs::default(),
             is_fast: true,
             has_slow_disk: false,

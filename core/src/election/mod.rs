@@ -344,6 +344,11 @@ impl Election {
         self.fle.damaged_log_end = end;
     }
 
+    /// Sets the epoch that this server has accepted, from the next election on.
+    pub(crate) const fn set_accepted_epoch(&mut self, epoch: Epoch) {
+        self.fle.accepted_epoch = epoch;
+    }
+
     /// Sets whether this server's disk is slow, from the next election on. A healthy one then wins among equal
     /// histories.
     pub(crate) const fn set_slow_disk(&mut self, is_slow: bool) {

@@ -98,6 +98,7 @@ impl Peer {
         if let Some(election) = &mut self.election {
             election.restrict_vote(awaited);
             election.set_damaged_log_end(log_end);
+            election.set_accepted_epoch(self.replica.disk.accepted_epoch());
             election.set_slow_disk(self.replica.disk.is_slow(now.mono_ms));
             plant!(self.replica.cfg.mutants, SlowDiskWinsTie => election.set_slow_disk(false));
             election.look(now, own, out, &mut decision);

@@ -2,7 +2,7 @@
 
 use super::{Decision, FastLeaderElection, LatestVote, Reaction, SILENCE_INTERVALS};
 use crate::election::links::ReceivedNotification;
-use crate::ids::{Millis, Sid, Zxid};
+use crate::ids::{Epoch, Millis, Sid, Zxid};
 use crate::mutant::plant;
 use crate::quorum::Tally;
 use crate::wire::notification::VoterState;
@@ -26,7 +26,7 @@ impl FastLeaderElection {
         let in_epoch = quorum(self.settled.get(&(leader, n.vote.epoch)));
         plant!(self.mutants(), LateJoinerCountsOwnRoundOnly => let in_epoch = false);
         let has_quorum = in_epoch || (same_round && quorum(self.same_round.get(&(leader, n.round))));
-        let is_enough = has_quorum || (n.sid == leader && self.takes_word_of_leader(now, leader));
+        let is_enough = has_quorum || (n.sid == leader && self.takes_word_of_leader(now, leader, n.vote.epoch));
         if ((leads && is_enough) || self.joins_on_follower_reports(leader, n.round)) && leader != self.me {
             // After a reconfiguration ZooKeeper reports round 0 or -1. Here round 0 means that the log is still being
             // read.
@@ -42,11 +42,12 @@ impl FastLeaderElection {
 
     /// Returns whether to join a leader whose followers this server may be unable to reach. They get the first
     /// notification interval to report. A server that may have forgotten its accepted epoch needs their reports, or it
-    /// could give a deposed leader a quorum.
+    /// could give a deposed leader a quorum. For the same reason, a server that has accepted a later `epoch` than the
+    /// leader's stays out: it would report that it follows, and so convince such a server.
     ///
     /// Without fast detection, a leader that lacks a quorum keeps its followers for long. This server then waits until
     /// the other voters count as silent, and joins only if it completes a quorum.
-    fn takes_word_of_leader(&self, now: Millis, leader: Sid) -> bool {
+    fn takes_word_of_leader(&self, now: Millis, leader: Sid, epoch: Epoch) -> bool {
         let is_trusted = !self.own.damaged && self.own.zxid > Zxid::ZERO && self.restricted_to.is_none();
         let waited = now - self.looking_since;
         let is_due = if self.is_fast {
@@ -54,7 +55,7 @@ impl FastLeaderElection {
         } else {
             waited >= SILENCE_INTERVALS * self.max_interval && self.completes_quorum_of(leader)
         };
-        is_trusted && self.quorum_since.is_none() && is_due
+        is_trusted && epoch >= self.accepted_epoch && self.quorum_since.is_none() && is_due
     }
 
     /// Returns whether this server forms a quorum with the voters that report `leader` as their leader.

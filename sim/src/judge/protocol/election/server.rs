@@ -9,7 +9,7 @@ use quorate_core::election::Election;
 use quorate_core::error::CloseReason;
 use quorate_core::event::{Action, AdminCommand, Event, Health, Input, LinkEvent, Port, Role};
 use quorate_core::ids::{Epoch, LinkId, Millis, Now, Sid};
-use quorate_core::internal::{damaged_log_end, defers_for_slow_disk};
+use quorate_core::internal::{accepted_epoch, damaged_log_end, defers_for_slow_disk};
 use quorate_core::message::{Vote, VoterState};
 use quorate_core::{Configuration, Peer};
 
@@ -393,6 +393,7 @@ impl Server {
         rulebook.require(Rule::OwnHistory, is_true, || format!("the server votes with {own:?}"));
         let may_support = !is_superseded && !peer.conflicts(now).contains(&me);
         self.model.votes.log_end = damaged_log_end(peer).filter(|_| may_support);
+        self.model.votes.accepted_epoch = accepted_epoch(peer);
         if peer.config().features.reconfig {
             self.model.reconfigure(Electorate::at_election(&self.model.votes.members.active, peer));
         }

@@ -56,6 +56,7 @@ pub(super) struct Votes {
     pub(super) own: OwnHistory,
     /// The newest epoch and zxid that this server can have acknowledged, if it is damaged and knows them.
     pub(super) log_end: Option<(Epoch, Zxid)>,
+    pub(super) accepted_epoch: Epoch,
     pub(super) members: Electorate,
     pub(super) voters: Vec<Sid>,
     /// The number of consecutive wins after which no quorum connected.
@@ -110,6 +111,7 @@ impl Votes {
             vote: Vote { leader: NO_CANDIDATE, zxid: Zxid::NONE, epoch: 0 },
             own: OwnHistory { zxid: Zxid::ZERO, epoch: 0, damaged: false, empty: false },
             log_end: None,
+            accepted_epoch: 0,
             members,
             voters,
             failed_wins: 0,
@@ -475,7 +477,8 @@ impl Votes {
         let wait_ms = if self.is_fast { self.min_interval } else { self.silence_ms() };
         let has_waited = self.quorum_since.is_none() && now - self.looking_since >= wait_ms;
         let may_join_alone = self.is_fast || completes_quorum;
-        let by_word = sid == leader && is_trusted && has_waited && may_join_alone;
+        let by_word =
+            sid == leader && n.vote.epoch >= self.accepted_epoch && is_trusted && has_waited && may_join_alone;
         let is_confirmed = leads && (in_epoch || in_round || by_word);
         if by_hearsay && !is_confirmed {
             self.hearsay = Some(n.round);
