@@ -3,6 +3,7 @@
 //! Independent draws reach these mechanisms in few runs, and then only once. A mistake in one of them usually needs a
 //! second coincidence to do harm, so a focused run repeats its situation and leaves most other faults out.
 
+use quorate_core::event::Port;
 use quorate_core::knob::Knob;
 
 use super::stream;
@@ -90,7 +91,8 @@ impl Plan {
         }
     }
 
-    /// Two of three voters commit without the third. One of them loses data, and then reaches only the outdated voter.
+    /// Two of three voters commit without the third. One of them loses data, and then reaches the outdated voter, which
+    /// the intact one still cannot join.
     fn damage_shared_voter(&mut self) {
         let topology = &mut self.spec.topology;
         (topology.voters, topology.observers, topology.observer_masters) = (3, 0, false);
@@ -107,9 +109,15 @@ impl Plan {
         self.s.shuffle(&mut voters[..2 + usize::from(self.spec.seed.is_multiple_of(2))]);
         let ([intact, damaged, outdated], at) = (voters, self.s.between(10, 16));
         let switch = at + self.s.below(3);
-        self.between(FIRST_TICK, [TICKS; 2], Fault::Partition, [outdated, intact]);
+        let has_votes = self.s.permille(400);
+        let apart = if has_votes { switch - FIRST_TICK } else { TICKS };
+        self.between(FIRST_TICK, [apart; 2], Fault::Partition, [outdated, intact]);
         self.between(FIRST_TICK, [switch - FIRST_TICK; 2], Fault::Partition, [outdated, damaged]);
-        self.between(switch, [TICKS; 2], Fault::Partition, [intact, damaged]);
+        if has_votes {
+            self.between(switch, [2, 8], Fault::PortBlock { port: Port::Quorum }, [intact, outdated]);
+        } else {
+            self.between(switch, [TICKS; 2], Fault::Partition, [intact, damaged]);
+        }
         let choice = self.choice();
         let losses = [Fault::Wipe, Fault::BitRot { choice }, Fault::LoseSnapshots { newest: 0, unreadable: true }];
         let loss = one_of(&mut self.s, &losses);
