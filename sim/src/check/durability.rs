@@ -67,8 +67,8 @@ impl Durability {
     /// Records a disk operation that the process has completed.
     pub(crate) fn done(&mut self, op: &DiskOp) {
         let DiskOp::WriteAt(name, at, bytes) = op else { return };
-        // A log that comes with a snapshot is reported once it has its final name.
-        let installed = formats::incoming_log_zxid(&name.name).map(log_file);
+        // A log that comes with a snapshot is reported once it has its final name. That of a repair has nothing new.
+        let installed = formats::incoming_log_zxid(&name.name).filter(|_| self.loaded.is_some()).map(log_file);
         let name = installed.as_ref().unwrap_or(name);
         if !self.recovered || name.dir != Dir::Log || !name.name.starts_with("log.") {
             return;

@@ -332,6 +332,7 @@ pub(super) fn recovered(g: &mut ProposalTree, n: usize, last: Zxid, health: Heal
     s.cut |= cut;
     s.resync = None;
     s.snapshot = false;
+    s.had_read_errors = health == Health::Damaged && (s.failing || (s.had_read_errors && known));
     (s.health, s.was_repaired) = (health, false);
     Ok(())
 }

@@ -119,6 +119,8 @@ pub(super) struct Server {
     /// Whether a leader has repaired the server since it recovered: it was damaged, or needed a second sync, as after a
     /// truncation that it refused. The server records the repair only after ACK(NEWLEADER).
     pub(super) was_repaired: bool,
+    /// Whether errors of its disk made the server Damaged. Its records are still there.
+    pub(super) had_read_errors: bool,
     /// Whether the server has received UPTODATE in this epoch.
     pub(super) serves: bool,
     /// The zxid at which the tree last matched the model, or `None` if the tree has been replaced since.
@@ -211,6 +213,7 @@ impl ProposalTree {
                 writing: None,
                 health: Health::Intact,
                 was_repaired: false,
+                had_read_errors: false,
                 serves: false,
                 compared: None,
                 expired: BTreeSet::new(),

@@ -36,12 +36,16 @@ pub(super) fn check_acknowledged_durable(g: &ProposalTree, what: impl Fn() -> St
     }
     let copies = g.copies(g.acknowledged);
     let has = |s: &Server| g.contains(s.durable, g.acknowledged);
-    let is_excused = |s: &Server| g.exceptions.allow(Exception::CorruptDisk, s.corrupted);
+    let is_unreadable = |s: &Server| s.had_read_errors && s.health == Health::Damaged;
+    let is_excused = |s: &Server| {
+        g.exceptions.allow(Exception::CorruptDisk, s.corrupted)
+            || g.exceptions.allow(Exception::FailedDisk, is_unreadable(s))
+    };
     // A write made while other servers were down may exist only on corrupted disks, after an unreadable record. A
     // quorum then reports itself damaged, and no leader is elected until those disks are repaired.
     let reported_damaged = || g.is_quorum(|s| !has(s) && s.corrupted && s.health == Health::Damaged);
     if g.is_quorum(|s| has(s) || is_excused(s))
-        && (copies > 0 || (!g.acknowledged_on_intact_disk && reported_damaged()))
+        && (copies > 0 || g.servers.iter().any(is_unreadable) || (!g.acknowledged_on_intact_disk && reported_damaged()))
     {
         return Ok(());
     }
