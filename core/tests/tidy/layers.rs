@@ -89,7 +89,7 @@ const MODULES: &[(&str, Layers)] = &[
             "seed_run",
             "bench conclusion",
             "campaign exhaust reach report source",
-            "authoring ci findings freeze picture",
+            "authoring ci findings freeze picture resume",
             "attach minimise mutants shown",
             "fuzz scenario_run",
             "merge suite",

@@ -3,6 +3,7 @@
 
 mod coverage;
 mod service;
+pub(crate) mod stored;
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;

@@ -147,7 +147,7 @@ fn fresh_base() -> u64 {
 struct Progress {
     began: Instant,
     last_report: Instant,
-    /// The runs of the campaign before this process began, and at its end.
+    /// The number of runs before this process resumed the campaign.
     earlier: u64,
     count: Option<u64>,
     until: Option<Instant>,

@@ -1,14 +1,13 @@
 //! `quorate sim merge`: combines the reports of a campaign's shards into one.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use quorate_sim::scenario::Problem;
 use quorate_support::exit::SimExit;
-use quorate_support::input::{self, Limit};
 use quorate_support::output;
 
 use crate::args::Merge;
-use crate::campaign::{Coverage, SCHEMA, Settings, Shard, Span, Summary};
+use crate::campaign::stored::{differing_setting, read};
+use crate::campaign::{Coverage, Shard, Span, Summary};
 use crate::ci::Results;
 use crate::fuzz;
 
@@ -36,12 +35,6 @@ pub fn merge(options: &Merge) -> SimExit {
     }
 }
 
-/// Reads a report. A file holds either the summary alone or the output of `fuzz --json`, which ends with the summary.
-pub(crate) fn read(file: &Path) -> Result<(Summary, Coverage), String> {
-    let name = file.display().to_string();
-    parse(&name, &input::read_text(file, Limit::REPORT).map_err(|e| format!("{name}: {e}"))?)
-}
-
 /// Reads the reports, and sums their coverage.
 fn read_all(files: &[PathBuf]) -> Result<(Vec<(String, Summary)>, Coverage), String> {
     let (mut parts, mut all) = (Vec::<(String, Summary)>::new(), Coverage::default());
@@ -57,64 +50,6 @@ fn read_all(files: &[PathBuf]) -> Result<(Vec<(String, Summary)>, Coverage), Str
         parts.push((name, part));
     }
     Ok((parts, all))
-}
-
-/// Returns the offset of the last JSON value, or of the last line if `text` also contains something other than JSON.
-fn last_value(text: &str) -> usize {
-    // A value can span several lines if another tool has pretty-printed it.
-    let mut values = serde_json::Deserializer::from_str(text).into_iter::<serde::de::IgnoredAny>();
-    let (mut last, mut at) = (0, 0);
-    while let Some(value) = values.next() {
-        if value.is_err() {
-            return text.trim_end().rfind('\n').map_or(0, |at| at + 1);
-        }
-        last = at;
-        at = values.byte_offset();
-    }
-    last
-}
-
-fn parse(name: &str, text: &str) -> Result<(Summary, Coverage), String> {
-    const EXPECTED: &str = "expected a report written by `quorate sim fuzz --report FILE`";
-    if text.trim().is_empty() {
-        return Err(format!("{name}: the file is empty; {EXPECTED}"));
-    }
-    let begins = last_value(text);
-    // Replace the preceding lines with blank ones, so that errors report the correct line number.
-    let own = "\n".repeat(text[..begins].matches('\n').count()) + &text[begins..];
-    let unreadable = |e| Problem::unreadable(name, &own, &e).to_string();
-    let invalid = |field: &str, what: String| Problem::at(name, &own, field, what).to_string();
-    let value: serde_json::Value = serde_json::from_str(&own).map_err(unreadable)?;
-    if value["kind"] != "campaign" {
-        return Err(invalid("kind", format!("not a campaign summary; {EXPECTED}")));
-    }
-    if value["schema"] != SCHEMA {
-        return Err(invalid(
-            "schema",
-            format!("version {} is not supported; this build reads version {SCHEMA}", value["schema"]),
-        ));
-    }
-    let summary: Summary = serde_json::from_str(&own).map_err(unreadable)?;
-    summary.consistent().map_err(|(field, what)| invalid(field, what))?;
-    let coverage: Coverage = serde_json::from_str(&own).map_err(unreadable)?;
-    let known: serde_json::Value = serde_json::from_str(&summary.json_with(Some(&coverage))).unwrap_or_default();
-    match value.as_object().into_iter().flatten().find(|(key, _)| known.get(key).is_none()) {
-        Some((key, _)) => Err(invalid(key, format!("unknown field `{}`", key.escape_debug()))),
-        None => Ok((summary, coverage)),
-    }
-}
-
-/// Returns a setting that shows two reports to be of different campaigns. Shards must also split the same seeds.
-pub(crate) fn differing_setting(a: &Settings, b: &Settings, is_split: bool) -> Option<&'static str> {
-    let differs = [
-        ("version", a.version != b.version),
-        ("mutant", a.mutant != b.mutant),
-        ("twice", a.twice != b.twice),
-        ("floors", a.floors != b.floors),
-        ("scenario", a.scenario.as_ref().map(|s| &s.hash) != b.scenario.as_ref().map(|s| &s.hash)),
-        ("whole", is_split && a.whole != b.whole),
-    ];
-    differs.into_iter().find_map(|(field, differs)| differs.then_some(field))
 }
 
 /// Merges named reports into one summary and records missing shards. Fails if they overlap or belong to different
@@ -190,6 +125,7 @@ fn join(parts: Vec<(String, Summary)>) -> Result<Summary, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::campaign::Settings;
 
     fn part(index: u64, of: u64) -> (String, Summary) {
         let whole = Span { from: 0, to: 100 };
@@ -230,37 +166,6 @@ mod tests {
             whole.missing,
             ["shards 0 to 2 of 1152921504606846976", "shards 4 to 1152921504606846975 of 1152921504606846976"]
         );
-    }
-
-    #[test]
-    fn reports_are_parsed_in_any_layout_and_validated() {
-        let (_, mut report) = part(0, 2);
-        report.finish();
-        let line = report.json();
-        let value: serde_json::Value = serde_json::from_str(&line).unwrap();
-        let pretty = serde_json::to_string_pretty(&value).unwrap();
-        let (noisy, several) = (format!("5 of 7 runs\n{line}\n"), format!("{{\n\"seed\":7\n}}\n{pretty}\n"));
-        for text in [line.clone(), format!("{{\"seed\":7}}\n{line}\n"), pretty.clone(), noisy, several] {
-            assert_eq!(parse("r", &text), Ok((report.clone(), Coverage::default())), "{text}");
-        }
-        for (from, to, expected) in [
-            ("\"commits\": {", "\"commits\": {\"more\": 1,", "commits"),
-            ("\"runs\": 50", "\"runs\": -1", "runs: "),
-            ("\"runs\": 50", "\"runs\": 18446744073709551615", "runs: 18446744073709551615 is implausibly large"),
-            ("\"runs\": 50", "\"runs\": 51", "runs: 51 runs are reported, but the seed ranges contain 50 seeds"),
-            ("\"pass\": 50", "\"pass\": 18446744073709551615", "pass: "),
-            ("\"index\": 0", "\"index\": 2", "shard.index: index 2"),
-            ("\"schema\": 1", "\"schema\": 2", "schema: version 2 is not supported"),
-            ("\"schema\": 1", "\"schema\": 1, \"more\": 1", "more: unknown field"),
-            ("\"schema\": 1", "\"schema\": 1, \"generator\": 4", "unknown generator 4"),
-            ("\"campaign\"", "\"run\"", "kind: not a campaign summary"),
-        ] {
-            let bad = pretty.replacen(from, to, 1);
-            assert_ne!(bad, pretty, "{from}");
-            let refused = parse("r", &bad).unwrap_err();
-            assert!(refused.starts_with("r:") && refused.contains(expected), "{refused}");
-        }
-        assert!(parse("r", " \n").unwrap_err().contains("empty"));
     }
 
     #[test]

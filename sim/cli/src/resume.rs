@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use crate::campaign::{Coverage, Ended, Span, Summary};
-use crate::{merge, report};
+use crate::campaign::{Coverage, Ended, Span, Summary, stored};
+use crate::report;
 
 /// The interval between two saves, which is all that a killed campaign loses.
 const SAVE_INTERVAL: Duration = Duration::from_secs(5);
@@ -21,7 +21,7 @@ pub(crate) struct Checkpoint<'a> {
 impl<'a> Checkpoint<'a> {
     pub(crate) fn open(file: &'a Path) -> Result<Self, String> {
         let exists = file.try_exists().map_err(|e| format!("{}: {e}", file.display()))?;
-        Ok(Self { file, earlier: exists.then(|| merge::read(file)).transpose()?, saved_at: Instant::now() })
+        Ok(Self { file, earlier: exists.then(|| stored::read(file)).transpose()?, saved_at: Instant::now() })
     }
 
     /// Returns the seed at which the campaign began.
@@ -34,7 +34,7 @@ impl<'a> Checkpoint<'a> {
     pub(crate) fn restore(&mut self, totals: &mut Summary, coverage: &mut Coverage) -> Result<(), String> {
         let Some((earlier, covered)) = self.earlier.take() else { return Ok(()) };
         let is_split = totals.shard.is_some() || earlier.shard.is_some();
-        let differs = merge::differing_setting(&earlier.settings, &totals.settings, is_split)
+        let differs = stored::differing_setting(&earlier.settings, &totals.settings, is_split)
             .map(|field| format!("settings.{field}"))
             .or_else(|| (earlier.shard != totals.shard).then(|| "shard".into()))
             .or_else(|| (covered.generator != coverage.generator).then(|| "generator".into()));
