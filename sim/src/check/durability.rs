@@ -40,6 +40,8 @@ pub(crate) struct Durability {
     /// The zxid of a leader's snapshot that this process has loaded, until the process acknowledges it or takes a newer
     /// one.
     loaded: Option<Zxid>,
+    /// Whether a leader's snapshot has replaced the tree, in a sync that has not ended yet.
+    is_installing: bool,
     /// Whether this process has taken part in an election, and so is not a standalone server.
     is_member: bool,
 }
@@ -68,7 +70,7 @@ impl Durability {
     pub(crate) fn done(&mut self, op: &DiskOp) {
         let DiskOp::WriteAt(name, at, bytes) = op else { return };
         // A log that comes with a snapshot is reported once it has its final name. That of a repair has nothing new.
-        let installed = formats::incoming_log_zxid(&name.name).filter(|_| self.loaded.is_some()).map(log_file);
+        let installed = formats::incoming_log_zxid(&name.name).filter(|_| self.is_installing).map(log_file);
         let name = installed.as_ref().unwrap_or(name);
         if !self.recovered || name.dir != Dir::Log || !name.name.starts_with("log.") {
             return;
@@ -86,7 +88,7 @@ impl Durability {
     pub(crate) fn check_event(&mut self, event: &Event, disk: &SimDisk) -> Option<String> {
         match event {
             Event::Recovered { health, .. } => {
-                self.recovered = true;
+                (self.recovered, self.is_installing) = (true, false);
                 // A reload starts from the empty tree if the disk has a log but no snapshot.
                 self.loaded.take_if(|loaded| *loaded == Zxid::ZERO && check_snapshot(*loaded, disk).is_some());
                 if *health == Health::Damaged { None } else { disk.unsynced_log() }
@@ -98,7 +100,7 @@ impl Durability {
             Event::TreeReplaced { zxid, .. } if self.recovered => {
                 self.before = self.written.back().map(|w| w.zxid);
                 self.written.clear();
-                self.loaded = Some(*zxid);
+                (self.loaded, self.is_installing) = (Some(*zxid), true);
                 None
             }
             Event::Durable(zxid) => {
@@ -116,6 +118,7 @@ impl Durability {
             Event::EpochAccepted(epoch) => check_epoch("acceptedEpoch", *epoch, disk),
             Event::EpochCurrent(epoch) => check_epoch("currentEpoch", *epoch, disk),
             Event::NewLeaderAcked { last_logged, .. } | Event::Established { last_logged, .. } => {
+                self.is_installing = false;
                 let lost = self.check_log(*last_logged, disk);
                 lost.or_else(|| self.loaded.take().and_then(|loaded| check_snapshot(loaded, disk)))
             }
