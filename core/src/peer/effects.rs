@@ -133,7 +133,11 @@ impl Peer {
             }
             Effect::SnapshotWanted => replica.hurry_snapshot(),
             Effect::ConfigurationOffered(text) => self.observe(Fact::Offered(text), out),
-            Effect::Configuration(text) => self.observe(Fact::Synced(text), out),
+            Effect::Configuration(text) => {
+                self.observe(Fact::Synced(text), out);
+                // If NEWLEADER has carried a proposed configuration, the active one may be only in the snapshot.
+                self.adopt_configuration_of_tree(out);
+            }
             Effect::HandOver(to) => state.transfer_leadership(Some(to), &mut replica.ctx(now, out)),
             Effect::SyncDone(link) => self.sync_confirmed(now, Some(SyncCaller::Client(link)), out),
             Effect::OwnSyncDone(number) => self.sync_confirmed(now, Some(SyncCaller::Server(number)), out),

@@ -130,6 +130,7 @@ cases! {
     Reconfigured "reconfigured" "a leader activates a configuration that was proposed in this run",
     LeaderRemoved "leader-removed" "a leader activates a configuration in which it has no vote",
     ReconfigInSync "promoted-during-sync" "a learner becomes a voter between the start of its sync and UPTODATE",
+    InheritedWithSnapshot "inherited-with-snapshot" "a learner gets a snapshot, and a proposal that is in no log",
     ReconfigInElection "reconfig-during-election" "a configuration is activated while another server is in an election",
     ConfigFromVote "configuration-from-vote" "a server learns in an election that it has become a voter",
     NonMemberRestarts "non-member-restarts" "a server restarts that the active configuration does not list",

@@ -36,6 +36,9 @@ impl Cases {
         let (server, members, counts) = (&self.servers[n], &mut self.members, &mut self.counts);
         match event {
             Event::MembersProposed(_) => members.has_proposal = true,
+            Event::MembersInherited(Some(_)) => {
+                counts.reach_if(Case::InheritedWithSnapshot, server.term.receives_snapshot)
+            }
             Event::MembersInForce { version, text } => {
                 let is_added = members.added.contains(&n) && *version == members.version();
                 counts.reach_if(Case::ConfigFromVote, is_added && server.is(Role::Looking));
