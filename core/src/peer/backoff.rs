@@ -29,6 +29,9 @@ pub(super) enum Delay {
     FailedSyncs,
     /// A leader's tree has diverged. It waits longer than an election takes, so that another server can win.
     DigestMismatch,
+    /// A leader's followers have given it up after `syncLimit`. It would win their election by its id or its unanswered
+    /// proposals, and fall silent again. ZooKeeper's leader misses that election, because it looks every half tick.
+    SilentLeader,
     /// A leader without a confirmed quorum has rejected this server's history again.
     SuspectedConflict,
     /// A confirmed leader has rejected this server's history. The delay is in ms.
@@ -69,6 +72,7 @@ impl Backoff {
                 timing.tick_ms * Millis::from(steps) / Millis::from(SYNC_BACKOFF_STEPS)
             }
             Delay::DigestMismatch => timing.tick_ms + 2 * timing.min_notification_ms,
+            Delay::SilentLeader => (2 * timing.min_notification_ms).min(timing.tick_ms / 2),
             Delay::SuspectedConflict => timing.tick_ms / 2,
             Delay::Conflict(ms) => ms,
         };

@@ -400,6 +400,12 @@ impl Peer {
         let abandoned = (waited_ticks >= backoff_ticks && !p.zab.established() && election.outvoted(p.zab.connected()))
             || (waited_ticks >= backoff_ticks.max(1) && election.others_are_looking(now, p.zab.connected()));
         if abandoned {
+            let (zab, Replica { cfg, verifier, .. }) = (&p.zab, &self.replica);
+            let silent_ms = now.mono_ms - zab.quorum_contact(now.mono_ms, verifier);
+            if zab.established() && zab.has_fast_detection() && silent_ms >= cfg.timing.tick_ms * cfg.timing.sync_limit
+            {
+                self.backoff.delay(Delay::SilentLeader, now, cfg);
+            }
             self.backoff.step_downs += 1;
             self.step_down(
                 now,

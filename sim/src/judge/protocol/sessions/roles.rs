@@ -27,6 +27,7 @@ struct Bounds {
 #[derive(Clone, Copy, Debug, Default)]
 struct Tenure {
     leader: Sid,
+    since: Millis,
     /// Whether the current input has begun the role.
     is_new: bool,
     has_dialed: bool,
@@ -157,7 +158,7 @@ impl Roles {
                         format!("the server accepts {leader} as leader instead of {next}")
                     });
                 }
-                self.tenure = Some(Tenure { leader, is_new: true, ..Tenure::default() });
+                self.tenure = Some(Tenure { leader, since: now, is_new: true, ..Tenure::default() });
                 self.looking_since = None;
             }
             Event::UpToDate { .. } | Event::Established { .. } => {
@@ -219,7 +220,9 @@ impl Roles {
         if tenure.leader == cfg.sid {
             // A leader that has rejected a voter abstains, which lengthens the delay after a conflict.
             self.standoffs.max += Millis::from(!tenure.is_synced);
-            max = if self.has_differed { mismatch_delay(cx) } else { 0 };
+            let may_be_silent = tenure.is_synced && cx.input.now - tenure.since >= tick_ms * cfg.timing.sync_limit;
+            let silent_delay = if may_be_silent { (2 * cfg.timing.min_notification_ms).min(tick_ms / 2) } else { 0 };
+            max = if self.has_differed { mismatch_delay(cx) } else { silent_delay };
         } else if !tenure.has_dialed {
             // The server does not know the leader's address yet.
             (min, max) = (tick_ms, tick_ms);
