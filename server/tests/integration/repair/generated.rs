@@ -122,7 +122,7 @@ impl Case {
             history,
             epoch,
             can_vanish,
-            has_id: seed % 3 > 0,
+            has_id: !seed.is_multiple_of(3),
             intact: Vec::new(),
         };
         for dir in 0..3 {
