@@ -45,6 +45,8 @@ impl Expiries {
             Event::Proposed { zxid, record, .. } if !world.expired.is_empty() => {
                 let header = TxnHeader::decode(&mut Reader::new(record)).ok();
                 let close = header.filter(|header| header.kind == Opcode::CloseSession.code());
+                // A standalone server uses the zxid of a lost proposal again.
+                self.closing.remove(zxid);
                 self.closing.extend(close.map(|header| (*zxid, header.session)));
             }
             Event::Decided(zxid) => self.closed.extend(self.closing.remove(zxid).map(|session| (session, *zxid))),
