@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use super::manifest::Manifest;
 use super::name::{Kind, Name};
-use super::rebuild::{Rebuilt, rebuild};
+use super::rebuild::{Obsolete, Rebuilt, rebuild};
 use super::store::split_damage;
 use super::{Catalog, ClockStep, Error, ErrorKind, LOCK, Recorder, Store};
 
@@ -85,7 +85,7 @@ pub fn with_unlisted_files(contents: &Contents, store: &dyn Store) -> Result<Opt
         return Ok(None);
     }
     let mut rebuilt = contents.clone();
-    rebuilt.rebuild(store)?;
+    rebuilt.rebuild(store, Obsolete::Use)?;
     rebuilt.damage = Some("the files that the manifest lists do not give that point".into());
     let has_more = rebuilt.catalog().files().any(|file| !listed.contains(&*file.name));
     Ok(has_more.then_some(rebuilt))
@@ -105,7 +105,7 @@ impl Contents {
     pub(super) fn of(store: &dyn Store, stored: Option<Stored>) -> Result<Self, Error> {
         let mut contents = Self::as_listed(store, stored)?;
         if contents.damage.is_some() {
-            contents.rebuild(store)?;
+            contents.rebuild(store, Obsolete::Skip)?;
         }
         Ok(contents)
     }
@@ -137,12 +137,12 @@ impl Contents {
     }
 
     /// Replaces the catalog by what the snapshots and segments hold. Returns why some of them cannot be used.
-    pub(super) fn rebuild(&mut self, store: &dyn Store) -> Result<Vec<String>, Error> {
+    pub(super) fn rebuild(&mut self, store: &dyn Store, obsolete: Obsolete) -> Result<Vec<String>, Error> {
         // The entries of the indexes help too, as far as they could be read.
         if self.damage.is_none() {
             self.manifest.segments.clone_from(&self.recorder.catalog().segments);
         }
-        let Rebuilt { recorder, problems } = rebuild(store, &self.manifest)?;
+        let Rebuilt { recorder, problems } = rebuild(store, &self.manifest, obsolete)?;
         self.manifest.indexes.clear();
         self.manifest.describe(&recorder);
         self.recorder = recorder;

@@ -10,6 +10,7 @@ use alloc::vec::Vec;
 use super::clock::Clock;
 use super::contents::{Stored, list, no_backup};
 use super::destination::{Context, Destination, read_usable};
+use super::rebuild::Obsolete;
 use super::{Catalog, Checksum, Contents, Error, ErrorKind, MANIFEST, Settings, Store};
 use crate::ids::Now;
 
@@ -101,7 +102,7 @@ pub fn repair(store: &dyn Store, settings: &Settings, now: Now, is_dry_run: bool
     let damaged = stored.as_ref().filter(|stored| stored.decoded.is_err()).map(|stored| stored.bytes.clone());
     let mut contents = Contents::as_listed(store, stored)?;
     let old = contents.damage.is_none().then(|| contents.catalog().clone());
-    let (problems, catalog) = (contents.rebuild(store)?, contents.catalog().clone());
+    let (problems, catalog) = (contents.rebuild(store, Obsolete::Use)?, contents.catalog().clone());
     if catalog.chains.is_empty() {
         let problems: String = problems.iter().take(3).map(|problem| format!(" ({problem})")).collect();
         return Err(Error::new(

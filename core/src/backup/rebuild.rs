@@ -117,12 +117,24 @@ struct Rebuild<'a> {
     problems: Vec<String>,
 }
 
-pub(super) fn rebuild(store: &dyn Store, old: &Manifest) -> Result<Rebuilt, Error> {
+/// Whether the files that the old manifest has marked for deletion may become part of the backup again.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Obsolete {
+    Use,
+    /// A request to delete one may have timed out, and still take effect.
+    Skip,
+}
+
+pub(super) fn rebuild(store: &dyn Store, old: &Manifest, obsolete: Obsolete) -> Result<Rebuilt, Error> {
     let listed = old.chains.iter().flat_map(|chain| &chain.snapshots).map(|snapshot| &snapshot.file);
     let listed = listed.chain(old.segments.iter().map(|segment| &segment.file));
     let listed: BTreeSet<&str> = listed.map(|file| &*file.name).collect();
     let mut files: Vec<_> =
         list(store)?.into_iter().filter_map(|(name, bytes)| Some((Name::parse(&name)?, bytes, name))).collect();
+    if obsolete == Obsolete::Skip {
+        let doomed: BTreeSet<&String> = old.obsolete.iter().collect();
+        files.retain(|(.., name)| !doomed.contains(name));
+    }
     // Of files that begin alike, a writer may be about to delete those that are not listed.
     files.sort_by_cached_key(|(parsed, bytes, name)| {
         (parsed.zxid, !listed.contains(&**name), Reverse(*bytes), Reverse(parsed.generation))

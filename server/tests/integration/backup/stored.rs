@@ -3,6 +3,7 @@
 use std::fs;
 
 use quorate_backup::{At, Source};
+use quorate_core::backup::Checksum;
 use quorate_core::ids::{SessionId, Zxid};
 use quorate_core::wire::records::op;
 use quorate_core::wire::txn::{Txn, TxnHeader, encode_record};
@@ -107,6 +108,24 @@ fn every_point_survives_the_loss_of_the_manifest_or_an_index() {
         let mut kept = fs::read_dir(&*dir).unwrap().map(|file| fs::read(file.unwrap().path()).unwrap());
         assert!(content.is_none_or(|text| kept.any(|bytes| bytes == text.as_bytes())), "the damaged manifest is kept");
     }
+}
+
+#[test]
+fn only_a_repair_lists_a_file_again_that_is_due_for_deletion() {
+    let dir = copy_of_sample();
+    let (backup, text) = (dir.file(""), fs::read_to_string(dir.join("manifest")).unwrap());
+    // Retention has expired the first snapshot, and its deletion has not taken effect yet.
+    let mut manifest: serde_json::Value = serde_json::from_str(text.split_once('\n').unwrap().1).unwrap();
+    manifest["chains"][0]["snapshots"].as_array_mut().unwrap().remove(0);
+    manifest["obsolete"] = ["snapshot.2"].into();
+    let body = format!("{manifest}\n");
+    let sum = Checksum::of(body.as_bytes()).file(String::new()).sha256;
+    fs::write(dir.join("manifest"), format!("quorate-backup 1 {sum}\n{body}")).unwrap();
+    fs::remove_file(dir.join("index.6")).unwrap();
+
+    let listed = quorate().args(["backup", "list", &backup, "--json"]).output().unwrap();
+    assert_eq!(crate::support::json_lines(&listed.stdout)[0]["ranges"][0]["first"]["zxid"], "0x6");
+    assert_eq!(offline(&["repair", &backup])["ranges"][0]["first"]["zxid"], "0x2");
 }
 
 #[test]
