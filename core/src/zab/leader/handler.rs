@@ -30,6 +30,8 @@ use crate::zab::{PacketCounts, send_packet, send_proposal_and_commit, send_recor
 const COPY_MAX: usize = 1024;
 /// A send queue that is longer than its limit divided by this number indicates a congested network.
 const CONGESTION_DIVISOR: usize = 1024;
+/// The size in bytes of a PING that announces the timeout.
+const PING_BYTES: usize = 28;
 
 /// The file that the leader is reading in order to sync a learner.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -304,10 +306,11 @@ impl Handler {
     }
 
     /// Records that `bytes` bytes were sent. If a backlog remains, the network is the bottleneck, and the drained bytes
-    /// prove that the learner is reading.
+    /// prove that the learner is reading. Unanswered PINGs are no backlog, or they could keep a mute learner for ever.
     pub fn drained(&mut self, bytes: usize, now: Millis, cfg: &PeerConfig) {
         self.undrained = self.undrained.saturating_sub(bytes);
-        if self.undrained > cfg.limits.learner_queue_bytes / CONGESTION_DIVISOR {
+        let backlog = self.undrained.saturating_sub(PING_BYTES * self.echoes.awaited.len());
+        if backlog > cfg.limits.learner_queue_bytes / CONGESTION_DIVISOR {
             self.advances(now);
         }
     }

@@ -38,7 +38,7 @@ impl Round {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Echoes {
     /// The rounds that have no echo yet, oldest first.
-    awaited: VecDeque<Round>,
+    pub(super) awaited: VecDeque<Round>,
     newest: Option<Round>,
 }
 

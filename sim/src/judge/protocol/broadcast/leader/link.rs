@@ -201,7 +201,8 @@ impl Link {
     pub(super) fn on_drained(&mut self, bytes: usize, phase: Phase, cx: &Context<'_>) {
         self.undrained = self.undrained.saturating_sub(bytes);
         self.packet_bytes = self.packet_bytes.saturating_sub(bytes);
-        let is_congested = self.undrained > cx.cfg.limits.learner_queue_bytes / 1024;
+        let ping_bytes = self.pings.len() * (PACKET_OVERHEAD + size_of::<[i32; 2]>());
+        let is_congested = self.undrained > ping_bytes + cx.cfg.limits.learner_queue_bytes / 1024;
         if is_congested || self.is_fed(phase) {
             self.advance(cx.now);
         }
