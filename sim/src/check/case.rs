@@ -47,6 +47,7 @@ cases! {
     PurgeInInstall "purge-during-snapshot-sync" "a learner reads a snapshot back while it receives another",
     LeaderReadsBadLog "leader-reads-bad-log" "a leader reads a log file that is corrupt or unreadable",
     LeaderReadsBadSnapshot "leader-reads-bad-snapshot" "a leader reads a snapshot that is corrupt or unreadable",
+    IntentRewritten "intent-rewritten" "a server repairs its files while its log needs the intent file",
     SnapshotRewritten "snapshot-rewritten" "a leader replaces a corrupt snapshot under the same name",
 
     // Recovery.
@@ -112,6 +113,7 @@ cases! {
     TruncationRefused "truncation-refused" "a learner that was told to truncate needs a snapshot after all",
     SnapForLag "snapshot-for-lagging-learner" "a learner with an intact history gets a snapshot",
     FreshSnapshot "learner-waits-for-snapshot" "a leader with a bad file writes a new snapshot, and then sends it",
+    ClosedAtUpToDate "closed-at-uptodate" "a learner closes its connection in the step in which it gets UPTODATE",
     SnapshotStalls "snapshot-stalls" "a learner times out while it receives a snapshot",
     LeaderLostInSnapshot "leader-lost-in-snapshot" "a leader stops while a learner receives its snapshot",
     LeaderLostInBatches "leader-lost-in-batched-sync" "a leader stops when a learner has applied a part of its sync",

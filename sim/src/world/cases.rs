@@ -72,6 +72,8 @@ struct Process {
 struct Term {
     connects: u32,
     is_connected: bool,
+    /// Whether this learner has closed its connection to the leader.
+    has_closed: bool,
     has_acked_epoch: bool,
     has_begun_sync: bool,
     /// Whether this learner has served in the same epoch before.

@@ -40,7 +40,8 @@ pub(super) struct ObserverMaster {
 impl Learner {
     /// Starts accepting observers if `observerMasterPort` is configured. Called when this follower has synced.
     pub fn serve_observers(&mut self, ctx: &mut Ctx<'_>) {
-        let own = ctx.cfg.ensemble.as_ref().and_then(|own| own.member(ctx.cfg.sid));
+        // A packet that has arrived together with UPTODATE may have ended the connection to the leader.
+        let own = ctx.cfg.ensemble.as_ref().filter(|_| self.conn.is_some()).and_then(|own| own.member(ctx.cfg.sid));
         if let (Some(port), Some(own), None, false) = (ctx.cfg.observer_port, own, &self.relay, self.is_observer()) {
             let address = own.list_with_port(port);
             ctx.out.push(Action::Event(Event::PortMoves { port: Port::Quorum, address }));

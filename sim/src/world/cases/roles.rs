@@ -65,7 +65,8 @@ impl Cases {
             Event::RoleChanged { role, .. } => self.on_role(n, role),
             Event::ElectionStarted { .. } => counts.reach_if(Case::StandaloneReturns, server.has_own_writes),
             Event::Elected { leader, took_ms } => self.on_elected(scene, n, index(leader), took_ms),
-            Event::EpochAcked(_) => server.term.has_acked_epoch = true,
+            Event::LinkClosed { link, remote: None, .. } if !link.is_accepted() => server.term.has_closed = true,
+            Event::EpochAcked(_) => (server.term.has_acked_epoch, server.term.has_closed) = (true, false),
             Event::EpochCurrent(epoch) => server.current_epoch = epoch,
             Event::EpochStarted(epoch) => {
                 server.term.started = Some(epoch);
@@ -199,6 +200,7 @@ impl Cases {
     fn on_up_to_date(&mut self, scene: &Scene<'_>, n: usize, epoch: Epoch) {
         let is_cut_off = |other: usize| scene.net.blocked_by(other as u32, n as u32, Port::Election).is_some();
         let server = &mut self.servers[n];
+        self.counts.reach_if(Case::ClosedAtUpToDate, server.term.has_closed);
         self.counts.reach_if(Case::CloneSyncs, server.is_clone);
         server.term.joined_alone = server.is(Role::Following) && (0..scene.nodes.len()).any(is_cut_off);
         server.term.has_rejoined = server.process.followed_in.replace(epoch) == Some(epoch);
