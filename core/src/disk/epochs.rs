@@ -27,6 +27,9 @@ pub(super) struct Epochs {
     pub(super) accepted: Epoch,
     /// The epoch of the last leader that this server synced with.
     pub(super) current: Epoch,
+    /// The value of the last intent, from when its write was queued.
+    #[serde(default)]
+    pub(super) intent: Epoch,
 }
 
 /// Returns the operations that create a small file, write `bytes` to it and sync it.
@@ -117,8 +120,14 @@ impl Disk {
             self.state.trust = if self.health == Health::Damaged { Trust::Damaged } else { Trust::Doubtful };
             task = write_state(&self.state).into_iter().fold(task, Task::step);
         }
-        let [write, rename] = write_epoch(name::INTENT_NEW, name::CURRENT_TMP, epoch.max(self.log.last.epoch()));
+        self.epochs.intent = epoch.max(self.log.last.epoch());
+        let [write, rename] = write_epoch(name::INTENT_NEW, name::CURRENT_TMP, self.epochs.intent);
         self.tasks.push(task.step(write).step(rename), &mut Io { out, jobs: &mut self.jobs });
+    }
+
+    /// Returns the intent, if an unfinished sync has left a log that recovery accepts only with it.
+    pub(super) fn needed_intent(&self) -> Option<Epoch> {
+        Some(self.epochs.intent).filter(|intent| self.log.last.epoch().min(*intent) > self.state.current)
     }
 
     /// Durably records that this server has synced with the leader of `epoch`. [`super::DiskEvent::CurrentDurable`]

@@ -17,7 +17,7 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use crate::disk::epochs::{write_small, write_state};
+use crate::disk::epochs::{write_epoch, write_small, write_state};
 use crate::disk::files::{LogFile, incoming_log_name, log_name, name, side};
 use crate::disk::io::{Io, Job, Task, TaskOutcome};
 use crate::disk::scrub::CompletedRepair;
@@ -242,6 +242,8 @@ impl Disk {
         self.tasks.resume(require_directories().into(), io);
         let mut steps = Vec::from(require_directories());
         if self.cfg.ensemble.is_some() {
+            let intent = self.needed_intent().into_iter();
+            steps.extend(intent.flat_map(|epoch| write_epoch(name::INTENT_NEW, name::CURRENT_TMP, epoch)));
             steps.extend(self.write_epochs());
         } else {
             steps.extend(write_state(&self.state));

@@ -148,6 +148,9 @@ impl Cases {
             DiskOp::Create(file) if &*file.name == NEW_LINEAGE => {
                 server.term.has_installed_snapshot = server.term.receives_snapshot;
             }
+            DiskOp::Create(file) if &*file.name == NEW_INTENT && node.is_repairing() => {
+                self.counts.reach(Case::IntentRewritten)
+            }
             DiskOp::Create(file) if incoming_log_zxid(&file.name).is_some() => self.counts.reach(Case::OlderSnapshot),
             DiskOp::Create(_) if server.is(Role::Recovering) => server.disk.is_recreating = node.ground_truth.wiped,
             DiskOp::Truncate(file, length) if server.is(Role::Recovering) && is_log(file) => {
