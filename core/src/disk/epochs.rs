@@ -27,9 +27,6 @@ pub(super) struct Epochs {
     pub(super) accepted: Epoch,
     /// The epoch of the last leader that this server synced with.
     pub(super) current: Epoch,
-    /// The value of the last intent, from when its write was queued.
-    #[serde(default)]
-    pub(super) intent: Epoch,
 }
 
 /// Returns the operations that create a small file, write `bytes` to it and sync it.
@@ -120,14 +117,14 @@ impl Disk {
             self.state.trust = if self.health == Health::Damaged { Trust::Damaged } else { Trust::Doubtful };
             task = write_state(&self.state).into_iter().fold(task, Task::step);
         }
-        self.epochs.intent = epoch.max(self.log.last.epoch());
-        let [write, rename] = write_epoch(name::INTENT_NEW, name::CURRENT_TMP, self.epochs.intent);
+        self.intent = epoch.max(self.log.last.epoch());
+        let [write, rename] = write_epoch(name::INTENT_NEW, name::CURRENT_TMP, self.intent);
         self.tasks.push(task.step(write).step(rename), &mut Io { out, jobs: &mut self.jobs });
     }
 
     /// Returns the intent, if an unfinished sync has left a log that recovery accepts only with it.
     pub(super) fn needed_intent(&self) -> Option<Epoch> {
-        Some(self.epochs.intent).filter(|intent| self.log.last.epoch().min(*intent) > self.state.current)
+        Some(self.intent).filter(|intent| self.log.last.epoch().min(*intent) > self.state.current)
     }
 
     /// Durably records that this server has synced with the leader of `epoch`. [`super::DiskEvent::CurrentDurable`]

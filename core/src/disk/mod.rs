@@ -244,6 +244,9 @@ pub struct Disk {
     state: state::StateRecord,
     /// The epochs that are known to be durable.
     epochs: epochs::Epochs,
+    /// The epoch in the last intent file, from when its write was queued.
+    #[serde(default)]
+    intent: Epoch,
     speed: speed::Speed,
     health: Health,
     /// Whether the state record has changed and must be written by the next flush.
@@ -313,6 +316,7 @@ impl Disk {
             wall: 0,
             state: state::StateRecord::default(),
             epochs: epochs::Epochs::default(),
+            intent: 0,
             health: Health::Intact,
             trust_dirty: false,
             first_start: false,

@@ -589,7 +589,8 @@ impl Disk {
             ctx.events.push(DiskEvent::Fatal(Halt::BadData(reason)));
             return;
         }
-        self.epochs = Epochs { accepted: self.state.accepted, current: self.state.current, intent: 0 };
+        self.epochs = Epochs { accepted: self.state.accepted, current: self.state.current };
+        self.intent = 0;
         self.scrub.start(self.now, self.wall, self.health);
         if r.has(BASE, name::INITIALIZE) {
             // The `initialize` file is valid for one start only (docs/protocol/storage.md 8, step 2). The state record

@@ -227,7 +227,7 @@ impl Disk {
                 .is_some_and(|r| (r.accepted, r.current, r.ids) == (state.accepted, state.current, state.ids)),
             name::ACCEPTED => epochs::parse(bytes) == Some(state.accepted),
             name::CURRENT => epochs::parse(bytes) == Some(state.current),
-            name::CURRENT_TMP => epochs::parse(bytes) == Some(self.epochs.intent),
+            name::CURRENT_TMP => epochs::parse(bytes) == Some(self.intent),
             name::MEMBERS => UnloggedMembers::decode(bytes) == self.members,
             name::RESOLUTION => resolution::decode(bytes) == self.resolution,
             name::WATERMARK => watermark::read(bytes).is_some(),
