@@ -178,9 +178,12 @@ impl World<'_> {
             Budget::Unlimited => quorum.is_quorum(|n| !lacks(&voting[n])),
             Budget::GoodQuorum if counts_empty => quorum.is_quorum(|n| !lacks(&voting[n])),
             Budget::GoodQuorum => quorum.is_quorum(|n| !damaged(&voting[n])),
-            Budget::OneGoodCopy => !voting.iter().all(damaged),
+            Budget::OneGoodCopy => true,
         };
-        if !within_budget {
+        // A server that has been removed holds no copy that the ensemble could use.
+        let is_good_copy = |(n, node)| self.voters.group_and_weight(n).is_some() && !damaged(node);
+        let has_good_copy = self.nodes.iter().enumerate().any(is_good_copy);
+        if !(within_budget && has_good_copy) {
             self.leave_fault_model("more disks are corrupt than the fault budget allows");
         }
     }
