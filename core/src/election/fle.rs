@@ -228,8 +228,9 @@ impl FastLeaderElection {
     #[must_use]
     pub fn announcement(&self) -> Announcement {
         // Send a vote that loses to every other one. Unlike a vote for `NO_CANDIDATE`, it moves the other voters to
-        // this round.
-        let defers_to_others = self.vote.leader == self.me && (self.holds_back() || self.restricted_to.is_some());
+        // this round. A transfer can make a leader of a server whose last election was restricted.
+        let is_restricted = self.looking() && self.restricted_to.is_some();
+        let defers_to_others = self.vote.leader == self.me && (self.holds_back() || is_restricted);
         let vote = if defers_to_others { Vote { leader: self.me, ..NO_VOTE } } else { self.offered_vote() };
         Announcement { state: self.state, vote, round: self.round }
     }

@@ -149,9 +149,9 @@ impl Votes {
     /// Returns what this server's notifications must say.
     pub(super) fn announcement(&self) -> Announcement {
         let vote = match self.vote {
-            vote if vote.leader != self.me => vote,
+            vote if vote.leader != self.me || !self.is_looking() => vote,
             _ if self.defers() => Vote { leader: self.me, ..NO_VOTE },
-            vote if self.is_looking() && self.withdrawn.is_some() => Vote { epoch: NO_VOTE.epoch, ..vote },
+            vote if self.withdrawn.is_some() => Vote { epoch: NO_VOTE.epoch, ..vote },
             vote => vote,
         };
         Announcement { state: self.state, vote, round: self.round }
