@@ -103,9 +103,9 @@ impl Conn {
         (Millis::from(self.timeout) / 2).max(cfg.timing.tick_ms)
     }
 
-    /// Returns whether the client may be waiting for this server.
+    /// Returns whether the client may be waiting for this server. It knows nothing of watch events in the spool.
     fn may_be_waiting(&self) -> bool {
-        self.paused || !self.inbox.is_empty() || !self.pending.is_empty() || self.unsent() > 0
+        self.paused || !self.inbox.is_empty() || !self.pending.is_empty() || self.account.undrained() > 0
     }
 
     pub(super) fn note_heard(&mut self, now: Millis) {

@@ -274,8 +274,7 @@ impl Server {
         let Some(at) = self.conns.iter().position(|conn| conn.link == link) else { return };
         let conn = &mut self.conns[at];
         let has_no_input = conn.requests.is_empty() && conn.parsed == conn.received && conn.paused_since.is_none();
-        // A server that joins a leader may be withholding watch events.
-        if has_no_input && conn.undrained == 0 && (conn.held_until.is_none() || ctx.peer.epoch() == 0) {
+        if has_no_input && conn.undrained == 0 {
             conn.asked_at = ctx.now;
         }
         conn.received += bytes.len() as u64;
