@@ -47,6 +47,9 @@ struct PendingSnapshot {
     digest: u64,
     /// Whether the file is being renamed to its final name, after which it cannot be aborted.
     renaming: bool,
+    /// Whether the file is being removed instead, because a valid snapshot has that name.
+    #[serde(default)]
+    is_duplicate: bool,
     /// The number of log records that this snapshot covers; `log_bytes` is their size. If the snapshot fails, both
     /// count towards the next one.
     log_records: u64,
@@ -103,7 +106,8 @@ impl Disk {
         let mut io = Io { out, jobs: &mut self.jobs };
         let sync_every = sync_interval(self.knobs, SYNC_INTERVAL_BYTES);
         let file = SnapWriter::begin(id, zxid, name::OWN_TMP, sync_every, Job::Own, &mut io);
-        self.own.writing = Some(PendingSnapshot { file, digest, renaming: false, log_records, log_bytes });
+        self.own.writing =
+            Some(PendingSnapshot { file, digest, renaming: false, is_duplicate: false, log_records, log_bytes });
     }
 
     /// Appends the next chunk of the serialised tree to the snapshot.
@@ -234,6 +238,12 @@ impl Disk {
         self.own.writing.as_ref().is_some_and(|own| own.renaming)
     }
 
+    /// Returns whether a snapshot is taking the place of a file that the inventory still describes.
+    pub(super) fn is_replacing_snapshot(&self) -> bool {
+        let own = self.own.writing.as_ref().filter(|own| own.renaming && !own.is_duplicate);
+        own.is_some_and(|own| self.files.contains(&snapshot_name(own.file.zxid, self.cfg.storage.compression)))
+    }
+
     /// Gives a durable snapshot its name, once the log has its transactions too. A crash would otherwise leave a gap
     /// in the log, and the older snapshots would be of no use if this one became unreadable.
     pub(super) fn rename_local_snapshot(&mut self, io: &mut Io<'_>) {
@@ -259,21 +269,20 @@ impl Disk {
             [DiskOp::Rename(tmp, target), DiskOp::FsyncDir(Dir::Data)]
         };
         let Some(own) = &mut self.own.writing else { return };
-        own.file.pending = ops.len();
+        (own.file.pending, own.is_duplicate) = (ops.len(), exists);
         for op in ops {
             io.op(Lane::Bulk, op, Job::Own(own.file.id, 0));
+        }
+        // A purge that is reading the old file would pass its verdict on the new one.
+        if self.is_replacing_snapshot() {
+            self.interrupt_purge();
         }
     }
 
     fn finish_local_snapshot(&mut self, ctx: &mut Ctx<'_>) {
-        let Some(PendingSnapshot { file, .. }) = self.own.writing.take() else { return };
-        let snap = inventory_entry(&file, self.cfg.storage.compression);
-        if !self.files.snaps.iter().any(|s| s.trusted && s.name == snap.name) {
-            // A purge may have read the start of the file that this one has replaced.
-            if self.files.contains(&snap.name) {
-                self.interrupt_purge();
-            }
-            self.files.add_snap(snap);
+        let Some(PendingSnapshot { file, is_duplicate, .. }) = self.own.writing.take() else { return };
+        if !is_duplicate {
+            self.files.add_snap(inventory_entry(&file, self.cfg.storage.compression));
         }
         self.first_start = false;
         self.own.retry_at = None;

@@ -53,7 +53,7 @@ impl Purge {
 
 impl Disk {
     /// Removes the files that no retained snapshot needs, once enough snapshots have been verified. The purge waits
-    /// while a truncation or an installation is running, and while the disk is damaged.
+    /// while a truncation, an installation or the replacement of a snapshot is running, and while the disk is damaged.
     pub fn purge(&mut self, out: &mut Outbox) {
         self.purge.due = true;
         self.with_io(out, Self::begin_purge);
@@ -64,7 +64,7 @@ impl Disk {
         let is_idle = matches!(self.phase, Phase::Ready) && self.cut.is_none() && self.incoming.is_none();
         let may_start = !self.dead && is_idle && self.purge.run.is_none() && self.health != Health::Damaged;
         let may_start = may_start && !self.needs_repair();
-        if self.purge.due && may_start {
+        if self.purge.due && may_start && !self.is_replacing_snapshot() {
             self.purge.due = false;
             self.purge.run = Some(PurgeRun { good: 0, done_from: Zxid(i64::MAX), verifying: None });
             self.continue_purge(io);
