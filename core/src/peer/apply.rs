@@ -208,7 +208,9 @@ impl Peer {
                 p.prepare.applied(header.zxid, &self.replica.tree);
             }
             if matches!(txn, Txn::CloseSession { .. }) {
-                p.tracker.remove(session::clock(now, self.replica.cfg.mutants), header.session);
+                let clock = session::clock(now, self.replica.cfg.mutants);
+                p.tracker.set_backlog(clock, p.zab.backlog_ms(now.mono_ms));
+                p.tracker.remove(clock, header.session);
             }
         }
         plant!(self.replica.cfg.mutants, LearnerExpiresSessions => self.bugs.track_session(now, header.session, txn));

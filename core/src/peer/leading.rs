@@ -174,6 +174,7 @@ impl LeaderState {
         ctx: &mut Ctx<'_>,
     ) {
         let owner = learner.map_or(Origin::Local, |sid| self.zab.origin(sid, link));
+        self.tracker.set_backlog(clock(ctx), self.zab.backlog_ms(ctx.now.mono_ms));
         let is_valid = self.tracker.revalidate(clock(ctx), session, timeout, owner);
         if is_valid && learner.is_some() {
             clients.front.session_moved(session);
@@ -316,7 +317,7 @@ const fn is_ttl(owner: SessionId) -> bool {
 pub(super) fn new_tracker(cfg: &PeerConfig) -> SessionTracker {
     // With local sessions, a session that the leader does not know may write, so closed sessions must be remembered.
     // A server that lags by more than the maximum session timeout has lost its clients. The close and the write can
-    // each take up to `syncLimit` more between the servers.
+    // each take up to `syncLimit` more between the servers, or as long as the backlog of a slow link.
     let timing = &cfg.timing;
     let longest_delay_ms = timing.max_session_ms + 2 * timing.tick_ms * timing.sync_limit;
     let retention_ms = if cfg.features.local_sessions { longest_delay_ms } else { 0 };

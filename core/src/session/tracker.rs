@@ -98,6 +98,9 @@ pub struct SessionTracker {
     /// When each record of an ended session is discarded, in time order.
     forget: VecDeque<(Millis, SessionId)>,
     remember: Millis,
+    /// How old a request may be that is still on its way from a learner. Records are kept for that much longer.
+    #[serde(default)]
+    backlog_ms: Millis,
     mutants: Mutants,
 }
 
@@ -112,6 +115,7 @@ impl SessionTracker {
             ended: IdMap::default(),
             forget: VecDeque::new(),
             remember: 0,
+            backlog_ms: 0,
             mutants: Mutants::default(),
         }
     }
@@ -151,13 +155,23 @@ impl SessionTracker {
         self.record_end(now, session, true);
     }
 
-    fn record_end(&mut self, now: Millis, session: SessionId, closed: bool) {
-        while let Some((until, old)) = self.forget.front().filter(|(until, _)| *until <= now) {
+    /// Sets how old a request may be that is still on its way from a learner, in ms.
+    pub(crate) fn set_backlog(&mut self, now: Millis, ms: Millis) {
+        self.backlog_ms = ms;
+        self.forget_outdated(now);
+    }
+
+    fn forget_outdated(&mut self, now: Millis) {
+        while let Some((until, old)) = self.forget.front().filter(|(until, _)| *until <= now - self.backlog_ms) {
             if self.ended.get(old).is_some_and(|end| end.until == *until) {
                 self.ended.remove(old);
             }
             self.forget.pop_front();
         }
+    }
+
+    fn record_end(&mut self, now: Millis, session: SessionId, closed: bool) {
+        self.forget_outdated(now);
         if self.remember > 0 && self.ended.get(&session).is_none_or(|end| closed && !end.closed) {
             let until = now + self.remember;
             self.ended.insert(session, Ended { until, closed });
@@ -418,6 +432,17 @@ mod tests {
         tracker.remove(3200, A);
         assert_eq!(tracker.check(A, ONE), SessionStatus::Unknown);
         assert!(!tracker.revalidate(3300, A, 2000, ONE));
+    }
+
+    #[test]
+    fn ended_session_is_remembered_while_older_requests_are_on_their_way() {
+        let mut tracker = SessionTracker::new(1000).remembering(5000);
+        assert!(!tracker.revalidate(100, A, 2000, ONE));
+        tracker.set_backlog(3100, 3000);
+        tracker.remove(8099, SessionId(A.0 + 1));
+        assert_eq!(tracker.check(A, ONE), SessionStatus::Closing);
+        tracker.remove(8100, SessionId(A.0 + 2));
+        assert_eq!(tracker.check(A, ONE), SessionStatus::Unknown);
     }
 
     #[test]

@@ -34,7 +34,8 @@ impl SessionTracker {
     fn check_ended(&self) -> Checked {
         invariant!(self.forget.iter().is_sorted_by_key(|(until, _)| until), "ended sessions are forgotten in order");
         if let Some(((first, _), (last, _))) = self.forget.front().zip(self.forget.back()) {
-            invariant!(last - first < self.remember, "a new record of an ended session discards the outdated ones");
+            let span = self.remember + self.backlog_ms;
+            invariant!(last - first < span, "a new record of an ended session discards the outdated ones");
         }
         let is_current =
             |(until, session): &&(Millis, SessionId)| self.ended.get(session).is_some_and(|end| end.until == *until);

@@ -96,6 +96,13 @@ impl EchoedRounds {
 }
 
 impl Leader {
+    /// Returns the age of the oldest PING without an echo, in ms. Requests queue up with the echoes, and on a slow
+    /// link they can fall behind by any time, although the learner is never silent.
+    pub(crate) fn backlog_ms(&self, now: Millis) -> Millis {
+        let awaited = self.handlers.values().filter_map(|h| h.echoes.awaited.front());
+        awaited.map(|round| now - round.sent_ms).max().unwrap_or(0)
+    }
+
     pub(super) fn echoed_rounds(&self) -> EchoedRounds {
         let followers = self.handlers.values().filter(|h| !h.observer);
         let mut rounds: Vec<(Sid, Round)> = followers.filter_map(|h| h.sid.zip(h.echoed())).collect();
