@@ -7,7 +7,7 @@
 use quorate_core::event::Health;
 use quorate_core::ids::SessionId;
 
-use super::proposals::Server;
+use super::proposals::{ROOT, Server};
 use super::{BrokenInvariant, Checks};
 use crate::check::fact::EarlierFact;
 use crate::check::fact::Kind;
@@ -166,17 +166,22 @@ impl Checks {
             || g.servers.iter().any(|s| s.current > 0 && (s.corrupted || s.health == Health::Damaged));
         // A server that refuses to start because of its disk does not take part in elections.
         let available = |s: &Server| !s.refuses_to_start && core.iter().any(|n| g.servers[*n].sid == s.sid);
-        let trustworthy = |s: &Server| match s.health {
+        // ZooKeeper cannot tell its leader of the file `initialize`, so without a history it always looks empty.
+        let health = |s: &Server| {
+            let is_blank = self.zookeepers.contains(&s.sid) && s.current == 0 && s.durable == ROOT;
+            if is_blank && s.health == Health::Intact { Health::Empty } else { s.health }
+        };
+        let trustworthy = |s: &Server| match health(s) {
             Health::Intact => available(s),
             Health::Empty => !data && available(s),
             Health::Damaged | Health::Doubtful => false,
         };
         // A damaged server's former contents are unknown. An empty server waits for a leader if other servers have
         // data.
-        let usable = |s: &Server| match s.health {
+        let usable = |s: &Server| match health(s) {
             Health::Intact => available(s),
             // A ZooKeeper leader never counts a doubtful server (docs/protocol/storage.md 10).
-            Health::Doubtful => available(s) && !self.is_mixed,
+            Health::Doubtful => available(s) && self.zookeepers.is_empty(),
             Health::Empty => !data && available(s),
             Health::Damaged => false,
         };

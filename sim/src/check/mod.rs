@@ -167,8 +167,8 @@ pub struct Checks {
     injected: BTreeSet<FaultKind>,
     /// The server with a wrong quorum password, which all other servers must ignore.
     impostor: Option<usize>,
-    /// Whether any server behaves as ZooKeeper's.
-    is_mixed: bool,
+    /// The servers that behave as ZooKeeper's.
+    zookeepers: Vec<Sid>,
     /// Whether servers authenticate to each other, but also accept one that does not.
     has_optional_logins: bool,
     /// The ids of invariants whose violations are not reported.
@@ -209,7 +209,7 @@ impl Checks {
             identities: BTreeMap::new(),
             injected: BTreeSet::default(),
             impostor: crate::spec::setup::impostor(spec),
-            is_mixed: !spec.topology.zookeeper.is_empty(),
+            zookeepers: crate::spec::setup::zookeepers(spec),
             has_optional_logins: spec.topology.quorum_logins && settings.quorum_server_requires == Some(false),
             skip: spec.checks.skip.clone(),
             has_skipped: false,
@@ -396,7 +396,7 @@ impl Checks {
                 {
                     s.was_repaired |= s.resync.is_some();
                     s.resyncs_as_observer = s.role == Role::Observing;
-                    (s.resync, s.resync_tip) = (Some(*to), self.is_mixed.then_some(g.tip));
+                    (s.resync, s.resync_tip) = (Some(*to), (!self.zookeepers.is_empty()).then_some(g.tip));
                 }
                 Ok(())
             }
@@ -405,7 +405,7 @@ impl Checks {
                     (self.config_version, self.reconfigs) = (*version, self.reconfigs + 1);
                 }
                 inherited::config_activated(g, n, Zxid(*version));
-                if self.is_mixed {
+                if !self.zookeepers.is_empty() {
                     g.activate(*version, &String::from_utf8_lossy(text));
                 }
                 g.update_voter(n, &String::from_utf8_lossy(text));

@@ -353,6 +353,12 @@ pub(crate) fn credential_store(spec: &RunSpec, node: usize) -> CredentialStore {
     }
 }
 
+/// Returns the ids of the servers that behave as ZooKeeper's.
+pub(crate) fn zookeepers(spec: &RunSpec) -> Vec<Sid> {
+    let is_zookeeper = |n: &usize| spec.topology.zookeeper.contains(&host_name(*n));
+    (0..spec.servers()).filter(is_zookeeper).map(|n| Sid(n as i64 + 1)).collect()
+}
+
 /// Returns the server that has a wrong quorum password or none, if any.
 pub(crate) fn impostor(spec: &RunSpec) -> Option<usize> {
     let last = spec.servers() - 1;
