@@ -46,6 +46,8 @@ impl Peer {
             let Self { state, replica, clients, .. } = self;
             match effect {
                 FrontEffect::Submit { link, request } => self.submit(now, link, &request.read(&effects.arena), out),
+                FrontEffect::Revalidate { link, .. }
+                    if clients.refuses_without_contact(link, state, &mut replica.ctx(now, out)) => {}
                 FrontEffect::Revalidate { link, session, timeout } => match state {
                     State::Following(learner) => learner.revalidate(session, timeout, &mut replica.ctx(now, out)),
                     State::Leading(p) => {

@@ -6,7 +6,7 @@ use crate::config::{MemberKind, PeerConfig, PeerOptions};
 use crate::event::Role;
 use crate::failover::Fallback;
 use crate::front::{Front, FrontEffect, Loss, Proposals, ServeInfo};
-use crate::ids::{Millis, earlier};
+use crate::ids::{LinkId, Millis, earlier};
 use crate::jute::Reader;
 use crate::mutant::plant;
 use crate::peer::clients::Clients;
@@ -85,6 +85,16 @@ impl Clients {
         if let Some(silence) = silence {
             self.with(ctx, |front, ctx| front.close_without_contact(silence, ctx));
         }
+    }
+
+    /// Closes a connection that resumes a session, if it is overdue already. Returns whether it has. Its request would
+    /// reach the leader after the fault, and take the session from the server that the client has found meanwhile.
+    pub(super) fn refuses_without_contact(&mut self, link: LinkId, state: &State, ctx: &mut Ctx<'_>) -> bool {
+        let is_due = self.failover_deadline(ctx.cfg).is_some_and(|at| at <= ctx.now.mono_ms);
+        if is_due {
+            self.close_overdue_connections(state, ctx);
+        }
+        is_due && !self.front.owns(link)
     }
 
     /// Closes all connections and stops serving. With the feature on, they are counted under this reason.

@@ -15,7 +15,9 @@ mod tree;
 use std::collections::BTreeMap;
 
 use quorate_core::Peer;
+use quorate_core::error::CloseReason;
 use quorate_core::event::{Action, Event, Input, LinkEvent, Port, Role};
+use quorate_core::failover::Fallback;
 use quorate_core::ids::{LinkId, Millis, Now, SessionId, Sid};
 use quorate_core::jute::Reader;
 use quorate_core::wire::packet::{LearnerInfo, kind};
@@ -65,6 +67,8 @@ rules! { P5 Sessions;
         "a learner reports only sessions that were connected since its last echo, with their timeouts",
     RevalidationSent "revalidation-sent"
         "a learner asks its leader about a resumed session at once, with the negotiated timeout",
+    RefusalIsFinal "refusal-is-final"
+        "a learner that refuses a session for lack of contact does not ask its leader about it",
     RevalidationObeyed "revalidation-obeyed"
         "a learner answers a resumed session when its leader's last response arrives, and as that says",
     Reaping "reaping"
@@ -336,6 +340,9 @@ impl Server {
 
     fn act(&mut self, cx: &mut Context<'_, '_>, action: &Action, bytes: &[u8]) {
         self.roles.act(action, cx);
+        if let Action::Close { link, why: CloseReason::Failover(Fallback::NoContact) } = action {
+            self.learner.closed_without_contact(*link);
+        }
         match action {
             Action::Send { link, .. } => match self.clients.sent(*link, bytes, cx) {
                 Some(Answer::Created { session, timeout }) => self.local.created(session, timeout, cx),

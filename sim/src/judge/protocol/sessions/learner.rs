@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use quorate_core::event::Role;
-use quorate_core::ids::{Millis, SessionId, Zxid};
+use quorate_core::ids::{LinkId, Millis, SessionId, Zxid};
 use quorate_core::wire::packet::kind;
 use quorate_core::wire::records::op;
 
@@ -26,6 +26,16 @@ pub(super) struct Learner {
     /// The local session whose resumption the current input must report.
     to_report: Option<SessionId>,
     has_quorate_leader: bool,
+    handshake: Option<Handshake>,
+}
+
+/// What has become of the resumption in the current input.
+#[derive(Clone, Copy, Debug)]
+struct Handshake {
+    link: LinkId,
+    session: SessionId,
+    is_passed_on: bool,
+    lacks_contact: bool,
 }
 
 fn serves_as_learner(cx: &Context<'_, '_>) -> bool {
@@ -74,6 +84,7 @@ impl Learner {
             kind::REVALIDATE => {
                 let Some(asked) = sessions_in(packet.data).next() else { return };
                 self.asked.entry(asked.0).or_default().push_back(packet.zxid == Zxid::NONE);
+                self.handshake.iter_mut().for_each(|own| own.is_passed_on |= own.session == asked.0);
                 if self.to_ask.take_if(|expected| *expected == asked).is_some() {
                     cx.rulebook.require(Rule::RevalidationSent, packet.zxid == Zxid::NONE, || {
                         format!("the server asks about session {} in the name of an observer", asked.0)
@@ -116,6 +127,8 @@ impl Learner {
     }
 
     pub(super) fn resumed(&mut self, resumption: Resumption, cx: &Context<'_, '_>) {
+        let Resumption { link, session, .. } = resumption;
+        self.handshake = Some(Handshake { link, session, is_passed_on: false, lacks_contact: false });
         if !(resumption.is_certain && serves_as_learner(cx)) {
             return;
         }
@@ -124,6 +137,10 @@ impl Learner {
         } else {
             self.to_ask = Some((resumption.session, resumption.timeout));
         }
+    }
+
+    pub(super) fn closed_without_contact(&mut self, link: LinkId) {
+        self.handshake.iter_mut().for_each(|own| own.lacks_contact |= own.link == link);
     }
 
     pub(super) fn answered(&mut self, session: SessionId, is_valid: bool, cx: &mut Context<'_, '_>) {
@@ -137,6 +154,11 @@ impl Learner {
     }
 
     pub(super) fn end_input(&mut self, clients: &Clients, cx: &mut Context<'_, '_>) {
+        if let Some(Handshake { session, is_passed_on, lacks_contact: true, .. }) = self.handshake.take() {
+            cx.rulebook.require(Rule::RefusalIsFinal, !is_passed_on, || {
+                format!("the server refuses session {session}, and sends a REVALIDATE for it")
+            });
+        }
         if let Some(session) = self.to_report.take() {
             cx.rulebook.require(Rule::RevalidationSent, false, || {
                 format!("the server does not tell its leader that the local session {session} is resumed")
