@@ -72,6 +72,9 @@ pub(super) struct Scrub {
     probes: BTreeMap<DiskOpId, Probe>,
     /// The number of tasks that had been queued when the check began. Any later one may have changed a small file.
     tasks_before: u64,
+    /// Whether the check leaves out the small files, because some were being written when it began.
+    #[serde(default)]
+    skips_small_files: bool,
     pass: Option<Box<Pass>>,
     pub(super) status: FileStatus,
 }
@@ -196,7 +199,7 @@ impl Disk {
         let logs = self.needed_logs().filter(|log| log.end > 0).map(|log| (log.name.clone(), log.end - 1, 1));
         let probes = small.chain(snapshot).chain(logs).map(|(file, at, len)| Probe { file, at, len, attempts: 0 });
         self.scrub.probes = probes.map(|probe| send(probe, io)).collect();
-        self.scrub.tasks_before = self.tasks.count();
+        (self.scrub.tasks_before, self.scrub.skips_small_files) = (self.tasks.count(), !is_settled);
         self.end_check_if_complete(io);
     }
 
@@ -244,8 +247,13 @@ impl Disk {
         } else if file.name.starts_with("snapshot.") {
             self.files.newest_trusted().is_some_and(|snap| snap.name == *file)
         } else {
-            self.tasks.count() == self.scrub.tasks_before && !self.trust_dirty
+            self.covers_small_files()
         }
+    }
+
+    /// Returns whether the check reads the small files, and none has been written since it began.
+    fn covers_small_files(&self) -> bool {
+        !self.scrub.skips_small_files && self.tasks.count() == self.scrub.tasks_before && !self.trust_dirty
     }
 
     fn end_check_if_complete(&mut self, io: &mut Io<'_>) {
@@ -261,9 +269,11 @@ impl Disk {
         if let Some(snap) = self.files.snaps.last().filter(|_| is_unreadable) {
             self.report_damage(Damage::of(&snap.name, false), format!("{} cannot be read", snap.name.name));
         }
+        let is_pass_due = self.scrub.pass.is_none() && self.scrub.next_pass.is_some_and(|at| at <= self.now);
         if self.repair.is_some() {
             self.begin_repair(io);
-        } else if self.scrub.pass.is_none() && self.scrub.next_pass.is_some_and(|at| at <= self.now) {
+        } else if is_pass_due && self.covers_small_files() {
+            // A pass reports all files as verified, but reads only the large ones itself.
             self.begin_pass(io);
         }
     }

@@ -48,6 +48,7 @@ cases! {
     LeaderReadsBadLog "leader-reads-bad-log" "a leader reads a log file that is corrupt or unreadable",
     LeaderReadsBadSnapshot "leader-reads-bad-snapshot" "a leader reads a snapshot that is corrupt or unreadable",
     IntentRewritten "intent-rewritten" "a server repairs its files while its log needs the intent file",
+    PartialCheck "partial-check" "a check of the files leaves out the small ones, one of which is being written",
     SnapshotRewritten "snapshot-rewritten" "a leader replaces a corrupt snapshot under the same name",
 
     // Recovery.

@@ -4,7 +4,7 @@
 use std::collections::VecDeque;
 
 use quorate_core::Peer;
-use quorate_core::event::{Action, Dir, DiskOp, Event, FileName, Health, Input, Outbox, Role};
+use quorate_core::event::{Action, Event, Health, Input, Outbox, Role};
 use quorate_core::ids::Zxid;
 use quorate_core::internal::{damaged_log_end, file_status};
 
@@ -14,7 +14,6 @@ use crate::check::trigger::Exception;
 use crate::spec::{FaultKind, RunSpec};
 use crate::world::World;
 use crate::world::hook::{Finding, Moment};
-use crate::world::node::Node;
 
 /// The number of passes of one process that are judged although no fault has damaged its files.
 const SOUND_PASSES_MAX: u64 = 3;
@@ -101,9 +100,7 @@ impl Integrity {
         }
         let is_marked = |health| health == Health::Damaged && node.disk.is_marked_damaged();
         let has_no_log = damage > 0 && world.spec.topology.forgetful_observers && !world.spec.is_voter(n);
-        let is_being_replaced = damage > 0 && is_writing_state(node);
         match restart_copy(world, n, peer) {
-            Some((_, Health::Damaged)) if findings.exceptions.allow(Exception::CorruptDisk, is_being_replaced) => {}
             Some((_, health)) if findings.exceptions.allow(Exception::InterruptedSync, is_marked(health)) => {}
             Some((_, Health::Damaged)) if findings.exceptions.allow(Exception::ObserverWithoutLog, has_no_log) => {}
             Some((last, health)) if health != Health::Damaged && last >= server.promised => {
@@ -116,13 +113,6 @@ impl Integrity {
             }
         }
     }
-}
-
-/// Returns whether the server is replacing its state record. A pass leaves out the old one, which may be corrupt.
-fn is_writing_state(node: &Node) -> bool {
-    let new = FileName::new(Dir::Side, "state.tmp");
-    let steps = [DiskOp::Create(new.clone()), DiskOp::FsyncDir(Dir::Side)];
-    node.disk.length(&new).is_some() || node.lanes.iter().flat_map(|lane| &lane.ops).any(|(_, op)| steps.contains(op))
 }
 
 /// Starts a server on what a power loss would leave of the disk. Returns its last zxid and its health, unless it stops.

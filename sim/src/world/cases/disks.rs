@@ -12,6 +12,7 @@ use crate::disk::formats::{self, LOG_HEADER, incoming_log_zxid, log_zxid, snapsh
 
 const OWN_SNAPSHOT: &str = "own-snapshot.tmp";
 const INCOMING_SNAPSHOT: &str = "incoming-snapshot.tmp";
+const STATE: &str = "state";
 const NEW_LINEAGE: &str = "lineage.tmp";
 const NEW_INTENT: &str = "currentEpoch.tmp.new";
 
@@ -39,6 +40,8 @@ pub(super) struct History {
     /// Whether this recovery has found no history, and has begun to write.
     is_recreating: bool,
     undeleted: Vec<FileName>,
+    /// Whether the state record has been read since a check last read a snapshot.
+    has_read_state: bool,
     /// The accepted and the current epoch in the files when the process last stopped.
     epochs: Option<[Option<Epoch>; 2]>,
     /// The zxid of the snapshot that this recovery has loaded.
@@ -144,6 +147,10 @@ impl Cases {
     pub(super) fn on_disk_request(&mut self, scene: &Scene<'_>, n: usize, op: &DiskOp) {
         let (server, node) = (&mut self.servers[n], &scene.nodes[n]);
         match op {
+            DiskOp::ReadRange(file, ..) if &*file.name == STATE => server.disk.has_read_state = true,
+            DiskOp::ReadRange(file, _, 1) if is_snapshot(file) => {
+                self.counts.reach_if(Case::PartialCheck, !std::mem::take(&mut server.disk.has_read_state));
+            }
             DiskOp::Create(file) if &*file.name == INCOMING_SNAPSHOT => server.term.receives_snapshot = true,
             DiskOp::Create(file) if &*file.name == NEW_LINEAGE => {
                 server.term.has_installed_snapshot = server.term.receives_snapshot;
