@@ -75,6 +75,7 @@ cases! {
     EmptyServerLoses "empty-server-loses" "an empty voter elects one with a history and a smaller id",
     OwnOldVote "own-old-vote" "an empty server gets a vote for itself with the history that it has lost",
     FalseHistory "vote-with-false-history" "an empty server gets a vote with a history, although no server has one",
+    ProbeMistaken "probe-mistaken" "a changed handshake makes a server take a probe for an election connection",
     QuorumWaits "quorum-waits-for-voter" "a voter starts when a quorum has been without a leader for a second",
     NoIntactQuorum "no-intact-quorum" "a leader with transactions is established, although no quorum was intact",
     FirstEpochInterrupted "first-epoch-interrupted" "the only server with an epoch leads, before any transaction",

@@ -4,6 +4,7 @@ use quorate_core::event::Port;
 use quorate_core::internal::{Checksums, Mismatch};
 
 use super::World;
+use crate::check::case::Case;
 use crate::world::hook::Moment;
 use crate::world::network::{CheckedEnd, ConnId};
 
@@ -24,10 +25,16 @@ impl World<'_> {
         let conn = self.net.get(id)?;
         let (receiver, mut buffer) = (conn.checked[1 - d].as_mut()?, Vec::new());
         let (bytes, result) = receiver.checksums.receive(wire, &mut buffer);
+        // A changed handshake can make a probe look like an election connection. The prober then expects no records,
+        // and rejects them by the checksum of a response.
+        let is_agreed = !receiver.is_changed;
         let (port, n) = (conn.port, conn.ends[1 - d].host as usize);
         let changed = conn.checked[d].as_mut().and_then(|end| end.compare(bytes).map(|at| end.checksums.protects(at)));
+        if changed == Some(true) && !is_agreed {
+            self.triggers.reach(Case::ProbeMistaken);
+        }
         match changed {
-            Some(true) if !self.relaxations.outside_fault_model => self.show(&Moment::ChangedBytes(n)),
+            Some(true) if is_agreed && !self.relaxations.outside_fault_model => self.show(&Moment::ChangedBytes(n)),
             Some(_) => self.accept_changed_bytes(port),
             None => {}
         }

@@ -12,7 +12,7 @@ pub(crate) struct CheckedEnd {
     in_flight: VecDeque<u8>,
     delivered: usize,
     /// Whether the other server has received something else.
-    is_changed: bool,
+    pub(crate) is_changed: bool,
 }
 
 impl CheckedEnd {
