@@ -77,8 +77,9 @@ impl Stall {
         };
         let is_everything = |hosts: &Option<String>| hosts.as_deref() == Some("*");
         let cuts_clients = is_blip && (is_everything(&fault.from) || is_everything(&fault.to));
-        let is_in =
-            |hosts: &Option<String>, n| hosts.iter().flat_map(|list| list.split(',')).any(|h| server(h) == Some(n));
+        let is_in = |hosts: &Option<String>, n| {
+            is_everything(hosts) || hosts.iter().flat_map(|list| list.split(',')).any(|h| server(h) == Some(n))
+        };
         let hits = |n| match (is_in(&fault.from, n), is_in(&fault.to, n)) {
             (true, true) => true,
             (false, false) => false,
@@ -87,6 +88,18 @@ impl Stall {
         };
         Some(Self { from, lasts, silence, is_blip, cuts_clients, hits_all: (0..spec.servers()).all(hits) })
     }
+}
+
+/// Returns the longest time for which these faults can keep a client without a server. One that begins before the
+/// client is back prolongs the one before.
+fn longest_series_ms<'a>(stalls: impl Iterator<Item = &'a Stall>) -> u64 {
+    let (mut from, mut until, mut longest) = (0, 0, 0);
+    for stall in stalls {
+        from = if stall.from < until { from.min(stall.from) } else { stall.from };
+        until = stall.from + stall.lasts.max(stall.silence) + RECONNECT_MS;
+        longest = longest.max(until - from);
+    }
+    longest
 }
 
 const fn duration_ms(spec: &RunSpec) -> u64 {
@@ -191,8 +204,11 @@ impl Rules<'_> {
             let needed_ms = stall.lasts.max(stall.silence) + self.election_ms() + RECONNECT_MS;
             stall.silence > 0 && needed_ms >= client.timeout_ms * 3 / 2
         };
-        let was_cut_off =
-            client.closes_ms.iter().any(|at| self.may_lack_contact(client, *at)) && self.stalls.iter().any(lasts);
+        // An election ends the recurrences of a fault, unless that hits all links or a slow disk rules one out.
+        let has_no_cure = |stall: &&Stall| stall.hits_all || (stall.silence > 0 && self.slow_fsync_ms().is_some());
+        let recurs = longest_series_ms(self.stalls.iter().filter(has_no_cure)) >= client.timeout_ms * 3 / 2;
+        let was_cut_off = client.closes_ms.iter().any(|at| self.may_lack_contact(client, *at))
+            && (recurs || self.stalls.iter().any(lasts));
         let election_ms = self.needed_fsync_ms().filter(|_| self.own.leader_changes > 0).map(|ms| ms * ELECTION_FSYNCS);
         self.exceptions.allow(Exception::LockSafety, was_cut_off)
             || self
@@ -202,13 +218,7 @@ impl Rules<'_> {
 
     /// Returns whether the client had to leave its server, and has waited only while faults cut off all the others too.
     fn may_stay_cut_off(&self, client: &ClientCosts) -> bool {
-        let (mut from, mut until, mut longest) = (0, 0, 0);
-        for stall in self.stalls.iter().filter(|stall| stall.hits_all) {
-            // A fault that begins before the client is back prolongs the one before.
-            from = if stall.from < until { from.min(stall.from) } else { stall.from };
-            until = stall.from + stall.lasts.max(stall.silence) + RECONNECT_MS;
-            longest = longest.max(until - from);
-        }
+        let longest = longest_series_ms(self.stalls.iter().filter(|stall| stall.hits_all));
         client.longest_pause_ms <= longest && client.closes_ms.iter().any(|at| self.may_lack_contact(client, *at))
     }
 
