@@ -558,8 +558,9 @@ impl FastLeaderElection {
         let mut changed = false;
         if n.round > self.round {
             let own = self.carried_vote(n).unwrap_or_else(|| self.initial_vote());
+            let rival = if self.yields_after_restart(n) { Vote { leader: NO_CANDIDATE, ..own } } else { own };
             self.round = n.round;
-            self.vote = if self.prefers(n, &own, introduced) { n.vote } else { own };
+            self.vote = if self.prefers(n, &rival, introduced) { n.vote } else { own };
             plant!(self.mutants(), ObserverTakesAnyVote => if own.leader == NO_CANDIDATE { self.vote = n.vote });
             changed = true;
         } else if self.prefers(n, &self.vote, introduced) {

@@ -113,8 +113,11 @@ impl Model {
         self.notifications.retain(|m| m.sid != n.sid);
         self.notifications.push(*n);
         if looking && n.round > self.round {
+            // A server that has just started loses a tie against the sender.
+            let yields = self.round == 1 && n.vote.leader == n.sid;
+            let own = if yields { Vote { leader: NO_CANDIDATE, ..self.initial } } else { self.initial };
             self.round = n.round;
-            self.proposal = if self.adopts(&n.vote, &self.initial) { n.vote } else { self.initial };
+            self.proposal = if self.adopts(&n.vote, &own) { n.vote } else { self.initial };
         } else if looking && self.adopts(&n.vote, &self.proposal) {
             self.proposal = n.vote;
         } else if is_settled(n) {

@@ -85,11 +85,15 @@ impl FastLeaderElection {
     ///
     /// A joining server votes for itself until it learns that the active configuration lacks it. Voters that know it
     /// from a proposed configuration adopt that vote, and never return to a worse one within a round. If they need this
-    /// server for a quorum, they would wait forever. It keeps its vote, because voters ignore a server without one.
+    /// server for a quorum, they would wait forever. Voters ignore a server without a candidate, so it then names
+    /// itself, in a vote that loses to every other.
     pub(super) fn decline_candidacy(&mut self, now: Millis, n: &ReceivedNotification) -> Reaction {
         let is_nominated = n.vote.leader == self.me && n.state == VoterState::Looking && n.round >= self.round;
-        if !is_nominated || self.vote.leader == NO_CANDIDATE {
+        if !is_nominated {
             return Reaction::Nothing;
+        }
+        if self.vote.leader == NO_CANDIDATE {
+            self.vote.leader = self.me;
         }
         self.round = n.round.saturating_add(1);
         self.recount(now);
@@ -189,8 +193,8 @@ mod tests {
         servers[to].on_notification(0, &n);
     }
 
-    #[test]
-    fn voters_elect_another_server_after_a_joiner_stops_voting_for_itself() {
+    /// Returns voters 1 and 2, which vote for server 3, and that server, which has since learnt that it is no voter.
+    fn voters_and_nominated_joiner() -> [FastLeaderElection; 3] {
         let quorums = |count: usize| {
             let lines: alloc::vec::Vec<_> = (1..=count).map(|sid| alloc::format!("server.{sid}=h{sid}:1:2")).collect();
             Ensemble::read(&lines.join("\n")).expect("valid configuration")
@@ -212,15 +216,33 @@ mod tests {
         notify(&mut delayed, 0, 1);
         servers[2] = delayed[1].clone();
         assert_eq!(servers.each_ref().map(|server| server.vote.leader.0), [3, 3, 2]);
+        servers
+    }
 
+    /// Returns the leaders that the two voters elect.
+    fn finish_election(mut servers: [FastLeaderElection; 3]) -> [Option<Sid>; 2] {
         for _ in 0..3 {
             [(2, 0), (2, 1), (0, 1), (1, 0), (0, 2), (1, 2)]
                 .into_iter()
                 .for_each(|(from, to)| notify(&mut servers, from, to));
         }
-        let elected =
-            servers.each_mut().map(|server| server.conclude(10_000, |_| false).map(|decision| decision.leader));
-        assert_eq!(elected[..2], [Some(Sid(2)); 2]);
+        [0, 1].map(|n| servers[n].conclude(10_000, |_| false).map(|decision| decision.leader))
+    }
+
+    #[test]
+    fn voters_elect_another_server_after_a_joiner_stops_voting_for_itself() {
+        assert_eq!(finish_election(voters_and_nominated_joiner()), [Some(Sid(2)); 2]);
+    }
+
+    #[test]
+    fn voters_elect_another_server_after_a_joiner_has_followed_unsuccessfully() {
+        let mut servers = voters_and_nominated_joiner();
+        let (vote, own) = (servers[2].vote, servers[2].own);
+        servers[2].settle(VoterState::Following, vote);
+        notify(&mut servers, 2, 0);
+        notify(&mut servers, 2, 1);
+        servers[2].look(0, own);
+        assert_eq!(finish_election(servers), [Some(Sid(2)); 2]);
     }
 
     #[test]

@@ -90,6 +90,14 @@ impl FastLeaderElection {
         self.withdrawal.status == Status::SlowDisk
     }
 
+    /// Returns whether this server has just started, and lets the sender of `n`, which is in a later round, win a tie.
+    /// A server that crashes again and again would otherwise regain the leadership each time, and each new leader
+    /// grants dead clients a full timeout.
+    pub(super) fn yields_after_restart(&self, n: &ReceivedNotification) -> bool {
+        let is_running_candidate = n.vote.leader == n.sid && !self.verifier.is_new(n.sid);
+        self.is_fast && self.round == 1 && self.own.zxid > Zxid::ZERO && is_running_candidate
+    }
+
     /// Records that no quorum connected to this server after it won an election.
     pub(in crate::election) fn count_failed_term(&mut self) {
         self.withdrawal.failed_terms += 1;

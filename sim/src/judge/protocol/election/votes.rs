@@ -398,11 +398,11 @@ impl Votes {
     /// Handles a vote for a server that is not a voter.
     fn decline(&mut self, now: Millis, n: Announcement) -> Response {
         self.rule = Rule::Ineligible;
-        if n.vote.leader != self.me || n.state != Looking || n.round < self.round || self.vote.leader == NO_CANDIDATE {
+        if n.vote.leader != self.me || n.state != Looking || n.round < self.round {
             return Response::Nothing;
         }
         self.round = n.round.saturating_add(1);
-        self.cast(now, self.vote);
+        self.cast(now, if self.vote == NO_VOTE { Vote { leader: self.me, ..NO_VOTE } } else { self.vote });
         Response::Broadcast
     }
 
@@ -426,9 +426,12 @@ impl Votes {
         }
         let is_newer = n.round > self.round;
         let kept = if is_newer && !self.carries_vote_over(sid) { self.first_vote() } else { self.vote };
+        let yields = is_newer && self.is_fast && self.round == 1 && self.own.zxid > Zxid::ZERO;
+        let yields = yields && n.vote.leader == sid && !self.members.is_new(sid);
+        let rival = if yields { Vote { leader: NO_CANDIDATE, ..kept } } else { kept };
         self.round = n.round;
         let is_first = self.counted.insert(sid, n).is_none_or(|old| (old.state, old.round) != (n.state, n.round));
-        let adopts = (is_introduced || self.may_win(n.vote.leader)) && self.prefers(sid, n.vote, kept);
+        let adopts = (is_introduced || self.may_win(n.vote.leader)) && self.prefers(sid, n.vote, rival);
         self.rule = match (is_newer, adopts) {
             _ if is_introduced || self.is_new_voter() => Rule::NewVoter,
             (true, _) => Rule::NewerRound,
