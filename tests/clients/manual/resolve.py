@@ -280,9 +280,12 @@ def all_logs_deleted(context: Context) -> None:
         equal(host.stop(), None, "the stop")
         for log in host.data.glob("version-2/log.*"):
             log.unlink()
+    configs = [host.directory / "zoo.cfg" for host in site]
+    repair = subprocess.run([site[0].binary, "repair", *configs], capture_output=True, text=True, check=False)
+    check(repair.returncode == 1 and COMMAND in repair.stdout + repair.stderr, f"{repair.stdout}{repair.stderr}")
     for host in site:
         host.start()
-    until("all servers to name the command", lambda: all(COMMAND in readiness(host) for host in site))
+    until("all servers to advise a repair", lambda: all("quorate repair" in readiness(host) for host in site))
     done = resolve(site[0], "--login", SUPER, "--yes")
     check(done.returncode == 0 and "May be lost" in done.stdout, f"{done.stdout}{done.stderr}")
     all_have(site, set())
