@@ -82,6 +82,11 @@ impl Changes {
         self.used = 0;
     }
 
+    /// Makes room for exactly `count` more changes. Doubling could take more than the memory budget reserves.
+    pub(super) fn reserve(&mut self, count: usize) {
+        self.all.reserve_exact((self.used + count).saturating_sub(self.all.len()));
+    }
+
     /// Adds a change.
     pub(super) fn push(&mut self, kind: EventKind, path: &str, acl: &SharedAcl) {
         let path = if path.is_empty() { "/" } else { path };

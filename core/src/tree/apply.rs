@@ -280,6 +280,8 @@ impl DataTree {
         let session = header.session;
         self.preserve_session_for_snapshot(session);
         self.sessions.remove(&session);
+        // Each deletion also changes a parent.
+        changes.reserve(2 * self.ephemerals.get(&session).map_or(0, |owned| owned.len()));
         plant!(self.mutants, SnapshotMissesEphemeralsOfClosingSession => self.bug_state.hides_change = true);
         for path in paths {
             // During replay, the znode may already be deleted.

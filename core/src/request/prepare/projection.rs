@@ -13,6 +13,7 @@ use crate::cache::Cache;
 use crate::config::TtlForms;
 use crate::hash::{IndexTable, Indexed};
 use crate::ids::{SessionId, Zxid};
+use crate::request::prepare::paths;
 use crate::slots::Slots;
 use crate::tree::{DataTree, KnownSet, KnownSets, NodeRef, PathHash, changed_stat_digest, is_counted, stat_digest};
 use crate::wire::client::SharedAcl;
@@ -143,6 +144,13 @@ pub(super) struct Projection {
     by_path: IndexTable,
     /// The ephemeral znodes in the overlay, as pairs of owning session and entry index.
     ephemerals: BTreeSet<(SessionId, u32)>,
+    /// The sessions whose close is in flight. Their ephemerals in the applied tree count as deleted, because an entry
+    /// for each would need more memory than the budget reserves.
+    #[serde(default)]
+    closing: BTreeSet<SessionId>,
+    /// The same sessions, in the order of the zxids of their closes.
+    #[serde(default)]
+    closes: VecDeque<(Zxid, SessionId)>,
     /// The zxid and entry index of each change, in zxid order.
     queue: VecDeque<(Zxid, u32)>,
     digest: u64,
@@ -160,7 +168,7 @@ pub(super) struct Projection {
 const MAX_SPARE_UNDO: usize = 256;
 /// The maximum number of path strings kept for reuse. A group of commits releases those of all its operations at once.
 const MAX_SPARE_PATHS: usize = 4096;
-/// The number of changes whose space is kept while none is in flight. Closing one session can need much more.
+/// The number of changes whose space is kept while none is in flight. A large transaction can need much more.
 const MAX_RETAINED_CHANGES: usize = 1 << 15;
 /// The maximum capacity of a path string kept for reuse, in bytes.
 const MAX_SPARE_PATH_BYTES: usize = 256;
@@ -180,6 +188,8 @@ impl Projection {
             entries: Slots::new(),
             by_path: IndexTable::new(),
             ephemerals: BTreeSet::new(),
+            closing: BTreeSet::new(),
+            closes: VecDeque::new(),
             queue: VecDeque::new(),
             digest: tree.digest(),
             begun: None,
@@ -213,8 +223,15 @@ impl Projection {
             let entry = &self.entries[at as usize];
             return (Lookup { hash, slot, digest: entry.digest }, entry.node.as_ref().map(NodeView::InFlight));
         }
-        let node = tree.node_hashed(path, hash);
+        let node = self.applied_node(tree, path, hash);
         (Lookup { hash, slot, digest: node.map_or(0, |n| n.digest()) }, node.map(NodeView::Applied))
+    }
+
+    /// Returns a znode of the applied tree, unless the close of its session is in flight.
+    #[inline]
+    fn applied_node<'a>(&self, tree: &'a DataTree, path: &str, hash: PathHash) -> Option<NodeRef<'a>> {
+        let is_closing = |owner| matches!(owner, Owner::Session(session) if self.closing.contains(&session));
+        tree.node_hashed(path, hash).filter(|node| self.closing.is_empty() || !is_closing(node.owner()))
     }
 
     #[inline]
@@ -339,14 +356,36 @@ impl Projection {
     /// Returns the paths of the session's ephemerals in the projected tree, in ascending order.
     pub(super) fn ephemerals_of(&self, session: SessionId, tree: &DataTree) -> Vec<String> {
         let changed = |path: &String| self.slot(path, tree.path_hash(path)).is_some();
-        let mut paths: Vec<String> = tree.ephemerals_of(session).filter(|path| !changed(path)).collect();
+        let is_open = !self.closing.contains(&session);
+        let mut paths: Vec<String> = tree.ephemerals_of(session).filter(|path| is_open && !changed(path)).collect();
         let in_flight = self.ephemerals.range((session, 0)..=(session, u32::MAX));
         paths.extend(in_flight.map(|(_, at)| self.entries[*at as usize].path.clone()));
         paths.sort_unstable();
         paths
     }
 
-    /// Returns the number of znodes that transactions in flight change.
+    /// Records that transaction `zxid` closes `session`, and so deletes `owned`, which are all of its ephemerals.
+    pub(super) fn close_session(&mut self, session: SessionId, owned: &[String], zxid: Zxid, tree: &DataTree) {
+        for path in owned {
+            let (place, _) = self.get(tree, path);
+            match place.slot {
+                Some(_) => self.put(place, path, zxid, None),
+                None => self.digest = self.digest.wrapping_sub(place.digest),
+            }
+            let parent_path = paths::parent(path);
+            let (place, parent) = self.get(tree, parent_path);
+            if let Some(mut parent) = parent.as_ref().map(NodeView::node) {
+                parent.children -= 1;
+                parent.stat.pzxid = zxid;
+                self.put(place, parent_path, zxid, Some(parent));
+            }
+        }
+        if !owned.is_empty() && self.closing.insert(session) {
+            self.closes.push_back((zxid, session));
+        }
+    }
+
+    /// Returns the number of znodes in the overlay.
     pub(super) const fn len(&self) -> usize {
         self.entries.len()
     }
@@ -360,6 +399,12 @@ impl Projection {
     /// Drops the changes up to `zxid`, which have now been applied to the tree.
     pub(super) fn applied(&mut self, zxid: Zxid, tree: &DataTree) {
         self.known_sets.drop_up_to(zxid);
+        while let Some((closed, session)) = self.closes.front().copied()
+            && closed <= zxid
+        {
+            self.closes.pop_front();
+            self.closing.remove(&session);
+        }
         while let Some((changed, at)) = self.queue.front().copied()
             && changed <= zxid
         {

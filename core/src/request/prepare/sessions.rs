@@ -7,8 +7,7 @@ use crate::error::ErrorCode;
 use crate::ids::SessionId;
 use crate::mutant::plant;
 use crate::request::ClientRequest;
-use crate::request::prepare::projection::NodeView;
-use crate::request::prepare::{Failure, Preparer, Rules, paths};
+use crate::request::prepare::{Failure, Preparer, Rules};
 use crate::session::{Origin, SessionStatus, SessionTracker};
 use crate::tree::DataTree;
 use crate::wire::txn::{Txn, TxnHeader};
@@ -71,16 +70,8 @@ impl Preparer {
         let owned = self.projection.ephemerals_of(header.session, tree);
         for path in &owned {
             self.budget.delete(header.zxid, path, &self.projection, tree);
-            let (place, _) = self.projection.get(tree, path);
-            self.projection.put(place, path, header.zxid, None);
-            let parent_path = paths::parent(path);
-            let (place, parent) = self.projection.get(tree, parent_path);
-            if let Some(mut parent) = parent.as_ref().map(NodeView::node) {
-                parent.children -= 1;
-                parent.stat.pzxid = header.zxid;
-                self.projection.put(place, parent_path, header.zxid, Some(parent));
-            }
         }
+        self.projection.close_session(header.session, &owned, header.zxid, tree);
         // A list too large for the record can be omitted, since every server finds the session's ephemerals itself. The
         // list exists for Java servers, which can miss ephemerals that are in flight.
         let list_bytes = 4 + owned.iter().map(|path| 4 + path.len()).sum::<usize>();

@@ -11,10 +11,17 @@ impl Projection {
         invariant!(self.begun.is_none() && self.undo.is_empty(), "every multi is either kept or rolled back");
         let applied = tree.last_zxid();
         let (mut digest, mut ephemerals) = (tree.digest(), 0);
+        invariant!(self.closing.len() == self.closes.len(), "every closing session is queued once");
+        for (zxid, session) in &self.closes {
+            invariant!(*zxid > applied && self.closing.contains(session), "a closing session's close is in flight");
+            for node in tree.ephemerals_of(*session).filter_map(|path| tree.node(&path)) {
+                digest = digest.wrapping_sub(node.digest());
+            }
+        }
         for (at, entry) in self.entries.iter() {
             invariant!(entry.zxid > applied, "the overlay has only changes in flight");
             invariant!(self.slot(&entry.path, entry.hash) == Some(at as u32), "every entry is indexed by its path");
-            let before = tree.node_hashed(&entry.path, entry.hash).map_or(0, |node| node.digest());
+            let before = self.applied_node(tree, &entry.path, entry.hash).map_or(0, |node| node.digest());
             digest = digest.wrapping_sub(before).wrapping_add(entry.digest);
             if let Some(session) = self.owner(entry.node.as_ref()) {
                 invariant!(self.ephemerals.contains(&(session, at as u32)), "every ephemeral in flight is listed");
