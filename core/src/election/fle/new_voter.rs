@@ -193,7 +193,7 @@ mod tests {
         servers[to].on_notification(0, &n);
     }
 
-    /// Returns voters 1 and 2, which vote for server 3, and that server, which has since learnt that it is no voter.
+    /// Returns voters 1 and 2, which vote for server 3, and that server, which now knows that it is not a voter.
     fn voters_and_nominated_joiner() -> [FastLeaderElection; 3] {
         let quorums = |count: usize| {
             let lines: alloc::vec::Vec<_> = (1..=count).map(|sid| alloc::format!("server.{sid}=h{sid}:1:2")).collect();
