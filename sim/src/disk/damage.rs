@@ -202,6 +202,12 @@ impl SimDisk {
         (!names.is_empty()).then(|| format!("{}: deleted", names.join(", ")))
     }
 
+    /// Returns whether a fault has deleted a log that a reader of the records from `zxid` on would open.
+    pub(crate) fn has_lost_log_from(&self, zxid: Zxid) -> bool {
+        let mut logs = self.names(Dir::Log).filter_map(formats::log_zxid);
+        self.lost_log.is_some_and(|lost| !logs.any(|log| lost < log && log <= zxid))
+    }
+
     /// Returns whether the server's own files would show that its history reached this zxid.
     pub(crate) fn attests(&self, zxid: Zxid) -> bool {
         let durable = |dir, name| self.durable_bytes(&FileName::new(dir, name));

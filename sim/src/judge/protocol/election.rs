@@ -42,7 +42,8 @@ rules! { P2 Election;
     NonVoter "non-voter-answered" "a LOOKING server that is no voter gets an answer, and its vote does not count",
     SettledAnswer "settled-answer" "a server that has a leader answers each LOOKING voter with the winning vote",
     OlderRound "older-round" "a vote from an older round is answered and not counted",
-    NewerRound "newer-round" "a server moves to a newer round with the better of that vote and its own",
+    NewerRound "newer-round"
+        "a server moves to a newer round with the better of that vote and its own, and after a restart it loses a tie",
     BetterVote "better-vote" "a better vote, by epoch, zxid and id, is adopted and sent to every voter",
     OtherVote "other-vote"
         "a vote that is not better, cannot win or overstates this history is counted, and answered at most once",

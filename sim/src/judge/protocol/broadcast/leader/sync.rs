@@ -55,7 +55,8 @@ impl Leader {
                 // Recovery does not read the file that ends at its snapshot, so cannot prove that an epoch ends there.
                 let is_proven =
                     zxid < last || (zxid == last && cx.ledger.contains(self.last, last.next()) == Some(true));
-                let log_is_better = reads_log && repair == Some(Repair::Diff) && is_proven && !cx.may_lack_files();
+                let has_log = !cx.may_lack_files() && !cx.node.disk.has_lost_log_from(last);
+                let log_is_better = reads_log && repair == Some(Repair::Diff) && is_proven && has_log;
                 let is_too_old = last < cx.peer.window_floor() && !log_is_better;
                 let is_needed = matches!(repair, None | Some(Repair::Impossible)) || is_too_old;
                 let others = self.links.iter().filter(|other| other.is_in_snapshot).count();
