@@ -248,7 +248,7 @@ impl Rebuild<'_> {
             self.problems.push(format!("{name}: only its first {intact} of {} bytes are intact", bytes.len()));
         }
         let (mut entry, mut applied, mut previous) = (None::<Segment>, Applied::default(), None::<Zxid>);
-        let (mut skipped, mut mismatch) = (0, None);
+        let (mut skipped, mut has_mismatch) = (0, false);
         for (record, length) in records {
             while self.snapshots.front().is_some_and(|(zxid, _)| *zxid < record.zxid) {
                 // The snapshot may begin a range within this file.
@@ -268,7 +268,7 @@ impl Rebuild<'_> {
             let before = if is_same_epoch { Some(end) } else { before.or_else(|| Some(listed()?.after)) };
             let is_next = follows(record.zxid, end) && before.is_none_or(|before| before == end);
             let (Some(state), Some(chain), true) = (&mut self.end, self.catalog.chains.last_mut(), is_next) else {
-                skipped += 1;
+                skipped += usize::from(!has_mismatch);
                 continue;
             };
             if before.is_none() {
@@ -277,8 +277,12 @@ impl Rebuild<'_> {
             let (point, digest) = match apply(&mut state.tree, record, &mut applied) {
                 Ok(result) => result,
                 Err(why) => {
-                    mismatch = Some(format!("{name}: transaction {} {why}", record.zxid));
-                    break;
+                    self.list(entry.take(), name, bytes);
+                    self.problems.push(format!("{name}: transaction {} {why}", record.zxid));
+                    self.take_back_mismatch()?;
+                    // A snapshot may begin another range later in this file.
+                    has_mismatch = true;
+                    continue;
                 }
             };
             state.unconfirmed.take_if(|_| digest.is_some());
@@ -298,14 +302,15 @@ impl Rebuild<'_> {
         if skipped > 0 {
             self.problems.push(format!("{name}: {skipped} of its transactions follow no intact snapshot or segment"));
         }
-        if let Some(why) = mismatch {
-            self.problems.push(why);
-            self.drop_unconfirmed();
-            // The transaction has changed the tree.
-            let end = self.catalog.chains.last().map_or(Zxid::ZERO, |chain| chain.last);
-            let tree = self.restore(|restorer| restorer.tree(end))?.map_err(|why| Error::new(ErrorKind::Other, why))?;
-            self.end = self.end.take().map(|state| End { tree, ..state });
-        }
+        Ok(())
+    }
+
+    /// Returns to the last confirmed state after a transaction has changed the tree, but given the wrong digest.
+    fn take_back_mismatch(&mut self) -> Result<(), Error> {
+        self.drop_unconfirmed();
+        let end = self.catalog.chains.last().map_or(Zxid::ZERO, |chain| chain.last);
+        let tree = self.restore(|restorer| restorer.tree(end))?.map_err(|why| Error::new(ErrorKind::Other, why))?;
+        self.end = self.end.take().map(|state| End { tree, ..state });
         Ok(())
     }
 
