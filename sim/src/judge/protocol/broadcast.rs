@@ -151,7 +151,8 @@ impl Context<'_> {
 
     /// Returns whether a file of this server may be unreadable or missing.
     fn may_lack_files(&self) -> bool {
-        self.replica.has_disk_errors || self.node.ground_truth.corrupt || !self.node.disk.is_intact()
+        let truth = &self.node.ground_truth;
+        self.replica.has_disk_errors || truth.corrupt || truth.lost_files_at.is_some() || !self.node.disk.is_intact()
     }
 
     /// Returns whether a log write has been in flight for longer than `limit` ms.

@@ -14,6 +14,7 @@ use crate::judge::failover::{DRAIN_MS, longest_hold, silence_limit};
 
 /// Quorate's marker in a LEADERINFO, and the flags that follow it (docs/protocol/quorum.md).
 const MARKER: i32 = 0x5152_5431;
+const FLAG_VOTES: i32 = 2;
 const FLAGS_VERDICT: i32 = 12;
 const FLAG_LOGS_MOVES: i32 = 64;
 const FLAG_CONTACT: i32 = 256;
@@ -185,7 +186,9 @@ impl Server {
     pub(super) fn on_leader_info(&mut self, packet: Packet<'_>, ctx: &Ctx<'_>) {
         let service = &mut self.service;
         (service.flags, service.previous_epoch) = read_leader_info(packet).unwrap_or_default();
-        (service.epoch, service.joined_as_observer) = (packet.zxid.epoch(), ctx.peer.role() == Role::Observing);
+        service.epoch = packet.zxid.epoch();
+        // A pending reconfiguration may have promoted the observer, and then it is synced as a follower.
+        service.joined_as_observer = ctx.peer.role() == Role::Observing && service.flags & FLAG_VOTES == 0;
     }
 
     pub(super) fn on_service_event(&mut self, event: &Event, ctx: &mut Ctx<'_>) {
