@@ -5,7 +5,7 @@
 //!
 //! - Neither end of its connections sees Quorate's marker, so both do without every extension.
 //! - As a follower, it acknowledges outstanding proposals before NEWLEADER.
-//! - As a leader, it pings learners that are still synchronising.
+//! - As a leader, it pings learners that are still synchronising, and counts a Quorate learner without a history.
 //! - After a reconfiguration, it reports election round 0 until its next election.
 //!
 //! Rewriting never removes bytes, because the sender waits until all that it has sent has drained.
@@ -62,6 +62,8 @@ enum Awaited {
 pub(crate) struct QuorumLink {
     learner_is_zookeeper: bool,
     leader_is_zookeeper: bool,
+    /// The end of the leader's log when the learner connected.
+    leader_last: Zxid,
     /// The bytes of an incomplete packet, from the learner and from the leader.
     held: [Vec<u8>; 2],
     phase: Phase,
@@ -69,30 +71,50 @@ pub(crate) struct QuorumLink {
     proposals: VecDeque<TxnHeader>,
     /// The zxids to acknowledge ahead of NEWLEADER.
     early_acks: Vec<Zxid>,
+    /// The numbers of bytes that the learner has sent, and that the leader has received.
+    sent: usize,
+    received: usize,
+    /// The requests that have not reached the leader, each with the offset of its end.
+    in_flight: VecDeque<(usize, Awaited)>,
     awaited: VecDeque<Awaited>,
     /// What the leader sent that a ZooKeeper learner would mishandle, and why.
     pub(crate) violation: Option<(String, &'static str)>,
 }
 
 impl QuorumLink {
-    pub(crate) fn new(learner_is_zookeeper: bool, leader_is_zookeeper: bool) -> Self {
-        Self { learner_is_zookeeper, leader_is_zookeeper, ..Self::default() }
+    pub(crate) fn new(learner_is_zookeeper: bool, leader_is_zookeeper: bool, leader_last: Zxid) -> Self {
+        Self { learner_is_zookeeper, leader_is_zookeeper, leader_last, ..Self::default() }
     }
 
-    /// Returns what goes on the wire for these bytes. `newest` is the newest zxid that any leader has proposed.
-    pub(crate) fn rewrite(&mut self, from_leader: bool, bytes: &[u8], newest: Zxid) -> Vec<u8> {
+    /// Returns what goes on the wire for these bytes.
+    pub(crate) fn rewrite(&mut self, from_leader: bool, bytes: &[u8]) -> Vec<u8> {
         let mut input = std::mem::take(&mut self.held[usize::from(from_leader)]);
         input.extend_from_slice(bytes);
         let (mut rest, mut out) = (&input[..], Vec::with_capacity(input.len()));
-        while let Some(used) = self.rewrite_next(from_leader, rest, newest, &mut out) {
+        while let Some(used) = self.rewrite_next(from_leader, rest, &mut out) {
             rest = &rest[used..];
         }
         self.held[usize::from(from_leader)] = rest.to_vec();
+        if !from_leader {
+            self.sent += out.len();
+        }
         out
     }
 
+    /// Records that `len` more bytes have reached the leader. `newest` is the newest zxid that any leader has proposed.
+    pub(crate) fn leader_receives(&mut self, len: usize, newest: Zxid) {
+        self.received += len;
+        while let Some((_, mut request)) = self.in_flight.front().copied().filter(|(end, _)| *end <= self.received) {
+            if let Awaited::Write(.., after) = &mut request {
+                *after = newest;
+            }
+            self.in_flight.pop_front();
+            self.awaited.push_back(request);
+        }
+    }
+
     /// Rewrites the first message in `bytes` and returns its length, or `None` if it is incomplete.
-    fn rewrite_next(&mut self, from_leader: bool, bytes: &[u8], newest: Zxid, out: &mut Vec<u8>) -> Option<usize> {
+    fn rewrite_next(&mut self, from_leader: bool, bytes: &[u8], out: &mut Vec<u8>) -> Option<usize> {
         let unchanged = if from_leader && self.phase == Phase::Snapshot {
             self.snapshot_len(bytes)?
         } else if bytes.starts_with(&ballot::AUTH_MAGIC.to_be_bytes()) {
@@ -104,7 +126,7 @@ impl QuorumLink {
             if from_leader {
                 self.leader_sends(&packet, out);
             } else {
-                self.learner_sends(&packet, newest, out);
+                self.learner_sends(&packet, out);
             }
             return Some(len);
         };
@@ -121,19 +143,32 @@ impl QuorumLink {
         Some(at + SNAPSHOT_END.len())
     }
 
-    fn learner_sends(&mut self, packet: &Packet<'_>, newest: Zxid, out: &mut Vec<u8>) {
+    fn learner_sends(&mut self, packet: &Packet<'_>, out: &mut Vec<u8>) {
         match packet.kind {
             kind::FOLLOWERINFO | kind::OBSERVERINFO => return encode_blanked(packet, LEARNER_INFO_LEN, out),
-            kind::ACK => self.early_acks.drain(..).for_each(|zxid| Packet::new(kind::ACK, zxid, None).encode(out)),
-            kind::REQUEST => {
-                let request = ForwardedRequest::decode(packet.data.unwrap_or_default());
-                self.awaited.extend(request.map(|ForwardedRequest { session, cxid, op, .. }| {
-                    if op == WriteOp::Sync.code() { Awaited::Sync } else { Awaited::Write(session, cxid, newest) }
-                }));
+            // A `Peer` that has transactions does not count the current epoch 0, but does count any other.
+            kind::ACKEPOCH if self.is_counted_only_by_zookeeper(packet) => {
+                return Packet::new(kind::ACKEPOCH, packet.zxid, Some(&1_i32.to_be_bytes())).encode(out);
             }
+            kind::ACK => self.early_acks.drain(..).for_each(|zxid| Packet::new(kind::ACK, zxid, None).encode(out)),
             _ => {}
         }
         packet.encode(out);
+        if packet.kind == kind::REQUEST
+            && let Ok(ForwardedRequest { session, cxid, op, .. }) =
+                ForwardedRequest::decode(packet.data.unwrap_or_default())
+        {
+            let request =
+                if op == WriteOp::Sync.code() { Awaited::Sync } else { Awaited::Write(session, cxid, Zxid::ZERO) };
+            self.in_flight.push_back((self.sent + out.len(), request));
+        }
+    }
+
+    /// Returns whether this ACKEPOCH offers an empty history to a leader that has one. A Quorate learner does that only
+    /// if an operator has created the file `initialize`.
+    fn is_counted_only_by_zookeeper(&self, packet: &Packet<'_>) -> bool {
+        let is_empty = packet.zxid == Zxid::ZERO && packet.data == Some(&0_i32.to_be_bytes());
+        is_empty && !self.learner_is_zookeeper && self.leader_last > Zxid::ZERO
     }
 
     fn leader_sends(&mut self, packet: &Packet<'_>, out: &mut Vec<u8>) {

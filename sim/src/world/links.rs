@@ -556,6 +556,7 @@ impl World<'_> {
         let verified = port.and_then(|_| self.verify(id, d, chunk.bytes()));
         let bytes = verified.as_ref().map_or(chunk.bytes(), |(bytes, _)| bytes);
         self.arrived(id, d, bytes);
+        self.mixed.arrived(id, d, bytes.len());
         // As in `quorate-net`, a part of a record shows that the other server is alive.
         let is_partial = matches!(verified, Some((_, Ok(())))) && !chunk.bytes().is_empty();
         if let Some(port) = port.filter(|port| !bytes.is_empty() || (is_partial && *port == Port::Quorum)) {

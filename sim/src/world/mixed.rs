@@ -4,12 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_core::event::{Event, Input, Port, Role};
 use quorate_core::ids::{Millis, Now, Zxid};
+use quorate_core::peer::Peer;
 
 use super::World;
 use crate::check::zookeeper::{QuorumLink, without_rounds};
 use crate::spec::RunSpec;
 use crate::world::hook::Moment;
 use crate::world::network::ConnId;
+use crate::world::node::Node;
 use crate::world::process::Process;
 
 /// The ZooKeeper servers of a run and their connections.
@@ -46,6 +48,13 @@ impl Mixed {
             _ => {}
         }
     }
+
+    /// Records that `len` bytes have arrived from the side `from` of a connection.
+    pub(super) fn arrived(&mut self, id: ConnId, from: usize, len: usize) {
+        if let Some(link) = self.links.get_mut(&id).filter(|_| from == 0) {
+            link.leader_receives(len, self.newest_proposal);
+        }
+    }
 }
 
 impl World<'_> {
@@ -74,8 +83,11 @@ impl World<'_> {
         match conn.port {
             Port::Election if mixed.reconfigured.contains(&n) => Some(without_rounds(bytes)),
             Port::Quorum if learner || leader => {
-                let link = mixed.links.entry(id).or_insert_with(|| QuorumLink::new(learner, leader));
-                let rewritten = link.rewrite(side == 1, bytes, mixed.newest_proposal);
+                let link = mixed.links.entry(id).or_insert_with(|| {
+                    let server = self.nodes.get(conn.ends[1].host as usize).and_then(Node::server);
+                    QuorumLink::new(learner, leader, server.map_or(Zxid::ZERO, Peer::logged_zxid))
+                });
+                let rewritten = link.rewrite(side == 1, bytes);
                 if let Some((happened, rule)) = link.violation.take() {
                     self.show(&Moment::Mishandled { n, happened: &happened, rule });
                 }
