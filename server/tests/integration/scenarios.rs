@@ -99,7 +99,7 @@ fn files_of_earlier_releases() {
     let mut current = Vec::new();
     files(&manifest_dir.join("../scenarios"), &mut current);
     let mut seen: BTreeSet<_> = current.iter().map(|path| std::fs::read(path).expect("readable")).collect();
-    for release in ["33ea2f6", "86d3871", "0.2.0"] {
+    for release in ["33ea2f6", "86d3871", "0.2.0", "0.3.0"] {
         let (root, mut list) = (dir.join(release), Vec::new());
         std::fs::create_dir_all(&root).expect("writable");
         let archive = manifest_dir.join(format!("tests/vectors/releases/{release}/scenarios.tar.gz"));

@@ -154,8 +154,10 @@ fn failed_write_to_stdout_is_an_error() {
 
 #[test]
 fn a_campaign_summary_of_an_earlier_release_is_read() {
-    let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/releases/0.2.0/campaign.json");
-    assert_eq!(lines(&sim_succeeds(&["merge", sample, "--json"]))[0]["runs"], 2);
+    for release in ["0.2.0", "0.3.0"] {
+        let sample = format!("{}/tests/vectors/releases/{release}/campaign.json", env!("CARGO_MANIFEST_DIR"));
+        assert_eq!(lines(&sim_succeeds(&["merge", &sample, "--json"]))[0]["runs"], 2, "{release}");
+    }
 }
 
 #[test]
