@@ -8,10 +8,11 @@ import mmap
 import re
 import signal
 import time
+from collections.abc import Callable
 from pathlib import Path
 
 from ..ensemble import Server
-from ..harness import Context
+from ..harness import PATIENCE_S, Context
 from ..maven import zookeeper_classpath
 from .network import Link
 from .tools import JAVA, slow_disk_library
@@ -69,6 +70,13 @@ class Member(Server):
         """Returns a value of `mntr`, or 0 if the server does not report it."""
         found = re.search(rf"^zk_{name}\t(\d+)", await self.word("mntr"), re.MULTILINE)
         return int(found[1]) if found else 0
+
+    async def measure_until(self, name: str, wanted: Callable[[int], bool]) -> int:
+        """Returns a value of `mntr` as soon as it is as wanted, or else the last one."""
+        deadline = time.monotonic() + PATIENCE_S
+        while not wanted(value := await self.measure(name)) and time.monotonic() < deadline:
+            await asyncio.sleep(0.2)
+        return value
 
     async def pause(self, seconds: float) -> float:
         """Stops the process for a while, and returns for how long all its threads were stopped."""

@@ -88,8 +88,9 @@ async def large_session_ends(rig: Rig) -> None:
     """A session with 100,000 ephemeral znodes ends, which keeps every server busy at once."""
     owner = await rig.client(rig.followers[0])
     await rig.fill((f"/{number:x}" for number in range(100_000)), owner=owner)
-    before = await rig.leader.measure("ephemerals_count")
+    before = await rig.leader.measure_until("ephemerals_count", lambda count: count > 100_000)
     await owner.close()
     await asyncio.sleep(3)
-    ended = before - await rig.leader.measure("ephemerals_count")
+    # The bystanders' locks remain, so 0 means that the server has not answered.
+    ended = before - await rig.leader.measure_until("ephemerals_count", lambda count: 0 < count <= before - 100_000)
     rig.prove(ended == 100_000, f"{ended} ephemeral znodes were deleted")
