@@ -64,8 +64,11 @@ same_digests() {
 }
 
 # Prints a seed from the hash of the core and the simulator. Each change to them meets unused seeds, and a failure repeats.
+# A fix changes the hash too, so FIRST_SEED overrides it to repeat the seeds that failed.
 unused_seed() {
-    echo $((16#$(find core/src sim/src -name '*.rs' -print0 | LC_ALL=C sort -z | xargs -0 cat | sha256sum | head -c 12)))
+    local hash
+    hash=$(find core/src sim/src -name '*.rs' -print0 | LC_ALL=C sort -z | xargs -0 cat | sha256sum)
+    echo "${FIRST_SEED:-$((16#${hash:0:12}))}"
 }
 
 # Runs seeds with $quorate. Prints the minimised scenario of each failing seed, so that the log alone reproduces it.
