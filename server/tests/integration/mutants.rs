@@ -55,9 +55,14 @@ fn every_planted_bug_is_found() {
 #[test]
 fn failing_seeds_are_minimised() {
     record_panics();
-    for (seed, id, servers) in [(1_000_000, "K06", 3), (1_000_044, "B52", 3)] {
+    for id in ["K06", "B52"] {
+        // A fixed seed would stop finding its bug when the server's timing changes.
+        let (seed, spec) = (1_000_000..1_001_000)
+            .map(|seed| (seed, seed_run::generate(Version::V1, seed, Some(id)).expect("this build can plant bugs")))
+            .find(|(_, spec)| seed_run::run(spec, None, false).failed())
+            .expect("a seed finds the bug");
         let mut from = source::seed_or_file(&seed.to_string(), Some(id)).expect("this build can plant bugs");
-        from.spec = seed_run::generate(Version::V1, seed, Some(id)).expect("this build can plant bugs");
+        from.spec = spec;
         let small = |jobs| {
             let bounds = Bounds { budget: Duration::from_secs(600), jobs, tell: false };
             minimise(&from, "small", &bounds, &Stop::default()).expect("the seed fails")
@@ -66,7 +71,7 @@ fn failing_seeds_are_minimised() {
         assert_eq!(one.scenario, two.scenario, "{id}: the result must not depend on the number of threads");
         assert!(one.replays, "{id}: {}", one.scenario.to_brief_json());
         let after = one.after;
-        assert!(after.servers <= servers && after.cuts <= 3 && after.writes <= 3, "{id}: {after:?}");
+        assert!(after.servers <= 3 && after.cuts <= 3 && after.writes <= 3, "{id}: {after:?}");
         assert_eq!(one.scenario.expect.mutants.keys().collect::<Vec<_>>(), [id]);
     }
     let clean = source::seed_or_file("7", None).expect("a seed");
