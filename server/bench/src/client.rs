@@ -44,8 +44,14 @@ impl Session {
     }
 
     /// Retries opening a session until the server accepts it, a minute has passed or the callback returns an error.
-    pub fn open_eventually(
+    pub fn open_eventually(server: SocketAddr, check_interrupt: impl FnMut() -> io::Result<()>) -> io::Result<Self> {
+        Self::open_with_retries(server, DEFAULT_TIMEOUT, check_interrupt)
+    }
+
+    /// Retries opening a session until the server accepts it, `limit` has passed or the callback returns an error.
+    pub(crate) fn open_with_retries(
         server: SocketAddr,
+        limit: Duration,
         mut check_interrupt: impl FnMut() -> io::Result<()>,
     ) -> io::Result<Self> {
         let began = Instant::now();
@@ -56,7 +62,9 @@ impl Session {
                     session.stream.set_read_timeout(Some(DEFAULT_TIMEOUT))?;
                     return Ok(session);
                 }
-                Err(e) if began.elapsed() > DEFAULT_TIMEOUT => return Err(e),
+                Err(e) if began.elapsed() > limit => {
+                    return Err(io::Error::new(e.kind(), format!("gave up after {} s: {e}", limit.as_secs())));
+                }
                 // The interval grows with the wait, which keeps the error of a measured start at 1 %.
                 Err(_) => std::thread::sleep((began.elapsed() / 100).max(Duration::from_millis(1))),
             }

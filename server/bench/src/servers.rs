@@ -35,6 +35,9 @@ const PORTS: usize = 5;
 /// The timeout for electing a leader and for a four-letter word's response.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
+/// The timeout for loading a tree, per GB of the heap that ZooKeeper needs for it.
+const START_TIMEOUT_PER_GB: Duration = Duration::from_secs(60);
+
 /// The timeout of one attempt to reach a server that may be starting or rejoining.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -327,6 +330,8 @@ impl Ensemble {
 
     /// Waits until every server accepts sessions, which in an ensemble requires a leader.
     pub fn wait_until_serving(&mut self, setting: &BenchSettings) -> io::Result<()> {
+        // The heap grows with the tree, and so does the time to load it.
+        let limit = TIMEOUT.max(START_TIMEOUT_PER_GB.mul_f64(self.heap_mb as f64 / 1000.0));
         for n in 0..self.nodes.len() {
             let address = self.nodes[n].address;
             let is_etcd = self.side == Side::Etcd;
@@ -334,7 +339,7 @@ impl Ensemble {
             let served = if is_etcd {
                 write_eventually(address, check)
             } else {
-                Session::open_eventually(address, check).map(drop)
+                Session::open_with_retries(address, limit, check).map(drop)
             };
             served.map_err(|e| {
                 io::Error::new(e.kind(), format!("the {} server does not accept sessions: {e}", self.side))
