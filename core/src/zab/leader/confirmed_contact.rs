@@ -8,10 +8,11 @@
 //! CONTACT once a quorum has confirmed a later time. No two clocks are ever compared.
 
 use alloc::collections::VecDeque;
+use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use super::rounds::Round;
+use super::rounds::{Round, Wait};
 use crate::ids::{Millis, Zxid};
 use crate::invariant::{Checked, invariant};
 use crate::mutant::plant;
@@ -42,6 +43,12 @@ pub(super) fn ping_interval(leader_timeout_ms: Millis, ctx: &Ctx<'_>) -> Millis 
 pub(super) struct Readings(VecDeque<(Millis, Millis)>);
 
 impl Handler {
+    /// Returns what the oldest clock reading waits for.
+    fn oldest_wait(&self) -> Option<Wait> {
+        let &(since_ms, _) = self.readings.0.front()?;
+        Some(Wait { link: self.link, since_ms, follower: self.sid.filter(|_| !self.observer) })
+    }
+
     /// Sends back the newest clock reading that arrived by the time `confirmed`.
     fn return_reading(&mut self, confirmed: Millis, ctx: &mut Ctx<'_>) {
         let readings = &mut self.readings.0;
@@ -90,20 +97,23 @@ impl Leader {
 
     /// Sends back the clock readings that the latest echoes have confirmed.
     pub(super) fn confirm_contacts(&mut self, ctx: &mut Ctx<'_>) {
-        let has_readings = |h: &Handler| !h.readings.0.is_empty();
-        if !core::mem::take(&mut self.contact.has_news)
-            || self.mode == Mode::ObserverMaster
-            || !self.handlers.values().any(|h| has_readings(h))
-        {
+        if !core::mem::take(&mut self.contact.has_news) || self.mode == Mode::ObserverMaster {
+            return;
+        }
+        let mut waits: Vec<Wait> = self.handlers.values().filter_map(|h| h.oldest_wait()).collect();
+        if waits.is_empty() {
             return;
         }
         let (me, now, echoed) = (self.me, ctx.now.mono_ms, self.echoed_rounds());
-        for h in self.handlers.values_mut().filter(|h| has_readings(h)) {
+        plant!(ctx.cfg.mutants, ContactIsNotConfirmed => return self.relay_contact(now, ctx));
+        echoed.retain_confirmed(&mut waits, me, ctx.verifier);
+        waits.sort_unstable_by_key(|wait| wait.link);
+        for wait in waits {
             // A follower counts for itself: it uses the reading only if it still follows this leader.
-            let present = [Some(me), h.sid.filter(|_| !h.observer)].into_iter().flatten();
-            let confirmed = echoed.by_quorum(present, now, ctx.verifier);
-            plant!(ctx.cfg.mutants, ContactIsNotConfirmed => let confirmed = now);
-            h.return_reading(confirmed, ctx);
+            let confirmed = echoed.by_quorum([me].into_iter().chain(wait.follower), now, ctx.verifier);
+            if let Some(h) = self.handlers.get_mut(&wait.link) {
+                h.return_reading(confirmed, ctx);
+            }
         }
     }
 

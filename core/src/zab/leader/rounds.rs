@@ -6,13 +6,14 @@
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
+use core::cmp::Reverse;
 
 use serde::{Deserialize, Serialize};
 
 use super::Leader;
 use super::handler::{Handler, Stage};
 use crate::event::Outbox;
-use crate::ids::{Millis, Sid, Zxid};
+use crate::ids::{LinkId, Millis, Sid, Zxid};
 use crate::invariant::{Checked, invariant};
 use crate::quorum::{Tally, Verifier};
 use crate::wire::packet::kind;
@@ -78,6 +79,14 @@ impl Handler {
     }
 }
 
+/// A learner that waits for a quorum to echo a round that was sent at `since_ms` or later.
+pub(super) struct Wait {
+    pub(super) link: LinkId,
+    pub(super) since_ms: Millis,
+    /// The learner's id, unless it is an observer.
+    pub(super) follower: Option<Sid>,
+}
+
 /// The newest round that each follower has echoed, newest first.
 pub(super) struct EchoedRounds(Vec<(Sid, Round)>);
 
@@ -93,6 +102,26 @@ impl EchoedRounds {
         let echoed = self.0.iter().map(|(sid, round)| (*sid, round.sent_ms));
         present.into_iter().map(|sid| (sid, now)).chain(echoed).find(completes_quorum).map_or(Millis::MIN, |(_, at)| at)
     }
+
+    /// Keeps the waits for which [`Self::by_quorum`] has reached their time, with the leader and their follower present.
+    /// One tally serves them all, because a tally for each would make a round of PINGs cubic in the voters.
+    pub(super) fn retain_confirmed(&self, waits: &mut Vec<Wait>, leader: Sid, verifier: &Verifier) {
+        let mut tally = Tally::new();
+        tally.add(verifier, leader);
+        let mut echoed = self.0.iter().peekable();
+        waits.sort_unstable_by_key(|wait| Reverse(wait.since_ms));
+        waits.retain(|wait| {
+            while let Some((sid, _)) = echoed.next_if(|(_, round)| round.sent_ms >= wait.since_ms) {
+                tally.add(verifier, *sid);
+            }
+            let added = wait.follower.filter(|sid| tally.add(verifier, *sid));
+            let is_confirmed = tally.is_quorum(verifier);
+            if let Some(sid) = added {
+                tally.remove(verifier, sid);
+            }
+            is_confirmed
+        });
+    }
 }
 
 impl Leader {
@@ -106,7 +135,65 @@ impl Leader {
     pub(super) fn echoed_rounds(&self) -> EchoedRounds {
         let followers = self.handlers.values().filter(|h| !h.observer);
         let mut rounds: Vec<(Sid, Round)> = followers.filter_map(|h| h.sid.zip(h.echoed())).collect();
-        rounds.sort_unstable_by_key(|(_, round)| core::cmp::Reverse(*round));
+        rounds.sort_unstable_by_key(|(_, round)| Reverse(*round));
         EchoedRounds(rounds)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::format;
+    use alloc::string::String;
+
+    use quickcheck::{Gen, QuickCheck};
+
+    use super::*;
+    use crate::config::Ensemble;
+    use crate::mutant::Mutants;
+
+    const LEADER: Sid = Sid(1);
+    const NOW: Millis = 3;
+
+    /// Returns a majority, weighted groups, and a reconfiguration.
+    fn verifiers() -> [Verifier; 3] {
+        let ensemble = |sids: &[i64], groups: &str| {
+            let members: String = sids.iter().map(|sid| format!("server.{sid}=h{sid}:1:2:participant\n")).collect();
+            Ensemble::read(&format!("{members}{groups}version=0")).unwrap()
+        };
+        let majority = Verifier::new(&ensemble(&[1, 2, 3, 4, 5], ""), Mutants::default());
+        let groups = ensemble(&[1, 2, 3, 4, 5, 6], "group.1=1:2:3\ngroup.2=4:5\ngroup.3=6\nweight.4=3\n");
+        let joint = majority.joined_with(&ensemble(&[4, 5, 6], ""));
+        [majority, Verifier::new(&groups, Mutants::default()), joint]
+    }
+
+    #[test]
+    fn shared_tally_confirms_the_same_waits_as_a_tally_for_each() {
+        /// Each learner has the time of the round that it echoed, the time of its wait, and whether it follows.
+        fn agree(learners: [(Option<u8>, u8, bool); 6]) -> bool {
+            let time = |pick: u8| Millis::from(pick) % (NOW + 1);
+            let learners = (2..).zip(learners).map(|(id, learner): (u8, _)| (id, Sid(id.into()), learner));
+            let waits = || {
+                learners.clone().map(|(id, sid, (_, since, follows))| Wait {
+                    link: LinkId(id.into()),
+                    since_ms: time(since),
+                    follower: follows.then_some(sid),
+                })
+            };
+            let round = |pick| Round { sent_ms: time(pick), ..Round::default() };
+            let echoes = learners.clone().filter_map(|(_, sid, (echo, ..))| Some((sid, round(echo?))));
+            let mut echoed = EchoedRounds(echoes.collect());
+            echoed.0.sort_by_key(|(_, round)| Reverse(*round));
+
+            verifiers().iter().all(|verifier| {
+                let is_confirmed = |wait: &Wait| {
+                    echoed.by_quorum([LEADER].into_iter().chain(wait.follower), NOW, verifier) >= wait.since_ms
+                };
+                let mut kept: Vec<Wait> = waits().collect();
+                echoed.retain_confirmed(&mut kept, LEADER, verifier);
+                kept.sort_by_key(|wait| wait.link);
+                kept.iter().map(|wait| wait.link).eq(waits().filter(is_confirmed).map(|wait| wait.link))
+            })
+        }
+        QuickCheck::new().tests(500).rng(Gen::from_size_and_seed(10, 1)).quickcheck(agree as fn(_) -> bool);
     }
 }
