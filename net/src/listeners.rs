@@ -140,7 +140,8 @@ fn listen_on_all(addresses: &[SocketAddr], backlog: u32) -> io::Result<Vec<std::
                     break;
                 }
             }
-            Err(e) if e.kind() == ErrorKind::AddrInUse && !address.ip().is_unspecified() => {
+            // The caller names what was configured, which does not say which of several addresses is in use.
+            Err(e) if e.kind() == ErrorKind::AddrInUse && !address.ip().is_unspecified() && addresses.len() > 1 => {
                 return Err(io::Error::new(e.kind(), format!("{address}: {e}")));
             }
             Err(e) => last = e,
@@ -224,6 +225,20 @@ mod tests {
         let taken = listeners.open(PortKey::of(Port::Quorum), &[first], &Ports::default(), poll.registry());
         assert_eq!(taken.unwrap_err().kind(), ErrorKind::AddrInUse);
         assert!(listeners.open(key, &[local("192.0.2.1")], &Ports::default(), poll.registry()).is_err());
+    }
+
+    #[test]
+    fn port_in_use_error_names_the_taken_address_once() {
+        let other = std::net::TcpListener::bind(local("127.0.0.1")).unwrap();
+        let taken = other.local_addr().unwrap();
+        let free = SocketAddr::new(local("127.0.0.2").ip(), taken.port());
+        for (configured, addresses) in
+            [(taken.to_string(), &[taken][..]), (format!("host:{}", taken.port()), &[taken, free])]
+        {
+            let e = listen_on_all(addresses, BACKLOG).unwrap_err();
+            let text = bind_error_message("client", "clientPort", &configured, &e);
+            assert_eq!(text.matches(&taken.to_string()).count(), 1, "{text}");
+        }
     }
 
     #[test]
