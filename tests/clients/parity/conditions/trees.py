@@ -83,7 +83,8 @@ async def full_memory(rig: Rig) -> None:
     rig.observed.failures = {cause: n for cause, n in rig.observed.failures.items() if not REFUSAL.search(cause)}
 
 
-@condition()
+# With the usual heap, ZooKeeper can run out of memory before the session ends.
+@condition(heap_mib=512)
 async def large_session_ends(rig: Rig) -> None:
     """A session with 100,000 ephemeral znodes ends, which keeps every server busy at once."""
     owner = await rig.client(rig.followers[0])
