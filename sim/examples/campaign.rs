@@ -1,5 +1,6 @@
-//! Runs seeds and scenario files until one fails, and prints each run's digest. The tools in `tests/simulator` use it,
-//! because it builds much faster than the whole binary.
+//! Runs seeds and scenario files until one fails, and prints each run's digest. In a build with planted bugs, a file
+//! must instead detect each bug that it names. `.ci/run` and the tools in `tests/simulator` use this program, because it
+//! builds much faster than the whole binary.
 //!
 //! `cargo run -p quorate-sim --example campaign -- 0..10 scenarios/members/*.json`
 
@@ -9,7 +10,8 @@
 use std::error::Error;
 
 use quorate_sim::generate::Version;
-use quorate_sim::scenario::Scenario;
+use quorate_sim::internal::planted;
+use quorate_sim::scenario::{DETERMINISM, Scenario};
 use quorate_sim::{Checks, Options, Outcome, RunSpec, Verdict, run};
 
 fn checked_run(name: &str, spec: &RunSpec) -> Outcome {
@@ -26,8 +28,24 @@ fn seed(seed: u64) -> Result<(), Box<dyn Error>> {
     }
 }
 
+fn detects(path: &str, scenario: &Scenario, bug: &str) -> Result<(), Box<dyn Error>> {
+    let (name, spec) = (format!("{path} with {bug}"), planted(scenario, bug));
+    let outcome = checked_run(&name, &spec);
+    let expects_difference = spec.checks.twice && scenario.expect.mutants[bug].iter().any(|id| id == DETERMINISM);
+    if expects_difference && checked_run(&name, &spec).digest != outcome.digest {
+        return Ok(());
+    }
+    match scenario.differences_with(bug, &outcome).iter().flatten().next() {
+        Some(difference) => Err(format!("{path}: {difference}; run `quorate sim renew`").into()),
+        None => Ok(()),
+    }
+}
+
 fn file(path: &str) -> Result<(), Box<dyn Error>> {
     let scenario = Scenario::parse(path, &std::fs::read_to_string(path)?).map_err(|problem| problem.to_string())?;
+    if cfg!(feature = "mutants") {
+        return scenario.expect.planted_bugs().try_for_each(|bug| detects(path, &scenario, bug));
+    }
     if scenario.spec.mutant.is_some() {
         println!("{path} needs a planted bug");
         return Ok(());

@@ -2,9 +2,10 @@
 //! simulated network, disks, clocks, clients and faults, all determined by one seed.
 //!
 //! ```
+//! use quorate_sim::generate::Version;
 //! use quorate_sim::{Checks, Options, RunSpec, Verdict, run};
 //!
-//! let spec = RunSpec::seeded(7);
+//! let spec = RunSpec::generated(Version::default(), 7);
 //! let outcome = run(&spec, &mut Checks::new(&spec), Options::default());
 //! assert_eq!(outcome.verdict, Verdict::Pass, "{:?}", outcome.violation);
 //! ```
@@ -41,8 +42,9 @@ pub mod internal {
     pub use crate::report::costs::Costs;
     pub use crate::report::story::builder::encounters;
     pub use crate::report::story::encounters::Encounter;
+    pub use crate::scenario::bugs::planted;
     pub use crate::scenario::reaches::cases;
-    pub use crate::search::variants::{control, variant};
+    pub use crate::search::variants::{control, variant, with_current_generator};
 }
 
 /// Runs custom state machines in place of servers.

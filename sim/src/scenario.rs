@@ -4,6 +4,7 @@
 //! ignored: it is an error that names the file, line, column and field. Each version of the format has a submodule.
 
 mod bounds;
+pub(crate) mod bugs;
 mod expectations;
 mod fault_options;
 #[doc(hidden)]

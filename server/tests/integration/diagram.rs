@@ -62,7 +62,7 @@ fn diagram_is_self_contained() {
 }
 
 #[test]
-fn faults_can_be_removed_from_a_run_of_generator_2() {
+fn faults_can_be_removed_from_a_generated_run() {
     let dir = TempDir::new("steps");
     let (page, again) = (dir.file("run.html"), dir.file("again.json"));
     sim_succeeds(&["run", "--seed", "0", "--html", &page]);

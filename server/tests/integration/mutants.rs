@@ -6,7 +6,7 @@ use std::sync::Once;
 use std::time::Duration;
 
 use quorate_sim::catalogue;
-use quorate_sim::generate::Version;
+use quorate_sim::scenario::Scenario;
 use quorate_sim_cli::fuzz::Stop;
 use quorate_sim_cli::minimise::{Bounds, minimise};
 use quorate_sim_cli::mutants::{SearchOptions, replays, search};
@@ -57,12 +57,10 @@ fn failing_seeds_are_minimised() {
     record_panics();
     for id in ["K06", "B52"] {
         // A fixed seed would stop finding its bug when the server's timing changes.
-        let (seed, spec) = (1_000_000..1_001_000)
-            .map(|seed| (seed, seed_run::generate(Version::V1, seed, Some(id)).expect("this build can plant bugs")))
-            .find(|(_, spec)| seed_run::run(spec, None, false).failed())
-            .expect("a seed finds the bug");
-        let mut from = source::seed_or_file(&seed.to_string(), Some(id)).expect("this build can plant bugs");
-        from.spec = spec;
+        let scenario =
+            |seed: u64| source::seed_or_file(&seed.to_string(), Some(id)).expect("this build can plant bugs");
+        let fails = |from: &Scenario| seed_run::run(&from.spec, None, false).failed();
+        let from = (0..1000).map(scenario).find(fails).expect("a seed finds the bug");
         let small = |jobs| {
             let bounds = Bounds { budget: Duration::from_secs(600), jobs, tell: false };
             minimise(&from, "small", &bounds, &Stop::default()).expect("the seed fails")

@@ -19,7 +19,7 @@ fn a_seed_gives_the_same_line_twice() {
     assert_eq!(line["seed"], 7);
     assert_eq!(line["verdict"], "pass");
     assert!(line["digest"].as_str().is_some_and(|d| d.starts_with("0x")), "{line}");
-    assert!(line["commits"].as_u64().is_some_and(|n| n >= 10) && line["generator"] == 2, "{line}");
+    assert!(line["commits"].as_u64().is_some_and(|n| n >= 10) && line["generator"] == 3, "{line}");
     for key in ["leader_changes", "faults_effective", "messages", "client_messages", "end_ms"] {
         assert!(line[key].is_u64(), "{key} of {line}");
     }
@@ -189,7 +189,7 @@ fn a_campaign_names_its_generator_and_what_it_never_triggered() {
     let (new, old, page) = (dir.file("new.json"), dir.file("old.json"), dir.file("page.md"));
     let out = run_sim(&["fuzz", "--seeds", "0..1", "--json", "--report", &new, "--markdown", &page]);
     let summary = lines(&out).pop().expect("a summary");
-    assert_eq!(summary["generator"], 2);
+    assert_eq!(summary["generator"], 3);
     assert_eq!(summary["kinds"].as_object().map(|kinds| kinds.values().collect::<Vec<_>>()), Some(vec![&1.into()]));
     let rules = summary["rules"].as_object().expect("counts");
     assert_eq!(rules.len(), quorate_sim::protocol_rules().count(), "two rules have the same name");
@@ -228,7 +228,7 @@ fn a_campaign_runs_seeds_twice_and_writes_digests() {
     let out = sim_succeeds(&["fuzz", "--seeds", "5..8", "--jobs", "2", "--twice", "--digests", &file]);
     assert!(String::from_utf8_lossy(&out.stderr).contains(", 0 nondeterministic"), "{out:?}");
     let text = std::fs::read_to_string(&file).expect("written");
-    let listed = text.strip_prefix("# generator 2\n").expect("the file names its generator");
+    let listed = text.strip_prefix("# generator 3\n").expect("the file names its generator");
     let digests: Vec<(&str, &str)> = listed.lines().filter_map(|l| l.split_once(' ')).collect();
     assert_eq!(digests.iter().map(|(seed, _)| *seed).collect::<Vec<_>>(), ["5", "6", "7"]);
     let line = &lines(&run_sim(&["run", "--seed", "6", "--json"]))[0];

@@ -221,7 +221,7 @@ pub(crate) fn fuzz_with(options: &Fuzz, more: &SeedOptions) -> SimExit {
     let mutant = options.common.mutant.as_deref();
     let prepare = || -> Result<_, String> {
         if more.kind.as_deref() == Some("production") && more.generator.unwrap_or_default() < Version::V3 {
-            return Err("this generator has no production runs; add --generator 3".into());
+            return Err("this generator has no production runs; leave out --generator".into());
         }
         let corpus = more.corpus.as_deref().map(read_corpus).transpose()?;
         let positions = corpus.as_ref().map(|corpus| (None, Span { from: 0, to: corpus.seeds.len() as u64 }));
@@ -284,7 +284,9 @@ pub(crate) fn fuzz_with(options: &Fuzz, more: &SeedOptions) -> SimExit {
             }
             first |= options.first && ran.failed();
             record_run(&ran, twins.as_ref(), scenario, options, &mut totals);
-            if let Some(note) = findings::unreached_rate(&ran).filter(|_| !std::mem::replace(&mut noted_rate, true)) {
+            // Only the author of a file can act on this note.
+            let note = scenario.and_then(|_| findings::unreached_rate(&ran));
+            if let Some(note) = note.filter(|_| !std::mem::replace(&mut noted_rate, true)) {
                 eprintln!("note: seed {}: {note}", ran.seed);
             }
             if reach {

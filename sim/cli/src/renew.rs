@@ -91,16 +91,17 @@ impl Renewal<'_> {
 
     fn run(&self) -> Result<(), String> {
         let is_whole = self.options.paths.is_empty();
-        catalogue::rows().find(|row| row.is_planted()).map_or(Ok(()), |row| seed_run::can_plant(row.id))?;
         if is_whole && !(Path::new(SCENARIOS).is_dir() && Path::new("sim").is_dir()) {
             return Err("there are no directories scenarios and sim here; go to the root of a checkout".into());
         }
         output::check_dir_writable(&self.options.out)?;
         let all = [PathBuf::from(SCENARIOS)];
         let list = files::read(if is_whole { &all } else { &self.options.paths })?;
+        let is_named = |id: &str| list.iter().any(|(_, scenario)| scenario.expect.mutants.contains_key(id));
+        let needed = catalogue::rows().find(|row| row.is_planted() && (is_whole || is_named(row.id)));
+        needed.map_or(Ok(()), |row| seed_run::can_plant(row.id))?;
         self.map("scenario files", &list, |(file, scenario)| self.renew_file(file, scenario));
         if is_whole {
-            let is_named = |id: &str| list.iter().any(|(_, scenario)| scenario.expect.mutants.contains_key(id));
             let new: Vec<_> = catalogue::rows().filter(|row| row.is_planted() && !is_named(row.id)).collect();
             self.map("new planted bugs", &new, |row| self.add_file(row));
             let has_changed = self.renew_corpus();

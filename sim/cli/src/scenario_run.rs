@@ -8,7 +8,7 @@ use quorate_sim::internal::Comparison;
 use quorate_sim::observe::RunKind;
 use quorate_sim::report::plain_text;
 use quorate_sim::report::story::duration_text;
-use quorate_sim::scenario::{Difference, Locator, Scenario};
+use quorate_sim::scenario::{Difference, Locator, Scenario, is_schema_2};
 use quorate_sim::spec::FaultKind;
 use quorate_sim::trigger::{TriggerKind, Triggers};
 use quorate_support::exit::SimExit;
@@ -35,7 +35,7 @@ pub(crate) struct ScenarioRun {
 }
 
 /// Returns what the author of a file may not have intended, although the run does not fail.
-fn notes(scenario: &Scenario, ran: &RunResult) -> impl Iterator<Item = Difference> + use<> {
+fn notes(scenario: &Scenario, text: &str, ran: &RunResult) -> impl Iterator<Item = Difference> + use<> {
     let note = |field: String, what: &str| Difference { field, what: what.into() };
     let loses = scenario.spec.faults.explicit.iter().position(|fault| fault.kind == FaultKind::Lose);
     let loses = loses.filter(|_| !scenario.spec.faults.hostile).map(|i| {
@@ -48,7 +48,11 @@ fn notes(scenario: &Scenario, ran: &RunResult) -> impl Iterator<Item = Differenc
         let what = "steady service is checked only in a run with one fault, fast links and disks, and no throttle";
         note("checks.service".into(), what)
     });
-    [scenario.other_version(), findings::unreached_rate(ran), loses, lost, service].into_iter().flatten()
+    // A saved run of generator 1 leaves the key out on purpose.
+    let generator = (is_schema_2(text) && !text.contains(r#""generator""#) && scenario.version.is_empty()).then(|| {
+        note("generator".into(), r#"this run has only the checks of generator 1; "generator": 3 gives it all checks"#)
+    });
+    [scenario.other_version(), findings::unreached_rate(ran), loses, lost, service, generator].into_iter().flatten()
 }
 
 impl ScenarioRun {
@@ -89,7 +93,7 @@ impl ScenarioRun {
             name: scenario.name.clone(),
             differences: differences.into_iter().map(place).collect(),
             idle_faults: ran.outcome.iter().flat_map(|outcome| scenario.idle(outcome)).map(place).collect(),
-            notes: notes(&scenario, &ran).map(place).chain(tolerated).collect(),
+            notes: notes(&scenario, text, &ran).map(place).chain(tolerated).collect(),
             cases: triggers().iter().filter(|(kind, ..)| *kind == TriggerKind::Case).map(|(_, name, _)| name).collect(),
             ran,
             diagram_written,

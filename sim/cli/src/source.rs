@@ -5,6 +5,7 @@ use std::path::Path;
 use quorate_sim::RunSpec;
 use quorate_sim::exhaust::Choices;
 use quorate_sim::generate::Version;
+use quorate_sim::internal::planted;
 use quorate_sim::scenario::{self, Expect, Problem, Scenario, VERSION};
 use quorate_support::encoding::as_utf8;
 use quorate_support::input::{self, Limit};
@@ -38,7 +39,7 @@ pub fn read<'a>(path: &Path, bytes: &'a [u8], mutant: Option<&str>) -> Result<(S
     }
     if let Some(id) = mutant {
         seed_run::can_plant(id)?;
-        scenario.spec.mutant = Some(id.to_owned());
+        scenario.spec = planted(&scenario, id);
     }
     Ok((scenario, text))
 }

@@ -79,7 +79,7 @@ static FILE: LazyLock<Vec<Key>> = LazyLock::new(|| {
     vec![
         key("$schema", Shape::Text, "Where an editor finds the JSON Schema. Quorate ignores it."),
         key("schema", Shape::words("schema", [SCHEMA_2]), "The version of the format."),
-        key("generator", named::generator(), "The version of the simulated clients, faults and checks. Write 2."),
+        key("generator", named::generator(), "The version of the simulated clients, faults and checks. Write 3."),
         key("name", Shape::Text, "The name in reports; the file's name by default."),
         key("note", Shape::Text, "What the scenario shows."),
         key("seed", Shape::Seed, "Determines delays and every other random choice."),
@@ -237,7 +237,7 @@ fn check_settings(scenario: &Scenario, mix: &Value, reader: &mut Reader) {
     } else if !top.scaling.is_empty() && (top.observers > 0 || !top.groups.is_empty()) {
         reader.reject("topology.scaling", r#"cannot be combined with "observers" or "groups""#);
     } else if top.reconfig && !top.scaling.is_empty() && !RunSettings::of(spec).joins(spec) {
-        reader.reject("topology.scaling", r#"with "reconfig", needs generator 2 and at most 15 servers"#);
+        reader.reject("topology.scaling", r#"with "reconfig", needs "generator": 3 and at most 15 servers"#);
     }
     if RunSettings::of(spec).operator_steps.is_some() && !RunSettings::suits_operator(spec) {
         let needs = r#"needs five servers, a client, "reconfig" and "super_digest", and no other change of members"#;
@@ -312,7 +312,7 @@ pub(super) fn parse(name: &str, plain: &str, value: &Value) -> Result<Scenario, 
 
 /// Returns the run of a file that gives only its duration, with the servers' defaults.
 pub(crate) fn quiet_run(duration: core::time::Duration) -> RunSpec {
-    let mut spec = settings::defaults(Version::V2);
+    let mut spec = settings::defaults(Version::default());
     spec.timing.fault_ticks = duration.as_millis().div_ceil(spec.timing.tick_ms as u128) as i64;
     spec.timing.max_ticks = steps::default_max_ticks(spec.timing.fault_ticks);
     spec.workload.generate.ops = 0;

@@ -40,7 +40,7 @@ impl Corpus {
                 }
             }
         }
-        let missing = || format!("{file}: the generator is not named; add a line such as `generator 2`");
+        let missing = || format!("{file}: the generator is not named; add a line such as `generator 3`");
         let version = version.ok_or_else(missing)?;
         if seeds.is_empty() {
             return Err(format!("{file}: there are no seeds"));
@@ -128,7 +128,7 @@ mod tests {
         for (seed, cost, goals) in [(1, 100, "a b c"), (2, 10, "a b"), (3, 10, "b"), (4, 20, "c"), (5, 900, "a d")] {
             builder.insert(seed, cost, goals.split(' ').map(Goal::Invariant));
         }
-        let corpus = builder.build(Version::V2);
+        let corpus = builder.build(Version::V3);
         assert_eq!(corpus.seeds, [2, 4, 5]);
         assert_eq!(Corpus::parse("c", &corpus.to_string()), Ok(corpus));
     }

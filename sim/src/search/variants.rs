@@ -1,7 +1,8 @@
-//! Runs that resemble a given one: those that tell the same story with another timing, and one that lacks its story.
+//! Runs that resemble a given one: its story with another timing or generator, and a run that lacks its story.
 
 use crate::base::rng::{Purpose, Stream};
-use crate::spec::{At, FaultKind, RunSettings, RunSpec};
+use crate::spec::generate::Version;
+use crate::spec::{At, FaultKind, Generation, RunSettings, RunSpec};
 
 /// The number of variants that differ only in their seed, before the timing is varied too.
 const SEEDS_FIRST: u64 = 24;
@@ -62,6 +63,15 @@ fn delay(at: &mut At, tick_us: u64, ms: i64) {
 const fn picks_details(kind: FaultKind) -> bool {
     use FaultKind::{BitRot, Cut, HalfOpen, LatentError, Misdirected, StaleRead};
     matches!(kind, BitRot | Cut | HalfOpen | LatentError | Misdirected | StaleRead)
+}
+
+/// Returns the same servers, faults and operations under the rules of the current generator.
+#[must_use]
+pub fn with_current_generator(spec: &RunSpec) -> RunSpec {
+    let mut current = spec.clone();
+    RunSettings { generation: Generation::of(Version::default().into()), ..RunSettings::of(spec) }
+        .store_in(&mut current);
+    current
 }
 
 /// Returns a run that must miss the cases of `spec`, and what it lacks: the faults, or else the initial disks and the

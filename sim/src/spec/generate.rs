@@ -1,8 +1,13 @@
 //! Generates the run for a seed: its servers, settings, workload and faults.
 //!
-//! The generator has a version, because released files and seeds must keep their meaning.
+//! Generator 3 is the current one, and may change between releases. Generators 1 and 2 are frozen, because released
+//! files name them. The three share code, so a test compares the frozen ones with samples of their draws. If a change
+//! fails that test, make it in `v3`, or copy the shared function there first.
 
+mod defaults;
+mod extensions;
 mod kinds;
+mod scripts;
 mod v1;
 mod v2;
 mod v3;
@@ -12,28 +17,27 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
+use crate::spec::workload::random_mix;
 use crate::spec::{Generator, PartitionMode, RunSpec, Schedule};
-pub use v1::swarm;
-pub(crate) use v1::{epoch_len, snap_count, window};
+pub use defaults::swarm;
+pub(crate) use defaults::{epoch_len, snap_count, window};
 
 /// A version of the generator.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]
 #[serde(try_from = "u32", into = "u32")]
 #[non_exhaustive]
 pub enum Version {
-    /// The generator of files and reports that name none. Its features depend on the range of the seed.
+    /// Frozen. The generator of files and reports that name none. Its features depend on the range of the seed.
     V1 = 1,
-    /// Every seed can draw every feature and setting, for a safety run, a convergence run or a service run.
-    #[default]
+    /// Frozen. Every seed can draw every feature and setting, for a safety run, a convergence run or a service run.
     V2 = 2,
-    /// Adds production runs, which are compared with a model of ZooKeeper.
+    /// The current generator. It adds focused runs, and production runs, which are compared with a model of ZooKeeper.
+    #[default]
     V3 = 3,
 }
 
 #[doc(hidden)]
 impl Version {
-    pub(crate) const NEWEST: Self = Self::V3;
-
     /// Returns the version that `spec` comes from, or whose rules it follows.
     #[must_use]
     pub fn of(spec: &RunSpec) -> Self {
@@ -83,6 +87,17 @@ impl RunSpec {
             Version::V2 => v2::generate(seed),
             Version::V3 => v3::generate(seed),
         }
+    }
+}
+
+/// Increases the weights of `ops` in the operation mix of this seed.
+fn boost_ops(seed: u64, spec: &mut RunSpec, ops: &[(&str, u32)]) {
+    let given = &mut spec.workload.generate.mix;
+    if given.is_empty() {
+        *given = random_mix(seed);
+    }
+    for (op, weight) in ops {
+        *given.entry((*op).to_owned()).or_default() += weight;
     }
 }
 

@@ -1,6 +1,7 @@
 //! How runs differ by the version of their generator, apart from what that draws.
 //!
-//! Generator 1 is frozen, so its runs keep the clients, disks, faults and checks that its files were written for.
+//! Generators 1 and 2 are frozen, so their runs keep the clients, disks, faults and checks that their files were
+//! written for.
 
 /// The behaviour of the simulator in the runs of one generator.
 #[derive(PartialEq, Eq, Debug)]

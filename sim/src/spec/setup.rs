@@ -401,7 +401,7 @@ mod tests {
         for text in [
             r#"{"schema": "quorate-scenario/1", "name": "plain", "expect": {"verdict": "pass"}}"#,
             r#"{"schema": "quorate-scenario/2"}"#,
-            r#"{"schema": "quorate-scenario/2", "generator": 2}"#,
+            r#"{"schema": "quorate-scenario/2", "generator": 3}"#,
         ] {
             let spec = Scenario::parse("plain.json", text).expect("a valid scenario").spec;
             let settings = RunSettings::of(&spec);

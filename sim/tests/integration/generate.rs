@@ -1,21 +1,17 @@
-//! Tests of generators 2 and 3: what the first seeds cover, and that their runs are complete and can be saved.
-
-use std::collections::BTreeSet;
+//! Tests of the current generator: what the first seeds cover, and that their runs are complete and can be saved.
 
 use quorate_core::knob::Knob;
-use quorate_sim::generate::Version;
+use quorate_sim::RunSpec;
 use quorate_sim::observe::RunKind;
-use quorate_sim::report::exercised::{Exercised, RULES};
+use quorate_sim::report::exercised::RULES;
 use quorate_sim::scenario::{Expect, Scenario};
 use quorate_sim::spec::Budget;
-use quorate_sim::trigger::{TriggerKind, Triggers};
-use quorate_sim::{Checks, Options, RunSpec, Verdict, run_counted};
+use quorate_sim::trigger::TriggerKind;
 
-/// The seeds that must exercise every feature.
-const FIRST_SEEDS: u64 = 200;
+use crate::support::{CAMPAIGN, Campaign, FIRST_SEEDS, generated};
 
 fn specs(count: u64) -> impl Iterator<Item = RunSpec> {
-    (0..count).map(|seed| RunSpec::generated(Version::V2, seed))
+    (0..count).map(generated)
 }
 
 type Feature = (&'static str, fn(&RunSpec) -> bool);
@@ -24,6 +20,7 @@ const FEATURES: &[Feature] = &[
     ("a safety run", |s| s.kind() == RunKind::Safety),
     ("a convergence run", |s| s.kind() == RunKind::Convergence),
     ("a service run", |s| s.kind() == RunKind::Service),
+    ("a production run", |s| s.kind() == RunKind::Production),
     ("no seamless failover", |s| s.limits.failover_hold_ms == 0),
     ("reconfiguration", |s| s.topology.reconfig),
     ("proposed configurations in files", |s| s.topology.next_files),
@@ -64,15 +61,7 @@ fn the_first_seeds_draw_every_feature() {
 
 #[test]
 fn the_first_seeds_exercise_every_invariant_and_knob() {
-    let (mut exercised, mut triggers) = (BTreeSet::new(), Triggers::default());
-    let production = RunSpec::generated(Version::V3, 113);
-    for spec in specs(FIRST_SEEDS).chain([production]) {
-        let mut checks = (Exercised::new(&spec), Checks::new(&spec));
-        let (outcome, counted) = run_counted(&spec, &mut checks, Options::default());
-        assert!(matches!(outcome.verdict, Verdict::Pass | Verdict::Excused), "{}: {:?}", spec.seed, outcome.violation);
-        exercised.extend(checks.0.invariants(&spec));
-        triggers.merge(&counted);
-    }
+    let Campaign { invariants: exercised, triggers, .. } = &*CAMPAIGN;
     let invariants = RULES.iter().map(|rule| rule.id).filter(|id| !exercised.contains(id));
     let knobs = Knob::ALL.iter().map(|knob| knob.name()).filter(|name| triggers.count(TriggerKind::Knob, name) == 0);
     assert_eq!(invariants.chain(knobs).collect::<Vec<_>>(), [""; 0]);
@@ -86,9 +75,9 @@ fn most_runs_have_the_default_failover() {
 
 #[test]
 fn a_run_leaves_nothing_to_the_seed_and_can_be_saved() {
-    for spec in specs(5000).chain((0..2000).map(|seed| RunSpec::generated(Version::V3, seed))) {
+    for spec in specs(3000) {
         let (seed, timing) = (spec.seed, &spec.timing);
-        assert!(spec.generator() >= 2 && !spec.faults.swarm && !spec.workload.generate.mix.is_empty(), "{seed}");
+        assert!(spec.generator() == 3 && !spec.faults.swarm && !spec.workload.generate.mix.is_empty(), "{seed}");
         assert!(timing.snap_count > 0 && timing.window > 0 && timing.epoch_len > 0, "{seed}");
         // A knob would make it a convergence run.
         assert_eq!(spec.checks.service, spec.kind() == RunKind::Service, "{seed}");
@@ -102,7 +91,7 @@ fn a_run_leaves_nothing_to_the_seed_and_can_be_saved() {
 
 /// Returns a short run of three voters with named settings, whose first voter has a weight.
 fn weighted_run(give_weight: impl Fn(&mut RunSpec)) -> RunSpec {
-    let text = r#"{"schema": "quorate-scenario/2", "generator": 2, "duration": "1s", "knobs": ["needless-snap"],
+    let text = r#"{"schema": "quorate-scenario/2", "generator": 3, "duration": "1s", "knobs": ["needless-snap"],
         "settings": {"min_notification": "50ms"}, "topology": {"groups": [["s1", "s2", "s3"]]}}"#;
     let mut spec = Scenario::parse("a", text).unwrap_or_else(|problem| panic!("{problem}")).spec;
     give_weight(&mut spec);

@@ -5,13 +5,18 @@ use quorate_core::config::PeerConfig;
 use quorate_core::event::{Input, LinkEvent, Outbox, Port};
 use quorate_core::ids::{LinkId, Now};
 use quorate_core::peer::Peer;
+use quorate_sim::Options;
 use quorate_sim::check::Checks;
-use quorate_sim::{Options, RunSpec};
+
+use crate::support::generated;
 
 #[test]
 fn deserialised_server_behaves_identically() {
     for seed in 0..60 {
-        let spec = RunSpec::seeded(seed);
+        let mut spec = generated(seed);
+        // An image leaves out what is only reported: the counters of metrics, and the threshold for slow requests.
+        spec.checks.monitoring = false;
+        spec.set_setting("slow_request", 0).expect("a setting");
         let plain = quorate_sim::run(&spec, &mut Checks::new(&spec), Options::default());
         let mut steps = 0;
         let mut round_trip = |peer: &mut Peer, out: &mut Outbox| {

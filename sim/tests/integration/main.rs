@@ -13,4 +13,5 @@ mod sessions;
 mod shrink;
 mod simulation;
 mod strict;
+mod support;
 mod world;

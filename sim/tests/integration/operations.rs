@@ -2,18 +2,12 @@
 
 #![allow(clippy::disallowed_methods)]
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use quorate_sim::catalogue::{EXTENSION_DRAWS, FAILOVER_DRAWS, SERVICE_DRAWS};
-use quorate_sim::check::Checks;
-use quorate_sim::freeze::freeze;
 use quorate_sim::scenario::Scenario;
-use quorate_sim::{Options, RunSpec, Verdict, run};
 
-/// A range of seeds whose runs together cover every operation, with [`WITHOUT_QUORUM`].
-const SEEDS: std::ops::Range<u64> = 0..300;
+use crate::support::{CAMPAIGN, Campaign, swarm};
+
 /// A run in which the quorum is away for so long that clients open new sessions on a read-only server.
-const WITHOUT_QUORUM: &str = r#"{"schema": "quorate-scenario/2", "generator": 2, "topology": {"read_only": true},
+const WITHOUT_QUORUM: &str = r#"{"schema": "quorate-scenario/2", "generator": 3, "topology": {"read_only": true},
     "faults": [{"at": "1s", "do": "kill", "node": "s2", "for": "8s"},
                {"at": "1s", "do": "kill", "node": "s3", "for": "8s"}]}"#;
 
@@ -88,27 +82,35 @@ const ERRORS: &[i32] = &[-119, -124, -125];
 
 #[test]
 fn every_operation_is_sent_and_checked() {
-    let mut checked: BTreeMap<(&'static str, i32), u64> = BTreeMap::new();
-    let without_quorum = Scenario::parse("without-quorum", WITHOUT_QUORUM).expect("a valid scenario").spec;
-    for spec in SEEDS.map(RunSpec::seeded).chain([without_quorum]) {
-        let seed = spec.seed;
-        let mut checks = Checks::new(&spec);
-        let outcome = run(&spec, &mut checks, Options::default());
-        assert_ne!(outcome.verdict, Verdict::Violation, "seed {seed}: {:?}", outcome.violation);
-        for (name, err, count) in checks.judged().iter() {
-            *checked.entry((name, err)).or_default() += count;
-        }
-    }
-    let missing: Vec<String> = REQUIRED
-        .iter()
-        .flat_map(|(name, errors)| errors.iter().map(move |err| (*name, *err)))
-        .filter(|key| !checked.contains_key(key))
-        .map(|(name, err)| format!("{name} {err}"))
-        .collect();
-    assert!(missing.is_empty(), "never checked: {missing:?}");
+    let mut all = with_many(&["odd", "kinds", "multi-kinds", "create", "create-eph", "delete"]);
+    all.add(&Scenario::parse("without-quorum", WITHOUT_QUORUM).expect("a valid scenario").spec);
+    assert_checked(&all, REQUIRED);
     for err in ERRORS {
-        assert!(checked.keys().any(|(_, other)| other == err), "no reply had the error code {err}");
+        assert!(all.checked.iter().any(|(_, other)| other == err), "no reply had the error code {err}");
     }
+}
+
+/// Returns what the first seeds check together with a few runs of only these operations. Generated runs are too short
+/// to send each rare form of them soon.
+fn with_many(operations: &[&str]) -> Campaign {
+    let mut all = Campaign { checked: CAMPAIGN.checked.clone(), ..Campaign::default() };
+    for seed in 0..4 {
+        let mut spec = swarm(seed);
+        spec.faults.swarm = false;
+        (spec.topology.keeper_clients, spec.topology.keeper_writes) = (2, true);
+        let load = &mut spec.workload.generate;
+        (load.ops, load.rate) = (2000, 200);
+        load.mix = operations.iter().map(|name| ((*name).to_owned(), 1)).collect();
+        all.add(&spec);
+    }
+    all
+}
+
+#[track_caller]
+fn assert_checked(campaign: &Campaign, required: &[(&'static str, &[i32])]) {
+    let required = required.iter().flat_map(|(name, errors)| errors.iter().map(move |err| (*name, *err)));
+    let missing: Vec<_> = required.filter(|key| !campaign.checked.contains(key)).collect();
+    assert!(missing.is_empty(), "never checked: {missing:?}");
 }
 
 /// The operations of Keeper's dialect that must be checked, each with the result codes that must occur for it.
@@ -135,72 +137,12 @@ const REQUIRED_IN_DIALECT: &[(&str, &[i32])] = &[
     ("multiRead: listRecursive", &[0, -101]),
 ];
 
-/// Returns the first runs of the newest generation that have a feature.
-fn runs_with(count: usize, has_feature: fn(&RunSpec) -> bool) -> impl Iterator<Item = RunSpec> {
-    (EXTENSION_DRAWS..).map(RunSpec::seeded).filter(has_feature).take(count)
-}
-
-/// Returns the first runs that dwell on a feature.
-fn focused_runs_with(count: usize, has_feature: fn(&RunSpec) -> bool) -> impl Iterator<Item = RunSpec> {
-    (SERVICE_DRAWS..).map(RunSpec::seeded).filter(has_feature).take(count)
-}
-
-fn reconfigures_incrementally(spec: &RunSpec) -> bool {
-    spec.workload.generate.mix.contains_key("joins")
+#[test]
+fn every_operation_of_keepers_dialect_is_sent_and_checked() {
+    assert_checked(&with_many(&["keeper", "create", "set"]), REQUIRED_IN_DIALECT);
 }
 
 #[test]
 fn incremental_reconfigurations_succeed() {
-    let succeeds = |spec: RunSpec| {
-        let mut checks = Checks::new(&spec);
-        let outcome = run(&spec, &mut checks, Options::default());
-        assert_eq!(outcome.verdict, Verdict::Pass, "seed {}: {:?}", spec.seed, outcome.violation);
-        checks.judged().iter().any(|(name, err, count)| (name, err) == ("reconfig", 0) && count > 1)
-    };
-    assert!(focused_runs_with(5, reconfigures_incrementally).any(succeeds));
-}
-
-#[test]
-fn every_operation_of_keepers_dialect_is_sent_and_checked() {
-    let mut checked = BTreeSet::new();
-    for spec in runs_with(40, |spec| spec.topology.keeper_writes) {
-        let mut checks = Checks::new(&spec);
-        let outcome = run(&spec, &mut checks, Options::default());
-        assert_ne!(outcome.verdict, Verdict::Violation, "seed {}: {:?}", spec.seed, outcome.violation);
-        checked.extend(checks.judged().iter().map(|(name, err, _)| (name, err)));
-    }
-    let required = REQUIRED_IN_DIALECT.iter().flat_map(|(name, errors)| errors.iter().map(move |err| (*name, *err)));
-    let missing: Vec<_> = required.filter(|key| !checked.contains(key)).collect();
-    assert!(missing.is_empty(), "never checked: {missing:?}");
-}
-
-/// A failure can be saved and minimised only if a file expresses every operation and setting of its run.
-#[test]
-fn runs_with_the_newest_features_replay_from_their_files() {
-    let features: [fn(&RunSpec) -> bool; 3] = [
-        |spec| spec.topology.keeper_writes && spec.topology.xid64_clients > 0,
-        |spec| !spec.limits.memory_budget.is_empty(),
-        |spec| !spec.limits.rate_limits.is_empty(),
-    ];
-    let focused: [fn(&RunSpec) -> bool; 9] = [
-        |spec| spec.topology.anonymous_impostor,
-        |spec| spec.topology.forged_tokens,
-        reconfigures_incrementally,
-        |spec| !spec.topology.zookeeper.is_empty(),
-        |spec| !spec.topology.scaling.is_empty(),
-        |spec| spec.topology.forced_members,
-        |spec| spec.limits.total_output > 0,
-        |spec| spec.workload.generate.mix.contains_key("long-acl"),
-        |spec| spec.workload.generate.mix.contains_key("edge"),
-    ];
-    let focused = focused.into_iter().flat_map(|feature| focused_runs_with(2, feature));
-    let failover = (FAILOVER_DRAWS..).map(RunSpec::seeded).filter(|spec| spec.limits.failover_hold_ms > 0).take(3);
-    for spec in features.into_iter().flat_map(|feature| runs_with(3, feature)).chain(focused).chain(failover) {
-        let outcome = run(&spec, &mut Checks::new(&spec), Options { record: true, ..Options::default() });
-        let text = Scenario::found("frozen", freeze(&spec, &outcome), &outcome).to_text();
-        let read = Scenario::parse("frozen", &text).unwrap_or_else(|problem| panic!("seed {}: {problem}", spec.seed));
-        assert_eq!(read.spec.checks.service, spec.checks.service);
-        let again = run(&read.spec, &mut Checks::new(&read.spec), Options::default());
-        assert_eq!(again.digest, outcome.digest, "seed {}", spec.seed);
-    }
+    assert!(CAMPAIGN.incremental_reconfigs > 1);
 }

@@ -9,6 +9,8 @@ use quorate_sim::report::{EarlierFact, HEADER, Kind, Picture};
 use quorate_sim::{Options, Outcome, RunSpec};
 use serde_json::Value;
 
+use crate::support::swarm;
+
 fn run_with_diagram(spec: &RunSpec, check: &mut dyn Check, diagram: &mut Picture) -> (Outcome, Value) {
     let outcome = quorate_sim::run(spec, check, Options { picture: Some(diagram), ..Options::default() });
     let facts = serde_json::from_str(&diagram.json(spec.servers())).expect("JSON");
@@ -28,7 +30,7 @@ fn at(fact: &[Value], i: usize) -> usize {
 #[test]
 fn diagram_is_complete_and_does_not_change_the_run() {
     for seed in [3, 7, 11] {
-        let spec = RunSpec::seeded(seed);
+        let spec = swarm(seed);
         let plain = quorate_sim::run(&spec, &mut Checks::new(&spec), Options::default());
         let mut diagram = Picture::default();
         let (outcome, json) = run_with_diagram(&spec, &mut Checks::new(&spec), &mut diagram);
@@ -56,7 +58,7 @@ fn diagram_is_complete_and_does_not_change_the_run() {
 
 #[test]
 fn oversized_diagram_omits_only_old_details() {
-    let spec = RunSpec::seeded(7);
+    let spec = swarm(7);
     let (_, complete) = run_with_diagram(&spec, &mut NoCheck, &mut Picture::default());
     let mut small = Picture::new(3000);
     let (_, json) = run_with_diagram(&spec, &mut NoCheck, &mut small);
@@ -85,7 +87,7 @@ impl Check for FailsAtFirstCommit {
 
 #[test]
 fn a_violation_is_linked_to_both_facts() {
-    let (outcome, json) = run_with_diagram(&RunSpec::seeded(3), &mut FailsAtFirstCommit, &mut Picture::default());
+    let (outcome, json) = run_with_diagram(&swarm(3), &mut FailsAtFirstCommit, &mut Picture::default());
     assert!(outcome.violation.is_some());
     let (facts, v) = (facts(&json), &json["violation"]);
     let fact =
@@ -100,7 +102,7 @@ fn a_violation_is_linked_to_both_facts() {
 }
 
 fn fault_free_trace(messages: bool) -> Vec<String> {
-    let mut spec = RunSpec::seeded(3);
+    let mut spec = swarm(3);
     spec.faults.swarm = false;
     spec.timing.fault_ticks = 20;
     let mut lines = Vec::new();

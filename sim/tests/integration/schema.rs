@@ -27,7 +27,7 @@ fn enum_values(schema: &Value, name: &str) -> BTreeSet<String> {
 
 /// Returns a scenario that contains every optional key.
 fn full_scenario() -> Value {
-    let mut spec = RunSpec::seeded(1);
+    let mut spec = RunSpec::default();
     let mut fault = FaultSpec::new(1, At::Us { us: 5 }, FaultKind::Schedule);
     fault.node = Some("s1".into());
     fault.from = Some("s1".into());

@@ -6,6 +6,8 @@ use quorate_sim::shrink::{Size, Trial, shrink};
 use quorate_sim::spec::{Dist, FaultKind};
 use quorate_sim::{Options, Outcome, RunSpec, Verdict, Violation, run};
 
+use crate::support::swarm;
+
 /// A trial in which a candidate fails if the test's predicate matches it.
 struct FakeTrial<F> {
     fails: F,
@@ -28,9 +30,11 @@ impl<F: Fn(&RunSpec) -> bool> Trial for FakeTrial<F> {
 
 /// Returns the frozen scenario of a seed with many faults, and an outcome that pretends that the run failed at its end.
 fn failing(seed: u64) -> (RunSpec, Outcome) {
-    let mut spec = RunSpec::seeded(seed);
+    let mut spec = swarm(seed);
     spec.topology.voters = 5;
     spec.topology.observers = 2;
+    spec.timing.fault_ticks = 60;
+    (spec.workload.generate.ops, spec.workload.generate.min_commits) = (100, 0);
     let mut outcome = run(&spec, &mut NoCheck, Options { record: true, ..Options::default() });
     let text = "pretended".to_owned();
     outcome.verdict = Verdict::Violation;
@@ -96,11 +100,11 @@ fn shrinking_is_deterministic() {
 #[test]
 fn only_the_necessary_settings_and_knobs_remain() {
     let (mut spec, outcome) = failing(1);
-    let named = [("generator", 2), ("needless-snap", 1), ("early-step-down", 1), ("path_depth", 4), ("skip_acl", 1)];
+    let named = [("generator", 3), ("needless-snap", 1), ("early-step-down", 1), ("path_depth", 4), ("skip_acl", 1)];
     for (name, value) in named {
         spec.set_setting(name, value).expect("a setting");
     }
     let fails = |spec: &RunSpec| spec.setting("needless-snap").is_some() && spec.setting("path_depth").is_some();
     let (small, _) = shrink(&spec, &outcome, &mut FakeTrial { fails, outcome: outcome.clone(), sizes: Vec::new() });
-    assert_eq!(named.map(|(name, _)| small.setting(name)), [Some(2), Some(1), None, Some(4), None]);
+    assert_eq!(named.map(|(name, _)| small.setting(name)), [Some(3), Some(1), None, Some(4), None]);
 }

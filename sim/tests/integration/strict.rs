@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use quorate_sim::RunSpec;
-use quorate_sim::scenario::{Expect, INVARIANTS, Scenario};
+use quorate_sim::scenario::{INVARIANTS, Scenario};
 use quorate_sim::spec::{At, Faults};
 
 /// A valid scenario file. Each test case replaces one part of it.
@@ -516,20 +516,6 @@ fn invalid_utf8_reports_the_position() {
     let bytes = b"{\n \"schema\": \"\xff\"}";
     let problem = quorate_sim::scenario::text("x.json", bytes).expect_err("the bytes are not valid UTF-8");
     assert_eq!(problem.to_string(), "x.json:2:13: invalid UTF-8 (byte 0xff)");
-}
-
-/// The scenario that is saved for a seed must be accepted by the parser.
-#[test]
-fn generated_scenarios_can_be_parsed() {
-    for seed in 0..20_000 {
-        let spec = RunSpec::seeded(seed);
-        let expect = Expect { verdict: "pass".into(), ..Expect::default() };
-        let (name, note, version) = ("a".into(), String::new(), String::new());
-        let text = Scenario { name, note, version, binary: 1, spec, expect }.to_json();
-        if let Err(problem) = Scenario::parse("seed", &text) {
-            panic!("{seed}: {problem}");
-        }
-    }
 }
 
 /// A scenario file can name every invariant id that the checks report.

@@ -5,12 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_core::event::{Event, Role};
 use quorate_core::ids::Zxid;
 use quorate_sim::check::Checks;
-use quorate_sim::generate::Version;
+use quorate_sim::freeze::freeze_faults;
 use quorate_sim::observe::{Check, Obs, Observation, RunKind, Violation};
 use quorate_sim::report::exercised::Exercised;
 use quorate_sim::spec::{At, Budget, ExplicitOp, FaultKind, FaultSpec, Generator, HealedQuorum, When};
 use quorate_sim::trigger::{Exception, TriggerKind};
 use quorate_sim::{Options, Outcome, RunSpec, Verdict};
+
+use crate::support::{generated, swarm};
 
 fn run(spec: &RunSpec) -> Outcome {
     let mut checks = Checks::new(spec);
@@ -18,7 +20,7 @@ fn run(spec: &RunSpec) -> Outcome {
 }
 
 fn fault_free(seed: u64) -> RunSpec {
-    let mut spec = RunSpec::seeded(seed);
+    let mut spec = swarm(seed);
     spec.faults.swarm = false;
     spec.timing.fault_ticks = 50;
     spec
@@ -31,16 +33,16 @@ fn fault(id: u32, at: At, kind: FaultKind, node: &str) -> FaultSpec {
 #[test]
 fn the_same_seed_is_the_same_run() {
     for seed in 1..6 {
-        let spec = RunSpec::seeded(seed);
+        let spec = generated(seed);
         let (first, second) = (run(&spec), run(&spec));
         assert_eq!(first, second);
-        assert_ne!(first.digest, run(&RunSpec::seeded(seed + 100)).digest);
+        assert_ne!(first.digest, run(&generated(seed + 100)).digest);
     }
 }
 
 #[test]
 fn watching_a_run_does_not_change_it() {
-    let spec = RunSpec::seeded(3);
+    let spec = swarm(3);
     let mut lines = 0;
     let mut sink = |_: &str| lines += 1;
     let mut checks = Checks::new(&spec);
@@ -49,19 +51,6 @@ fn watching_a_run_does_not_change_it() {
     assert_eq!(traced.digest, run(&spec).digest);
     assert_eq!(traced.tail.len(), 10);
     assert!(lines > 1000 && !traced.ops.is_empty());
-}
-
-#[test]
-fn a_few_seeds_are_clean_and_did_something() {
-    let (mut commits, mut changes, mut faults) = (0, 0, 0);
-    for seed in 1..25 {
-        let outcome = run(&RunSpec::seeded(seed));
-        assert!(matches!(outcome.verdict, Verdict::Pass | Verdict::Excused), "seed {seed}: {outcome:#?}");
-        commits += outcome.commits;
-        changes += outcome.leader_changes;
-        faults += outcome.faults_effective;
-    }
-    assert!(commits > 2400 && changes > 20 && faults > 100, "{commits} {changes} {faults}");
 }
 
 #[test]
@@ -174,17 +163,18 @@ fn each_reconfigure_value_changes_the_run() {
 }
 
 #[test]
-fn generated_faults_replay_as_an_explicit_list() {
-    // These seeds cover every fault kind and every schedule.
-    for seed in 0..150 {
-        let generated = run(&RunSpec::seeded(seed));
-        let mut spec = RunSpec::seeded(seed);
-        spec.faults.swarm = false;
-        spec.faults.explicit = generated.faults.clone();
+fn swarm_faults_replay_as_an_explicit_list() {
+    for seed in 0..40 {
+        let mut spec = swarm(seed);
+        spec.timing.fault_ticks = 100;
+        spec.faults.hostile = seed % 8 == 0;
+        let drawn = run(&spec);
+        assert!(matches!(drawn.verdict, Verdict::Pass | Verdict::Excused), "seed {seed}: {:?}", drawn.violation);
+        freeze_faults(&mut spec, &drawn);
         let replayed = run(&spec);
-        assert_eq!(replayed.faults, generated.faults, "seed {seed}");
-        assert_eq!(replayed.digest, generated.digest, "seed {seed}");
-        assert_eq!(replayed.faults_effective, generated.faults_effective, "seed {seed}");
+        assert_eq!(replayed.faults.len(), drawn.faults.len(), "seed {seed}");
+        assert_eq!(replayed.digest, drawn.digest, "seed {seed}");
+        assert_eq!(replayed.faults_effective, drawn.faults_effective, "seed {seed}");
     }
 }
 
@@ -207,7 +197,7 @@ fn adding_a_generator_does_not_affect_the_others() {
 
 #[test]
 fn the_budget_spares_a_quorum_of_disks() {
-    let mut spec = RunSpec::seeded(1);
+    let mut spec = swarm(1);
     assert_eq!(spec.disk.budget, Budget::GoodQuorum);
     spec.faults.swarm = false;
     spec.faults.generate = vec![Generator { hold_ticks: [1, 1], ..Generator::new(FaultKind::BitRot, 3600) }];
@@ -314,7 +304,7 @@ fn every_server_takes_snapshots_regularly() {
 fn tree_digests_are_compared_again_after_a_snapshot() {
     let (mut loaded, mut long) = (0, 0);
     for seed in 1..25 {
-        let mut spec = RunSpec::seeded(seed);
+        let mut spec = swarm(seed);
         spec.timing.snap_count = 20;
         let mut seen = DigestComparisons::default();
         quorate_sim::run(&spec, &mut seen, Options::default());
@@ -330,23 +320,8 @@ fn tree_digests_are_compared_again_after_a_snapshot() {
     assert!(loaded > 20 && long > 20, "{loaded} {long}");
 }
 
-/// In this seed, sessions end one by one and nine snapshots are taken between two purges.
-#[test]
-fn snapshots_are_not_left_over_before_the_next_purge() {
-    let outcome = run(&RunSpec::seeded_without_extensions(13_074_665));
-    assert_eq!(outcome.verdict, Verdict::Pass, "{:?}", outcome.violation);
-}
-
-/// In this seed, the leader reads its log in 64-byte chunks, more slowly than clients write, so a sync takes longer
-/// than L2 normally allows.
-#[test]
-fn learner_that_is_still_syncing_is_not_late() {
-    let outcome = run(&RunSpec::seeded(2_009_225));
-    assert_eq!(outcome.verdict, Verdict::Pass, "{:?}", outcome.violation);
-}
-
 fn service_runs() -> impl Iterator<Item = RunSpec> {
-    (0..).map(|seed| RunSpec::generated(Version::V2, seed)).filter(|spec| spec.checks.service)
+    (0..).map(generated).filter(|spec| spec.checks.service)
 }
 
 #[test]

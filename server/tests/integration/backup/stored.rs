@@ -56,6 +56,14 @@ fn format_1_opens_with_its_optional_fields() {
 }
 
 #[test]
+fn format_1_opens_with_two_entries_for_one_segment() {
+    let backup = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/releases/backup-1-split");
+    assert_eq!(verified_ranges(backup).len(), 2);
+    assert_eq!([2, 3, 5].map(|zxid| value_at(backup, zxid).unwrap()), ["2", "3", "5"]);
+    assert_eq!(value_at(backup, 4).unwrap_err().nearest.unwrap().zxid, Zxid(3));
+}
+
+#[test]
 fn every_kind_of_damage_to_every_file_is_found() {
     let names = fs::read_dir(SAMPLE).unwrap().map(|file| file.unwrap().file_name().into_string().unwrap());
     for name in names {

@@ -1,5 +1,6 @@
 //! The story of a run: outages, writes and sessions, as text and as JSON.
 
+use quorate_sim::generate::Version;
 use quorate_sim::report::exercised::{Exercised, RULES};
 use quorate_sim::report::story::{Disruption, OutageReason, StoryBuilder, StoryCheck, StoryEvent as E};
 use quorate_sim::{Checks, Options, RunSpec};
@@ -83,8 +84,8 @@ fn restoring_every_disk_from_a_backup_loses_acknowledged_writes() {
 
 #[test]
 fn collecting_the_story_does_not_change_a_run_and_agrees_with_the_checks() {
-    for seed in [1, 2, 4_000_001] {
-        let spec = RunSpec::seeded(seed);
+    for seed in 1..4 {
+        let spec = RunSpec::generated(Version::default(), seed);
         let plain = quorate_sim::run(&spec, &mut Checks::new(&spec), Options::default());
         let mut all = ((StoryCheck::new(&spec), Exercised::new(&spec)), Checks::new(&spec));
         assert_eq!(quorate_sim::run(&spec, &mut all, Options::default()), plain);
@@ -100,7 +101,8 @@ fn a_pass_outside_the_fault_model_says_what_was_lost_and_checked() {
     let dir = TempDir::new("outside");
     let file = dir.join("wipe.json").display().to_string();
     let faults = json!([{"at": "3s", "do": "wipe", "node": "all", "for": "500ms"}]);
-    std::fs::write(&file, json!({"schema": "quorate-scenario/2", "faults": faults}).to_string()).unwrap();
+    std::fs::write(&file, json!({"schema": "quorate-scenario/2", "generator": 3, "faults": faults}).to_string())
+        .unwrap();
 
     let result = &json_lines(&run_sim(&["replay", &file, "--json"]))[0];
     let outside = &result["outside_fault_model"];
@@ -125,10 +127,13 @@ fn every_invariant_has_a_rule() {
 
 #[test]
 fn a_trace_has_no_control_characters() {
-    let out = run_sim(&["run", "--seed", "3", "--generator", "1", "--trace", "--messages"]);
-    let trace = String::from_utf8(out.stdout).expect("UTF-8");
-    assert!(trace.contains("\\u{"), "this seed no longer sends a path with a control character");
-    assert_eq!(trace.lines().find(|line| line.contains(char::is_control)), None);
+    let has_escapes = |seed: u64| {
+        let out = run_sim(&["run", &seed.to_string(), "--trace", "--messages"]);
+        let trace = String::from_utf8(out.stdout).expect("UTF-8");
+        assert_eq!(trace.lines().find(|line| line.contains(char::is_control)), None, "seed {seed}");
+        trace.contains("\\u{")
+    };
+    assert!((0..100).any(has_escapes), "no seed sends a path with a control character");
 }
 
 /// Returns a builder in which s1 leads s2 in epoch 1, and connection 1 is attached to s1.
@@ -237,7 +242,7 @@ fn a_write_at_a_server_that_is_cut_off_is_an_outage_only_if_no_other_client_is_s
 }
 
 fn replay(dir: &TempDir, keys: &str, option: &[&str]) -> std::process::Output {
-    let file = write(&dir.join("s.json"), &format!(r#"{{"schema": "quorate-scenario/2", "generator": 2, {keys}}}"#));
+    let file = write(&dir.join("s.json"), &format!(r#"{{"schema": "quorate-scenario/2", "generator": 3, {keys}}}"#));
     run_sim(&[&["replay", &file], option].concat())
 }
 
@@ -279,7 +284,7 @@ fn a_campaign_names_the_expectations_that_it_does_not_check() {
     let dir = TempDir::new("unchecked");
     let file = write(
         &dir.join("s.json"),
-        r#"{"schema": "quorate-scenario/2", "duration": "1s", "expect": {"min_faults": 1}}"#,
+        r#"{"schema": "quorate-scenario/2", "generator": 3, "duration": "1s", "expect": {"min_faults": 1}}"#,
     );
     let text = output_text(&run_sim(&["fuzz", &file, "--seeds", "0..1", "--out", &dir.display().to_string()]));
     assert!(text.contains("not checked here: expect.min_faults"), "{text}");

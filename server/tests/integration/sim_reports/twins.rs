@@ -75,7 +75,7 @@ fn only_a_production_run_fails_for_its_twin() {
 #[test]
 fn production_seeds_pass() {
     let dir = TempDir::new("production-seeds");
-    let seeds = ["--generator", "3", "--kind", "production", "--seeds", "0..90", "--out", &dir.file("")];
+    let seeds = ["--kind", "production", "--seeds", "0..90", "--out", &dir.file("")];
     let mut lines = json_lines(&run_sim(&[&["fuzz", "--json"][..], &seeds].concat()));
     let summary = lines.pop().expect("a summary");
     assert!(lines.len() > 3 && summary["kinds"] == json!({"production": lines.len()}), "{summary}");
@@ -89,9 +89,10 @@ fn production_seeds_pass() {
 fn production_needs_generator_3() {
     let dir = TempDir::new("production-generator");
     let file = write(&dir.join("a.json"), &example_with(&json!({"generator": 2})));
-    for (arguments, advice) in
-        [(&["replay", &file][..], r#"needs "generator": 3"#), (&["fuzz", "--kind", "production"], "add --generator 3")]
-    {
+    for (arguments, advice) in [
+        (&["replay", &file][..], r#"needs "generator": 3"#),
+        (&["fuzz", "--kind", "production", "--generator", "2"], "leave out --generator"),
+    ] {
         let out = run_sim(arguments);
         assert!(out.status.code() == Some(2) && output_text(&out).contains(advice), "{out:?}");
     }

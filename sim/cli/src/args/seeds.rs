@@ -22,7 +22,8 @@ pub struct SeedOptions {
 }
 
 pub(super) fn generator() -> Arg {
-    let help = "Version of the generator that turns a seed into a run: 2 by default, 3 with production runs, or 1 for older seeds";
+    let help =
+        "Version of the generator that turns a seed into a run: 3 by default, or 1 or 2 for seeds of earlier releases";
     Arg::new("generator").long("generator").value_name("N").value_parser(value_parser!(Version)).help(help)
 }
 
@@ -40,7 +41,7 @@ pub(super) fn of_fuzz() -> [Arg; 6] {
             .long("kind")
             .value_name("KIND")
             .value_parser(["safety", "convergence", "service", "production"])
-            .help("Run only the seeds of this kind; production needs --generator 3")
+            .help("Run only the seeds of this kind")
             .conflicts_with_all(["file", "corpus", "shard"]),
         zookeeper(),
         file("corpus", "Run the seeds that this file lists, with the generator that it names").conflicts_with_all([

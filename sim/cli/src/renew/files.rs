@@ -3,10 +3,10 @@
 use std::path::{Path, PathBuf};
 
 use quorate_core::mutant::Planted;
+use quorate_sim::Options;
 use quorate_sim::catalogue::{self, Row};
-use quorate_sim::internal::{control, variant};
+use quorate_sim::internal::{control, planted, variant, with_current_generator};
 use quorate_sim::scenario::{Expect, Scenario};
-use quorate_sim::{Options, RunSpec};
 use quorate_support::exit::SimExit;
 use quorate_support::process::thread_cpu;
 
@@ -38,14 +38,10 @@ enum Flaw {
     Failure(Box<RunResult>),
 }
 
-fn run_with(spec: &RunSpec, bug: &str) -> RunResult {
-    seed_run::run(&RunSpec { mutant: Some(bug.into()), ..spec.clone() }, None, false)
-}
-
 fn check_bugs(scenario: &Scenario) -> Result<(), Flaw> {
     scenario.expect.planted_bugs().filter(|_| cfg!(feature = "mutants")).try_for_each(|bug| {
-        let differences = run_with(&scenario.spec, bug).outcome.map(|outcome| scenario.differences_with(bug, &outcome));
-        match differences.flatten() {
+        let outcome = seed_run::run(&planted(scenario, bug), None, false).outcome;
+        match outcome.and_then(|outcome| scenario.differences_with(bug, &outcome)) {
             Some(differences) => differences.first().map_or(Ok(()), |first| Err(Flaw::Stale(first.to_string()))),
             None => Err(Flaw::Stale(format!("the simulator panics with {bug} planted"))),
         }
@@ -101,9 +97,17 @@ impl Renewal<'_> {
         None
     }
 
-    pub(super) fn renew_file(&self, file: &Path, scenario: &Scenario) {
+    pub(super) fn renew_file(&self, file: &Path, written: &Scenario) {
+        let scenario = &Scenario { spec: with_current_generator(&written.spec), ..written.clone() };
         let why = match check_run(scenario).and_then(|()| check_bugs(scenario)) {
-            Ok(()) => return,
+            Ok(()) if scenario == written => return,
+            Ok(()) => {
+                let why = format!("it was a run of generator {}", written.spec.generator());
+                match self.accept(file, scenario.clone()) {
+                    Some(text) => return self.write(file, &text, "moved", &why),
+                    None => why,
+                }
+            }
             Err(Flaw::Failure(ran)) => return self.save_failure(&ran, &scenario.name),
             Err(Flaw::Stale(why)) => why,
         };
@@ -148,7 +152,7 @@ impl Renewal<'_> {
                 None => row.expects(invariant),
             };
         self.attempts().find_map(|seed| {
-            let ran = run_with(&seed_run::spec_of(seed, None).ok()?, row.id);
+            let ran = seed_run::run(&seed_run::spec_of(seed, Some(row.id)).ok()?, None, false);
             let invariant = ran.violation.as_ref().filter(|v| ran.failed() && fits(v.invariant))?.invariant;
             let bounds = Bounds { budget: self.options.budget, jobs: 1, tell: false };
             let mut small = minimise(&ran.scenario(&name, &ran.spec), &name, &bounds, &self.stop).ok()?.scenario;

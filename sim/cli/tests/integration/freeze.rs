@@ -2,7 +2,6 @@
 
 use std::path::Path;
 
-use quorate_sim::RunSpec;
 use quorate_sim::scenario::Scenario;
 use quorate_sim_cli::freeze::Frozen;
 use quorate_sim_cli::source;
@@ -39,33 +38,17 @@ fn frozen(from: &Scenario) -> Frozen {
     frozen
 }
 
-fn of_generator_1(seed: u64) -> Scenario {
-    Scenario { spec: RunSpec::seeded(seed), ..source::seed_or_file(&seed.to_string(), None).expect("a seed") }
-}
-
+/// A failure can be saved and minimised only if a file expresses every operation and setting of its run.
 #[test]
-fn every_situation_of_generator_2_freezes_to_the_same_run() {
-    for seed in 0..130 {
-        let from = source::seed_or_file(&seed.to_string(), None).expect("a seed");
-        let frozen = Frozen::new(&from).expect("an outcome");
-        let read =
-            Scenario::parse(&from.name, &frozen.scenario.to_text()).unwrap_or_else(|problem| panic!("{problem}"));
-        assert!(frozen.is_same() && read.spec.faults.generate.is_empty() && read.spec.generator() == 2, "{seed}");
-    }
-}
-
-#[test]
-fn fifty_seeds_freeze_to_identical_runs() {
+fn every_situation_freezes_to_the_same_run() {
     let (mut faults, mut operations) = (0, 0);
-    for seed in 0..50 {
-        let frozen = frozen(&of_generator_1(seed));
-        faults += frozen.scenario.spec.faults.explicit.len();
-        operations += frozen.scenario.spec.workload.explicit.len();
+    for seed in 0..130 {
+        let spec = frozen(&source::seed_or_file(&seed.to_string(), None).expect("a seed")).scenario.spec;
+        assert_eq!(spec.generator(), 3, "{seed}");
+        faults += spec.faults.explicit.len();
+        operations += spec.workload.explicit.len();
     }
-    assert!(
-        faults > 500 && operations > 10_000,
-        "{faults} faults and {operations} operations are too few for a meaningful test"
-    );
+    assert!(faults > 500 && operations > 10_000, "{faults} faults and {operations} operations are too few");
 }
 
 #[test]
@@ -101,8 +84,12 @@ fn runs_without_writes_or_with_unfinished_work_are_frozen() {
         assert_eq!(frozen.again.verdict, "pass", "{rest}");
         assert_eq!(frozen.scenario.spec.workload.unfinished, is_unfinished, "{rest}");
     }
-    // This seed generates a partition and then makes the ensemble smaller.
-    frozen(&of_generator_1(3_000_007));
-    // This seed generates a fault without a target, which must not affect the run digest.
-    frozen(&of_generator_1(2284));
+}
+
+#[test]
+fn odd_seeds_of_generator_1_are_frozen() {
+    // The first draws a partition and then makes the ensemble smaller. The second draws a fault without a target.
+    for seed in [3_000_007, 2284] {
+        frozen(&Scenario::parse("seed", &format!(r#"{{"seed": {seed}}}"#)).expect("a scenario"));
+    }
 }

@@ -4,3 +4,5 @@
 mod campaign;
 mod freeze;
 mod reaches;
+mod renew;
+mod scenarios;

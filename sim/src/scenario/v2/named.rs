@@ -13,7 +13,7 @@ use crate::spec::{RunSettings, RunSpec, Setting, Values};
 const OF_GENERATOR_3: [Setting; 3] = [Setting::Production, Setting::IdleClients, Setting::OutcomesOnly];
 
 pub(super) fn generator() -> Shape {
-    Shape::Int(1, u32::from(Version::NEWEST).into())
+    Shape::Int(1, u32::from(Version::default()).into())
 }
 
 pub(super) fn settings() -> Shape {
@@ -48,7 +48,7 @@ pub(super) fn version(file: &Value, reader: &mut Reader) -> Version {
 pub(super) fn lower(file: &Value, version: Version, spec: &mut RunSpec, reader: &mut Reader) {
     let mut settings = RunSettings::new(version.into());
     for section in ["settings", "knobs"].into_iter().filter(|name| version == Version::V1 && !file[name].is_null()) {
-        reader.reject(section, r#"needs "generator": 2"#);
+        reader.reject(section, r#"needs "generator": 3"#);
     }
     for setting in Setting::ALL {
         if let Some(value) = file["settings"][setting.name()].as_u64() {

@@ -15,7 +15,7 @@ pub(super) const ROWS: &[Row] = &[
     row("Q135", "Each pause of the leader grants every session a full timeout", &["T3"]),
 ];
 
-/// Only production runs have twins, so the seeds of generator 2 miss these.
+/// Only production runs have twins, and few of those meet these bugs.
 pub(super) const RARE: &[(&str, &str)] = &[
     ("Q130", "failover/local-sessions-survive-a-stall.json"),
     ("Q131", "failover/connections-are-held-through-a-long-stall.json"),

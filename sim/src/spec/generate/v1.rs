@@ -1,24 +1,15 @@
-//! Generator 1, which is frozen: released files and seeds depend on every draw here. Its features depend on the range
-//! of the seed. Generator 2 calls some of these functions; copy one before you change it.
+//! Generator 1, which is frozen. Its features depend on the range of the seed.
 
-pub(super) mod availability;
-pub(super) mod extensions;
+mod availability;
 mod focus;
-pub(super) mod members;
-pub(super) mod procedures;
+mod members;
+mod procedures;
 
-use quorate_core::event::Port;
-
-use super::{MODES, generator_name};
-use crate::base::rng::hash_name;
-use crate::spec::catalogue::{EXTENSION_DRAWS, FAILOVER_DRAWS, NEW_DRAWS, NEWER_DRAWS, SERVICE_DRAWS};
-use crate::spec::workload::random_mix;
-
+use super::scripts::{diverge_observer, noisy_election};
+use super::{boost_ops, epoch_len, extensions};
 use crate::base::rng::{Purpose, Stream};
-use crate::spec::{
-    At, Budget, Dist, Fault, FaultKind, FaultSpec, Generation, Generator, HealedQuorum, InitialDisk, Limits, RunSpec,
-    SCHEDULES, Schedule, Target, Timing,
-};
+use crate::spec::catalogue::{EXTENSION_DRAWS, FAILOVER_DRAWS, NEW_DRAWS, NEWER_DRAWS, SERVICE_DRAWS};
+use crate::spec::{At, Budget, Dist, FaultKind, FaultSpec, HealedQuorum, Limits, RunSpec};
 use members::{change_members, reconfigures};
 
 /// The probability, per thousand, that a run starts with one diverged tree.
@@ -32,13 +23,13 @@ const DETERMINISM_CHECK_INTERVAL: u64 = 16;
 type Feature = fn(&mut Stream, &mut RunSpec);
 
 impl RunSpec {
-    /// Returns the run that generator 1 makes of `seed`. [`RunSpec::generated`] also offers the newest generator.
+    /// Returns the run that generator 1 makes of `seed`. [`RunSpec::generated`] offers the current one.
     #[must_use]
     pub fn seeded(seed: u64) -> Self {
         let is_focused = seed >= SERVICE_DRAWS && focus::is_focused(seed);
         let mut spec = if is_focused { focused(seed) } else { Self::seeded_without_extensions(seed) };
         if seed >= EXTENSION_DRAWS && !is_focused {
-            extensions::add(&mut spec);
+            add_extensions(&mut spec);
         }
         spec.checks.service = seed >= SERVICE_DRAWS;
         spec.checks.monitoring = spec.checks.service && Stream::new(seed, Purpose::Spec, 104).permille(500);
@@ -62,6 +53,18 @@ impl RunSpec {
     #[doc(hidden)]
     pub fn seeded_without_extensions(seed: u64) -> Self {
         with_valid_faults(seeded(seed))
+    }
+}
+
+/// Adds each extension to some runs.
+fn add_extensions(spec: &mut RunSpec) {
+    let features: [(u64, u64, Feature); 3] =
+        [(90, 500, extensions::keeper), (91, 250, extensions::memory_budget), (92, 250, extensions::greedy_clients)];
+    for (number, permille, feature) in features {
+        let mut s = Stream::new(spec.seed, Purpose::Spec, number);
+        if s.permille(permille) {
+            feature(&mut s, spec);
+        }
     }
 }
 
@@ -172,21 +175,6 @@ fn seeded(seed: u64) -> RunSpec {
     spec
 }
 
-/// Keeps two of four voters in one election round for the whole fault period while their votes are corrupted. A third
-/// voter then joins.
-pub(super) fn noisy_election(spec: &mut RunSpec) {
-    spec.topology.voters = 4;
-    spec.checks.core = HealedQuorum::AllButOne;
-    let (at, hold_ms) = (At::Tick { tick: 10 }, Some((spec.timing.fault_ticks - 11) * spec.timing.tick_ms));
-    let kill =
-        |id, node: &str| FaultSpec { node: Some(node.into()), ..FaultSpec::new(id, at.clone(), FaultKind::Kill) };
-    let noise = FaultSpec::of(56, at.clone(), Fault::Corrupt { port: Port::Election });
-    let noise = FaultSpec { from: Some("*".into()), to: Some("*".into()), hold_ms, ..noise };
-    spec.faults.explicit = vec![kill(1, "s3"), FaultSpec { hold_ms, ..kill(2, "s4") }, noise];
-    spec.faults.swarm = false;
-    spec.faults.hostile = false;
-}
-
 /// Enables client or quorum authentication in some runs. Occasionally one server has a wrong password.
 fn add_authentication(seed: u64, spec: &mut RunSpec) {
     let mut s = Stream::new(seed, Purpose::Spec, 56);
@@ -215,19 +203,6 @@ fn diverged_observer(seed: u64, spec: &mut RunSpec) {
     let mut s = Stream::new(seed, Purpose::Spec, 53);
     if s.permille(DIVERGED_TREE_PERMILLE) {
         diverge_observer(&mut s, spec);
-    }
-}
-
-pub(super) fn diverge_observer(s: &mut Stream, spec: &mut RunSpec) {
-    spec.topology.observers = spec.topology.observers.max(1);
-    let voters = spec.topology.voters as usize;
-    let (diverged_observer, last) = (voters + 1 + s.index(spec.topology.observers as usize), s.between(1, 8));
-    let log: Vec<String> = (1..=last).map(|counter| format!("1.{counter}")).collect();
-    for n in 1..=spec.servers() {
-        let (log, snapshot) = (log.clone(), log.last().cloned());
-        let disk =
-            InitialDisk { log, snapshot, acc: 1, cur: 1, strays: n == diverged_observer, ..InitialDisk::default() };
-        spec.topology.initial.insert(format!("s{n}"), disk);
     }
 }
 
@@ -317,17 +292,6 @@ fn knobs(seed: u64, spec: &mut RunSpec) {
     }
 }
 
-/// Increases the weights of `ops` in the operation mix of this seed.
-pub(super) fn boost_ops(seed: u64, spec: &mut RunSpec, ops: &[(&str, u32)]) {
-    let given = &mut spec.workload.generate.mix;
-    if given.is_empty() {
-        *given = random_mix(seed);
-    }
-    for (op, weight) in ops {
-        *given.entry((*op).to_owned()).or_default() += weight;
-    }
-}
-
 /// The probability, per thousand, that a generated limit is at one end of its range.
 const EDGE_PERMILLE: u64 = 250;
 
@@ -376,172 +340,5 @@ fn limits(seed: u64) -> Limits {
         snapshot_log_permille: sample(250, 100, 3000).unwrap_or(d.snapshot_log_permille),
         snapshot_pace: size(sample(250, 1, 200), d.snapshot_pace),
         ..d
-    }
-}
-
-/// Generates the number of transactions between two snapshots. It is small so that every run takes some, and sometimes
-/// so small that a snapshot falls on every epoch boundary.
-pub(crate) fn snap_count(seed: u64) -> u64 {
-    let mut knob = Stream::new(seed, Purpose::Spec, 6);
-    if knob.permille(200) {
-        return knob.between(1, 12);
-    }
-    Stream::new(seed, Purpose::Spec, 2).log_between(20, 400)
-}
-
-/// Generates the number of committed proposals kept in memory. It is sometimes too small for any learner to sync from
-/// memory.
-pub(crate) fn window(seed: u64) -> u64 {
-    let mut knob = Stream::new(seed, Purpose::Spec, 7);
-    if knob.permille(150) {
-        return knob.between(1, 4);
-    }
-    Stream::new(seed, Purpose::Spec, 3).log_between(5, 500)
-}
-
-/// Generates the maximum number of transactions per epoch. It is sometimes so small that leaders step down to reset the
-/// zxid counter.
-pub(crate) fn epoch_len(seed: u64) -> u64 {
-    let mut s = Stream::new(seed, Purpose::Spec, 21);
-    if s.permille(100) { s.log_between(50, 400) } else { u64::from(u32::MAX - 1) }
-}
-
-/// The fault kinds for swarm testing, with their minimum and maximum rates per hour of virtual time at the default tick
-/// length. Fault durations are in ticks, so rates are scaled to stay constant per tick; otherwise longer ticks would
-/// never leave a quorum.
-const SWARM: &[(FaultKind, u64, u64)] = &[
-    (FaultKind::PowerCut, 60, 2400),
-    (FaultKind::Kill, 60, 1200),
-    (FaultKind::PowerCutAll, 30, 600),
-    (FaultKind::Pause, 60, 1200),
-    (FaultKind::Partition, 60, 1200),
-    (FaultKind::OneWay, 60, 1200),
-    (FaultKind::Cut, 60, 7200),
-    (FaultKind::Clog, 60, 3600),
-    (FaultKind::PortBlock, 60, 600),
-    (FaultKind::HalfOpen, 60, 2400),
-    (FaultKind::SlowReceiver, 60, 600),
-    (FaultKind::SlowLink, 60, 1200),
-    (FaultKind::SlowDisk, 60, 1200),
-    (FaultKind::DiskError, 20, 600),
-    (FaultKind::DiskFull, 20, 300),
-    (FaultKind::BitRot, 20, 600),
-    (FaultKind::ClockJump, 60, 1200),
-    (FaultKind::ClockDrift, 60, 600),
-    (FaultKind::NewestFirst, 60, 1200),
-    (FaultKind::Bounded, 60, 600),
-    (FaultKind::AddressChange, 60, 600),
-    (FaultKind::Garbage, 60, 2400),
-    (FaultKind::Corrupt, 60, 600),
-    (FaultKind::SlowNode, 60, 600),
-    (FaultKind::Wipe, 20, 120),
-    (FaultKind::Reconfigure, 60, 600),
-    (FaultKind::LatentError, 10, 120),
-    (FaultKind::Misdirected, 10, 120),
-    (FaultKind::StaleRead, 10, 120),
-    (FaultKind::Leftovers, 60, 600),
-    (FaultKind::LoseSnapshots, 10, 120),
-    (FaultKind::Suspend, 60, 600),
-    (FaultKind::LateTimers, 60, 600),
-];
-
-/// Operator actions, which are generated only for newer seeds.
-const OPERATOR_ACTIONS: &[(FaultKind, u64, u64)] = &[(FaultKind::Stop, 60, 1200), (FaultKind::HandOver, 60, 1200)];
-
-/// Fault kinds that are generated only in hostile runs.
-const HOSTILE: &[(FaultKind, u64, u64)] = &[
-    (FaultKind::Lose, 60, 600),
-    (FaultKind::Duplicate, 60, 600),
-    (FaultKind::Replay, 120, 1200),
-    (FaultKind::LyingDisk, 60, 600),
-    (FaultKind::Clone, 20, 240),
-];
-
-/// The effects at which delayed crashes are generated.
-const CRASH_EFFECTS: &[&str] = &[
-    "looking",
-    "elected",
-    "following",
-    "ack-epoch",
-    "ack-newleader",
-    "established",
-    "persist-epoch",
-    "truncate",
-    "snapshot-write",
-    "snapshot",
-    "sync",
-    "propose",
-];
-
-/// Returns the fault generators for this seed: a random subset of the kinds and schedules, with rates that span orders
-/// of magnitude. Each has its own random stream, so adding a kind does not affect the others.
-#[must_use]
-#[doc(hidden)]
-pub fn swarm(spec: &RunSpec) -> Vec<Generator> {
-    let mut s = Stream::new(spec.seed, Purpose::Spec, 4);
-    let share = s.between(40, 360);
-    // Rates assume 100 ms ticks. Fault durations are in ticks, so keep the rate per tick constant for other tick
-    // lengths.
-    let (default_tick, tick) = (Timing::default().tick_ms.unsigned_abs(), spec.timing.tick_ms.max(1).unsigned_abs());
-    let mut list = Vec::new();
-    let mut add = |mut g: Generator, share: u64, low: u64, high: u64| {
-        let mut s = Stream::new(spec.seed, Purpose::Swarm, hash_name(&generator_name(&g)));
-        let enabled = s.permille(share);
-        g.rate_per_h = (s.log_between(low, high) * default_tick / tick).max(1);
-        g.on = [Target::Servers, Target::Servers, Target::Leader, Target::Voters][s.index(4)];
-        // Sometimes a fault outlasts every timeout, or the whole fault period.
-        let longest = if s.permille(80) { 1000 } else { 128 };
-        g.hold_ticks = [1, s.log_between(4, longest) as i64];
-        if g.kind == FaultKind::Partition && s.permille(700) {
-            g.mode = s.pick(MODES);
-        }
-        if enabled {
-            list.push(g);
-        }
-    };
-    for (kind, low, high) in SWARM {
-        add(Generator::new(*kind, 0), share, *low, *high);
-    }
-    let has_operator = Generation::of(spec.generator()).always_draws_operator_actions;
-    for (kind, low, high) in OPERATOR_ACTIONS.iter().filter(|_| spec.seed >= NEWER_DRAWS || has_operator) {
-        add(Generator::new(*kind, 0), share, *low, *high);
-    }
-    for aim in CRASH_EFFECTS {
-        for kind in [FaultKind::PowerCut, FaultKind::Kill] {
-            add(Generator { effect: Some((*aim).into()), ..Generator::new(kind, 0) }, share / 8, 60, 1200);
-        }
-    }
-    for (schedule, _) in SCHEDULES {
-        let outside = *schedule == Schedule::OldDisk;
-        let share = if outside && !spec.faults.hostile { 0 } else { share / 3 };
-        add(Generator { schedule: Some(*schedule), ..Generator::new(FaultKind::Schedule, 0) }, share, 60, 600);
-    }
-    if spec.faults.hostile {
-        for (kind, low, high) in HOSTILE {
-            add(Generator::new(*kind, 0), 400, *low, *high);
-        }
-    }
-    list
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Without scaling, 2 s ticks left the ensemble without a quorum for most of a run, so the benchmark measured an
-    /// idle system.
-    #[test]
-    fn fault_rate_per_tick_is_independent_of_tick_length() {
-        for seed in 0..20 {
-            let mut spec = RunSpec { seed, ..RunSpec::default() };
-            let usual = swarm(&spec);
-            spec.timing.tick_ms *= 20;
-            let long = swarm(&spec);
-            assert_eq!(usual.len(), long.len());
-            for (usual, long) in usual.iter().zip(&long) {
-                assert_eq!((usual.kind, usual.hold_ticks), (long.kind, long.hold_ticks));
-                assert_eq!(long.rate_per_h, (usual.rate_per_h / 20).max(1), "{usual:?}");
-            }
-        }
     }
 }

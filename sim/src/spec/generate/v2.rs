@@ -1,5 +1,5 @@
-//! Generator 2. Every seed can draw every feature and setting, and the spec that results leaves nothing to be drawn
-//! later.
+//! Generator 2, which is frozen, and on whose runs generator 3 builds. Every seed can draw every feature and setting,
+//! and the spec that results leaves nothing to be drawn later.
 //!
 //! A run has one [`Situation`], which chooses its servers, and any number of features. Its kind then gives it a length,
 //! a load and faults.

@@ -1,5 +1,5 @@
-//! Generator 3. Some seeds are production runs, some focus on one mechanism, and the others add combinations to the
-//! runs of generator 2. A share of each is judged by outcomes alone.
+//! Generator 3, the current one. Some seeds are production runs, some focus on one mechanism, and the others add
+//! combinations to the runs of generator 2. A share of each is judged by outcomes alone.
 
 mod combinations;
 mod focus;

@@ -57,8 +57,8 @@ impl RunSpec {
         self.topology.weights.get(name).map(|value| *value as i64)
     }
 
-    /// Gives a named setting a value. With the name `generator` and the value 2, the run follows the rules of
-    /// generator 2, which a scenario file requires for any other setting.
+    /// Gives a named setting a value. With the name `generator` and the value 3, the run follows the rules of
+    /// the current generator. Without that setting it follows generator 1, whose files can hold no other setting.
     ///
     /// # Errors
     /// Fails if there is no such setting, or if it cannot have this value.

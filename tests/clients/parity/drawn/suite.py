@@ -63,7 +63,7 @@ def simulate(options: Options, *words: object) -> list[Json]:
 def production_seeds(options: Options, first_seed: int) -> Iterator[int]:
     for base in itertools.count(first_seed, SEEDS_PER_BATCH):
         seeds = f"{base}..{base + SEEDS_PER_BATCH}"
-        *runs, _summary = simulate(options, "fuzz", "--generator", 3, "--kind", "production", "--seeds", seeds)
+        *runs, _summary = simulate(options, "fuzz", "--kind", "production", "--seeds", seeds)
         yield from sorted(int(run["seed"]) for run in runs)
 
 
@@ -74,7 +74,7 @@ def draw(options: Options, first_seed: int, longest_s: float) -> Iterator[Path]:
     for seed in production_seeds(options, first_seed):
         check(seed < found + SEEDS_PER_CASE, f"seeds {found} to {seed} have no production run of at most {longest_s} s")
         file = CASES / f"{seed}.json"
-        simulate(options, "run", seed, "--generator", 3, "--save", file)
+        simulate(options, "run", seed, "--save", file)
         if seconds(json.loads(file.read_text())["duration"]) <= longest_s:
             found = seed
             yield file

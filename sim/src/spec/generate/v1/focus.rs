@@ -3,10 +3,11 @@
 //! When each feature is drawn independently, a rare feature appears in few runs, and two rare features almost never
 //! meet. Here every pair is equally likely.
 
-use super::members::enable_reconfiguration;
-use super::{Feature, availability, boost_ops, extensions, procedures};
+use super::{Feature, boost_ops, extensions, procedures};
 use crate::base::rng::{Purpose, Stream};
 use crate::spec::catalogue::FAILOVER_DRAWS;
+use crate::spec::generate::scripts::diverge_observer_master;
+use crate::spec::generate::scripts::members::{enable_reconfiguration, unlogged_activation};
 use crate::spec::{Dist, FaultKind, Generate, Generator, HealedQuorum, RunSpec, Target};
 
 /// The share of runs, per thousand, that dwell on features, and the share of those that are calm.
@@ -46,7 +47,7 @@ const SETTINGS: &[Feature] = &[
     procedures::zookeeper_observers,
     procedures::mixed_reconfiguration,
     procedures::mixed_reconfiguration,
-    procedures::unlogged_activation,
+    unlogged_activation,
     procedures::scaling,
     procedures::scaling,
     procedures::lost_disks,
@@ -58,7 +59,7 @@ const SETTINGS: &[Feature] = &[
         spec.topology.groups.clear();
         spec.topology.weights.clear();
         spec.faults.generate.clear();
-        availability::diverge_observer_master(s, spec);
+        diverge_observer_master(s, spec);
     },
 ];
 const SETTING_PERMILLE: u64 = 450;

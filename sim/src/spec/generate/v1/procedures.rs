@@ -1,11 +1,10 @@
 //! Generates runs with ZooKeeper servers and with an operator's procedures: scaling, and recovery from a disaster.
 
 use super::boost_ops;
-use super::members::{enable_reconfiguration, kill, logs_change, request_reconfigs};
 use crate::base::names::host_name;
 use crate::base::rng::Stream;
-use crate::spec::effect::Effect;
-use crate::spec::{At, Budget, Dist, FaultKind, FaultSpec, Generator, HealedQuorum, RunSpec, Target, Timing, When};
+use crate::spec::generate::scripts::members::enable_reconfiguration;
+use crate::spec::{Budget, FaultKind, Generator, HealedQuorum, RunSpec, Target, Timing};
 
 /// Makes some of the servers ZooKeeper.
 pub(super) fn mixed_ensemble(s: &mut Stream, spec: &mut RunSpec) {
@@ -38,38 +37,6 @@ pub(super) fn mixed_reconfiguration(s: &mut Stream, spec: &mut RunSpec) {
     boost_ops(spec.seed, spec, &[("joins", s.between(1, 4) as u32)]);
     mixed_ensemble(s, spec);
     spec.faults.swarm = s.permille(300);
-}
-
-/// A ZooKeeper leader dies with a reconfiguration in its files but in no log. It is elected again, activates it without
-/// a transaction, and dies again. The old voters crash before they learn of the activation.
-pub(in crate::spec::generate) fn unlogged_activation(s: &mut Stream, spec: &mut RunSpec) {
-    const PROPOSES: u32 = 10;
-    enable_reconfiguration(spec.seed, s, spec);
-    let topology = &mut spec.topology;
-    topology.voters = 3;
-    topology.observers = 2;
-    topology.next_files = true;
-    topology.zookeeper = vec![host_name(2)];
-    topology.local_sessions = false;
-    topology.keeper_writes = false;
-    spec.faults.swarm = false;
-    spec.workload.generate.pipeline = 1;
-    spec.network.delay = Dist::Const { us: s.log_between(500, 4000) };
-    request_reconfigs(s, spec, &["vvv--", "vvvvv"]);
-    let at = |node, effect: Effect, n| At::Effect { node, effect: effect.name().into(), n, when: When::After };
-    let (soon, hold_ms) = (At::After { after: PROPOSES, ticks: 0 }, s.between(200, 400));
-    let acks = |n: usize| at(host_name(n), Effect::AckNewLeader, 2);
-    let after = |effect: Effect, fault| FaultSpec { effect: Some(effect.name().into()), value: Some(1), ..fault };
-    let split = FaultSpec::new(20, at(host_name(2), Effect::Established, 2), FaultKind::Partition);
-    spec.faults.explicit = vec![
-        kill(PROPOSES, logs_change("s3", 2), "s3", Some(50)),
-        kill(11, soon.clone(), "s1", Some(hold_ms)),
-        kill(12, soon, "s2", Some(hold_ms)),
-        after(Effect::SendQuorum, kill(13, acks(0), "s1", Some(s.between(100, 500)))),
-        after(Effect::SendQuorum, kill(14, acks(1), "s2", Some(s.between(100, 500)))),
-        after(Effect::Propose, kill(15, at(host_name(2), Effect::Established, 2), "s3", Some(s.between(100, 3000)))),
-        FaultSpec { from: Some("s1,s2".into()), to: Some("s3,s4,s5".into()), hold_ms: Some(2000), ..split },
-    ];
 }
 
 /// Makes an operator grow the ensemble, often from a standalone server, and sometimes shrink it again. A clumsy

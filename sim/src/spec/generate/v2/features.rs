@@ -5,7 +5,7 @@ use super::{in_range, one_of, stream};
 use crate::base::names::names;
 use crate::base::rng::Stream;
 use crate::spec::generate::kinds::Kind;
-use crate::spec::generate::v1::{boost_ops, extensions};
+use crate::spec::generate::{boost_ops, extensions};
 use crate::spec::{At, Budget, FaultKind, FaultSpec, Generator, RunSpec, Target, Timing};
 
 /// The operations of the mix, each with the share of runs that have it, per thousand, and its highest weight. Those

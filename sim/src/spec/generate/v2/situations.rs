@@ -3,8 +3,9 @@
 use super::{initial, one_of, stream};
 use crate::base::names::host_name;
 use crate::base::rng::{Purpose, Stream};
+use crate::spec::generate::boost_ops;
 use crate::spec::generate::kinds::Kind;
-use crate::spec::generate::v1::{self, availability, boost_ops, members, procedures};
+use crate::spec::generate::scripts::{self, members};
 use crate::spec::{Budget, FaultKind, Generator, HealedQuorum, RunSpec, Target, Timing};
 
 /// What sets a run apart. Situations exclude each other.
@@ -211,12 +212,12 @@ impl Script {
                 spec.topology.next_files = true;
                 members::change_twice(s, spec);
             }
-            Self::UnloggedActivation => procedures::unlogged_activation(s, spec),
-            Self::ShrinkQuorum => availability::shrink_quorum_during_sync(s, spec),
-            Self::NoisyElection => v1::noisy_election(spec),
-            Self::TransferWithPausedFollower => availability::transfer_with_paused_follower(s, spec),
-            Self::DivergedObserver => v1::diverge_observer(s, spec),
-            Self::DivergedObserverMaster => availability::diverge_observer_master(s, spec),
+            Self::UnloggedActivation => members::unlogged_activation(s, spec),
+            Self::ShrinkQuorum => members::shrink_quorum_during_sync(s, spec),
+            Self::NoisyElection => scripts::noisy_election(spec),
+            Self::TransferWithPausedFollower => scripts::transfer_with_paused_follower(s, spec),
+            Self::DivergedObserver => scripts::diverge_observer(s, spec),
+            Self::DivergedObserverMaster => scripts::diverge_observer_master(s, spec),
         }
         spec.faults.generate.truncate(usize::from(spec.faults.swarm));
     }

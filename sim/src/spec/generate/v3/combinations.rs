@@ -1,7 +1,7 @@
 //! Adds to a run of generator 2 what that never draws.
 
 use super::stream;
-use crate::spec::generate::v1::boost_ops;
+use crate::spec::generate::boost_ops;
 use crate::spec::kind::RunKind;
 use crate::spec::{FaultKind, Generator, RunSettings, RunSpec};
 

@@ -1,25 +1,14 @@
-//! Generates the runs with Keeper's dialect, a memory budget, greedy clients and rate limits. Each feature is drawn
-//! independently, on top of a run of any other kind.
+//! Adds Keeper's dialect, a memory budget, or greedy clients and rate limits to a run. All generators use these.
 
-use super::{Feature, boost_ops};
-use crate::base::rng::{Purpose, Stream};
+use super::boost_ops;
+use crate::base::rng::Stream;
 use crate::spec::{Generate, Limits, RunSpec};
 
 /// The estimated size in bytes of a tree that has only ZooKeeper's own znodes.
 const EMPTY_TREE_BYTES: u64 = 950;
 
-pub(super) fn add(spec: &mut RunSpec) {
-    let features: [(u64, u64, Feature); 3] = [(90, 500, keeper), (91, 250, memory_budget), (92, 250, greedy_clients)];
-    for (number, permille, feature) in features {
-        let mut s = Stream::new(spec.seed, Purpose::Spec, number);
-        if s.permille(permille) {
-            feature(&mut s, spec);
-        }
-    }
-}
-
 /// Lets some of the clients speak Keeper's dialect.
-pub(in crate::spec::generate) fn keeper(s: &mut Stream, spec: &mut RunSpec) {
+pub(super) fn keeper(s: &mut Stream, spec: &mut RunSpec) {
     let top = &mut spec.topology;
     top.keeper_clients = s.between(1, u64::from(top.clients)) as u32;
     top.xid64_clients = if s.permille(500) { s.between(1, u64::from(top.clients)) as u32 } else { 0 };
@@ -29,13 +18,13 @@ pub(in crate::spec::generate) fn keeper(s: &mut Stream, spec: &mut RunSpec) {
 
 /// Sets a budget that the workload soon reaches. If the servers have different ones, a new leader may find the tree
 /// beyond its own.
-pub(in crate::spec::generate) fn memory_budget(s: &mut Stream, spec: &mut RunSpec) {
+pub(super) fn memory_budget(s: &mut Stream, spec: &mut RunSpec) {
     let count = if s.permille(600) { spec.servers() } else { 1 };
     spec.limits.memory_budget = (0..count).map(|_| EMPTY_TREE_BYTES + s.log_between(600, 8000)).collect();
 }
 
 /// Lets clients send floods of requests, to servers with short turns and sometimes with rate limits.
-pub(in crate::spec::generate) fn greedy_clients(s: &mut Stream, spec: &mut RunSpec) {
+pub(super) fn greedy_clients(s: &mut Stream, spec: &mut RunSpec) {
     // A run that keeps its load on until the liveness deadline has enough operations already.
     if spec.workload.generate.ops > Generate::default().ops {
         return;

@@ -1,39 +1,17 @@
-//! The scenario files still catch the planted bugs that they were written for, and `quorate sim renew` repairs
-//! those that do not.
+//! `quorate sim renew` repairs the scenario files that no longer prove what they were written for.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use clap::Parser;
 use quorate_sim::scenario::Scenario;
 use quorate_sim_cli::args::Sim;
 use quorate_sim_cli::{SimExit, renew};
 
-fn scenarios(dir: &Path, out: &mut Vec<PathBuf>) {
-    for entry in std::fs::read_dir(dir).expect("a directory") {
-        let path = entry.expect("readable").path();
-        match path.is_dir() {
-            true => scenarios(&path, out),
-            false if path.extension().is_some_and(|e| e == "json") && !path.ends_with("schema.json") => out.push(path),
-            false => {}
-        }
-    }
-    out.sort();
-}
+const POWER_CUT: &str = r#""faults": [{"at": "500ms", "do": "power-cut-all", "node": "*", "for": "100ms"}]"#;
 
 fn read(path: &Path) -> Scenario {
     let text = std::fs::read_to_string(path).expect("readable");
     Scenario::parse(&path.display().to_string(), &text).unwrap_or_else(|problem| panic!("{problem}"))
-}
-
-#[test]
-fn files_find_the_bugs_that_they_name() {
-    let mut list = Vec::new();
-    scenarios(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scenarios"), &mut list);
-    list.retain(|path| read(path).expect.planted_bugs().next().is_some());
-    assert!(list.len() > 100, "only {} scenario files name a planted bug", list.len());
-    let flaw = |path: &PathBuf| Some(format!("{}: {}", path.display(), renew::flaw(&read(path))?));
-    let failures: Vec<String> = list.iter().filter_map(flaw).collect();
-    assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
 /// Writes a short scenario with these further keys and renews it. Returns whether it has changed, and the result.
@@ -57,9 +35,25 @@ fn renewed(name: &str, keys: &str, budget: &str, exit: SimExit) -> (bool, Scenar
 }
 
 #[test]
+fn a_file_is_rewritten_only_if_its_generator_is_an_earlier_one() {
+    for generator in 1..=3 {
+        let keys = format!(r#""generator": {generator}, {POWER_CUT}, "expect": {{"reaches": ["all-lose-power"]}}"#);
+        let (has_changed, scenario) = renewed("generator", &keys, "1s", SimExit::Clean);
+        assert_eq!((has_changed, scenario.spec.generator(), scenario.spec.seed), (generator < 3, 3, 0));
+    }
+}
+
+#[test]
+fn a_story_that_cannot_reach_its_case_is_left_to_its_author() {
+    let keys = format!(r#"{POWER_CUT}, "expect": {{"reaches": ["disk-full-on-leader"]}}"#);
+    assert!(!renewed("unreachable", &keys, "100ms", SimExit::Unexpected).0);
+}
+
+#[test]
 fn a_file_that_kills_its_bug_is_left_alone() {
-    let keys = r#""expect": {"mutants": {"K01": ["Z13"]}}"#;
-    assert!(!renewed("current", keys, "1s", SimExit::Clean).0);
+    let keys = r#""generator": 3, "expect": {"mutants": {"K01": ["Z13"]}}"#;
+    let exit = if cfg!(feature = "mutants") { SimExit::Clean } else { SimExit::Usage };
+    assert!(!renewed("current", keys, "1s", exit).0);
 }
 
 #[test]
@@ -71,6 +65,7 @@ fn a_fault_that_misses_is_moved_and_the_story_stays() {
     assert_eq!((scenario.spec.faults.explicit.len(), scenario.expect.reaches().len()), (1, 1));
 }
 
+#[cfg(feature = "mutants")]
 #[test]
 fn only_a_generated_file_is_replaced_by_another_run() {
     // Without clients, nothing is acknowledged.
