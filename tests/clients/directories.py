@@ -120,7 +120,7 @@ def grown(server: Server, before: tuple[list[str], list[str]]) -> bool:
     return len(set(snapshots) - set(before[0])) > 1 and len(set(logs) - set(before[1])) > 1
 
 
-@test("directories.stopped", limit_s=180)
+@test("directories.stopped", limit_s=180, ci=False)
 def stopped(context: Context) -> None:
     """Java, Quorate, Java, ... on one directory, each ended by SIGTERM"""
     turns(context, kill=False)

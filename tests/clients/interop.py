@@ -27,18 +27,23 @@ WINDOW = 500
 CLIENTS = 8
 
 
-def each(names: tuple[str, ...], prefix: str, summary: str, body: Callable[[Context, str], None], limit_s: int) -> None:
-    """Registers one test per name. With `--ci` the first ensemble for each kind of leader, which is server 3 mostly, is enough."""
-    seen = set()
+def each(
+    names: tuple[str, ...],
+    prefix: str,
+    summary: str,
+    body: Callable[[Context, str], None],
+    limit_s: int,
+    ci: tuple[str, ...],
+) -> None:
+    """Registers one test per name. `--ci` runs those in `ci`."""
+    assert set(ci) <= set(names), ci
     for name in names:
 
         def run(context: Context, name: str = name) -> None:
             body(context, name)
 
         run.__doc__ = summary.format(name=name)
-        kind = name[2:]
-        test(f"{prefix}.{name}", limit_s, ci=kind not in seen)(run)
-        seen.add(kind)
+        test(f"{prefix}.{name}", limit_s, ci=name in ci)(run)
 
 
 def sessions(context: Context, letters: str) -> None:
@@ -286,6 +291,7 @@ each(
     "{name}: writes, reads, watches, sessions, multi and sync through every server",
     sessions,
     limit_s=240,
+    ci=("qjj", "jjq"),
 )
 
 
@@ -322,6 +328,7 @@ each(
     "{name}: an observer, behind the +, does what a follower does",
     observed,
     limit_s=240,
+    ci=("qjj+q",),
 )
 
 
@@ -361,6 +368,7 @@ each(
     "{name}: leaders killed with kill -9 under writing clients, and back",
     killed,
     limit_s=400,
+    ci=("jjq",),
 )
 
 
@@ -427,6 +435,7 @@ each(
     "{name}: server 1 was away and catches up while others write",
     lagging,
     limit_s=180,
+    ci=("qjj-window", "qjj-snap", "jqq-log", "jqq-snap"),
 )
 
 
@@ -479,6 +488,7 @@ each(
     "{name}: a dead leader returns with transactions that nobody else has",
     cut,
     limit_s=180,
+    ci=("qqj-written", "jjq-written"),
 )
 
 

@@ -137,7 +137,7 @@ def recipe(name: str) -> Callable[[Callable[[Context, str], None]], None]:
                 body(context, role)
 
             run.__doc__ = f"{(body.__doc__ or '').strip()}, the {role} killed"
-            test(f"recipes.{name}.{role}")(run)
+            test(f"recipes.{name}.{role}", ci=(name, role) == ("lock", "leader"))(run)
 
     return register
 

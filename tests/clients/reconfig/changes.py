@@ -11,7 +11,7 @@ from .. import wire
 from ..ensemble import Server, four_letter, free_port
 from ..harness import Context, check, equal, test, until
 from ..membership import line
-from ..subject import CONFIG, KINDS, CClient, JavaClient, Kazoo
+from ..subject import CONFIG, CClient, JavaClient, Kazoo
 from .stage import (
     BAD_ARGUMENTS,
     ENABLED,
@@ -31,7 +31,7 @@ from .stage import (
 )
 
 
-@each_client("follower", ci=KINDS)
+@each_client("follower", ci=[JavaClient])
 def follower(context: Context, kind: Kind) -> None:
     """a follower leaves and returns, by its id and by a list of all; versions, conditions and watches"""
     servers = serving(context)

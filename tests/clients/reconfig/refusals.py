@@ -5,7 +5,7 @@ from __future__ import annotations
 from .. import wire
 from ..harness import Context, check, equal, test
 from ..membership import line
-from ..subject import CONFIG, KINDS, CClient, JavaClient, Kazoo
+from ..subject import CONFIG, CClient, JavaClient, Kazoo
 from .stage import (
     BAD_ARGUMENTS,
     DISABLED,
@@ -28,7 +28,7 @@ from .stage import (
 READ, WRITE = 1, 2
 
 
-@each_client("rights", ci=KINDS)
+@each_client("rights", ci=[Kazoo])
 def rights(context: Context, kind: Kind) -> None:
     """only the super user changes members, and whom it gives WRITE; not even it leaves a single voter"""
     servers = serving(context)

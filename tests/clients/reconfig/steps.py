@@ -121,4 +121,4 @@ for script, ensembles in ((changes, ("qjqjq", "jqjqj")), (interrupted, ("qjqq", 
             script(context, kinds)
 
         body.__doc__ = f"{KINDS[kinds[2]]} leads: {script.__doc__}"
-        test(f"reconfig.steps.{script.__name__}.{kinds}", 400)(body)
+        test(f"reconfig.steps.{script.__name__}.{kinds}", 400, ci=kinds in ("qjqjq", "jqjq"))(body)
