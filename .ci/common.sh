@@ -5,12 +5,28 @@ target=${CARGO_TARGET_DIR:-target}
 # Scenario files and diagrams of failing seeds.
 findings=$target/findings
 
+# The unused seeds that the gate runs. .ci/long continues after them.
+# shellcheck disable=SC2034
+gate_seeds=800
+
+# Sets `cpu` to the CPU seconds of this shell's children that have ended.
+read_cpu() {
+    local fields
+    read -ra fields <"/proc/$BASHPID/stat"
+    cpu=$(((fields[15] + fields[16]) / $(getconf CLK_TCK)))
+}
+
+# Runs a command under a name, and adds the name, its seconds and its CPU seconds to the file $stage_times, if that is set.
 stage() {
-    local name=$1 began=$SECONDS
+    local name=$1 began=$SECONDS cpu cpu_before
     shift
-    printf '\n== %s: %s\n' "$name" "$*"
+    printf '\n== %s\n' "$name"
+    read_cpu
+    cpu_before=$cpu
     "$@"
-    printf '== %s took %d s, %d s so far\n' "$name" $((SECONDS - began)) "$SECONDS"
+    read_cpu
+    printf '== %s took %d s and %d CPU s, %d s so far\n' "$name" $((SECONDS - began)) $((cpu - cpu_before)) "$SECONDS"
+    echo "$name $((SECONDS - began)) $((cpu - cpu_before))" >>"${stage_times:-/dev/null}"
 }
 
 # Installs a version of Rust ($2) from conda-forge into a directory ($1).
@@ -32,17 +48,6 @@ toolchain() {
     export PATH=$prefix/bin:$PATH
 }
 
-# Fails if `cargo run` would compile anything after `cargo test --workspace`. That happens when a test's dependency
-# turns on a feature of a package that the program uses too.
-one_build() {
-    local artifacts
-    artifacts=$(cargo build --locked --message-format json)
-    if grep -q '"fresh":false' <<<"$artifacts"; then
-        echo "the program and the tests do not share one build: compare 'cargo tree -e features' with and without '-e no-dev'" >&2
-        return 1
-    fi
-}
-
 # Installs what the feature `kerberos` needs: MIT Kerberos, and libclang to generate its bindings.
 kerberos_headers() {
     if [[ ! -e /usr/include/gssapi/gssapi_krb5.h ]] || ! compgen -G '/usr/lib/llvm*/lib/libclang*.so*' >/dev/null; then
@@ -50,11 +55,11 @@ kerberos_headers() {
     fi
 }
 
-# Fails unless the programs $1 and $2 do the same in the runs of both generators.
+# Fails unless the programs $1 and $2 do the same in the runs of each generator.
 same_digests() {
     local first=$1 second=$2 run dir
     dir=$(mktemp -d)
-    for run in 2:0..200 1:7000000..7000030; do
+    for run in 3:0..200 2:0..50 1:7000000..7000030; do
         local seeds=(--generator "${run%:*}" --seeds "${run#*:}" --jobs 2)
         "$first" sim fuzz "${seeds[@]}" --digests "$dir/first"
         "$second" sim fuzz "${seeds[@]}" --digests "$dir/second"

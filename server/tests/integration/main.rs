@@ -12,6 +12,7 @@ mod contract;
 mod dev;
 mod diagram;
 mod files;
+mod gate;
 mod grammar;
 mod habits;
 mod http;
