@@ -76,13 +76,14 @@ unused_seed() {
     echo "${FIRST_SEED:-$((16#${hash:0:12}))}"
 }
 
-# Runs seeds with $quorate. Prints the minimised scenario of each failing seed, so that the log alone reproduces it.
+# Runs seeds with $quorate. Prints the minimised scenario of each failing seed, up to 300 lines of it, so that the log alone
+# usually reproduces it.
 fuzz() {
     local code=0 small
     rm -rf "$findings"
     "${quorate:?}" sim fuzz --jobs 2 --minimise --html --out "$findings" "$@" || code=$?
     for small in "$findings"/*-min.json; do
-        [[ ! -e $small ]] || { printf '\n-- %s, drawn in %s\n' "$small" "${small%.json}.html"; cat "$small"; }
+        [[ ! -e $small ]] || { printf '\n-- %s, drawn in %s\n' "$small" "${small%.json}.html"; head --lines 300 "$small"; }
     done
     return "$code"
 }

@@ -18,7 +18,7 @@ stages_of() {
     packaging/pytest/*) echo lint-scripts tidy pytest-plugin clients ;;
     packaging/*) echo lint-scripts tests clients ;;
     tests/api/*) echo lint-scripts tidy api ;;
-    tests/clients/*) echo lint-scripts tidy clients ;;
+    tests/clients/* | tests/kubernetes/*) echo lint-scripts tidy clients ;;
     tests/console/* | tests/picture/*) echo lint-scripts tidy console diagram ;;
     tests/*) echo lint-scripts tidy ;;
     *) echo "${all_stages[@]}" ;;

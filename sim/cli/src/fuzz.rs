@@ -220,9 +220,6 @@ fn read_corpus(file: &Path) -> Result<Corpus, String> {
 pub(crate) fn fuzz_with(options: &Fuzz, more: &SeedOptions) -> SimExit {
     let mutant = options.common.mutant.as_deref();
     let prepare = || -> Result<_, String> {
-        if more.kind.as_deref() == Some("production") && more.generator.unwrap_or_default() < Version::V3 {
-            return Err("this generator has no production runs; leave out --generator".into());
-        }
         let corpus = more.corpus.as_deref().map(read_corpus).transpose()?;
         let positions = corpus.as_ref().map(|corpus| (None, Span { from: 0, to: corpus.seeds.len() as u64 }));
         let checkpoint = more.resume.as_deref().map(Checkpoint::open).transpose()?;
@@ -242,7 +239,10 @@ pub(crate) fn fuzz_with(options: &Fuzz, more: &SeedOptions) -> SimExit {
         eprintln!("note: {note}");
     }
     let of_file = scenario.map(|scenario| Version::of(&scenario.spec)).or(corpus.as_ref().map(|corpus| corpus.version));
-    let generator = of_file.or(more.generator).unwrap_or_default();
+    let generator = of_file.or(more.generator).or_else(|| checkpoint.as_ref()?.generator()).unwrap_or_default();
+    if more.kind.as_deref() == Some("production") && generator < Version::V3 {
+        return output::usage(&format!("generator {generator} has no production runs; use --generator 3"));
+    }
     let count = (whole.is_some() || list.is_some()).then_some(seeds.to - seeds.from);
     let stop = Stop::on_signals();
     let began = Instant::now();

@@ -3,6 +3,8 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use quorate_sim::generate::Version;
+
 use crate::campaign::{Coverage, Ended, Span, Summary, stored};
 use crate::report;
 
@@ -28,6 +30,11 @@ impl<'a> Checkpoint<'a> {
     pub(crate) fn first_seed(&self) -> Option<u64> {
         let (earlier, _) = self.earlier.as_ref()?;
         earlier.settings.whole.or(earlier.seeds.first().copied()).map(|span| span.from)
+    }
+
+    /// Returns the generator with which the campaign began.
+    pub(crate) fn generator(&self) -> Option<Version> {
+        self.earlier.as_ref().map(|(_, coverage)| coverage.generator)
     }
 
     /// Adds the earlier runs to the empty totals of this process. Fails if they are of another campaign.

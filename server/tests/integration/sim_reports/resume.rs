@@ -71,6 +71,10 @@ fn a_resumed_campaign_keeps_its_failures_and_refuses_other_options() {
     let generated = dir.file("generated.json");
     sim_succeeds(&["fuzz", "--seeds", "0..1", "--resume", &generated]);
     assert_error(&run_sim(&["fuzz", "--generator", "2", "--resume", &generated]), 2, "generator differs");
+    let earlier = dir.file("earlier.json");
+    sim_succeeds(&["fuzz", "--seeds", "0..1", "--generator", "2", "--resume", &earlier]);
+    sim_succeeds(&["fuzz", "--seeds", "0..1", "--resume", &earlier]);
+    assert_eq!(read(&earlier).unwrap()["generator"], 2, "a campaign keeps its generator");
     let notes = write(&dir.join("notes.txt"), "{}");
     assert_error(&run_sim(&["fuzz", "--resume", &notes]), 2, "not a campaign summary");
     assert_eq!(read(&notes), Some(json!({})));

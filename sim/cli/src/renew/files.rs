@@ -6,7 +6,7 @@ use quorate_core::mutant::Planted;
 use quorate_sim::Options;
 use quorate_sim::catalogue::{self, Row};
 use quorate_sim::internal::{control, planted, variant, with_current_generator};
-use quorate_sim::scenario::{Expect, Scenario};
+use quorate_sim::scenario::{Expect, SCHEMA_2, Scenario};
 use quorate_support::exit::SimExit;
 use quorate_support::process::thread_cpu;
 
@@ -76,6 +76,17 @@ pub fn flaw(scenario: &Scenario) -> Option<String> {
     })
 }
 
+/// Returns the text of `file` with its comments and another key `generator`, if that alone makes it `moved`.
+fn with_new_key(file: &Path, moved: &Scenario) -> Option<String> {
+    let text = std::fs::read_to_string(file).ok()?;
+    let key = |generator| format!(r#""generator": {generator}"#);
+    let (current, schema) = (key(moved.spec.generator()), format!("{SCHEMA_2:?},"));
+    let edits =
+        [(key(1), current.clone()), (key(2), current.clone()), (schema.clone(), format!("{schema}\n  {current},"))];
+    let is_moved = |text: &String| Scenario::parse(&file.display().to_string(), text).is_ok_and(|read| read == *moved);
+    edits.iter().map(|(old, new)| text.replacen(old, new, 1)).find(is_moved)
+}
+
 impl Renewal<'_> {
     /// Counts from 0 until the budget is used up.
     fn attempts(&self) -> impl Iterator<Item = u64> {
@@ -98,18 +109,20 @@ impl Renewal<'_> {
     }
 
     pub(super) fn renew_file(&self, file: &Path, written: &Scenario) {
-        let scenario = &Scenario { spec: with_current_generator(&written.spec), ..written.clone() };
+        // A saved run names its build or its digest, which would not fit another generator.
+        let is_saved = !written.version.is_empty() || written.expect.trace_hash.is_some();
+        let spec = if is_saved { written.spec.clone() } else { with_current_generator(&written.spec) };
+        let scenario = &Scenario { spec, ..written.clone() };
+        let moved = format!("from generator {} to {}", written.spec.generator(), scenario.spec.generator());
         let why = match check_run(scenario).and_then(|()| check_bugs(scenario)) {
             Ok(()) if scenario == written => return,
-            Ok(()) => {
-                let why = format!("it was a run of generator {}", written.spec.generator());
-                match self.accept(file, scenario.clone()) {
-                    Some(text) => return self.write(file, &text, "moved", &why),
-                    None => why,
-                }
-            }
+            Ok(()) => match with_new_key(file, scenario).or_else(|| self.accept(file, scenario.clone())) {
+                Some(text) => return self.write(file, &text, "moved", &moved),
+                None => moved,
+            },
             Err(Flaw::Failure(ran)) => return self.save_failure(&ran, &scenario.name),
-            Err(Flaw::Stale(why)) => why,
+            Err(Flaw::Stale(why)) if scenario == written => why,
+            Err(Flaw::Stale(why)) => format!("after a move {moved}, {why}"),
         };
         let vary = |n| self.accept(file, Scenario { spec: variant(&scenario.spec, n), ..scenario.clone() });
         if let Some(text) = self.attempts().find_map(vary) {

@@ -9,13 +9,8 @@ use quorate_sim_cli::{SimExit, renew};
 
 const POWER_CUT: &str = r#""faults": [{"at": "500ms", "do": "power-cut-all", "node": "*", "for": "100ms"}]"#;
 
-fn read(path: &Path) -> Scenario {
-    let text = std::fs::read_to_string(path).expect("readable");
-    Scenario::parse(&path.display().to_string(), &text).unwrap_or_else(|problem| panic!("{problem}"))
-}
-
-/// Writes a short scenario with these further keys and renews it. Returns whether it has changed, and the result.
-fn renewed(name: &str, keys: &str, budget: &str, exit: SimExit) -> (bool, Scenario) {
+/// Writes a short scenario with these further keys and renews it. Returns whether it has changed, and its text.
+fn renewed_text(name: &str, keys: &str, budget: &str, exit: SimExit) -> (bool, String) {
     #[derive(Parser)]
     struct Line {
         #[command(flatten)]
@@ -29,9 +24,14 @@ fn renewed(name: &str, keys: &str, budget: &str, exit: SimExit) -> (bool, Scenar
     let [path, out] = [&file, &dir].map(|path| path.to_str().expect("UTF-8"));
     let line = Line::parse_from(["sim", "renew", path, "--budget", budget, "--out", out]);
     assert_eq!(quorate_sim_cli::sim(&line.sim), exit.into());
-    let result = (std::fs::read_to_string(&file).expect("readable") != text, read(&file));
+    let now = std::fs::read_to_string(&file).expect("readable");
     std::fs::remove_dir_all(dir).expect("removable");
-    result
+    (now != text, now)
+}
+
+fn renewed(name: &str, keys: &str, budget: &str, exit: SimExit) -> (bool, Scenario) {
+    let (has_changed, text) = renewed_text(name, keys, budget, exit);
+    (has_changed, Scenario::parse(name, &text).unwrap_or_else(|problem| panic!("{problem}")))
 }
 
 #[test]
@@ -41,6 +41,20 @@ fn a_file_is_rewritten_only_if_its_generator_is_an_earlier_one() {
         let (has_changed, scenario) = renewed("generator", &keys, "1s", SimExit::Clean);
         assert_eq!((has_changed, scenario.spec.generator(), scenario.spec.seed), (generator < 3, 3, 0));
     }
+}
+
+#[test]
+fn a_moved_file_keeps_its_comments() {
+    for generator in ["", r#""generator": 2,"#] {
+        let text = renewed_text("comments", &format!("{generator} /* Why. */ {POWER_CUT}"), "1s", SimExit::Clean).1;
+        assert!(text.contains(r#""generator": 3"#) && text.contains("/* Why. */"), "{text}");
+    }
+}
+
+#[test]
+fn a_saved_run_keeps_its_generator() {
+    let keys = format!(r#""build": {{"version": "0.2.0"}}, {POWER_CUT}"#);
+    assert!(!renewed("saved", &keys, "1s", SimExit::Clean).0);
 }
 
 #[test]
