@@ -60,7 +60,7 @@ fn a_saved_run_keeps_its_generator() {
 #[test]
 fn a_story_that_cannot_reach_its_case_is_left_to_its_author() {
     let keys = format!(r#"{POWER_CUT}, "expect": {{"reaches": ["disk-full-on-leader"]}}"#);
-    assert!(!renewed("unreachable", &keys, "100ms", SimExit::Unexpected).0);
+    assert!(!renewed("unreachable", &keys, "1s", SimExit::Unexpected).0);
 }
 
 #[test]
