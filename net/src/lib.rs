@@ -48,6 +48,7 @@ mod compat;
 pub mod disk;
 mod driver;
 mod files;
+mod frame_ends;
 mod handshakes;
 mod key_limit;
 mod link;

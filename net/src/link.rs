@@ -441,7 +441,7 @@ impl Link {
                 }
                 let written = match &mut self.transport {
                     Transport::Tls(session) => {
-                        let written = session.write(stream, &mut self.out, spares);
+                        let written = session.write(stream, &mut self.out, spares, self.port);
                         // The socket is healthy and will report nothing, so the next read reports the failure.
                         self.ready |= session.failure.is_some();
                         written

@@ -5,12 +5,14 @@ use std::io::{self, Write};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use quorate_core::event::Port;
 use rustls::client::UnbufferedClientConnection;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::server::UnbufferedServerConnection;
 use rustls::unbuffered::{ConnectionState, EncodeError, EncodeTlsData, EncryptError, UnbufferedStatus, WriteTraffic};
 use rustls::{ClientConfig, CommonState, ServerConfig};
 
+use crate::frame_ends::FrameEnds;
 use crate::key_limit::{KeyBudget, RECORD};
 use crate::outqueue::{BufferPool, OutQueue};
 
@@ -96,6 +98,8 @@ pub(crate) struct Session {
     close_sent: bool,
     /// Whether the session has failed. No record may follow the final alert.
     broken: bool,
+    /// The position among the frames for a client.
+    frame_ends: FrameEnds,
     /// Set when the first data is encrypted.
     budget: Option<KeyBudget>,
     /// Encryption has failed, and the link has not acted on it yet.
@@ -207,6 +211,7 @@ impl Session {
             peer_closed: false,
             close_sent: false,
             broken: false,
+            frame_ends: FrameEnds::default(),
             budget: None,
             failure: None,
         }
@@ -285,10 +290,11 @@ impl Session {
         to: &mut impl Write,
         out: &mut OutQueue,
         pool: &mut BufferPool,
+        port: Port,
     ) -> io::Result<usize> {
         if self.ciphertext.len() < WRITE_BATCH_BYTES
             && self.sent == 0
-            && let Err(failure) = self.encrypt_records(out, pool)
+            && let Err(failure) = self.encrypt_records(out, pool, port)
         {
             // The records that are already encrypted are still sent, followed by close_notify.
             out.clear(pool);
@@ -319,7 +325,7 @@ impl Session {
         }
     }
 
-    fn encrypt_records(&mut self, out: &mut OutQueue, pool: &mut BufferPool) -> Result<(), SendFailure> {
+    fn encrypt_records(&mut self, out: &mut OutQueue, pool: &mut BufferPool, port: Port) -> Result<(), SendFailure> {
         if self.broken {
             out.clear(pool);
         }
@@ -330,6 +336,7 @@ impl Session {
                 self.ciphertext = pool.take();
             }
             let chunk = &bytes[..bytes.len().min(WRITE_BATCH_BYTES)];
+            let chunk = if port == Port::Client { &chunk[..self.frame_ends.advance(chunk)] } else { chunk };
             let budget = self.budget.get_or_insert_with(|| KeyBudget::of(self.conn.common().negotiated_cipher_suite()));
             if !budget.spend(chunk.len()) {
                 return Err(SendFailure::KeyExpired);

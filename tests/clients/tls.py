@@ -92,6 +92,22 @@ def kazoo(context: Context) -> None:
     servers.wait_serving()
 
 
+@test("tls.pipelined-watches")
+def pipelined_watches(context: Context) -> None:
+    """kazoo gets every frame of a burst of replies and events, without further traffic that would wake it"""
+    _, ports = secured(context, 1)
+    # It sends no ping for ten seconds.
+    alice = client(context, ports, "alice")
+    paths = [f"/watched-{number}" for number in range(50)]
+    requests = [alice.zk.create_async(path, bytes(number * 500)) for number, path in enumerate(paths)]
+    requests += [alice.zk.get_async(path, alice.watch) for path in paths]
+    requests += [alice.zk.set_async(path, b"new") for path in paths]
+    until("the replies", lambda: all(request.ready() for request in requests), patience_s=8)
+    check(all(request.successful() for request in requests), "a request failed")
+    until("the events", lambda: len(alice.events) == len(paths))
+    equal([event.path for event in alice.events], paths, "the events")
+
+
 @test("tls.java")
 def java(context: Context) -> None:
     """Java's own client with a certificate; it checks the server's name"""

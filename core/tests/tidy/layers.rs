@@ -46,7 +46,7 @@ const MODULES: &[(&str, Layers)] = &[
     (
         "net",
         &[
-            "client clock files key_limit machine outqueue race remote thread timers unreachable",
+            "client clock files frame_ends key_limit machine outqueue race remote thread timers unreachable",
             "tls",
             "checked handshakes",
             "disk link resolver",
