@@ -186,8 +186,7 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
                 let Some(socket) = &listener.socket else { break };
                 // At the connection limit, drop a connection that has not finished its handshake to make space for the
                 // new one.
-                if key.port() == Port::Client
-                    && self.io.links.len() >= self.io.settings.limits.links
+                if self.io.links.len() >= self.io.settings.limits.links_at(key.port())
                     && !self.io.links.drop_unsecured()
                 {
                     self.io.suspend_accepting(

@@ -198,6 +198,18 @@ pub struct Limits {
     pub shutdown_ms: Millis,
 }
 
+/// The range of the number of links that only other servers can open.
+const SERVER_LINKS: (usize, usize) = (16, 96);
+
+impl Limits {
+    /// Returns the number of links at which a port stops accepting. Clients cannot keep other servers out, and idle
+    /// connections to the ports for servers cannot take the file descriptors that the log needs.
+    pub(crate) fn links_at(&self, port: Port) -> usize {
+        let more = if port == Port::Client { 0 } else { (self.links / 2).clamp(SERVER_LINKS.0, SERVER_LINKS.1) };
+        self.links.saturating_add(more)
+    }
+}
+
 impl Default for Limits {
     fn default() -> Self {
         Self {

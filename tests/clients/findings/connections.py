@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import socket
 import struct
 from pathlib import Path
@@ -63,3 +64,20 @@ def few_files(context: Context) -> None:
     with socket.create_connection(("127.0.0.1", server.client_port), timeout=5) as link:
         link.sendall(hello)
         check(link.recv(100), "the next client is served")
+
+
+@test("findings.idle-connections-to-server-ports")
+def idle_connections_to_server_ports(context: Context) -> None:
+    """More idle connections to a leader's ports for servers than it has files leave it enough for its logs."""
+    servers = context.ensemble(3, snapCount=20, **{"quorate.leaderTimeout": 30_000})
+    for server in servers.servers:
+        server.wrapper = ["prlimit", "--nofile=128:128", "--"]
+    servers.start()
+    leader = servers.leader()
+    with wire.Client(leader.client_port) as client, contextlib.ExitStack() as idle:
+        for port in (leader.election_port, leader.quorum_port) * 130:
+            idle.enter_context(socket.create_connection(("127.0.0.1", port)))
+        leader.wait_printed("cannot accept a connection")
+        for number in range(100):
+            equal(client.call(wire.CREATE, wire.create(f"/{number}", b"")).err, 0, "the result of a write")
+    check("Too many open files" not in leader.log_text(), "the leader ran out of files")

@@ -79,6 +79,8 @@ pub(super) fn runtime(
         .thread_name("http")
         // The handler of a closed connection may take a moment to notice.
         .max_blocking_threads(2 * CONNECTIONS_MAX)
+        // Probes then keep a thread, and are answered even if the machine allows no new one.
+        .thread_keep_alive(Duration::from_secs(600))
         .on_thread_start(move || logging::set_thread_id(sid))
         .build()?;
     runtime.block_on(async {
