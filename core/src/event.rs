@@ -266,8 +266,8 @@ pub enum Action {
     Listen(Port),
     /// Stop accepting connections on this port. Existing connections stay open.
     Unlisten(Port),
-    /// Open a connection, and report `LinkEvent::Opened` or `Closed`. The driver resolves the address again for every
-    /// attempt.
+    /// Open a connection, and report `LinkEvent::Opened` or `Closed`. The driver looks the host name up again for every
+    /// attempt, and uses its last addresses while that fails.
     Connect {
         /// The id of the new connection.
         link: LinkId,

@@ -12,6 +12,7 @@ use crate::ids::{Epoch, Millis, Zxid};
 pub use crate::join::advice::Advice;
 pub use crate::join::resize::{founds_again, is_restored};
 pub use crate::join::start::stored_elsewhere;
+pub use crate::names::{NameAction, Names, REMEMBERED_CONNECT_MS, Resolved};
 use crate::peer::Peer;
 use crate::tree::DataTree;
 

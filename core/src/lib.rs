@@ -79,6 +79,7 @@ pub mod memory;
 pub mod message;
 #[doc(hidden)]
 pub mod mutant;
+mod names;
 #[doc(hidden)]
 pub mod peer;
 #[doc(hidden)]

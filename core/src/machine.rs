@@ -1,5 +1,6 @@
 //! The interface between a driver and the state machine that it runs: a [`Peer`], or a script that tests the driver.
 
+use crate::config::Member;
 use crate::event::{Input, Outbox};
 use crate::ids::{LinkId, Millis, Now};
 use crate::peer::Peer;
@@ -32,6 +33,10 @@ pub trait Machine {
     fn holds_only_copy(&self) -> bool {
         false
     }
+    /// Returns the servers that the state machine may connect to, so that the driver can look their names up in advance.
+    fn members(&self) -> &[Member] {
+        &[]
+    }
 }
 
 impl Machine for Peer {
@@ -55,5 +60,8 @@ impl Machine for Peer {
     }
     fn holds_only_copy(&self) -> bool {
         self.disk().needs_repair()
+    }
+    fn members(&self) -> &[Member] {
+        self.config().ensemble.as_ref().map_or(&[], |ensemble| &ensemble.members)
     }
 }

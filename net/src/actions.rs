@@ -10,7 +10,7 @@ use quorate_core::config::MAX_ADDRESSES;
 use quorate_core::error::CloseReason;
 use quorate_core::event::{Action, Event, LinkEvent, Payload, Port};
 use quorate_core::ids::{LinkId, Millis, Now};
-use quorate_core::internal::Checksums;
+use quorate_core::internal::{Checksums, REMEMBERED_CONNECT_MS, Resolved};
 use socket2::SockRef;
 use tracing::{debug, info, warn};
 
@@ -21,7 +21,7 @@ use crate::listeners::{bind_error_message, wildcard_addresses};
 use crate::machine::{ExitReason, Host, Machine};
 use crate::race::{AfterFailure, is_attempt};
 use crate::remote::LocalClient;
-use crate::resolver::{LookupResult, Requester};
+use crate::resolver::{Addresses, Requester};
 use crate::settings::Bind;
 use crate::table::canonical;
 use crate::timers::{PortKey, Timer};
@@ -86,7 +86,12 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
                 Action::Event(Event::Login(step)) => {
                     io.deferred.extend(host.login(step).map(|answer| DeferredInput::Login(step.link, answer)));
                 }
-                Action::Event(event) => host.event(now, event),
+                Action::Event(event) => {
+                    if let Event::MembersInForce { .. } = event {
+                        io.resolver.on_new_members(now.mono_ms, &mut io.timers);
+                    }
+                    host.event(now, event);
+                }
                 Action::Halt(halt) => io.ended = Some(ExitReason::Halt(halt.clone())),
             }
         }
@@ -113,8 +118,8 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
         }
         let Some(bind) = self.io.settings.ports.at(key).cloned() else { return };
         let answer = match &bind.host {
-            None => Some(Ok(wildcard_addresses(bind.port).to_vec())),
-            Some(_) => self.io.resolver.resolve(&bind.to_string(), Requester::Port(key)),
+            None => Some(Resolved::Current(wildcard_addresses(bind.port).to_vec())),
+            Some(_) => self.io.resolve(&bind.to_string(), Requester::Port(key)),
         };
         if let Some(answer) = answer {
             self.open_port(key, answer);
@@ -122,7 +127,7 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
     }
 
     /// Binds a listening port once its host name has been resolved.
-    pub(crate) fn open_port(&mut self, key: PortKey, answer: LookupResult) {
+    pub(crate) fn open_port(&mut self, key: PortKey, answer: Addresses) {
         let port = key.port();
         let Some(bind) = self.io.settings.ports.at(key).cloned() else { return };
         let listener = self.io.listeners.get(key);
@@ -131,8 +136,10 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
         }
         let Io { listeners, settings, poll, .. } = &mut self.io;
         let opened = match answer {
-            Ok(addresses) => listeners.open(key, &addresses, &settings.ports, poll.registry()),
-            Err(what) => Err(io::Error::other(what)),
+            Resolved::Current(addresses) | Resolved::Remembered(addresses) => {
+                listeners.open(key, &addresses, &settings.ports, poll.registry())
+            }
+            Resolved::Unknown(what) => Err(io::Error::other(what)),
         };
         let open = PortKey::all(port).filter(|key| listeners.get(*key).socket.is_some()).count();
         match opened {
@@ -621,37 +628,40 @@ impl Io {
         if !self.links.add_outgoing(id, port, address) {
             return self.dial_failed(id, false);
         }
-        if let Some(answer) = self.resolver.resolve(address, Requester::Link(id)) {
+        if let Some(answer) = self.resolve(address, Requester::Link(id)) {
             self.connect_to(id, answer);
         }
     }
 
+    fn resolve(&mut self, address: &str, requester: Requester) -> Option<Addresses> {
+        self.resolver.resolve(self.clock.now().mono_ms, address, requester, &mut self.timers)
+    }
+
     /// Starts connecting a link once its host name has been resolved.
-    pub(crate) fn connect_to(&mut self, id: LinkId, answer: LookupResult) {
+    pub(crate) fn connect_to(&mut self, id: LinkId, answer: Addresses) {
         let Some(slot) = self.links.slot(id) else { return };
-        match answer {
-            Ok(mut addresses) => {
-                addresses.retain(|address| !self.remote.is_blocked(*address));
-                self.links.set_addresses(slot, addresses);
+        let Some(target) = self.links.at(slot).and_then(|link| link.target.as_mut()) else { return };
+        target.is_remembered = matches!(answer, Resolved::Remembered(_));
+        let mut addresses = match answer {
+            Resolved::Current(addresses) | Resolved::Remembered(addresses) => addresses,
+            Resolved::Unknown(what) => {
+                target.error = Some(io::Error::other(what));
+                Vec::new()
             }
-            Err(what) => {
-                if let Some(link) = self.links.at(slot) {
-                    link.on_connect_error(io::Error::other(what));
-                }
-                self.links.set_addresses(slot, Vec::new());
-            }
-        }
+        };
+        addresses.retain(|address| !self.remote.is_blocked(*address));
+        self.links.set_addresses(slot, addresses);
         self.try_next(id, slot);
     }
 
     /// Tries the next address of a link, or reports the link as closed if none is left.
     pub(crate) fn try_next(&mut self, id: LinkId, slot: usize) {
         if self.links.connect_next(slot, self.poll.registry()) {
-            let deadline = self.clock.now().mono_ms + self.settings.limits.connect_ms;
-            if let Some(link) = self.links.at(slot) {
-                link.deadline = deadline;
-            }
-            self.timers.set(deadline, Timer::Link(id));
+            let Some(link) = self.links.at(slot) else { return };
+            let is_remembered = link.target.as_ref().is_some_and(|target| target.is_remembered);
+            let longest_ms = if is_remembered { REMEMBERED_CONNECT_MS } else { Millis::MAX };
+            link.deadline = self.clock.now().mono_ms + self.settings.limits.connect_ms.min(longest_ms);
+            self.timers.set(link.deadline, Timer::Link(id));
         } else {
             let error = self.links.at(slot).and_then(|link| link.target.as_ref()?.error.as_ref());
             let refused = error.is_some_and(|error| error.kind() == ErrorKind::ConnectionRefused);
@@ -663,7 +673,7 @@ impl Io {
     /// Logs why an outgoing link could not be connected, and drops it.
     fn connect_failed(&mut self, slot: usize) {
         if let Some(link) = self.links.at(slot)
-            && let Some(Target { address, error: Some(error) }) = link.target.as_deref()
+            && let Some(Target { address, error: Some(error), .. }) = link.target.as_deref()
         {
             self.unreachable.failed(self.clock.now().mono_ms, link.port, address, error);
         }

@@ -339,18 +339,23 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
         for command in self.host.woken(self.io.clock.now(), &self.machine) {
             self.step(Input::Admin(command));
         }
-        for (requester, answer) in self.io.resolver.take() {
-            match requester {
-                Requester::Link(link) => self.io.connect_to(link, answer),
-                Requester::Port(key) => self.open_port(key, answer),
-            }
-        }
+        self.serve_names();
         self.finish_handshake_steps();
         if self.io.lanes.is_broken() {
             self.io.ended = Some(ExitReason::System("a disk I/O thread panicked".to_owned()));
         }
         if self.io.handshakes.is_broken() {
             self.io.ended = Some(ExitReason::System("a TLS handshake thread panicked".to_owned()));
+        }
+    }
+
+    fn serve_names(&mut self) {
+        let now = self.io.clock.now().mono_ms;
+        for (requester, addresses) in self.io.resolver.poll(now, self.machine.members(), &mut self.io.timers) {
+            match requester {
+                Requester::Link(link) => self.io.connect_to(link, addresses),
+                Requester::Port(key) => self.open_port(key, addresses),
+            }
         }
     }
 
@@ -451,6 +456,7 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
                 }
                 Timer::Bind(key) => self.listen(key),
                 Timer::Accept(key) => self.io.listeners.get(key).suspended = false,
+                Timer::Names => self.serve_names(),
             }
         }
         if self.io.shutdown_at.is_some() && self.machine.holds_only_copy() {

@@ -1,14 +1,18 @@
-//! Resolves host names on background threads. Results are never cached.
+//! Looks host names up on background threads. [`Names`] decides when, and what is remembered.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+use std::mem;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr, ToSocketAddrs};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 
 use mio::Waker;
-use quorate_core::ids::LinkId;
+use quorate_core::config::Member;
+use quorate_core::ids::{LinkId, Millis};
+use quorate_core::internal::{NameAction, Names, Resolved};
+use tracing::{info, warn};
 
-use crate::timers::PortKey;
+use crate::timers::{PortKey, Timer, Timers};
 
 /// The link or listening port that is waiting for a lookup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -17,67 +21,97 @@ pub(crate) enum Requester {
     Port(PortKey),
 }
 
-/// The resolved addresses in the order in which to try them, or an error message.
-pub(crate) type LookupResult = Result<Vec<SocketAddr>, String>;
-type LookupResults = Arc<Mutex<Vec<(String, LookupResult)>>>;
+/// The addresses of a name, in the order in which to try them.
+pub(crate) type Addresses = Resolved<Vec<SocketAddr>>;
+type Lookup = Result<Vec<SocketAddr>, String>;
 
-/// Resolves each host name on its own thread, so that a slow lookup does not delay the others.
+/// Looks each host name up on its own thread, so that a slow lookup does not delay the others.
 #[derive(Debug)]
 pub(crate) struct Resolver {
-    waiting: BTreeMap<String, Vec<Requester>>,
-    answers: LookupResults,
+    /// Each requester waits with its port number.
+    names: Names<Vec<SocketAddr>, (Requester, u16)>,
+    finished: Arc<Mutex<Vec<(String, Lookup)>>>,
+    /// The remembered names whose failure has been logged.
+    failing: BTreeSet<String>,
     waker: Arc<Waker>,
 }
 
 impl Resolver {
     pub(crate) fn new(waker: Arc<Waker>) -> Self {
-        Self { waiting: BTreeMap::new(), answers: Arc::default(), waker }
+        Self { names: Names::default(), finished: Arc::default(), failing: BTreeSet::new(), waker }
     }
 
-    /// Returns the result immediately if no lookup is needed. Otherwise starts a lookup, whose result
-    /// [`Resolver::take`] returns later.
-    pub(crate) fn resolve(&mut self, address: &str, requester: Requester) -> Option<LookupResult> {
+    /// Returns the result immediately if no lookup is needed. Otherwise [`Resolver::poll`] returns it later.
+    pub(crate) fn resolve(
+        &mut self,
+        now: Millis,
+        address: &str,
+        requester: Requester,
+        timers: &mut Timers,
+    ) -> Option<Addresses> {
         let (host, port) = match split(address) {
             Ok(parts) => parts,
-            Err(what) => return Some(Err(what)),
+            Err(what) => return Some(Resolved::Unknown(what)),
         };
         if let Some(ip) = parse_ip(host) {
-            return Some(Ok(vec![SocketAddr::new(ip, port)]));
+            return Some(Resolved::Current(vec![SocketAddr::new(ip, port)]));
         }
-        if let Some(requesters) = self.waiting.get_mut(address) {
-            requesters.push(requester);
-            return None;
-        }
-        let (name, host) = (address.to_owned(), host.to_owned());
-        let (answers, waker) = (self.answers.clone(), self.waker.clone());
-        let look_up = move || {
-            let answer = match (&*host, port).to_socket_addrs() {
-                Ok(found) => Ok(found.collect()),
-                Err(e) => Err(format!("cannot resolve {host}: {e}")),
-            };
-            answers.lock().unwrap_or_else(PoisonError::into_inner).push((name, answer));
-            let _ = waker.wake();
-        };
-        if let Err(e) = thread::Builder::new().name("resolver".into()).spawn(look_up) {
-            return Some(Err(format!("cannot start a thread to resolve {address}: {e}")));
-        }
-        self.waiting.insert(address.to_owned(), vec![requester]);
+        self.names.resolve(now, host, (requester, port));
+        timers.set(now, Timer::Names);
         None
     }
 
-    /// Returns the results of the finished lookups, one for each requester.
-    pub(crate) fn take(&mut self) -> Vec<(Requester, LookupResult)> {
-        if self.waiting.is_empty() {
-            return Vec::new();
-        }
-        let answers = std::mem::take(&mut *self.answers.lock().unwrap_or_else(PoisonError::into_inner));
-        let mut out = Vec::new();
-        for (name, answer) in answers {
-            for requester in self.waiting.remove(&name).unwrap_or_default() {
-                out.push((requester, answer.clone()));
+    pub(crate) fn on_new_members(&mut self, now: Millis, timers: &mut Timers) {
+        self.names.on_new_members(now);
+        timers.set(now, Timer::Names);
+    }
+
+    /// Starts the lookups that are due, and returns the answers that are ready. The loop calls this when it is woken
+    /// and at [`Timer::Names`].
+    pub(crate) fn poll(&mut self, now: Millis, members: &[Member], timers: &mut Timers) -> Vec<(Requester, Addresses)> {
+        let finished = mem::take(&mut *self.finished.lock().unwrap_or_else(PoisonError::into_inner));
+        finished.into_iter().for_each(|(host, lookup)| self.finish(&host, lookup));
+        let hosts = members.iter().flat_map(Member::hosts).map(|host| host.trim_matches(['[', ']']));
+        self.names.refresh(now, hosts.filter(|host| parse_ip(host).is_none()));
+        let mut answers = Vec::new();
+        while let Some(action) = self.names.poll(now) {
+            match action {
+                NameAction::LookUp(host) => self.start(&host),
+                NameAction::Answer((requester, port), mut resolved) => {
+                    if let Resolved::Current(all) | Resolved::Remembered(all) = &mut resolved {
+                        all.iter_mut().for_each(|address| address.set_port(port));
+                    }
+                    answers.push((requester, resolved));
+                }
             }
         }
-        out
+        timers.set(self.names.next_deadline(), Timer::Names);
+        answers
+    }
+
+    fn start(&mut self, host: &str) {
+        let (name, finished, waker) = (host.to_owned(), self.finished.clone(), self.waker.clone());
+        let look_up = move || {
+            let found = (&*name, 0).to_socket_addrs().map(Iterator::collect);
+            let lookup = found.map_err(|e| format!("cannot resolve {name}: {e}"));
+            finished.lock().unwrap_or_else(PoisonError::into_inner).push((name, lookup));
+            let _ = waker.wake();
+        };
+        if let Err(e) = thread::Builder::new().name("resolver".into()).spawn(look_up) {
+            self.finish(host, Err(format!("cannot start a thread to resolve {host}: {e}")));
+        }
+    }
+
+    fn finish(&mut self, host: &str, lookup: Lookup) {
+        match (&lookup, self.names.last(host).and_then(|all| all.first())) {
+            (Err(why), Some(last)) if self.failing.insert(host.to_owned()) => {
+                warn!("{why}; using its last address, {}, until the name service knows it again", last.ip());
+            }
+            (Ok(_), _) if self.failing.remove(host) => info!("{host} can be resolved again"),
+            _ => {}
+        }
+        self.names.on_lookup(host, lookup);
+        self.failing.retain(|host| self.names.last(host).is_some());
     }
 }
 

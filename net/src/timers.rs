@@ -15,6 +15,8 @@ pub(crate) enum Timer {
     Bind(PortKey),
     /// The time to resume accepting on a port.
     Accept(PortKey),
+    /// The time to look names up, or to stop waiting for a lookup.
+    Names,
 }
 
 /// The index of a listener. The two client ports come first, then one listener for each address of the election port,

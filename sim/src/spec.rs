@@ -30,7 +30,7 @@ use crate::base::rng::Stream;
 use std::collections::BTreeMap;
 
 #[doc(hidden)]
-pub use fault::{Choice, CrashPoint, Fault};
+pub use fault::{Choice, CrashPoint, Fault, Lookups};
 pub(crate) use faults::describe;
 pub use faults::{
     At, FaultKind, FaultSpec, Faults, Generator, KINDS, PartitionMode, SCHEDULES, STEP_KINDS, Schedule, Target, When,

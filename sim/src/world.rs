@@ -19,6 +19,7 @@ mod links;
 pub(crate) mod machines;
 mod member_files;
 mod mixed;
+mod name_service;
 pub(crate) mod network;
 pub(crate) mod node;
 pub(crate) mod operators;
@@ -131,6 +132,8 @@ pub(crate) struct World<'a> {
     pub(crate) queue: Queue,
     pub(crate) nodes: Vec<Node>,
     pub(crate) net: Network,
+    /// One for each server, from the first fault on names.
+    resolvers: Vec<name_service::Resolver>,
     pub(crate) clients: Vec<Client>,
     pub(crate) journal: Journal<'a>,
     pub(crate) faults: FaultState,
@@ -226,6 +229,7 @@ impl<'a> World<'a> {
             over: None,
             relaxations: Relaxations::default(),
             lost: Vec::new(),
+            resolvers: Vec::new(),
             external_conns: BTreeMap::new(),
             application: application::Application::default(),
             config_overrides: Vec::new(),
@@ -530,8 +534,10 @@ impl<'a> World<'a> {
 
     /// Schedules the server's next timer.
     pub(crate) fn schedule_wake(&mut self, n: usize) {
+        let of_names = self.names_deadline(n);
         let node = &mut self.nodes[n];
-        let Some(deadline) = node.process.as_ref().and_then(Process::next_deadline) else { return };
+        let Some(process) = &node.process else { return };
+        let Some(deadline) = process.next_deadline().into_iter().chain(of_names).min() else { return };
         let mut at = node.clock.when(self.now, deadline).max(self.now + 50);
         if let Some(late) = node.active_faults.late_timers {
             at = at.div_ceil(late.value) * late.value;
@@ -567,6 +573,8 @@ impl<'a> World<'a> {
         if let Some(late) = node.active_faults.late_timers {
             self.faults.mark_effective(late.fault_id);
         }
+        self.serve_names(n);
+        let node = &self.nodes[n];
         let due = node.process.as_ref().and_then(Process::next_deadline);
         if due.is_some_and(|ms| ms <= node.clock.now(self.now).mono_ms) {
             self.journal.digest.number(self.now ^ ((n as u64) << 48));
@@ -656,6 +664,7 @@ impl<'a> World<'a> {
             Event::TreeReplaced { zxid, .. } => self.nodes[n].moved = Some((*zxid, true)),
             Event::SnapshotTaken { zxid, .. } => self.show_snapshot(n, *zxid),
             Event::MembersInForce { version, text } => {
+                self.on_new_members(n);
                 if *version > self.leadership.members {
                     self.leadership.members = *version;
                     self.voters = Quorum::of_members(&String::from_utf8_lossy(text));

@@ -28,7 +28,7 @@ const MODULES: &[(&str, Layers)] = &[
         &[
             "address cache hash histogram invariant knob mutant slots",
             "ids",
-            "failover suspicion",
+            "failover names suspicion",
             "error sasl",
             "message",
             "event",

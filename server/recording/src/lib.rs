@@ -26,7 +26,7 @@ mod writer;
 use std::io;
 use std::path::PathBuf;
 
-use quorate_core::config::{PeerConfig, PeerOptions};
+use quorate_core::config::{Member, PeerConfig, PeerOptions};
 use quorate_core::event::{Input, Outbox};
 use quorate_core::ids::{LinkId, Millis, Now};
 use quorate_core::peer::Peer;
@@ -264,5 +264,8 @@ impl Machine for Recorded {
     }
     fn holds_only_copy(&self) -> bool {
         self.peer.holds_only_copy()
+    }
+    fn members(&self) -> &[Member] {
+        Machine::members(&self.peer)
     }
 }

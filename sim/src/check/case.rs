@@ -91,6 +91,7 @@ cases! {
     StaleLeader "leader-below-accepted-epoch" "a learner refuses a leader, because it has accepted a later epoch",
     SharedEpoch "epoch-with-two-leaders" "two parts of a split ensemble establish the same epoch",
     WrongServer "address-of-another-server" "a server connects to an address that leads to another server",
+    RememberedAddress "remembered-address" "a server connects to the last address of a name that it cannot look up",
 
     // Quorums.
     FollowersGiveUp "followers-give-up-leader" "a follower leaves its leader after a pre-vote",

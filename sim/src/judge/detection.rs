@@ -56,7 +56,9 @@ impl Detection {
     }
 
     fn observe_fault(&mut self, world: &World<'_>, fault: &FaultSpec) {
-        if fault.kind.is_on_clients() || fault.node.as_ref().is_some_and(|node| node.starts_with('c')) {
+        let is_on_clients = fault.kind.is_on_clients() || fault.node.as_ref().is_some_and(|node| node.starts_with('c'));
+        // Servers that have been running know each other's addresses.
+        if is_on_clients || fault.kind == FaultKind::NameService {
             return;
         }
         let was_calm = self.calm_from.take().is_some_and(|from| from <= world.now);

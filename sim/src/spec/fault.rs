@@ -240,6 +240,24 @@ pub enum Fault {
         /// Selects the files.
         choice: Choice,
     },
+    /// The lookups of host names on a machine go wrong.
+    #[non_exhaustive]
+    NameService {
+        /// How they go wrong.
+        lookups: Lookups,
+    },
+}
+
+/// What the lookups of a faulty name service do.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Lookups {
+    /// They fail at once.
+    Fail,
+    /// They return only when the fault ends.
+    Hang,
+    /// They return the addresses that the names had when the fault began.
+    Stale,
 }
 
 /// The future effect of a server at which a power loss or kill is injected.
@@ -368,6 +386,13 @@ impl FaultSpec {
             K::Standalone => Fault::Standalone,
             K::PacketLoss => Fault::PacketLoss { permille: size(100) },
             K::LoseFiles => Fault::LoseFiles { choice },
+            K::NameService => Fault::NameService {
+                lookups: match self.value {
+                    Some(1) => Lookups::Hang,
+                    Some(2) => Lookups::Stale,
+                    _ => Lookups::Fail,
+                },
+            },
             K::MaxBuffer => Fault::MaxBuffer { bytes: least(1, 0xf_ffff) },
             K::DropReply => Fault::DropReply { count: u32::try_from(least(1, 1)).unwrap_or(u32::MAX) },
             K::DelayClient => Fault::DelayClient { by_ms: least(0, 100) },
@@ -460,6 +485,7 @@ impl Fault {
             Self::Standalone => (K::Standalone, None),
             Self::PacketLoss { permille } => (K::PacketLoss, number(permille)),
             Self::LoseFiles { choice } => (K::LoseFiles, Some(choice.0)),
+            Self::NameService { lookups } => (K::NameService, Some(lookups as i64)),
             Self::MaxBuffer { bytes } => (K::MaxBuffer, number(bytes)),
             Self::DropReply { count } => (K::DropReply, Some(i64::from(count))),
             Self::DelayClient { by_ms } => (K::DelayClient, number(by_ms)),

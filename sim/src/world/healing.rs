@@ -144,6 +144,7 @@ impl World<'_> {
             self.restore_address(n);
             self.end_clone(n);
         }
+        (0..self.nodes.len()).for_each(|n| self.heal_name_service(n));
         self.heal_clients();
         let healed = self.finish_scaling().unwrap_or_else(|| self.choose_healed_quorum());
         self.heal_servers(healed);

@@ -92,6 +92,7 @@ impl World<'_> {
         process.start(now, &mut self.nodes[n].out);
         self.nodes[n].process = Some(process);
         self.running = None;
+        self.forget_names(n);
         self.show(&Moment::Started(n));
         self.end_turn(n);
         self.retry_stalled();

@@ -3,12 +3,16 @@
 use core::net::{IpAddr, Ipv4Addr, SocketAddr};
 use quorate_core::event::{Input, LinkEvent, Port};
 use quorate_core::ids::{LinkId, Sid};
+use quorate_core::internal::{REMEMBERED_CONNECT_MS, Resolved};
 
 use super::World;
+use crate::base::names::{is_moved, resolve};
 use crate::base::time::Micros;
 use crate::check::ballot::own_votes;
+use crate::check::case::Case;
 use crate::check::observe::Obs;
 use crate::world::hook::Moment;
+use crate::world::name_service::{Address, Dial};
 use crate::world::network::{Chunk, ConnId, End, Sent, address_of, next_retransmission};
 use crate::world::queue::SimEvent;
 
@@ -46,20 +50,52 @@ impl World<'_> {
 
     /// Opens a connection from server `n` to `address`.
     pub(super) fn dial(&mut self, n: usize, link: LinkId, port: Port, address: &str) {
-        let incarnation = self.nodes[n].incarnation;
-        let from = End { host: n as u32, incarnation, link, alive: true, opened: false };
-        let found = crate::base::names::resolve(address).or_else(|| self.resolve_override(address));
-        let found = found.map(|(name, port)| (self.net.host_of(name), port));
-        // Refuse the connection unless the address is the configured one for this kind of port.
-        let target = found.filter(|(node, there)| *node < self.servers() && *there == port);
-        let target = target.filter(|(node, _)| self.nodes[*node].is_bound_to(port, address));
-        let to = target.map_or(n, |(node, _)| node) as u32;
-        let conn = self.net.open(port, from, to);
-        self.nodes[n].dialed(link, conn, port);
-        self.add_checksums(conn, 0);
-        let delay = self.net.delay(n as u32, to, self.now);
-        let plan = if target.is_some() { SimEvent::Syn(conn) } else { SimEvent::Refuse(conn) };
-        self.queue.push(self.now + delay, plan);
+        let dial = Dial { link, port, is_moved: is_moved(address) };
+        match resolve(address).or_else(|| self.resolve_override(address)) {
+            Some((name, there)) if there == port => self.dial_name(n, dial, name),
+            // The address is not the configured one for this kind of port.
+            _ => self.connect(n, dial, &Resolved::Unknown(String::new())),
+        }
+    }
+
+    /// Sends the request of a connection whose name has been resolved.
+    pub(super) fn connect(&mut self, n: usize, dial: Dial, resolved: &Resolved<Address>) {
+        let (address, timeout_us) = match resolved {
+            Resolved::Current(address) => (Some(address), SYN_TIMEOUT_US),
+            Resolved::Remembered(address) => (Some(address), REMEMBERED_CONNECT_MS as Micros * 1000),
+            Resolved::Unknown(_) => (None, 0),
+        };
+        let is_remembered = matches!(resolved, Resolved::Remembered(_));
+        if is_remembered {
+            self.triggers.reach(Case::RememberedAddress);
+        }
+        // Nothing answers at an address that a machine has left.
+        let is_vacant = address.is_some_and(|address| self.nodes[address.host].moves != address.moves);
+        let host = address.map(|address| address.host).filter(|_| !is_vacant);
+        let target = host.filter(|host| self.nodes[*host].has_moved(dial.port) == dial.is_moved);
+        let to = target.unwrap_or(n);
+        let Some(id) = self.connection_of(n, dial, to) else { return };
+        if let Some(conn) = self.net.get(id) {
+            conn.ends[1].host = to as u32;
+        }
+        if !is_vacant {
+            let delay = self.net.delay(n as u32, to as u32, self.now);
+            self.queue.push(self.now + delay, if target.is_some() { SimEvent::Syn(id) } else { SimEvent::Refuse(id) });
+        }
+        if is_vacant || is_remembered {
+            self.queue.push(self.now + timeout_us, SimEvent::Refuse(id));
+        }
+    }
+
+    /// Returns the connection of a link that server `n` dials. If it has none yet, one to the host `to` is made.
+    pub(super) fn connection_of(&mut self, n: usize, Dial { link, port, .. }: Dial, to: usize) -> Option<ConnId> {
+        if self.nodes[n].find(link).is_none() {
+            let from = End { host: n as u32, incarnation: self.nodes[n].incarnation, link, alive: true, opened: false };
+            let conn = self.net.open(port, from, to as u32);
+            self.nodes[n].dialed(link, conn, port);
+            self.add_checksums(conn, 0);
+        }
+        Some(self.nodes[n].find(link)?.0)
     }
 
     /// Resolves an address using the overridden server configurations.

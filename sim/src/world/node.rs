@@ -280,7 +280,11 @@ impl Node {
     }
     /// Returns whether `port` is bound to the port number in `address`.
     pub(crate) fn is_bound_to(&self, port: Port, address: &str) -> bool {
-        self.held.moved[number(port)] == is_moved(address)
+        self.has_moved(port) == is_moved(address)
+    }
+    /// Returns whether `port` is bound to its alternative number.
+    pub(crate) const fn has_moved(&self, port: Port) -> bool {
+        self.held.moved[number(port)]
     }
 
     /// Returns the hash of a shared buffer, and caches it for repeated sends of the same buffer.

@@ -26,7 +26,7 @@ Body = Callable[[Rig], Awaitable[None]]
 
 COUNTS = ("errors", "disconnects", "lost_sessions", "lost_events", "client_crashes", "server_crashes")
 # The modules that decide what ZooKeeper's clients see, apart from the condition itself.
-APPARATUS = ("client", "libraries", "member", "network", "observed", "rig", "tools")
+APPARATUS = ("client", "libraries", "member", "name_service", "network", "observed", "rig", "tools")
 SAVED = WORK / "zookeeper"
 RUN_LIMIT_S = 400
 
@@ -52,10 +52,11 @@ def fingerprint(body: Body, setup: Setup) -> str:
 
 def observe(context: Context, kind: str, body: Body, setup: Setup) -> Observed:
     """Runs the condition on three new servers."""
-    if setup.lossy:
+    is_private = setup.lossy or setup.names
+    if is_private:
         debian(context, {"iproute2": "ip", "nftables": "nft"})
     rig = Rig(context, kind, setup, drivers(context) if setup.libraries else {})
-    with private_network() if setup.lossy else contextlib.nullcontext():
+    with private_network() if is_private else contextlib.nullcontext():
         return asyncio.run(asyncio.wait_for(rig.run(body), RUN_LIMIT_S))
 
 

@@ -26,6 +26,8 @@ class Member(Server):
     def __init__(self, context: Context, directory: Path, sid: int, kind: str, memory_mib: int) -> None:
         super().__init__(context, directory, sid, kind)
         self.memory_mib = memory_mib
+        # Its host name, if the condition has asked for names.
+        self.name = f"zk{sid}.test"
         # Its link to whichever server leads, if the condition has asked for links.
         self.link = Link()
         control = directory / "slow-disk"

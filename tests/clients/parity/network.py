@@ -135,10 +135,14 @@ def private_network() -> Iterator[None]:
             check(libc.setns(home.fileno(), CLONE_NEWNET) == 0, "cannot leave the network namespace")
 
 
+def require_private_network() -> None:
+    private = os.readlink("/proc/thread-self/ns/net") != os.readlink(f"/proc/{os.getppid()}/ns/net")
+    check(private, "packets are dropped and names are served only in a network namespace of the test")
+
+
 async def lose_packets(ports: Iterable[int], percent: int, seconds: float) -> int:
     """Drops a share of the packets to and from these ports for a while, and returns how many."""
-    private = os.readlink("/proc/thread-self/ns/net") != os.readlink(f"/proc/{os.getppid()}/ns/net")
-    check(private, "packets are dropped only in a network namespace of the test")
+    require_private_network()
     listed = ", ".join(map(str, ports))
     drop = f"{{ {listed} }} numgen random mod 100 <= {percent - 1} counter drop"
     chain = f"type filter hook input priority 0; tcp dport {drop}; tcp sport {drop};"

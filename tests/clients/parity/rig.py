@@ -13,6 +13,7 @@ from ..harness import PATIENCE_S, Context, check
 from .client import Client, multi
 from .libraries import Library
 from .member import Member
+from .name_service import NameService, machine
 from .network import Link
 from .observed import Observed, Session, within
 
@@ -39,6 +40,8 @@ class Setup:
     links: bool = False
     # Everything runs in a network namespace, in which packets can be dropped.
     lossy: bool = False
+    # The servers know each other by the names in `Rig.names`, in a network namespace.
+    names: bool = False
     # The real client libraries take part.
     libraries: bool = False
     # The session timeout of the bystanders.
@@ -62,6 +65,7 @@ class Rig:
             Member(context, context.directory / kind / str(sid), sid, kind, memory_mib) for sid in (1, 2, 3)
         ]
         self.libraries: list[Library] = []
+        self.names = NameService()
         self._context = context
         self._setup = setup
         self._drivers = drivers
@@ -129,13 +133,28 @@ class Rig:
             await asyncio.sleep(0.2)
         return False
 
+    async def elected(self, servers: Sequence[Member], seconds: float) -> bool:
+        """Returns whether one of these servers became the leader in time."""
+        deadline = time.monotonic() + seconds
+        while time.monotonic() < deadline:
+            if any(["Mode: leader" in await server.word("srvr") for server in servers]):
+                return True
+            await asyncio.sleep(0.2)
+        return False
+
     async def _start_servers(self) -> None:
+        if self._setup.names:
+            await self.names.start()
+            for server in self.servers:
+                address = self.names.records[server.name] = f"127.0.0.{10 + server.sid}"
+                server.wrapper = [*machine(server.directory, server.name, address), *server.wrapper]
         for server in self.servers:
             lines = []
             for other in self.servers:
                 linked = self._setup.links and other is not server
                 port = await server.link.to(other.quorum_port) if linked else other.quorum_port
-                lines.append(f"server.{other.sid}=127.0.0.1:{port}:{other.election_port}")
+                host = other.name if self._setup.names else "127.0.0.1"
+                lines.append(f"server.{other.sid}={host}:{port}:{other.election_port}")
             server.configure(SETTINGS | {"snapCount": self._setup.snap_count}, lines)
         for server in reversed(self.servers):
             server.start()
@@ -208,6 +227,8 @@ class Rig:
             session.stop()
         for link in self._links:
             link.close()
+        if self.names.records:
+            self.names.transport.close()
         for server in self.servers:
             if server.process:
                 self.observed.server_crashes += not server.running

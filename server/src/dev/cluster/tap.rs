@@ -10,6 +10,7 @@ use std::sync::mpsc::Receiver;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use quorate_config::ListenAddress;
+use quorate_core::config::Member;
 use quorate_core::event::{Action, AdminCommand, DiskOp, Event, Input, Outbox, Payload, Port};
 use quorate_core::ids::{DiskOpId, LinkId, Millis, Now};
 use quorate_core::sasl::{Answer, Step};
@@ -164,6 +165,9 @@ impl Machine for TappedMachine {
     }
     fn holds_only_copy(&self) -> bool {
         self.inner.holds_only_copy()
+    }
+    fn members(&self) -> &[Member] {
+        self.inner.members()
     }
 }
 

@@ -69,6 +69,7 @@ impl Stall {
             _ if fault.kind.is_on_clients() || fault.node.as_ref().is_some_and(|node| node.starts_with('c')) => {
                 return None;
             }
+            Fault::NameService { .. } => return None,
             Fault::Partition | Fault::OneWay => (loss, true),
             Fault::Pause => (lasts, true),
             Fault::SlowLink { more_ms } => (delays * more_ms, false),

@@ -210,6 +210,7 @@ impl StoryCheck {
             | (K::BitRot | K::LatentError | K::Misdirected | K::StaleRead | K::LoseFiles | K::MaxBuffer, _) => {
                 Disruption::Instant
             }
+            (K::NameService, _) => Disruption::Other,
             (kind, Some(server)) if stops_server(kind) => Disruption::Down([server].into()),
             (_, Some(server)) => Disruption::Impaired([server].into()),
             (_, None) => Disruption::Other,

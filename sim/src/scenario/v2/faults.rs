@@ -161,6 +161,9 @@ fn network_rows() -> Vec<Row> {
     let (packets, reset) = (number("packets", 1, "The limit."), key("reset", Shape::Bool, "Reset instead of waiting."));
     let rate = number("bytes_per_second", 0, "The rate per connection.");
     let swap = key("to", Shape::Hosts(Hosts::ServerName), "The server with which the address is swapped.");
+    let lookups = Shape::choice("word", &[("fail", 0), ("hang", 1), ("stale", 2)]);
+    let lookups = key("lookups", lookups, "Whether lookups fail, which is the default, hang or are stale.").to("value");
+    let machines = key("node", Shape::Hosts(Hosts::Servers), "The servers whose lookups go wrong; all by default.");
     vec![
         ("partition", K::Partition, "No traffic passes between two sides.", between([lasts()])),
         ("one-way", K::OneWay, "No traffic passes from the first side to the second.", between([lasts()])),
@@ -188,6 +191,7 @@ fn network_rows() -> Vec<Row> {
         ("replay", K::Replay, "The bytes of one connection are sent again on a new one.", between([lasts()])),
         ("slow-receiver", K::SlowReceiver, "A server reads slowly.", vec![node(), rate, lasts()]),
         ("address-change", K::AddressChange, "A server's address changes.", vec![node(), swap, pick(), lasts()]),
+        ("name-service", K::NameService, "Lookups of host names go wrong.", vec![machines, lookups, lasts()]),
         ("garbage", K::Garbage, "A server receives malformed data.", vec![node(), pick()]),
     ]
 }
@@ -299,7 +303,7 @@ pub(super) fn lower(step: &Value, id: u32) -> Result<FaultSpec, KeyError> {
         }
         K::PowerCut if is_on("torn") => f.kind = K::TornWrite,
         K::Restart if is_on("if_running") => f.kind = K::Stop,
-        K::Start | K::Resume | K::MaxBuffer if f.node.is_none() => f.node = role(Host::All),
+        K::Start | K::Resume | K::MaxBuffer | K::NameService if f.node.is_none() => f.node = role(Host::All),
         K::TransferLeader if f.to.is_none() => f.node = role(Host::Leader),
         K::Bounded if is_on("reset") => f.value = Some(-f.value.unwrap_or(100)),
         K::LoseSnapshots if is_on("unreadable") && f.value == Some(0) => {

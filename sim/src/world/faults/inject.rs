@@ -53,6 +53,7 @@ pub(super) const fn is_immediate(kind: FaultKind) -> bool {
             | K::DropReply
             | K::DelayClient
             | K::BlackholeClient
+            | K::NameService
     );
     !waits && !on_links(kind)
 }
@@ -284,6 +285,7 @@ impl World<'_> {
                 self.net.stalls = true;
             }
             FaultKind::SlowDisk => self.restore_disk_speed(n),
+            FaultKind::NameService => self.heal_name_service(n),
             FaultKind::SlowNode => node.active_faults.slow_steps = None,
             FaultKind::LateTimers => {
                 node.active_faults.late_timers = None;

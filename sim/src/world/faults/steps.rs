@@ -37,6 +37,10 @@ impl World<'_> {
             }
             (fault @ Fault::PacketLoss { .. }, _) => self.apply_link_fault(f, fault),
             (fault @ Fault::LoseFiles { .. }, Some(n)) => self.apply_storage_fault(f.id, n, fault),
+            (Fault::NameService { lookups }, Some(n)) => {
+                self.break_name_service(f.id, n, lookups);
+                true
+            }
             (Fault::MaxBuffer { bytes }, Some(n)) => {
                 self.nodes[n].frame_max = Some(bytes as usize);
                 true

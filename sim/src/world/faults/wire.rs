@@ -116,6 +116,7 @@ impl World<'_> {
 
     /// Changes the IP address of server `n`.
     pub(super) fn change_address(&mut self, f: &FaultSpec, n: usize, choice: Choice) -> bool {
+        self.begin_to_remember_names();
         // Either the two servers' names are swapped, or the name stays unresolvable until the fault ends.
         let other = f.to.as_deref().and_then(crate::base::names::server).filter(|o| *o < self.nodes.len() && *o != n);
         for moved in std::iter::once(n).chain(other) {

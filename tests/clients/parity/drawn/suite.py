@@ -68,14 +68,15 @@ def production_seeds(options: Options, first_seed: int) -> Iterator[int]:
 
 
 def draw(options: Options, first_seed: int, longest_s: float) -> Iterator[Path]:
-    """Yields the files of the production runs that are short enough."""
+    """Yields the files of the production runs that are short enough. The player's servers have no names to look up."""
     CASES.mkdir(parents=True, exist_ok=True)
     found = first_seed
     for seed in production_seeds(options, first_seed):
         check(seed < found + SEEDS_PER_CASE, f"seeds {found} to {seed} have no production run of at most {longest_s} s")
         file = CASES / f"{seed}.json"
         simulate(options, "run", seed, "--save", file)
-        if seconds(json.loads(file.read_text())["duration"]) <= longest_s:
+        scenario = json.loads(file.read_text())
+        if seconds(scenario["duration"]) <= longest_s and all(step["do"] != "name-service" for step in scenario["faults"]):
             found = seed
             yield file
         else:

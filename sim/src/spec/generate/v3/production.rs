@@ -11,7 +11,8 @@ use crate::base::rng::Stream;
 use crate::spec::generate::Version;
 use crate::spec::workload::{Create, Kind, Lifetime, Op, WatchMode};
 use crate::spec::{
-    At, Dist, Fault, FaultSpec, Generate, HealedQuorum, Host, Limits, LinkDelay, RunSettings, RunSpec, Setting, Timing,
+    At, Dist, Fault, FaultSpec, Generate, HealedQuorum, Host, Limits, LinkDelay, Lookups, RunSettings, RunSpec,
+    Setting, Timing,
 };
 
 const TICK_MS: u64 = 2000;
@@ -34,6 +35,8 @@ const END_TICKS: i64 = 400;
 const MAX_OPERATIONS: u64 = 6000;
 /// The share of runs, per thousand, without the protocol monitor. It sees little in them that other runs do not show.
 const OUTCOMES_ONLY_PERMILLE: u64 = 800;
+/// The share of runs, per thousand, in which the name service is down too. That alone must cost the clients nothing.
+const NAME_SERVICE_PERMILLE: u64 = 200;
 
 pub(super) fn generate(seed: u64) -> RunSpec {
     let mut spec = RunSpec { seed, ..RunSpec::default() };
@@ -44,6 +47,11 @@ pub(super) fn generate(seed: u64) -> RunSpec {
     timing.fault_ticks = timing.fault_ticks.max((last_ms + CALM_MS).div_ceil(TICK_MS) as i64);
     timing.max_ticks = timing.fault_ticks + END_TICKS;
     let idle_clients = add_clients(&mut stream(seed, "clients"), &mut spec);
+    let s = &mut stream(seed, "name service");
+    if s.permille(NAME_SERVICE_PERMILLE) {
+        let lookups = if s.permille(500) { Lookups::Fail } else { Lookups::Hang };
+        add(&mut spec, CIRCUMSTANCE_MS, on(Host::All, Fault::NameService { lookups }));
+    }
     let mut settings = RunSettings::new(Version::V3.into());
     settings.production = Some(true);
     settings.outcomes_only = stream(seed, "outcomes only").permille(OUTCOMES_ONLY_PERMILLE).then_some(true);
