@@ -309,7 +309,7 @@ impl<'a> ReadContext<'a> {
     }
 
     /// Handles setWatches and setWatches2 (docs/protocol/client.md 7.4). Sends the events that the client missed,
-    /// without ACL checks, and registers the remaining watches again. Returns the number of events sent.
+    /// and registers the remaining watches again. Returns the number of events sent.
     fn restore_watches(&mut self, request: &Request<'_>, out: &mut Vec<u8>) -> u64 {
         let (Request::SetWatches { seen, data, exist, child } | Request::SetWatches2 { seen, data, exist, child, .. }) =
             request
@@ -318,28 +318,25 @@ impl<'a> ReadContext<'a> {
         };
         plant!(self.mutants, WatchesSetWithoutCatchUp => let seen = &i64::MAX);
         let mut sent = 0;
-        let mut send_event = |kind, path: &str| {
-            encode_event(kind, path, Zxid::NONE, out);
-            sent += 1;
-        };
-        for path in data {
-            match self.tree.node(path) {
-                None => send_event(EventKind::Deleted, path),
-                Some(node) if node.stat().mzxid.0 > *seen => send_event(EventKind::DataChanged, path),
-                Some(_) => self.watches.add(path, self.link, WatchMode::Data),
-            }
-        }
-        for path in exist {
-            match self.tree.node(path) {
-                Some(_) => send_event(EventKind::Created, path),
+        let lists = [(data, EventKind::DataChanged), (exist, EventKind::Created), (child, EventKind::ChildrenChanged)];
+        for (path, kind) in lists.into_iter().flat_map(|(list, kind)| list.iter().map(move |path| (path, kind))) {
+            let node = self.tree.node(path);
+            let missed = match (&node, kind) {
+                (None, EventKind::Created) => None,
+                (None, _) => Some(EventKind::Deleted),
+                (Some(_), EventKind::Created) => Some(kind),
+                (Some(node), EventKind::DataChanged) => (node.stat().mzxid.0 > *seen).then_some(kind),
+                (Some(node), _) => (node.stat().pzxid.0 > *seen).then_some(kind),
+            };
+            match missed {
+                // As with any other event, a watch that the client may not see is used up. A deleted znode has no ACL.
+                Some(_) if node.is_some_and(|node| !self.allowed(&node, perm::READ)) => {}
+                Some(missed) => {
+                    encode_event(missed, path, Zxid::NONE, out);
+                    sent += 1;
+                }
+                None if kind == EventKind::ChildrenChanged => self.watches.add(path, self.link, WatchMode::Child),
                 None => self.watches.add(path, self.link, WatchMode::Data),
-            }
-        }
-        for path in child {
-            match self.tree.node(path) {
-                None => send_event(EventKind::Deleted, path),
-                Some(node) if node.stat().pzxid.0 > *seen => send_event(EventKind::ChildrenChanged, path),
-                Some(_) => self.watches.add(path, self.link, WatchMode::Child),
             }
         }
         if let Request::SetWatches2 { persistent, recursive, .. } = request {

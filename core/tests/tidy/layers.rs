@@ -129,7 +129,7 @@ const MODULES: &[(&str, Layers)] = &[
             "gssapi inactive key",
             "options",
             "build",
-            "join logins paths removed schemes tls",
+            "join logins own_certificate paths removed schemes tls",
             "data_dir membership table",
             "client http launch reference stored",
             "client_tls",

@@ -60,6 +60,8 @@ pub(super) struct ConfigBuilder<'a> {
     pub(super) unknown: UnknownSettings,
     /// Problems of settings that only a member of an ensemble uses. A standalone server warns about them and starts.
     pub(super) ensemble_problems: Vec<Problem>,
+    /// Whether a server is to start, as opposed to a tool that only reads the configuration.
+    pub(super) starts_server: bool,
 }
 
 impl ConfigBuilder<'_> {
@@ -116,6 +118,11 @@ impl ConfigBuilder<'_> {
             self.check_ensemble_member(my_id, me.as_ref());
         }
         let tls = self.tls(ensemble.as_ref());
+        if let (Some(keys), Some(me), true) = (&tls.servers, &me, self.starts_server)
+            && self.settings.quorum_tls.host_names != Some(false)
+        {
+            self.check_own_certificate(&keys.loaded().own, me);
+        }
         self.oracle(ensemble.as_ref());
         if ensemble.is_some() {
             self.problems.append(&mut self.ensemble_problems);

@@ -29,6 +29,7 @@ pub mod logins;
 pub mod members;
 mod membership;
 mod options;
+mod own_certificate;
 pub mod paths;
 pub mod place;
 pub mod principals;
@@ -481,6 +482,7 @@ impl ConfigReader {
             system_properties: self.system_properties,
             unknown: self.unknown,
             ensemble_problems: Vec::new(),
+            starts_server: self.starts_server,
         };
         let leader_timeout_ms = input.options.leader_timeout_ms;
         let mut config = input.build().map_err(|mut e| {

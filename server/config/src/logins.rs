@@ -182,6 +182,9 @@ impl ConfigBuilder<'_> {
             }
             return;
         }
+        if !users.is_empty() && self.is_fips_mode_set() {
+            self.warn("fips-mode", "clients can log in with DIGEST-MD5, which ZooKeeper 3.9.6 refuses in this mode");
+        }
         if let Some(password) = settings.super_password.0.clone().filter(|_| configured)
             && let Some(known) = users.iter_mut().rev().find(|(user, _)| user == "super")
         {
@@ -234,15 +237,16 @@ impl ConfigBuilder<'_> {
             speaks_first: logins.own.is_some(),
             server_requires: settings.server_requires,
         });
-        if settings.learner_requires
-            && logins.own.is_none()
-            && self.origins.contains_key("fips-mode")
-            && self.settings.fips_mode
-        {
+        if settings.learner_requires && logins.own.is_none() && self.is_fips_mode_set() {
             let what = "true forbids DIGEST-MD5, which this server uses to authenticate to other servers; set \
                  fips-mode=false, or use Krb5LoginModule in the learner's JAAS section";
             self.problem("fips-mode", what);
         }
+    }
+
+    /// Returns whether the operator has asked for FIPS mode. It is also ZooKeeper's default, which few have chosen.
+    fn is_fips_mode_set(&self) -> bool {
+        self.settings.fips_mode && self.origins.contains_key("fips-mode")
     }
 
     /// Applies `read` to a JAAS module and records any error at the module's line.

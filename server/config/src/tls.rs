@@ -117,7 +117,7 @@ impl ConfigBuilder<'_> {
         let s = &self.settings;
         let (ssl_quorum, unification) = (s.ssl_quorum, s.port_unification);
         let servers = self.family(PortGroup::Servers, s.quorum_tls.clone(), ssl_quorum, unification, || {
-            let checked = !s.fips_mode && s.quorum_tls.host_names != Some(false);
+            let checked = s.quorum_tls.host_names != Some(false);
             HostRules {
                 dialled: checked,
                 accepted: checked && s.quorum_tls.client_host_names != Some(false),

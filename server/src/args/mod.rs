@@ -46,7 +46,7 @@ pub use serve::Serve;
 #[doc(hidden)]
 pub use crate::compat::args::*;
 
-const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (ZooKeeper 3.9.5)");
+const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (ZooKeeper 3.9.6)");
 
 const EXAMPLES: &str = "Examples:
   quorate dev                          run three local servers to try things out

@@ -1,7 +1,7 @@
 //! The version strings that the server reports.
 
 /// The ZooKeeper version that Quorate is compatible with. Tools check this number.
-pub const ZOOKEEPER: &str = "3.9.5";
+pub const ZOOKEEPER: &str = "3.9.6";
 /// The version of Quorate.
 pub const QUORATE: &str = env!("CARGO_PKG_VERSION");
 /// The build date of that ZooKeeper release, in ZooKeeper's format.

@@ -223,10 +223,16 @@ impl Credentials for Keys {
         if !matches_host {
             let (subject, hosts) = (&certificate.subject, certificate.hosts_text());
             let host = other.host.map_or_else(String::new, |host| format!("{host}, "));
-            return Err(format!(
-                "the certificate of {subject} is valid for [{hosts}], not for {host}{}",
-                ip.to_canonical()
-            ));
+            let hint = match (self.family, other.host) {
+                (PortGroup::Servers, Some(_)) => " (ssl.quorum.hostnameVerification)",
+                (PortGroup::Servers, None) => {
+                    " or any member; a server that joins needs its address in its certificate \
+                     (ssl.quorum.clientHostnameVerification)"
+                }
+                _ => "",
+            };
+            let ip = ip.to_canonical();
+            return Err(format!("the certificate of {subject} is valid for [{hosts}], not for {host}{ip}{hint}"));
         }
         Ok(match self.family {
             PortGroup::Clients => vec![("x509".to_owned(), certificate.subject)],

@@ -86,6 +86,7 @@ pub(super) fn arm(reply: &Reply<'_>, model: &Model, watches: &mut Watches) {
 /// (docs/protocol/client.md 7.4).
 pub(super) fn set_watches(
     reply: &Reply<'_>,
+    p: &PendingRequest,
     got: &[(EventKind, Rc<str>)],
     model: &Model,
     watches: &mut Watches,
@@ -109,6 +110,7 @@ pub(super) fn set_watches(
     ] {
         for path in list {
             match model.catch_up(at, Zxid(*seen), kind, path) {
+                Some(_) if model.hides(at, path, &p.ids) => {}
                 Some(event) => want.push((event, (**path).into())),
                 None => watches.arm(conn, path, mode, at, model),
             }

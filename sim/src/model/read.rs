@@ -244,6 +244,11 @@ impl Model {
         }
     }
 
+    /// Returns whether the znode exists at `at`, and these identities may not read it.
+    pub(crate) fn hides(&self, at: Zxid, path: &str, ids: &[Id<'_>]) -> bool {
+        self.at(path, at.0).is_some_and(|state| !permits(&state.acl, perm::READ, ids))
+    }
+
     /// Whether the znode exists at `at`.
     #[must_use]
     pub fn exists_at(&self, at: Zxid, path: &str) -> bool {

@@ -100,7 +100,7 @@ pub(super) static KEYS: &[Key] = keys! { families {
     "ssl.", client_tls, "the client ports",
         "Enables hostname verification. If false, clientHostnameVerification has no effect.";
     "ssl.quorum.", quorum_tls, "the quorum and election ports",
-        "Whether a server's certificate must match its host name. Applies only if fips-mode is false.";
+        "Whether a server's certificate must match its host name or address.";
 } others {
     Key::new("secureClientPort", File, "port", "none",
         Rule::Int { min: -1, max: 65535, set: |s, v| s.secure_client_port = u16::try_from(v).unwrap_or(0) },
@@ -136,7 +136,9 @@ pub(super) static KEYS: &[Key] = keys! { families {
         }),
         "Java's switch for revocation checks. If true, ssl.crl and ssl.quorum.crl are true by default."),
     Key::new("fips-mode", Zookeeper, "", "true", Rule::Flag(|s, v| s.fips_mode = v),
-        "If true, host names in the certificates of other servers are not verified."),
+        "If set to true, a server does not start with DIGEST-MD5 between servers.")
+        .java("ZooKeeper 3.9.6 refuses every login with DIGEST-MD5 unless this is false. Quorate accepts those of \
+             clients, and warns if the key is set to true."),
     Key::new("ssl.quorum.handshakeDetectionTimeoutMillis", Zookeeper, "ms", "5000",
         Rule::Int { min: 1, max: i32::MAX as i64, set: |s, v| s.quorum_handshake_ms = v },
         "How long another server may take to send its first byte or to complete the TLS handshake."),

@@ -643,6 +643,8 @@ fn credentials_come_from_jaas_and_user_files() {
         assert_eq!(c.logins.keeper.own.as_ref().map(|own| own.name()), Some("zk"));
         assert!(c.logins.keeper.servers.is_some() && c.peer.quorum_logins.is_some_and(|l| l.server_requires));
     }
+    let in_fips_mode = with_logins(JAAS, "", &format!("{named}fips-mode=true\n"), "").unwrap();
+    assert!(in_fips_mode.warnings.iter().any(|w| w.contains("DIGEST-MD5")), "{:?}", in_fips_mode.warnings);
     for (jaas, users, text, want) in [
         ("Server {\n x.Digest", "", named, "data/jaas.conf:2: expected required, requisite"),
         ("Server {\n x.Other required;\n};", "", named, "data/jaas.conf:2: the Java class x.Other cannot be loaded"),

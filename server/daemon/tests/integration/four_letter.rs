@@ -364,7 +364,7 @@ fn collectors_can_parse_mntr_and_stat() {
     // Datadog parses `stat` line by line: the version, the clients up to an empty line, then these keys in order.
     let text = response(b"stat", &server);
     let version = Regex::new("Zookeeper version: ([^,]+)").unwrap();
-    assert!(version.captures(&text).unwrap()[1].starts_with("3.9.5"));
+    assert!(version.captures(&text).unwrap()[1].starts_with("3.9.6"));
     let rest = text.lines().skip_while(|line| !line.is_empty()).skip(1);
     let keys: Vec<&str> = rest.map(|line| line.split_once(':').unwrap().0).take(7).collect();
     let want = ["Latency min/avg/max", "Received", "Sent", "Connections", "Outstanding", "Zxid", "Mode"];

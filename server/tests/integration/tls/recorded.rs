@@ -50,13 +50,14 @@ const DIFFERENCES: &[(&str, &str, &str, &str)] = &[
     ("certReload", "closes connections", "the last good one", "a changed key store that cannot be read"),
     ("x509 identities", "*", "CN=Jürgen 日本,O=Quorate Test,C=XX", "a subject in BMPString"),
     ("x509 identities", "eda0bdedb491", "f09f9491", "a subject with letters beyond U+FFFF"),
+    ("DNS SAN localhost only, configured by address", "serves", "no leader", "host names of servers"),
+    ("no SAN, CN=localhost", "serves", "no leader", "host names of servers"),
     (
-        "DNS SAN localhost only, configured by address",
+        "names that do not match, fips-mode by default",
         "serves",
-        "no leader",
-        "host names of servers, with `fips-mode=false`",
+        "ends",
+        "a server's own certificate is for another host",
     ),
-    ("no SAN, CN=localhost", "serves", "no leader", "host names of servers, with `fips-mode=false`"),
     (
         "sslQuorumReload",
         "nobody else gets a handshake",

@@ -44,6 +44,9 @@ fn result(servers: &[Server]) -> &'static str {
             assert_eq!([&**first, &**second], ["follower", "leader"]);
             return Some("serves");
         }
+        if servers.iter().all(|server| server.log().contains("If they know it by a host of the certificate")) {
+            return Some("ends");
+        }
         let refuses = |log: String| {
             log.lines()
                 .any(|l| l.contains("TLS handshake failed with server") && !l.contains("the TLS handshake timed out"))

@@ -71,6 +71,17 @@ fn tls_ensemble_rejects_untrusted_peers() {
 }
 
 #[test]
+fn certificate_of_another_host_does_not_join() {
+    let (plan, foreign, key) = (Plan::new(), secured("server-other-name.pem"), "ssl.quorum.hostnameVerification");
+    let servers: Vec<Server> = (0..2).map(|at| plan.start(at, &secured("server.pem"))).collect();
+    wait_until_serving(&servers);
+    let intruder = plan.start(2, &format!("{foreign}{key}=false\n"));
+    let has_rejected = |server: &Server| server.log().contains("not for 127.0.0.1 or any member");
+    eventually("the rejections", || servers.iter().all(has_rejected).then_some(()));
+    assert_eq!(intruder.mode(), None);
+}
+
+#[test]
 fn rolling_upgrade_from_plain_text_to_tls() {
     let plan = Plan::new();
     let stores = stores("server.pem", "ca.pem");

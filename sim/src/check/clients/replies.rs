@@ -286,7 +286,7 @@ impl ReplyCheck<'_> {
             return broken_by("C8", reply.what(), second, EarlierFact::about(Kind::Decided, pending.known_before.0));
         }
         if sets_watches(pending.op) {
-            let judged = reply_content::set_watches(reply, &self.caught_up, model, self.watches);
+            let judged = reply_content::set_watches(reply, pending, &self.caught_up, model, self.watches);
             return judged.map(|()| false).or_else(|why| self.broken("C5", why));
         }
         if let Some(judged) = reply_content::check_connection_reply(reply, pending, model, self.watches) {
