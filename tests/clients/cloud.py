@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import contextlib
 import hashlib
+import hmac
 import http.client
 import itertools
 import json
@@ -21,7 +22,7 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta, timezone
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
-from urllib.parse import parse_qsl, unquote, urlsplit
+from urllib.parse import parse_qsl, quote, unquote, urlsplit
 from xml.sax.saxutils import escape
 
 from .harness import TESTS, Context, Options, equal, test
@@ -30,6 +31,9 @@ from .launcher import ISOLATED
 Body = Callable[[Context], None]
 BUCKET = "backups"
 CUSTOMER_KEY = "x-amz-server-side-encryption-customer-key"
+# The secret of every AWS access key.
+SECRET = "hidden-secret"
+LONGEST_SKEW = timedelta(minutes=15)
 MODIFIED = "Mon, 01 Jan 2024 00:00:00 GMT"
 
 
@@ -105,6 +109,34 @@ class Response:
 
 def error(status: int, code: str, extra: str = "") -> Response:
     return Response(status, f"<Error><Code>{code}</Code><Message>mocked</Message>{extra}</Error>".encode())
+
+
+def signature_error(request: Request, service: str) -> Response | None:
+    """Verifies a request by the rules of AWS Signature Version 4, and returns the response if it is refused."""
+    headers = request.headers
+    fields = r"AWS4-HMAC-SHA256 Credential=[^/]+/([^,]+), ?SignedHeaders=([^,]+), ?Signature=(\w+)"
+    if not (parsed := re.fullmatch(fields, headers.get("authorization", ""))):
+        return error(403, "AccessDenied")
+    scope, signed, signature = parsed.groups()
+    required = {name for name in headers if name in ("host", "content-md5") or name.startswith("x-amz-")}
+    if unsigned := required - set(signed.split(";")):
+        return error(403, "AccessDenied", f"<HeadersNotSigned>{', '.join(sorted(unsigned))}</HeadersNotSigned>")
+    date = headers["x-amz-date"]
+    if abs(datetime.strptime(date, "%Y%m%dT%H%M%S%z") - datetime.now(timezone.utc)) > LONGEST_SKEW:
+        return error(403, "RequestTimeTooSkewed")
+    if not re.fullmatch(rf"{date[:8]}/[^/]+/{service}/aws4_request", scope):
+        return error(400, "AuthorizationHeaderMalformed")
+    payload = hashlib.sha256(request.body).hexdigest()
+    if headers.get("x-amz-content-sha256", payload) != payload:
+        return error(400, "XAmzContentSHA256Mismatch")
+    query = sorted((quote(name, safe=""), quote(value, safe="")) for name, value in request.query.items())
+    lines = [f"{name}:{' '.join(headers.get(name, '').split())}\n" for name in sorted(signed.split(";"))]
+    canonical = [request.method, quote(request.path), "&".join(map("=".join, query)), "".join(lines), signed, payload]
+    key = f"AWS4{SECRET}".encode()
+    digest = hashlib.sha256("\n".join(canonical).encode()).hexdigest()
+    for part in [*scope.split("/"), f"AWS4-HMAC-SHA256\n{date}\n{scope}\n{digest}"]:
+        key = hmac.digest(key, part.encode(), "sha256")
+    return None if key.hex() == signature else error(403, "SignatureDoesNotMatch")
 
 
 def batch(result: Response) -> Response:
@@ -230,6 +262,8 @@ class Storage:
     def __call__(self, request: Request) -> Response:
         path = f"/{BUCKET}{request.path}" if request.headers["host"].startswith(f"{BUCKET}.") else request.path
         bucket, _, key = path[1:].partition("/")
+        if self.scheme == "s3" and (refusal := signature_error(request, "s3")):
+            return refusal
         if bucket != BUCKET:
             return error(404, "ContainerNotFound" if self.scheme == "az" else "NoSuchBucket")
         for header, algorithm in [("content-md5", "md5"), ("x-amz-checksum-sha256", "sha256")]:
@@ -338,12 +372,14 @@ class Issuer:
 
     def keys(self, name: str, token_field: str) -> dict[str, str]:
         expiry = datetime.now(timezone.utc) + timedelta(seconds=self.lifetime_s)
-        keys = {"AccessKeyId": name, "SecretAccessKey": "hidden-secret", token_field: f"hidden-token-{name}"}
+        keys = {"AccessKeyId": name, "SecretAccessKey": SECRET, token_field: f"hidden-token-{name}"}
         return keys | {"Expiration": expiry.strftime("%Y-%m-%dT%H:%M:%SZ")}
 
     def __call__(self, request: Request) -> Response:
         form, path = request.query | dict(parse_qsl(request.body.decode())), request.path
         if action := form.get("Action"):
+            if action == "AssumeRole" and (refusal := signature_error(request, "sts")):
+                return refusal
             keys = self.keys(f"{form['RoleArn']}-by-{request.key_id or form['WebIdentityToken']}", "SessionToken")
             fields = "".join(f"<{name}>{value}</{name}>" for name, value in keys.items())
             result = f"<{action}Result><Credentials>{fields}</Credentials></{action}Result>"

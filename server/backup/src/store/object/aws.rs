@@ -3,15 +3,17 @@
 mod credentials;
 mod process;
 mod profile;
+mod signer;
 mod source;
 
 use std::sync::Arc;
 
-use object_store::aws::{AmazonS3, AmazonS3Builder, Checksum};
+use object_store::aws::{AmazonS3, AmazonS3Builder, AwsCredentialProvider, Checksum};
 use url::Url;
 
 use self::credentials::Services;
 use self::profile::Profile;
+pub(super) use self::signer::Signer;
 use self::source::Source;
 use super::environment::{base, endpoint, variable};
 use super::failure::Failure;
@@ -115,12 +117,14 @@ pub(super) fn open(bucket: &str) -> Result<AmazonS3, String> {
     let is_virtual = address(&mut url, bucket, style.as_deref().unwrap_or("auto"), is_custom)?;
     let sts = service_endpoint(&profile, "sts", &region)?.0;
     let services = Services { http: http.clone(), sts, region: region.clone() };
+    let credentials: AwsCredentialProvider = Arc::new(services.provider(source)?);
+    let http = http.signed_by(Signer { credentials: Arc::clone(&credentials), region: region.clone() });
     let builder = AmazonS3Builder::new()
         .with_bucket_name(bucket)
         .with_region(region)
         .with_endpoint(base(&url))
         .with_virtual_hosted_style_request(is_virtual)
-        .with_credentials(Arc::new(services.provider(source)?))
+        .with_credentials(credentials)
         // Some compatible services cannot delete in bulk.
         .with_disable_bulk_delete(true)
         .with_retry(retry::never())

@@ -20,6 +20,7 @@ use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpRequest, HttpRequestBody, HttpResponse, HttpResponseBody, HttpService,
 };
 
+use super::aws::Signer;
 use super::connect::{Connector, SILENCE};
 use super::failure::Failure;
 use super::trust;
@@ -51,6 +52,8 @@ pub(super) struct Http {
     /// For services on this machine, which a proxy would answer with the credentials of its own.
     direct: Client<Connector, HttpRequestBody>,
     has_metadata_service: Arc<AtomicBool>,
+    /// Set if the service needs a signature of the headers that are added here.
+    signer: Option<Arc<Signer>>,
 }
 
 fn host_of(request: &HttpRequest) -> String {
@@ -81,7 +84,11 @@ impl Http {
         let connector = Connector::new(trust::configuration(bundle)?)?;
         let client = |connector| Client::builder(TokioExecutor::new()).pool_idle_timeout(SILENCE / 2).build(connector);
         let (proxied, direct) = (client(connector.clone()), client(connector.without_proxies()));
-        Ok(Self { dialect, connector, proxied, direct, has_metadata_service: Arc::default() })
+        Ok(Self { dialect, connector, proxied, direct, has_metadata_service: Arc::default(), signer: None })
+    }
+
+    pub(super) fn signed_by(self, signer: Signer) -> Self {
+        Self { signer: Some(Arc::new(signer)), ..self }
     }
 
     /// Sends a request for credentials, and returns the text of a successful response.
@@ -149,11 +156,15 @@ impl HttpService for Http {
         let host = host_of(&request);
         let posted = request.uri().query().filter(|_| request.method() == Method::POST).unwrap_or_default();
         let (is_completion, is_batch) = (posted.starts_with("uploadId="), posted.contains("&comp=batch"));
+        let signed_headers = request.headers().len();
         if is_completion && self.dialect.has_conditional_completion {
             request.headers_mut().insert(IF_NONE_MATCH, HeaderValue::from_static("*"));
         }
         if request.method() == Method::PUT && self.dialect.needs_md5 {
             add_md5(&mut request).await;
+        }
+        if let Some(signer) = self.signer.as_ref().filter(|_| request.headers().len() > signed_headers) {
+            signer.sign(&mut request).await?;
         }
         let (mut head, body) = self.send(request, false).await?.into_parts();
         if !is_completion && !is_batch {
