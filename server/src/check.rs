@@ -69,7 +69,7 @@ fn report(config: &ServerConfig, now: Millis) -> (String, Exit) {
         }
     }
     let _ = writeln!(out, "{}", quorate_config::settings::memory::describe(config));
-    out.extend(stored::describe(config).map(|line| format!("{}\n", name(&line))));
+    out.extend(stored::describe(config).iter().map(|line| format!("{}\n", name(line))));
     for limit in &config.peer.limits.fairness.rate_limits {
         let _ = writeln!(out, "rate limit: {}", name(&describe_rate_limit(limit)));
     }

@@ -3,11 +3,14 @@
 //! An identity applies to the requests read after its `auth` request, never to earlier ones. The reply is sent in
 //! request order, which works with every client library (docs/protocol/client.md 16, quirk 3).
 
+use alloc::format;
+use alloc::string::String;
+
 use serde::{Deserialize, Serialize};
 
 use crate::config::PeerConfig;
 use crate::error::{CloseReason, ErrorCode};
-use crate::event::Role;
+use crate::event::{Event, Role};
 use crate::front::conn::{Conn, HeaderZxid, RequestState};
 use crate::front::{Front, FrontCtx, identity};
 use crate::ids::LinkId;
@@ -15,11 +18,14 @@ use crate::mutant::plant;
 use crate::tree::acl;
 use crate::wire::client::{Create, Request, Undecodable};
 use crate::wire::opcode::{Opcode, WriteOp};
-use crate::wire::records::perm;
+use crate::wire::records::{Acl, perm};
 
 /// The maximum total size of one connection's identities, in bytes. Identities are forwarded to the leader with every
 /// request, and a quorum packet has only `frame_extra` bytes to spare beyond the largest request.
 const MAX_IDENTITY_BYTES: usize = 64 << 10;
+
+/// The most ACL entries that one login is compared with, which bounds the work that a client can cause.
+const MAX_SEARCHED_ENTRIES: usize = 1000;
 
 /// The outcomes of `auth` requests with the scheme `ensemble` since the last reset.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -64,6 +70,17 @@ impl Front {
             return self.enqueue(slot, xid, state, ctx);
         }
         if authenticate(&mut self.conns[slot], scheme.as_deref().unwrap_or(""), auth, ctx.cfg) {
+            if let (Some("digest"), Some(credentials), false) = (scheme.as_deref(), auth, self.warned_of_charset)
+                && may_have_other_digest(credentials, ctx)
+            {
+                self.warned_of_charset = true;
+                ctx.out.event(Event::Warning(format!(
+                    "session 0x{:x} has logged in with characters beyond ASCII. ZooKeeper without a UTF-8 locale hashed \
+                     those differently, so an ACL that it wrote for this login does not match it, and requests \
+                     fail with NoAuth (docs/migrating.md, \"Passwords beyond ASCII\"); further ones are not logged",
+                    self.conns[slot].session.0
+                )));
+            }
             let state = RequestState::Header { zxid: HeaderZxid::Fixed(0), err: ErrorCode::Ok };
             self.enqueue(slot, xid, state, ctx)
         } else {
@@ -142,6 +159,24 @@ impl Front {
         plant!(cfg.mutants, ServedBeforeLogin => return false);
         !identity::meets_enforced(&self.conns[slot].ids, &cfg.features.auth)
     }
+}
+
+/// Returns whether an ACL may have a hash that ZooKeeper computed for these credentials without a UTF-8 locale. Such
+/// a hash is not accepted in their place, because it can match every password that differs only beyond ASCII.
+fn may_have_other_digest(credentials: &[u8], ctx: &FrontCtx<'_>) -> bool {
+    if credentials.is_ascii() {
+        return false;
+    }
+    // What a byte beyond ASCII becomes: in ASCII up to ZooKeeper 3.6 and since 3.7, and in Latin-1.
+    let hashes = [Some('?'), Some(char::REPLACEMENT_CHARACTER), None].map(|replacement| {
+        let decode = |byte: &u8| replacement.filter(|_| !byte.is_ascii()).unwrap_or(char::from(*byte));
+        let text: String = credentials.iter().map(decode).collect();
+        let id = acl::digest_id(text.as_bytes(), ctx.cfg.features.auth.digest_algorithm);
+        String::from(id.rsplit(':').next().unwrap_or_default())
+    });
+    let mut entries = ctx.tree.acls_in_use().flatten();
+    let is_other = |entry: &Acl<'_>| hashes.iter().any(|hash| entry.id.id().ends_with(hash));
+    entries.by_ref().take(MAX_SEARCHED_ENTRIES).any(is_other) || entries.next().is_some()
 }
 
 /// Returns the parent path, or `None` if the path has no slash or contains a NUL character.

@@ -157,7 +157,7 @@ impl Front {
             if !core::mem::replace(&mut self.keeper.warned_of_long_write, true) {
                 ctx.out.event(Event::Warning(format!(
                     "refused a write of {asked} bytes from session 0x{:x} with BadArguments, because it exceeds \
-                     jute.maxbuffer={limit}; further ones are not logged",
+                     jute.maxbuffer={limit}; raise that on every server. Further ones are not logged",
                     self.conns[slot].session.0
                 )));
             }

@@ -191,6 +191,7 @@ pub struct Front {
     stats: FrontStats,
     namespaces: Namespaces,
     ensemble_auth: EnsembleAuthCounts,
+    warned_of_charset: bool,
     nonces: NonceGenerator,
     failures: AuthFailures,
     /// Schedules the delayed replies to failed SASL authentications.
@@ -244,6 +245,7 @@ impl Front {
             stats: FrontStats::new(),
             namespaces: Namespaces::default(),
             ensemble_auth: EnsembleAuthCounts::default(),
+            warned_of_charset: false,
             nonces: NonceGenerator::new(cfg.seed, 0),
             failures: AuthFailures::default(),
             refusals: IdleQueue::new(1),

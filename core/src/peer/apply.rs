@@ -13,6 +13,7 @@ use crate::event::{Event, Outbox};
 use crate::ids::{Now, SessionId, Zxid};
 use crate::lineage::Lineage;
 use crate::mutant::{Mutants, plant};
+use crate::peer::long_requests::least_request_bytes;
 use crate::peer::membership::Fact;
 use crate::peer::{Peer, Replica, State};
 use crate::session;
@@ -33,6 +34,7 @@ const PREFETCH_BATCH: usize = 64;
 pub(super) struct Loader<'a> {
     pub(super) tree: &'a mut DataTree,
     pub(super) history: &'a mut History,
+    pub(super) longest_request: &'a mut usize,
     pub(super) mutants: Mutants,
 }
 
@@ -74,7 +76,10 @@ impl RecoverySink for Loader<'_> {
         self.history.reset(Zxid::ZERO);
     }
     fn record(&mut self, zxid: Zxid, payload: Bytes) -> Result<(), String> {
-        decode_record(&payload).map_err(|e| e.to_string())?;
+        let (_, txn, _) = decode_record(&payload).map_err(|e| e.to_string())?;
+        if payload.len() > *self.longest_request {
+            *self.longest_request = least_request_bytes(&txn).max(*self.longest_request);
+        }
         plant!(self.mutants, NoNodeTxnCountsAsDamage => if super::planted::is_no_node_error(&payload) {
             return Err("the transaction refers to a znode that does not exist".into());
         });

@@ -26,8 +26,9 @@ impl Peer {
             return false;
         }
         let mut events = core::mem::take(&mut self.buffers.disk_events);
-        let Replica { cfg, disk, tree, history, .. } = &mut self.replica;
-        disk.on_disk(now, ticket, result, &mut Loader { tree, history, mutants: cfg.mutants }, out, &mut events);
+        let Replica { cfg, disk, tree, history, longest_request, .. } = &mut self.replica;
+        let mut loader = Loader { tree, history, longest_request, mutants: cfg.mutants };
+        disk.on_disk(now, ticket, result, &mut loader, out, &mut events);
         for event in events.drain(..) {
             self.on_disk_event(now, event, out);
             if self.state.is_stopped() {
@@ -47,6 +48,9 @@ impl Peer {
 
     fn on_disk_event(&mut self, now: Now, event: DiskEvent, out: &mut Outbox) {
         let Self { state, replica, .. } = self;
+        if matches!(event, DiskEvent::Recovered(_) | DiskEvent::Installed(_)) {
+            replica.warn_about_long_requests(out);
+        }
         match event {
             DiskEvent::TreeLoaded { exact } => {
                 replica.fuzzy_until = if exact { Zxid::ZERO } else { Zxid(i64::MAX) };

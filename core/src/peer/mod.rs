@@ -25,6 +25,7 @@ mod invariants;
 mod join;
 mod leading;
 mod log_status;
+pub(crate) mod long_requests;
 mod membership;
 mod memory;
 mod own_syncs;

@@ -33,6 +33,8 @@ pub(super) struct Replica {
     /// contain the effects of later transactions (docs/protocol/storage.md 4).
     pub(super) fuzzy_until: Zxid,
     pub(super) memory_warning: MemoryWarning,
+    /// A lower bound on the longest request in the log, in bytes, while recovery reads it.
+    pub(super) longest_request: usize,
 }
 
 impl Replica {
@@ -48,6 +50,7 @@ impl Replica {
             digest_mismatches: 0,
             fuzzy_until: Zxid::ZERO,
             memory_warning: MemoryWarning::None,
+            longest_request: 0,
             cfg,
         }
     }

@@ -341,6 +341,13 @@ impl DataTree {
         self.acls.names(id)
     }
 
+    /// Returns the path and the length of the longest value, if it has more than `limit` bytes. It visits every znode.
+    pub(crate) fn longest_value_above(&self, limit: usize) -> Option<(String, usize)> {
+        let all = self.subtree(self.find("/").filter(|_| self.bytes > limit)?);
+        let (id, node) = all.filter(|(_, node)| node.data_len() > limit).max_by_key(|(_, node)| node.data_len())?;
+        Some((node_ref::path_text(&self.nodes, id), node.data_len()))
+    }
+
     /// Returns the number of descendants of a znode. For the path "" the count includes the root, and for "/" it does
     /// not (docs/protocol/client.md 5.5).
     #[must_use]

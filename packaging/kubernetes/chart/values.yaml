@@ -184,7 +184,7 @@ backup:
 # default is hard, except that `helm upgrade` keeps soft for a StatefulSet that has no such requirement.
 # podAntiAffinityPreset: hard
 
-# Its podAntiAffinity replaces the preset.
+# It is merged with the preset, unless it has a podAntiAffinity, which may be empty.
 affinity: {}
 nodeSelector: {}
 tolerations: []

@@ -6,6 +6,7 @@
 mod services;
 mod shell;
 pub(crate) mod unapplied;
+mod units;
 mod variables;
 
 use std::collections::{BTreeMap, BTreeSet};

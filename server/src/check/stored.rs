@@ -1,4 +1,4 @@
-//! Compares the tree in a server's data directory with its memory budget.
+//! Compares the tree in a server's data directory with its memory budget and with `jute.maxbuffer`.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
@@ -6,6 +6,7 @@ use std::os::unix::fs::MetadataExt as _;
 use quorate_config::ServerConfig;
 use quorate_config::data_dir::{SIDE_DIR, VERSION_DIR};
 use quorate_core::disk::inspect::snapshot_zxid;
+use quorate_core::internal::above_max_buffer;
 use quorate_inspect::point::{Point, Refusal, state_at};
 use quorate_support::text::size;
 
@@ -13,33 +14,41 @@ use quorate_support::text::size;
 const WARNING_PERCENT: u64 = 80;
 const REMEDY: &str = "Give the server more memory, raise quorate.memory.budget, or delete znodes";
 
-/// Returns the line of the report, or `None` if there is no budget or no data.
-pub(super) fn describe(config: &ServerConfig) -> Option<String> {
-    let budget = Some(config.peer.limits.memory.tree_bytes).filter(|bytes| *bytes > 0)?;
-    let snapshot = newest_snapshot_bytes(config)?;
+/// Returns the lines of the report, which are none if there is no data.
+pub(super) fn describe(config: &ServerConfig) -> Vec<String> {
+    let budget = Some(config.peer.limits.memory.tree_bytes).filter(|bytes| *bytes > 0);
+    let Some(snapshot) = newest_snapshot_bytes(config) else { return Vec::new() };
     // A tree takes more than its snapshot. One that is this large might not fit in memory, so it is not loaded.
-    let (bytes, at_least) = if snapshot > budget {
-        (snapshot, "at least ")
-    } else if is_running(config) {
-        // A second copy of the tree would count towards the memory limit of a container.
-        return Some("the server is running; `quorate status` shows how much of the budget its tree takes".to_owned());
-    } else {
-        match state_at(&config.data_dir, Some(&config.data_log_dir), Point::Latest) {
-            Ok(state) => (state.tree.memory_estimate(), ""),
-            Err(Refusal::Unreadable(why) | Refusal::Unavailable { what: why, .. }) => {
-                return Some(format!("the stored tree was not compared with the budget: {why}"));
-            }
+    if let Some(budget) = budget.filter(|budget| snapshot > *budget) {
+        return vec![compare(snapshot, "at least ", budget)];
+    }
+    // A second copy of the tree would count towards the memory limit of a container.
+    if is_running(config) {
+        let line = "the server is running; `quorate status` shows how much of the budget its tree takes";
+        return budget.map(|_| line.to_owned()).into_iter().collect();
+    }
+    match state_at(&config.data_dir, Some(&config.data_log_dir), Point::Latest) {
+        Ok(state) => {
+            let too_long = above_max_buffer(&state.tree, 0, config.peer.limits.frame_max);
+            let takes = budget.map(|budget| compare(state.tree.memory_estimate(), "", budget));
+            takes.into_iter().chain(too_long.map(|warning| format!("warning: {warning}"))).collect()
         }
-    };
+        Err(Refusal::Unreadable(why) | Refusal::Unavailable { what: why, .. }) => {
+            vec![format!("the stored tree was not compared with the budget: {why}")]
+        }
+    }
+}
+
+fn compare(bytes: u64, at_least: &str, budget: u64) -> String {
     let percent = bytes.saturating_mul(100) / budget;
     let takes = format!("the stored tree takes {at_least}{}, {percent}% of the memory budget", size(bytes));
-    Some(if bytes > budget {
+    if bytes > budget {
         format!("warning: {takes}, so as the leader this server would refuse every new znode, even a lock. {REMEDY}")
     } else if percent >= WARNING_PERCENT {
         format!("warning: {takes}, beyond which a leader refuses writes that grow the tree. {REMEDY}")
     } else {
         takes
-    })
+    }
 }
 
 fn newest_snapshot_bytes(config: &ServerConfig) -> Option<u64> {

@@ -11,6 +11,8 @@ const SASL: &str = "-Dzookeeper.sessionRequireClientSASLAuth=true";
 const CONFIGURATION: &str = "etc/zookeeper/conf/zoo.cfg";
 const UNIT: &str = "lib/systemd/system/zookeeper.service";
 
+type Pairs<'a> = &'a [(&'a str, &'a str)];
+
 /// A machine's files. In their text, `ROOT` stands for its root and `%SASL` for the flag that requires SASL.
 struct Machine(TempDir);
 
@@ -91,6 +93,42 @@ fn a_protection_that_would_be_lost_stops_the_start() {
         let error = machine.start(&[]).map(|config| config.warnings).expect_err(files[0].1);
         assert!(error.contains("this security setting"), "{error}");
         load(&machine.0.join(CONFIGURATION), &Environment::default()).expect("tools still read the file");
+    }
+}
+
+#[test]
+fn units_are_found_where_systemd_finds_them() {
+    let start = "[Service]\nExecStart=/usr/bin/java Main ROOT/etc/zookeeper/conf/zoo.cfg\n";
+    let (unit, flag) = ((UNIT, start), "Environment=KAFKA_OPTS=%SASL\n");
+    let (own, packaged) = ("etc/systemd/system/zookeeper.service", "lib/systemd/system/zookeeper.service.d/a.conf");
+    let overriding = "etc/systemd/system/zookeeper.service.d/a.conf";
+    let template = ("etc/systemd/system/zookeeper@.service", "ExecStart=-/usr/bin/java ROOT/etc/%i/conf/zoo.cfg\\\n");
+    let prefixed = ("run/systemd/system/kafka-zookeeper.service", start);
+    let in_files = (UNIT, "EnvironmentFile = ROOT/etc/zk.d/*.env\n");
+    let cases: [(Pairs<'_>, Pairs<'_>, bool); 14] = [
+        (&[unit, (UNIT, flag)], &[(own, "/dev/null")], true),
+        (&[unit, (UNIT, flag), (own, "")], &[], true),
+        (&[unit, (overriding, flag)], &[(own, "/dev/null")], true),
+        (&[unit, (packaged, flag)], &[], true),
+        (&[unit, ("run/systemd/system/service.d/a.conf", flag)], &[], true),
+        (&[prefixed, ("usr/local/lib/systemd/system/kafka-.service.d/a.conf", flag)], &[], true),
+        (&[unit, ("etc/systemd/system/zk.service.d/a.conf", flag)], &[("etc/systemd/system/zk.service", UNIT)], true),
+        (&[template, ("etc/systemd/system/zookeeper@zookeeper.service.d/a.conf", flag)], &[], true),
+        (&[template, (template.0, flag)], &[], true),
+        (&[unit, in_files, ("etc/zk.d/a.env", "KAFKA_OPTS=%SASL\n")], &[], true),
+        (&[unit, (UNIT, flag), (own, start)], &[], false),
+        (&[unit, (packaged, flag), (overriding, "")], &[], false),
+        (&[template, ("etc/systemd/system/zookeeper@other.service.d/a.conf", flag)], &[], false),
+        (&[unit, in_files, ("etc/zk.d/a.old", "KAFKA_OPTS=%SASL\n")], &[], false),
+    ];
+    for (files, links, is_protected) in cases {
+        let machine = Machine::with(files);
+        for (link, target) in links {
+            fs::create_dir_all(machine.0.join(link).parent().unwrap()).unwrap();
+            std::os::unix::fs::symlink(machine.0.join(target), machine.0.join(link)).unwrap();
+        }
+        let refusals = machine.start(&[]).err().unwrap_or_default().matches("this security setting").count();
+        assert_eq!(refusals, usize::from(is_protected), "{files:?} {links:?}");
     }
 }
 

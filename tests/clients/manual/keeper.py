@@ -108,6 +108,11 @@ def procedure(context: Context) -> None:
         raises(NoAuthError, lambda zk=zk: zk.get("/clickhouse/secret"), "a protected znode")
         zk.add_auth("digest", "clickhouse:secret")
         equal(zk.get("/clickhouse/secret")[0], b"\0\xff", "a protected znode")
+        mutation = zk.transaction()
+        for part in range(150):
+            mutation.create(f"/part-{number}-{part}", bytes(10_000), ephemeral=True)
+        check(all(isinstance(path, str) for path in mutation.commit()), "a multi of 1.5 MB, which Keeper accepts")
+        zk.stop()
 
 
 @test("manual.keeper.versions")

@@ -7,12 +7,10 @@ use std::path::{Path, PathBuf};
 use quorate_support::input::{self, Limit};
 
 use super::unapplied::{Reason, Unapplied};
+use super::units::{Units, environment_files, instance_for};
 use super::{Found, is_same_file};
 use crate::problem::Origin;
 
-const UNITS: [&str; 3] = ["zookeeper.service", "zookeeper-server.service", "confluent-zookeeper.service"];
-/// The directories of systemd's units, in order of decreasing precedence.
-const UNIT_DIRECTORIES: [&str; 3] = ["etc/systemd/system", "usr/lib/systemd/system", "lib/systemd/system"];
 /// The files that the init scripts of packages read, and the configuration files with which they start ZooKeeper.
 const DEFAULTS: [&str; 3] = ["etc/default/zookeeper", "etc/sysconfig/zookeeper", "etc/conf.d/zookeeper"];
 const PACKAGED_CONFIGURATIONS: [&str; 2] = ["etc/zookeeper/conf/zoo.cfg", "etc/zookeeper/zoo.cfg"];
@@ -31,23 +29,36 @@ pub(super) fn files_of(root: &Path, configuration: &Path) -> Vec<PathBuf> {
     if PACKAGED_CONFIGURATIONS.iter().any(|path| is_same_file(&root.join(path), configuration)) {
         files.extend(DEFAULTS.map(|path| root.join(path)));
     }
-    for name in UNITS {
-        let places = UNIT_DIRECTORIES.map(|directory| root.join(directory).join(name));
-        let Some(unit) = places.iter().find(|place| place.exists()) else { continue };
-        let drop_ins = std::fs::read_dir(places[0].with_extension("service.d")).into_iter().flatten().flatten();
-        let drop_ins = drop_ins.map(|entry| entry.path()).filter(|path| path.extension() == Some("conf".as_ref()));
-        let mut parts: Vec<PathBuf> = drop_ins.chain([unit.clone()]).collect();
-        let text = parts.iter().filter_map(|path| read(path).ok()).collect::<Vec<_>>().join("\n");
-        let lines = || settings(&text).map(|(_, line)| line);
-        let paths =
-            lines().flat_map(|line| line.split([' ', '=', '"', '\'', ';'])).filter(|word| word.starts_with('/'));
-        if paths.map(Path::new).any(|path| is_same_file(&configuration_of(path), configuration)) {
-            let named = lines().filter_map(|line| line.strip_prefix("EnvironmentFile="));
-            parts.extend(named.map(|path| PathBuf::from(path.trim_start_matches('-'))));
+    let units = Units::list(root);
+    let target = std::path::absolute(configuration).unwrap_or_default();
+    for name in units.of_zookeeper() {
+        let text = text_of(&units.files(name), "%i");
+        let instance =
+            name.ends_with('@').then(|| paths_in(&text).find_map(|path| instance_for(path, target.to_str()?)));
+        let name = format!("{name}{}", instance.flatten().unwrap_or_default());
+        let mut parts = units.files(&name);
+        let text = text_of(&parts, name.split_once('@').map_or("", |(_, instance)| instance));
+        if paths_in(&text).any(|path| is_same_file(&configuration_of(Path::new(path)), configuration)) {
+            let values = text.lines().filter_map(|line| line.strip_prefix("EnvironmentFile")?.trim().strip_prefix('='));
+            parts.extend(values.flat_map(environment_files));
             files.append(&mut parts);
         }
     }
+    let mut seen = BTreeSet::new();
+    files.retain(|file| seen.insert(file.canonicalize().ok()));
     files
+}
+
+/// Returns the lines of a unit's files without comments, for one instance.
+fn text_of(files: &[PathBuf], instance: &str) -> String {
+    let text = files.iter().filter_map(|path| read(path).ok()).collect::<Vec<_>>().join("\n");
+    settings(&text).map(|(_, line)| line.replace("%I", "%i").replace("%i", instance) + "\n").collect()
+}
+
+fn paths_in(text: &str) -> impl Iterator<Item = &str> {
+    let words = text.split([' ', '\t', '\n', '=', '"', '\'', ';', '\\']);
+    // A command or a file may have prefixes, such as the `-` that ignores a failure.
+    words.map(|word| word.trim_start_matches(['-', '@', ':', '+', '!'])).filter(|word| word.starts_with('/'))
 }
 
 /// Returns the configuration file that a path in a unit stands for.

@@ -139,8 +139,10 @@ fn commands(s: &mut Settings, text: &str) -> Result<Option<String>, String> {
 }
 
 fn provider(s: &mut Settings, class: &str) -> Result<Option<String>, String> {
-    s.http.exporter = Some(class == PROMETHEUS);
-    let is_known = class == PROMETHEUS || class.starts_with("org.apache.zookeeper.metrics.impl.");
+    // Some products ship the class in a package of their own.
+    let is_prometheus = class.ends_with(".PrometheusMetricsProvider");
+    s.http.exporter = Some(is_prometheus);
+    let is_known = is_prometheus || class.starts_with("org.apache.zookeeper.metrics.impl.");
     Ok((!is_known).then(|| {
         format!(
             "accepted, no effect: Quorate cannot load the Java class {class}; for Prometheus metrics use {PROMETHEUS}"

@@ -797,3 +797,10 @@ fn an_unreadable_file_does_not_count_as_absent() {
         assert!(load(&file, &Environment::default()).unwrap_err().to_string().contains(name), "{name}");
     }
 }
+
+#[test]
+fn prometheus_provider_of_any_package_opens_the_metrics_port() {
+    let class = "org.apache.pulsar.metrics.prometheus.zookeeper.PrometheusMetricsProvider";
+    let c = with_logins("", "", &format!("metricsProvider.className={class}\n"), "").unwrap();
+    assert!(c.http.metrics.is_some() && !c.warnings.iter().any(|w| w.contains(class)), "{:?}", c.warnings);
+}
