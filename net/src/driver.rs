@@ -351,7 +351,8 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
 
     fn serve_names(&mut self) {
         let now = self.io.clock.now().mono_ms;
-        for (requester, addresses) in self.io.resolver.poll(now, self.machine.members(), &mut self.io.timers) {
+        let Io { resolver, links, timers, .. } = &mut self.io;
+        for (requester, addresses) in resolver.poll(now, self.machine.members(), || links.server_addresses(), timers) {
             match requester {
                 Requester::Link(link) => self.io.connect_to(link, addresses),
                 Requester::Port(key) => self.open_port(key, addresses),

@@ -1,15 +1,17 @@
 //! Looks host names up on background threads. [`Names`] decides when, and what is remembered.
 
+use std::cell::LazyCell;
 use std::collections::BTreeSet;
 use std::mem;
-use std::net::{IpAddr, Ipv6Addr, SocketAddr, ToSocketAddrs};
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 
+use dns_lookup::{AddrInfoHints, LookupErrorKind, SockType};
 use mio::Waker;
 use quorate_core::config::Member;
 use quorate_core::ids::{LinkId, Millis};
-use quorate_core::internal::{NameAction, Names, Resolved};
+use quorate_core::internal::{self, NameAction, Names, Resolved};
 use tracing::{info, warn};
 
 use crate::timers::{PortKey, Timer, Timers};
@@ -23,7 +25,7 @@ pub(crate) enum Requester {
 
 /// The addresses of a name, in the order in which to try them.
 pub(crate) type Addresses = Resolved<Vec<SocketAddr>>;
-type Lookup = Result<Vec<SocketAddr>, String>;
+type Lookup = internal::Lookup<Vec<SocketAddr>>;
 
 /// Looks each host name up on its own thread, so that a slow lookup does not delay the others.
 #[derive(Debug)]
@@ -67,14 +69,22 @@ impl Resolver {
     }
 
     /// Starts the lookups that are due, and returns the answers that are ready. The loop calls this when it is woken
-    /// and at [`Timer::Names`].
-    pub(crate) fn poll(&mut self, now: Millis, members: &[Member], timers: &mut Timers) -> Vec<(Requester, Addresses)> {
+    /// and at [`Timer::Names`]. `connected` returns the IP addresses of the servers with which it has connections.
+    pub(crate) fn poll(
+        &mut self,
+        now: Millis,
+        members: &[Member],
+        connected: impl FnOnce() -> BTreeSet<IpAddr>,
+        timers: &mut Timers,
+    ) -> Vec<(Requester, Addresses)> {
         let finished = mem::take(&mut *self.finished.lock().unwrap_or_else(PoisonError::into_inner));
         finished.into_iter().for_each(|(host, lookup)| self.finish(&host, lookup));
         let hosts = members.iter().flat_map(Member::hosts).map(|host| host.trim_matches(['[', ']']));
         self.names.refresh(now, hosts.filter(|host| parse_ip(host).is_none()));
         let mut answers = Vec::new();
-        while let Some(action) = self.names.poll(now) {
+        let connected = LazyCell::new(connected);
+        let is_connected = |all: &Vec<SocketAddr>| all.iter().any(|at| connected.contains(&at.ip().to_canonical()));
+        while let Some(action) = self.names.poll(now, is_connected) {
             match action {
                 NameAction::LookUp(host) => self.start(&host),
                 NameAction::Answer((requester, port), mut resolved) => {
@@ -91,27 +101,39 @@ impl Resolver {
 
     fn start(&mut self, host: &str) {
         let (name, finished, waker) = (host.to_owned(), self.finished.clone(), self.waker.clone());
-        let look_up = move || {
-            let found = (&*name, 0).to_socket_addrs().map(Iterator::collect);
-            let lookup = found.map_err(|e| format!("cannot resolve {name}: {e}"));
+        let work = move || {
+            let lookup = look_up(&name);
             finished.lock().unwrap_or_else(PoisonError::into_inner).push((name, lookup));
             let _ = waker.wake();
         };
-        if let Err(e) = thread::Builder::new().name("resolver".into()).spawn(look_up) {
-            self.finish(host, Err(format!("cannot start a thread to resolve {host}: {e}")));
+        if let Err(e) = thread::Builder::new().name("resolver".into()).spawn(work) {
+            self.finish(host, Lookup::Failed(format!("cannot start a thread to resolve {host}: {e}")));
         }
     }
 
     fn finish(&mut self, host: &str, lookup: Lookup) {
-        match (&lookup, self.names.last(host).and_then(|all| all.first())) {
-            (Err(why), Some(last)) if self.failing.insert(host.to_owned()) => {
-                warn!("{why}; using its last address, {}, until the name service knows it again", last.ip());
+        self.names.on_lookup(host, lookup.clone());
+        match (lookup, self.names.last(host).and_then(|all| all.first())) {
+            (Lookup::Denied(why) | Lookup::Failed(why), Some(last)) if self.failing.insert(host.to_owned()) => {
+                warn!("{why}; using its last address, {}, meanwhile", last.ip());
             }
-            (Ok(_), _) if self.failing.remove(host) => info!("{host} can be resolved again"),
+            (Lookup::Found(_), _) if self.failing.remove(host) => info!("{host} can be resolved again"),
             _ => {}
         }
-        self.names.on_lookup(host, lookup);
         self.failing.retain(|host| self.names.last(host).is_some());
+    }
+}
+
+/// Asks the system's resolver, and blocks until it returns.
+fn look_up(host: &str) -> Lookup {
+    let hints = AddrInfoHints { socktype: SockType::Stream.into(), ..AddrInfoHints::default() };
+    match dns_lookup::getaddrinfo(Some(host), None, Some(hints)) {
+        Ok(found) => Lookup::Found(found.flatten().map(|info| info.sockaddr).collect()),
+        Err(e) => {
+            let is_denied = matches!(e.kind(), LookupErrorKind::NoName | LookupErrorKind::NoData);
+            let why = format!("cannot resolve {host}: {e}");
+            if is_denied { Lookup::Denied(why) } else { Lookup::Failed(why) }
+        }
     }
 }
 

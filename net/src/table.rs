@@ -1,9 +1,9 @@
 //! The table of all connections. The poller identifies a link by its slot, and the core by its `LinkId`.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::io;
 use std::mem;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use mio::net::TcpStream;
 use mio::{Interest, Registry, Token};
@@ -169,6 +169,11 @@ impl Links {
     pub(crate) fn remote(&self, id: LinkId) -> Option<SocketAddr> {
         let stream = self.slots[self.slot(id)?].as_ref()?.stream.as_ref()?;
         stream.peer_addr().ok().map(canonical)
+    }
+    /// Returns the IP addresses of the servers that are connected, including links that the core considers closed.
+    pub(crate) fn server_addresses(&self) -> BTreeSet<IpAddr> {
+        let links = self.slots.iter().flatten().filter(|link| link.port != Port::Client);
+        links.filter_map(|link| Some(link.stream.as_ref()?.peer_addr().ok()?.ip().to_canonical())).collect()
     }
     /// Returns whether any link has data to send, including links that the core considers closed.
     pub(crate) fn any_queued(&self) -> bool {

@@ -258,6 +258,8 @@ pub enum Lookups {
     Hang,
     /// They return the addresses that the names had when the fault began.
     Stale,
+    /// They say that no name exists.
+    Deny,
 }
 
 /// The future effect of a server at which a power loss or kill is injected.
@@ -390,6 +392,7 @@ impl FaultSpec {
                 lookups: match self.value {
                     Some(1) => Lookups::Hang,
                     Some(2) => Lookups::Stale,
+                    Some(3) => Lookups::Deny,
                     _ => Lookups::Fail,
                 },
             },

@@ -208,7 +208,7 @@ named! {
         MaxBuffer "set-maxbuffer",
         /// Files vanish while their server keeps running.
         LoseFiles "lose-files",
-        /// The lookups of host names on a machine fail, hang or return stale addresses.
+        /// The lookups of host names on a machine fail, hang, return stale addresses or deny every name.
         NameService "name-service",
     ]
 }
@@ -387,7 +387,7 @@ pub struct FaultSpec {
     /// - slow-receiver: bytes per second.
     /// - bounded: the packet limit; if negative, exceeding it resets the connection.
     /// - lose, duplicate, packet-loss: the probability per thousand.
-    /// - name-service: what lookups do (0 fail, 1 hang, 2 return stale addresses).
+    /// - name-service: what lookups do (0 fail, 1 hang, 2 return stale addresses, 3 deny every name).
     /// - set-maxbuffer: the limit in bytes.
     /// - port-block, corrupt: the port (0 election, 1 quorum, 2 client).
     /// - lose-snapshots: the number of snapshots (0 for all); if negative, they become unreadable instead of being

@@ -17,7 +17,7 @@ NO_ERROR, SERVER_FAILURE, NO_SUCH_NAME = 0, 2, 3
 
 
 class NameService(asyncio.DatagramProtocol):
-    """Answers from `records`, unless `fault` is "fail" or "hang"."""
+    """Answers from `records`, unless `fault` is "fail", "hang" or "deny"."""
 
     transport: asyncio.DatagramTransport
 
@@ -37,10 +37,10 @@ class NameService(asyncio.DatagramProtocol):
         while length := data[at]:
             labels.append(data[at + 1 : at + 1 + length].decode())
             at += 1 + length
-        address = self.records.get(".".join(labels))
-        code = SERVER_FAILURE if self.fault else NO_ERROR if address else NO_SUCH_NAME
+        address = None if self.fault else self.records.get(".".join(labels))
+        code = SERVER_FAILURE if self.fault == "fail" else NO_ERROR if address else NO_SUCH_NAME
         answer = b""
-        if address and code == NO_ERROR and data[at + 1 : at + 3] == TYPE_A:
+        if address and data[at + 1 : at + 3] == TYPE_A:
             answer = struct.pack(">HHHIH", 0xC000 | HEADER_BYTES, 1, 1, 30, 4) + socket.inet_aton(address)
         self.spoiled += bool(self.fault)
         if self.fault != "hang":
@@ -49,7 +49,7 @@ class NameService(asyncio.DatagramProtocol):
 
 
 def machine(directory: Path, name: str, address: str) -> list[str]:
-    """Returns a command prefix for a machine that uses this service, and has its own name in /etc/hosts as a pod does."""
+    """Returns a command prefix for a machine that uses this service, and has its own name in /etc/hosts, like a pod."""
     (directory / "hosts").write_text(f"127.0.0.1 localhost {socket.gethostname()}\n{address} {name}\n")
     (directory / "resolv.conf").write_text(f"nameserver {ADDRESS}\n")
     script = 'mount --bind "$0/hosts" /etc/hosts && mount --bind "$0/resolv.conf" /etc/resolv.conf && exec "$@"'

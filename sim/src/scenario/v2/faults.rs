@@ -161,8 +161,8 @@ fn network_rows() -> Vec<Row> {
     let (packets, reset) = (number("packets", 1, "The limit."), key("reset", Shape::Bool, "Reset instead of waiting."));
     let rate = number("bytes_per_second", 0, "The rate per connection.");
     let swap = key("to", Shape::Hosts(Hosts::ServerName), "The server with which the address is swapped.");
-    let lookups = Shape::choice("word", &[("fail", 0), ("hang", 1), ("stale", 2)]);
-    let lookups = key("lookups", lookups, "Whether lookups fail, which is the default, hang or are stale.").to("value");
+    let lookups = Shape::choice("word", &[("fail", 0), ("hang", 1), ("stale", 2), ("deny", 3)]);
+    let lookups = key("lookups", lookups, "What the lookups do; they fail by default.").to("value");
     let machines = key("node", Shape::Hosts(Hosts::Servers), "The servers whose lookups go wrong; all by default.");
     vec![
         ("partition", K::Partition, "No traffic passes between two sides.", between([lasts()])),

@@ -8,13 +8,14 @@ from ..compare import condition
 from ..name_service import machine
 from ..rig import Rig
 
-# Both kinds of server look their peers up within this time, or when they connect to them.
-NOTICED_S = 12
+# A JVM keeps the result of a lookup for 30 s.
+CACHE_S = 31
+OUTAGE_S = 12
 
 
 async def spoil(rig: Rig, fault: str) -> None:
     rig.names.fault = fault
-    await asyncio.sleep(NOTICED_S)
+    await asyncio.sleep(CACHE_S)
 
 
 async def replace_leader(rig: Rig, fault: str) -> None:
@@ -38,12 +39,18 @@ async def leader_dies_while_lookups_hang(rig: Rig) -> None:
     await replace_leader(rig, "hang")
 
 
+@condition(names=True)
+async def leader_dies_while_lookups_deny(rig: Rig) -> None:
+    """The name service says that no name exists, and the leader is killed."""
+    await replace_leader(rig, "deny")
+
+
 @condition(names=True, session_s=10)
 async def leader_pauses_while_lookups_hang(rig: Rig) -> None:
     """No lookup gets an answer, and the leader is stopped for 2 s."""
     await spoil(rig, "hang")
     stopped = await rig.leader.pause(2)
-    await asyncio.sleep(NOTICED_S)
+    await asyncio.sleep(OUTAGE_S)
     rig.prove(stopped >= 2, f"stopped for {stopped:.1f} s, {rig.names.spoiled} lookups hung")
     rig.names.fault = ""
 
@@ -55,8 +62,8 @@ async def server_moves_while_lookups_are_stale(rig: Rig) -> None:
     await server.kill()
     machine(server.directory, server.name, address)
     server.start()
-    await asyncio.sleep(NOTICED_S)
+    await asyncio.sleep(OUTAGE_S)
     rig.prove(not await rig.serving([server], 1), "the server stayed out until its name was right")
     rig.names.records[server.name] = address
-    # A JVM keeps a name for 30 s, and its notifications back off to a minute.
+    # ZooKeeper's notifications back off to a minute.
     await rig.serving([server], 150)

@@ -76,7 +76,8 @@ def draw(options: Options, first_seed: int, longest_s: float) -> Iterator[Path]:
         file = CASES / f"{seed}.json"
         simulate(options, "run", seed, "--save", file)
         scenario = json.loads(file.read_text())
-        if seconds(scenario["duration"]) <= longest_s and all(step["do"] != "name-service" for step in scenario["faults"]):
+        uses_names = any(step["do"] == "name-service" for step in scenario["faults"])
+        if seconds(scenario["duration"]) <= longest_s and not uses_names:
             found = seed
             yield file
         else:

@@ -46,7 +46,7 @@ pub(super) fn add(spec: &mut RunSpec) {
 fn break_name_service(s: &mut Stream, spec: &mut RunSpec) {
     let (tick_ms, ticks) = (spec.timing.tick_ms.unsigned_abs(), spec.timing.fault_ticks.unsigned_abs());
     let (from_ms, lasts_ms) = (s.below(ticks * tick_ms / 2 + 1), s.between(tick_ms, (ticks / 2 + 1) * tick_ms));
-    let lookups = [Lookups::Fail, Lookups::Hang, Lookups::Stale][s.index(3)];
+    let lookups = [Lookups::Fail, Lookups::Hang, Lookups::Stale, Lookups::Deny][s.index(4)];
     let [one, moved] = [(); 2].map(|()| Host::Server(1 + s.index(spec.servers()) as u32));
     let mut faults = vec![(Fault::NameService { lookups }, if s.permille(700) { Host::All } else { one }, 0, lasts_ms)];
     if lookups == Lookups::Stale || s.permille(300) {
