@@ -96,8 +96,8 @@ tls:
     existingSecret: ""
     # Whether clients present a certificate: need, want or none.
     auth: need
-  # Uses TLS between the servers. The certificate must cover the pods' names in the headless Service, which a wildcard
-  # does. Give the ensemble its own CA.
+  # Uses TLS between the servers. The certificate needs the DNS name *.NAME-members, where NAME is that of the
+  # StatefulSet. Give the ensemble its own CA.
   quorum:
     enabled: false
     existingSecret: ""

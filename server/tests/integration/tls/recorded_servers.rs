@@ -44,7 +44,7 @@ fn result(servers: &[Server]) -> &'static str {
             assert_eq!([&**first, &**second], ["follower", "leader"]);
             return Some("serves");
         }
-        if servers.iter().all(|server| server.log().contains("If they know it by a host of the certificate")) {
+        if servers.iter().all(|server| server.log().contains("Behind NAT, give this line the host")) {
             return Some("ends");
         }
         let refuses = |log: String| {
