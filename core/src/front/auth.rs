@@ -24,8 +24,10 @@ use crate::wire::records::{Acl, perm};
 /// request, and a quorum packet has only `frame_extra` bytes to spare beyond the largest request.
 const MAX_IDENTITY_BYTES: usize = 64 << 10;
 
-/// The most ACL entries that one login is compared with, which bounds the work that a client can cause.
-const MAX_SEARCHED_ENTRIES: usize = 1000;
+/// The most ACL entries that a server compares with logins while it runs, which bounds the work that clients can cause.
+pub(super) const MAX_SEARCHED_ENTRIES: usize = 10_000_000;
+/// What a search costs in addition to its entries.
+const SEARCH_COST: usize = 100;
 
 /// The outcomes of `auth` requests with the scheme `ensemble` since the last reset.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -70,10 +72,10 @@ impl Front {
             return self.enqueue(slot, xid, state, ctx);
         }
         if authenticate(&mut self.conns[slot], scheme.as_deref().unwrap_or(""), auth, ctx.cfg) {
-            if let (Some("digest"), Some(credentials), false) = (scheme.as_deref(), auth, self.warned_of_charset)
-                && may_have_other_digest(credentials, ctx)
+            if let (Some("digest"), Some(credentials)) = (scheme.as_deref(), auth)
+                && has_other_digest(credentials, &mut self.digest_search_left, ctx)
             {
-                self.warned_of_charset = true;
+                self.digest_search_left = 0;
                 ctx.out.event(Event::Warning(format!(
                     "session 0x{:x} has logged in with characters beyond ASCII. ZooKeeper without a UTF-8 locale hashed \
                      those differently, so an ACL that it wrote for this login does not match it, and requests \
@@ -161,22 +163,26 @@ impl Front {
     }
 }
 
-/// Returns whether an ACL may have a hash that ZooKeeper computed for these credentials without a UTF-8 locale. Such
-/// a hash is not accepted in their place, because it can match every password that differs only beyond ASCII.
-fn may_have_other_digest(credentials: &[u8], ctx: &FrontCtx<'_>) -> bool {
-    if credentials.is_ascii() {
+/// Returns whether an ACL has a hash that ZooKeeper computed for these credentials without a UTF-8 locale. Such a hash
+/// is not accepted in their place, because it can match every password that differs only beyond ASCII.
+fn has_other_digest(credentials: &[u8], entries_left: &mut usize, ctx: &FrontCtx<'_>) -> bool {
+    if credentials.is_ascii() || *entries_left == 0 {
         return false;
     }
+    let hash_of = |bytes: &[u8]| {
+        let id = acl::digest_id(bytes, ctx.cfg.features.auth.digest_algorithm);
+        String::from(id.rsplit(':').next().unwrap_or_default())
+    };
     // What a byte beyond ASCII becomes: in ASCII up to ZooKeeper 3.6 and since 3.7, and in Latin-1.
     let hashes = [Some('?'), Some(char::REPLACEMENT_CHARACTER), None].map(|replacement| {
         let decode = |byte: &u8| replacement.filter(|_| !byte.is_ascii()).unwrap_or(char::from(*byte));
-        let text: String = credentials.iter().map(decode).collect();
-        let id = acl::digest_id(text.as_bytes(), ctx.cfg.features.auth.digest_algorithm);
-        String::from(id.rsplit(':').next().unwrap_or_default())
+        hash_of(credentials.iter().map(decode).collect::<String>().as_bytes())
     });
-    let mut entries = ctx.tree.acls_in_use().flatten();
-    let is_other = |entry: &Acl<'_>| hashes.iter().any(|hash| entry.id.id().ends_with(hash));
-    entries.by_ref().take(MAX_SEARCHED_ENTRIES).any(is_other) || entries.next().is_some()
+    let (own, mut cost) = (hash_of(credentials), SEARCH_COST);
+    let is_other = |entry: &Acl<'_>| hashes.iter().any(|hash| *hash != own && entry.id.id().ends_with(hash));
+    let is_found = ctx.tree.acls_in_use().flatten().inspect(|_| cost += 1).any(is_other);
+    *entries_left = entries_left.saturating_sub(cost);
+    is_found
 }
 
 /// Returns the parent path, or `None` if the path has no slash or contains a NUL character.

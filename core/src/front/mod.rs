@@ -191,7 +191,8 @@ pub struct Front {
     stats: FrontStats,
     namespaces: Namespaces,
     ensemble_auth: EnsembleAuthCounts,
-    warned_of_charset: bool,
+    /// The number of ACL entries that may still be searched for a password hashed in another charset.
+    digest_search_left: usize,
     nonces: NonceGenerator,
     failures: AuthFailures,
     /// Schedules the delayed replies to failed SASL authentications.
@@ -245,7 +246,7 @@ impl Front {
             stats: FrontStats::new(),
             namespaces: Namespaces::default(),
             ensemble_auth: EnsembleAuthCounts::default(),
-            warned_of_charset: false,
+            digest_search_left: auth::MAX_SEARCHED_ENTRIES,
             nonces: NonceGenerator::new(cfg.seed, 0),
             failures: AuthFailures::default(),
             refusals: IdleQueue::new(1),

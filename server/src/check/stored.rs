@@ -14,24 +14,23 @@ use quorate_support::text::size;
 const WARNING_PERCENT: u64 = 80;
 const REMEDY: &str = "Give the server more memory, raise quorate.memory.budget, or delete znodes";
 
-/// Returns the lines of the report, which are none if there is no data.
+/// Returns the lines of the report, which are none if there is no budget or no data.
 pub(super) fn describe(config: &ServerConfig) -> Vec<String> {
-    let budget = Some(config.peer.limits.memory.tree_bytes).filter(|bytes| *bytes > 0);
-    let Some(snapshot) = newest_snapshot_bytes(config) else { return Vec::new() };
+    let budget = config.peer.limits.memory.tree_bytes;
+    let Some(snapshot) = newest_snapshot_bytes(config).filter(|_| budget > 0) else { return Vec::new() };
     // A tree takes more than its snapshot. One that is this large might not fit in memory, so it is not loaded.
-    if let Some(budget) = budget.filter(|budget| snapshot > *budget) {
+    if snapshot > budget {
         return vec![compare(snapshot, "at least ", budget)];
     }
     // A second copy of the tree would count towards the memory limit of a container.
     if is_running(config) {
-        let line = "the server is running; `quorate status` shows how much of the budget its tree takes";
-        return budget.map(|_| line.to_owned()).into_iter().collect();
+        return vec!["the server is running; `quorate status` shows how much of the budget its tree takes".to_owned()];
     }
     match state_at(&config.data_dir, Some(&config.data_log_dir), Point::Latest) {
         Ok(state) => {
             let too_long = above_max_buffer(&state.tree, 0, config.peer.limits.frame_max);
-            let takes = budget.map(|budget| compare(state.tree.memory_estimate(), "", budget));
-            takes.into_iter().chain(too_long.map(|warning| format!("warning: {warning}"))).collect()
+            let takes = compare(state.tree.memory_estimate(), "", budget);
+            [takes].into_iter().chain(too_long.map(|warning| format!("warning: {warning}"))).collect()
         }
         Err(Refusal::Unreadable(why) | Refusal::Unavailable { what: why, .. }) => {
             vec![format!("the stored tree was not compared with the budget: {why}")]

@@ -104,8 +104,9 @@ fn units_are_found_where_systemd_finds_them() {
     let overriding = "etc/systemd/system/zookeeper.service.d/a.conf";
     let template = ("etc/systemd/system/zookeeper@.service", "ExecStart=-/usr/bin/java ROOT/etc/%i/conf/zoo.cfg\\\n");
     let prefixed = ("run/systemd/system/kafka-zookeeper.service", start);
+    let of_client = "etc/systemd/system/zookeeper-backup.service";
     let in_files = (UNIT, "EnvironmentFile = ROOT/etc/zk.d/*.env\n");
-    let cases: [(Pairs<'_>, Pairs<'_>, bool); 14] = [
+    let cases: [(Pairs<'_>, Pairs<'_>, bool); 16] = [
         (&[unit, (UNIT, flag)], &[(own, "/dev/null")], true),
         (&[unit, (UNIT, flag), (own, "")], &[], true),
         (&[unit, (overriding, flag)], &[(own, "/dev/null")], true),
@@ -117,6 +118,15 @@ fn units_are_found_where_systemd_finds_them() {
         (&[template, (template.0, flag)], &[], true),
         (&[unit, in_files, ("etc/zk.d/a.env", "KAFKA_OPTS=%SASL\n")], &[], true),
         (&[unit, (UNIT, flag), (own, start)], &[], false),
+        (&[(of_client, start), (of_client, flag)], &[], false),
+        (
+            &[
+                (UNIT, "ExecStart=/a/zkServer.sh start /b.cfg\nWorkingDirectory=ROOT/etc/zookeeper/conf\n"),
+                (UNIT, flag),
+            ],
+            &[],
+            false,
+        ),
         (&[unit, (packaged, flag), (overriding, "")], &[], false),
         (&[template, ("etc/systemd/system/zookeeper@other.service.d/a.conf", flag)], &[], false),
         (&[unit, in_files, ("etc/zk.d/a.old", "KAFKA_OPTS=%SASL\n")], &[], false),

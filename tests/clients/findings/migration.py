@@ -61,6 +61,7 @@ def password_of_another_charset(context: Context) -> None:
     server.kill9()
     server.template = None
     servers.start()
+    log_in("schön").zk.create("/others", acl=CREATOR_ALL_ACL)
     log_in("schön")
     check("beyond ASCII" not in server.log_text(), "a warning about a login that no ACL is meant for")
     bob = log_in("größe").zk

@@ -38,7 +38,10 @@ pub(super) fn files_of(root: &Path, configuration: &Path) -> Vec<PathBuf> {
         let name = format!("{name}{}", instance.flatten().unwrap_or_default());
         let mut parts = units.files(&name);
         let text = text_of(&parts, name.split_once('@').map_or("", |(_, instance)| instance));
-        if paths_in(&text).any(|path| is_same_file(&configuration_of(Path::new(path)), configuration)) {
+        // A unit that names a configuration file does not use the default one of its script.
+        let names_file = paths_in(&text).any(|path| path.ends_with(".cfg"));
+        let file_of = |path: &str| if names_file { path.into() } else { configuration_of(Path::new(path)) };
+        if paths_in(&text).any(|path| is_same_file(&file_of(path), configuration)) {
             let values = text.lines().filter_map(|line| line.strip_prefix("EnvironmentFile")?.trim().strip_prefix('='));
             parts.extend(values.flat_map(environment_files));
             files.append(&mut parts);

@@ -39,10 +39,11 @@ impl Units {
         Self { entries }
     }
 
-    /// Returns the names of the services that have "zookeeper" in their name, without the suffix.
+    /// Returns the names of ZooKeeper's services, without the suffix. One such as `zookeeper-backup` is a client's.
     pub(super) fn of_zookeeper(&self) -> BTreeSet<&str> {
         let names = self.entries.keys().filter_map(|name| name.trim_end_matches(".d").strip_suffix(SUFFIX));
-        names.filter(|name| name.to_lowercase().contains("zookeeper")).collect()
+        let is_server = |name: &str| name.trim_end_matches("-server").ends_with("zookeeper");
+        names.filter(|name| name.split('@').next().is_some_and(is_server)).collect()
     }
 
     /// Returns the file of a service and its drop-ins.
