@@ -52,8 +52,9 @@ impl Log<'_> {
 pub(super) enum Fact {
     /// The configuration is committed.
     Committed(Bytes),
-    /// The tree holds this configuration. It may come from another ensemble, whose data directory was copied.
-    InTree(Bytes),
+    /// The tree or `quorate/members` holds this committed configuration. It may be that of another ensemble, whose data
+    /// directory was copied.
+    Stored(Bytes),
     /// A server with `--join` has found its ensemble, whose configuration replaces the one that it started with.
     Joined(Arc<Configuration>),
     /// Recovery has read the log and the files.
@@ -137,7 +138,7 @@ impl Membership {
         let mut changes = Vec::new();
         match fact {
             Fact::Committed(text) => self.commit(text, &mut changes),
-            Fact::InTree(text) => {
+            Fact::Stored(text) => {
                 plant!(self.mutants, RecoveryKeepsOldMembers => return changes);
                 // Recovery reports this after every read, so the text is parsed only if it is newer.
                 let own = self.active.as_ref().filter(|own| Ensemble::version_of(&text) > own.version);

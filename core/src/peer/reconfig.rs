@@ -72,7 +72,7 @@ impl Peer {
     /// snapshot, whether the server's own or a leader's.
     pub(super) fn adopt_configuration_of_tree(&mut self, out: &mut Outbox) {
         if let Some(text) = self.replica.tree.committed_config().map(Bytes::copy_from_slice) {
-            self.observe(Fact::InTree(text), out);
+            self.observe(Fact::Stored(text), out);
         }
     }
 

@@ -37,7 +37,7 @@ impl Peer {
         let Replica { cfg, disk, tree, history, .. } = &mut self.replica;
         history.recover_provenance(cfg.ensemble.is_none(), tree, disk, out);
         if let Some(active) = disk.unlogged_members().active.filter(|_| self.joining.is_none()) {
-            self.observe(Fact::Committed(active), out);
+            self.observe(Fact::Stored(active), out);
         }
         self.recover_joined_members(out);
         if let Some(own) = self.membership.active().filter(|_| self.replica.cfg.features.reconfig) {

@@ -112,3 +112,29 @@ def away_and_emptied(context: Context) -> None:
     with wire.Client(two.client_port) as client:
         equal(client.call(wire.GET_DATA, wire.read("/kept")).err, 0, "reading what was written before")
         client.close()
+
+
+@test("findings.copy-of-joined-ensemble")
+def copy_of_joined_ensemble(context: Context) -> None:
+    """Copies of the directories of an ensemble with --join, started with other server lines, are an ensemble apart."""
+    original, copy = context.ensemble(3), context.ensemble(3, reconfigEnabled="true")
+    addresses = ",".join(server.member.partition("=")[2] for server in original.servers)
+    for server in original.servers:
+        server.configure(original.settings | {"quorate.join": addresses}, [])
+        (server.data / "myid").write_text(f"{server.sid}\n")
+    original.start()
+    write(original.servers[0], "/copied")
+    for source, target in zip(original.servers, copy.servers, strict=True):
+        source.wait_logged("/copied")
+        equal(source.stop(), None, "complaints")
+        shutil.copytree(source.data, target.data, dirs_exist_ok=True)
+        source.start()
+        original.wait_serving()
+    copy.start()
+    write(copy.servers[0], "/only-in-the-copy")
+    for servers, expected in ((original, False), (copy, True)):
+        write(servers.servers[0], "/later")
+        with wire.Client(servers.servers[0].client_port) as client:
+            equal(client.call(wire.GET_DATA, wire.read("/copied")).err, 0, "reading the copied znode")
+            equal(client.call(wire.GET_DATA, wire.read("/only-in-the-copy")).err == 0, expected, "the copy's znode")
+            client.close()
