@@ -115,6 +115,10 @@ pub(super) struct Conn {
     pub(super) session: SessionId,
     /// The negotiated session timeout in ms, or 0 before the handshake.
     pub(super) timeout: i32,
+    /// The timeout with which a resumed session was created, if that is shorter. A new leader knows only this one, until
+    /// it hears of this connection.
+    #[serde(default)]
+    pub(super) shorter_timeout: Option<i32>,
     /// Whether the session is local, that is, known only to this server.
     pub(super) local: bool,
     /// Whether the session has moved to another server. If so, the next request closes this connection.
@@ -190,6 +194,7 @@ impl Conn {
             stage: Stage::AwaitingHandshake,
             session: SessionId::NONE,
             timeout: 0,
+            shorter_timeout: None,
             local: false,
             moved: false,
             login: SaslState::None,

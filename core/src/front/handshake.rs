@@ -209,6 +209,7 @@ impl Front {
             let conn = &mut self.conns[slot];
             conn.since = before;
             conn.moved |= conn.last_move > before;
+            self.note_logged_timeout(slot, ctx);
             self.serve(slot, read_only, ctx);
             self.rescan(slot, ctx);
         } else {

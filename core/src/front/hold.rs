@@ -83,7 +83,7 @@ impl Conn {
     /// as long as on ZooKeeper.
     pub(super) fn silence_limit(&self, cfg: &PeerConfig) -> Millis {
         let ticks = if self.local { cfg.timing.sync_limit.max(1) } else { 1 };
-        (Millis::from(self.timeout) / 2).max(ticks * cfg.timing.tick_ms)
+        (Millis::from(self.shorter_timeout.unwrap_or(self.timeout)) / 2).max(ticks * cfg.timing.tick_ms)
     }
 
     /// Returns when this held connection next needs a frame or is closed.
@@ -308,6 +308,7 @@ impl Front {
             let conn = &mut self.conns[slot];
             // The leader has heard of earlier activity, and a dead client must not be renewed by every election.
             let is_active = !hold.loss.is_confirmed || conn.heard_at >= hold.loss.contact || conn.may_be_waiting();
+            let is_active = is_active || conn.shorter_timeout.is_some();
             (conn.spool.is_held, conn.held_pings) = (false, None);
             self.send_spooled(slot, ctx);
             self.touch_if(is_active, self.session_info(slot), ctx);
@@ -366,6 +367,8 @@ impl Front {
     /// writes have no effect, and later transactions with the same xids are not theirs.
     pub(super) fn on_move_record(&mut self, session: SessionId, zxid: Zxid, ctx: &mut FrontCtx<'_>) {
         let Some(slot) = self.by_session.get(&session.0).map(|slot| *slot as usize) else { return };
+        // This server may not have applied the creation of the session when the client resumed it.
+        self.note_logged_timeout(slot, ctx);
         plant!(ctx.cfg.mutants, MoveRecordIsIgnored => return);
         let conn = &mut self.conns[slot];
         conn.last_move = zxid;
@@ -383,6 +386,13 @@ impl Front {
     /// Returns a lower bound on the time in ms for which every session may be served without news from the leader.
     pub(crate) const fn shortest_silence_limit(&self) -> Option<Millis> {
         self.shortest_silence_limit
+    }
+
+    /// Records the timeout that the tree has for the session of this connection.
+    pub(super) fn note_logged_timeout(&mut self, slot: usize, ctx: &FrontCtx<'_>) {
+        let conn = &mut self.conns[slot];
+        conn.shorter_timeout = ctx.tree.sessions().get(&conn.session).copied().filter(|logged| *logged < conn.timeout);
+        self.note_silence_limit(slot, ctx.cfg);
     }
 
     /// Lowers that bound to the limit of a connection that has got a session, or has upgraded it.
