@@ -38,7 +38,13 @@ pub fn needs_repair(peer: &Peer) -> bool {
 /// Returns the newest epoch and zxid that a damaged server can have acknowledged, if it knows them.
 #[must_use]
 pub fn damaged_log_end(peer: &Peer) -> Option<(Epoch, Zxid)> {
-    peer.disk().damaged_log_end()
+    peer.damaged_log_end()
+}
+
+/// Returns whether a server knows that its tree does not match the digests in its log.
+#[must_use]
+pub const fn has_wrong_tree(peer: &Peer) -> bool {
+    peer.has_wrong_tree()
 }
 
 /// Returns a server's durable `acceptedEpoch`.

@@ -255,6 +255,18 @@ impl FastLeaderElection {
             && self.without_history.len() + 1 == self.verifier.voters().len()
     }
 
+    fn takes_part(&self, sid: Sid) -> bool {
+        sid == self.me || self.without_history.get(sid).is_some() || self.with_history.get(sid).is_some()
+    }
+
+    pub(super) fn hears_quorum(&self) -> bool {
+        let mut present = Tally::new();
+        for sid in self.verifier.voters().iter().filter(|sid| self.takes_part(**sid)) {
+            _ = present.add(&self.verifier, *sid);
+        }
+        present.is_quorum(&self.verifier)
+    }
+
     /// Returns whether every other voter is LOOKING without a history, and its notification `fits`.
     fn nothing_but(&self, fits: impl Fn(&ReceivedNotification) -> bool) -> bool {
         self.without_history.iter().filter(|(_, n)| fits(n)).count() + 1 == self.verifier.voters().len()
@@ -671,9 +683,7 @@ impl FastLeaderElection {
         let voters = self.verifier.voters();
         let lacks_data =
             |sid: &Sid| if *sid == self.me { !self.can_vote() } else { self.without_history.get(*sid).is_some() };
-        let heard = |sid: &Sid| {
-            *sid == self.me || self.without_history.get(*sid).is_some() || self.with_history.get(*sid).is_some()
-        };
+        let heard = |sid: &Sid| self.takes_part(*sid);
         let list = |sids: Vec<Sid>| sids.iter().map(|sid| format!("{sid}")).collect::<Vec<_>>().join(", ");
         let empty: Vec<Sid> = voters.iter().copied().filter(lacks_data).collect();
         let absent: Vec<Sid> = voters.iter().copied().filter(|sid| !heard(sid)).collect();

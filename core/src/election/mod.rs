@@ -388,6 +388,11 @@ impl Election {
         self.links.release(link, is_wanted)
     }
 
+    /// Returns whether a quorum has taken part in this election, whether or not their votes count.
+    pub(crate) fn hears_quorum(&self) -> bool {
+        self.fle.hears_quorum()
+    }
+
     /// Returns a message that explains why no leader can be elected, if empty or damaged voters are the reason.
     pub(crate) fn stall_reason(&self) -> Option<String> {
         self.fle.obstacle()

@@ -126,7 +126,7 @@ impl Peer {
             self.adopt_configuration_of_tree(out);
         }
         if self.replica.history.differs().is_some() {
-            self.state.repair_tree(&mut self.backoff, &mut self.replica.ctx(now, out));
+            self.state.repair_tree(&mut self.replica.ctx(now, out));
         }
         applied_any
     }

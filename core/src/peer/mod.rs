@@ -15,6 +15,7 @@
 mod apply;
 mod auth;
 mod backoff;
+mod candidacy;
 mod clients;
 mod disk;
 mod effects;
@@ -61,6 +62,7 @@ use crate::tree::Applied;
 use crate::zab::BroadcastStats;
 use crate::zab::leader::{Mode, ProposalSizes};
 use backoff::Backoff;
+use candidacy::Candidacy;
 use clients::Clients;
 use handover::Handover;
 use join::Joining;
@@ -109,6 +111,8 @@ pub struct Peer {
     shutdown: Shutdown,
     backoff: Backoff,
     standoff: Standoff,
+    #[serde(default)]
+    candidacy: Candidacy,
     role_history: RoleHistory,
     /// The timers that this server had as a leader, from the stall that ended that role until it serves again.
     handover: Option<Handover>,
@@ -150,6 +154,7 @@ impl Peer {
             shutdown: Shutdown::No,
             backoff: Backoff::default(),
             standoff: Standoff::default(),
+            candidacy: Candidacy::default(),
             role_history: RoleHistory::default(),
             handover: None,
             options,

@@ -16,6 +16,7 @@ use crate::hash::nth_random;
 use crate::ids::{Epoch, Now, Sid, Zxid};
 use crate::mutant::plant;
 use crate::peer::backoff::Delay;
+use crate::peer::candidacy::Candidacy;
 use crate::peer::handover::Handover;
 use crate::peer::leading::LeaderState;
 use crate::peer::membership::Fact;
@@ -93,7 +94,7 @@ impl Peer {
             return;
         }
         let (own, awaited) = (self.own_history(), self.replica.awaited_server());
-        let log_end = self.replica.disk.damaged_log_end().filter(|_| !self.must_abstain());
+        let log_end = self.damaged_log_end().filter(|_| !self.must_abstain());
         let mut decision = None;
         if let Some(election) = &mut self.election {
             election.restrict_vote(awaited);
@@ -115,7 +116,7 @@ impl Peer {
         OwnHistory {
             zxid,
             epoch: self.replica.disk.current_epoch(),
-            damaged: health == Health::Damaged || self.must_abstain(),
+            damaged: health == Health::Damaged || self.must_abstain() || self.withholds_candidacy(),
             empty: health == Health::Empty,
         }
     }
@@ -156,6 +157,7 @@ impl Peer {
             self.clients.with(&mut self.replica.ctx(now, out), Front::stop_serving);
         }
         self.role_history.last_election_ms = now.mono_ms - since;
+        self.candidacy = Candidacy::default();
         out.event(Event::Elected { leader, took_ms: self.role_history.last_election_ms });
         if leader == self.replica.cfg.sid {
             election.settle(VoterState::Leading, vote);

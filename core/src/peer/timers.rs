@@ -43,6 +43,7 @@ timers! {
     QuorumAuth,
     Election,
     Abstention,
+    Candidacy,
     Join,
     ObserverMaster,
     Leader,
@@ -77,6 +78,7 @@ impl Timer {
             Self::QuorumAuth => peer.quorum_auth.as_ref().and_then(QuorumAuth::next_deadline),
             Self::Election => peer.election.as_ref().and_then(Election::next_deadline),
             Self::Abstention => peer.standoff.abstains_until,
+            Self::Candidacy => peer.candidacy_deadline(),
             Self::Join => peer.joining.as_ref().map(|joining| joining.next_round),
             Self::ObserverMaster => state.learner().and_then(Learner::observers_deadline),
             Self::Leader => state.elected_leader().map(|zab| zab.next_deadline()),
@@ -128,6 +130,7 @@ impl Timer {
                     peer.restart_election(now, out);
                 }
             }
+            (Self::Candidacy, _) => peer.review_candidacy(now, out),
             (Self::Join, _) => peer.run_join_round(now, out),
             (Self::ObserverMaster, State::Following(learner)) => learner.tick_observers(&mut replica.ctx(now, out)),
             (Self::Leader, State::Leading(leader)) => leader.zab.tick(&mut replica.ctx(now, out)),

@@ -7,14 +7,13 @@
 //! | leader | Steps down. If it is re-elected, no other server can lead, so its tree becomes authoritative. |
 //! | standalone, or recovering | Continues. If it becomes a learner, it fetches a full snapshot. |
 //!
-//! The log is unaffected, so the server still votes and acknowledges proposals. Without it, there might be no quorum to
-//! send it a snapshot.
+//! The server still votes for others (`peer/candidacy.rs`) and acknowledges proposals. Without it, there might be no
+//! quorum to send it a snapshot.
 
 use crate::event::{Event, Outbox};
 use crate::failover::Fallback;
 use crate::ids::{Now, Zxid};
 use crate::mutant::plant;
-use crate::peer::backoff::{Backoff, Delay};
 use crate::peer::{Clients, Replica, State};
 use crate::zab::leader::Mode;
 use crate::zab::{Ctx, Effect};
@@ -58,7 +57,7 @@ impl Replica {
 
 impl State {
     /// Starts to repair a diverged tree. A learner requests a snapshot, and a leader steps down once.
-    pub(super) fn repair_tree(&mut self, backoff: &mut Backoff, ctx: &mut Ctx<'_>) {
+    pub(super) fn repair_tree(&mut self, ctx: &mut Ctx<'_>) {
         match self {
             Self::Following(l) if l.is_up() => l.replace_tree(ctx),
             Self::Leading(p) if p.zab.mode == Mode::Ensemble && p.zab.established() => {
@@ -69,7 +68,6 @@ impl State {
                          backup";
                     ctx.out.event(Event::Warning(text.into()));
                 } else {
-                    backoff.delay(Delay::DigestMismatch, ctx.now, ctx.cfg);
                     let reason = "the tree does not match the digests in the log; stepping down so that another \
                          server can be elected";
                     ctx.effects.push(Effect::StepDown(reason));

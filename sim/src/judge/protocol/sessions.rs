@@ -76,7 +76,7 @@ rules! { P5 Sessions;
     ReaperTimer "reaper-timer" "a leader asks for a timer no later than its next check for container and TTL znodes",
     TimersRun "timers-run" "a tick runs every timer that is due",
     ElectionDelay "election-delay"
-        "a server backs off before an election after repeated failed syncs, a conflict or a digest mismatch",
+        "a server backs off before an election after repeated failed syncs or a conflict",
     ElectionPrompt "election-prompt"
         "a server without a role starts an election once its backoff is over and its disk is idle",
     RoleAllowed "role-allowed" "a server that stops takes no role",

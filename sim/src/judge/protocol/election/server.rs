@@ -9,7 +9,7 @@ use quorate_core::election::Election;
 use quorate_core::error::CloseReason;
 use quorate_core::event::{Action, AdminCommand, Event, Health, Input, LinkEvent, Port, Role};
 use quorate_core::ids::{Epoch, LinkId, Millis, Now, Sid};
-use quorate_core::internal::{accepted_epoch, damaged_log_end, defers_for_slow_disk};
+use quorate_core::internal::{accepted_epoch, damaged_log_end, defers_for_slow_disk, has_wrong_tree};
 use quorate_core::message::{Vote, VoterState};
 use quorate_core::{Configuration, Peer};
 
@@ -381,12 +381,13 @@ impl Server {
         self.require_done(rulebook);
         if self.model.awaits_result {
             let has_cause = has_adopted || current.kind == InputKind::Resolve || self.model.votes.own.damaged;
+            let has_cause = has_cause || has_wrong_tree(peer);
             rulebook.require(Rule::Restart, has_cause, || "the server starts its election again".into());
         }
         let (own, status) = (election.own_history(), peer.history_status());
         let is_superseded = peer.config().ensemble.as_ref().is_some_and(|members| members.is_superseded());
         let must_abstain = status.health == Health::Damaged || is_superseded || peer.conflicts(now).contains(&me);
-        let may_abstain = must_abstain || self.step_downs > 0;
+        let may_abstain = must_abstain || self.step_downs > 0 || has_wrong_tree(peer);
         let is_true = (own.zxid, own.epoch) == (peer.logged_zxid(), status.current_epoch)
             && own.empty == (status.health == Health::Empty)
             && if own.damaged { may_abstain } else { !must_abstain };

@@ -34,7 +34,7 @@ struct Tenure {
     /// Whether UPTODATE has arrived on the current connection to the leader, and whether the server has reported that.
     has_uptodate: bool,
     is_synced: bool,
-    /// The delay that a conflict or a digest mismatch demands before the next election.
+    /// The delay that a conflict demands before the next election.
     delay: Bounds,
 }
 
@@ -172,12 +172,7 @@ impl Roles {
                 self.tenure.iter_mut().for_each(|tenure| tenure.delay = Bounds { min: delay(min), max: delay(max) });
                 self.standoffs = Bounds { min: min + 1, max: max + 1 };
             }
-            Event::DigestMismatch { .. } => {
-                if !self.has_differed && cx.input.served_as == Some(Role::Leading) {
-                    self.tenure.iter_mut().for_each(|tenure| tenure.delay.min = mismatch_delay(cx));
-                }
-                (self.has_differed, self.transferee) = (true, None);
-            }
+            Event::DigestMismatch { .. } => (self.has_differed, self.transferee) = (true, None),
             // A learner that closes its connection to the leader ignores the packets that follow.
             Event::LinkClosed { link, remote: None, .. } if !link.is_accepted() => self.transferee = None,
             Event::RoleChanged { role, .. } => {
@@ -221,8 +216,7 @@ impl Roles {
             // A leader that has rejected a voter abstains, which lengthens the delay after a conflict.
             self.standoffs.max += Millis::from(!tenure.is_synced);
             let may_be_silent = tenure.is_synced && cx.input.now - tenure.since >= tick_ms * cfg.timing.sync_limit;
-            let silent_delay = if may_be_silent { (2 * cfg.timing.min_notification_ms).min(tick_ms / 2) } else { 0 };
-            max = if self.has_differed { mismatch_delay(cx) } else { silent_delay };
+            max = if may_be_silent { (2 * cfg.timing.min_notification_ms).min(tick_ms / 2) } else { 0 };
         } else if !tenure.has_dialed {
             // The server does not know the leader's address yet.
             (min, max) = (tick_ms, tick_ms);
@@ -310,11 +304,6 @@ impl Roles {
             });
         }
     }
-}
-
-/// Returns how long a leader with a diverged tree waits, so that another server wins the election.
-fn mismatch_delay(cx: &Context<'_, '_>) -> Millis {
-    cx.tick_ms() + 2 * cx.peer.config().timing.min_notification_ms
 }
 
 fn read_only_delay(cx: &Context<'_, '_>) -> Millis {
