@@ -49,6 +49,7 @@ for module in (
     "integrity",
     "products",
     "apache",
+    "features",
     "parity",
 ):
     importlib.import_module(f".{module}", __package__)

@@ -18,6 +18,7 @@ ISOLATED = [
     "sh",
 ]
 
+JVM = f"{shlex.quote(shutil.which('java') or '/usr/bin/java')} -XX:TieredStopAtLevel=1 -XX:+UseSerialGC"
 JAVA = """#!/bin/sh
 flags= main=
 for word; do
@@ -49,16 +50,15 @@ def java_environment(context: Context, directory: Path) -> dict[str, str]:
     """
     kinds = set(context.options.kinds)
     check(len(kinds) == 1, "a foreign harness starts one kind of server: choose --server quorate or --server java")
-    java = f"{shlex.quote(shutil.which('java') or '/usr/bin/java')} -XX:TieredStopAtLevel=1 -XX:+UseSerialGC"
     if kinds == {"java"}:
-        server = f'{java} -cp {shlex.quote(zookeeper_classpath())} $flags "$main" "$word"'
+        server = f'{JVM} -cp {shlex.quote(zookeeper_classpath())} $flags "$main" "$word"'
     else:
         server = server_command(context, "$word")
     log = directory / "servers.log"
     context.logs[f"the servers of {directory.name}"] = log
     script = directory / "launcher" / "java"
     script.parent.mkdir(parents=True)
-    script.write_text(JAVA.format(java=java, server=server, log=shlex.quote(str(log))))
+    script.write_text(JAVA.format(java=JVM, server=server, log=shlex.quote(str(log))))
     script.chmod(0o755)
     unwanted = ("JAVA_HOME", "JVMFLAGS", "SERVER_JVMFLAGS")
     environment = {name: value for name, value in os.environ.items() if name not in unwanted}

@@ -11,6 +11,7 @@ import signal
 import subprocess
 import sys
 from collections import Counter
+from collections.abc import Collection
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from xml.etree import ElementTree
@@ -34,32 +35,50 @@ PYTEST = [sys.executable, "-m", "pytest", "-p", "no:cacheprovider", "-q", "--tb=
 @test("suites.kazoo", LIMIT_S + 60)
 def kazoo(context: Context) -> None:
     """kazoo's whole suite with its own harness, certificates and JAAS files: 490 tests"""
+    outcomes = kazoo_outcomes(context, {})
+    failed, skipped = ([name for name in outcomes if outcomes[name] == wanted] for wanted in ("failed", "skipped"))
+    context.say(f"{len(outcomes) - len(failed) - len(skipped)} passed, {len(skipped)} skipped")
+    equal(failed, [], "tests that failed")
+    equal(sorted(name.rpartition("::")[2] for name in skipped), sorted(KAZOO_SKIPS), "tests that skipped themselves")
+    equal(len(outcomes) - len(skipped), KAZOO_TESTS, "tests that passed")
+
+
+def kazoo_outcomes(context: Context, variables: dict[str, str], only: Collection[str] = ()) -> dict[str, str]:
+    """Runs the named tests of kazoo, or all, and returns for each CLASS::METHOD whether it passed, failed or was skipped."""
     work = context.directory.resolve()
     work.mkdir(parents=True, exist_ok=True)
     listed = run_to_end([*PYTEST, "kazoo.tests", "--collect-only"], dict(os.environ), work / "tests.txt", work)
+    tests = re.findall(r"(test_\w+)\.py::(\w+)::(\w+)", listed)
+    if only:
+        # One ensemble at a time, because these may be ZooKeeper's.
+        selection = [f"kazoo.tests.{module}::{name}::{each}" for module, name, each in tests if f"{name}::{each}" in only]
+        return kazoo_shard(context, work / "shard", selection, variables)
     # The harness starts an ensemble for each class, so a class stays in one shard.
-    sizes = Counter(f"kazoo.tests.{module}::{name}" for module, name in re.findall(r"(test_\w+)\.py::(\w+)", listed))
+    sizes = Counter(f"kazoo.tests.{module}::{name}" for module, name, _ in tests)
     shards: list[list[str]] = [[] for _ in range(KAZOO_SHARDS)]
     for name, _ in sizes.most_common():
         min(shards, key=lambda shard: sum(sizes[other] + 10 for other in shard)).append(name)
     with ThreadPoolExecutor(KAZOO_SHARDS) as pool:
-        runs = [pool.submit(kazoo_shard, context, work / f"shard{n}", shard) for n, shard in enumerate(shards)]
-    cases = [case for run in runs for case in run.result()]
-    skipped = [case.attrib["name"] for case in cases if case.find("skipped") is not None]
-    context.say(f"{len(cases) - len(skipped)} passed, {len(skipped)} skipped")
-    equal(sorted(skipped), sorted(KAZOO_SKIPS), "tests that skipped themselves")
-    equal(len(cases) - len(skipped), KAZOO_TESTS, "tests that passed")
+        runs = [pool.submit(kazoo_shard, context, work / f"shard{n}", names, variables) for n, names in enumerate(shards)]
+    return {name: outcome for run in runs for name, outcome in run.result().items()}
 
 
-def kazoo_shard(context: Context, work: Path, selection: list[str]) -> list[ElementTree.Element]:
-    """Runs these of kazoo's tests, of which none may fail; returns the `testcase` elements of pytest's report."""
+def kazoo_shard(context: Context, work: Path, selection: list[str], variables: dict[str, str]) -> dict[str, str]:
+    """Runs these of kazoo's tests in one process."""
     inherited = java_environment(context, work)
     # The harness and the tests take their settings from these variables.
     environment = {name: value for name, value in inherited.items() if not re.match("CI$|ZOOKEEPER_|KRB5_TEST", name)}
-    environment |= {"ZOOKEEPER_VERSION": "3.9.5", "ZOOKEEPER_CLASSPATH": "unused", "TMPDIR": str(work)}
-    report = work / "report.xml"
-    run_to_end([*ISOLATED, *PYTEST, f"--junitxml={report}", *selection], environment, work / "pytest.txt", work)
-    return list(ElementTree.parse(report).iter("testcase"))
+    environment |= {"ZOOKEEPER_VERSION": "3.9.6", "ZOOKEEPER_CLASSPATH": "unused", "TMPDIR": str(work)} | variables
+    report, log = work / "report.xml", work / "pytest.txt"
+    run_to_end([*ISOLATED, *PYTEST, f"--junitxml={report}", *selection], environment, log, work, codes=(0, 1))
+    outcomes: dict[str, str] = {}
+    for case in ElementTree.parse(report).iter("testcase"):
+        tags = {child.tag for child in case}
+        name = f"{case.attrib['classname'].rpartition('.')[2]}::{case.attrib['name']}"
+        if tags & {"failure", "error"}:
+            outcomes[name], context.logs[f"pytest in {work.name}"] = "failed", log
+        outcomes.setdefault(name, "skipped" if "skipped" in tags else "passed")
+    return outcomes
 
 
 GO_PATH = "/usr/share/gocode"

@@ -66,7 +66,18 @@ java -cp /usr/share/java/zookeeper-jute.jar org.apache.jute.compiler.generated.R
 cd ..
 autoreconf -if
 ./configure CFLAGS="-O0 -Wno-error -include $compat" CXXFLAGS='-O0 -include time.h'
-make -s -j2 zktest-mt
+cat >wrap_init.c <<'END'
+{Path(__file__).with_name("wrap_init.c").read_text()}END
+cc -c -DTHREADED -DHAVE_OPENSSL_H -DHAVE_CYRUS_SASL_H -Iinclude -Igenerated wrap_init.c
+rm -f zktest-mt
+# The variable is empty on Linux, and only the test program is linked with it.
+make -s -j2 libzkmt.la libhashtable.la
+make -s -j2 zktest-mt SOLARIS_LIB_LDFLAGS=-Wl,--wrap=zookeeper_init,wrap_init.o
+"""
+# The suite makes new certificates for every start of a server, which a client that uses TLS would not survive.
+SAME_CERTIFICATES = """#!/bin/sh
+[ -d /tmp/kept-certs ] || (mkdir /tmp/kept-certs && cd /tmp/kept-certs && {script})
+cp /tmp/kept-certs/* .
 """
 
 
@@ -112,19 +123,26 @@ def private_tmp(work: Path, needed: list[Path]) -> list[str]:
     return ["sh", "-ec", "\n".join([*lines, 'exec "$@"']), "sh"]
 
 
-def run_suite(context: Context, source: Path, suite: str, tests: int) -> None:
-    """Runs one suite in a copy of the directories that it needs, and checks that this many tests pass."""
+def output_of(context: Context, source: Path, suite: str, variables: dict[str, str], codes: tuple[int, ...]) -> str:
+    """Runs one suite in a copy of the directories that it needs, and returns what it prints."""
     work, classpath = context.directory.resolve() / suite, zookeeper_classpath()
     for part in ("bin", "conf", f"{CLIENT}/tests", f"{CLIENT}/ssl"):
         shutil.copytree(source / part, work / part, ignore=shutil.ignore_patterns("*.o"))
-    environment = {**java_environment(context, work), "ZKROOT": str(work), "CLASSPATH": classpath}
-    # Every start of a server runs keytool seven times.
+    script = work / CLIENT / "ssl/gencerts.sh"
+    script.write_text(SAME_CERTIFICATES.format(script=shlex.quote(str(source / CLIENT / "ssl/gencerts.sh"))))
+    environment = {**java_environment(context, work), "ZKROOT": str(work), "CLASSPATH": classpath, **variables}
+    # The script for the certificates runs keytool seven times.
     environment["JAVA_TOOL_OPTIONS"] = "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC"
     paths = [work, source, *context.options.command.split()[:1], *classpath.split(":")]
     command = [*ISOLATED, *private_tmp(work, [Path(path).resolve() for path in paths])]
     command += [str(source / CLIENT / "zktest-mt"), suite]
-    output = run_to_end(command, environment, work / "cppunit.txt", work / CLIENT, limit_s=LIMIT_S)
-    check(f"OK ({tests})" in output.splitlines(), f"{work.name}: expected {tests} tests:\n{output[-2000:]}")
+    return run_to_end(command, environment, work / "cppunit.txt", work / CLIENT, codes, LIMIT_S)
+
+
+def run_suite(context: Context, source: Path, suite: str, tests: int) -> None:
+    """Checks that this many tests of a suite pass."""
+    output = output_of(context, source, suite, {}, codes=(0,))
+    check(f"OK ({tests})" in output.splitlines(), f"{suite}: expected {tests} tests:\n{output[-2000:]}")
     context.say(f"{tests} passed: {suite}")
 
 

@@ -13,6 +13,7 @@ import socket
 import time
 import zipfile
 from collections import Counter
+from collections.abc import Collection
 from pathlib import Path
 
 from ..harness import Context, check, equal, test
@@ -80,7 +81,7 @@ def prepare(context: Context) -> Jvm:
     """Compiles the runner and, unless ZooKeeper is under test, the adapter and the script that it starts."""
     kinds = set(context.options.kinds)
     check(len(kinds) == 1, "Curator's suites start one kind of server: choose --server quorate or --server java")
-    context.directory.mkdir(parents=True)
+    context.directory.mkdir(parents=True, exist_ok=True)
     # The isolated network has no name server, and some tests look up the machine's own name.
     hosts = context.directory / "hosts"
     hosts.write_text(f"127.0.0.1 localhost {socket.gethostname()}\n")
@@ -101,18 +102,18 @@ def prepare(context: Context) -> Jvm:
 class ClassRun:
     """The JVM that runs one class of tests."""
 
-    def __init__(self, jvm: Jvm, name: str) -> None:
+    def __init__(self, jvm: Jvm, name: str, methods: Collection[str]) -> None:
         self.context = jvm.context
         self.name = simple_name(name)
         self.results: Path = self.context.directory / f"{self.name}.tsv"
         attempts = MORE_ATTEMPTS.get(self.name, ATTEMPTS)
-        command = jvm.command("CuratorRunner", name, self.results, attempts, heap_mb=512)
+        command = jvm.command("CuratorRunner", name, self.results, attempts, *methods, heap_mb=512)
         self.process = Process(self.context, self.name, [*ISOLATED, *command])
         # `unshare` ignores SIGTERM.
         self.context.cleanup(self.process.kill_if_running)
 
-    def judge(self, totals: Counter[str]) -> list[str]:
-        """Adds the last outcome of each test to `totals`, and returns the failures."""
+    def judge(self, outcomes_so_far: dict[str, str]) -> list[str]:
+        """Adds the last outcome of each test to the others, and returns the failures."""
         attempts = [line.split("\t") for line in self.results.read_text().splitlines()]
         last = {method: (outcome, detail) for method, outcome, detail in attempts}
         failed = {method: error for method, (outcome, error) in last.items() if outcome == "FAILED"}
@@ -122,7 +123,7 @@ class ClassRun:
         if "panicked at" in self.process.log.read_text(errors="replace"):
             failures.append(f"{self.name}: a server panicked")
         outcomes = Counter(outcome for outcome, _ in last.values())
-        totals.update(outcomes)
+        outcomes_so_far |= {f"{self.name}.{method}": outcome for method, (outcome, _) in last.items()}
         repeated = sorted({method for method, outcome, _ in attempts if outcome == "FAILED"})
         note = f"; repeated {', '.join(repeated)}" if repeated else ""
         if last:
@@ -132,26 +133,56 @@ class ClassRun:
         return failures
 
 
-def run_suite(context: Context, suite: str) -> None:
-    jvm = prepare(context)
-    chosen = set(filter(None, os.environ.get("CURATOR_CLASSES", "").split(",")))
-    pending = []
+def selection(context: Context, jvm: Jvm, suite: str, chosen: Collection[str]) -> list[str]:
+    """Returns the classes of a suite that have one of these simple names, or all that can run."""
+    classes = []
     for name in test_classes(jvm, suite):
         if methods := IN_SERVER_JVM.get(simple_name(name)):
             context.say(f"left out, as they reach into the server's JVM: {simple_name(name)} ({', '.join(methods)})")
         elif not chosen or simple_name(name) in chosen:
-            pending.append(name)
-    check(pending, f"CURATOR_CLASSES names no class of curator-{suite}")
-    totals: Counter[str] = Counter()
+            classes.append(name)
+    return classes
+
+
+def run_classes(jvm: Jvm, classes: list[str], only: Collection[str] = ()) -> tuple[dict[str, str], list[str]]:
+    """Returns the outcome of each test, named CLASS.METHOD, and the failures. `only` restricts the tests."""
+    last: dict[str, str] = {}
     failures: list[str] = []
-    runs: list[ClassRun] = []
+    pending, runs = list(classes), []
     while pending or runs:
         while pending and len(runs) < CLASSES_AT_ONCE:
-            runs.append(ClassRun(jvm, pending.pop(0)))
+            name = pending.pop(0)
+            methods = [each.partition(".")[2] for each in only if each.startswith(f"{simple_name(name)}.")]
+            runs.append(ClassRun(jvm, name, methods))
         time.sleep(0.5)
         for run in [run for run in runs if not run.process.running]:
             runs.remove(run)
-            failures += run.judge(totals)
+            failures += run.judge(last)
+    return last, failures
+
+
+def chosen_classes() -> set[str]:
+    return set(filter(None, os.environ.get("CURATOR_CLASSES", "").split(",")))
+
+
+def outcomes(context: Context, options: list[str], only: Collection[str]) -> dict[str, bool]:
+    """Runs the named tests of all suites, or all tests, in JVMs with further options. Returns whether each passed."""
+    jvm = prepare(context)
+    jvm.options += options
+    chosen = {name.partition(".")[0] for name in only} or chosen_classes()
+    classes = [name for suite in SUITES for name in selection(context, jvm, suite, chosen)]
+    last, failures = run_classes(jvm, classes, only)
+    crashes = [failure for failure in failures if failure.partition(":")[0] not in last]
+    check(not crashes, "\n".join(crashes))
+    return {name: outcome == "SUCCESSFUL" for name, outcome in last.items() if outcome in ("SUCCESSFUL", "FAILED")}
+
+
+def run_suite(context: Context, suite: str) -> None:
+    jvm, chosen = prepare(context), chosen_classes()
+    classes = selection(context, jvm, suite, chosen)
+    check(classes, f"CURATOR_CLASSES names no class of curator-{suite}")
+    last, failures = run_classes(jvm, classes)
+    totals = Counter(last.values())
     skipped = totals["SKIPPED"] + totals["ABORTED"]
     context.say(f"{totals['SUCCESSFUL']} passed, {totals['FAILED']} failed, {skipped} disabled by Curator")
     check(not failures, "\n".join(failures))

@@ -9,7 +9,10 @@ import org.junit.platform.launcher.TestIdentifier;
 import org.junit.platform.launcher.core.LauncherDiscoveryRequestBuilder;
 import org.junit.platform.launcher.core.LauncherFactory;
 
-/** `CuratorRunner CLASS FILE ATTEMPTS` runs a class and writes a line for each attempt: test, outcome and error. */
+/**
+ * `CuratorRunner CLASS FILE ATTEMPTS [METHOD...]` runs a class, or these of its tests, and writes a line for each
+ * attempt: test, outcome and error.
+ */
 public final class CuratorRunner implements TestExecutionListener {
     private final PrintStream results;
     private final List<DiscoverySelector> failed = new ArrayList<>();
@@ -21,7 +24,13 @@ public final class CuratorRunner implements TestExecutionListener {
     public static void main(String[] arguments) throws Exception {
         int attempts = Integer.parseInt(arguments[2]);
         try (PrintStream results = new PrintStream(arguments[1])) {
-            List<DiscoverySelector> pending = List.of(DiscoverySelectors.selectClass(arguments[0]));
+            List<DiscoverySelector> pending = new ArrayList<>();
+            for (int i = 3; i < arguments.length; i++) {
+                pending.add(DiscoverySelectors.selectMethod(arguments[0], arguments[i]));
+            }
+            if (pending.isEmpty()) {
+                pending.add(DiscoverySelectors.selectClass(arguments[0]));
+            }
             for (int attempt = 0; attempt < attempts && !pending.isEmpty(); attempt++) {
                 CuratorRunner listener = new CuratorRunner(results);
                 var request = LauncherDiscoveryRequestBuilder.request()

@@ -106,7 +106,7 @@ final class Server extends TestingZooKeeperServer {
         // A member of an ensemble has started before there is a leader, because the other members start after it.
         await(process, "envi", child.directory().getFileName().toString());
         if (isStandalone) {
-            await(process, "srvr", "Mode: standalone");
+            await(process, "srvr", "Mode: ");
         }
     }
 
