@@ -17,6 +17,7 @@ mod path;
 mod pbe;
 mod pem;
 mod pkcs12;
+mod prediction;
 mod private_key;
 mod revocation;
 mod settings;
@@ -48,6 +49,12 @@ pub use settings::{ClientAuth, CrlSettings, PortGroup, TlsSettings, Version, pro
 pub use store::{Secret, StoreSettings};
 use trust::Trust;
 pub use watch::watch;
+
+/// What Quorate's own packages need, and what is not offered to users.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::prediction::{Match, predict};
+}
 
 /// An error in a TLS setting or in the file that it names.
 #[derive(Clone, PartialEq, Eq, Debug)]
