@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 use crate::ids::Millis;
 
 /// How long a connection waits for a lookup although it has addresses to fall back on, in ms.
-const PATIENCE_MS: Millis = 100;
+const LOOKUP_TIMEOUT_MS: Millis = 100;
 /// The interval between two lookups of all members, in ms. A server connects to some members only after an election,
 /// and must know their addresses by then.
 const REFRESH_MS: Millis = 10_000;
@@ -61,7 +61,7 @@ struct Name<A, W> {
 impl<A, W> Name<A, W> {
     /// Returns when the waiters stop waiting for the lookup.
     fn deadline(&self) -> Option<Millis> {
-        self.asked_at.filter(|_| self.last.is_some() && !self.waiters.is_empty()).map(|at| at + PATIENCE_MS)
+        self.asked_at.filter(|_| self.last.is_some() && !self.waiters.is_empty()).map(|at| at + LOOKUP_TIMEOUT_MS)
     }
 }
 
@@ -203,7 +203,7 @@ mod tests {
                 }
             }
             idle_since = if due.is_some() { now } else { idle_since };
-            if asked_at.is_some_and(|at| now - at >= PATIENCE_MS) {
+            if asked_at.is_some_and(|at| now - at >= LOOKUP_TIMEOUT_MS) {
                 due = newest.map(Resolved::Remembered);
             }
             names.refresh(now, ["zk"].into_iter());
@@ -221,15 +221,21 @@ mod tests {
                 asked_at.is_some() || (waiting.is_empty() && now - idle_since < REFRESH_MS),
                 "no lookup: {steps:?}"
             );
-            let patience = asked_at.filter(|_| newest.is_some() && !waiting.is_empty()).map(|at| at + PATIENCE_MS);
-            assert!((now + 1..=patience.unwrap_or(now + REFRESH_MS)).contains(&names.next_deadline()), "{steps:?}");
+            let timeout = asked_at.filter(|_| newest.is_some() && !waiting.is_empty()).map(|at| at + LOOKUP_TIMEOUT_MS);
+            assert!((now + 1..=timeout.unwrap_or(now + REFRESH_MS)).contains(&names.next_deadline()), "{steps:?}");
         }
     }
 
     #[test]
     fn every_connection_gets_the_newest_address_without_waiting_for_a_slow_lookup() {
-        let all =
-            [Step::Connect, Step::Succeed, Step::Fail, Step::Deny, Step::Wait(PATIENCE_MS / 2), Step::Wait(REFRESH_MS)];
+        let all = [
+            Step::Connect,
+            Step::Succeed,
+            Step::Fail,
+            Step::Deny,
+            Step::Wait(LOOKUP_TIMEOUT_MS / 2),
+            Step::Wait(REFRESH_MS),
+        ];
         for number in 0..all.len().pow(7) {
             let steps: Vec<_> = (0..7).map(|digit| all[number / all.len().pow(digit) % all.len()]).collect();
             [false, true].into_iter().for_each(|is_connected| check(&steps, is_connected));
