@@ -185,8 +185,16 @@ fn a_lost_epoch_is_noticed_although_it_changed_no_znode() {
     let stopped = Stopped::new(3);
     let logs = ["data1", "logs2", "data3"].map(|dir| stopped.dir.join(dir));
     let is_log = |file: &PathBuf| file.file_name().is_some_and(|name| name.to_string_lossy().starts_with("log."));
-    let list = || -> Vec<PathBuf> { logs.iter().flat_map(|dir| contents(dir).into_keys()).filter(is_log).collect() };
-    let open_session = || drop(Client::connect(stopped.start(1..=3)[0].client));
+    let files = |dir: &PathBuf| fs::read_dir(dir.join("version-2")).unwrap().map(|entry| entry.unwrap().path());
+    let list = || -> Vec<PathBuf> { logs.iter().flat_map(files).filter(is_log).collect() };
+    let open_session = || {
+        let (before, servers) = (list(), stopped.start(1..=3));
+        drop(Client::connect(servers[0].client));
+        // A server may reply before it has written its own log.
+        let has_record = |file: &&PathBuf| fs::read(file).is_ok_and(|log| log.iter().skip(16).any(|byte| *byte != 0));
+        let written = || list().iter().filter(|file| !before.contains(file)).filter(has_record).count();
+        wait_until("every server to log the session", || written() == 3);
+    };
     let earlier = list();
     open_session();
     let lost: Vec<PathBuf> = list().into_iter().filter(|file| !earlier.contains(file)).collect();
