@@ -239,7 +239,9 @@ impl Peer {
                 self.observe(Fact::Proposed(next), out);
             }
         }
-        if let State::Leading(leader) = &mut self.state {
+        // A leader that steps down for its tree may have missed the creation of a session.
+        let steps_down = self.has_wrong_tree() && self.replica.cfg.ensemble.is_some();
+        if let Some(leader) = self.state.leader_mut().filter(|_| !steps_down) {
             leader.close_orphans(&mut self.clients, &mut self.replica.ctx(now, out));
         }
         self.begin_serving(now, out);

@@ -69,7 +69,8 @@ impl Replica {
             // The disk gives up a repair before the tree is replaced.
             _ if self.disk.repair_awaits_snapshot() => true,
             State::Following(learner) => learner.is_up(),
-            State::Leading(_) => true,
+            // A snapshot of a wrong tree would hide the mismatch from the next start.
+            State::Leading(_) => self.history.differs().is_none() || self.cfg.ensemble.is_none(),
             State::Looking { .. } => self.disk.is_first_start(),
             State::Settling => false,
         };

@@ -170,6 +170,9 @@ impl Peer {
         }));
         self.standoff.end();
         self.backoff.clear();
+        if resolution == Resolution::Keep {
+            self.replica.history.is_right();
+        }
         if resolution == Resolution::Keep
             && !self.take_over(out)
             && self.replica.disk.health() == Health::Intact
