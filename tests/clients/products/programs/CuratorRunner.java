@@ -14,6 +14,8 @@ import org.junit.platform.launcher.core.LauncherFactory;
  * attempt: test, outcome and error.
  */
 public final class CuratorRunner implements TestExecutionListener {
+    private static final String TIMEOUT = "junit.jupiter.execution.timeout.default";
+
     private final PrintStream results;
     private final List<DiscoverySelector> failed = new ArrayList<>();
 
@@ -35,7 +37,7 @@ public final class CuratorRunner implements TestExecutionListener {
                 CuratorRunner listener = new CuratorRunner(results);
                 var request = LauncherDiscoveryRequestBuilder.request()
                     .selectors(pending)
-                    .configurationParameter("junit.jupiter.execution.timeout.default", "10m");
+                    .configurationParameter(TIMEOUT, System.getProperty(TIMEOUT, "10m"));
                 LauncherFactory.create().execute(request.build(), listener);
                 pending = listener.failed;
             }
