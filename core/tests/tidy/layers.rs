@@ -117,7 +117,7 @@ const MODULES: &[(&str, Layers)] = &[
             "settings watch",
             "private_key revocation",
             "identity trust",
-            "client fuzzing",
+            "client fuzzing prediction",
         ],
     ),
     (
