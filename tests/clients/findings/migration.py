@@ -57,7 +57,10 @@ def password_of_another_charset(context: Context) -> None:
     def log_in(password: str) -> Observed:
         return Observed(context, server.address, auth_data=[("digest", f"bob:{password}")])
 
-    log_in("größe").zk.create("/bob", b"his", acl=CREATOR_ALL_ACL)
+    owner = log_in("größe").zk
+    owner.create("/bob", b"his", acl=CREATOR_ALL_ACL)
+    # It would log in again as soon as the server is back.
+    owner.stop()
     server.kill9()
     server.template = None
     servers.start()
