@@ -48,7 +48,7 @@ def kazoo_outcomes(context: Context, variables: dict[str, str], only: Collection
     work = context.directory.resolve()
     work.mkdir(parents=True, exist_ok=True)
     listed = run_to_end([*PYTEST, "kazoo.tests", "--collect-only"], dict(os.environ), work / "tests.txt", work)
-    tests = re.findall(r"(test_\w+)\.py::(\w+)::(\w+)", listed)
+    tests = re.findall(r"(test_\w+)\.py::(\w+)(?:::(\w+))?", listed)
     if only:
         # One ensemble at a time, because these may be ZooKeeper's.
         selection = [f"kazoo.tests.{module}::{name}::{each}" for module, name, each in tests if f"{name}::{each}" in only]
