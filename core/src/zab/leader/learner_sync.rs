@@ -125,7 +125,7 @@ impl Leader {
         // A learner that asks for a snapshot distrusts its own tree. Any other would give up a right one.
         if ctx.history.differs().is_some() && h.peer_last != Zxid::NONE {
             let why = "the learner needs a snapshot, but this server's tree does not match the digests in its log. \
-                 Start the other voters, or run `quorate members resolve` if they are lost";
+                 Start the other voters, or run `quorate members force` if they are lost";
             return Self::drop_handler(h, CloseReason::Refused(why), ctx);
         }
         if h.observer
