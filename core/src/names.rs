@@ -1,7 +1,7 @@
 //! Decides what a server remembers about host names, and when it looks them up again (docs/host-names.md).
 //!
 //! A driver makes the lookups and holds one [`Names`] for each process. Every connection asks the name service, so
-//! that a server that has moved is found. The last addresses of a name stand in only while there is no answer.
+//! that a server that has moved is found. The last addresses of a name are used only while there is no answer.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::string::String;

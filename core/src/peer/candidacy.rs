@@ -21,7 +21,7 @@ enum Stage {
 }
 
 impl Stage {
-    /// Returns the stage after a period that has elected nobody. An offer lapses, because a server with a right tree
+    /// Returns the stage after a period that has elected nobody. An offer ends, because a server with a right tree
     /// may return.
     const fn next(self, hears_quorum: bool) -> Self {
         match (self, hears_quorum) {
