@@ -29,8 +29,9 @@ pub mod workload;
 use crate::base::rng::Stream;
 use std::collections::BTreeMap;
 
+pub(crate) use fault::Lookups;
 #[doc(hidden)]
-pub use fault::{Choice, CrashPoint, Fault, Lookups};
+pub use fault::{Choice, CrashPoint, Fault};
 pub(crate) use faults::describe;
 pub use faults::{
     At, FaultKind, FaultSpec, Faults, Generator, KINDS, PartitionMode, SCHEDULES, STEP_KINDS, Schedule, Target, When,
