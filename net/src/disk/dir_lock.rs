@@ -2,6 +2,7 @@
 
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io::{self, ErrorKind};
+use std::path::PathBuf;
 
 use tracing::warn;
 
@@ -11,10 +12,14 @@ use super::{DataDirs, make_dir};
 #[derive(Debug)]
 #[must_use = "another server may use the directory as soon as this is dropped"]
 pub struct DirLock {
-    _lock: File,
+    pub(super) file: File,
 }
 
 impl DataDirs {
+    pub(super) fn lock_path(&self) -> PathBuf {
+        self.side.join("lock")
+    }
+
     /// Locks these directories against other servers, including `quorate serve`. Two servers in one directory would
     /// overwrite each other's acknowledged data. Take the lock before [`Driver::new`](crate::Driver::new) and hold it
     /// until the event loop has exited.
@@ -23,7 +28,7 @@ impl DataDirs {
     ///
     /// Fails if another server holds the lock, or if the lock file cannot be created or opened for writing.
     pub fn claim(&self) -> io::Result<DirLock> {
-        let path = self.side.join("lock");
+        let path = self.lock_path();
         let base_dir = self.base.display();
         let with_path = |e: io::Error| io::Error::new(e.kind(), format!("Cannot open {}: {e}", path.display()));
         make_dir(&self.side).map_err(with_path)?;
@@ -41,6 +46,6 @@ impl DataDirs {
                 warn!("cannot lock {base_dir} ({e}): make sure that only one server uses this directory")
             }
         }
-        Ok(DirLock { _lock: lock })
+        Ok(DirLock { file: lock })
     }
 }

@@ -5,10 +5,10 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind};
 use std::num::NonZeroU64;
 use std::os::unix::ffi::OsStrExt as _;
-use std::os::unix::fs::{FileExt, MetadataExt};
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use quorate_core::error::DiskError;
@@ -18,8 +18,9 @@ use rustix::fs::{Access, access};
 use rustix::fs::{Advice, fadvise};
 
 use super::directories::{make_dir, parent_dir, sync_dir};
+use super::ownership::{Ownership, is_at};
 use super::snapshots::{CompressedReader, Compression};
-use super::{DataDirs, kept};
+use super::{DataDirs, kept, lock};
 
 /// The maximum number of compressed snapshot readers that are kept open for sequential reads.
 const COMPRESSED_READERS_MAX: usize = 8;
@@ -97,16 +98,6 @@ impl OpenFile {
         }
     }
 
-    /// Returns whether `path` still refers to this open file.
-    fn is_at(&self, path: &Path) -> io::Result<bool> {
-        let named = match fs::metadata(path) {
-            Err(e) if e.kind() == ErrorKind::NotFound => return Ok(false),
-            other => other?,
-        };
-        let open = self.file.metadata()?;
-        Ok((open.dev(), open.ino()) == (named.dev(), named.ino()))
-    }
-
     /// Records that the file was truncated to `length` bytes.
     fn mark_truncated(&mut self, length: u64) {
         self.resized = true;
@@ -134,6 +125,8 @@ pub struct Files {
     /// The readers of compressed snapshots, most recently used first. Several learners may read one snapshot at
     /// different offsets.
     compressed_readers: Vec<CompressedReader>,
+    /// Both lanes of a running server share this.
+    ownership: Option<Arc<Mutex<Ownership>>>,
 }
 
 impl Files {
@@ -141,7 +134,41 @@ impl Files {
     /// unlinks.
     #[must_use]
     pub fn new(dirs: DataDirs, name_changes: Arc<AtomicU64>) -> Self {
-        Self { dirs, open: Vec::new(), name_changes, seen_name_changes: 0, compressed_readers: Vec::new() }
+        Self {
+            dirs,
+            open: Vec::new(),
+            name_changes,
+            seen_name_changes: 0,
+            compressed_readers: Vec::new(),
+            ownership: None,
+        }
+    }
+
+    pub(super) fn guarded_by(self, ownership: Arc<Mutex<Ownership>>) -> Self {
+        Self { ownership: Some(ownership), ..self }
+    }
+
+    /// Fails if the operation would follow a path into directories that are not this server's.
+    fn check_ownership(&self, op: &DiskOp) -> Result<()> {
+        let Some(ownership) = &self.ownership else { return Ok(()) };
+        let writes = match op {
+            DiskOp::WriteAt(name, ..) | DiskOp::Extend(name, _) | DiskOp::Truncate(name, _) | DiskOp::Fsync(name)
+                if self.open.iter().any(|open| open.name == *name && open.writable) =>
+            {
+                return Ok(());
+            }
+            DiskOp::ReadRange(..) | DiskOp::List(_) => false,
+            _ => true,
+        };
+        let base = &self.dirs.base;
+        match (lock(ownership).check(&self.dirs, writes).map_err(|e| to_disk_error(base, &e))?, op) {
+            (true, _) => Ok(()),
+            // Recovery would take a missing directory for an empty one.
+            (false, DiskOp::List(_)) => {
+                Err(DiskError::Io(format!("version-2 of {} has been replaced", base.display())))
+            }
+            (false, _) => Err(DiskError::NotFound),
+        }
     }
 
     /// Executes one disk operation and returns its result.
@@ -152,6 +179,7 @@ impl Files {
             self.seen_name_changes = name_changes;
             self.compressed_readers.clear();
         }
+        self.check_ownership(op)?;
         match op {
             DiskOp::Create(name) => self.create(name),
             DiskOp::WriteAt(name, at, bytes) => {
@@ -178,7 +206,7 @@ impl Files {
         self.open.retain(|o| o.unsynced);
         for i in (0..self.open.len()).rev() {
             let path = self.path(&self.open[i].name)?;
-            if !self.open[i].is_at(&path).map_err(|e| to_disk_error(&path, &e))? {
+            if !is_at(&self.open[i].file, &path).map_err(|e| to_disk_error(&path, &e))? {
                 self.open.remove(i);
             }
         }
@@ -349,7 +377,7 @@ impl Files {
             self.open.iter().position(|o| o.name == *name && (at == 0 || o.read_up_to != at || length == 1))
         {
             let path = self.path(name)?;
-            if !self.open[i].is_at(&path).map_err(|e| to_disk_error(&path, &e))? {
+            if !is_at(&self.open[i].file, &path).map_err(|e| to_disk_error(&path, &e))? {
                 self.open.remove(i);
             }
         }

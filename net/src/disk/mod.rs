@@ -8,6 +8,7 @@ mod dir_lock;
 mod directories;
 mod files;
 mod kept;
+mod ownership;
 mod snapshots;
 
 use std::fs;
@@ -198,9 +199,11 @@ impl Lanes {
         // Remove the temporary file that is left if the process exited while compressing a snapshot.
         let _ = fs::remove_file(dirs.path(Dir::Data).join(files::COMPRESSION_TEMP_FILE));
         let name_changes = Arc::default();
+        let ownership = Arc::new(Mutex::new(ownership::Ownership::of(dirs)));
         let start = |name: &str| -> io::Result<LaneHandle> {
             let shared = Arc::<Shared>::default();
-            lock(&shared.inbox).files = Some(Files::new(dirs.clone(), Arc::clone(&name_changes)));
+            let files = Files::new(dirs.clone(), Arc::clone(&name_changes)).guarded_by(Arc::clone(&ownership));
+            lock(&shared.inbox).files = Some(files);
             let worker = Worker { shared: shared.clone(), completions: completions.clone() };
             let thread = thread::Builder::new().name(name.into()).spawn(move || worker.run())?;
             Ok(LaneHandle { pending: Vec::new(), shared, thread: Some(thread) })
