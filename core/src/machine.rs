@@ -29,7 +29,7 @@ pub trait Machine {
     fn wants_checksums(&self) -> bool {
         false
     }
-    /// Returns whether the driver must not end a shutdown that takes too long, because data would be lost.
+    /// Returns whether an exit now could lose data. The driver then lets a shutdown go on for as long as the disk works.
     fn holds_only_copy(&self) -> bool {
         false
     }

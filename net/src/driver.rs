@@ -9,7 +9,7 @@ use std::time::Duration;
 use mio::event::Event as Readiness;
 use mio::{Events, Poll, Token, Waker};
 use quorate_core::error::CloseReason;
-use quorate_core::event::{Action, AdminCommand, Input, LinkEvent, Outbox, Port};
+use quorate_core::event::{Action, AdminCommand, Halt, Input, LinkEvent, Outbox, Port};
 use quorate_core::ids::{LinkId, Millis, Now};
 use quorate_core::sasl::Answer;
 use socket2::SockRef;
@@ -51,6 +51,8 @@ const DRAIN_TIMEOUT_MS: Millis = 500;
 pub(crate) const LAST_REPLIES_MS: Millis = 2000;
 /// The minimum interval between two retries of the writes to clients whose sockets were full, in ms.
 const WRITE_RETRY_MS: Millis = 250;
+/// How long a shutdown waits for one disk operation while memory may hold the only copy, in ms.
+const HUNG_DISK_MS: Millis = 20_000;
 /// How long to wait for the disk lanes after the event loop exits.
 const LANES_STOP_TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -101,6 +103,8 @@ pub(crate) struct Io {
     drained: Vec<(LinkId, usize)>,
     completions: Vec<Completion>,
     shutdown_at: Option<Millis>,
+    /// When a disk operation last completed during a shutdown, or else when that began.
+    disk_worked_at: Millis,
     /// The earliest time for the next tick. It keeps the loop from spinning if the state machine's deadline stays in
     /// the past.
     next_tick: Millis,
@@ -174,6 +178,7 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
             drained: Vec::new(),
             completions: Vec::new(),
             shutdown_at: None,
+            disk_worked_at: 0,
             next_tick: 0,
             next_write_retry: 0,
         };
@@ -326,7 +331,8 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
         }
         for command in self.io.remote.take() {
             if command == AdminCommand::Shutdown && self.io.shutdown_at.is_none() {
-                self.io.shutdown_at = Some(self.io.clock.now().mono_ms + self.io.settings.limits.shutdown_ms);
+                self.io.disk_worked_at = self.io.clock.now().mono_ms;
+                self.io.shutdown_at = Some(self.io.disk_worked_at + self.io.settings.limits.shutdown_ms);
             }
             self.step(Input::Admin(command));
         }
@@ -365,6 +371,12 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
     pub(crate) fn take_completions(&mut self) {
         let mut completions = mem::take(&mut self.io.completions);
         self.io.lanes.take(&mut completions);
+        if self.io.shutdown_at.is_some() && !completions.is_empty() && self.machine.holds_only_copy() {
+            let now = self.io.clock.now().mono_ms;
+            if now / 1000 > mem::replace(&mut self.io.disk_worked_at, now) / 1000 {
+                self.host.shutdown_goes_on();
+            }
+        }
         for (op_id, result) in completions.drain(..) {
             self.step(Input::Disk { ticket: op_id, result });
         }
@@ -460,9 +472,19 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
                 Timer::Names => self.serve_names(),
             }
         }
-        if self.io.shutdown_at.is_some() && self.machine.holds_only_copy() {
+        self.limit_shutdown(now);
+    }
+
+    fn limit_shutdown(&mut self, now: Millis) {
+        let Some(at) = self.io.shutdown_at.filter(|_| self.io.ended.is_none()) else { return };
+        if self.machine.holds_only_copy() {
             self.io.shutdown_at = Some(now + self.io.settings.limits.shutdown_ms.max(1));
-        } else if self.io.shutdown_at.is_some_and(|at| at <= now) && self.io.ended.is_none() {
+            if now >= self.io.disk_worked_at + HUNG_DISK_MS {
+                let why = "the server was told to stop, and its disk hangs during a repair of its data files. They may \
+                           lack writes that it has acknowledged";
+                self.io.ended = Some(ExitReason::Halt(Halt::Disk(why.to_owned())));
+            }
+        } else if at <= now {
             warn!("shutdown timed out; exiting without completing it");
             self.io.ended = Some(ExitReason::ShutdownTimeout);
         }

@@ -130,3 +130,21 @@ def stopped(context: Context) -> None:
 def killed(context: Context) -> None:
     """Java, Quorate, Java, ... on one directory, each ended by SIGKILL"""
     turns(context, kill=True)
+
+
+@test("directories.charset", limit_s=180)
+def charset(context: Context) -> None:
+    """the digests of a ZooKeeper without a UTF-8 locale are no mismatch, and a snapshot replaces them"""
+    servers = context.ensemble(1, preAllocSize=64)
+    (server,) = servers.servers
+    server.kind, server.wrapper = "java", ["env", "JAVA_TOOL_OPTIONS=-Dfile.encoding=US-ASCII"]
+    servers.start()
+    with wire.Client(server.client_port) as client:
+        for path in ("/größe", "/größe/plain"):
+            equal(client.call(wire.CREATE, wire.create(path, b"value")).err, 0, f"error of the create of {path}")
+    server.kill9()
+    server.kind, before = "quorate", files(server, "snapshot")
+    servers.start()
+    until("a snapshot", lambda: files(server, "snapshot") != before)
+    digests_agree([server])
+    check("in a charset other than UTF-8" in server.log.read_text(), "the log does not name the charset")

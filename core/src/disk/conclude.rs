@@ -154,10 +154,7 @@ impl Disk {
     /// The accepted epoch is kept, because other servers rely on it.
     pub(super) fn handle_replaced_directory(&mut self, r: &mut Recovery) {
         let Some(record) = r.record else { return };
-        let had_history =
-            record.current > 0 || record.behind > Zxid::ZERO || r.mark.is_some_and(|m| m.mark.zxid > Zxid::ZERO);
-        // A server that is not fresh has had a snapshot, if only of the empty tree.
-        let emptied = r.is_emptied() && (had_history || !record.fresh);
+        let emptied = r.is_emptied() && (record.shows_history() || r.mark.is_some_and(|m| m.mark.zxid > Zxid::ZERO));
         if !emptied && !r.foreign {
             return;
         }
@@ -270,6 +267,12 @@ impl Disk {
         self.state.ids = ids_from + SESSION_ID_RESERVATION_MS;
         self.renew_provenance(io);
         let mut steps = vec![self.keep_unreadable_logs(r, &verdict, health, last)];
+        self.mark.reset(r.mark, r.has(2, name::WATERMARK));
+        let is_first_mark = r.mark.is_none() && !r.has_lost_watermark() && self.state.shows_history();
+        if is_first_mark && health != Health::Damaged && r.fatal.is_none() {
+            // Otherwise a crash would leave a state record beside a watermark that seems lost.
+            steps.push(self.mark.lower(Mark::default()));
+        }
         steps.extend(self.recovery_steps(r, truncate_at, health, &ends));
         if let Some(step) = self.recover_watermark(r, health, last) {
             // With epoch files, a directory no longer looks emptied, and its old watermark would indicate damage.
@@ -342,10 +345,8 @@ impl Disk {
         }
     }
 
-    /// Initialises the watermark writer. Returns a step that sets the watermark to the end of the recovered log, if it
-    /// differs.
+    /// Returns a step that sets the watermark to the end of the recovered log, if it differs.
     fn recover_watermark(&mut self, r: &Recovery, health: Health, last: Zxid) -> Option<Vec<DiskOp>> {
-        self.mark.reset(r.mark, r.has(2, name::WATERMARK));
         if health == Health::Damaged || r.fatal.is_some() {
             return None;
         }
@@ -375,6 +376,14 @@ impl Disk {
 
     fn determine_health(&mut self, r: &mut Recovery, verdict: &Verdict, last: Zxid) -> (Health, Option<LogPosition>) {
         let mut trust = if r.java_since { Trust::Unknown } else { self.state.trust };
+        if r.has_lost_watermark() && trust != Trust::Damaged {
+            let text = "quorate/watermark is missing or corrupt, so this server cannot prove that its log is complete";
+            self.late.push(DiskEvent::Warning(text.into()));
+            // A standalone server has nobody to ask, and an empty history has no end to lose.
+            if !self.is_standalone() && (last > Zxid::ZERO || self.state.current > 0) {
+                trust = Trust::Doubtful;
+            }
+        }
         if trust == Trust::Doubtful && last <= Zxid::ZERO && self.state.current <= 0 {
             // The server was about to receive a history but has none of it, so it is simply empty.
             trust = Trust::Unknown;

@@ -266,6 +266,9 @@ pub struct Disk {
     purge: purge::Purge,
     scrub: scrub::Scrub,
     repair: Option<repair::Repair>,
+    /// Once the server has been told to stop: the time from which a failure ends a repair for good.
+    #[serde(default)]
+    retries_until: Option<Millis>,
     /// The last zxid that the log had, if it is damaged and that is known.
     log_end: Option<Zxid>,
     /// The snapshots that `quorate/lineage` describes, in ascending order.
@@ -333,6 +336,7 @@ impl Disk {
             purge: purge::Purge::new(&cfg.storage),
             scrub: scrub::Scrub::default(),
             repair: None,
+            retries_until: None,
             log_end: None,
             described: Vec::new(),
             provenance: provenance::ProvenanceFile::default(),
@@ -429,8 +433,8 @@ impl Disk {
                     self.scrub.check_at(self.now);
                 }
                 if self.mark.on_op_done(job, result.is_ok()) {
-                    let text = "cannot write quorate/watermark: after a crash, recovery may be unable to tell a torn \
-                                log tail from corruption";
+                    let text = "cannot write quorate/watermark, and trying again every second: after a crash, \
+                                recovery may be unable to tell a torn log tail from corruption";
                     ctx.events.push(DiskEvent::Warning(text.into()));
                 }
             }
@@ -712,6 +716,17 @@ impl Disk {
     pub fn is_busy(&self) -> bool {
         let moving = self.cut.is_some() || self.incoming.is_some() || self.trust_dirty || self.repair_holds_log();
         !matches!(self.phase, Phase::Ready) || moving || !self.log.is_idle() || !self.tasks.is_idle()
+    }
+    /// Writes the watermark for the last time, once nothing else is left to write. A restart then knows that no record
+    /// was interrupted.
+    pub(crate) fn finish(&mut self, out: &mut Outbox) {
+        if !self.dead && !self.is_busy() && !self.needs_repair() {
+            self.with_io(out, |disk, io| disk.mark.finish(disk.now, io));
+        }
+    }
+    /// Returns whether a server that stops must still wait for its disk.
+    pub(crate) fn delays_stop(&self) -> bool {
+        self.is_busy() || self.is_checking() || self.needs_repair() || self.mark.is_busy()
     }
     /// Returns whether the data directory was empty at startup and still has no snapshot.
     #[must_use]

@@ -180,6 +180,11 @@ impl Recovery {
         self.record.filter(|_| !self.java_since && !self.foreign).unwrap_or_default().behind
     }
 
+    /// Returns whether this server has had a watermark for these files, and no slot of it can be read.
+    pub(super) fn has_lost_watermark(&self) -> bool {
+        self.mark.is_none() && !self.java_since && !self.foreign && self.record.is_some_and(|r| r.shows_history())
+    }
+
     /// Returns whether no log, snapshot or epoch file remains. A faulty disk loses some files, but losing all of them
     /// suggests that an operator emptied the directory.
     pub(super) fn is_emptied(&self) -> bool {

@@ -7,7 +7,7 @@
 //! The epochs and the watermark come first, so that a crash at any later point leaves a directory that is either whole
 //! or known to be damaged. The steps after the small files run only if the damage needs them.
 //!
-//! Nothing here stops the server, because its memory may hold the only copy. A step that fails is tried again.
+//! A step that fails is tried again, because memory may hold the only copy. Only a request to stop ends that.
 
 use alloc::format;
 use alloc::string::String;
@@ -23,13 +23,15 @@ use crate::disk::io::{Io, Job, Task, TaskOutcome};
 use crate::disk::scrub::CompletedRepair;
 use crate::disk::{Disk, DiskEvent, KEPT_DIR, KeptBecause, members, resolution};
 use crate::error::DiskError;
-use crate::event::{Dir, DiskOp, FileName, Lane};
-use crate::ids::{Millis, Zxid};
+use crate::event::{Dir, DiskOp, FileName, Halt, Lane, Outbox};
+use crate::ids::{Millis, Now, Zxid};
 use crate::wire::txnlog::{self, Record};
 
 /// The delay before a failed step is tried again, and the interval between two errors about it, in ms.
 const RETRY_DELAY_MS: Millis = 1000;
 const ERROR_INTERVAL_MS: Millis = 60_000;
+/// How long failed steps are still tried again after a request to stop, in ms.
+const STOP_RETRY_MS: Millis = 5000;
 /// A repair within this many ms of the previous one counts as a repetition.
 const REPEATED_MS: u64 = 2000;
 /// The number of findings that a message names.
@@ -134,6 +136,12 @@ impl Disk {
     /// Returns whether a restart might not recover what this server has in memory.
     pub(crate) const fn needs_repair(&self) -> bool {
         self.repair.is_some()
+    }
+
+    /// Checks the files for the last time, and limits the attempts to repair them.
+    pub(crate) fn prepare_stop(&mut self, now: Now, out: &mut Outbox) {
+        self.retries_until.get_or_insert(now.mono_ms + STOP_RETRY_MS);
+        self.check_files(now, out);
     }
 
     pub(super) fn repair_holds_log_since(&self) -> Option<Millis> {
@@ -303,17 +311,25 @@ impl Disk {
         let Some(repair) = &mut self.repair else { return };
         let why = match error {
             DiskError::NotFound => {
-                "the directory version-2 in dataDir or dataLogDir is gone. Mount its volume again, or \
-                                    create the directory, and the server stores its data there"
+                "the directory version-2 in dataDir or dataLogDir is gone, has been replaced, or is in use by another \
+                 server. Bring it back, or create an empty one, and the server stores its data there"
                     .into()
             }
             error => format!("{error}. Free or repair the disk, and the server stores its data there"),
         };
+        if self.retries_until.is_some_and(|until| self.now >= until) {
+            self.dead = true;
+            return self.late.push(DiskEvent::Fatal(Halt::Disk(format!(
+                "the server was told to stop, and could not repair its data files ({}). They may lack writes that it \
+                 has acknowledged",
+                repair.findings.join("; ")
+            ))));
+        }
         let logged_at = repair.failure.take().map(|(_, at)| at).filter(|at| self.now < at + ERROR_INTERVAL_MS);
         if logged_at.is_none() {
             let writes = if repair.holds_log_since.is_some() { "acknowledges no writes and " } else { "" };
             self.late.push(DiskEvent::Error(format!(
-                "cannot repair the data files: {why}. Until then it {writes}must not be killed, because its memory may \
+                "cannot repair the data files: {why}. Until then it {writes}must not be stopped, because its memory may \
                  hold the only copy"
             )));
         }

@@ -60,6 +60,12 @@ const MAGIC: i32 = 0x5152_5354;
 const VERSION: i32 = 3;
 
 impl StateRecord {
+    /// Returns whether the directory has had a snapshot, if only of the empty tree, or has taken part in an epoch. A
+    /// watermark is durable before such a record is.
+    pub(super) fn shows_history(&self) -> bool {
+        !self.fresh || self.current > 0 || self.behind > Zxid::ZERO
+    }
+
     pub(super) fn encode(&self) -> Vec<u8> {
         frame_versioned(MAGIC, VERSION, |out| {
             out.put_i64(self.accepted);

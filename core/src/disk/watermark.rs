@@ -102,8 +102,11 @@ pub(super) struct Watermark {
     last_sync: Option<Millis>,
     /// How long the last fsync took, including its wait in the lane.
     sync_duration_ms: Millis,
-    /// Whether a write has failed. The file is then no longer updated, so its contents stay correct but become stale.
+    /// Whether an operation has failed since the last write began, so that its slot may be invalid.
     broken: bool,
+    /// Whether an operation has failed since a slot last became durable.
+    #[serde(default)]
+    is_failing: bool,
     /// Whether the file is missing or corrupt, so that it must be created again before it is written.
     pub(super) is_lost: bool,
 }
@@ -132,10 +135,11 @@ impl Watermark {
     }
 
     pub(super) fn next_deadline(&self) -> Option<Millis> {
-        if self.broken || self.is_lost || self.in_flight > 0 {
+        if self.is_lost || self.in_flight > 0 {
             return None;
         }
-        let write = self.dirty.then(|| self.last_write.map_or(0, |at| at + WRITE_INTERVAL_MS));
+        let interval = if self.broken { SYNC_INTERVAL_MS } else { WRITE_INTERVAL_MS };
+        let write = self.dirty.then(|| self.last_write.map_or(0, |at| at + interval));
         let sync = self.unsynced.then(|| self.last_sync.map_or(0, |at| at + self.sync_interval()));
         earlier(write, sync)
     }
@@ -175,20 +179,35 @@ impl Watermark {
         if uses_bulk_lane && is_sync_due && self.unsynced {
             return self.sync(Lane::Bulk, now, io);
         }
+        self.write(now, io);
+        if is_sync_due && !uses_bulk_lane {
+            self.sync(Lane::Log, now, io);
+        }
+    }
+
+    /// Makes the value durable without delay, because the server stops. It is not tried again after a failure.
+    pub(super) fn finish(&mut self, now: Millis, io: &mut Io<'_>) {
+        if !self.is_busy() && !self.is_lost && !self.broken && (self.dirty || self.unsynced) {
+            self.write(now, io);
+            self.sync(Lane::Log, now, io);
+        }
+    }
+
+    pub(super) const fn is_busy(&self) -> bool {
+        self.in_flight > 0
+    }
+
+    fn write(&mut self, now: Millis, io: &mut Io<'_>) {
         let mut ops = Vec::new();
         self.create(&mut ops);
         if self.dirty {
-            self.dirty = false;
-            self.unsynced = true;
+            (self.dirty, self.broken, self.unsynced) = (false, false, true);
             self.last_write = Some(now);
             ops.push(self.slot(1 - self.stable));
         }
         self.in_flight += ops.len();
         for op in ops {
             io.op(Lane::Log, op, Job::Watermark(MarkJob::Write));
-        }
-        if is_sync_due && !uses_bulk_lane {
-            self.sync(Lane::Log, now, io);
         }
     }
 
@@ -198,15 +217,18 @@ impl Watermark {
         io.op(lane, DiskOp::Fsync(side(name::WATERMARK)), Job::Watermark(MarkJob::Sync(1 - self.stable)));
     }
 
-    /// Handles the completion of an operation. Returns `true` on the first failure, which disables further updates.
+    /// Handles the completion of an operation. After a failure, the same slot is written again. Returns `true` on the
+    /// first of a series of failures.
     pub(super) fn on_op_done(&mut self, job: MarkJob, ok: bool) -> bool {
         self.in_flight = self.in_flight.saturating_sub(1);
-        if let (MarkJob::Sync(slot), true) = (job, ok) {
-            self.stable = slot;
+        if !ok && !self.is_lost {
+            (self.broken, self.dirty, self.unsynced) = (true, true, false);
+            return !core::mem::replace(&mut self.is_failing, true);
         }
-        let breaks = !ok && !self.broken && !self.is_lost;
-        self.broken |= breaks;
-        breaks
+        if let (MarkJob::Sync(slot), true) = (job, ok && !self.broken) {
+            (self.stable, self.is_failing) = (slot, false);
+        }
+        false
     }
 
     /// Returns whether the file must have a valid slot.
@@ -248,6 +270,14 @@ mod tests {
             mark.time_sync(100 + duration_ms);
             assert_eq!(mark.next_deadline(), Some(next));
         }
+    }
+
+    #[test]
+    fn a_slot_whose_write_has_failed_is_written_again() {
+        let mut mark = Watermark { exists: true, last_write: Some(100), in_flight: 2, ..Watermark::default() };
+        assert!(mark.on_op_done(MarkJob::Write, false));
+        mark.on_op_done(MarkJob::Sync(1), true);
+        assert_eq!((mark.stable, mark.next_deadline()), (0, Some(1100)));
     }
 
     #[test]

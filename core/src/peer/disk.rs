@@ -22,7 +22,7 @@ impl Peer {
         out: &mut Outbox,
     ) -> bool {
         self.replica.disk.time_watermark(ticket, now);
-        if result.is_ok() && self.replica.disk.was_minor(ticket) {
+        if result.is_ok() && !self.is_flushing() && self.replica.disk.was_minor(ticket) {
             return false;
         }
         let mut events = core::mem::take(&mut self.buffers.disk_events);

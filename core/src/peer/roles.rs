@@ -221,7 +221,7 @@ impl Peer {
     pub(super) fn on_established(&mut self, now: Now, out: &mut Outbox) {
         plant!(self.replica.cfg.mutants, SessionsOfInitialHistoryUntracked =>
             self.bugs.old_sessions.clone_from(self.replica.tree.sessions()));
-        self.replica.fuzzy_until = self.replica.fuzzy_until.min(self.replica.history.last());
+        self.replica.resume_digests(false);
         // Capture the inherited configuration whose quorum established this leader, because applying the history may
         // drop it.
         let inherited = self.membership.inherited(&self.replica.log());
@@ -250,9 +250,7 @@ impl Peer {
     /// Applies the history that a learner has received, and starts serving clients and observers.
     pub(super) fn on_up_to_date(&mut self, now: Now, out: &mut Outbox) {
         // The history now includes every transaction whose effects the leader's fuzzy snapshot may contain.
-        let is_fuzzy = self.state.learner().is_some_and(Learner::took_snapshot);
-        let until = if is_fuzzy { Zxid(i64::MAX) } else { self.replica.fuzzy_until };
-        self.replica.fuzzy_until = until.min(self.replica.history.last());
+        self.replica.resume_digests(self.state.learner().is_some_and(Learner::took_snapshot));
         self.clients.check_history_for_hold(&self.state, &mut self.replica.ctx(now, out));
         self.apply_ready(now, out);
         if !self.serving() {

@@ -30,7 +30,7 @@ pub(super) enum Shutdown {
 impl Peer {
     /// Handles a request to stop. The server first makes sure that its files are there, and waits for their repair.
     pub(super) fn on_shutdown(&mut self, now: Now, out: &mut Outbox) {
-        self.replica.disk.check_files(now, out);
+        self.replica.disk.prepare_stop(now, out);
         self.advance_shutdown(now, out);
     }
 
@@ -54,9 +54,11 @@ impl Peer {
     }
 
     pub(super) fn halt_if_flushed(&mut self, out: &mut Outbox) {
-        let disk = &self.replica.disk;
-        if self.is_flushing() && !disk.is_busy() && !disk.is_checking() && !disk.needs_repair() {
-            self.halt(Halt::Shutdown, out);
+        if self.is_flushing() && !self.state.is_stopped() {
+            self.replica.disk.finish(out);
+            if !self.replica.disk.delays_stop() {
+                self.halt(Halt::Shutdown, out);
+            }
         }
     }
 

@@ -2,6 +2,7 @@
 
 use crc32fast::Hasher;
 
+use crate::tree::DataTree;
 use crate::wire::records::StatPersisted;
 
 /// Znodes with this path prefix are excluded from the tree digest. `/zookeeper` itself is included.
@@ -45,6 +46,31 @@ pub fn stat_digest(content: u32, stat: &StatPersisted) -> u64 {
     let mut crc = Hasher::new_with_initial(content);
     crc.update(&bytes);
     crc.finalize().into()
+}
+
+impl DataTree {
+    /// Returns the digests that ZooKeeper computes if Java's default charset is US-ASCII, or ISO-8859-1. Both encode
+    /// what they lack as `?`. It visits every znode.
+    pub(crate) fn digests_in_other_charsets(&self) -> [u64; 2] {
+        let mut digests = [self.digest(); 2];
+        for (id, _) in self.find("/").into_iter().flat_map(|root| self.subtree(root)) {
+            let node = self.at(id);
+            let path = node.path();
+            if path.is_ascii() || !is_counted(&path) {
+                continue;
+            }
+            let (data, stat) = (node.data(), node.persisted());
+            for (digest, highest) in digests.iter_mut().zip([0x7f, 0xff]) {
+                let mut crc = Hasher::new();
+                path.chars()
+                    .for_each(|c| crc.update(&[u8::try_from(c).ok().filter(|b| *b <= highest).unwrap_or(b'?')]));
+                crc.update(data.unwrap_or_default());
+                let theirs = stat_digest(crc.finalize(), &stat);
+                *digest = digest.wrapping_sub(node_digest(&path, data, &stat)).wrapping_add(theirs);
+            }
+        }
+        digests
+    }
 }
 
 /// `BYTE_EFFECTS[at][bits]` is what flipping `bits` in byte `at` of a hashed stat does to the CRC.
@@ -112,7 +138,6 @@ mod tests {
     use super::*;
     use crate::hash::nth_random;
     use crate::ids::Zxid;
-    use crate::tree::DataTree;
     use crate::wire::txn::TxnDigest;
 
     #[test]

@@ -94,6 +94,7 @@ pub struct ServerHost {
     snapshot: Option<Zxid>,
     listener: Option<EventListener>,
     on_listening: Option<Box<dyn FnMut(Port, SocketAddr) + Send>>,
+    on_long_shutdown: Option<Box<dyn FnMut() + Send>>,
     member_files: Option<MemberFiles>,
     queries: Option<Receiver<Query>>,
     words: WordResponder,
@@ -129,6 +130,7 @@ impl ServerHost {
             snapshot: None,
             listener,
             on_listening: None,
+            on_long_shutdown: None,
             member_files,
             queries: None,
             words: WordResponder::default(),
@@ -155,6 +157,13 @@ impl ServerHost {
     #[must_use]
     pub fn on_listening(mut self, callback: impl FnMut(Port, SocketAddr) + Send + 'static) -> Self {
         self.on_listening = Some(Box::new(callback));
+        self
+    }
+
+    /// Calls `callback` about once a second while a shutdown repairs the data files.
+    #[must_use]
+    pub fn on_long_shutdown(mut self, callback: impl FnMut() + Send + 'static) -> Self {
+        self.on_long_shutdown = Some(Box::new(callback));
         self
     }
 
@@ -404,6 +413,10 @@ impl Host<Recorded> for ServerHost {
 
     fn checksum_mismatch(&mut self, _: Now, _: Port) {
         self.checksum_mismatches += 1;
+    }
+
+    fn shutdown_goes_on(&mut self) {
+        self.on_long_shutdown.iter_mut().for_each(|callback| callback());
     }
 
     fn listening(&mut self, port: Port, address: SocketAddr) {

@@ -89,6 +89,7 @@ impl ServiceManager {
         let Some(channel) = &self.0 else { return };
         let mut unsent = channel.unsent.lock().unwrap_or_else(PoisonError::into_inner);
         unsent.lines.pop();
+        unsent.lines.retain(|unsent| !state.lines().any(|line| line == unsent));
         unsent.lines.extend(state.lines().map(str::to_owned));
         if let Err(e) = channel.send(&mut unsent)
             && !unsent.is_retrying
@@ -151,6 +152,11 @@ impl Readiness {
                 readiness.update(|start| start.role = Some(*role));
             }
         }))
+    }
+
+    /// Asks for 30 s more to stop, which is longer than the server waits for a disk that hangs.
+    pub fn extend_stop(&self) {
+        self.service_manager.notify("EXTEND_TIMEOUT_USEC=30000000\nSTATUS=repairing the data files before it stops");
     }
 
     /// Records that a port is bound. The quorum port does not count: only a leader or an observer master has one.

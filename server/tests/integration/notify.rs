@@ -71,6 +71,20 @@ fn server_notifies_ready_and_stopping() {
 }
 
 #[test]
+fn a_stop_without_the_data_files_asks_for_time_and_ends_with_an_error() {
+    let dir = TempDir::new("notify");
+    let path = dir.join("socket");
+    let socket = UnixDatagram::bind(&path).unwrap();
+    let mut server = Running::start("removed", path.to_str().unwrap(), "");
+    assert_eq!(next(&socket), "READY=1\nSTATUS=standalone");
+    fs::rename(server.dir.join("version-2"), server.dir.join("aside")).unwrap();
+    server.child.signal(Signal::TERM);
+    while !next(&socket).starts_with("EXTEND_TIMEOUT_USEC=") {}
+    assert_eq!(server.child.wait().unwrap().code(), Some(10));
+    assert!(fs::read_to_string(server.dir.join("log")).unwrap().contains("could not repair its data files"));
+}
+
+#[test]
 fn ready_is_sent_again_until_it_is_accepted() {
     for is_missing in [false, true] {
         let dir = TempDir::new("notify");

@@ -77,7 +77,28 @@ def second_sigterm(cluster: Cluster, server: Server) -> None:
     cluster.start_intact([server])
 
 
-WAYS_OUT: tuple[Callable[[Cluster, Server], None], ...] = (brought_back, created, created_after_sigterm, second_sigterm)
+def replaced(cluster: Cluster, server: Server) -> None:
+    """A restore is moved into place before the server stops."""
+    outage = Outage(cluster, server, delete=False)
+    restored = server.directory / "restored"
+    restored.mkdir()
+    (restored / "snapshot.1").write_text("another history")
+    restored.rename(outage.directory)
+    outage.resist_sigterm()
+    check(server.wait_exit(), "the exit code is 0, although the data was not stored")
+    equal([file.name for file in outage.directory.iterdir()], ["snapshot.1"], "the files of the other history")
+    shutil.rmtree(outage.directory)
+    outage.bring_back()
+    cluster.start_intact([server])
+
+
+WAYS_OUT: tuple[Callable[[Cluster, Server], None], ...] = (
+    brought_back,
+    created,
+    created_after_sigterm,
+    second_sigterm,
+    replaced,
+)
 
 
 def each_way_out(context: Context, role: str) -> None:
@@ -98,17 +119,17 @@ def each_way_out(context: Context, role: str) -> None:
 
 @test("integrity.missing.standalone")
 def standalone(context: Context) -> None:
-    """A standalone server without its directory acknowledges nothing, and stays up until it can store its data."""
+    """A standalone server without its directory acknowledges nothing, and writes into no other history."""
     each_way_out(context, "standalone")
 
 
 @test("integrity.missing.follower")
 def follower(context: Context) -> None:
-    """A follower without its directory acknowledges nothing, and stays up until it can store its data."""
+    """A follower without its directory acknowledges nothing, and writes into no other history."""
     each_way_out(context, "follower")
 
 
 @test("integrity.missing.leader")
 def leader(context: Context) -> None:
-    """A leader without its directory acknowledges nothing, and stays up until it can store its data."""
+    """A leader without its directory acknowledges nothing, and writes into no other history."""
     each_way_out(context, "leader")

@@ -9,6 +9,9 @@
 //!
 //! The server still votes for others (`peer/candidacy.rs`) and acknowledges proposals. Without it, there might be no
 //! quorum to send it a snapshot.
+//!
+//! ZooKeeper hashes paths in Java's default charset (ZOOKEEPER-3915). A digest that is right in such a charset is no
+//! mismatch.
 
 use crate::event::{Event, Outbox};
 use crate::failover::Fallback;
@@ -28,6 +31,9 @@ impl Replica {
         now: Now,
         out: &mut Outbox,
     ) {
+        if self.history.differs().is_none() && self.tree.digests_in_other_charsets().contains(&theirs) {
+            return self.on_other_charset(zxid, state, out);
+        }
         self.digest_mismatches += 1;
         if self.history.differs().is_some() {
             return;
@@ -52,6 +58,27 @@ impl Replica {
             clients.close_connections(Fallback::Snapshot, &mut self.ctx(now, out));
             clients.syncs.clear();
         }
+    }
+
+    /// Stops comparing the digests that may come from the same leader as that of `zxid`, because each comparison would
+    /// visit the whole tree. A snapshot spares the next start and backups from them.
+    fn on_other_charset(&mut self, zxid: Zxid, state: &State, out: &mut Outbox) {
+        let has_more = state.is_recovering() || (state.learner().is_some() && zxid.epoch() == state.epoch());
+        self.fuzzy_until = if has_more { Zxid(i64::MAX) } else { self.history.last() };
+        self.is_snapshot_wanted = true;
+        if !core::mem::replace(&mut self.has_other_charset, true) {
+            out.event(Event::Warning(alloc::format!(
+                "ZooKeeper computed the tree digest of {zxid} in a charset other than UTF-8. The tree is right; the \
+                 digests that follow are not compared, up to the next leader's"
+            )));
+        }
+    }
+
+    /// Compares the digests of all records after the present history, now that a leader is established. `is_fuzzy`
+    /// is whether the tree may already contain effects of that history.
+    pub(in crate::peer) fn resume_digests(&mut self, is_fuzzy: bool) {
+        self.fuzzy_until = if is_fuzzy { self.history.last() } else { self.fuzzy_until.min(self.history.last()) };
+        self.is_snapshot_wanted |= core::mem::take(&mut self.has_other_charset);
     }
 }
 

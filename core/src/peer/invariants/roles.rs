@@ -40,11 +40,7 @@ impl Peer {
             invariant!(!self.is_flushing(), "a server that stops takes no role");
         }
         if self.is_flushing() {
-            let disk = &replica.disk;
-            invariant!(
-                disk.is_busy() || disk.is_checking() || disk.needs_repair(),
-                "a server that stops waits only for its disk"
-            );
+            invariant!(replica.disk.delays_stop(), "a server that stops waits only for its disk");
         } else if self.shutdown == Shutdown::Transferring {
             invariant!(self.is_transferring_leadership(), "only a leader transfer delays the end of a role");
         } else if matches!(state, State::Settling) && !self.awaits_members() {
@@ -112,7 +108,8 @@ impl Peer {
         invariant!(!is_ready, "a transaction is applied as soon as it may be");
         let is_repaired = history.differs().is_none() || self.role() == Role::Standalone;
         invariant!(is_repaired, "a member does not serve a tree that differs from the digests");
-        let trusts_no_digest = learner.is_some_and(|l| l.has_tree_of_another_implementation());
+        let trusts_no_digest =
+            learner.is_some_and(|l| l.has_tree_of_another_implementation() || replica.has_other_charset);
         invariant!(
             replica.fuzzy_until <= history.last() || trusts_no_digest,
             "the digests of new records are compared"

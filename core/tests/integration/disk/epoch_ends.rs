@@ -40,7 +40,7 @@ fn an_erased_record_from_before_the_current_epoch_is_damage() {
             rig.settle().expect("no power loss is scheduled");
         }
         rig.store.remove(Dir::Side, "watermark");
-        assert_eq!(recovered(rig.store.clone()), (Health::Intact, z(1, 3)));
+        assert_eq!(recovered(rig.store.clone()), (Health::Doubtful, z(1, 3)));
         let start = HEADER_LEN + (1..3).map(|counter| payload(z(1, counter)).len() + FRAME_LEN).sum::<usize>();
         for kept in [0, 12, 30] {
             let mut store = rig.store.clone();

@@ -37,6 +37,24 @@ fn unreadable_state_record_is_not_trusted() {
 }
 
 #[test]
+fn a_member_that_has_lost_its_watermark_is_doubtful() {
+    let losses: [fn(&mut Store); 3] = [
+        |store| _ = store.remove(Dir::Side, "watermark"),
+        |store| store.edit(Dir::Side, "watermark", Vec::clear),
+        |store| store.edit(Dir::Side, "watermark", |bytes| bytes.fill(0)),
+    ];
+    for (config, health) in [(config(), Health::Doubtful), (standalone(), Health::Intact)] {
+        for lose in losses {
+            let mut store = with_history(&config, 4).store;
+            lose(&mut store);
+            let rig = Rig::recover(&config, store);
+            assert_eq!((rig.recovered().health, rig.recovered().last_logged), (health, z(1, 4)));
+            assert_eq!(Rig::recover(&config, rig.store).recovered().health, health, "the doubt must be persisted");
+        }
+    }
+}
+
+#[test]
 fn corruption_is_damaged_below_the_watermark_and_doubtful_without_it() {
     let mut rig = with_history(&config(), 4);
     rig.now.mono_ms += 5000;

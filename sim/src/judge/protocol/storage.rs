@@ -53,7 +53,7 @@ rules! { P7 Storage;
     EpochBeforeLog "epoch-before-log" "a transaction is stored only once its epoch is durable as current or intended",
     MarkExact "mark-exact" "the watermark names the last durable record, and only committed transactions as committed",
     MarkAlternates "mark-alternates" "the watermark never overwrites its newest synced slot",
-    MarkTimely "mark-timely" "a changed watermark is written within 50 ms, and synced within a second on a fast disk",
+    MarkTimely "mark-timely" "a changed watermark is written in 50 ms, and synced in a second on a fast disk, or at a stop",
     MarkLowered "mark-lowered" "the watermark is durably lowered before the records that it covers are removed",
     RenameSynced "rename-synced" "a file gets its final name only once its contents are synced",
     ChangeSynced "change-synced" "a rename, a removal or a truncation is followed by the fsync that makes it durable",
@@ -396,7 +396,7 @@ impl Shadow {
         match halt {
             Halt::Disk(why) => scene.rulebook.require(Rule::FailureStops, self.may_halt, || format!("it stops: {why}")),
             Halt::BadData(why) => self.refuses_to_start(scene, why),
-            Halt::Shutdown => {}
+            Halt::Shutdown => self.check_last_mark(scene),
         }
     }
 

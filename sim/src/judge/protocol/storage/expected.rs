@@ -268,7 +268,6 @@ impl Metadata {
         }
         let mut mark = image.small(disk, Dir::Side, "watermark").and_then(Mark::newest);
         let is_marked = mark.is_some_and(|mark| mark.place.zxid > Zxid::ZERO);
-        let had_files = |record: State| !record.is_fresh || record.current > 0 || record.log_start > Zxid::ZERO;
         let is_emptied = !has_history && files == [None; 4] && record.is_some_and(|r| had_files(r) || is_marked);
         if is_emptied {
             (state, current) = (State { accepted, ids: state.ids, is_fresh: true, ..State::default() }, Some(0));
@@ -282,6 +281,10 @@ impl Metadata {
     const fn is_own(&self) -> bool {
         !self.has_zookeeper_run && !self.is_emptied
     }
+}
+
+fn had_files(record: State) -> bool {
+    !record.is_fresh || record.current > 0 || record.log_start > Zxid::ZERO
 }
 
 /// Returns the kind of the operator's resolution, if the file is intact. The first two are yet to be carried out.
@@ -344,8 +347,10 @@ pub(super) fn expected(image: &Image, disk: &SimDisk, config: &PeerConfig) -> Ex
     }
     let has_nothing = scan.last == Zxid::ZERO && state.current == 0;
     let recorded = if meta.has_zookeeper_run { Trust::Unknown } else { state.trust };
+    let has_lost_mark = meta.mark.is_none() && meta.is_own() && meta.record.is_some_and(had_files);
     state.trust = match recorded {
         _ if scan.is_damaged => Trust::Damaged,
+        _ if has_lost_mark && is_member && !has_nothing => recorded.max(Trust::Doubtful),
         _ if scan.tear.is_some_and(|tear| !tear.is_interrupted) => recorded.max(Trust::Doubtful),
         Trust::Doubtful if has_nothing => Trust::Unknown,
         _ => recorded,

@@ -85,9 +85,18 @@ impl Shadow {
         let is_exact =
             new.place == self.log.end.unwrap_or(old.place) && (mark.applied..=mark.committed).contains(&new.committed);
         scene.rulebook.require(Rule::MarkExact, is_exact, happened);
-        let alternates = mark.stable != Some(new.slot) && mark.unsynced.is_none_or(|slot| slot == new.slot);
+        // A slot whose write or fsync has failed is written again.
+        let alternates =
+            mark.is_broken || (mark.stable != Some(new.slot) && mark.unsynced.is_none_or(|slot| slot == new.slot));
         scene.rulebook.require(Rule::MarkAlternates, alternates && new.sequence > old.sequence, happened);
         mark.unsynced = Some(new.slot);
+    }
+
+    /// After a clean stop, no damage to the log may pass for an interrupted write.
+    pub(super) fn check_last_mark(&self, scene: &mut Scene<'_>) {
+        let (mark, end) = (&self.mark, self.log.end.filter(|_| !self.may_lower_mark() && !self.mark.is_broken));
+        let is_final = end.is_none_or(|end| mark.unsynced.is_none() && mark.written.is_some_and(|m| m.place == end));
+        scene.rulebook.require(Rule::MarkTimely, is_final, || format!("the server exits with {:?}", mark.written));
     }
 
     pub(super) fn check_mark(&mut self, scene: &mut Scene<'_>) {
