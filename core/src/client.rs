@@ -110,6 +110,46 @@ impl Reply {
     }
 }
 
+/// Why a request has no successful reply.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum CallError {
+    /// The server has refused it.
+    Refused(ErrorCode),
+    /// The connection was lost, so it may or may not have taken effect.
+    ConnectionLoss,
+    /// The session expired while the client waited for a connection. It was not sent, and a new session follows.
+    SessionExpired,
+}
+
+impl core::fmt::Display for CallError {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        match self {
+            Self::Refused(code) => write!(f, "the server has refused the request with {code}"),
+            Self::ConnectionLoss => f.write_str("there is no connection, and the request may have taken effect"),
+            Self::SessionExpired => f.write_str("the session has expired"),
+        }
+    }
+}
+
+impl core::error::Error for CallError {}
+
+impl Event {
+    /// Returns how this event ends the wait for the request `xid`, or for a connection if that is `None`.
+    #[must_use]
+    pub fn outcome_of(&self, xid: Option<i32>) -> Option<Result<Reply, CallError>> {
+        match self {
+            Self::Reply(reply) if Some(reply.xid()) == xid => {
+                Some(reply.result().map(|_| reply.clone()).map_err(CallError::Refused))
+            }
+            Self::Lost { xid: lost } if Some(*lost) == xid => Some(Err(CallError::ConnectionLoss)),
+            // The caller may rely on the session's ephemeral znodes, so the request must not run in the next one.
+            Self::Expired if xid.is_none() => Some(Err(CallError::SessionExpired)),
+            _ => None,
+        }
+    }
+}
+
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum State {
     /// There is no connection until this time.

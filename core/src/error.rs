@@ -43,6 +43,15 @@ pub enum ErrorCode {
     Other(i32),
 }
 
+impl fmt::Display for ErrorCode {
+    /// Writes the name that ZooKeeper's clients use.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Debug::fmt(self, f)
+    }
+}
+
+impl core::error::Error for ErrorCode {}
+
 const CODES: &[(ErrorCode, i32)] = &[
     (ErrorCode::Ok, 0),
     (ErrorCode::RuntimeInconsistency, -2),

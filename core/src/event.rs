@@ -331,6 +331,15 @@ pub enum Halt {
     BadData(String),
 }
 
+impl core::fmt::Display for Halt {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        f.write_str(match self {
+            Self::Shutdown => "it was told to stop",
+            Self::Disk(why) | Self::BadData(why) => why,
+        })
+    }
+}
+
 /// The current role of a server.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
 pub enum Role {

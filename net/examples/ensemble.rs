@@ -11,10 +11,9 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 use std::{env, fs, io, process};
 
-use quorate_core::wire::client::{Create, Request};
-use quorate_core::wire::records::{Acl, op, perm};
+use quorate_core::Zxid;
+use quorate_core::wire::client::{CreateMode, Request};
 use quorate_core::{AdminCommand, Change, Configuration, Ensemble, FeedError, Member, Now, Peer, PeerConfig, Sid};
-use quorate_core::{Zxid, client};
 use quorate_net::{Bind, ClientDriver, DataDirs, DirLock, Driver, ExitReason, FourLetterReply, Host, Remote, Settings};
 
 /// The longest wait for an election, a reply or a change.
@@ -91,29 +90,13 @@ impl Server {
     }
 }
 
-/// Waits for a connection, sends a request and waits for its reply.
-fn call(driver: &mut ClientDriver, request: &Request<'_>) -> Result<(), Box<dyn Error>> {
-    while driver.client().submit(request).is_none() {
-        driver.next_event(TIMEOUT).ok_or("no server accepts the client")?;
-    }
-    loop {
-        match driver.next_event(TIMEOUT).ok_or("no reply")? {
-            client::Event::Reply(reply) => return reply.result().map(drop).map_err(|code| format!("{code:?}").into()),
-            client::Event::Lost { .. } => return Err("the connection was lost before the reply".into()),
-            _ => {}
-        }
-    }
-}
-
 fn write_and_follow(servers: &[Server], addresses: Vec<SocketAddr>) -> Result<(), Box<dyn Error>> {
     servers.iter().try_for_each(|server| server.follow(0).map(drop))?;
     let mut driver = ClientDriver::new(addresses, TIMEOUT)?;
-    let (path, acl) = (|| Some("/worker".into()), Some(vec![Acl::world(perm::ALL)]));
-    let ephemeral = Create { op: op::CREATE, path: path(), data: Some(b"idle"), acl, flags: 1, ttl: -1 };
-    call(&mut driver, &Request::Create(ephemeral))?;
-    call(&mut driver, &Request::SetData { path: path(), data: Some(b"busy"), version: 0 })?;
+    driver.call(&Request::create("/worker", b"idle", CreateMode::Ephemeral))?;
+    driver.call(&Request::set_data("/worker", b"busy", Some(0)))?;
     // This deletes the ephemeral znode.
-    call(&mut driver, &Request::CloseSession)?;
+    driver.call(&Request::CloseSession)?;
 
     let feeds = servers.iter().map(|server| server.follow(3)).collect::<Result<Vec<_>, _>>()?;
     assert!(feeds.iter().all(|feed| *feed == feeds[0]), "the servers disagree: {feeds:?}");

@@ -1,21 +1,26 @@
 //! Runs the client of `quorate-core` over a blocking socket.
 
+use std::collections::VecDeque;
 use std::hash::{BuildHasher, RandomState};
 use std::io::{self, ErrorKind, Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
 
-use quorate_core::client::{Action, Client, Event, Input};
+use quorate_core::client::{Action, CallError, Client, Event, Input, Reply};
 use quorate_core::ids::Millis;
+use quorate_core::wire::client::Request;
 
 /// A [`Client`] with a plain-text TCP connection. It has no thread, so the session stays alive only while the program
-/// keeps calling [`ClientDriver::next_event`].
+/// keeps calling [`ClientDriver::call`] or [`ClientDriver::next_event`].
 #[derive(Debug)]
 pub struct ClientDriver {
     client: Client,
     servers: Vec<SocketAddr>,
     stream: Option<TcpStream>,
     began: Instant,
+    session_timeout: Duration,
+    /// The events that have come during a call, and were not its result.
+    held: VecDeque<Event>,
 }
 
 impl ClientDriver {
@@ -28,7 +33,7 @@ impl ClientDriver {
             return Err(io::Error::new(ErrorKind::InvalidInput, "a client needs the address of at least one server"));
         }
         let client = Client::new(servers.len(), RandomState::new().hash_one(0) as usize, session_timeout);
-        Ok(Self { client, servers, stream: None, began: Instant::now() })
+        Ok(Self { client, servers, stream: None, began: Instant::now(), session_timeout, held: VecDeque::new() })
     }
 
     /// Returns the client. Its requests are sent in the next call of [`ClientDriver::next_event`].
@@ -36,9 +41,42 @@ impl ClientDriver {
         &mut self.client
     }
 
+    /// Waits for a connection, sends a request, and waits for its reply. Other events are kept for
+    /// [`ClientDriver::next_event`].
+    ///
+    /// # Errors
+    /// Fails without a successful reply. `ConnectionLoss` is also the error if the session is closed, or if no server
+    /// accepts the client within the session timeout.
+    ///
+    /// # Panics
+    /// Panics if [`Client::submit`] does.
+    pub fn call(&mut self, request: &Request<'_>) -> Result<Reply, CallError> {
+        let (called, mut xid, mut timeout) = (Instant::now(), None, Duration::ZERO);
+        loop {
+            // The events so far come first, because the connection may not have outlasted the time since the last call.
+            while let Some(event) = self.receive(std::mem::take(&mut timeout)) {
+                let outcome = event.outcome_of(xid);
+                self.held.extend(Some(event).filter(|_| outcome.is_none() || xid.is_none()));
+                if let Some(outcome) = outcome {
+                    return outcome;
+                }
+            }
+            xid = xid.or_else(|| self.client.submit(request));
+            timeout =
+                self.session_timeout.saturating_sub(if xid.is_some() { Duration::ZERO } else { called.elapsed() });
+            if (xid.is_none() && timeout.is_zero()) || self.client.next_deadline().is_none() {
+                return Err(CallError::ConnectionLoss);
+            }
+        }
+    }
+
     /// Waits for the next event. Returns `None` after `timeout`, or if the session is closed. An attempt to connect or
     /// to send can take a third of the session timeout longer.
     pub fn next_event(&mut self, timeout: Duration) -> Option<Event> {
+        self.held.pop_front().or_else(|| self.receive(timeout))
+    }
+
+    fn receive(&mut self, timeout: Duration) -> Option<Event> {
         let called = Instant::now();
         let mut has_waited = false;
         loop {

@@ -1,42 +1,24 @@
-//! Connects one [`Machine`] to real sockets, disks and clocks.
-//!
-//! [`Driver`] is the event loop. One thread owns the state machine. In each iteration it waits for I/O, passes
-//! everything that is ready to the state machine as inputs, submits disk operations to the two disk threads,
-//! and flushes each link (connection). This crate contains no protocol logic: it passes bytes on as they arrive.
-//! Between servers they go through TLS, or else through the checksums of the core.
-//!
-//! This example runs a standalone server:
+//! Runs Quorate servers and clients on real sockets, disks and clocks.
 //!
 //! ```no_run
-//! use std::hash::{BuildHasher, RandomState};
-//! use std::net::SocketAddr;
+//! use std::time::Duration;
 //!
-//! use quorate_core::{Event, Now, Peer, PeerConfig, Sid};
-//! use quorate_net::{Bind, DataDirs, Driver, FourLetterReply, Host, Settings};
+//! use quorate_core::wire::client::{CreateMode, Request};
+//! use quorate_net::{ClientDriver, Server};
 //!
-//! struct Log;
-//!
-//! impl Host<Peer> for Log {
-//!     fn event(&mut self, now: Now, event: &Event) {
-//!         println!("{} {event:?}", now.wall_ms);
-//!     }
-//!     fn four_letter(&mut self, _: Now, _: &Peer, _: Option<SocketAddr>, _: [u8; 4]) -> FourLetterReply {
-//!         FourLetterReply::default()
-//!     }
-//! }
-//!
-//! let dirs = DataDirs::under("data");
-//! let _lock = dirs.claim()?; // Keeps other servers out of this directory.
-//! let settings = Settings::standalone(Bind::loopback(2181), dirs);
-//! // Hash keys and session ids depend on the seed, so each start needs a new, unpredictable one.
-//! let config = PeerConfig { sid: Sid(1), seed: RandomState::new().hash_one(0), ..PeerConfig::default() };
-//! let driver = Driver::new(|now| Ok(Peer::new(config, now)), Log, settings)?;
-//! let ended = driver.run();
-//! println!("{ended:?}");
-//! # Ok::<(), std::io::Error>(())
+//! let server = Server::start("data", 2181)?;
+//! let mut client = ClientDriver::new(vec![server.address()], Duration::from_secs(10))?;
+//! client.call(&Request::create("/greeting", b"hello", CreateMode::Ephemeral))?;
+//! println!("{:?}", client.call(&Request::get_data("/greeting", false))?.result()?);
+//! server.stop()?;
+//! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! `examples/serve.rs` also waits until the server is ready, connects a client and shuts the server down.
+//! For other settings or an ensemble, use the [`Driver`], as `examples/ensemble.rs` does. It is the event loop of one
+//! [`Machine`]. One thread owns the state machine. In each iteration it waits for I/O, passes everything that is ready to
+//! the state machine as inputs, submits disk operations to the two disk threads, and flushes each link (connection).
+//! This crate contains no protocol logic: it passes bytes on as they arrive. Between servers they go through TLS, or
+//! else through the checksums of the core.
 
 mod actions;
 mod checked;
@@ -58,6 +40,7 @@ mod outqueue;
 mod race;
 mod remote;
 mod resolver;
+mod server;
 mod settings;
 #[cfg(target_os = "linux")]
 mod standby;
@@ -72,6 +55,7 @@ pub use disk::{DataDirs, DirLock};
 pub use driver::Driver;
 pub use machine::{ExitReason, FourLetterReply, Host, Machine};
 pub use remote::Remote;
+pub use server::Server;
 pub use settings::{Bind, Limits, Ports, Settings, TlsModes};
 pub use tls::{Credentials, TlsMode, TlsPeer};
 

@@ -3,6 +3,7 @@
 use std::io::Read;
 use std::net::SocketAddr;
 
+use quorate_core::Peer;
 use quorate_core::event::{AdminCommand, Event, Halt, Port};
 use quorate_core::ids::{LinkId, Now};
 pub use quorate_core::machine::Machine;
@@ -66,6 +67,14 @@ pub trait Host<M> {
     /// Called when a port starts listening.
     fn listening(&mut self, port: Port, address: SocketAddr) {
         let (_, _) = (port, address);
+    }
+}
+
+/// The host of a program that needs no callbacks. It ignores events, and responds to no four-letter word.
+impl Host<Peer> for () {
+    fn event(&mut self, _: Now, _: &Event) {}
+    fn four_letter(&mut self, _: Now, _: &Peer, _: Option<SocketAddr>, _: [u8; 4]) -> FourLetterReply {
+        FourLetterReply::default()
     }
 }
 

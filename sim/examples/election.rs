@@ -6,15 +6,14 @@ use std::error::Error;
 use std::time::Duration;
 
 use quorate_core::client::{Client, Event};
-use quorate_core::wire::client::{Create, Request, Response};
-use quorate_core::wire::records::{Acl, op, perm};
+use quorate_core::wire::client::{CreateMode, Request, Response};
 use quorate_core::{ErrorCode, SessionId};
 use quorate_sim::Options;
 use quorate_sim::simulation::{Clients, Failure, Report, Setup, Simulation};
 
 const PATH: &str = "/leader";
 const SEEDS: u64 = 20;
-const SESSION_TIMEOUT: Duration = Duration::from_secs(4);
+const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The application: the client that creates the ephemeral znode leads. It runs unchanged over a socket, with
 /// `quorate_net::ClientDriver`.
@@ -28,9 +27,7 @@ struct Candidate {
 
 impl Candidate {
     fn on_event(&mut self, event: &Event, client: &mut Client) {
-        let acl = Some(vec![Acl::world(perm::ALL)]);
-        let ephemeral = Create { op: op::CREATE, path: Some(PATH.into()), data: None, acl, flags: 1, ttl: -1 };
-        let (create, watch) = (Request::Create(ephemeral), Request::Exists { path: Some(PATH.into()), watch: true });
+        let (create, watch) = (Request::create(PATH, b"", CreateMode::Ephemeral), Request::exists(PATH, true));
         match event {
             Event::Connected { session } => {
                 self.session = *session;
@@ -66,10 +63,8 @@ fn one_leader_in_the_end(sim: &mut Simulation<'_>, is_careful: bool) -> Result<(
 }
 
 fn first_failure(is_careful: bool) -> Result<Option<Report>, Box<dyn Error>> {
-    let mut setup = Setup::default();
-    setup.duration = Duration::from_secs(5);
     for seed in 0..SEEDS {
-        let scenario = setup.scenario(seed)?;
+        let scenario = Setup::default().scenario(seed)?;
         let report = Simulation::run(&scenario, Options::default(), |sim| one_leader_in_the_end(sim, is_careful))?;
         if !report.passed() {
             return Ok(Some(report));

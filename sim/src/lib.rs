@@ -45,6 +45,7 @@ pub mod internal {
     pub use crate::scenario::bugs::planted;
     pub use crate::scenario::reaches::cases;
     pub use crate::search::variants::{control, variant, with_current_generator};
+    pub use crate::simulation::attach::internal::serve as attach;
 }
 
 /// Runs custom state machines in place of servers.

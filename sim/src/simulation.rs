@@ -6,19 +6,22 @@
 //! ```
 //! use core::time::Duration;
 //!
-//! use quorate_core::client::Event;
+//! use quorate_core::ErrorCode;
+//! use quorate_core::client::CallError;
+//! use quorate_core::wire::client::{CreateMode, Request};
 //! use quorate_sim::Options;
-//! use quorate_sim::simulation::{Clients, Failure, Setup, Simulation};
+//! use quorate_sim::simulation::{Clients, Setup, Simulation};
 //!
-//! let scenario = Setup::default().scenario(7)?;
-//! let report = Simulation::run(&scenario, Options::default(), |sim| {
-//!     let mut clients = Clients::new(sim, Duration::from_secs(4));
-//!     while let Some((_, event)) = clients.next_event(sim, Duration::from_secs(30))? {
-//!         if let Event::Connected { .. } = event {
-//!             return Ok(());
+//! let report = Simulation::run(&Setup::default().scenario(7)?, Options::default(), |sim| {
+//!     let mut clients = Clients::new(sim, Duration::from_secs(10));
+//!     loop {
+//!         match clients.call(sim, 1, &Request::create("/config", b"on", CreateMode::Persistent))? {
+//!             // An earlier attempt may have created it.
+//!             Ok(_) | Err(CallError::Refused(ErrorCode::NodeExists)) => return Ok(()),
+//!             Err(CallError::Refused(code)) => return Err(code.into()),
+//!             Err(_) => {}
 //!         }
 //!     }
-//!     Err(Failure::new("stuck", "no client got a session"))
 //! })?;
 //! assert!(report.passed(), "{report}");
 //! # Ok::<(), quorate_sim::simulation::Error>(())
@@ -28,11 +31,14 @@
 pub mod attach;
 mod clients;
 mod minimise;
+mod nearby;
 mod report;
 mod setup;
 
 use core::time::Duration;
+use std::collections::BTreeSet;
 use std::fmt;
+use std::mem::take;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 pub use clients::Clients;
@@ -44,8 +50,9 @@ use crate::base::time::Micros;
 use crate::check::Checks;
 use crate::check::observe::Check;
 use crate::judge::{Panel, has_recovered};
+use crate::report::plain_text;
 use crate::report::story::{StoryCheck, duration_text};
-use crate::scenario::{Scenario, freeze::freeze_faults, quiet_run, read_fault};
+use crate::scenario::{Expect, Scenario, freeze::freeze_faults, quiet_run, read_fault};
 use crate::spec::{Generate, RunSpec};
 pub use crate::world::application::{Connection, Event};
 use crate::world::{World, panic_text};
@@ -196,7 +203,7 @@ impl Simulation<'_> {
         if self.world.has_ended() || self.is_out_of_time {
             return Err(Error::Ended);
         }
-        Ok(std::mem::take(&mut self.world.application.events))
+        Ok(take(&mut self.world.application.events))
     }
 
     /// Returns the failure that counts against the application, which has returned `result`.
@@ -232,7 +239,6 @@ fn without_workload(scenario: &Scenario) -> Result<RunSpec, Error> {
         ("topology.xid64_clients", topology.xid64_clients > 0),
         ("topology.greedy_clients", topology.greedy_clients > 0),
         ("checks.twice", spec.checks.twice),
-        ("expect.trace_hash", scenario.expect.trace_hash.is_some()),
     ];
     let problem = match of_simulated_clients.into_iter().find(|(_, is_set)| *is_set) {
         Some((key, _)) => format!("{key} needs the simulated clients, whose place the application takes; remove it"),
@@ -249,13 +255,44 @@ fn without_workload(scenario: &Scenario) -> Result<RunSpec, Error> {
 
 /// Says what a scenario asks of the simulated clients without being refused, because older files always have it.
 fn left_out(scenario: &Scenario) -> Vec<String> {
-    let (spec, plain) = (&scenario.spec, quiet_run(Duration::ZERO).workload.generate);
+    let (spec, plain) = (&scenario.spec, quiet_run(Duration::ZERO, None).workload.generate);
     let workload = &spec.workload.generate;
     let has_workload = workload.ops > 0 && (Generate { ops: 0, ..workload.clone() }) != plain;
-    let keys = [("workload", has_workload), ("random_faults.client_quirks", spec.faults.client_quirks)];
+    let keys = [
+        ("workload", has_workload),
+        ("random_faults.client_quirks", spec.faults.client_quirks),
+        ("expect", is_saved_run(scenario)),
+    ];
     let note =
         |(key, _)| format!("{key} has no effect, because the application takes the place of the simulated clients");
     keys.into_iter().filter(|(_, is_set)| *is_set).map(note).collect()
+}
+
+/// Returns whether the file has a run of the simulated clients, whose result it expects.
+fn is_saved_run(scenario: &Scenario) -> bool {
+    scenario.expect.trace_hash.is_some()
+}
+
+/// Says what clients can notice of these servers, and would not on default ones.
+fn differences(spec: &RunSpec, timeouts: &BTreeSet<[i32; 2]>) -> Vec<String> {
+    let (real, text) = (setup::usual_timing(), |ms: i64| duration_text(ms.unsigned_abs()));
+    let mut lines = Vec::new();
+    for [asked, granted] in timeouts.iter().map(|pair| pair.map(i64::from)) {
+        let usual = asked.clamp(real.min_session_ms, real.max_session_ms);
+        if granted != usual {
+            let (asked, granted, usual) = (text(asked), text(granted), text(usual));
+            lines.push(format!(
+                "granted {granted} (session_timeout) where {asked} were asked for; the default is {usual}"
+            ));
+        }
+    }
+    if spec.timing.tick_ms != real.tick_ms {
+        lines.push(format!("have a tick of {}; the default is {}", text(spec.timing.tick_ms), text(real.tick_ms)));
+    }
+    if spec.limits.failover_hold_ms == 0 {
+        lines.push("have no seamless failover, like ZooKeeper".into());
+    }
+    lines
 }
 
 type Application<'a> = &'a mut dyn FnMut(&mut Simulation<'_>) -> Result<(), Failure>;
@@ -284,13 +321,20 @@ fn run(scenario: &Scenario, options: Options<'_>, application: Application<'_>) 
         let first_line = failure.text.lines().next().unwrap_or_default();
         sim.world.journal.note(crate::report::Origin::World, format_args!("the application fails: {first_line}"));
     }
-    let Simulation { world, own_faults, .. } = sim;
+    let Simulation { mut world, own_faults, .. } = sim;
+    let (hits, differences) = (take(&mut world.application.hits), differences(&spec, &world.application.timeouts));
     let (outcome, triggers) = world.conclude(has_recovered);
     if spec.faults.swarm || !spec.faults.generate.is_empty() {
         freeze_faults(&mut spec, &outcome);
         spec.faults.explicit.retain(|fault| !own_faults.contains(&fault.id));
     }
-    let mut report = Report::new(Scenario { spec, ..scenario.clone() }, failure, outcome, &triggers, &checks.0);
-    report.notes = left_out(scenario);
+    let passes = || Expect { verdict: "pass".into(), ..Expect::default() };
+    let expect = if is_saved_run(scenario) { passes() } else { scenario.expect.clone() };
+    let mut report = Report::new(Scenario { spec, expect, ..scenario.clone() }, failure, outcome, &triggers, &checks.0);
+    (report.notes, report.differences, report.hits) = (left_out(scenario), differences, hits);
+    if report.passed() && scenario.other_version().is_some() && !is_saved_run(scenario) {
+        let version = plain_text(&scenario.version);
+        report.notes.push(format!("build.version is {version}: a failure that it saved may now need other timing"));
+    }
     Ok(report)
 }

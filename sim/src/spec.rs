@@ -32,10 +32,10 @@ use std::collections::BTreeMap;
 pub(crate) use fault::Lookups;
 #[doc(hidden)]
 pub use fault::{Choice, CrashPoint, Fault};
-pub(crate) use faults::describe;
 pub use faults::{
     At, FaultKind, FaultSpec, Faults, Generator, KINDS, PartitionMode, SCHEDULES, STEP_KINDS, Schedule, Target, When,
 };
+pub(crate) use faults::{HOLDER, describe};
 pub(crate) use generation::Generation;
 #[doc(hidden)]
 pub use host::Host;

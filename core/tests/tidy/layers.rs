@@ -54,7 +54,7 @@ const MODULES: &[(&str, Layers)] = &[
             "listeners",
             "driver",
             "actions",
-            "standby",
+            "server standby",
         ],
     ),
     ("sim", &["base", "disk model", "spec", "check", "report search", "world", "judge", "scenario", "simulation"]),

@@ -250,6 +250,9 @@ fn playable_step(step: &Step, fault: &FaultSpec) -> Result<PlayableStep, Refusal
         Do::SimulatorOnly if matches!(kind, FaultKind::Kill | FaultKind::PowerCut) => {
             return Err(("effect", only_simulated("waiting for an effect of a server")));
         }
+        Do::SimulatorOnly if fault.owner.is_some() => {
+            return Err(("holder", only_simulated("\"holder\"") + "; use \"owner\" or \"client\""));
+        }
         Do::SimulatorOnly if kind == FaultKind::MaxBuffer => {
             return Err(("do", only_simulated("this step") + "; use --set jute.maxbuffer=BYTES"));
         }

@@ -8,7 +8,11 @@ use serde_json::{Value, json};
 use crate::support::{TempDir, quorate};
 
 /// A conversation in each protocol. They must keep working, so add to them only at their ends.
-const SAMPLES: [&str; 2] = [include_str!("../vectors/attach-1.txt"), include_str!("../vectors/attach-2.txt")];
+const SAMPLES: [&str; 3] = [
+    include_str!("../vectors/attach-1.txt"),
+    include_str!("../vectors/attach-2.txt"),
+    include_str!("../vectors/attach-3.txt"),
+];
 /// The values that depend on the version of Quorate.
 const VOLATILE: [&str; 5] = ["version", "now_us", "data", "digest", "story"];
 const HELLO: &str = r#"{"do":"hello","protocol":1}"#;
@@ -71,7 +75,8 @@ fn a_saved_seed_replays_in_another_process_and_has_a_diagram() {
 fn bad_input_ends_the_process_with_its_line_and_its_cause() {
     let connect = r#"{"do":"connect","conn":0,"client":1,"server":1}"#;
     let cases: &[(&[&str], &str)] = &[
-        (&[r#"{"do":"hello","protocol":3,"more":0}"#], "line 1: Quorate 0.1.0 speaks protocols 1 to 2, not 3"),
+        (&[r#"{"do":"hello","protocol":4,"more":0}"#], "line 1: Quorate 0.1.0 speaks protocols 1 to 3, not 4"),
+        (&[HELLO_2, "", r#"{"do":"start","seed":1,"sessions_us":[]}"#], "line 3: \"sessions_us\" needs protocol 3"),
         (&[HELLO, r#"{"do":"start","seed":1,"kinds":[]}"#], "need protocol 2"),
         (&[HELLO_2, r#"{"do":"start","seed":1,"kinds":["implode"]}"#], r#"seeds have no fault "implode"; choose from"#),
         (&[HELLO_2, r#"{"do":"start","seed":1,"delay_us":9000000000}"#], "delay: expected 0ns to 3600s"),

@@ -103,7 +103,7 @@ fn recording_replays_identically() {
     let page = tmp.file("page.html");
     assert_eq!(json(&replay(&file, &["--json", "--html", &page]))["verdict"], "same");
     let page = fs::read_to_string(page).unwrap();
-    for fact in ["#1 create /a-1", "applies 0.2, digest 0x", "log is durable up to 0.2", "halts: Shutdown"] {
+    for fact in ["#1 create /a-1", "applies 0.2, digest 0x", "log is durable up to 0.2", "halts: it was told to stop"] {
         assert!(page.contains(fact), "{fact}");
     }
 
@@ -175,7 +175,7 @@ fn newest_steps_are_replayable_beyond_the_size_limit() {
         let page = fs::read_to_string(page).unwrap();
         assert!(page.contains("is already running") && page.contains("set /a-7"), "{part}");
         assert!(
-            page.contains("set /a-9") && page.contains("halts: Shutdown"),
+            page.contains("set /a-9") && page.contains("halts: it was told to stop"),
             "the replay of each part must continue to the last step"
         );
         steps.push(out["steps"].clone());

@@ -186,7 +186,7 @@ pub(super) fn observation(at: Micros, what: &Obs<'_>) -> Option<Fact> {
                 Down::PowerCut => "loses power".to_owned(),
                 Down::Kill => "is killed".to_owned(),
                 Down::Halt(Halt::Shutdown) => "shuts down".to_owned(),
-                Down::Halt(halt) => format!("halts: {halt:?}"),
+                Down::Halt(halt) => format!("halts: {halt}"),
             };
             (server(*node), Kind::Stopped, [0; 4], how)
         }

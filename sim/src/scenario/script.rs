@@ -188,6 +188,7 @@ impl Action {
         let listed = if nodes == [Host::Sender] { Clients::Sender } else { listed };
         let clients = f.owner.clone().map_or(listed, Clients::Owner);
         match f.fault() {
+            _ if f.owner.as_ref().is_some_and(|owner| owner.starts_with(crate::spec::HOLDER)) => Self::SimulatorOnly,
             Fault::PowerCut { aim: None } => Self::Crash { nodes, torn: false },
             Fault::TornWrite => Self::Crash { nodes, torn: true },
             Fault::PowerCutAll => Self::Crash { nodes: from, torn: false },

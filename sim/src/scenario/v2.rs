@@ -310,9 +310,10 @@ pub(super) fn parse(name: &str, plain: &str, value: &Value) -> Result<Scenario, 
     if problems.is_empty() { Ok(scenario) } else { Err(Problems(problems)) }
 }
 
-/// Returns the run of a file that gives only its duration, with the servers' defaults.
-pub(crate) fn quiet_run(duration: core::time::Duration) -> RunSpec {
+/// Returns the run of a file that gives only its duration and perhaps its tick, with the servers' defaults.
+pub(crate) fn quiet_run(duration: core::time::Duration, tick_ms: Option<i64>) -> RunSpec {
     let mut spec = settings::defaults(Version::default());
+    spec.timing.tick_ms = tick_ms.unwrap_or(spec.timing.tick_ms);
     spec.timing.fault_ticks = duration.as_millis().div_ceil(spec.timing.tick_ms as u128) as i64;
     spec.timing.max_ticks = steps::default_max_ticks(spec.timing.fault_ticks);
     spec.workload.generate.ops = 0;

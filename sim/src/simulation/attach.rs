@@ -7,15 +7,15 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::{Connection, Error, Event, Failure, Report, Setup, Simulation, minimise::minimise};
+use super::{Connection, Error, Event, Failure, Report, Setup, Simulation, is_saved_run, minimise::minimise, nearby};
 use crate::Options;
 use crate::report::Picture;
 use crate::scenario::{Scenario, VERSION};
 use lines::{Command, EventLine, Reply, Start, Summary, from_hex, to_hex};
 
 /// The newest version of the protocol. The earlier ones are served too.
-const PROTOCOL: u64 = 2;
-/// The number of runs that `minimise` may take by default.
+const PROTOCOL: u64 = 3;
+/// The number of runs that `minimise` and `search` may take by default.
 const DEFAULT_RUNS: u32 = 200;
 
 /// The input, the output and the files of the protocol. An error is a message for the user.
@@ -37,7 +37,19 @@ pub trait Host {
 /// # Errors
 /// Stops at the first error, after sending it to the application too.
 pub fn serve(host: &mut dyn Host) -> Result<(), String> {
-    let mut session = Session { host, line: 0, protocol: PROTOCOL };
+    internal::serve(host, || 0)
+}
+
+pub(crate) mod internal {
+    use super::{Host, PROTOCOL, Session};
+
+    /// Like [`super::serve`]. `binary` returns the hash of this program, which tells its own files from those of others.
+    pub fn serve(host: &mut dyn Host, binary: fn() -> u64) -> Result<(), String> {
+        super::report_error(&mut Session { host, binary, line: 0, protocol: PROTOCOL, saved_by: None })
+    }
+}
+
+fn report_error(session: &mut Session<'_>) -> Result<(), String> {
     session.serve().map_err(|why| {
         let message = format!("line {}: {why}", session.line);
         // The application may be gone.
@@ -48,6 +60,9 @@ pub fn serve(host: &mut dyn Host) -> Result<(), String> {
 
 struct Session<'a> {
     host: &'a mut dyn Host,
+    binary: fn() -> u64,
+    /// The version and the binary that have saved the failure which was started last, if it was one.
+    saved_by: Option<(String, u64)>,
     /// The number of the line that was read last.
     line: u64,
     /// The version that the application has asked for.
@@ -56,8 +71,14 @@ struct Session<'a> {
 
 impl Session<'_> {
     fn read<T: serde::de::DeserializeOwned>(&mut self) -> Result<Option<T>, String> {
-        self.line += 1;
-        let Some(line) = self.host.read_line()? else { return Ok(None) };
+        let line = loop {
+            self.line += 1;
+            match self.host.read_line()? {
+                Some(line) if line.trim_ascii().is_empty() => {}
+                Some(line) => break line,
+                None => return Ok(None),
+            }
+        };
         let invalid = |e: serde_json::Error| {
             let what = e.to_string().replace(" at line 1 column ", " at column ");
             if e.is_data() { what } else { format!("expected one JSON object per line: {what}") }
@@ -90,10 +111,13 @@ impl Session<'_> {
             match command {
                 Command::Start(start) => last = Some(self.start(&start)?),
                 Command::Save { file } => {
-                    self.host.save(&file, last.as_ref().ok_or_else(unfinished)?.scenario())?;
+                    let scenario = last.as_ref().ok_or_else(unfinished)?.scenario().clone();
+                    self.host.save(&file, &Scenario { binary: (self.binary)(), ..scenario })?;
                     self.reply(&Reply::Saved)?;
                 }
                 Command::Minimise { runs } => last = Some(self.minimise(last.ok_or_else(unfinished)?, runs)?),
+                Command::Search { .. } if self.protocol < 3 => return Err(r#""search" needs protocol 3"#.into()),
+                Command::Search { runs } => last = Some(self.search(last.ok_or_else(unfinished)?, runs)?),
                 _ => return Err(r#"no run is in progress; send "start" first"#.into()),
             }
         }
@@ -105,16 +129,10 @@ impl Session<'_> {
         if self.protocol < 2 && (start.kinds.is_some() || start.delay_us.is_some()) {
             return Err(r#""kinds" and "delay_us" need protocol 2"#.into());
         }
-        let default = Setup::default();
-        let setup = Setup {
-            servers: start.servers.unwrap_or(default.servers),
-            clients: start.clients.unwrap_or(default.clients),
-            duration: start.duration_us.map_or(default.duration, Duration::from_micros),
-            session_timeout: start.session_timeout_us.map_or(default.session_timeout, Duration::from_micros),
-            faults: start.faults.unwrap_or(default.faults),
-            kinds: start.kinds.clone().unwrap_or(default.kinds),
-            delay: start.delay_us.map_or(default.delay, Duration::from_micros),
-        };
+        if self.protocol < 3 && start.sessions_us.is_some() {
+            return Err(r#""sessions_us" needs protocol 3"#.into());
+        }
+        let setup = start.applied_to(if self.protocol < 3 { Setup::scaled() } else { Setup::overrunning() });
         let scenario = match (&start.file, &start.scenario) {
             (None, None) => {
                 let seed = seed.ok_or(r#"expected "seed", "file" or "scenario""#)?;
@@ -135,6 +153,8 @@ impl Session<'_> {
             return Err(r#""command" is shown in the diagram, so it needs "diagram""#.into());
         }
         let scenario = self.scenario(start)?;
+        let is_saved_failure = !scenario.version.is_empty() && !is_saved_run(&scenario);
+        self.saved_by = is_saved_failure.then(|| (scenario.version.clone(), scenario.binary));
         let mut picture = start.diagram.as_ref().map(|_| Picture::default());
         let report = self.play(&scenario, Options { picture: picture.as_mut(), ..Options::default() })?;
         if let Some((file, picture)) = start.diagram.as_ref().zip(picture.as_mut()) {
@@ -157,6 +177,19 @@ impl Session<'_> {
         Ok(report)
     }
 
+    /// Searches near the last run, if that is a failure which another build has saved.
+    fn search(&mut self, report: Report, runs: Option<u32>) -> Result<Report, String> {
+        let is_own = |(version, binary): &(String, u64)| version == VERSION && *binary == (self.binary)();
+        let saved_by = self.saved_by.take().filter(|build| !is_own(build)).map(|(version, _)| version);
+        let runs = saved_by.as_ref().map_or(0, |_| runs.unwrap_or(DEFAULT_RUNS));
+        let mut error = None;
+        let mut play = |scenario: &Scenario| self.play(scenario, Options::default()).map_err(|e| error = Some(e)).ok();
+        let (report, runs) = nearby::search(report, runs, &mut play);
+        error.map_or(Ok(()), Err)?;
+        self.reply(&Reply::Searched { saved_by, summary: Summary::of(&report, Some(runs), self.protocol) })?;
+        Ok(report)
+    }
+
     /// Lets the application play one run.
     fn play(&mut self, scenario: &Scenario, options: Options<'_>) -> Result<Report, String> {
         // This stays if the code below panics, which must not count against the application.
@@ -173,7 +206,9 @@ impl Session<'_> {
     fn converse(&mut self, sim: &mut Simulation<'_>) -> Result<Option<Failure>, String> {
         let us = |time: Duration| time.as_micros() as u64;
         let (seed, servers, clients) = (lines::Seed(sim.seed()), sim.servers(), sim.clients());
-        self.reply(&Reply::Started { seed, servers, clients, now_us: us(sim.now()), heal_us: us(sim.heals_at()) })?;
+        let (now_us, heal_us) = (us(sim.now()), us(sim.heals_at()));
+        let tick_us = (self.protocol >= 3).then(|| sim.world.ticks(1));
+        self.reply(&Reply::Started { seed, servers, clients, now_us, heal_us, tick_us })?;
         let mut conns = Connections::default();
         loop {
             let command =
@@ -199,7 +234,7 @@ impl Session<'_> {
                     })?;
                 }
                 Command::Finish { failure } => return Ok(failure),
-                Command::Start(_) | Command::Save { .. } | Command::Minimise { .. } => {
+                Command::Start(_) | Command::Save { .. } | Command::Minimise { .. } | Command::Search { .. } => {
                     return Err(r#"a run is in progress; send "finish" first"#.into());
                 }
             }

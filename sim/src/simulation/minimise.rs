@@ -5,7 +5,8 @@ use crate::Options;
 use crate::check::observe::Outcome;
 use crate::scenario::Scenario;
 use crate::search::shrink::{Size, Trial, remove_steps};
-use crate::spec::{At, RunSpec};
+use crate::spec::{At, FaultKind, FaultSpec, HOLDER, Host, RunSpec};
+use crate::world::application::Hit;
 
 /// The number of other seeds under which a run is tried without one of its faults. A fault that only shifts the timing
 /// is needed under one seed, but not under all.
@@ -13,7 +14,7 @@ const OTHER_SEEDS: u64 = 8;
 
 impl Report {
     /// Runs `application` at most `runs` times, and returns the run with the fewest faults that fails as this one did.
-    /// Its seed may differ. A run that has passed is returned as it is.
+    /// Its seed may differ, and its faults name the lock or the write that they hit. A run that has passed is returned as it is.
     #[must_use]
     pub fn minimise(self, runs: u32, mut application: impl FnMut(&mut Simulation<'_>) -> Result<(), Failure>) -> Self {
         minimise(self, runs, &mut |scenario| super::run(scenario, Options::default(), &mut application).ok()).0
@@ -40,6 +41,7 @@ pub(super) fn minimise(report: Report, runs: u32, run: &mut dyn FnMut(&Scenario)
         let seeds = (0..OTHER_SEEDS).filter(|seed| *seed != spec.seed);
         let reseeded = seeds.flat_map(|seed| smaller.iter().map(move |spec| RunSpec { seed, ..spec.clone() }));
         if search.first(&reseeded.collect::<Vec<_>>()).is_none() {
+            search.name_targets();
             return (search.best, search.runs);
         }
     }
@@ -63,6 +65,53 @@ struct Search<'a> {
     limit: u32,
 }
 
+/// Returns versions of a fault that select what it has hit, the most general first.
+fn aimed_at(hit: &Hit, fault: &FaultSpec) -> Vec<FaultSpec> {
+    match hit {
+        Hit::Holder(path) if fault.kind.is_on_clients() || fault.kind == FaultKind::Pause => {
+            vec![FaultSpec { node: None, owner: Some(format!("{HOLDER}{path}")), ..fault.clone() }]
+        }
+        Hit::Holder(_) => Vec::new(),
+        Hit::Write(op, path) => {
+            let own = FaultSpec { op: Some(op.clone()), path: Some(path.clone()), ..fault.clone() };
+            vec![FaultSpec { node: Some(Host::Clients.to_string()), owner: None, ..own.clone() }, own]
+        }
+    }
+}
+
+impl Search<'_> {
+    /// Makes each fault select what it has hit, if the run then still fails. Which client holds a lock at a given time
+    /// changes with any change of the servers' timing.
+    fn name_targets(&mut self) {
+        for i in 0..self.best.scenario.spec.faults.explicit.len() {
+            let spec = self.best.scenario.spec.clone();
+            let fault = &spec.faults.explicit[i];
+            let aimed = self.best.hits.get(&fault.id).map(|hit| aimed_at(hit, fault)).unwrap_or_default();
+            for aimed in aimed.into_iter().take_while(|aimed| aimed != fault) {
+                let mut candidate = spec.clone();
+                candidate.faults.explicit[i] = aimed;
+                if self.is_over() || self.adopts(&candidate) {
+                    break;
+                }
+            }
+        }
+    }
+
+    /// Runs the candidate, which becomes the best run if it fails in the same way.
+    fn adopts(&mut self, spec: &RunSpec) -> bool {
+        self.runs += 1;
+        match (self.run)(&Scenario { spec: spec.clone(), ..self.best.scenario.clone() }) {
+            Some(report) if report.symptom() == self.best.symptom() => {
+                self.best = report;
+                return true;
+            }
+            Some(_) => {}
+            None => self.limit = 0,
+        }
+        false
+    }
+}
+
 impl Trial for Search<'_> {
     fn first(&mut self, candidates: &[RunSpec]) -> Option<(usize, Outcome)> {
         for (i, spec) in candidates.iter().enumerate() {
@@ -72,14 +121,8 @@ impl Trial for Search<'_> {
             if spec.faults.explicit.len() >= self.best.scenario.spec.faults.explicit.len() {
                 continue;
             }
-            self.runs += 1;
-            match (self.run)(&Scenario { spec: spec.clone(), ..self.best.scenario.clone() }) {
-                Some(report) if report.symptom() == self.best.symptom() => {
-                    self.best = report;
-                    return Some((i, self.best.outcome.clone()));
-                }
-                Some(_) => {}
-                None => self.limit = 0,
+            if self.adopts(spec) {
+                return Some((i, self.best.outcome.clone()));
             }
         }
         None

@@ -1,5 +1,6 @@
 //! The result of an application's run, which keeps the application's failure apart from Quorate's.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
@@ -9,6 +10,7 @@ use crate::check::trigger::Triggers;
 use crate::report::plain_text;
 use crate::report::story::{Story, StoryCheck};
 use crate::scenario::{Figures, Scenario, VERSION};
+use crate::world::application::Hit;
 
 /// How an application failed. Any error converts into it, so `?` works in an application.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -56,6 +58,9 @@ pub struct Report {
     faults_met: u64,
     /// The parts of the scenario that had no effect.
     pub(super) notes: Vec<String>,
+    /// How the servers differed from default ones.
+    pub(super) differences: Vec<String>,
+    pub(super) hits: BTreeMap<u32, Hit>,
 }
 
 impl Report {
@@ -83,6 +88,8 @@ impl Report {
             story,
             faults_met,
             notes: Vec::new(),
+            differences: Vec::new(),
+            hits: BTreeMap::new(),
         }
     }
 
@@ -140,6 +147,11 @@ impl Report {
         }
     }
 
+    /// Returns the story, and how the servers differed from default ones.
+    pub(super) fn story_text(&self) -> String {
+        self.differences.iter().fold(self.story.to_string(), |text, line| format!("{text}  {:<9} {line}\n", "servers"))
+    }
+
     /// Returns what a smaller run must have in common with this one, if this one failed.
     pub(super) fn symptom(&self) -> Option<(&'static str, &str)> {
         let invariant = self.violation().map(|violation| violation.invariant);
@@ -156,7 +168,7 @@ impl fmt::Display for Report {
         if let Some(failure) = &self.failure {
             writeln!(f, "  {:<9} {}", "failure", plain_text(&failure.text))?;
         }
-        self.story.fmt(f)?;
+        f.write_str(&self.story_text())?;
         self.notes.iter().try_for_each(|note| writeln!(f, "  {:<9} {note}", "note"))
     }
 }

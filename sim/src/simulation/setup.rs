@@ -4,10 +4,12 @@ use core::ops::RangeInclusive;
 use core::time::Duration;
 use std::collections::BTreeSet;
 
+use quorate_core::config::Timing;
+
 use super::{Error, START_US};
 use crate::base::rng::{Purpose, Stream};
 use crate::scenario::{Expect, Scenario, quiet_run};
-use crate::spec::{At, FaultKind, FaultSpec, Host};
+use crate::spec::{At, FaultKind, FaultSpec, Host, RunSettings, RunSpec};
 
 /// What seeds inject: the name in a scenario file, the kind, and its weight. The faults that a client library cannot
 /// hide are the most frequent.
@@ -56,10 +58,14 @@ pub struct Setup {
     pub servers: u32,
     /// The number of clients, from 1 to 100. The default is 3.
     pub clients: u32,
-    /// The time at which all faults end, from 2 s to 1 h. The default is 15 s.
+    /// The time at which all faults end, from 2 s to 1 h, rounded up to a tick. The default is 15 s. No outage outlasts
+    /// a session that is longer.
     pub duration: Duration,
-    /// The longest session timeout that servers grant, from 1 s to 1 min. The default is 4 s. The shortest is 1 s.
+    /// The longest session timeout that servers grant, from 1 s to 1 min. The default is 40 s, and the shortest is 4 s,
+    /// as on real servers. Below 4 s it is the shortest too, and the tick is half of it instead of 2 s.
     pub session_timeout: Duration,
+    /// The session timeouts that the application asks for. Half of the outages outlast one of them. The default is 10 s.
+    pub sessions: Vec<Duration>,
     /// Whether there are faults besides those that the application injects.
     pub faults: bool,
     /// The kinds of those faults, named as in a scenario file. The default has `drop-reply`, `disconnect-client`,
@@ -68,17 +74,40 @@ pub struct Setup {
     pub kinds: Vec<String>,
     /// How long the application needs for its own preparations, up to 1 h. The faults begin and end that much later.
     pub delay: Duration,
+    /// Whether faults only begin within `duration`, and end when they are over.
+    pub(super) may_overrun: bool,
+    /// Whether the tick is 100 ms, and sessions can have 1 s.
+    is_scaled: bool,
 }
 
 impl Default for Setup {
     fn default() -> Self {
-        let (duration, session_timeout) = (Duration::from_secs(15), Duration::from_secs(4));
-        let kinds = all_kinds().into_iter().filter(|kind| *kind != FORCED_EXPIRY).map(String::from).collect();
-        Self { servers: 3, clients: 3, duration, session_timeout, faults: true, kinds, delay: Duration::ZERO }
+        Self {
+            servers: 3,
+            clients: 3,
+            duration: Duration::from_secs(15),
+            session_timeout: Duration::from_millis(usual_timing().max_session_ms.unsigned_abs()),
+            sessions: vec![Duration::from_secs(10)],
+            faults: true,
+            kinds: all_kinds().into_iter().filter(|kind| *kind != FORCED_EXPIRY).map(String::from).collect(),
+            delay: Duration::ZERO,
+            may_overrun: false,
+            is_scaled: false,
+        }
     }
 }
 
 impl Setup {
+    /// Returns the defaults of protocols 1 and 2 of `sim attach`. Their libraries wait only 5 s for a session to expire.
+    pub(super) fn scaled() -> Self {
+        Self { session_timeout: Duration::from_secs(4), sessions: Vec::new(), is_scaled: true, ..Self::default() }
+    }
+
+    /// Returns the defaults of protocol 3, in which every outage lasts as long as it is meant to.
+    pub(super) fn overrunning() -> Self {
+        Self { may_overrun: true, ..Self::default() }
+    }
+
     /// Returns the scenario of a seed. A third of the seeds turn seamless failover off, which ZooKeeper lacks.
     ///
     /// # Errors
@@ -94,20 +123,54 @@ impl Setup {
             let known = Vec::from_iter(known).join(", ");
             return Err(Error::Invalid(format!("kinds: seeds have no fault {kind:?}; choose from {known}")));
         }
-        let mut spec = quiet_run(self.duration + Duration::from_millis(self.delay_ms()));
-        spec.seed = seed;
-        (spec.topology.voters, spec.topology.clients) = (self.servers, self.clients);
-        spec.timing.session_ms = [1000, self.session_timeout.as_millis() as i64];
         // The run itself uses the low numbers of this purpose.
         let mut s = Stream::new(seed, Purpose::Swarm, u64::MAX);
-        if s.below(3) == 0 {
+        let has_failover = s.below(3) > 0;
+        let faults = if self.faults && !self.kinds.is_empty() { self.faults(&mut s) } else { Vec::new() };
+        let ends = faults.iter().filter(|_| self.may_overrun).filter_map(|fault| match fault.at {
+            At::Us { us } => Some(Duration::from_micros(us) + Duration::from_millis(fault.hold_ms?.unsigned_abs())),
+            _ => None,
+        });
+        let mut spec = self.quiet_run(ends.fold(self.duration + Duration::from_millis(self.delay_ms()), Duration::max));
+        (spec.seed, spec.faults.explicit) = (seed, faults);
+        if !has_failover {
             spec.limits.failover_hold_ms = 0;
-        }
-        if self.faults && !self.kinds.is_empty() {
-            spec.faults.explicit = self.faults(&mut s);
         }
         let (name, expect) = (format!("seed-{seed}"), Expect { verdict: "pass".into(), ..Expect::default() });
         Ok(Scenario { name, note: String::new(), version: String::new(), binary: 0, spec, expect })
+    }
+
+    /// Gives the servers every default that a client can notice.
+    fn quiet_run(&self, duration: Duration) -> RunSpec {
+        let mut spec = quiet_run(duration, self.tick_ms());
+        (spec.topology.voters, spec.topology.clients) = (self.servers, self.clients);
+        spec.timing.session_ms = self.granted_ms();
+        if !self.is_scaled {
+            let (real, mut settings) = (usual_timing(), RunSettings::of(&spec));
+            settings.container_check = Some(real.container_check_ms);
+            settings.sessionless = Some(real.sessionless_ms);
+            settings.min_notification = Some(real.min_notification_ms);
+            settings.store_in(&mut spec);
+            spec.limits.connections_of_address = quorate_core::config::Limits::default().max_client_cnxns;
+        }
+        spec
+    }
+
+    /// Returns the shortest and the longest session timeout that servers grant.
+    fn granted_ms(&self) -> [i64; 2] {
+        let longest = self.session_timeout.as_millis() as i64;
+        [if self.is_scaled { 1000 } else { usual_timing().min_session_ms.min(longest) }, longest]
+    }
+
+    fn tick_ms(&self) -> Option<i64> {
+        (!self.is_scaled).then(|| self.granted_ms()[0] / 2)
+    }
+
+    /// Returns the timeout that one of the application's sessions is granted.
+    fn session_ms(&self, s: &mut Stream) -> u64 {
+        let [shortest, longest] = self.granted_ms().map(i64::unsigned_abs);
+        let asked = if self.sessions.len() > 1 { s.pick(&self.sessions) } else { self.sessions.first().copied() };
+        asked.map_or(longest, |asked| asked.as_millis().clamp(shortest.into(), longest.into()) as u64)
     }
 
     fn delay_ms(&self) -> u64 {
@@ -139,9 +202,10 @@ impl Setup {
         use FaultKind as K;
         let client = Host::Client(s.between(1, self.clients.into()) as u32);
         let server = if s.permille(650) { Host::Leader } else { Host::Follower };
-        // An outage is either noticed but harmless, or outlasts the session.
-        let session_ms = self.session_timeout.as_millis() as u64;
-        let outage_ms = if s.permille(500) { s.log_between(50, session_ms) } else { session_ms + s.between(300, 2000) };
+        // An outage is either noticed but harmless, or outlasts the session, which expires at the next tick.
+        let session_ms = self.session_ms(s);
+        let expiry_ms = session_ms + self.tick_ms().unwrap_or(0).unsigned_abs();
+        let outage_ms = if s.permille(500) { s.log_between(50, session_ms) } else { expiry_ms + s.between(300, 2000) };
         let (hold_ms, brief_ms) = (Some(outage_ms as i64), Some(s.log_between(100, 3000) as i64));
         let of = |kind| FaultSpec::new(0, At::Us { us: 0 }, kind);
         let on = |kind, host: Host| FaultSpec { node: Some(host.to_string()), ..of(kind) };
@@ -176,6 +240,11 @@ impl Setup {
             Aim::LoseQuorum => FaultSpec { hold_ms, ..on(K::Kill, Host::Followers) },
         }
     }
+}
+
+/// Returns the timing of ZooKeeper's sample configuration, and of docs/deploying.md.
+pub(super) fn usual_timing() -> Timing {
+    Timing { tick_ms: 2000, min_session_ms: 4000, max_session_ms: 40_000, ..Timing::default() }
 }
 
 fn all_kinds() -> BTreeSet<&'static str> {

@@ -513,6 +513,10 @@ pub enum When {
     After,
 }
 
+/// Precedes the path in `owner` if only the owner of that znode, or of its oldest child, is meant. A scenario file has the
+/// key `holder` for that, but `FaultSpec` cannot gain a field.
+pub(crate) const HOLDER: &str = "oldest ";
+
 /// Returns a one-line description of a fault.
 pub(crate) fn describe(fault: &FaultSpec) -> String {
     let mut text = format!("fault {} {}", fault.id, fault.kind.name());

@@ -39,6 +39,23 @@ pub enum Event {
     Healed,
 }
 
+/// What a fault has hit, in terms that still apply if the timing changes.
+#[derive(Clone, Debug)]
+pub(crate) enum Hit {
+    /// The client that held this path.
+    Holder(String),
+    /// The reply to a write of this kind to a path with this prefix.
+    Write(String, String),
+}
+
+/// Returns the path, or its parent's if the name has a sequence number or a random part.
+pub(super) fn stable_prefix(path: &str) -> &str {
+    const SHORTEST_NUMBER: usize = 8;
+    let (parent, name) = path.rsplit_once('/').unwrap_or_default();
+    let varies = name.split(|c: char| !c.is_ascii_hexdigit()).any(|digits| digits.len() >= SHORTEST_NUMBER);
+    if varies { &path[..parent.len().max(1)] } else { path }
+}
+
 /// What the world knows of an application. It is empty in a run with simulated clients.
 #[derive(Debug, Default)]
 pub(crate) struct Application {
@@ -55,6 +72,10 @@ pub(crate) struct Application {
     is_healed: bool,
     servers: Settings,
     pub(crate) events: Vec<Event>,
+    /// By the id of the fault.
+    pub(crate) hits: BTreeMap<u32, Hit>,
+    /// The session timeouts that were asked for and granted, in ms.
+    pub(crate) timeouts: BTreeSet<[i32; 2]>,
     /// How the application has violated the protocol, which ends the run.
     pub(crate) misuse: Option<String>,
 }
@@ -243,6 +264,12 @@ impl World<'_> {
         let mut ctx = ObserverCtx { now: self.now, journal, dropped, servers, out: Relayed::default() };
         step(conn, &mut ctx);
         let (c, out) = (conn.client, ctx.out);
+        for rule in &self.faults.dropped {
+            if let Some((kind, path)) = rule.hit.as_ref().filter(|(_, path)| path.starts_with('/')) {
+                application.hits.insert(rule.id, Hit::Write(kind.clone(), stable_prefix(path).into()));
+            }
+        }
+        application.timeouts.extend(out.timeouts);
         self.faults.mark_dropped_replies();
         self.clients[c].replies += out.replies;
         if let Some(what) = out.misuse {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use quorate_core::client::{self, Reply};
 use quorate_core::jute::Reader;
-use quorate_core::wire::client::{ConnectRequest, ConnectResponse, Create, ReplyHeader, Request, Response};
+use quorate_core::wire::client::{ConnectRequest, ConnectResponse, Create, CreateMode, ReplyHeader, Request, Response};
 use quorate_core::wire::records::{Acl, op, perm};
 use quorate_core::{ErrorCode, SessionId, Zxid};
 use quorate_sim::scenario::Scenario;
@@ -376,7 +376,51 @@ fn no_part_of_a_scenario_is_dropped_silently() {
     assert!(report.to_string().contains("workload has no effect"), "{report}");
     assert!(!passes(|_| Ok(())).to_string().contains("no effect"));
     let hashed = file(r#""expect": {"trace_hash": "0x0000000000000001"}"#);
-    assert!(Simulation::run(&hashed, Options::default(), |_| Ok(())).unwrap_err().to_string().contains("trace_hash"));
+    let report = run(&hashed, |_| Ok(()));
+    assert!(report.passed() && report.to_string().contains("expect has no effect"), "{report}");
+}
+
+/// Clients 2 and 3 queue for a lock, in this order. It fails if the first loses its place.
+fn queue(sim: &mut Simulation<'_>) -> Result<(), Failure> {
+    let mut clients = Clients::new(sim, SESSION);
+    clients.call(sim, 1, &Request::create("/l", b"", CreateMode::Persistent))??;
+    for c in [2, 3] {
+        clients.call(sim, c, &Request::create("/l/n", b"", CreateMode::EphemeralSequential))??;
+    }
+    while clients.next_event(sim, 12 * SECOND)?.is_some() {}
+    let first = clients.call(sim, 1, &Request::exists("/l/n0000000000", false))?;
+    first.map(drop).map_err(|_| Failure::new("lost", "the holder has lost its lock"))
+}
+
+fn pause_of(client: &str) -> Scenario {
+    file(&format!(r#""duration": "12s", "faults": [{{"at": "2s", "do": "pause", "node": "{client}", "for": "7s"}}]"#))
+}
+
+#[test]
+fn a_minimised_fault_names_the_lock_that_its_client_held() {
+    let saved = run(&pause_of("c2"), queue).minimise(20, queue).scenario().to_text();
+    assert!(saved.contains(r#""holder": "/l""#) && !saved.contains("c2"), "{saved}");
+    assert_eq!(run(&Scenario::parse("saved", &saved).unwrap(), queue).failure().unwrap().kind, "lost");
+}
+
+#[test]
+fn a_failure_is_found_near_a_run_that_hits_another_client() {
+    let missed = run(&pause_of("c3"), queue);
+    assert!(missed.passed(), "{missed}");
+    assert_eq!(missed.search_nearby(5, queue).failure().unwrap().kind, "lost");
+}
+
+#[test]
+fn seeds_grant_what_a_default_server_grants_or_say_otherwise() {
+    let connect = |sim: &mut Simulation<'_>| {
+        Clients::new(sim, 30 * SECOND).call(sim, 1, &Request::exists("/", false))?.map(drop).map_err(Failure::from)
+    };
+    let mut setup = Setup::default();
+    setup.faults = false;
+    assert!(!run(&setup.scenario(0).unwrap(), connect).to_string().contains("default"));
+    setup.session_timeout = 2 * SECOND;
+    let report = run(&setup.scenario(0).unwrap(), connect).to_string();
+    assert!(report.contains("granted 2.0 s (session_timeout) where 30.0 s") && report.contains("tick"), "{report}");
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! The client protocol: frames, the handshake, headers and watch events (docs/protocol/client.md 1 to 3).
 
 mod change;
+mod constructors;
 #[doc(hidden)]
 pub mod keeper;
 mod reply;
@@ -20,6 +21,7 @@ use crate::jute::{JStr, Put, Reader, frame};
 
 #[doc(hidden)]
 pub use change::{NodeChange, SharedAcl};
+pub use constructors::CreateMode;
 pub use reply::{MultiResult, Response};
 pub use request::{Create, Request, Undecodable};
 #[doc(hidden)]

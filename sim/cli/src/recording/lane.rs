@@ -145,7 +145,7 @@ impl<'p> Lane<'p> {
                 self.disk.insert(*ticket, (self.at, op.clone()));
             }
             Action::Halt(halt) => {
-                let text = format!("halts: {halt:?}");
+                let text = format!("halts: {halt}");
                 self.note(Kind::Stopped, &text);
             }
             _ => {}

@@ -6,7 +6,7 @@ use super::repeat;
 use super::settings::{effect, limit, schedule};
 use super::shape::{Hosts, Key, Shape, TAG, Unit, Variant, key};
 use crate::spec::request::WriteFilter;
-use crate::spec::{At, Fault, FaultKind, FaultSpec, Host};
+use crate::spec::{At, Fault, FaultKind, FaultSpec, HOLDER, Host};
 
 /// An error in one key of a step, or in the whole step if the key is empty.
 pub(super) type KeyError = (&'static str, String);
@@ -77,7 +77,11 @@ fn between<const N: usize>(more: [Key; N]) -> Vec<Key> {
 fn on_clients<const N: usize>(more: [Key; N]) -> Vec<Key> {
     let client = key("client", Shape::Hosts(Hosts::Clients), "The clients; all by default.").to("node");
     let owner = key("owner", Shape::Text, "Selects the clients that own this ephemeral znode or its children.");
-    [client, owner].into_iter().chain(more).collect()
+    [client, owner, holder()].into_iter().chain(more).collect()
+}
+
+fn holder() -> Key {
+    key("holder", Shape::Text, "Selects the client that owns this ephemeral znode or its oldest ephemeral child.")
 }
 
 /// A key that generated runs have on faults that last no time.
@@ -91,7 +95,7 @@ fn process_rows() -> Vec<Row> {
     let later = || number("effects_later", 0, "With effect: wait for this many further effects.");
     let torn = key("torn", Shape::Bool, "Lose power during the next log write, so that only a part of it is stored.");
     let any = |hosts| key("node", Shape::Hosts(hosts), "The servers, by name or role; all by default.");
-    let process = key("node", Shape::Hosts(Hosts::Processes), "The servers or clients, by name or role.").required();
+    let process = key("node", Shape::Hosts(Hosts::Processes), "The servers or clients, by name or role.");
     let if_running = key("if_running", Shape::Bool, "Leave a stopped server stopped.");
     let to = key("to", Shape::Hosts(Hosts::Server), "The new leader. Without it, the leader chooses.");
     let together = key("node", Shape::Hosts(Hosts::Side), "The servers, by name or role.").to("from").required();
@@ -117,7 +121,7 @@ fn process_rows() -> Vec<Row> {
         ("stop", K::Shutdown, "A server shuts down gracefully and stays down.", vec![node(), lasts()]),
         ("start", K::Start, "A stopped server starts.", vec![any(Hosts::Servers), hold()]),
         ("restart", K::Restart, "A server restarts gracefully, or starts if it is down.", vec![node(), if_running]),
-        ("pause", K::Pause, "A process freezes, and its connections stay open.", vec![process, lasts()]),
+        ("pause", K::Pause, "A process freezes, and its connections stay open.", vec![process, holder(), lasts()]),
         ("resume", K::Resume, "A paused process continues.", vec![any(Hosts::Processes)]),
         ("transfer-leader", K::TransferLeader, "The leader hands over to another server.", vec![to]),
         ("standalone", K::Standalone, "A member is killed and runs without its ensemble.", vec![node(), lasts()]),
@@ -293,6 +297,12 @@ pub(super) fn lower(step: &Value, id: u32) -> Result<FaultSpec, KeyError> {
         path: text("path"),
         ..FaultSpec::new(id, at, kind)
     };
+    if let Some(path) = text("holder") {
+        if f.node.is_some() || f.owner.is_some() || !path.starts_with('/') {
+            return Err(("holder", r#"expected a path that starts with "/", and no other target"#.into()));
+        }
+        f.owner = Some(format!("{HOLDER}{path}"));
+    }
     let role = |host: Host| Some(host.to_string());
     match kind {
         K::PowerCut if is_on("torn") && f.effect.is_some() => {
@@ -302,6 +312,9 @@ pub(super) fn lower(step: &Value, id: u32) -> Result<FaultSpec, KeyError> {
             return Err(("effects_later", r#"requires "effect", from which the effects are counted"#.into()));
         }
         K::PowerCut if is_on("torn") => f.kind = K::TornWrite,
+        K::Pause if f.node.is_none() && f.owner.is_none() => {
+            return Err(("", r#"the key "node" is missing; name the servers or clients, or a "holder""#.into()));
+        }
         K::Restart if is_on("if_running") => f.kind = K::Stop,
         K::Start | K::Resume | K::MaxBuffer | K::NameService if f.node.is_none() => f.node = role(Host::All),
         K::TransferLeader if f.to.is_none() => f.node = role(Host::Leader),
@@ -337,7 +350,7 @@ pub(super) fn lower(step: &Value, id: u32) -> Result<FaultSpec, KeyError> {
 /// Rejects targets with which a fault could never have an effect.
 fn check_targets(f: &FaultSpec) -> Result<(), KeyError> {
     for (name, path) in [("owner", &f.owner), ("path", &f.path)] {
-        if path.as_ref().is_some_and(|path| !path.starts_with('/')) {
+        if path.as_ref().is_some_and(|path| !path.trim_start_matches(HOLDER).starts_with('/')) {
             return Err((name, r#"a path must start with "/""#.into()));
         }
     }
@@ -364,6 +377,9 @@ pub(super) fn raise(f: &FaultSpec) -> Value {
     let mut step = serde_json::to_value(f).unwrap_or_default();
     let fault = f.fault();
     step[TAG] = name_of(f.kind).into();
+    if let Some(path) = f.owner.as_ref().and_then(|owner| owner.strip_prefix(HOLDER)) {
+        (step["owner"], step["holder"]) = (Value::Null, path.into());
+    }
     // Schema 1 accepts several values for one meaning.
     step["value"] = json!(f.value.and(FaultSpec::of(f.id, f.at.clone(), fault).value));
     let mut set = |name: &str, on: bool| step[name] = json!(on.then_some(true));

@@ -1,10 +1,12 @@
-//! The lines of the protocol. `server/tests/vectors/attach-1.txt` is a sample of each, and `attach-2.txt` has the keys
-//! that protocol 2 adds.
+//! The lines of the protocol. `server/tests/vectors/attach-1.txt` is a sample of each, and the later samples have what
+//! their protocols add.
+
+use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::simulation::{Failure, Report};
+use crate::simulation::{Failure, Report, Setup};
 
 /// A seed, which is written as a string because some JSON parsers round large numbers.
 #[derive(Clone, Copy, Serialize, Deserialize)]
@@ -25,6 +27,7 @@ pub(super) enum Command {
     Finish { failure: Option<Failure> },
     Save { file: String },
     Minimise { runs: Option<u32> },
+    Search { runs: Option<u32> },
 }
 
 #[derive(Deserialize)]
@@ -37,6 +40,7 @@ pub(super) struct Start {
     pub(super) clients: Option<u32>,
     pub(super) duration_us: Option<u64>,
     pub(super) session_timeout_us: Option<u64>,
+    pub(super) sessions_us: Option<Vec<u64>>,
     pub(super) faults: Option<bool>,
     pub(super) kinds: Option<Vec<String>>,
     pub(super) delay_us: Option<u64>,
@@ -51,6 +55,23 @@ impl Start {
             || self.duration_us.or(self.session_timeout_us).or(self.delay_us).is_some()
             || self.faults.is_some()
             || self.kinds.is_some()
+            || self.sessions_us.is_some()
+    }
+
+    pub(super) fn applied_to(&self, mut setup: Setup) -> Setup {
+        let duration = |us: Option<u64>, default| us.map_or(default, Duration::from_micros);
+        setup.servers = self.servers.unwrap_or(setup.servers);
+        setup.clients = self.clients.unwrap_or(setup.clients);
+        setup.duration = duration(self.duration_us, setup.duration);
+        setup.may_overrun &= self.duration_us.is_none();
+        setup.session_timeout = duration(self.session_timeout_us, setup.session_timeout);
+        setup.delay = duration(self.delay_us, setup.delay);
+        setup.faults = self.faults.unwrap_or(setup.faults);
+        setup.kinds = self.kinds.clone().unwrap_or(setup.kinds);
+        if let Some(sessions) = &self.sessions_us {
+            setup.sessions = sessions.iter().copied().map(Duration::from_micros).collect();
+        }
+        setup
     }
 }
 
@@ -58,15 +79,40 @@ impl Start {
 #[derive(Serialize)]
 #[serde(tag = "type", rename_all = "lowercase")]
 pub(super) enum Reply<'a> {
-    Hello { protocol: u64, version: &'a str },
-    Started { seed: Seed, servers: u32, clients: u32, now_us: u64, heal_us: u64 },
-    Injected { hit: bool },
-    Events { now_us: u64, events: Vec<EventLine> },
-    Ended { now_us: u64 },
+    Hello {
+        protocol: u64,
+        version: &'a str,
+    },
+    Started {
+        seed: Seed,
+        servers: u32,
+        clients: u32,
+        now_us: u64,
+        heal_us: u64,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        tick_us: Option<u64>,
+    },
+    Injected {
+        hit: bool,
+    },
+    Events {
+        now_us: u64,
+        events: Vec<EventLine>,
+    },
+    Ended {
+        now_us: u64,
+    },
     Finished(Summary<'a>),
     Minimised(Summary<'a>),
+    Searched {
+        saved_by: Option<String>,
+        #[serde(flatten)]
+        summary: Summary<'a>,
+    },
     Saved,
-    Error { message: &'a str },
+    Error {
+        message: &'a str,
+    },
 }
 
 #[derive(Serialize)]
@@ -118,7 +164,7 @@ impl<'a> Summary<'a> {
             digest: format!("{:#018x}", outcome.digest),
             faults: outcome.faults_effective,
             listed_faults: report.scenario().spec.faults.explicit.len(),
-            story: report.story().to_string(),
+            story: report.story_text(),
             failure: report.failure(),
             violation: outcome.violation.as_ref().map(|v| ViolationLine { invariant: v.invariant, text: &v.text }),
             added: (protocol >= 2).then(|| AddedInProtocol2 { faults_met: report.faults_met(), notes: &report.notes }),

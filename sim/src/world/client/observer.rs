@@ -68,6 +68,8 @@ pub(crate) struct Relayed {
     pub(crate) claims: Option<SessionId>,
     /// The session that has been closed, and whether the application knows that.
     pub(crate) ended: Option<(SessionId, bool)>,
+    /// The session timeouts that the application has asked for and has been granted, in ms.
+    pub(crate) timeouts: Option<[i32; 2]>,
     /// Why the application's bytes cannot be followed.
     pub(crate) misuse: Option<&'static str>,
 }
@@ -95,6 +97,7 @@ pub(crate) struct Observer {
     pub(crate) unsent: Vec<u8>,
     received: Vec<u8>,
     pending: VecDeque<Pending>,
+    asked_ms: i32,
     last_xid: i32,
     last_reply: Micros,
     dialect: Dialect,
@@ -113,6 +116,7 @@ impl Observer {
             unsent: Vec::new(),
             received: Vec::new(),
             pending: VecDeque::new(),
+            asked_ms: 0,
             last_xid: 0,
             last_reply: 0,
             dialect: Dialect::Undecided,
@@ -193,7 +197,7 @@ impl Observer {
         };
         let (session, seen) = (request.session, request.last_zxid_seen);
         let has_password = request.password == Some(&password(session)[..]);
-        self.phase = Phase::Handshake { session, has_password, seen };
+        (self.phase, self.asked_ms) = (Phase::Handshake { session, has_password, seen }, request.timeout);
         ctx.out.claims = Some(session).filter(|session| has_password && *session != SessionId::NONE);
         put_frame(frame, &mut ctx.out.to_server);
     }
@@ -266,7 +270,7 @@ impl Observer {
             ctx.journal.observe(Obs::Intruded { client, node, session });
         }
         self.phase = Phase::Attached(session);
-        ctx.out.claims = Some(session);
+        (ctx.out.claims, ctx.out.timeouts) = (Some(session), Some([self.asked_ms, response.timeout]));
         ctx.journal.observe(Obs::Attached {
             conn: self.name,
             client,

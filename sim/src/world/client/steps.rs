@@ -21,8 +21,8 @@ pub(crate) struct DroppedReplies {
     pub(crate) writes: WriteFilter,
     /// The number of replies that will still be dropped.
     pub(crate) left: u32,
-    /// Whether a reply was dropped since the world last looked.
-    pub(crate) hit: bool,
+    /// The kind and the first path of a write whose reply was dropped since the world last looked.
+    pub(crate) hit: Option<(String, String)>,
 }
 
 /// A reply that a fault has dropped.
@@ -69,7 +69,7 @@ fn drop_write(rules: &mut [DroppedReplies], client: usize, kind: &str, paths: &[
     };
     let rule = rules.iter_mut().find(matches)?;
     rule.left -= 1;
-    rule.hit = true;
+    rule.hit = Some((kind.into(), paths.first().copied().unwrap_or_default().into()));
     Some(DroppedReply { fault: rule.id, is_last: rule.left == 0, write: describe_write(kind, paths) })
 }
 

@@ -146,7 +146,7 @@ impl FaultState {
     /// Records the effect of the faults that have dropped a reply.
     pub(crate) fn mark_dropped_replies(&mut self) {
         for rule in &mut self.dropped {
-            if std::mem::take(&mut rule.hit) {
+            if rule.hit.take().is_some() {
                 self.effective.insert(rule.id);
             }
         }
@@ -256,6 +256,9 @@ impl World<'_> {
         if self.work.recorded.is_some() {
             let effects = self.nodes.iter().map(|node| node.effects).collect();
             self.faults.injected_at.insert(fault.id, FaultLog { us: self.now, effects });
+        }
+        if let Some(path) = fault.node.as_ref().and_then(|host| self.held_by(host)) {
+            self.application.hits.insert(fault.id, crate::world::application::Hit::Holder(path));
         }
         if !self.apply_fault(&fault) {
             return false;

@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 
 use quorate_core::event::Role;
 use quorate_core::ids::Epoch;
+use quorate_core::tree::NodeRef;
 
 use crate::base::names::hosts;
 use crate::base::time::Micros;
-use crate::spec::{At, FaultKind, FaultSpec, Host};
+use crate::spec::{At, FaultKind, FaultSpec, HOLDER, Host};
 use crate::world::World;
+use crate::world::application::stable_prefix;
 use crate::world::queue::SimEvent;
 
 /// The time in µs for which a step waits until some server has its role.
@@ -135,7 +137,10 @@ impl World<'_> {
         };
         let (mut node, from, to) = (side(&fault.node)?, side(&fault.from)?, side(&fault.to)?);
         if let Some(path) = &fault.owner {
-            node = self.owners(path)?;
+            node = match path.strip_prefix(HOLDER) {
+                Some(path) => vec![client_host(self.holder(path)?)],
+                None => self.owners(path)?,
+            };
         }
         let named: Vec<Host> = from.iter().chain(&to).copied().collect();
         let finish = |list: Vec<Host>| {
@@ -236,6 +241,24 @@ impl World<'_> {
         self.faults.tears.iter().for_each(|(n, _)| targeted[*n] = true);
         let free = self.followers().into_iter().filter(|n| chosen.iter().all(|(_, taken)| taken != n));
         free.min_by_key(|n| targeted[*n])
+    }
+
+    /// Returns the client that owns the znode at `path`, or else its oldest ephemeral child. That is the holder of a lock.
+    fn holder(&self, path: &str) -> Option<usize> {
+        let node = self.nodes[self.established_leader()?].server()?.tree().node(path)?;
+        let children = std::iter::successors(node.first_child(), NodeRef::younger);
+        let stats = std::iter::once(node.stat()).chain(children.map(|child| child.stat()));
+        let owner = stats.filter(|stat| stat.ephemeral_owner != 0).min_by_key(|stat| stat.czxid)?.ephemeral_owner;
+        let sessions = |c: usize| self.application.sessions_of(c).chain([self.clients[c].session()]);
+        (0..self.clients.len()).find(|c| sessions(*c).any(|session| session.0 == owner))
+    }
+
+    /// Returns a path of which the application on this host is the holder.
+    pub(super) fn held_by(&self, host: &str) -> Option<String> {
+        let Host::Client(number) = Host::parse(host)? else { return None };
+        let (tree, c) = (self.nodes[self.established_leader()?].server()?.tree(), number as usize - 1);
+        let owned = self.application.sessions_of(c).flat_map(|session| tree.ephemerals_of(session));
+        owned.map(|path| stable_prefix(&path).to_owned()).filter(|path| self.holder(path) == Some(c)).min()
     }
 
     /// Returns the clients whose sessions own the znode at `path` or one of its children.

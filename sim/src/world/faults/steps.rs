@@ -88,7 +88,7 @@ impl World<'_> {
             }
             Fault::DropReply { count } => {
                 let (clients, writes) = (clients.clone(), WriteFilter { op: f.op.clone(), prefix: f.path.clone() });
-                self.faults.dropped.push(DroppedReplies { id, clients, writes, left: count, hit: false });
+                self.faults.dropped.push(DroppedReplies { id, clients, writes, left: count, hit: None });
             }
             _ => return false,
         }
