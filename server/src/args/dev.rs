@@ -130,6 +130,10 @@ pub struct Testing {
     #[arg(long, value_name = "A..B", groups = ["steps", "generated"], requires = "command",
         conflicts_with_all = SINGLE_RUN, value_parser = parse_seeds)]
     pub seeds: Option<Range<u64>>,
+    /// With --each-reply: lose at most this many replies, which are spread evenly over the writes
+    #[arg(long, value_name = "N", requires = "each_reply", conflicts_with_all = ["seeds", "chaos", "scenario", "line"],
+        value_parser = clap::value_parser!(u32).range(1..))]
+    pub max_replies: Option<u32>,
     /// The only faults that --seeds injects, such as drop-reply,kill,partition [default: all but expire-session]
     #[arg(long, value_name = "NAMES", value_delimiter = ',', requires = "seeds",
         conflicts_with_all = ["each_reply", "chaos", "scenario", "line"])]

@@ -99,6 +99,8 @@ struct Search<'a> {
     baseline: Option<Duration>,
     runs: u64,
     runs_met: u64,
+    /// The number of replies that `--max-replies` has kept from being lost.
+    spared_replies: usize,
     reproduced: Option<bool>,
 }
 
@@ -117,6 +119,7 @@ pub(super) fn search(options: &Dev, testing: &Testing) -> Result<u8, Exit> {
         baseline: None,
         runs: 0,
         runs_met: 0,
+        spared_replies: 0,
         reproduced: None,
     };
     let report = match search.explore(&choices) {
@@ -145,9 +148,12 @@ impl Search<'_> {
             Some(mut seeds) => {
                 seeds.try_for_each(|seed| self.attempt(&format!("seed {seed}"), choices.steps(seed, &application)))
             }
-            None => writes.iter().enumerate().try_for_each(|(index, n)| {
-                self.attempt(&format!("lost reply {} of {}", index + 1, writes.len()), vec![Step::drop_reply(*n)])
-            }),
+            None => {
+                let count = self.testing.max_replies.map_or(writes.len(), |max| writes.len().min(max as usize));
+                self.spared_replies = writes.len() - count;
+                let mut chosen = (0..count).map(|i| writes[i * writes.len() / count]);
+                chosen.try_for_each(|n| self.attempt(&format!("lost reply to write {n}"), vec![Step::drop_reply(n)]))
+            }
         }
     }
 
@@ -173,7 +179,11 @@ impl Search<'_> {
         steps: &mut Vec<Step>,
         smallest: &mut Trial,
     ) -> Result<(Verdict, String), Stop> {
-        for index in (0..steps.len()).rev() {
+        // Real timing varies, so a step that is not needed may seem so once.
+        for index in (0..steps.len()).rev().chain((0..steps.len()).rev()) {
+            if index >= steps.len() {
+                continue;
+            }
             let fewer = [&steps[..index], &steps[index + 1..]].concat();
             if fewer.is_empty() {
                 break;
@@ -224,7 +234,8 @@ impl Search<'_> {
         }
         let trial = Trial { scenario, timeout, outcome: outcome.map_err(Stop::Exit)? };
         let is_met = trial.outcome.application.faults_met() > 0;
-        self.runs_met += u64::from(is_met);
+        // The faults that the command injects itself are no search.
+        self.runs_met += u64::from(is_met && !steps.is_empty());
         let (verdict, message) = match trial.outcome.server_failure() {
             Some(failure) => (Verdict::QuorateFailed, failure),
             None if trial.outcome.exit_code == 0 => return Ok(trial),
@@ -273,7 +284,11 @@ impl Search<'_> {
 
     fn conclude(&self) -> Report {
         if self.runs_met > 0 {
-            let message = format!("passed {}; faults met the command in {}", count(self.runs, "run"), self.runs_met);
+            let mut message =
+                format!("passed {}; faults met the command in {}", count(self.runs, "run"), self.runs_met);
+            if self.spared_replies > 0 {
+                message += &format!("; {} not tried", count(self.spared_replies as u64, "write"));
+            }
             return self.report(Verdict::Passed, 0, message);
         }
         let why = match (self.runs, &self.testing.seeds) {

@@ -45,6 +45,13 @@ fn the_reply_whose_loss_fails_the_command_is_found_and_saved() {
 }
 
 #[test]
+fn a_limit_on_the_lost_replies_is_kept_and_reported() {
+    let writes = r#"for name in a b c; do "$QUORATE" cli create /$name; done; true"#;
+    let report = search(&TempDir::new("dev-max-replies"), "--each-reply --max-replies 1", writes);
+    assert_eq!(report["message"], "passed 2 runs; faults met the command in 1; 2 writes not tried");
+}
+
+#[test]
 fn the_faults_of_a_failing_seed_are_minimised() {
     let dir = TempDir::new("dev-seeds");
     // This seed has two faults.
