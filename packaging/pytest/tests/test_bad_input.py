@@ -46,6 +46,7 @@ def await_exit(pytester):
         ("faults=['kil']", "seeds have no fault 'kil'; choose from drop-reply, "),
         ("faults_from=2", "faults_from must be one of 'test', "),
         ("crashes=True", "crashes must be a whole number"),
+        ("accept=[1]", "accept takes classes of exceptions"),
         ("scenario='a.json', servers=5", "a scenario file sets servers"),
     ],
 )
@@ -84,7 +85,7 @@ def test_a_missing_program_fails_only_the_tests_that_need_it(run):
     [
         ("echo 'no such command' >&2; exit 2", "exited with 2; use `quorate` and this plugin from the same release"),
         ("echo '{malformed'; exec sleep 600", "sent the unexpected line b'{malformed"),
-        (f"""sed -u 's/"protocol": 2/"protocol": 99/' | {QUORATE} "$@" """, "the simulator refused a request:"),
+        (f"""sed -u 's/"protocol": 3/"protocol": 99/' | {QUORATE} "$@" """, "the simulator refused a request:"),
         (f"""sed -u '/"send"/Q' | {QUORATE} "$@" """, "the simulator refused a request:"),
     ],
     ids=["exits", "malformed-line", "unknown-version", "ends-in-mid-run"],
@@ -139,7 +140,7 @@ def test_a_broken_guarantee_is_not_blamed_on_the_application(run, pytester):
     ("statement", "code"),
     [
         ("sys.exit(0)", pytest.ExitCode.TESTS_FAILED),
-        ("os._exit(9)", 9),
+        ("os._exit(9)", pytest.ExitCode.TESTS_FAILED),
         ("os.kill(os.getpid(), signal.SIGKILL)", -signal.SIGKILL),
         ("signal.raise_signal(signal.SIGINT)", pytest.ExitCode.INTERRUPTED),
     ],

@@ -54,10 +54,10 @@ def test_only_a_test_that_asks_for_it_loses_a_session_that_is_alive(run, kinds, 
     result = run(f"""
         @pytest.mark.quorate(seeds=[2], faults={kinds})
         def test_it(sim):
-            zk = sim.client()
-            session = zk.client_id
+            zk, states = sim.client(), []
+            zk.add_listener(states.append)
             sim.sleep(4)
-            assert zk.client_id == session
+            assert "LOST" not in states
     """)
     result.assert_outcomes(**{outcome: 1})
 

@@ -41,15 +41,17 @@ def test_old_kazoo_runs_too(pytester, examples, old_kazoo):
 
 def test_each_seed_has_fresh_fixtures_and_only_the_reported_run_has_output(run):
     result = run("""
-        calls = []
+        def record(call):
+            with open("calls", "a") as calls:
+                print(call, file=calls)
 
         @pytest.fixture(scope="module")
         def shared():
-            calls.append("shared")
+            record("shared")
 
         @pytest.fixture
         def fresh():
-            calls.append("fresh")
+            record("fresh")
             return []
 
         @pytest.mark.quorate(seeds=5, faults=False)
@@ -59,7 +61,7 @@ def test_each_seed_has_fresh_fixtures_and_only_the_reported_run_has_output(run):
 
         def test_calls():
             # The first seed runs twice.
-            assert calls == ["shared"] + ["fresh"] * 6
+            assert open("calls").read().split() == ["shared"] + ["fresh"] * 6
 
         def test_fails(sim):
             print("printed", "once")
@@ -154,12 +156,14 @@ def test_what_is_not_simulated_is_reported_as_such(run, pytester, statement, mes
 
 
 NONDETERMINISTIC = """
-    import itertools
-    runs = itertools.count()
+    import os
 
     @pytest.mark.quorate(seeds=1, faults=False)
     def test_it(sim):
-        sim.client().create(f"/run-{next(runs)}")
+        os.makedirs("runs", exist_ok=True)
+        name = f"run-{len(os.listdir('runs'))}"
+        os.mkdir(f"runs/{name}")
+        sim.client().create(f"/{name}")
 """
 DIFFERENCE = ["*The application is nondeterministic*", "*first run: *c1 sent*/run-0*", "*second run: *c1 sent*/run-1*"]
 
@@ -177,19 +181,21 @@ def test_a_nondeterministic_pass_is_a_warning_that_a_filter_can_make_an_error(ru
     run(NONDETERMINISTIC, "-W", "error::pytest_quorate.NondeterminismWarning").assert_outcomes(failed=1)
 
 
-def test_a_test_that_meets_no_fault_gets_a_warning(run):
-    result = run("def test_it(sim): pass", "--quorate-seeds=1")
-    result.assert_outcomes(passed=1, warnings=1)
-    result.stdout.fnmatch_lines(["*NoFaultWarning: no fault met the application*"])
+def test_a_test_that_meets_no_fault_fails_unless_the_warning_is_ignored(run):
+    arguments = "def test_it(sim): pass", "--quorate-seeds=1"
+    result = run(*arguments)
+    result.assert_outcomes(failed=1)
+    result.stdout.fnmatch_lines(["nothing was tested, because no fault met the application*"])
+    run(*arguments, "-W", "ignore::pytest_quorate.NoFaultWarning").assert_outcomes(passed=1)
 
 
 def test_faults_do_not_count_for_a_test_that_never_connects(run):
     result = run("def test_it(sim): sim.sleep(15)", "--quorate-seeds=4..5")
-    result.stdout.fnmatch_lines(["*NoFaultWarning: *has not opened a connection", "*1 seed passed with 0 faults*"])
+    result.stdout.fnmatch_lines(["nothing was tested*has not opened a connection"])
 
 
-def test_a_client_that_outlives_its_run_is_named(run):
-    result = run("""
+def test_a_singleton_starts_afresh_or_is_named(run):
+    source = """
         import functools
         from kazoo.client import KazooClient
 
@@ -199,9 +205,11 @@ def test_a_client_that_outlives_its_run_is_named(run):
             zk.start()
             return zk
 
-        @pytest.mark.quorate(faults=False)
-        def test_it(sim): connection().ensure_path("/a")
-    """)
+        @pytest.mark.quorate(seeds=3, faults=False)
+        def test_it(sim): connection().create(f"/{__import__('os').getpid()}")
+    """
+    run(source).assert_outcomes(passed=1, warnings=0)
+    result = run(source, "-o", "quorate_fork=false")
     result.assert_outcomes(failed=1)
     result.stdout.fnmatch_lines(["E *NotSimulated: the KazooClient from test_app.py:8 has outlived its run*"])
     assert "The application failed" not in result.stdout.str()
@@ -216,7 +224,7 @@ def test_a_failure_that_a_new_process_does_not_have_gets_no_replay(run, pytester
             runs.append(1)
             assert len(runs) == 1
     """
-    result = run(source, confirm=True)
+    result = run(source, "-o", "quorate_fork=false", confirm=True)
     result.assert_outcomes(failed=1)
     result.stdout.fnmatch_lines(["Seed 1 failed*", "The failure did not recur in a new process*", "*outlives a run*"])
     assert "The application failed" not in result.stdout.str() and "--quorate-replay" not in result.stdout.str()
@@ -267,9 +275,8 @@ def test_randomness_follows_the_seed_and_is_real_again_afterwards(run, pytester)
 
 def test_skips_expected_failures_and_errors_keep_their_meaning(run):
     result = run("""
-        import unittest
+        import os, unittest
         pytestmark = pytest.mark.quorate(seeds=2, faults=False)
-        runs = []
 
         @pytest.mark.skip
         def test_marked(sim): assert False
@@ -286,8 +293,9 @@ def test_skips_expected_failures_and_errors_keep_their_meaning(run):
 
         class Old(unittest.TestCase):
             def test_fails_with_the_first_seed(self):
-                runs.append(1)
-                self.assertGreater(len(runs), 1)
+                is_first = not os.path.exists("ran")
+                os.makedirs("ran", exist_ok=True)
+                self.assertFalse(is_first)
     """)
     result.assert_outcomes(skipped=2, xfailed=1, failed=2, errors=1)
 

@@ -1,33 +1,43 @@
-"""Runs one test under its seeds, and turns the first failure into a small scenario file that replays."""
+"""Runs one test under its seeds, and turns a failure into a small scenario file that replays."""
 
 from __future__ import annotations
 
-import contextlib
+import collections
 import dataclasses
-import functools
 import os
 import re
 import sys
+import warnings
 import zlib
-from collections.abc import Callable
 from pathlib import Path
 from time import monotonic
+from typing import NamedTuple
 
 import pytest
 
-from . import captured, replay, report, settings, stdlib
-from .attempt import Attempt
+from . import replay, report, settings
+from .attempt import Result
 from .errors import NoFaultWarning, NondeterminismWarning, SimulatorError
-from .run import Run
-from .simulator import Message, Simulator
+from .passes import Passes
+from .run import Purpose
+from .runner import Runner, Start
+from .simulator import Message
 
 PROGRESS_AFTER_S = 2.0
+# Each cause takes a minimisation.
+EXPLAINED_MAX = 10
 
 
 def file_prefix(item: pytest.Item) -> str:
     """Begins the names of a test's scenario files. The checksum separates tests whose names look alike."""
     name = re.sub(r"[^A-Za-z0-9_]+", "-", item.name).strip("-")[:100]
     return f"{name}-{zlib.crc32(item.nodeid.encode(errors='replace')):08x}-seed-"
+
+
+class Failed(NamedTuple):
+    result: Result
+    start: Start
+    heading: str
 
 
 class Campaign:
@@ -37,116 +47,168 @@ class Campaign:
         self._item = item
         self._config = item.config
         self._settings = options
-        self._simulator = Simulator(functools.partial(settings.program, item.config))
+        self._runner = Runner(item, options)
         self._began = monotonic()
-        self._references: list[captured.Reference] = []
-        self._searched_modules = 0
+        #: The session timeouts that the application has without faults.
+        self._sessions_us: list[int] = []
         #: Whether the setup takes simulated time. That is assumed until a rehearsal has shown otherwise.
         self._must_rehearse = options.draws_faults and options.faults_from != "fixtures"
         #: How long the faults of the current seed wait for the setup. None means that they never begin.
         self._delay_us: int | None = 0
-        self._latest: Attempt
 
     def execute(self) -> list[pytest.TestReport]:
         """Returns the reports of the one run that stands for the test."""
         try:
-            return self._search().reports
+            if not self._runner.prepare():
+                return self._runner.latest.reports
+            return (self._survey() or self._search()).reports
         except SimulatorError as error:
-            report.replace(self._latest.reports, str(error))
-            return self._latest.reports
+            report.replace(self._runner.latest.reports, str(error))
+            return self._runner.latest.reports
         finally:
             self._show_progress("")
-            self._simulator.close()
+            self._runner.simulator.close()
 
-    def _search(self) -> Attempt:
-        first, met, passed, has_connected, has_set_up = None, 0, 0, False, False
+    def _survey(self) -> Result | None:
+        """Finds the sessions that outages must outlast. Returns the run if that ends the test."""
+        if not self._settings.draws_faults:
+            return None
+        # The seed is fixed, so that the faults of the others do not depend on which of them are chosen.
+        result = self._runner.attempt(self._calm(0), True, Purpose.SURVEY)
+        if result.run is None or not result.can_be_judged:
+            return self._unjudged(result)
+        self._runner.finish(result, "finished")
+        self._sessions_us = result.run.sessions_us
+        return None
+
+    def _search(self) -> Result:
+        passed = Passes()
+        firsts: dict[str, Failed] = {}
+        failed_seeds: dict[str, list[int]] = collections.defaultdict(list)
         for seed in self._settings.seeds:
-            self._show_progress(f"{report.count(passed, 'seed')} passed")
-            attempt = self._try(seed)
-            if not attempt.finished or self._config.getoption("setuponly", False):
-                if attempt.run is not None and any(entry.failed for entry in attempt.reports):
-                    report.append(attempt.reports, f"This happened with seed {attempt.run.seed}.")
-                return attempt
-            self._write_digest(attempt)
-            if attempt.finished["verdict"] != "passed":
-                return self._explain(attempt, seed, passed)
-            assert attempt.run is not None
-            if first is None:
-                first, repeat = attempt, self._start(seed)
-            met += attempt.run.processes.kills + attempt.finished["faults_met"]
-            has_connected |= attempt.run.network.was_used
-            has_set_up |= attempt.run.setup_ended_us is not None
-            passed += 1
-        assert first is not None
-        took_s = monotonic() - self._began
-        self.summary = f"{report.count(passed, 'seed')} passed with {report.count(met, 'fault')} in {took_s:.1f} s"
+            self._show_progress(f"{report.count(passed.seeds, 'seed')} passed")
+            result, start = self._try(seed)
+            if result.run is None or not result.finished or self._config.getoption("setuponly", False):
+                return self._unjudged(result)
+            self._write_digest(result)
+            if result.finished["verdict"] == "passed":
+                passed.add(result, start)
+                continue
+            heading = f"Seed {result.run.seed} failed, after {report.count(passed.seeds, 'seed')} had passed."
+            if not self._config.getoption("quorate_keep_going") or self._is_expected(result):
+                return self._explain(Failed(result, start, heading))
+            firsts.setdefault(report.cause(result.finished), Failed(result, start, heading))
+            failed_seeds[report.cause(result.finished)].append(result.run.seed)
+        if not firsts:
+            return self._conclude(passed, result)
+        first, *others = map(self._explain, list(firsts.values())[:EXPLAINED_MAX])
+        for other in others:
+            report.append(first.reports, "".join(entry.longreprtext for entry in other.reports))
+        report.append(first.reports, report.causes(failed_seeds, len(self._settings.seeds)))
+        return first
+
+    def _conclude(self, passed: Passes, last: Result) -> Result:
+        """Makes sure that the passes mean something."""
+        self.summary = passed.summary(monotonic() - self._began)
+        notes = last.finished["notes"]
+        if self._settings.seeds == [None]:
+            searched = self._runner.play("search", "searched", lambda _: self._show_progress("searching nearby"))
+            if isinstance(searched, Result):
+                return self._unjudged(searched)
+            if searched["verdict"] != "passed":
+                return self._explain_nearby(searched)
+            if searched["saved_by"]:
+                self.summary += (
+                    f"; the failure that a build of {searched['saved_by']} saved no longer occurs,"
+                    f" nor in {report.count(searched['runs'], 'run')} near it"
+                )
+                notes = [note for note in notes if not note.startswith("build.version")]
         if self._config.getoption("quorate_replay"):
-            self.summary += f"; digest {attempt.finished['digest']}"
-            return attempt
-        second = self._judge(repeat, is_quiet=True)
+            self.summary += f"; digest {last.finished['digest']}"
+            return last
+        assert passed.first is not None
+        second = self._runner.judge(passed.first[1], is_quiet=True)
         if not second.finished:
             return second
-        if difference := report.difference(first, second):
-            self._warn(attempt, NondeterminismWarning(difference))
-        for note in attempt.finished["notes"]:
-            self._warn(attempt, pytest.PytestWarning(f"in the scenario file, {note}"))
-        if met == 0 and (self._settings.start.get("faults", True) or self._settings.crashes):
-            advice = "give the test more seeds, or more to do"
-            if not has_connected:
-                advice = "the test has not opened a connection"
-            elif not has_set_up:
-                advice = "the test has not called sim.start_faults()"
-            self._warn(attempt, NoFaultWarning(f"no fault met the application; {advice}"))
-        return attempt
+        if difference := report.difference(passed.first[0], second):
+            self._warn(last, NondeterminismWarning(difference))
+        for note in notes:
+            self._warn(last, pytest.PytestWarning(f"in the scenario file, {note}"))
+        has_faults = self._settings.draws_faults or self._settings.crashes or last.finished["listed_faults"]
+        if passed.cut_short == passed.seeds:
+            self._fail(last, f"nothing was tested, because an accepted failure has ended every run: {self.summary}")
+        elif has_faults and not passed.faults:
+            with warnings.catch_warnings(record=True) as shown:
+                self._warn(last, NoFaultWarning(passed.why_no_fault()))
+            if shown:
+                self._fail(last, f"nothing was tested, because {passed.why_no_fault()}")
+        return last
 
-    def _try(self, seed: int | None) -> Attempt:
+    def _try(self, seed: int | None) -> tuple[Result, Start]:
         """Runs a seed. If the setup takes time, a rehearsal first shows how long the faults must wait."""
-        if self._must_rehearse:
-            quiet = self._settings.start | {"seed": seed, "faults": False}
-            rehearsal = self._attempt(lambda: self._simulator.ask("start", "started", **quiet), True, is_rehearsal=True)
+        was_rehearsed = self._must_rehearse
+        if was_rehearsed:
+            rehearsal = self._runner.attempt(self._calm(seed), True, Purpose.REHEARSAL)
             run = rehearsal.run
-            if run is None or (run.setup_ended_us is None and not rehearsal.can_be_judged):
-                return rehearsal
-            if isinstance(rehearsal.error, SimulatorError):
-                return rehearsal
-            self._finish(rehearsal, "finished")
-            self._delay_us = None if run.setup_ended_us is None else run.setup_ended_us - run.started_us
-            self._must_rehearse = self._delay_us != 0
-            return self._judge(self._start(seed))
-        attempt = self._judge(self._start(seed))
-        run = attempt.run
-        if run and attempt.finished and self._settings.draws_faults and run.setup_ended_us != run.started_us:
-            self._must_rehearse = True
-            return self._try(seed)
-        return attempt
+            if run is None or (run.setup_us is None and not rehearsal.can_be_judged) or rehearsal.has_simulator_failed:
+                return rehearsal, self._calm(seed)
+            self._runner.finish(rehearsal, "finished")
+            self._delay_us, self._must_rehearse = run.setup_us, run.setup_us != 0
+        start = self._start(seed)
+        result = self._runner.judge(start)
+        if not was_rehearsed and result.run and result.finished and self._settings.draws_faults:
+            self._must_rehearse = result.run.setup_us != 0
+            if self._must_rehearse:
+                return self._try(seed)
+        return result, start
 
-    def _explain(self, failed: Attempt, seed: int | None, passed: int) -> Attempt:
+    def _is_expected(self, failed: Result) -> bool:
+        is_marked = any(hasattr(entry, "wasxfail") for entry in failed.reports)
+        return is_marked and failed.finished["verdict"] == "application-failed"
+
+    def _explain_nearby(self, searched: Message) -> Result:
+        self.summary = None
+        file = self._directory / f"{file_prefix(self._item)}{int(searched['seed'], 16)}-nearby.json"
+        self._runner.simulator.ask("save", "saved", file=file)
+        start = self._runner.starter(file=file)
+        result = self._runner.judge(start)
+        heading = (
+            f"The run that a build of {searched['saved_by']} saved passes with this one,"
+            f" but run {searched['runs']} near it fails. It is saved as {self._shown(file)}."
+        )
+        if not result.finished:
+            return self._unjudged(result)
+        if result.finished["verdict"] == "passed":
+            report.replace(result.reports, f"{heading}\nThat run does not repeat. {report.CAUSES}")
+            return result
+        return self._explain(Failed(result, start, heading))
+
+    def _explain(self, failure: Failed) -> Result:
         """Adds the story to the failure's reports, or returns a smaller run that fails in the same way."""
+        failed, start, heading = failure
         assert failed.run is not None
-        is_expected = any(hasattr(entry, "wasxfail") for entry in failed.reports)
-        if is_expected and failed.finished["verdict"] == "application-failed":
+        if self._is_expected(failed):
             return failed
-        heading = f"Seed {failed.run.seed} failed, after {report.count(passed, 'seed')} had passed."
         file = self._directory / f"{file_prefix(self._item)}{failed.run.seed}.json"
-        diagram = file.with_suffix(".html")
+        diagram, runner = file.with_suffix(".html"), self._runner
         if self._config.getoption("quorate_replay") or self._config.getoption("usepdb"):
             return self._tell(failed, heading)
         try:
-            again = self._judge(self._start(seed), is_quiet=True)
+            again = runner.judge(start, is_quiet=True)
             if not again.finished:
                 return again
             if difference := report.difference(failed, again):
                 return self._tell(failed, heading, f"{difference}\nThe failure cannot be minimised or replayed.")
             # The whole run is saved first, in case minimising is interrupted.
-            self._simulator.ask("save", "saved", file=file)
-            smallest = self._minimise()
-            if isinstance(smallest, Attempt):
-                return smallest
-            self._simulator.ask("save", "saved", file=file)
-            command = replay.command(self._item, self._shown(self._item.path), self._shown(file))
-            final = self._judge(
-                lambda: self._simulator.ask("start", "started", file=file, diagram=diagram, command=command)
+            runner.simulator.ask("save", "saved", file=file)
+            smallest = runner.play(
+                "minimise", "minimised", lambda runs: self._show_progress(f"minimising, {report.count(runs, 'run')}")
             )
+            if isinstance(smallest, Result):
+                return smallest
+            runner.simulator.ask("save", "saved", file=file)
+            command = replay.command(self._item, self._shown(self._item.path), self._shown(file))
+            final = runner.judge(runner.starter(file=file, diagram=diagram, command=command))
         except SimulatorError as error:
             return self._tell(failed, heading, f"The failure was not minimised, because {error}")
         if final.finished.get("digest") != smallest["digest"] or final.finished["verdict"] == "passed":
@@ -165,82 +227,58 @@ class Campaign:
         heading += f" Minimised from {sizes} in {report.count(smallest['runs'], 'run')}."
         return self._tell(final, heading, "\n".join(filter(None, lines)))
 
-    def _blame(self, final: Attempt, file: Path) -> str:
+    def _blame(self, final: Result, file: Path) -> str:
         """Says if the failure needs no fault. The minimiser has tried to remove all faults but the crashes."""
         assert final.run is not None
         if final.finished["verdict"] != "application-failed":
             return ""
         needs_faults = final.finished["listed_faults"] or final.run.has_injected
-        if final.run.processes.crashes:
-            options = self._settings
-            self._settings = dataclasses.replace(options, crashes=0)
-            control = self._judge(lambda: self._simulator.ask("start", "started", file=file), is_quiet=True)
-            self._settings = options
+        if final.run.crashes:
+            self._runner.settings = dataclasses.replace(self._settings, crashes=0)
+            control = self._runner.judge(self._runner.starter(file=file), is_quiet=True)
+            self._runner.settings = self._settings
             if not (control.failure and final.failure and control.failure["kind"] == final.failure["kind"]):
                 return "The failure needs the crash of a client."
             if needs_faults:
                 return "The failure does not need the crash of a client."
         return "" if needs_faults else report.WITHOUT_FAULTS
 
-    def _minimise(self) -> Message | Attempt:
-        """Plays the simulator's candidates. Returns its result, or the attempt that has ended the test."""
-        reply, runs = self._simulator.ask("minimise", "started", "minimised"), 0
-        while reply["type"] == "started":
-            self._show_progress(f"minimising, {report.count(runs, 'run')}")
-            attempt = self._attempt(reply.copy, is_quiet=True)
-            if not attempt.can_be_judged:
-                return attempt
-            reply, runs = self._finish(attempt, "started", "minimised"), runs + 1
-        return reply
+    def _calm(self, seed: int | None) -> Start:
+        return self._runner.starter(**self._settings.start | {"seed": seed, "faults": False})
 
-    def _start(self, seed: int | None) -> Callable[[], Message]:
+    def _start(self, seed: int | None) -> Start:
         fields = self._settings.start | ({} if seed is None else {"seed": seed})
         if self._settings.draws_faults:
             fields |= {"faults": False} if self._delay_us is None else {"delay_us": self._delay_us}
-        return lambda: self._simulator.ask("start", "started", **fields)
+            fields |= {"sessions_us": self._sessions_us} if self._sessions_us else {}
+        return self._runner.starter(**fields)
 
-    def _judge(self, start: Callable[[], Message], is_quiet: bool = False) -> Attempt:
-        attempt = self._attempt(start, is_quiet)
-        if attempt.can_be_judged:
-            attempt.finished = self._finish(attempt, "finished")
-        return attempt
+    def _unjudged(self, result: Result) -> Result:
+        if result.run is not None and any(entry.failed for entry in result.reports):
+            report.append(result.reports, f"This happened with seed {result.run.seed}.")
+        return result
 
-    def _attempt(self, start: Callable[[], Message], is_quiet: bool, is_rehearsal: bool = False) -> Attempt:
-        def begin(resources: contextlib.ExitStack) -> Run:
-            # An import may have stored more clocks and locks. Fixtures of wider scopes have been set up by now.
-            if self._searched_modules != len(sys.modules):
-                roots = [getattr(self._item, name, None) for name in ("funcargs", "instance")]
-                roots.append(getattr(getattr(self._item, "callspec", None), "params", None))
-                self._references, self._searched_modules = stdlib.patches(roots), len(sys.modules)
-            run = Run(self._simulator, start(), self._settings, is_rehearsal)
-            resources.enter_context(run.active(self._references, settings.block_timeout_s(self._config)))
-            return run
+    def _fail(self, result: Result, text: str) -> None:
+        self.summary = None
+        report.replace(result.reports, text)
 
-        self._latest = Attempt(self._item, begin, is_quiet)
-        self._latest.execute()
-        return self._latest
-
-    def _finish(self, attempt: Attempt, *replies: str) -> Message:
-        return self._simulator.ask("finish", *replies, **({"failure": attempt.failure} if attempt.failure else {}))
-
-    def _tell(self, attempt: Attempt, heading: str, ending: str = "", verdict: str | None = None) -> Attempt:
-        text = f"{heading}\n{report.story(attempt, verdict)}\n{ending}".rstrip()
+    def _tell(self, result: Result, heading: str, ending: str = "", verdict: str | None = None) -> Result:
+        text = f"{heading}\n{report.story(result, verdict)}\n{ending}".rstrip()
         # An exception that a fault of Quorate has caused would blame the application.
-        is_own = attempt.finished["verdict"] == "application-failed"
-        (report.append if is_own else report.replace)(attempt.reports, text)
-        return attempt
+        is_own = result.finished["verdict"] == "application-failed"
+        (report.append if is_own else report.replace)(result.reports, text)
+        return result
 
-    def _warn(self, attempt: Attempt, warning: Warning) -> None:
+    def _warn(self, result: Result, warning: Warning) -> None:
         try:
             self._item.warn(warning)
         except Warning:
             # A filter has made it an error.
-            self.summary = None
-            report.replace(attempt.reports, str(warning))
+            self._fail(result, str(warning))
 
-    def _write_digest(self, attempt: Attempt) -> None:
+    def _write_digest(self, result: Result) -> None:
         if file := self._config.getoption("quorate_digests"):
-            finished = attempt.finished
+            finished = result.finished
             with open(self._config.invocation_params.dir / file, "a", encoding="utf-8") as digests:
                 digests.write(f"{self._item.nodeid} {int(finished['seed'], 16)} {finished['digest']}\n")
 

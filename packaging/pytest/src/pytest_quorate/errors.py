@@ -28,7 +28,7 @@ class FaultError(Exception):
 
 
 class NoFaultWarning(pytest.PytestWarning):
-    """A test has passed without meeting any fault."""
+    """A test has met no fault. It fails, unless a filter ignores this."""
 
 
 class NondeterminismWarning(pytest.PytestWarning):

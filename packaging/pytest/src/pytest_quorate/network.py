@@ -61,6 +61,7 @@ class Connection(Pipe):
     def __init__(self, network: Network, number: int, host: int, process: Task[Any] | None, server: int) -> None:
         super().__init__()
         self.is_established = False
+        self.awaits_handshake = True
         self.process = process
         self._network = network
         self._number = number
@@ -87,6 +88,7 @@ class Connection(Pipe):
 
     def sendall(self, data: bytes) -> None:
         """kazoo calls this only for four-letter words, and then reads the response without `select`."""
+        self.awaits_handshake = False
         self.send(data)
         # A read-only client probes the other servers. One that gets no response stays where it is.
         if sys._getframe(1).f_globals["__name__"] == "kazoo.protocol.connection":
@@ -108,6 +110,8 @@ class Connection(Pipe):
 class Network:
     def __init__(self, scheduler: Scheduler, simulator: Simulator, servers: int, seed: int) -> None:
         self.actions: list[Action] = []
+        #: The session timeouts that the servers have granted.
+        self.sessions_us: set[int] = set()
         self.scheduler = scheduler
         #: Is called before a process sends or receives, and may kill it.
         self.on_traffic: Callable[[Task[Any] | None], None] = lambda _: None
@@ -170,6 +174,11 @@ class Network:
             case "data":
                 if not connection.is_closed:
                     self.on_traffic(connection.process)
-                connection.received += bytes.fromhex(event["data"])
+                data = bytes.fromhex(event["data"])
+                connection.received += data
+                # The timeout follows the length and the protocol's version. It is 0 if the session has expired.
+                if connection.awaits_handshake and (granted_ms := int.from_bytes(data[8:12], "big")):
+                    self.sessions_us.add(1000 * granted_ms)
+                connection.awaits_handshake = False
             case "closed":
                 connection.is_closed = True

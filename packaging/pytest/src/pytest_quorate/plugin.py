@@ -5,6 +5,7 @@ from __future__ import annotations
 import functools
 from collections.abc import Generator, Iterator
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -22,6 +23,9 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         type=settings.parse_seeds,
         metavar="SEEDS",
         help="run these seeds instead of each test's own: a count such as 1000, or a range such as 1000..2000",
+    )
+    group.addoption(
+        "--quorate-keep-going", action="store_true", help="run all seeds despite failures, and group those by cause"
     )
     group.addoption("--quorate-replay", metavar="FILE", help="repeat the one run of a saved scenario file")
     group.addoption(
@@ -43,13 +47,14 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         type="bool",
         default=True,
     )
+    parser.addini("quorate_fork", "give each run a process of its own (default: true)", type="bool", default=True)
 
 
 def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line(
         "markers",
-        "quorate(seeds=100, servers=3, clients=3, duration=15, session_timeout=4, faults=True, faults_from='test',"
-        " crashes=0, timeout=60, scenario=FILE): run the test in Quorate's simulator, once for each seed",
+        "quorate(seeds=100, servers=3, clients=3, duration=15, session_timeout=40, faults=True, faults_from='test',"
+        " crashes=0, timeout=60, scenario=FILE, accept=[]): run the test in Quorate's simulator, once for each seed",
     )
     settings.block_timeout_s(config)
     if replay := config.getoption("quorate_replay"):
@@ -120,6 +125,12 @@ def pytest_runtest_makereport(
     with watchdog.suspended():
         item.stash[attempt.CURRENT].on_phase(call)
         return (yield)
+
+
+def pytest_fixture_setup(fixturedef: pytest.FixtureDef[object], request: Any) -> None:
+    current = request._pyfuncitem.stash.get(attempt.CURRENT, None)
+    if current is not None and fixturedef.scope != "function":
+        current.wide_fixtures.append((fixturedef, request))
 
 
 def pytest_enter_pdb() -> None:

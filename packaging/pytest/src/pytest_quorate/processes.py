@@ -22,8 +22,9 @@ T = TypeVar("T")
 
 # A crash comes within this many messages. The length of a test is unknown, so the distribution is logarithmic.
 MESSAGES_MAX = 1000
-# A process is back while its old session still exists, or after that has expired.
+# A process is back while its old session still exists, or after that has expired. Longer sessions raise the maximum.
 DOWN_S = (0.1, 10.0)
+DOWN_SESSIONS = 2.5
 # The same as for a server.
 RESTART_S = 0.5
 
@@ -97,7 +98,8 @@ class Processes:
         if self._countdowns[0] == 0:
             del self._countdowns[0]
             self.crashes += 1
-            self._kill(process, round(self._log_uniform(*DOWN_S), 1))
+            longest_s = max(DOWN_S[1], DOWN_SESSIONS * max(self._network.sessions_us, default=0) / 1e6)
+            self._kill(process, round(self._log_uniform(DOWN_S[0], longest_s), 1))
             self._scheduler.stop_if_killed()
 
     def _kill(self, process: Task[Any], down_s: float | None) -> None:

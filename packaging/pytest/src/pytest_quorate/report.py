@@ -6,16 +6,18 @@ import itertools
 
 import pytest
 
-from .attempt import Attempt
+from .attempt import Result
+from .simulator import Message
 
 NOTES_MAX = 20
+SEEDS_MAX = 20
 HEADINGS = {
     "application-failed": "The application failed. Quorate kept its guarantees.",
     "quorate-failed": "Quorate broke a guarantee. This is no failure of the application; please report it.",
     "inconclusive": "The scenario's faults left the ensemble no way to recover, so the application was not judged.",
 }
 CAUSES = (
-    "Usual causes are state that outlives a run, such as a global, a path from tmp_path, os.getpid(), and the order "
+    "Usual causes are state that outlives a run, such as a file, a path from tmp_path, and the order "
     "of a set, which for strings depends on PYTHONHASHSEED."
 )
 UNCONFIRMED = "The failure did not recur in a new process, so no fault is blamed and there is no replay."
@@ -28,28 +30,28 @@ def count(number: int, noun: str) -> str:
     return f"{number} {noun}{'' if number == 1 else 's'}"
 
 
-def story(attempt: Attempt, verdict: str | None = None) -> str:
+def story(attempt: Result, verdict: str | None = None) -> str:
     """Says who failed, and what happened in the run."""
     assert attempt.run is not None
     finished = attempt.finished
     lines = [verdict or HEADINGS[finished["verdict"]]]
     if violation := finished["violation"]:
         lines.append(f"  {violation['invariant']}: {violation['text']}")
-    elif attempt.error is None:
+    elif attempt.failure is None:
         lines.append(f"  {finished['failure']['text']}")
     lines.append(finished["story"].rstrip())
-    for label, entries in (("clients", attempt.run.processes.history), ("notes", attempt.run.notes)):
+    for label, entries in (("clients", attempt.run.history), ("notes", attempt.run.notes)):
         lines += [f"  {'' if index else label:<10}{entry}" for index, entry in enumerate(entries[-NOTES_MAX:])]
     lines.append(f"  digest    {finished['digest']}")
     return "\n".join(lines)
 
 
-def difference(first: Attempt, second: Attempt) -> str | None:
+def difference(first: Result, second: Result) -> str | None:
     """Says where two runs that should be equal are not, and whose fault that is."""
     assert first.run is not None and second.run is not None
-    pairs = itertools.zip_longest(first.run.network.actions, second.run.network.actions, fillvalue="nothing more")
+    pairs = itertools.zip_longest(first.run.actions, second.run.actions, fillvalue="nothing more")
     results = [
-        f"{attempt.failure['kind'] if attempt.failure else 'passed'} at {run.scheduler.now_us / 1e6:.6f} s"
+        f"{attempt.failure['kind'] if attempt.failure else 'passed'} at {run.ended_us / 1e6:.6f} s"
         for attempt, run in ((first, first.run), (second, second.run))
     ]
     for one, other in [*pairs, results]:
@@ -59,6 +61,21 @@ def difference(first: Attempt, second: Attempt) -> str | None:
     if first.finished["digest"] != second.finished["digest"]:
         return "Quorate is nondeterministic: the same actions gave different digests; please report it."
     return None
+
+
+def cause(finished: Message) -> str:
+    """Returns what the runs that fail in the same way have in common."""
+    violation, failure = finished["violation"], finished["failure"]
+    return str(f"Quorate's {violation['invariant']}" if violation else failure["kind"])
+
+
+def causes(seeds: dict[str, list[int]], total: int) -> str:
+    """Lists the failed seeds by their causes."""
+    lines = [f"{sum(map(len, seeds.values()))} of {count(total, 'seed')} failed, with {count(len(seeds), 'cause')}:"]
+    for name, failed in seeds.items():
+        listed = " ".join(map(str, failed[:SEEDS_MAX])) + (" ..." if len(failed) > SEEDS_MAX else "")
+        lines.append(f"  {name} in {count(len(failed), 'seed')}: {listed}")
+    return "\n".join(lines)
 
 
 def append(reports: list[pytest.TestReport], text: str) -> None:

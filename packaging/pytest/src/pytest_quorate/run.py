@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 import contextlib
+import enum
 import itertools
 import logging
 import math
 import os
 from collections.abc import Iterator
+from dataclasses import dataclass
 
 import pytest
 
-from . import captured, handler, stacks, stdlib, watchdog
+from . import accepting, captured, handler, stacks, stdlib, watchdog
 from .errors import FaultError, Rehearsed, Stuck
 from .network import Action, Network
 from .processes import Processes
@@ -19,14 +21,44 @@ from .scheduler import Scheduler
 from .settings import Settings
 from .simulator import Message, Simulator
 
+# The wait after the faults covers an election, and then the expiry of a session whose client has gone.
+ELECTION_US = 900_000
+RECOVERY_MIN_US = 5_000_000
+
+
+class Purpose(enum.Enum):
+    TEST = enum.auto()
+    #: It has no faults, and shows which sessions the application has.
+    SURVEY = enum.auto()
+    #: It has no faults, and only shows when the test's setup ends.
+    REHEARSAL = enum.auto()
+
+
+@dataclass
+class Facts:
+    """What a run has done."""
+
+    seed: int
+    ended_us: int
+    #: How long the setup took, if it has ended.
+    setup_us: int | None
+    sessions_us: list[int]
+    actions: list[Action]
+    has_connected: bool
+    has_injected: bool
+    kills: int
+    crashes: int
+    history: list[str]
+    notes: list[str]
+    #: The causes of the accepted exceptions, and whether one of them has ended the run.
+    accepted: set[str]
+    is_cut_short: bool
+
 
 class Run:
-    """Passes time and events between the simulator and the tasks. `started` is the simulator's first message.
+    """Passes time and events between the simulator and the tasks. `started` is the simulator's first message."""
 
-    A rehearsal has no faults, and only shows when the test's setup ends.
-    """
-
-    def __init__(self, simulator: Simulator, started: Message, settings: Settings, is_rehearsal: bool) -> None:
+    def __init__(self, simulator: Simulator, started: Message, settings: Settings, purpose: Purpose) -> None:
         self.seed = int(started["seed"], 16)
         self.clients: int = started["clients"]
         self.is_healed = False
@@ -41,8 +73,12 @@ class Run:
         self.network = Network(self.scheduler, simulator, started["servers"], self.seed)
         self.processes = Processes(self.scheduler, self.network, self.seed, lambda: self.is_healed)
         self._simulator = simulator
-        self._crashes = 0 if is_rehearsal else settings.crashes
-        self._is_rehearsal = is_rehearsal
+        self._crashes = settings.crashes if purpose is Purpose.TEST else 0
+        self._is_rehearsal = purpose is Purpose.REHEARSAL
+        self._patterns = settings.accept
+        self._accepted: set[str] = set()
+        self._tick_us: int = started["tick_us"]
+        self.scheduler.survives = self._survives
         self._timeout_s = settings.timeout_s
         self._deadline_us: int = started["heal_us"] + round(self._timeout_s * 1e6)
         self._hosts = itertools.cycle(range(1, self.clients + 1))
@@ -56,10 +92,40 @@ class Run:
             watchdog.watch(self.scheduler, self._simulator, block_timeout_s),
             contextlib.ExitStack() as ending,
         ):
+            ending.callback(self._simulator.flush)
             ending.callback(self._unwind)
             environment.setitem(os.environ, "QUORATE_CONNECT", self.network.hosts)
             self.reach("fixtures")
             yield
+
+    def facts(self) -> Facts:
+        error, network, processes = self.scheduler.error, self.network, self.processes
+        ending = {stacks.origin(error)} if error is not None and self.accepts(error) else set()
+        return Facts(
+            seed=self.seed,
+            ended_us=self.scheduler.now_us,
+            setup_us=None if self.setup_ended_us is None else self.setup_ended_us - self.started_us,
+            sessions_us=sorted(network.sessions_us),
+            actions=network.actions,
+            has_connected=network.was_used,
+            has_injected=self.has_injected,
+            kills=processes.kills,
+            crashes=processes.crashes,
+            history=processes.history,
+            notes=self.notes,
+            accepted=self._accepted | ending,
+            is_cut_short=bool(ending),
+        )
+
+    def accepts(self, error: BaseException) -> bool:
+        return accepting.matches(self._patterns, error)
+
+    def _survives(self, thread: str, error: Exception) -> bool:
+        if not self.accepts(error) and not accepting.is_filtered(thread, error):
+            return False
+        self._accepted.add(stacks.origin(error))
+        self.note(f"{thread} ends with {stacks.origin(error)}, which is accepted")
+        return True
 
     def reach(self, point: str, may_skip_the_rest: bool = False) -> None:
         """Ends the setup, if the marker's `faults_from` names this point."""
@@ -93,6 +159,10 @@ class Run:
     def heal(self) -> None:
         self.network.act("the test ended the faults", "heal")
         self.scheduler.wait(lambda: self.is_healed)
+        wait_us = max(ELECTION_US + max(self.network.sessions_us, default=0) + self._tick_us, RECOVERY_MIN_US)
+        # Long sessions must not use up the test's timeout.
+        self._deadline_us += wait_us - RECOVERY_MIN_US
+        self.scheduler.sleep(wait_us / 1e6)
 
     def _unwind(self) -> None:
         # Pools and applications log the exception that cancels their tasks.

@@ -81,6 +81,8 @@ class Scheduler:
         self.paused: set[int] = set()
         #: What has ended the run. From then on, every wait raises.
         self.error: BaseException | None = None
+        #: Whether the run goes on although this exception has ended the thread of this name.
+        self.survives: Callable[[str, Exception], bool] = lambda *_: False
         self._thread = get_ident()
         self.main: Task[None] = Task(self, "the test", None, None)
         self.current: Task[Any] = self.main

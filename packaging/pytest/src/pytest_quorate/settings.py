@@ -10,10 +10,11 @@ import shutil
 import sysconfig
 from collections.abc import Sequence
 from dataclasses import dataclass
+from typing import Any
 
 import pytest
 
-from . import faults
+from . import accepting, faults
 from .errors import SimulatorError
 from .simulator import Message
 
@@ -23,7 +24,7 @@ TIMEOUT_S = 60.0
 FAULTS_FROM = ("test", "fixtures", "start_faults")
 KEYS = (
     *("seeds", "servers", "clients", "duration", "session_timeout"),
-    *("faults", "faults_from", "crashes", "timeout", "scenario"),
+    *("faults", "faults_from", "crashes", "timeout", "scenario", "accept"),
 )
 
 
@@ -39,6 +40,7 @@ class Settings:
     #: The most times that a seed kills a client's process.
     crashes: int
     timeout_s: float
+    accept: Sequence[accepting.Pattern]
 
 
 def parse_seeds(text: str) -> range:
@@ -91,7 +93,16 @@ def of_test(item: pytest.Item) -> Settings:
         chosen, start = [None], {"file": item.config.invocation_params.dir / replay}
     elif "scenario" in given and "seeds" not in given:
         chosen = [None]
-    return Settings(chosen, start, "file" not in start and start.get("faults", True), faults_from, crashes, timeout_s)
+    draws_faults = "file" not in start and start.get("faults", True)
+    return Settings(chosen, start, draws_faults, faults_from, crashes, timeout_s, _accept(given.get("accept", ())))
+
+
+def _accept(value: object) -> Sequence[accepting.Pattern]:
+    patterns: list[Any] = list(value) if isinstance(value, list | tuple | set) else [value]
+    for each in patterns:
+        if not (isinstance(each, type) and issubclass(each, BaseException)) and not (isinstance(each, str) and each):
+            raise ValueError(f"accept takes classes of exceptions, and parts of a failure's text, not {each!r}")
+    return patterns
 
 
 def _faults(value: object) -> Message:

@@ -16,8 +16,6 @@ from .scheduler import Task
 P = ParamSpec("P")
 T = TypeVar("T")
 
-# Covers an election, and the expiry of a session whose client has gone.
-RECOVERY_S = 5.0
 POLL_INTERVAL_S = 0.05
 
 
@@ -92,9 +90,8 @@ class Sim:
         self._run.inject({"do": name, **{key.removesuffix("_"): value for key, value in fields.items()}})
 
     def heal(self) -> None:
-        """Ends all faults for the rest of the run, and gives the ensemble time to recover."""
+        """Ends all faults for the rest of the run, and waits until abandoned sessions have expired."""
         self._run.heal()
-        self.sleep(RECOVERY_S)
 
     def note(self, text: str) -> None:
         """Adds a line to the report of a failure, and to its diagram."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import functools
 import json
+import os
 import re
 import subprocess
 import tempfile
@@ -13,9 +14,11 @@ from typing import IO, Any
 
 from .errors import SimulatorError
 
-PROTOCOL = 2
+PROTOCOL = 3
 
 Message = dict[str, Any]
+# A run replaces the function in `os`.
+_getpid = os.getpid
 
 
 class Simulator:
@@ -24,6 +27,7 @@ class Simulator:
     def __init__(self, program: Callable[[], str]) -> None:
         self.is_busy = False
         self._program = program
+        self._parent = _getpid()
         self._commands: list[Message] = []
         self._process: subprocess.Popen[bytes] | None = None
         self._stderr: IO[bytes]
@@ -42,19 +46,23 @@ class Simulator:
         """Queues a command that has no reply."""
         self._commands.append({"do": do, **fields})
 
+    def flush(self) -> None:
+        """Sends the queued commands."""
+        assert self._process is not None and self._process.stdin is not None
+        commands, self._commands = self._commands, []
+        # A simulator that has exited has left the reason in its output.
+        with contextlib.suppress(BrokenPipeError):
+            self._process.stdin.write("".join(json.dumps(each, default=str) + "\n" for each in commands).encode())
+            self._process.stdin.flush()
+
     def ask(self, do: str, *replies: str, **fields: object) -> Message:
         """Sends the queued commands and this one, and returns the reply, which must have one of the given types."""
         process = self._process or self._start()
-        assert process.stdin is not None and process.stdout is not None
+        assert process.stdout is not None
         self.tell(do, **fields)
-        commands, self._commands = self._commands, []
-        lines = "".join(json.dumps(command, default=str) + "\n" for command in commands)
         self.is_busy = True
         try:
-            # A simulator that has exited has left the reason in its output.
-            with contextlib.suppress(BrokenPipeError):
-                process.stdin.write(lines.encode())
-                process.stdin.flush()
+            self.flush()
             line = process.stdout.readline()
         finally:
             self.is_busy = False
@@ -85,7 +93,11 @@ class Simulator:
         return process
 
     def _explain(self, process: subprocess.Popen[bytes], line: bytes) -> str:
-        what = f"sent the unexpected line {line[:200]!r}" if line else f"exited with {process.wait()}"
+        if line:
+            what = f"sent the unexpected line {line[:200]!r}"
+        else:
+            # Only its parent can learn the exit code.
+            what = f"exited with {process.wait()}" if _getpid() == self._parent else "has exited"
         self._stderr.seek(0)
         said = self._stderr.read().decode(errors="replace")[-2000:]
         advice = "use `quorate` and this plugin from the same release"

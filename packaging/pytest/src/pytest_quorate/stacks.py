@@ -7,6 +7,7 @@ import traceback
 from pathlib import Path
 from types import FrameType
 
+from .errors import Stuck
 from .scheduler import Scheduler
 
 MACHINERY = ("pytest_quorate", "pytest", "_pytest", "pluggy", "xdist", "execnet", "runpy", "__main__")
@@ -48,6 +49,8 @@ def caller() -> str:
 
 def origin(error: BaseException) -> str:
     """Returns the exception's type and the application's line that raised it, which identify a failure."""
+    if isinstance(error, Stuck):
+        return "stuck"
     place = ""
     for frame, line in traceback.walk_tb(error.__traceback__):
         if _package(frame) not in (*MACHINERY, *WAITS, "kazoo"):

@@ -31,6 +31,7 @@ _entropy = random.Random()
 # Seeds the generators that the application creates without a seed.
 _seeds = random.Random()
 _seed = random.Random.seed
+_PID = os.getpid()
 _GLOBAL_RANDOM: random.Random = vars(random)["_inst"]
 _IMPORTS = importlib.import_module("importlib._bootstrap")
 _find_and_load = _IMPORTS._find_and_load
@@ -68,6 +69,8 @@ _PATCHES: list[Patch] = [
     *clocks.PATCHES,
     *threads.PATCHES,
     simulate(os, "urandom", lambda _, size: _entropy.randbytes(size)),
+    # Each run has a process of its own, and applications write its id into znodes.
+    simulate(os, "getpid", lambda _: _PID),
     simulate(random.Random, "seed", _seed_generator),
     simulate(random, "seed", lambda scheduler, *args, **named: _GLOBAL_RANDOM.seed(*args, **named)),
     simulate(socket, "gethostname", _host_name),

@@ -81,8 +81,13 @@ def _bind(thread: Any, task: Task[Any]) -> None:
 def _spawn(scheduler: Scheduler, function: Callable[[], object], name: str) -> Task[None]:
     def run() -> None:
         __tracebackhide__ = True
-        with contextlib.suppress(SystemExit):
+        try:
             function()
+        except SystemExit:
+            pass
+        except Exception as error:
+            if scheduler.has_ended or not scheduler.survives(name, error):
+                raise
 
     return scheduler.spawn(run, name, scheduler.current.host, scheduler.current.process)
 

@@ -1,6 +1,5 @@
 """Runs public applications, unmodified, under seeds. `cases` has the tests that use them, and README.md the results."""
 
-import collections
 import os
 import re
 import subprocess
@@ -21,8 +20,8 @@ KNOWN = {
 }
 
 
-def run(directory, name, first_seed, *arguments):
-    command = [sys.executable, "-m", "pytest", CASES / f"test_{name}.py", f"--quorate-seeds={first_seed}..{SEEDS}"]
+def run(directory, name, *arguments):
+    command = [sys.executable, "-m", "pytest", CASES / f"test_{name}.py", f"--quorate-seeds={SEEDS}"]
     command += ["--tb=short", "--show-capture=no", "-W", "error::pytest_quorate.NondeterminismWarning", *arguments]
     environment = {**os.environ, "PYTHONPATH": os.environ["APPLICATIONS"]}
     return subprocess.run(command, cwd=directory, env=environment, capture_output=True, text=True)
@@ -30,24 +29,19 @@ def run(directory, name, first_seed, *arguments):
 
 @pytest.mark.parametrize("name", KNOWN)
 def test_no_seed_fails_without_faults(tmp_path, name):
-    done = run(tmp_path, name, 0, "--without-faults")
+    done = run(tmp_path, name, "--without-faults")
     assert done.returncode == 0 and re.search(rf"\b{SEEDS} seeds? passed", done.stdout), done.stdout + done.stderr
 
 
 @pytest.mark.parametrize("name", KNOWN)
 def test_every_failure_is_known_and_replays(tmp_path, name):
-    failures, seed = collections.defaultdict(list), 0
-    # The plugin stops at a test's first failure.
-    while seed < SEEDS and (done := run(tmp_path, name, seed)).returncode != 0:
-        output = done.stdout + done.stderr
-        failed = re.search(r"^Seed (\d+) failed", output, re.MULTILINE)
-        assert failed and "The application failed" in output and "without any fault" not in output, output
-        # The plugin has replayed the failure in a new process, and would mention that if the digest had differed.
-        assert "  replay    pytest" in output and "new process" not in output, output
-        symptoms = [known for known in KNOWN[name] if known in output]
-        assert symptoms, output
-        failures[symptoms[0]].append(int(failed[1]))
-        seed = int(failed[1]) + 1
-    print(f"\n{name}: {sum(map(len, failures.values()))} of {SEEDS} seeds fail")
-    for symptom, seeds in failures.items():
-        print(f"  {symptom}: {seeds}")
+    done = run(tmp_path, name, "--quorate-keep-going")
+    output = done.stdout + done.stderr
+    print(f"\n{name}:", *re.findall(r"^\d+ of \d+ seeds? failed.*|^  .* in \d+ seeds?: .*", output, re.M), sep="\n")
+    failures = len(re.findall(r"^Seed \d+ failed", output, re.MULTILINE))
+    assert done.returncode == bool(failures) and "without any fault" not in output, output
+    # The plugin has replayed each failure in a new process, and would mention that if the digest had differed.
+    assert output.count("The application failed") == output.count("  replay    pytest") == failures, output
+    assert "new process" not in output, output
+    for report in output.split("  replay    pytest")[:-1]:
+        assert any(known in report for known in KNOWN[name]), report
