@@ -24,7 +24,7 @@ from .process import Process
 VERSION = "5.9.0"
 KIT = Path(__file__).resolve().parents[3] / "packaging/java/src/main/java/quorate/test"
 # The rest of the kit needs a newer JUnit than Curator's suites.
-KIT_CLASSES = ("TestingCluster", "Server", "Child", "Program")
+KIT_CLASSES = ("TestingCluster", "Server", "Child", "Program", "Site", "Forwarder")
 # The number of tests that each suite runs, so that a class that is not found cannot pass unnoticed.
 SUITES = {"client": 27, "framework": 263, "recipes": 286}
 ARTIFACTS = (

@@ -53,6 +53,11 @@ final class Dev implements AutoCloseable {
 
     /** Starts the program with the configuration's size, settings and timeout, and these options. */
     void start(List<String> options) {
+        start(options, List.of("/bin/sh", "-c", COMMAND));
+    }
+
+    /** Starts the program with a command that runs the test elsewhere. {@link #next} then has no runs. */
+    void start(List<String> options, List<String> test) {
         List<String> command = new ArrayList<>(List.of("/bin/sh", "-c", LAUNCHER, "sh", child.program(), "dev"));
         command.addAll(List.of("--json", "--timeout=" + configuration.timeout()));
         if (configuration.servers() != 0) {
@@ -62,7 +67,8 @@ final class Dev implements AutoCloseable {
             command.add("--set=" + setting);
         }
         command.addAll(options);
-        command.addAll(List.of("--", "/bin/sh", "-c", COMMAND));
+        command.add("--");
+        command.addAll(test);
         // Most tests inject no fault on purpose. For the others, the kit shows which faults were met and missed.
         process = child.start(new ProcessBuilder(command), line -> !line.startsWith("warning: no fault met"));
         Child.readLines(process.getInputStream(), this::read, () -> {
@@ -74,7 +80,7 @@ final class Dev implements AutoCloseable {
     private void read(String line) {
         String[] words = line.split(" ", 4);
         if (words.length == 4 && words[0].equals("@run")) {
-            Ensemble ensemble = new Ensemble(words[2], words[3]);
+            Ensemble ensemble = new Ensemble(new Site(words[2], words[3]));
             latest = new Run(ensemble, code -> Child.writeLine(process, words[1] + " " + code));
             runs.add(Optional.of(latest));
         } else if (line.equals("@timeout")) {

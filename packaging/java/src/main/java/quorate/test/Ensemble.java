@@ -1,21 +1,18 @@
 package quorate.test;
 
-import java.util.ArrayList;
 import java.util.List;
 
-/** The servers of one test. {@link WithQuorate} and {@link FaultSearch} pass it as a parameter. */
+/** The servers of one test or class. {@link WithQuorate} and {@link FaultSearch} pass it as a parameter. */
 public final class Ensemble {
-    private final String connectString;
-    private final String directory;
+    final Site site;
 
-    Ensemble(String connectString, String directory) {
-        this.connectString = connectString;
-        this.directory = directory;
+    Ensemble(Site site) {
+        this.site = site;
     }
 
     /** Returns the addresses of all servers, as ZooKeeper's and Curator's clients take them. */
     public String connectString() {
-        return connectString;
+        return site.connectString;
     }
 
     /**
@@ -31,17 +28,11 @@ public final class Ensemble {
         if (command.length == 0 || List.of(command).stream().anyMatch(word -> word.isBlank() || word.startsWith("-"))) {
             throw new IllegalStateException("expected a command such as \"kill leader\", not " + List.of(command));
         }
-        return send(command);
+        return site.send(command);
     }
 
     /** Returns the number of sessions that are neither closed nor expired. */
     int sessions() {
-        return Dev.parse(send("--json", "status")).getAsJsonArray("clients").size();
-    }
-
-    private String send(String... words) {
-        List<String> command = new ArrayList<>(List.of(Program.find(), "dev", "--dir", directory));
-        command.addAll(List.of(words));
-        return Program.run(command);
+        return Dev.parse(site.send("--json", "status")).getAsJsonArray("clients").size();
     }
 }

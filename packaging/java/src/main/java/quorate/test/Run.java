@@ -7,7 +7,7 @@ import java.util.concurrent.TimeUnit;
 import java.util.function.IntConsumer;
 import org.junit.jupiter.api.function.Executable;
 
-/** One execution of a test, with its {@code @BeforeEach} and {@code @AfterEach} methods, on one ensemble. */
+/** One execution of a test or of a class, with the methods around it, on one ensemble. */
 final class Run {
     /**
      * How long a cancelled test gets to react to its interrupt, and each method after it to clean up. The servers stay
@@ -58,6 +58,7 @@ final class Run {
                 : cancelled;
         worker.execute(() -> {
             try {
+                ensemble.site.enter();
                 method.execute();
                 ended.complete(null);
             } catch (Throwable error) {
@@ -91,6 +92,7 @@ final class Run {
     /** Gives {@code quorate dev} the test's result, after which it removes the ensemble. */
     void finish(int exitCode) {
         worker.shutdown();
+        ensemble.site.end();
         reply.accept(exitCode);
     }
 }

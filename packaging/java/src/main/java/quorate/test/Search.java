@@ -1,15 +1,12 @@
 package quorate.test;
 
-import com.google.gson.JsonObject;
 import java.io.IOException;
-import java.io.PrintWriter;
-import java.io.StringWriter;
 import java.io.UncheckedIOException;
-import java.nio.file.Files;
-import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
+import java.util.concurrent.ConcurrentHashMap;
 import org.junit.jupiter.api.extension.ExtensionContext;
 import org.junit.jupiter.api.extension.TestWatcher;
 
@@ -20,12 +17,13 @@ import org.junit.jupiter.api.extension.TestWatcher;
  * test. Some build tools would overlook a failure of the method as a whole.
  */
 final class Search implements TestWatcher {
-    private static final Path FAILURES = Path.of("quorate-failures");
+    /** The failed searches of this JVM, by their tests' ids. */
+    private static final Map<String, Search> FAILED = new ConcurrentHashMap<>();
 
     private final WithQuorate configuration;
     private final FaultSearch options;
-    private final Class<?> testClass;
-    private final String method;
+    private final SearchReport report;
+    private final String id;
     /** The classes of the errors so far. An error's exit code is its place here, so that minimising keeps the kind. */
     private final List<Class<?>> errorClasses = new ArrayList<>();
     private Dev dev;
@@ -36,23 +34,32 @@ final class Search implements TestWatcher {
     private Throwable error;
     private Throwable firstError;
     private Throwable verdict;
+    /** How many more invocations fail with the verdict. */
+    private int repeats;
 
     private enum Result { PASSED, FAILED, SKIPPED }
 
-    Search(WithQuorate configuration, FaultSearch options, Class<?> testClass, String method) {
+    Search(WithQuorate configuration, FaultSearch options, SearchReport report, String id) {
         this.configuration = configuration;
         this.options = options;
-        this.testClass = testClass;
-        this.method = method;
+        this.report = report;
+        this.id = id;
     }
 
     /** Ends the previous invocation, and returns the name of the next one, or null after the last. */
     String advance() {
         if (verdict != null || result == Result.SKIPPED) {
-            return null;
+            return repeats-- > 0 ? "verdict" : null;
         }
         if (run != null && result == null) {
-            throw new IllegalStateException("the runs of a search depend on each other; select the whole method");
+            // A build tool that repeats failed tests selects only their invocations, whose verdict stands.
+            Search earlier = FAILED.get(id);
+            if (earlier == null) {
+                throw new IllegalStateException("the runs of a search depend on each other; select the whole method");
+            }
+            verdict = earlier.verdict;
+            repeats = earlier.runs - runs;
+            return "verdict";
         }
         try {
             run = (dev == null ? begin() : proceed()).orElse(null);
@@ -62,6 +69,7 @@ final class Search implements TestWatcher {
             verdict = e;
         }
         if (verdict != null) {
+            FAILED.put(id, this);
             return "verdict";
         }
         if (run == null) {
@@ -82,24 +90,30 @@ final class Search implements TestWatcher {
     }
 
     private Optional<Run> begin() {
+        List<String> words = optionsOf(configuration, options, 0);
+        dev = new Dev(configuration);
+        words.add("--save-scenario=" + SearchReport.scenarioFile(dev));
+        dev.start(words);
+        return Optional.of(dev.next().orElseThrow(dev::failure));
+    }
+
+    /** Returns the options of {@code quorate dev}. {@code replies} is the default limit, or 0 for none. */
+    static List<String> optionsOf(WithQuorate configuration, FaultSearch options, int replies) {
         if (!configuration.scenario().isEmpty()) {
             throw new IllegalStateException("@FaultSearch chooses its own faults; play a scenario with @Test");
         }
         if (options.seeds().isEmpty() && options.faults().length > 0) {
             throw new IllegalStateException("`faults` of @FaultSearch limits what seeds inject; also set `seeds`");
         }
-        dev = new Dev(configuration);
-        List<String> words = new ArrayList<>(List.of("--save-scenario=" + scenarioFile()));
+        List<String> words = new ArrayList<>();
         words.add(options.seeds().isEmpty() ? "--each-reply" : "--seeds=" + options.seeds());
+        if (options.replies() != 0 || (options.seeds().isEmpty() && replies != 0)) {
+            words.add("--max-replies=" + (options.replies() != 0 ? options.replies() : replies));
+        }
         for (String fault : options.faults()) {
             words.add("--faults=" + fault);
         }
-        dev.start(words);
-        return Optional.of(dev.next().orElseThrow(dev::failure));
-    }
-
-    private Path scenarioFile() {
-        return dev.directory().resolve("scenario.json");
+        return words;
     }
 
     private Optional<Run> proceed() throws IOException {
@@ -108,7 +122,10 @@ final class Search implements TestWatcher {
         }
         run.finish(result == Result.PASSED ? 0 : exitCode(error));
         Optional<Run> next = dev.next();
-        return next.isPresent() ? next : conclude(dev.report("result"));
+        if (next.isEmpty()) {
+            report.check(dev, dev.report("result"), firstError);
+        }
+        return next;
     }
 
     private int exitCode(Throwable failure) {
@@ -123,56 +140,9 @@ final class Search implements TestWatcher {
         int sessions = run.ensemble().sessions();
         if (sessions > 0) {
             throw new AssertionError("the test cannot be repeated, because it leaves " + sessions + " of its sessions "
-                    + "open; create each client in the test or in @BeforeEach, and close it at the end");
+                    + "open; create each client in the test or in @BeforeEach, and close it at the end, or put "
+                    + "@FaultSearch on the class");
         }
-    }
-
-    private Optional<Run> conclude(JsonObject report) throws IOException {
-        String message = message(report);
-        switch (report.get("result").getAsString()) {
-            case "passed":
-                System.err.println("quorate dev: " + name() + ": " + message);
-                return Optional.empty();
-            case "untested":
-                throw new AssertionError(message);
-            case "failed":
-            case "quorate-failed":
-                throw new AssertionError(message + describe(report) + save(), firstError);
-            default:
-                throw new AssertionError(message + describe(report), firstError);
-        }
-    }
-
-    /** Returns the report's message in the terms of the kit. */
-    private static String message(JsonObject report) {
-        String message = report.get("message").getAsString();
-        return message.replace("the command", "the test").replace("$QUORATE_CONNECT", "Ensemble.connectString()");
-    }
-
-    private static String describe(JsonObject report) {
-        return Dev.describeFaults(report.getAsJsonObject("failed_run"));
-    }
-
-    /** Saves the scenario and the error, and returns the lines that say how to use them. */
-    private String save() throws IOException {
-        Path file = FAILURES.resolve(name().replace('$', '.') + ".json").toAbsolutePath();
-        Files.createDirectories(FAILURES);
-        Files.writeString(file, Files.readString(scenarioFile()));
-        StringWriter trace = new StringWriter();
-        if (firstError != null) {
-            firstError.printStackTrace(new PrintWriter(trace));
-        }
-        Files.writeString(Path.of(file + ".log"), trace.toString());
-        String test = quote(testClass.getName() + "#" + method);
-        return "\n  saved   " + file + "\n  replay  mvn test -Dtest=" + test + " -Dquorate.replay=" + quote(file);
-    }
-
-    private String name() {
-        return testClass.getName() + "." + method;
-    }
-
-    private static String quote(Object word) {
-        return "'" + word.toString().replace("'", "'\\''") + "'";
     }
 
     @Override

@@ -8,8 +8,10 @@ import java.net.Socket;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.util.Map;
 import java.util.Properties;
 import java.util.StringJoiner;
+import java.util.TreeMap;
 import java.util.concurrent.TimeUnit;
 import java.util.regex.Pattern;
 import org.apache.curator.test.DirectoryUtils;
@@ -21,7 +23,8 @@ import org.apache.zookeeper.server.quorum.QuorumPeerConfig;
 
 /**
  * One of Curator's test servers as a process of {@code quorate serve}. Tests choose each server's ports and directory,
- * and start it on its own, which {@code quorate dev} does not allow.
+ * and start it on its own, which {@code quorate dev} does not allow. But in a test that has an ensemble, the server's
+ * port leads to that, so that its faults reach the clients.
  */
 final class Server extends TestingZooKeeperServer {
     static final int POLL_MILLIS = 5;
@@ -34,15 +37,25 @@ final class Server extends TestingZooKeeperServer {
     private static final Pattern SERVING = Pattern.compile("Mode: (leader|follower|observer|standalone)");
     private static final int PROBE_TIMEOUT_MILLIS = 2000;
 
+    /** Custom properties that say nothing about what a client gets. */
+    private static final Pattern INVISIBLE_PROPERTY = Pattern.compile("admin\\..*|4lw\\..*|clientPortAddress");
+
     private final QuorumConfigBuilder builder;
+    /** The {@link TestingServer} or {@link TestingCluster}. */
+    private final Object group;
     private final int index;
     private volatile int port;
     private boolean wasStarted;
     private boolean isClosed;
     private Child child;
+    /** The ensemble that the server has stood for, and whether it has killed its counterpart there. */
+    private Site site;
+    private boolean hasKilled;
+    private Forwarder forwarder;
 
-    Server(QuorumConfigBuilder builder, int index) {
+    Server(QuorumConfigBuilder builder, int index, Object group) {
         super(builder, index);
+        this.group = group;
         this.builder = builder;
         this.index = index;
         port = getInstanceSpec().getPort();
@@ -63,9 +76,14 @@ final class Server extends TestingZooKeeperServer {
         }
         stop();
         wasStarted = true;
+        if (port == 0) {
+            port = InstanceSpec.getRandomPort();
+        }
         try {
-            child = new Child();
-            launch();
+            if (!forward()) {
+                child = new Child();
+                launch();
+            }
         } catch (IllegalStateException e) {
             kill();
             throw new FailedServerStartException(e.getMessage());
@@ -75,10 +93,57 @@ final class Server extends TestingZooKeeperServer {
         }
     }
 
-    private void launch() throws Exception {
-        if (port == 0) {
-            port = InstanceSpec.getRandomPort();
+    /** Stands for a server of the test's ensemble, if there is one. */
+    private boolean forward() throws IOException {
+        revive();
+        site = site != null && site.exists() ? site : Site.current().orElse(null);
+        if (site == null) {
+            return false;
         }
+        if (!site.claim(group)) {
+            System.err.println("quorate: the server on port " + port + " gets no faults, because another one that "
+                    + "runs already stands for the test's ensemble");
+            site = null;
+            return false;
+        }
+        try {
+            checkSettings();
+            // All clients of a standalone server get the same one, because they expect to see each other's writes.
+            forwarder = new Forwarder(getInstanceSpec().getHostname(), port, site.addresses().get(index));
+        } catch (IOException | RuntimeException e) {
+            site.release(group);
+            throw e;
+        }
+        return true;
+    }
+
+    private void checkSettings() throws IOException {
+        if (builder.size() > 1 && builder.size() != site.addresses().size()) {
+            throw new IllegalStateException("the cluster has " + builder.size() + " servers, but the test's ensemble "
+                    + "has " + site.addresses().size() + "; add @WithQuorate(servers = " + builder.size() + ")");
+        }
+        InstanceSpec spec = getInstanceSpec();
+        Map<String, Object> wanted = new TreeMap<>(spec.getCustomProperties());
+        if (spec.getTickTime() >= 0) {
+            wanted.put("tickTime", spec.getTickTime());
+        }
+        Properties settings = site.settings();
+        wanted.forEach((key, value) -> {
+            if (!INVISIBLE_PROPERTY.matcher(key).matches() && !value.toString().equals(settings.get(key))) {
+                throw new IllegalStateException("the server stands for the test's ensemble, which lacks its setting; "
+                        + "add @WithQuorate(settings = \"" + key + "=" + value + "\")");
+            }
+        });
+    }
+
+    private void revive() {
+        if (hasKilled && site.exists()) {
+            site.send("start", Integer.toString(index + 1));
+        }
+        hasKilled = false;
+    }
+
+    private void launch() throws Exception {
         Properties settings = builder.buildConfigProperties(index, port);
         boolean isStandalone = settings.stringPropertyNames().stream().noneMatch(key -> key.startsWith("server."));
         if (isStandalone) {
@@ -166,6 +231,11 @@ final class Server extends TestingZooKeeperServer {
             child.kill();
             child = null;
         }
+        if (forwarder != null && builder.size() > 1 && site.exists()) {
+            site.send("kill", Integer.toString(index + 1));
+            hasKilled = true;
+        }
+        stop();
     }
 
     @Override
@@ -174,11 +244,17 @@ final class Server extends TestingZooKeeperServer {
             child.close();
             child = null;
         }
+        if (forwarder != null) {
+            forwarder.close();
+            forwarder = null;
+            site.release(group);
+        }
     }
 
     @Override
     public synchronized void close() throws IOException {
         stop();
+        revive();
         builder.close();
         // As in Curator, closing a server that has never run keeps its directory, and it can still be started.
         if (wasStarted && !isClosed) {

@@ -4,7 +4,7 @@ import com.google.gson.JsonObject;
 import java.util.ArrayList;
 import java.util.List;
 
-/** An ensemble for a test that runs once, with or without a scenario. */
+/** An ensemble for a test or a class that runs once, with or without a scenario. */
 final class SingleRun {
     private final Dev dev;
     private final Run run;
@@ -13,7 +13,7 @@ final class SingleRun {
     SingleRun(WithQuorate configuration, String scenario) {
         dev = new Dev(configuration);
         try {
-            dev.start(scenario.isEmpty() ? List.of() : List.of("--scenario=" + scenario, "--min-faults=1"));
+            dev.start(playing(scenario));
             run = dev.next().orElseThrow(dev::failure);
         } catch (RuntimeException e) {
             dev.close();
@@ -30,22 +30,30 @@ final class SingleRun {
         try (dev) {
             run.finish(hasPassed ? 0 : 1);
             JsonObject outcome = dev.report("unmet_expectations");
-            String faults = Dev.describeFaults(outcome);
-            if (!faults.isEmpty()) {
-                System.err.println("quorate dev: the faults of this test:" + faults);
+            if (hasPassed && outcome.get("timed_out").getAsBoolean()) {
+                run.checkNotCancelled();
             }
-            if (outcome.get("server_panics").getAsInt() > 0) {
-                throw new AssertionError("a server panicked, which is a bug in Quorate; please report it");
-            }
-            int exitCode = outcome.get("exit_code").getAsInt();
-            if (hasPassed && exitCode != 0) {
-                if (outcome.get("timed_out").getAsBoolean()) {
-                    run.checkNotCancelled();
-                }
-                List<String> lines = new ArrayList<>(List.of("`quorate dev` failed the test with code " + exitCode));
-                outcome.getAsJsonArray("unmet_expectations").forEach(unmet -> lines.add(unmet.getAsString()));
-                throw new AssertionError(String.join("\n  ", lines) + faults);
-            }
+            check(outcome, hasPassed);
+        }
+    }
+
+    static List<String> playing(String scenario) {
+        return scenario.isEmpty() ? List.of() : List.of("--scenario=" + scenario, "--min-faults=1");
+    }
+
+    static void check(JsonObject outcome, boolean hasPassed) {
+        String faults = Dev.describeFaults(outcome);
+        if (!faults.isEmpty()) {
+            System.err.println("quorate dev: the faults of this test:" + faults);
+        }
+        if (outcome.get("server_panics").getAsInt() > 0) {
+            throw new AssertionError("a server panicked, which is a bug in Quorate; please report it");
+        }
+        int exitCode = outcome.get("exit_code").getAsInt();
+        if (hasPassed && exitCode != 0) {
+            List<String> lines = new ArrayList<>(List.of("`quorate dev` failed the test with code " + exitCode));
+            outcome.getAsJsonArray("unmet_expectations").forEach(unmet -> lines.add(unmet.getAsString()));
+            throw new AssertionError(String.join("\n  ", lines) + faults);
         }
     }
 }

@@ -30,6 +30,12 @@ public @interface WithQuorate {
     /** A scenario file whose faults are injected during the test. The test fails unless one of them meets it. */
     String scenario() default "";
 
+    /**
+     * Whether all tests of the class share one ensemble, which its constructor and its {@code @BeforeAll} and
+     * {@code @AfterAll} methods can use too. The scenario and the timeout then apply to the class as a whole.
+     */
+    boolean perClass() default false;
+
     /** The time after which the test fails as hung, such as {@code "30s"}. In a search, it limits each run. */
     String timeout() default "5m";
 }

@@ -21,6 +21,7 @@ import org.apache.curator.framework.recipes.locks.InterProcessMutex;
 import org.apache.curator.retry.RetryForever;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
+import org.junit.platform.engine.DiscoverySelector;
 
 class FaultSearchTest extends Harness {
     /** The connect strings of the runs so far. */
@@ -236,7 +237,17 @@ class FaultSearchTest extends Harness {
 
     @Test
     void oneRunCannotBeSelected() {
-        String id = "[engine:junit-jupiter]/[class:" + Broken.class.getName() + "]/[test-template:test()]";
-        run(selectUniqueId(id + "/[test-template-invocation:#2]")).assertFailed("select the whole method");
+        run(secondInvocation(Assumes.class)).assertFailed("select the whole method");
+    }
+
+    @Test
+    void aRepetitionOfAFailedInvocationKeepsTheVerdict() {
+        run(Broken.class);
+        run(secondInvocation(Broken.class)).assertFailed("fails without faults");
+    }
+
+    private static DiscoverySelector secondInvocation(Class<?> tests) {
+        String id = "[engine:junit-jupiter]/[class:" + tests.getName() + "]/[test-template:test()]";
+        return selectUniqueId(id + "/[test-template-invocation:#2]");
     }
 }
