@@ -51,8 +51,9 @@ const DRAIN_TIMEOUT_MS: Millis = 500;
 pub(crate) const LAST_REPLIES_MS: Millis = 2000;
 /// The minimum interval between two retries of the writes to clients whose sockets were full, in ms.
 const WRITE_RETRY_MS: Millis = 250;
-/// How long a shutdown waits for one disk operation while memory may hold the only copy, in ms.
-const HUNG_DISK_MS: Millis = 20_000;
+/// How long a shutdown waits for one disk operation while memory may hold the only copy, in ms. One operation compresses
+/// or syncs a whole snapshot.
+const HUNG_DISK_MS: Millis = 30 * 60_000;
 /// How long to wait for the disk lanes after the event loop exits.
 const LANES_STOP_TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -371,11 +372,8 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
     pub(crate) fn take_completions(&mut self) {
         let mut completions = mem::take(&mut self.io.completions);
         self.io.lanes.take(&mut completions);
-        if self.io.shutdown_at.is_some() && !completions.is_empty() && self.machine.holds_only_copy() {
-            let now = self.io.clock.now().mono_ms;
-            if now / 1000 > mem::replace(&mut self.io.disk_worked_at, now) / 1000 {
-                self.host.shutdown_goes_on();
-            }
+        if self.io.shutdown_at.is_some() && !completions.is_empty() {
+            self.io.disk_worked_at = self.io.clock.now().mono_ms;
         }
         for (op_id, result) in completions.drain(..) {
             self.step(Input::Disk { ticket: op_id, result });
@@ -478,7 +476,11 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
     fn limit_shutdown(&mut self, now: Millis) {
         let Some(at) = self.io.shutdown_at.filter(|_| self.io.ended.is_none()) else { return };
         if self.machine.holds_only_copy() {
-            self.io.shutdown_at = Some(now + self.io.settings.limits.shutdown_ms.max(1));
+            let later = now + self.io.settings.limits.shutdown_ms.max(1);
+            self.io.shutdown_at = Some(later);
+            if later / 1000 > at / 1000 {
+                self.host.shutdown_goes_on();
+            }
             if now >= self.io.disk_worked_at + HUNG_DISK_MS {
                 let why = "the server was told to stop, and its disk hangs during a repair of its data files. They may \
                            lack writes that it has acknowledged";

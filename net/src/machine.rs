@@ -62,7 +62,7 @@ pub trait Host<M> {
     fn checksum_mismatch(&mut self, now: Now, port: Port) {
         let (_, _) = (now, port);
     }
-    /// Called about once a second while a shutdown stores data that may exist only in memory.
+    /// Called every few seconds while a shutdown stores data that may exist only in memory.
     fn shutdown_goes_on(&mut self) {}
     /// Called when a port starts listening.
     fn listening(&mut self, port: Port, address: SocketAddr) {

@@ -138,8 +138,7 @@ pub(crate) fn assemble<M: Machine, H: Host<M>>(
     let config = Arc::new(config);
     let host = ServerHost::new(Arc::clone(&config), listener).answering(queries).mortal(killed);
     let host = host.marking(listeners.running_query());
-    let stopping = readiness.clone();
-    let host = host.on_long_shutdown(move || stopping.iter().for_each(Readiness::extend_stop));
+    let host = readiness.iter().fold(host, |host, readiness| readiness.extending_stops_of(host));
     let client_ports = Arc::new(http::BoundPorts::default());
     let bound = Arc::clone(&client_ports);
     let host = host.on_listening(move |port, address| {

@@ -148,9 +148,13 @@ impl Files {
         Self { ownership: Some(ownership), ..self }
     }
 
+    fn is_owned(&self, writes: bool) -> Result<bool> {
+        let Some(ownership) = &self.ownership else { return Ok(true) };
+        lock(ownership).check(&self.dirs, writes).map_err(|e| to_disk_error(&self.dirs.base, &e))
+    }
+
     /// Fails if the operation would follow a path into directories that are not this server's.
     fn check_ownership(&self, op: &DiskOp) -> Result<()> {
-        let Some(ownership) = &self.ownership else { return Ok(()) };
         let writes = match op {
             DiskOp::WriteAt(name, ..) | DiskOp::Extend(name, _) | DiskOp::Truncate(name, _) | DiskOp::Fsync(name)
                 if self.open.iter().any(|open| open.name == *name && open.writable) =>
@@ -161,7 +165,7 @@ impl Files {
             _ => true,
         };
         let base = &self.dirs.base;
-        match (lock(ownership).check(&self.dirs, writes).map_err(|e| to_disk_error(base, &e))?, op) {
+        match (self.is_owned(writes)?, op) {
             (true, _) => Ok(()),
             // Recovery would take a missing directory for an empty one.
             (false, DiskOp::List(_)) => {
@@ -314,6 +318,9 @@ impl Files {
             access(&open.path, Access::EXISTS)?;
             Ok(DiskReply::Done)
         });
+        // A copy of the directory has a log of the same name.
+        let is_found = synced.is_err() || name.dir != Dir::Log || self.is_owned(false)?;
+        let synced = if is_found { synced } else { Err(DiskError::NotFound) };
         if synced == Err(DiskError::NotFound) {
             self.forget(name);
         }

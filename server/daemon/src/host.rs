@@ -160,9 +160,8 @@ impl ServerHost {
         self
     }
 
-    /// Calls `callback` about once a second while a shutdown repairs the data files.
-    #[must_use]
-    pub fn on_long_shutdown(mut self, callback: impl FnMut() + Send + 'static) -> Self {
+    /// Calls `callback` every few seconds while a shutdown repairs the data files.
+    pub(crate) fn on_long_shutdown(mut self, callback: impl FnMut() + Send + 'static) -> Self {
         self.on_long_shutdown = Some(Box::new(callback));
         self
     }

@@ -20,6 +20,8 @@ use quorate_config::ServerConfig;
 use quorate_core::event::{Event, Port, Role};
 use tracing::warn;
 
+use crate::host::ServerHost;
+
 use crate::host::EventListener;
 
 /// The target of this module's log lines. `RUST_LOG` filters match it, so it must not change.
@@ -154,9 +156,13 @@ impl Readiness {
         }))
     }
 
-    /// Asks for 30 s more to stop, which is longer than the server waits for a disk that hangs.
-    pub fn extend_stop(&self) {
-        self.service_manager.notify("EXTEND_TIMEOUT_USEC=30000000\nSTATUS=repairing the data files before it stops");
+    /// Makes `host` ask for 30 s more to stop, for as long as its shutdown repairs the data files.
+    #[must_use]
+    pub fn extending_stops_of(&self, host: ServerHost) -> ServerHost {
+        let manager = self.service_manager.clone();
+        host.on_long_shutdown(move || {
+            manager.notify("EXTEND_TIMEOUT_USEC=30000000\nSTATUS=repairing the data files before it stops");
+        })
     }
 
     /// Records that a port is bound. The quorum port does not count: only a leader or an observer master has one.

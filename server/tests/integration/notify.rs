@@ -77,11 +77,13 @@ fn a_stop_without_the_data_files_asks_for_time_and_ends_with_an_error() {
     let socket = UnixDatagram::bind(&path).unwrap();
     let mut server = Running::start("removed", path.to_str().unwrap(), "");
     assert_eq!(next(&socket), "READY=1\nSTATUS=standalone");
+    let log = |server: &Running| fs::read_to_string(server.dir.join("log")).unwrap();
+    wait_until("the first snapshot", || log(&server).contains("Snapshotting: 0x0"));
     fs::rename(server.dir.join("version-2"), server.dir.join("aside")).unwrap();
     server.child.signal(Signal::TERM);
     while !next(&socket).starts_with("EXTEND_TIMEOUT_USEC=") {}
     assert_eq!(server.child.wait().unwrap().code(), Some(10));
-    assert!(fs::read_to_string(server.dir.join("log")).unwrap().contains("could not repair its data files"));
+    assert!(log(&server).contains("could not repair its data files"));
 }
 
 #[test]

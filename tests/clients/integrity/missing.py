@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import shutil
 import signal
+import subprocess
 import time
 from collections.abc import Callable
 
@@ -77,6 +78,25 @@ def second_sigterm(cluster: Cluster, server: Server) -> None:
     cluster.start_intact([server])
 
 
+def copied(cluster: Cluster, server: Server) -> None:
+    """A copy takes the place of the directory at once, and has a log of the same name."""
+    directory, copy = server.data / "version-2", server.directory / "copy"
+    output = Output(server)
+    with wire.Client(server.client_port) as client:
+        send(server, signal.SIGSTOP)
+        subprocess.run(["cp", "-a", directory, copy], check=True)
+        shutil.rmtree(directory)
+        copy.rename(directory)
+        send(server, signal.SIGCONT)
+        client.socket.settimeout(WATCH_S)
+        with contextlib.suppress(OSError):
+            check(client.call(wire.CREATE, wire.create("/refused-", b"", wire.SEQUENTIAL)).err, "it was acknowledged")
+    output.await_line("has been replaced")
+    shutil.rmtree(directory)
+    directory.mkdir()
+    output.await_line("the data files are repaired")
+
+
 def replaced(cluster: Cluster, server: Server) -> None:
     """A restore is moved into place before the server stops."""
     outage = Outage(cluster, server, delete=False)
@@ -97,6 +117,7 @@ WAYS_OUT: tuple[Callable[[Cluster, Server], None], ...] = (
     created,
     created_after_sigterm,
     second_sigterm,
+    copied,
     replaced,
 )
 

@@ -200,6 +200,8 @@ fn invalid_file_names_are_rejected(disk: &mut dyn Disk) {
 
 fn full_disk_is_distinguished_from_io_errors(disk: &mut dyn Disk) {
     create_dirs(disk);
+    // The first write makes the new directories this server's, which it refuses once they hold another's log.
+    run_ok(disk, &[DiskOp::Create(name("a"))]);
     if disk.fill(&name("log.1")) {
         assert_eq!(run_one(disk, write("log.1", 0, b"x")), Err(DiskError::Full));
         assert_eq!(run_one(disk, write("log.1", 0, b"")), Ok(DiskReply::Done));
