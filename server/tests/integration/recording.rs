@@ -254,7 +254,9 @@ fn recordings_of_every_format_open() {
             let report = json(&out);
             assert_eq!((&report["format"], &report["steps"]), (&format.into(), &steps.into()), "{report}");
             assert!(report["same_build"] == false && report["flaw"].is_null(), "{report}");
-            assert_eq!(out.status.code(), Some(0), "{out:?}");
+            // Until the next release, this build has the version of the last one, so a difference is not tolerated.
+            let is_strict = dir == env!("CARGO_PKG_VERSION") && report["verdict"] == "diverged";
+            assert_eq!(out.status.code(), Some(if is_strict { 6 } else { 0 }), "{out:?}");
             let page = fs::read_to_string(page).unwrap();
             assert!(page.contains("create /sample") && page.contains("recorded by another build"), "{file}");
             assert!(members == 0 || page.contains("NEWLEADER"), "{file}");

@@ -38,9 +38,11 @@ fn read(path: &Path) -> Scenario {
     parse(path, &fs::read_to_string(path).unwrap())
 }
 
-/// The released files that keep their verdict, but miss a count that depends on the timing of their release's server.
-const MISSED_COUNTS: [(&str, &str, &str); 1] =
-    [("0.2.0", "leader-counts-echo-since-last-heartbeat.json", "expect.min_faults")];
+/// The released files that keep their verdict, but miss a count or a case that depends on the timing of their release's server.
+const MISSED_COUNTS: [(&str, &str, &str); 2] = [
+    ("0.2.0", "leader-counts-echo-since-last-heartbeat.json", "expect.min_faults"),
+    ("0.3.0", "election-needing-every-vote-ends-on-slow-network.json", "expect.reaches"),
+];
 
 #[test]
 fn files_keep_their_verdicts_also_when_they_are_converted() {
