@@ -50,9 +50,8 @@ def test_faults_wait_for_the_setup(run, pytester, marker, call, first_s):
 
 @pytest.mark.parametrize(("kinds", "outcome"), [("True", "passed"), ("['expire-session']", "failed")])
 def test_only_a_test_that_asks_for_it_loses_a_session_that_is_alive(run, kinds, outcome):
-    # If it may, seed 2 ends the session of c1 at 2.3 s.
     result = run(f"""
-        @pytest.mark.quorate(seeds=[2], faults={kinds})
+        @pytest.mark.quorate(seeds=range(2, 6), faults={kinds})
         def test_it(sim):
             zk, states = sim.client(), []
             zk.add_listener(states.append)

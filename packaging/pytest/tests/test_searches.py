@@ -154,3 +154,73 @@ def test_coverage_includes_the_runs(pytester):
     coverage = [sys.executable, "-m", "coverage"]
     subprocess.run([*coverage, "run", "--concurrency=greenlet", "--include=test_app.py", "-m", "pytest"], check=True)
     subprocess.run([*coverage, "report", "--fail-under=100"], check=True)
+
+
+def test_a_skip_does_not_hide_the_failures_before_it(run):
+    source = """
+        import os
+
+        @pytest.mark.quorate(seeds=3, faults=False)
+        def test_it(sim):
+            if os.path.exists("ran"):
+                pytest.skip()
+            os.mkdir("ran")
+            assert False
+    """
+    result = run(source, "--quorate-keep-going")
+    result.assert_outcomes(failed=1)
+    result.stdout.fnmatch_lines(["The search ended at seed 1*"])
+
+
+def test_a_part_of_a_word_accepts_nothing(run):
+    run(CAUSES.format(marker="accept=['on', 'two']")).stdout.fnmatch_lines(["E * AssertionError: one"])
+
+
+def test_a_search_fails_if_only_the_runs_without_faults_reach_their_end(run):
+    result = run("""
+        from kazoo.exceptions import ConnectionLoss
+
+        @pytest.mark.quorate(seeds=10, clients=1, faults=["drop-reply"], accept=ConnectionLoss)
+        def test_it(sim):
+            zk = sim.client()
+            for number in range(10):
+                zk.create(f"/n{number}")
+                sim.sleep(0.2)
+    """)
+    result.stdout.fnmatch_lines(["nothing was tested, because no run met a fault without ending in an accepted*"])
+
+
+def test_a_duration_that_no_session_expires_in_is_named(run):
+    result = run("@pytest.mark.quorate(seeds=3, clients=1, duration=10)\ndef test_it(sim): sim.client(); sim.sleep(10)")
+    result.stdout.fnmatch_lines(["*`duration` ends the outages before a session of 10 s expires*"])
+
+
+def test_the_teardown_of_a_wider_fixture_sees_what_the_runs_did(run):
+    source = """
+        @pytest.fixture(scope="module")
+        def violations():
+            seen = []
+            yield seen
+            assert not seen
+
+        @pytest.mark.quorate(seeds=2, faults=False)
+        def test_it(sim, violations):
+            violations.append("two holders")
+    """
+    run(source).assert_outcomes(passed=1, errors=1)
+    run(source, "-o", "quorate_fork=true").assert_outcomes(passed=1)
+
+
+def test_a_failure_is_reported_under_the_timeout_of_faulthandler(run):
+    source = "@pytest.mark.quorate(seeds=1, faults=False)\ndef test_it(sim): assert False"
+    run(source, "-o", "faulthandler_timeout=300").assert_outcomes(failed=1)
+
+
+def test_a_fault_that_is_cut_short_is_named(run):
+    result = run("""
+        @pytest.mark.quorate(seeds=1, faults=False)
+        def test_it(sim):
+            sim.fault("pause", node="c1", for_="35s")
+            sim.sleep(40)
+    """)
+    result.stdout.fnmatch_lines(["*all faults ended before one of the test's had lasted its time*"])

@@ -117,7 +117,7 @@ def test_a_dropped_reply_hides_a_committed_write(sim, zk):
 def test_a_pause_stops_the_tasks_of_its_client_and_expires_its_session(sim):
     def hold():
         sim.client().create("/held", ephemeral=True)
-        sim.fault("pause", node="c1", for_="15s")
+        sim.fault("pause", node="c1", for_="14s")
         before = sim.now
         sim.sleep(1)
         return round(sim.now - before, 6)
@@ -127,7 +127,7 @@ def test_a_pause_stops_the_tasks_of_its_client_and_expires_its_session(sim):
     sim.wait_until(lambda: other.exists("/held"))
     sim.wait_until(lambda: not other.exists("/held"))
     assert holder.is_alive()
-    assert holder.result() >= 15
+    assert holder.result() >= 14
 
 
 def test_connecting_times_out_without_servers(sim):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import traceback
 import warnings
 from collections.abc import Sequence
@@ -10,7 +11,7 @@ import pytest
 
 from . import stacks
 
-#: A class of exceptions, or a part of a failure's cause and message.
+#: A class of exceptions, or whole words of a failure's cause and message.
 Pattern = type[BaseException] | str
 
 
@@ -18,7 +19,12 @@ def matches(patterns: Sequence[Pattern], error: BaseException) -> bool:
     if not patterns:
         return False
     text = f"{stacks.origin(error)}: {str(error).partition(chr(10))[0]}"
-    return any(each in text if isinstance(each, str) else isinstance(error, each) for each in patterns)
+    return any(_has_words(text, each) if isinstance(each, str) else isinstance(error, each) for each in patterns)
+
+
+def _has_words(text: str, part: str) -> bool:
+    """`worker.py:40` is no part of `test_worker.py:400`."""
+    return re.search(rf"(?!(?<=\w)\w){re.escape(part)}(?!(?<=\w)\w)", text) is not None
 
 
 def is_filtered(thread: str, error: Exception) -> bool:

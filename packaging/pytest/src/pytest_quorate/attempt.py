@@ -6,7 +6,8 @@ pytest has no public interface for repeating a test. This module has the uses of
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable
+import inspect
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from typing import Any, cast
 
@@ -142,6 +143,16 @@ class Attempt:
 
 CURRENT = pytest.StashKey[Attempt]()
 PROPERTIES = pytest.StashKey[list[tuple[str, object]]]()
+
+
+def wide_teardowns(item: pytest.Item) -> Iterator[str]:
+    """Yields the test's fixtures of wider scopes that have a teardown, apart from pytest's own."""
+    for name, definitions in getattr(getattr(item, "_fixtureinfo", None), "name2fixturedefs", {}).items():
+        function = inspect.unwrap(definitions[-1].func)
+        if definitions[-1].scope != "function" and not function.__module__.startswith("_pytest."):
+            names = getattr(getattr(function, "__code__", None), "co_names", ())
+            if inspect.isgeneratorfunction(function) or "addfinalizer" in names:
+                yield name
 
 
 def tear_down(item: pytest.Item, next_item: pytest.Item | None) -> pytest.TestReport | None:

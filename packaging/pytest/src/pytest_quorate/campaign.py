@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import collections
 import dataclasses
+import math
 import os
 import re
 import sys
@@ -26,6 +27,8 @@ from .simulator import Message
 PROGRESS_AFTER_S = 2.0
 # Each cause takes a minimisation.
 EXPLAINED_MAX = 10
+# The ensemble starts first, and a session expires at the tick after its timeout.
+EXPIRY_MARGIN_US = 4_000_000
 
 
 def file_prefix(item: pytest.Item) -> str:
@@ -85,11 +88,18 @@ class Campaign:
         passed = Passes()
         firsts: dict[str, Failed] = {}
         failed_seeds: dict[str, list[int]] = collections.defaultdict(list)
+        ending, tried = "", 0
         for seed in self._settings.seeds:
             self._show_progress(f"{report.count(passed.seeds, 'seed')} passed")
             result, start = self._try(seed)
             if result.run is None or not result.finished or self._config.getoption("setuponly", False):
-                return self._unjudged(result)
+                if not firsts:
+                    return self._unjudged(result)
+                ending = f"The search ended at seed {seed}, which was skipped or could not be judged."
+                # It is still in that run.
+                self._runner.simulator.close()
+                break
+            tried += 1
             self._write_digest(result)
             if result.finished["verdict"] == "passed":
                 passed.add(result, start)
@@ -104,12 +114,14 @@ class Campaign:
         first, *others = map(self._explain, list(firsts.values())[:EXPLAINED_MAX])
         for other in others:
             report.append(first.reports, "".join(entry.longreprtext for entry in other.reports))
-        report.append(first.reports, report.causes(failed_seeds, len(self._settings.seeds)))
+        report.append(first.reports, f"{report.causes(failed_seeds, tried)}\n{ending}".rstrip())
         return first
 
     def _conclude(self, passed: Passes, last: Result) -> Result:
         """Makes sure that the passes mean something."""
         self.summary = passed.summary(monotonic() - self._began)
+        if self._runner.fork_obstacle:
+            self.summary += f"; in one process, because of {self._runner.fork_obstacle}"
         notes = last.finished["notes"]
         if self._settings.seeds == [None]:
             searched = self._runner.play("search", "searched", lambda _: self._show_progress("searching nearby"))
@@ -134,6 +146,10 @@ class Campaign:
             self._warn(last, NondeterminismWarning(difference))
         for note in notes:
             self._warn(last, pytest.PytestWarning(f"in the scenario file, {note}"))
+        longest_us = max(self._sessions_us, default=0)
+        if longest_us and self._settings.start.get("duration_us", math.inf) < longest_us + EXPIRY_MARGIN_US:
+            text = f"`duration` ends the outages before a session of {longest_us / 1e6:g} s expires; remove or raise it"
+            self._warn(last, pytest.PytestWarning(text))
         has_faults = self._settings.draws_faults or self._settings.crashes or last.finished["listed_faults"]
         if passed.cut_short == passed.seeds:
             self._fail(last, f"nothing was tested, because an accepted failure has ended every run: {self.summary}")

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import _thread
 import contextlib
+import faulthandler
 import os
 import pickle
 import signal
@@ -15,7 +17,8 @@ from typing import IO, Any
 
 import pytest
 
-from .attempt import Attempt, Result
+from . import settings
+from .attempt import Attempt, Result, wide_teardowns
 
 # How long a copy may take for its teardown after Ctrl-C.
 TEARDOWN_S = 2.0
@@ -35,14 +38,21 @@ class Return:
     covered: dict[str, set[object]] = field(default_factory=dict)
 
 
-def is_wanted(config: pytest.Config) -> bool:
-    """A debugger is attached to this process, and would not follow."""
-    has_debugger = config.getoption("usepdb", False) or config.getoption("trace", False) or "pydevd" in sys.modules
-    return bool(config.getini("quorate_fork")) and not has_debugger
+def obstacle(item: pytest.Item) -> str | None:
+    """Returns why the runs of a test stay in this process, if they do."""
+    config = item.config
+    if config.getoption("usepdb", False) or config.getoption("trace", False) or "pydevd" in sys.modules:
+        return "the debugger"
+    choice = settings.fork(config)
+    if choice != "auto":
+        return None if choice == "true" else "quorate_fork"
+    # Such a teardown may check what the runs have collected, or stop what they have started.
+    return next((f"the teardown of the fixture {name}" for name in wide_teardowns(item)), None)
 
 
 def execute(attempt: Attempt) -> Result:
     reading, writing = os.pipe()
+    lifeline, held = os.pipe()
     _flush()
     with warnings.catch_warnings():
         # The threads of other plugins, such as pytest-xdist, are not needed in the copy.
@@ -51,6 +61,8 @@ def execute(attempt: Attempt) -> Result:
     if child == 0:
         try:
             os.close(reading)
+            os.close(held)
+            _follow_parent(lifeline)
             with open(writing, "wb") as pipe:
                 pickle.dump(_in_copy(attempt), pipe)
         except BaseException:
@@ -59,6 +71,26 @@ def execute(attempt: Attempt) -> Result:
             _flush()
             os._exit(0)
     os.close(writing)
+    os.close(lifeline)
+    try:
+        return _await(child, reading, attempt)
+    finally:
+        os.close(held)
+
+
+def _follow_parent(lifeline: int) -> None:
+    """Makes the copy end when pytest does."""
+
+    def follow() -> None:
+        os.read(lifeline, 1)
+        os._exit(1)
+
+    _thread.start_new_thread(follow, ())
+    # The thread of `faulthandler_timeout` stays with the parent, so to wait for it here would hang.
+    faulthandler.cancel_dump_traceback_later = lambda: None
+
+
+def _await(child: int, reading: int, attempt: Attempt) -> Result:
     try:
         with open(reading, "rb") as pipe:
             returned = _receive(pipe)

@@ -13,7 +13,7 @@ class Passes:
     def __init__(self) -> None:
         self.first: tuple[Result, Start] | None = None
         self.seeds = 0
-        #: The faults that have met the application.
+        #: The faults that have met the application in runs that went on to their end.
         self.faults = 0
         #: The runs that an accepted failure has ended.
         self.cut_short = 0
@@ -25,7 +25,8 @@ class Passes:
         assert result.run is not None
         self.first = self.first or (result, start)
         self.seeds += 1
-        self.faults += result.run.kills + result.finished["faults_met"]
+        if not result.run.is_cut_short:
+            self.faults += result.run.kills + result.finished["faults_met"]
         self.cut_short += result.run.is_cut_short
         self._accepted.update(sorted(result.run.accepted))
         self._has_connected |= result.run.has_connected
@@ -37,6 +38,8 @@ class Passes:
         return f"{text} in {took_s:.1f} s{''.join(accepted)}"
 
     def why_no_fault(self) -> str:
+        if self.cut_short:
+            return "no run met a fault without ending in an accepted failure; handle that failure in the application"
         advice = "give the test more seeds or more to do, or set faults=False"
         if not self._has_connected:
             advice = "the test has not opened a connection"

@@ -47,16 +47,18 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         type="bool",
         default=True,
     )
-    parser.addini("quorate_fork", "give each run a process of its own (default: true)", type="bool", default=True)
+    parser.addini("quorate_fork", "give each run a process of its own: auto (default), true or false", default="auto")
 
 
 def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line(
         "markers",
-        "quorate(seeds=100, servers=3, clients=3, duration=15, session_timeout=40, faults=True, faults_from='test',"
-        " crashes=0, timeout=60, scenario=FILE, accept=[]): run the test in Quorate's simulator, once for each seed",
+        "quorate(seeds=100, servers=3, clients=3, duration=SECONDS, session_timeout=40, faults=True,"
+        " faults_from='test', crashes=0, timeout=60, scenario=FILE, accept=[]): run the test in Quorate's simulator,"
+        " once for each seed",
     )
     settings.block_timeout_s(config)
+    settings.fork(config)
     if replay := config.getoption("quorate_replay"):
         # A project's `addopts` must not keep its failures from being replayed.
         if any(str(word).startswith("--quorate-seeds") for word in config.invocation_params.args):

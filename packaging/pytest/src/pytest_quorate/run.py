@@ -8,12 +8,13 @@ import itertools
 import logging
 import math
 import os
+import warnings
 from collections.abc import Iterator
 from dataclasses import dataclass
 
 import pytest
 
-from . import accepting, captured, handler, stacks, stdlib, watchdog
+from . import accepting, captured, faults, handler, stacks, stdlib, watchdog
 from .errors import FaultError, Rehearsed, Stuck
 from .network import Action, Network
 from .processes import Processes
@@ -62,6 +63,8 @@ class Run:
         self.seed = int(started["seed"], 16)
         self.clients: int = started["clients"]
         self.is_healed = False
+        #: When the faults that the test has injected are meant to end.
+        self._injected_until_us = 0
         self.is_in_test = False
         self.has_injected = False
         self.notes: list[str] = []
@@ -150,6 +153,10 @@ class Run:
         if self.is_healed or self.scheduler.has_ended:
             raise FaultError("the faults have ended; inject before sim.heal() or sim.run(), or raise `duration`")
         self.has_injected = True
+        # The simulator explains a bad duration.
+        with contextlib.suppress(ValueError):
+            until_us = self.scheduler.now_us + faults.parse_us(fault.get("for"))
+            self._injected_until_us = max(self._injected_until_us, until_us)
         if self.processes.inject(fault, self.clients):
             return
         self.network.actions.append(Action(self.scheduler.now_us, f"the test injected {fault}"))
@@ -157,6 +164,7 @@ class Run:
             raise FaultError(f"{fault} selects no server or client now")
 
     def heal(self) -> None:
+        self._injected_until_us = 0
         self.network.act("the test ended the faults", "heal")
         self.scheduler.wait(lambda: self.is_healed)
         wait_us = max(ELECTION_US + max(self.network.sessions_us, default=0) + self._tick_us, RECOVERY_MIN_US)
@@ -189,6 +197,9 @@ class Run:
                     self.scheduler.paused.discard(event["client"])
                 case "healed":
                     self.is_healed = True
+                    if self.scheduler.now_us < self._injected_until_us:
+                        text = "all faults ended before one of the test's had lasted its time; raise `duration`"
+                        warnings.warn(pytest.PytestWarning(text), stacklevel=1)
                     self._deadline_us = self.scheduler.now_us + round(self._timeout_s * 1e6)
                 case _:
                     self.network.on_event(event)

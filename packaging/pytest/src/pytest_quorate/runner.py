@@ -24,6 +24,8 @@ class Runner:
         self.simulator = Simulator(functools.partial(settings.program, item.config))
         self.settings = options
         self.latest: Result
+        #: Why all runs are in this process, if they are.
+        self.fork_obstacle = forking.obstacle(item)
         self._item = item
         self._roots: list[object] | None = None
         self._references: list[captured.Reference] = []
@@ -71,7 +73,7 @@ class Runner:
             return run
 
         attempt = Attempt(self._item, begin, is_quiet)
-        self.latest = forking.execute(attempt) if forking.is_wanted(self._item.config) else attempt.execute()
+        self.latest = attempt.execute() if self.fork_obstacle else forking.execute(attempt)
         return self.latest
 
     def finish(self, result: Result, *replies: str) -> Message:

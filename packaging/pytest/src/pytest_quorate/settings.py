@@ -97,6 +97,13 @@ def of_test(item: pytest.Item) -> Settings:
     return Settings(chosen, start, draws_faults, faults_from, crashes, timeout_s, _accept(given.get("accept", ())))
 
 
+def fork(config: pytest.Config) -> str:
+    choice = str(config.getini("quorate_fork")).lower()
+    if choice not in ("auto", "true", "false"):
+        raise pytest.UsageError(f"quorate_fork must be auto, true or false, not {choice!r}")
+    return choice
+
+
 def _accept(value: object) -> Sequence[accepting.Pattern]:
     patterns: list[Any] = list(value) if isinstance(value, list | tuple | set) else [value]
     for each in patterns:

@@ -78,6 +78,7 @@ class Simulator:
         if self._process is not None:
             self._process.kill()
             self._process.wait()
+        self._process, self._commands = None, []
         with contextlib.suppress(BrokenPipeError):
             self._resources.close()
 

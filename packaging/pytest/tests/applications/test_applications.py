@@ -14,6 +14,7 @@ SEEDS = int(os.environ.get("SEEDS", "200"))
 KNOWN = {
     "distconfig": [],
     "k3zkutil": ["in on_connection_change", "in kazoo_client_ext"],
+    "nd_service_registry": [],
     "patroni": ["AssertionError: a restarted primary has lost its lock early"],
     "taskflow": ["AssertionError: a job stays claimed"],
     "tooz": ["AssertionError: a member is missing"],
