@@ -19,6 +19,8 @@ final class Fork {
     static final String PROPERTIES = "system.properties";
 
     private static final String FIRST_ERROR = "first-error";
+    private static final String SUCCEEDED = "succeeded";
+    private static final String SKIPPED = "skipped";
     /** The codes above are those of {@code quorate dev} and of signals. */
     private static final int EXIT_CODES = 120;
 
@@ -69,7 +71,11 @@ final class Fork {
         if (!summary.getFailures().isEmpty()) {
             return summary.getFailures().get(0).getException();
         }
-        return summary.getTestsFoundCount() > 0 ? null : new IllegalStateException("a new JVM does not find " + id);
+        if (summary.getTestsFoundCount() == 0) {
+            return new IllegalStateException("a new JVM does not find " + id);
+        }
+        Files.writeString(directory.resolve(summary.getTestsSucceededCount() > 0 ? SUCCEEDED : SKIPPED), "");
+        return null;
     }
 
     /** Leaves out the frames of JUnit, of which there are about seventy. */
@@ -80,8 +86,15 @@ final class Fork {
                 + "|java\\.base/(jdk\\.internal\\.reflect|java\\.util\\.ArrayList\\.forEach)).*\\R", "");
     }
 
+    /** Returns whether every run that has ended did so at a failed assumption. */
+    static boolean isSkipped(Path directory) {
+        return Files.exists(directory.resolve(SKIPPED))
+                && !Files.exists(directory.resolve(SUCCEEDED))
+                && !Files.exists(directory.resolve(FIRST_ERROR));
+    }
+
     /** Returns the first error of any run that has used this directory, or null. */
-    static Throwable firstError(Path directory) throws IOException {
+    static AssertionError firstError(Path directory) throws IOException {
         Path file = directory.resolve(FIRST_ERROR);
         return Files.exists(file) ? new RemoteError(Files.readString(file)) : null;
     }

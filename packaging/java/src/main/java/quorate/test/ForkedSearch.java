@@ -35,15 +35,25 @@ final class ForkedSearch {
 
     private ForkedSearch() {}
 
-    /** Throws unless the search passes. A test that no fault has met is aborted. */
+    /** The test has been skipped, because no fault has met it. */
+    static final class Untested extends TestAbortedException {
+        private static final long serialVersionUID = 1;
+
+        Untested(String message) {
+            super(message);
+        }
+    }
+
+    /** Throws unless the search passes. */
     static void search(ExtensionContext test, WithQuorate configuration, FaultSearch options) throws IOException {
         List<String> words = Search.optionsOf(configuration, options, REPLIES);
         try (Dev dev = new Dev(configuration)) {
             words.add("--save-scenario=" + SearchReport.scenarioFile(dev));
             dev.start(words, command(test, dev.directory()));
             JsonObject report = dev.report("result");
+            checkAssumptions(dev);
             if (SearchReport.isUntested(report)) {
-                throw new TestAbortedException(SearchReport.message(report));
+                throw new Untested(SearchReport.message(report));
             }
             Matcher invocation = INVOCATION.matcher(test.getUniqueId());
             String suffix = invocation.find() ? "-" + invocation.group(1) : "";
@@ -53,15 +63,22 @@ final class ForkedSearch {
     }
 
     /** Runs the test once under a scenario, and throws its error. */
-    static void replay(ExtensionContext test, WithQuorate configuration, String scenario) throws Throwable {
+    static void replay(ExtensionContext test, WithQuorate configuration, String scenario) throws IOException {
         try (Dev dev = new Dev(configuration)) {
             dev.start(SingleRun.playing(scenario), command(test, dev.directory()));
             JsonObject outcome = dev.report("unmet_expectations");
-            Throwable error = Fork.firstError(dev.directory());
+            AssertionError error = Fork.firstError(dev.directory());
             SingleRun.check(outcome, error == null);
             if (error != null) {
                 throw error;
             }
+            checkAssumptions(dev);
+        }
+    }
+
+    private static void checkAssumptions(Dev dev) throws IOException {
+        if (Fork.isSkipped(dev.directory())) {
+            throw new TestAbortedException("an assumption of the test has failed");
         }
     }
 

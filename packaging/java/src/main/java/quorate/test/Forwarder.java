@@ -23,7 +23,9 @@ final class Forwarder implements AutoCloseable {
             listener.bind(new InetSocketAddress(host, port));
         } catch (IOException e) {
             listener.close();
-            throw new IllegalStateException("no server started on port " + port + ": " + e.getMessage(), e);
+            String advice = !Boolean.getBoolean(Site.FORKED) ? "" : "; constructors and static initialisers also "
+                    + "run in the JVM that searches, so start a server with a fixed port in @BeforeAll or @BeforeEach";
+            throw new IllegalStateException("no server started on port " + port + ": " + e.getMessage() + advice, e);
         }
         acceptor = start(this::accept);
     }

@@ -1,11 +1,13 @@
 package quorate.test;
 
+import java.io.IOException;
 import java.lang.annotation.Annotation;
 import java.lang.reflect.Method;
 import java.util.List;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.stream.Stream;
+import org.junit.jupiter.api.TestFactory;
 import org.junit.jupiter.api.extension.AfterAllCallback;
 import org.junit.jupiter.api.extension.AfterEachCallback;
 import org.junit.jupiter.api.extension.BeforeAllCallback;
@@ -24,7 +26,6 @@ import org.junit.jupiter.api.extension.TestInstancePreConstructCallback;
 import org.junit.jupiter.api.extension.TestTemplateInvocationContext;
 import org.junit.jupiter.api.extension.TestTemplateInvocationContextProvider;
 import org.junit.platform.commons.support.AnnotationSupport;
-import org.opentest4j.TestAbortedException;
 
 /** Implements {@link WithQuorate} and {@link FaultSearch}. */
 final class QuorateExtension implements TestInstancePreConstructCallback, BeforeAllCallback, BeforeEachCallback,
@@ -105,8 +106,12 @@ final class QuorateExtension implements TestInstancePreConstructCallback, Before
     }
 
     @Override
-    public void beforeEach(ExtensionContext context) {
+    public void beforeEach(ExtensionContext context) throws IOException {
         if (isClassSearched(context)) {
+            // Around the test's method, its @Timeout would limit the whole search.
+            if (!IS_FORKED) {
+                searchInOtherJvms(context);
+            }
             return;
         }
         Search search = stored(context, Search.class);
@@ -116,7 +121,7 @@ final class QuorateExtension implements TestInstancePreConstructCallback, Before
         }
         WithQuorate configuration = configuration(context);
         if (configuration.perClass() && AnnotationSupport.isAnnotated(context.getTestMethod(), WithQuorate.class)) {
-            throw new IllegalStateException("`perClass` of @WithQuorate has no effect on a method; put it on the class");
+            throw new IllegalStateException("@WithQuorate(perClass) has no effect on a method; put it on the class");
         }
         if (configuration.perClass() && !supportsTestTemplate(context)) {
             return;
@@ -178,23 +183,13 @@ final class QuorateExtension implements TestInstancePreConstructCallback, Before
     @Override
     public void interceptTestMethod(Invocation<Void> call, ReflectiveInvocationContext<Method> method,
             ExtensionContext context) throws Throwable {
-        test(call, context);
+        around(call, context);
     }
 
     @Override
     public void interceptTestTemplateMethod(Invocation<Void> call, ReflectiveInvocationContext<Method> method,
             ExtensionContext context) throws Throwable {
-        test(call, context);
-    }
-
-    @Override
-    public <T> T interceptTestFactoryMethod(Invocation<T> call, ReflectiveInvocationContext<Method> method,
-            ExtensionContext context) throws Throwable {
-        if (isClassSearched(context)) {
-            throw new IllegalStateException("@FaultSearch cannot search the tests of a @TestFactory; move it to "
-                    + "another class");
-        }
-        return call.proceed();
+        around(call, context);
     }
 
     @Override
@@ -226,10 +221,10 @@ final class QuorateExtension implements TestInstancePreConstructCallback, Before
         }
     }
 
-    private static void test(Invocation<Void> call, ExtensionContext context) throws Throwable {
-        around(call, context);
-        if (IS_FORKED || !isClassSearched(context)) {
-            return;
+    private static void searchInOtherJvms(ExtensionContext context) throws IOException {
+        if (AnnotationSupport.isAnnotated(context.getTestMethod(), TestFactory.class)) {
+            throw new IllegalStateException("@FaultSearch cannot search the tests of a @TestFactory; move it to "
+                    + "another class");
         }
         Shared shared = stored(context, Shared.class);
         try {
@@ -239,7 +234,7 @@ final class QuorateExtension implements TestInstancePreConstructCallback, Before
                 ForkedSearch.replay(context, configuration(context), replayFile());
             }
             shared.hasTested = true;
-        } catch (TestAbortedException e) {
+        } catch (ForkedSearch.Untested e) {
             shared.hasAborted = true;
             throw e;
         } catch (AssertionError e) {

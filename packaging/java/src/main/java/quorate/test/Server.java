@@ -1,5 +1,7 @@
 package quorate.test;
 
+import static java.util.stream.Collectors.toList;
+
 import java.io.IOException;
 import java.io.OutputStream;
 import java.net.InetSocketAddress;
@@ -41,8 +43,6 @@ final class Server extends TestingZooKeeperServer {
     private static final Pattern INVISIBLE_PROPERTY = Pattern.compile("admin\\..*|4lw\\..*|clientPortAddress");
 
     private final QuorumConfigBuilder builder;
-    /** The {@link TestingServer} or {@link TestingCluster}. */
-    private final Object group;
     private final int index;
     private volatile int port;
     private boolean wasStarted;
@@ -53,9 +53,8 @@ final class Server extends TestingZooKeeperServer {
     private boolean hasKilled;
     private Forwarder forwarder;
 
-    Server(QuorumConfigBuilder builder, int index, Object group) {
+    Server(QuorumConfigBuilder builder, int index) {
         super(builder, index);
-        this.group = group;
         this.builder = builder;
         this.index = index;
         port = getInstanceSpec().getPort();
@@ -100,20 +99,15 @@ final class Server extends TestingZooKeeperServer {
         if (site == null) {
             return false;
         }
-        if (!site.claim(group)) {
-            System.err.println("quorate: the server on port " + port + " gets no faults, because another one that "
-                    + "runs already stands for the test's ensemble");
+        if (!site.claim(builder.getInstanceSpecs().stream().map(InstanceSpec::getDataDirectory).collect(toList()))) {
+            System.err.println("quorate: the server on port " + port + " gets no faults, because the test's ensemble "
+                    + "has the data of an earlier one");
             site = null;
             return false;
         }
-        try {
-            checkSettings();
-            // All clients of a standalone server get the same one, because they expect to see each other's writes.
-            forwarder = new Forwarder(getInstanceSpec().getHostname(), port, site.addresses().get(index));
-        } catch (IOException | RuntimeException e) {
-            site.release(group);
-            throw e;
-        }
+        checkSettings();
+        // All clients of a standalone server get the same one, because they expect to see each other's writes.
+        forwarder = new Forwarder(getInstanceSpec().getHostname(), port, site.addresses().get(index));
         return true;
     }
 
@@ -247,7 +241,6 @@ final class Server extends TestingZooKeeperServer {
         if (forwarder != null) {
             forwarder.close();
             forwarder = null;
-            site.release(group);
         }
     }
 
@@ -261,6 +254,9 @@ final class Server extends TestingZooKeeperServer {
             isClosed = true;
             if (getInstanceSpec().deleteDataDirectoryOnClose()) {
                 DirectoryUtils.deleteRecursively(getInstanceSpec().getDataDirectory());
+                if (site != null && builder.size() == 1) {
+                    site.deleteData();
+                }
             }
         }
     }

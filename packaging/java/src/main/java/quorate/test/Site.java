@@ -1,13 +1,17 @@
 package quorate.test;
 
+import java.io.File;
 import java.io.IOException;
 import java.io.InputStream;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
+import java.util.Collections;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Optional;
 import java.util.Properties;
+import java.util.Set;
 
 /** Where a running ensemble of {@code quorate dev} is. While a test has one, Curator's test servers stand for it. */
 final class Site {
@@ -21,8 +25,9 @@ final class Site {
 
     final String connectString;
     private final String directory;
-    /** The server or cluster that stands for the ensemble, once for each of its servers that runs. */
-    private final List<Object> users = new ArrayList<>();
+    /** The data directories of the first test server or cluster that has stood for the ensemble. */
+    private final Set<File> data = new HashSet<>();
+    private boolean isDataDeleted;
     private volatile boolean hasEnded;
 
     Site(String connectString, String directory) {
@@ -48,13 +53,17 @@ final class Site {
         return !hasEnded;
     }
 
-    /** Returns false if another server or cluster stands for the ensemble. */
-    synchronized boolean claim(Object user) {
-        return (users.isEmpty() || users.get(0) == user) && users.add(user);
+    /** Returns whether servers with these directories may have the ensemble's data. Any others start empty. */
+    synchronized boolean claim(List<File> directories) {
+        if (isDataDeleted || (!data.isEmpty() && Collections.disjoint(data, directories))) {
+            return false;
+        }
+        data.addAll(directories);
+        return true;
     }
 
-    synchronized void release(Object user) {
-        users.remove(user);
+    synchronized void deleteData() {
+        isDataDeleted = true;
     }
 
     /** Returns the client addresses, in the order of the servers' ids. */

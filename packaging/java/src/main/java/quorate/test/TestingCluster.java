@@ -64,7 +64,7 @@ public class TestingCluster extends org.apache.curator.test.TestingCluster {
         if (servers.containsKey(spec)) {
             throw new IllegalArgumentException("two servers have the same host and port: " + spec);
         }
-        servers.put(spec, new Server(new QuorumConfigBuilder(members), index, this));
+        servers.put(spec, new Server(new QuorumConfigBuilder(members), index));
     }
 
     @Override

@@ -44,7 +44,7 @@ public class TestingServer extends org.apache.curator.test.TestingServer {
     /** Creates the server that {@code spec} describes, and starts it if {@code start} is set. */
     public TestingServer(InstanceSpec spec, boolean start) throws Exception {
         super(spec, false);
-        server = new Server(inheritedBuilder(spec), 0, this);
+        server = new Server(inheritedBuilder(spec), 0);
         if (start) {
             try {
                 server.start();

@@ -15,6 +15,7 @@ import org.apache.curator.retry.RetryForever;
 import org.apache.curator.test.InstanceSpec;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.Assumptions;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.MethodOrderer;
@@ -106,6 +107,41 @@ class ExistingTestsTest extends Harness {
     @Test
     void aClassThatNoFaultMeetsDoesNotPass() {
         run(WithoutTheImport.class).assertFailed("no fault met any test of the class");
+    }
+
+    @FaultSearch
+    static class Assumption {
+        @Test
+        void assumes() throws Exception {
+            try (TestingServer server = new TestingServer();
+                    CuratorFramework client = connect(server.getConnectString())) {
+                client.setData().forPath("/");
+                Assumptions.assumeTrue(false);
+            }
+        }
+    }
+
+    @Test
+    void aFailedAssumptionSkipsTheTest() {
+        assertEquals(List.of("assumes() ABORTED"), run(Assumption.class).lines);
+    }
+
+    @WithQuorate(servers = 1)
+    static class TwoServers {
+        @Test
+        void test() throws Exception {
+            for (int i = 0; i < 2; i++) {
+                try (TestingServer server = new TestingServer();
+                        CuratorFramework client = connect(server.getConnectString())) {
+                    client.create().forPath("/a");
+                }
+            }
+        }
+    }
+
+    @Test
+    void aNewServerStartsEmpty() {
+        run(TwoServers.class).assertPassed();
     }
 
     @WithQuorate(perClass = true)
