@@ -13,6 +13,7 @@ import org.junit.jupiter.api.extension.AfterEachCallback;
 import org.junit.jupiter.api.extension.BeforeAllCallback;
 import org.junit.jupiter.api.extension.BeforeEachCallback;
 import org.junit.jupiter.api.extension.DynamicTestInvocationContext;
+import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.api.extension.Extension;
 import org.junit.jupiter.api.extension.ExtensionContext;
 import org.junit.jupiter.api.extension.ExtensionContext.Namespace;
@@ -22,6 +23,7 @@ import org.junit.jupiter.api.extension.ParameterResolutionException;
 import org.junit.jupiter.api.extension.ParameterResolver;
 import org.junit.jupiter.api.extension.ReflectiveInvocationContext;
 import org.junit.jupiter.api.extension.TestInstanceFactoryContext;
+import org.junit.jupiter.api.extension.TestInstancePostProcessor;
 import org.junit.jupiter.api.extension.TestInstancePreConstructCallback;
 import org.junit.jupiter.api.extension.TestTemplateInvocationContext;
 import org.junit.jupiter.api.extension.TestTemplateInvocationContextProvider;
@@ -212,13 +214,21 @@ final class QuorateExtension implements TestInstancePreConstructCallback, Before
 
     private static void around(Invocation<Void> call, ExtensionContext context) throws Throwable {
         Run run = stored(context, Run.class);
-        if (isClassSearched(context) && !IS_FORKED) {
+        if (isClassSearched(context) && !IS_FORKED && !preparesInstances(context)) {
             call.skip();
         } else if (run != null) {
             run.call(call::proceed);
         } else {
             call.proceed();
         }
+    }
+
+    /** An extension such as Spring's prepares each instance in this JVM too, and may need what @BeforeAll has set. */
+    private static boolean preparesInstances(ExtensionContext context) {
+        return context.getTestMethod().isEmpty()
+                && AnnotationSupport.findRepeatableAnnotations(context.getElement(), ExtendWith.class).stream()
+                        .flatMap(extensions -> Stream.of(extensions.value()))
+                        .anyMatch(TestInstancePostProcessor.class::isAssignableFrom);
     }
 
     private static void searchInOtherJvms(ExtensionContext context) throws IOException {

@@ -48,9 +48,8 @@ final class Server extends TestingZooKeeperServer {
     private boolean wasStarted;
     private boolean isClosed;
     private Child child;
-    /** The ensemble that the server has stood for, and whether it has killed its counterpart there. */
+    /** The ensemble that the server has stood for. */
     private Site site;
-    private boolean hasKilled;
     private Forwarder forwarder;
 
     Server(QuorumConfigBuilder builder, int index) {
@@ -94,7 +93,6 @@ final class Server extends TestingZooKeeperServer {
 
     /** Stands for a server of the test's ensemble, if there is one. */
     private boolean forward() throws IOException {
-        revive();
         site = site != null && site.exists() ? site : Site.current().orElse(null);
         if (site == null) {
             return false;
@@ -106,6 +104,7 @@ final class Server extends TestingZooKeeperServer {
             return false;
         }
         checkSettings();
+        site.revive(counterpart());
         // All clients of a standalone server get the same one, because they expect to see each other's writes.
         forwarder = new Forwarder(getInstanceSpec().getHostname(), port, site.addresses().get(index));
         return true;
@@ -128,13 +127,6 @@ final class Server extends TestingZooKeeperServer {
                         + "add @WithQuorate(settings = \"" + key + "=" + value + "\")");
             }
         });
-    }
-
-    private void revive() {
-        if (hasKilled && site.exists()) {
-            site.send("start", Integer.toString(index + 1));
-        }
-        hasKilled = false;
     }
 
     private void launch() throws Exception {
@@ -225,15 +217,23 @@ final class Server extends TestingZooKeeperServer {
             child.kill();
             child = null;
         }
-        if (forwarder != null && builder.size() > 1 && site.exists()) {
-            site.send("kill", Integer.toString(index + 1));
-            hasKilled = true;
-        }
         stop();
     }
 
+    /** To close the port would not be enough, because Curator learns the ensemble's own addresses. */
     @Override
     public synchronized void stop() {
+        if (forwarder != null && site.exists()) {
+            site.kill(counterpart());
+        }
+        release();
+    }
+
+    private String counterpart() {
+        return builder.size() > 1 ? Integer.toString(index + 1) : "all";
+    }
+
+    private void release() {
         if (child != null) {
             child.close();
             child = null;
@@ -246,8 +246,10 @@ final class Server extends TestingZooKeeperServer {
 
     @Override
     public synchronized void close() throws IOException {
-        stop();
-        revive();
+        release();
+        if (site != null && site.exists()) {
+            site.revive(counterpart());
+        }
         builder.close();
         // As in Curator, closing a server that has never run keeps its directory, and it can still be started.
         if (wasStarted && !isClosed) {

@@ -28,6 +28,7 @@ final class Site {
     /** The data directories of the first test server or cluster that has stood for the ensemble. */
     private final Set<File> data = new HashSet<>();
     private boolean isDataDeleted;
+    private final Set<String> killed = new HashSet<>();
     private volatile boolean hasEnded;
 
     Site(String connectString, String directory) {
@@ -64,6 +65,22 @@ final class Site {
 
     synchronized void deleteData() {
         isDataDeleted = true;
+    }
+
+    /** Takes a server's id, or "all". */
+    synchronized void kill(String servers) {
+        send("kill", servers);
+        killed.add(servers);
+    }
+
+    /** Undoes {@link #kill}, and no other fault. */
+    synchronized void revive(String servers) {
+        if (killed.remove(servers)) {
+            send("start", servers);
+            if (servers.equals("all")) {
+                send("wait");
+            }
+        }
     }
 
     /** Returns the client addresses, in the order of the servers' ids. */

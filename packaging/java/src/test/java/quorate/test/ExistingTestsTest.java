@@ -21,6 +21,9 @@ import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.MethodOrderer;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.TestMethodOrder;
+import org.junit.jupiter.api.extension.ExtendWith;
+import org.junit.jupiter.api.extension.ExtensionContext;
+import org.junit.jupiter.api.extension.TestInstancePostProcessor;
 
 /** Tests in Curator's usual style get the faults through the kit's servers. */
 class ExistingTestsTest extends Harness {
@@ -110,7 +113,23 @@ class ExistingTestsTest extends Harness {
     }
 
     @FaultSearch
+    @ExtendWith(Assumption.Injector.class)
     static class Assumption {
+        private static boolean isSetUp;
+
+        /** Like Spring's extension, it needs the class to be set up. */
+        static class Injector implements TestInstancePostProcessor {
+            @Override
+            public void postProcessTestInstance(Object instance, ExtensionContext context) {
+                assertEquals(true, isSetUp);
+            }
+        }
+
+        @BeforeAll
+        static void setUp() {
+            isSetUp = true;
+        }
+
         @Test
         void assumes() throws Exception {
             try (TestingServer server = new TestingServer();
@@ -142,6 +161,26 @@ class ExistingTestsTest extends Harness {
     @Test
     void aNewServerStartsEmpty() {
         run(TwoServers.class).assertPassed();
+    }
+
+    @WithQuorate
+    static class Stopped {
+        @Test
+        void test(Ensemble ensemble) throws Exception {
+            try (TestingServer server = new TestingServer();
+                    CuratorFramework client = connect(server.getConnectString())) {
+                client.create().forPath("/a");
+                server.stop();
+                assertFalse(ensemble.fault("status").contains("follower"));
+                server.restart();
+                assertNotNull(client.checkExists().forPath("/a"));
+            }
+        }
+    }
+
+    @Test
+    void aStoppedServerLeavesNoOtherToConnectTo() {
+        run(Stopped.class).assertPassed();
     }
 
     @WithQuorate(perClass = true)
