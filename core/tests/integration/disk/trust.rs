@@ -39,7 +39,7 @@ fn unreadable_state_record_is_not_trusted() {
 #[test]
 fn a_member_that_has_lost_its_watermark_is_doubtful() {
     let losses: [fn(&mut Store); 3] = [
-        |store| _ = store.remove(Dir::Side, "watermark"),
+        |store| store.remove(Dir::Side, "watermark"),
         |store| store.edit(Dir::Side, "watermark", Vec::clear),
         |store| store.edit(Dir::Side, "watermark", |bytes| bytes.fill(0)),
     ];

@@ -13,6 +13,6 @@ def test_a_service_stays_registered(sim):
     sim.sleep(20)
     sim.heal()
     # The client waits ever longer between its attempts to connect.
-    sim.sleep(60)
+    sim.sleep(30)
     assert sim.client().exists("/services/web/host:80"), "the service is not registered"
     assert registry.get("/services/web")["children"] == ["host:80"], "the watcher is stale"
