@@ -196,7 +196,8 @@ impl Session {
     fn contact_with(&self, leader: Sid, since: Millis) -> Option<Millis> {
         // A leader that is cut off knows nothing of its successors, and commits no expiry.
         let earlier = self.earlier_contact.filter(|(_, established)| *established <= since);
-        self.own_contact(leader, since).max(earlier.map(|(at, _)| at))
+        // Nor can a successor know what such a leader answers after it has been replaced.
+        self.own_contact(leader, since).max(earlier.map(|(at, _)| at.min(since)))
     }
 
     fn own_contact(&self, leader: Sid, since: Millis) -> Option<Millis> {
@@ -551,4 +552,17 @@ impl Conn {
 /// Reports activity on a connection that was never reported as attached, which is a bug in the simulator.
 fn unknown<T>(conn: u64) -> Result<T, super::BrokenInvariant> {
     broken("harness", format!("a message arrives on connection {conn}"), "no such connection is attached".into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_former_leaders_contact_counts_until_its_successor_is_established() {
+        for (answered, counted) in [(1000, 1000), (1800, 1800), (4000, 1800)] {
+            let session = Session { earlier_contact: Some((answered, 0)), ..Session::default() };
+            assert_eq!(session.contact_with(Sid(2), 1800), Some(counted));
+        }
+    }
 }

@@ -86,7 +86,8 @@ def append(reports: list[pytest.TestReport], text: str) -> None:
     elif add_section := getattr(failed.longrepr, "addsection", None):
         add_section("quorate", text)
     else:
-        failed.sections.append(("quorate", text))
+        # `--show-capture=no` would hide a section of the report.
+        failed.longrepr = f"{failed.longrepr}\n{text}"
 
 
 def replace(reports: list[pytest.TestReport], text: str) -> None:
