@@ -198,14 +198,15 @@ pub struct Limits {
     pub shutdown_ms: Millis,
 }
 
-/// The range of the number of links that only other servers can open.
-const SERVER_LINKS: (usize, usize) = (16, 96);
+/// The range of the number of links that only other servers can open. With a limit of 128 files or more, they leave 48
+/// descriptors: about 20 for the ports, the poller and the locks, 16 for the lanes' open files, and some for a moment.
+const SERVER_LINKS: (usize, usize) = (16, 80);
 
 impl Limits {
     /// Returns the number of links at which a port stops accepting. Clients cannot keep other servers out, and idle
     /// connections to the ports for servers cannot take the file descriptors that the log needs.
     pub(crate) fn links_at(&self, port: Port) -> usize {
-        let more = if port == Port::Client { 0 } else { (self.links / 2).clamp(SERVER_LINKS.0, SERVER_LINKS.1) };
+        let more = if port == Port::Client { 0 } else { (self.links / 4).clamp(SERVER_LINKS.0, SERVER_LINKS.1) };
         self.links.saturating_add(more)
     }
 }
