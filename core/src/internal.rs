@@ -65,6 +65,16 @@ pub fn leader_timeout_ms(peer: &Peer) -> Option<Millis> {
     peer.leader_timeout_ms()
 }
 
+/// Returns a leader's timeout in ms, and what lengthens it most: `key`, `network`, `session` or `disk`.
+#[must_use]
+pub fn leader_timeout(peer: &Peer) -> Option<(Millis, &'static str)> {
+    let timeout = peer.leader_timeout()?;
+    let shares = [(timeout.network_ms, "network"), (timeout.session_ms, "session"), (timeout.disk_ms, "disk")];
+    let (ms, cause) = shares.into_iter().max()?;
+    // A few ms of round trips are not why a timeout is long.
+    Some((timeout.ms, if 4 * ms < peer.options().leader_timeout_ms { "key" } else { cause }))
+}
+
 /// Returns whether a server's disk is slow at the time `now`, in ms of the monotonic clock.
 #[must_use]
 pub fn has_slow_disk(peer: &Peer, now: Millis) -> bool {

@@ -477,7 +477,7 @@ planted! {
     Q129 DamagedLogEndsAtTheDamage,
     /// A leader change closes the connections of local sessions.
     Q130 LocalSessionsAreNotHeld,
-    /// A hold after a stall ends as soon as one after a crash.
+    /// A hold ends after `quorate.failoverHold`, although a session cannot survive a move.
     Q131 StallHoldIsShort,
     /// A stalled leader does not pass its timers on.
     Q132 ElectionRestartsTimers,

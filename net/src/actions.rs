@@ -217,7 +217,7 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
 
     fn accepted(&mut self, key: PortKey, stream: TcpStream, remote: SocketAddr) {
         let port = key.port();
-        configure_socket(&stream, self.io.settings.ports.keep_alive(port));
+        configure_socket(&stream, port, self.io.settings.ports.keep_alive(port));
         // A dual-stack listener reports IPv4 clients as IPv4-mapped IPv6 addresses. Limits and access checks need the
         // IPv4 address.
         let remote = canonical(remote);
@@ -234,7 +234,7 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
     /// Accepts a connection of [`Remote::connect_as`](crate::Remote::connect_as).
     pub(crate) fn accept_local(&mut self, LocalClient { stream, remote, identities }: LocalClient) {
         let (stream, port, remote) = (TcpStream::from_std(stream), Port::Client, canonical(remote));
-        configure_socket(&stream, false);
+        configure_socket(&stream, port, false);
         let link = match self.io.links.accept(port, stream, Transport::Plain, self.io.poll.registry()) {
             Ok(link) => link,
             Err(e) => return warn!("dropped a connection from {remote}: {e}"),
@@ -385,7 +385,7 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
             None => {}
             Some(Ok(remote)) => {
                 if let Some(stream) = &link.stream {
-                    configure_socket(stream, self.io.settings.ports.keep_alive(port));
+                    configure_socket(stream, port, self.io.settings.ports.keep_alive(port));
                 }
                 if let Some(target) = &link.target {
                     self.io.unreachable.connected(port, &target.address);
@@ -724,10 +724,18 @@ impl Io {
     }
 }
 
+/// The unsent bytes that the kernel takes for a quorum connection. PINGs wait behind them, and its default is megabytes.
+#[cfg(target_os = "linux")]
+const QUORUM_UNSENT_BYTES: u32 = 128 << 10;
+
 /// Sets TCP_NODELAY on a socket, and enables keep-alive if requested.
-fn configure_socket(stream: &TcpStream, keep_alive: bool) {
+fn configure_socket(stream: &TcpStream, port: Port, keep_alive: bool) {
     // Errors are ignored: if the connection has already failed, the next read reports it.
     let _ = stream.set_nodelay(true);
+    if port == Port::Quorum {
+        #[cfg(target_os = "linux")]
+        let _ = SockRef::from(stream).set_tcp_notsent_lowat(QUORUM_UNSENT_BYTES);
+    }
     if keep_alive {
         let _ = SockRef::from(stream).set_keepalive(true);
     }

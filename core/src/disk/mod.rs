@@ -56,7 +56,7 @@ use crate::lineage::Lineage;
 use crate::mutant::plant;
 use crate::wire::snapshot::SnapSink;
 use crate::wire::txnlog::Record;
-use io::{Ctx, Io, Job, LogJob, MarkJob, Task, TaskOutcome};
+use io::{Ctx, Io, Job, LogJob, Task, TaskOutcome};
 pub use lineage::lineage_of_restored;
 pub(crate) use members::UnloggedMembers;
 pub(crate) use preserve::KeptBecause;
@@ -359,13 +359,6 @@ impl Disk {
         self.with_io(out, Self::begin_recovery);
     }
 
-    /// Measures the operation that has just completed, if it is an fsync of the watermark. A slow disk then gets fewer.
-    pub(crate) fn time_watermark(&mut self, ticket: DiskOpId, now: Now) {
-        if let Some(Job::Watermark(MarkJob::Sync(_))) = self.jobs.get(ticket) {
-            self.mark.time_sync(now.mono_ms);
-        }
-    }
-
     /// Completes a successful operation that needs no further processing, and returns `true`. If this returns `false`,
     /// pass the result to [`Disk::on_disk`].
     pub fn was_minor(&mut self, ticket: DiskOpId) -> bool {
@@ -537,7 +530,7 @@ impl Disk {
             None => {
                 let c = self.log.complete_group(&mut self.files.logs);
                 self.mark.advance(c.file, c.last, c.end, c.sum);
-                self.speed.record(self.now - c.since);
+                self.speed.record(self.now - c.since, self.now);
                 ctx.events.push(DiskEvent::FsyncTook(self.now - c.since));
                 ctx.events.push(DiskEvent::Durable(c.last));
             }
@@ -600,7 +593,7 @@ impl Disk {
         if self.dead || !matches!(self.phase, Phase::Ready) {
             return None;
         }
-        let mark = self.mark.next_deadline().filter(|_| self.updates_watermark());
+        let mark = earlier(self.mark.next_deadline().filter(|_| self.updates_watermark()), self.measure_at());
         let repair = self.repair.as_ref().and_then(|repair| repair.next_deadline(self.log.durable));
         earlier(earlier(mark, self.own.retry_at), earlier(self.scrub.next_deadline(), repair))
     }
@@ -612,6 +605,7 @@ impl Disk {
         if !self.dead && matches!(self.phase, Phase::Ready) {
             self.with_io(out, |disk, io| {
                 if disk.updates_watermark() {
+                    disk.measure_if_due();
                     disk.mark.pump(disk.now, disk.is_slow(disk.now), io);
                 }
                 disk.run_scrub(io);

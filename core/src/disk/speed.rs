@@ -1,25 +1,30 @@
-//! Tells a disk that is slow from one that has had a hiccup (docs/failover.md).
+//! Tells a disk that is slow from one that has had a hiccup (docs/slow-disks.md).
 
 use serde::{Deserialize, Serialize};
 
 use super::Disk;
-use crate::ids::Millis;
+use super::io::{Job, MarkJob};
+use crate::ids::{DiskOpId, Millis, Now};
 
 /// A disk is slow if an fsync takes this many ms. Joining a leader then takes about as long as the default timeout.
 const SLOW_FSYNC_MS: Millis = 100;
 /// One fsync counts for this fraction of the average.
 const AVERAGED_FSYNCS: Millis = 4;
+/// A slow disk is measured again after this many ms without an fsync, so that one hiccup does not count for ever.
+const MEASURE_INTERVAL_MS: Millis = 2000;
 
-/// The durations of the log's recent fsyncs, in ms.
+/// The durations of recent fsyncs, in ms.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Speed {
     last_ms: Millis,
     average_ms: Millis,
+    /// When the last fsync ended, or `None` while the disk is being measured again.
+    measured_at: Option<Millis>,
 }
 
 impl Speed {
-    pub(super) const fn record(&mut self, took_ms: Millis) {
-        self.last_ms = took_ms;
+    pub(super) const fn record(&mut self, took_ms: Millis, now: Millis) {
+        (self.last_ms, self.measured_at) = (took_ms, Some(now));
         self.average_ms = (self.average_ms * (AVERAGED_FSYNCS - 1) + took_ms) / AVERAGED_FSYNCS;
     }
 
@@ -30,13 +35,38 @@ impl Speed {
 }
 
 impl Disk {
-    /// Returns how long the next fsync is likely to take, in ms.
-    pub(crate) fn expected_fsync_ms(&self, now: Millis) -> Millis {
-        self.speed.expected_ms(self.writing_ms(now))
+    /// Returns how long the next fsync is likely to take in ms, or 0 if the disk is not slow.
+    pub(crate) fn slow_fsync_ms(&self, now: Millis) -> Millis {
+        Some(self.speed.expected_ms(self.writing_ms(now))).filter(|ms| *ms >= SLOW_FSYNC_MS).unwrap_or(0)
     }
 
     pub(crate) fn is_slow(&self, now: Millis) -> bool {
-        self.expected_fsync_ms(now) >= SLOW_FSYNC_MS
+        self.slow_fsync_ms(now) > 0
+    }
+
+    /// Returns when a slow disk is measured again.
+    pub(super) fn measure_at(&self) -> Option<Millis> {
+        let is_wanted = self.speed.expected_ms(0) >= SLOW_FSYNC_MS && self.updates_watermark() && self.log.is_idle();
+        self.speed.measured_at.filter(|_| is_wanted && !self.mark.is_busy()).map(|at| at + MEASURE_INTERVAL_MS)
+    }
+
+    /// Has the watermark written and synced, if it is time to measure the disk again.
+    pub(super) fn measure_if_due(&mut self) {
+        if self.measure_at().is_some_and(|at| at <= self.now) {
+            self.speed.measured_at = None;
+            self.mark.sync_soon();
+        }
+    }
+
+    /// Measures the operation that has just completed, if it is an fsync of the watermark. A slow disk then gets fewer.
+    pub(crate) fn time_watermark(&mut self, ticket: DiskOpId, now: Now) {
+        if let Some(Job::Watermark(MarkJob::Sync(_))) = self.jobs.get(ticket) {
+            let took_ms = self.mark.time_sync(now.mono_ms);
+            // It may have waited behind a snapshot, so it can only show that the disk has become faster.
+            if self.speed.measured_at.is_none() {
+                self.speed.record(took_ms.min(self.speed.last_ms), now.mono_ms);
+            }
+        }
     }
 }
 
@@ -46,7 +76,7 @@ mod tests {
 
     fn is_slow_after(fsyncs: &[Millis]) -> bool {
         let mut speed = Speed::default();
-        fsyncs.iter().for_each(|ms| speed.record(*ms));
+        fsyncs.iter().for_each(|ms| speed.record(*ms, 0));
         speed.expected_ms(0) >= SLOW_FSYNC_MS
     }
 

@@ -148,9 +148,15 @@ impl Watermark {
         (SYNC_INTERVAL_FACTOR * self.sync_duration_ms).clamp(SYNC_INTERVAL_MS, MAX_SYNC_INTERVAL_MS)
     }
 
-    /// Records that the fsync in flight has completed at `now`.
-    pub(super) fn time_sync(&mut self, now: Millis) {
+    /// Records that the fsync in flight has completed at `now`, and returns how long it took.
+    pub(super) fn time_sync(&mut self, now: Millis) -> Millis {
         self.sync_duration_ms = self.last_sync.map_or(0, |at| now - at);
+        self.sync_duration_ms
+    }
+
+    /// Has a slot written and synced although nothing has changed. An fsync without a write would not reach the disk.
+    pub(super) const fn sync_soon(&mut self) {
+        (self.dirty, self.sync_duration_ms) = (true, 0);
     }
 
     fn create(&mut self, ops: &mut Vec<DiskOp>) {

@@ -388,15 +388,22 @@ impl Links {
     /// `quiet` ms may be half-open and is replaced. The timeout doubles each time, to allow for a slow network.
     pub fn refresh(&mut self, quiet: Millis, ctx: &mut Ctx<'_>) {
         for i in 0..self.voters.len() {
-            self.drop_if_silent(self.voters[i], Millis::MIN, quiet, ctx);
+            self.drop_if_silent(self.voters[i], |remote| remote.channel, Millis::MIN, quiet, ctx);
             self.send(self.voters[i], ctx);
         }
     }
 
-    /// Closes the connection to `sid` if it has been silent for too long. The time before `since` does not count.
-    fn drop_if_silent(&mut self, sid: Sid, since: Millis, quiet: Millis, ctx: &mut Ctx<'_>) {
+    /// Closes a link to `sid` if it has been silent for too long. The time before `since` does not count.
+    fn drop_if_silent(
+        &mut self,
+        sid: Sid,
+        link: fn(&Remote) -> Option<LinkId>,
+        since: Millis,
+        quiet: Millis,
+        ctx: &mut Ctx<'_>,
+    ) {
         let remote = self.remotes.or_default(sid);
-        if let Some(link) = remote.channel
+        if let Some(link) = link(remote)
             && remote.heard_ms.max(since) < ctx.now.mono_ms - (quiet << remote.silences)
         {
             remote.silences = (remote.silences + 1).min(MAX_TIMEOUT_DOUBLINGS);

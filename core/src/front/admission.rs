@@ -70,10 +70,12 @@ impl Front {
     pub(super) fn admit(&mut self, slot: usize, frame: &[u8], ctx: &mut FrontCtx<'_>) -> Result<(), Wait> {
         let conn = &self.conns[slot];
         let Some((code, body)) = conn.xids.split(frame) else { return Ok(()) };
-        if conn.awaits_move_record(self.moves_committed) && !matches!(code, op::PING | op::AUTH | op::SASL) {
+        let (access, has_pending) = (Access::of(code), !conn.pending.is_empty());
+        // A write follows the record in the log, so its reply cannot come sooner.
+        let is_exempt = access == Some(Access::Write) || matches!(code, op::PING | op::AUTH | op::SASL);
+        if conn.awaits_move_record(self.moves_committed) && !is_exempt {
             return Err(Wait::MoveRecord);
         }
-        let (access, has_pending) = (Access::of(code), !conn.pending.is_empty());
         let work = work_of(code, access == Some(Access::Write), body.len(), conn.ids.len());
         self.flow.turns.admit(&conn.account, work)?;
         if access.is_some() && !self.flow.rates.usage().is_empty() && !conn.account.is_charged() {
@@ -143,7 +145,7 @@ impl Front {
             self.stats.waited += 1;
         }
         self.flow.lines.set_wait(account, wait, now);
-        self.answer_overtaking_pings(slot, ctx);
+        self.answer_early_pings(slot, ctx);
         let conn = &mut self.conns[slot];
         let pause = match stage {
             Stage::Creating(_) | Stage::Revalidating(_) | Stage::ResumingLocal(_) => !conn.inbox.is_empty(),

@@ -14,7 +14,7 @@ use crate::front::activity::Meter;
 use crate::front::audit::UnauditedWrite;
 use crate::front::bytequeue::ByteQueue;
 use crate::front::flow::{Account, Buffered};
-use crate::front::hold::{HeldPings, Submission};
+use crate::front::hold::Submission;
 use crate::front::keeper::Dialect;
 use crate::front::sasl::SaslState;
 use crate::front::spool::{Sink, Spool};
@@ -147,11 +147,9 @@ pub(super) struct Conn {
     pub(super) replied_at: Millis,
     /// When the client last sent anything, in ms of the monotonic clock.
     pub(super) heard_at: Millis,
-    /// When it last sent something while it was waiting for nothing, in ms of the monotonic clock.
-    pub(super) asked_at: Millis,
     pub(super) spool: Spool,
-    /// Set while the connection is held and its pings are answered.
-    pub(super) held_pings: Option<HeldPings>,
+    /// While the connection is held and its pings are answered, the zxid of the last reply before the hold.
+    pub(super) held_pings: Option<Zxid>,
     /// Whether the driver was told to stop reading from this connection.
     pub(super) paused: bool,
     /// When the session is next renewed while the client is kept waiting, in ms of the monotonic clock.
@@ -210,7 +208,6 @@ impl Conn {
             last_move: Zxid::ZERO,
             replied_at: now,
             heard_at: now,
-            asked_at: now,
             spool: Spool::default(),
             held_pings: None,
             paused: false,

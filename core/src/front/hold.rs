@@ -5,9 +5,10 @@
 //! can never commit, so they are sent again.
 //!
 //! Any frame tells a client that its session is alive. Pings are therefore answered only while confirmed contact proves
-//! that.
+//! that, and only in their turn: some clients take every frame for the reply to their oldest request.
 
 mod invariants;
+mod limit;
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -28,6 +29,7 @@ use crate::ids::{LinkId, Millis, SessionId, Zxid};
 use crate::mutant::plant;
 use crate::wire::opcode::{Opcode, WriteOp};
 use crate::wire::txn::TxnHeader;
+use limit::{Facts, Held, close_at};
 
 /// The proposals of each session that are not applied yet, oldest first.
 pub(crate) type Proposals = BTreeMap<SessionId, Vec<TxnHeader>>;
@@ -39,31 +41,43 @@ pub(crate) struct Loss {
     pub(crate) contact: Millis,
     /// Whether a quorum has confirmed that contact.
     pub(crate) is_confirmed: bool,
-    /// If fast detection has ended the role, the time until which ZooKeeper would have waited.
-    pub(crate) stall_ends_at: Option<Millis>,
 }
 
-/// How a held connection gets replies to its pings.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(super) struct HeldPings {
-    /// The zxid of the last reply before the hold. Later ones wait in the spool.
-    pub(super) zxid: Zxid,
-    /// When the client last got a frame.
-    pub(super) replied_at: Millis,
-}
+/// How far a server has got with joining or becoming a leader: the step, and the history that it has and has logged.
+pub(crate) type Advance = (u8, Zxid, Zxid);
 
 /// A leader change in progress.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Hold {
     since: Millis,
     loss: Loss,
-    /// When the hold ends, unless it is extended.
-    until: Millis,
-    /// Whether the server is joining a leader, so that only the limit of each session applies.
-    is_extended: bool,
-    /// When each connection is closed, or needs a frame before that.
+    /// The furthest that the server has got in this hold, and when. A retry is no progress.
+    furthest: Advance,
+    progress: Millis,
+    /// Whether there has been no progress for `quorate.failoverHold`, so that servers may have let their clients go.
+    was_stuck: bool,
+    /// When each connection is looked at again. Progress only makes its limit later.
     deadlines: IdleQueue,
     keeper_writes: bool,
+}
+
+impl Hold {
+    fn closes_at(&self, conn: &Conn, cfg: &PeerConfig) -> Millis {
+        plant!(cfg.mutants, HoldWithoutDeadline => return Millis::MAX);
+        let silent_since = (!self.loss.is_confirmed).then_some(conn.replied_at);
+        let facts = conn.facts(self.loss.contact, Some(Held { progress: self.progress, silent_since }));
+        plant!(cfg.mutants, StallHoldIsShort => return close_at(facts, &cfg.timing).min(self.ends_at(cfg)));
+        close_at(facts, &cfg.timing)
+    }
+
+    /// Returns when the hold ends if no connection is left. Until then, local sessions without one are kept.
+    const fn ends_at(&self, cfg: &PeerConfig) -> Millis {
+        self.progress + cfg.timing.failover_hold_ms
+    }
+
+    fn schedule(&mut self, conn: &Conn, cfg: &PeerConfig) {
+        self.deadlines.schedule(conn.link, self.closes_at(conn, cfg));
+    }
 }
 
 /// What is needed to submit a write again.
@@ -76,43 +90,18 @@ pub(super) struct Submission {
 }
 
 impl Conn {
-    /// Returns how long the session is served without news from the leader, in ms.
-    ///
-    /// Half of the timeout leaves a margin for activity that the leader has not heard of. PINGs are half a tick apart,
-    /// so less than a tick would close healthy connections. A local session holds no lock and cannot move, so it waits
-    /// as long as on ZooKeeper.
+    fn facts(&self, contact: Millis, held: Option<Held>) -> Facts {
+        Facts { timeout: self.shorter_timeout.unwrap_or(self.timeout).into(), is_local: self.local, contact, held }
+    }
+
+    /// Returns how long the session is served without contact, in ms.
     pub(super) fn silence_limit(&self, cfg: &PeerConfig) -> Millis {
-        let ticks = if self.local { cfg.timing.sync_limit.max(1) } else { 1 };
-        (Millis::from(self.shorter_timeout.unwrap_or(self.timeout)) / 2).max(ticks * cfg.timing.tick_ms)
-    }
-
-    /// Returns when this held connection next needs a frame or is closed.
-    fn next_held_timer(&self, contact: Millis, cfg: &PeerConfig) -> Millis {
-        match self.held_pings {
-            Some(_) => self.needs_held_frame_at().min(contact + self.silence_limit(cfg)),
-            // The client needs time to move before it gives up a silent server.
-            None => (contact + self.silence_limit(cfg)).min(self.replied_at + self.half_timeout(cfg)),
-        }
-    }
-
-    fn needs_held_frame_at(&self) -> Millis {
-        self.needs_frame_at().max(self.asked_at + self.wait_before_unasked_reply())
-    }
-
-    fn half_timeout(&self, cfg: &PeerConfig) -> Millis {
-        (Millis::from(self.timeout) / 2).max(cfg.timing.tick_ms)
+        close_at(self.facts(0, None), &cfg.timing)
     }
 
     /// Returns whether the client may be waiting for this server. It knows nothing of watch events in the spool.
     fn may_be_waiting(&self) -> bool {
         self.paused || !self.inbox.is_empty() || !self.pending.is_empty() || self.account.undrained() > 0
-    }
-
-    pub(super) fn note_heard(&mut self, now: Millis) {
-        self.heard_at = now;
-        if !self.may_be_waiting() {
-            self.asked_at = now;
-        }
     }
 
     pub(super) const fn is_held(&self) -> bool {
@@ -172,9 +161,9 @@ impl Front {
         self.hold.is_some()
     }
 
-    /// Returns until when a hold waits for a leader that may only have stalled.
-    pub(crate) fn stall_ends_at(&self) -> Option<Millis> {
-        self.hold.as_ref()?.loss.stall_ends_at
+    /// Returns whether there is a hold that has never been stuck.
+    pub(crate) fn has_advancing_hold(&self) -> bool {
+        self.hold.as_ref().is_some_and(|hold| !hold.was_stuck)
     }
 
     /// Returns whether a hold has any connection left.
@@ -212,10 +201,16 @@ impl Front {
     /// was refused on another server.
     pub(super) fn on_suspend(&mut self, loss: Loss, holds_local: bool, ctx: &mut FrontCtx<'_>) {
         let since = ctx.now.mono_ms;
-        let until = loss.stall_ends_at.unwrap_or(since).max(since + ctx.cfg.timing.failover_hold_ms);
-        plant!(ctx.cfg.mutants, StallHoldIsShort => let until = since + ctx.cfg.timing.failover_hold_ms);
-        plant!(ctx.cfg.mutants, HoldWithoutDeadline => let until = Millis::MAX);
-        let mut deadlines = IdleQueue::new(1);
+        let (deadlines, keeper_writes) = (IdleQueue::new(1), self.offers_keeper_writes());
+        let mut hold = Hold {
+            since,
+            loss,
+            furthest: Advance::default(),
+            progress: since,
+            was_stuck: false,
+            deadlines,
+            keeper_writes,
+        };
         self.serving = None;
         for slot in self.slots_where(|_| true) {
             if let Some(reason) = self.conns[slot].obstacle_to_hold(self.moves_committed, holds_local, ctx) {
@@ -224,69 +219,52 @@ impl Front {
             }
             let is_served = self.conns[slot].stage == Stage::Live && !self.lacks_enforced_auth(slot, ctx.cfg);
             let conn = &mut self.conns[slot];
-            // A client that is behind may not have got the reply with the zxid `seen`.
-            let answers_pings = loss.is_confirmed && is_served && conn.spool.is_empty();
-            conn.held_pings = answers_pings.then_some(HeldPings { zxid: conn.seen, replied_at: conn.replied_at });
+            let is_answered = conn.pending.is_empty() && conn.spool.is_empty() && conn.searched == 0;
+            conn.held_pings = (loss.is_confirmed && is_served && is_answered).then_some(conn.seen);
             conn.spool.is_held = true;
-            let deadline = conn.next_held_timer(loss.contact, ctx.cfg);
-            plant!(ctx.cfg.mutants, HoldWithoutDeadline => let deadline = until);
-            if deadline < Millis::MAX {
-                deadlines.schedule(conn.link, deadline);
-            }
+            hold.schedule(conn, ctx.cfg);
             self.update_flow_control(slot, ctx);
         }
         if !holds_local {
             self.local.clear();
         }
         self.syncs.clear();
-        let keeper_writes = self.offers_keeper_writes();
-        self.hold = Some(Hold { since, loss, until, is_extended: false, deadlines, keeper_writes });
+        self.hold = Some(hold);
     }
 
     /// Returns when [`Front::expire_hold`] must next be called.
-    pub(crate) fn hold_deadline(&self) -> Option<Millis> {
-        let hold = self.hold.as_ref()?;
-        earlier(hold.deadlines.next_deadline(), Some(hold.until).filter(|_| !hold.is_extended))
+    pub(crate) fn hold_deadline(&self, cfg: &PeerConfig) -> Option<Millis> {
+        self.hold.as_ref().map(|hold| hold.deadlines.next_deadline().unwrap_or_else(|| hold.ends_at(cfg)))
     }
 
-    /// Extends the hold while the server is joining a leader, or ends that extension.
-    pub(crate) fn extend_hold(&mut self, is_extended: bool) {
-        self.hold.iter_mut().for_each(|hold| hold.is_extended = is_extended);
-    }
-
-    /// Closes the held connections whose time is up, and keeps the clients of the others from giving up.
-    pub(super) fn on_expire_hold(&mut self, ctx: &mut FrontCtx<'_>) {
-        let now = ctx.now.mono_ms;
-        if self.hold.as_ref().is_some_and(|hold| hold.until <= now && !hold.is_extended) {
-            return self.on_abandon_connections(Fallback::Deadline, ctx);
+    /// Tells a hold how far the server has got.
+    pub(crate) fn advance_hold(&mut self, advance: Advance, now: Millis, cfg: &PeerConfig) {
+        if let Some(hold) = self.hold.as_mut().filter(|hold| advance > hold.furthest) {
+            hold.was_stuck |= hold.ends_at(cfg) <= now;
+            (hold.furthest, hold.progress) = (advance, now);
         }
+    }
+
+    /// Closes the held connections whose time is up.
+    pub(super) fn on_expire_hold(&mut self, ctx: &mut FrontCtx<'_>) {
+        let (now, mut connections) = (ctx.now.mono_ms, 0);
         while let Some(links) = self.hold.as_mut().and_then(|hold| hold.deadlines.pop_due(now)) {
             for link in links {
-                if let Some(slot) = self.slot(link) {
-                    self.review_held(slot, ctx);
+                let (Some(slot), Some(hold)) = (self.slot(link), &mut self.hold) else { continue };
+                if hold.closes_at(&self.conns[slot], ctx.cfg) > now {
+                    hold.schedule(&self.conns[slot], ctx.cfg);
+                } else {
+                    connections += 1;
+                    self.fall_back(slot, Fallback::Deadline, ctx);
                 }
             }
         }
-    }
-
-    fn review_held(&mut self, slot: usize, ctx: &mut FrontCtx<'_>) {
-        let (Some(hold), conn, now) = (&self.hold, &self.conns[slot], ctx.now.mono_ms) else { return };
-        let contact = hold.loss.contact;
-        if conn.held_pings.is_none() || contact + conn.silence_limit(ctx.cfg) <= now {
-            return self.fall_back(slot, Fallback::Deadline, ctx);
+        if connections > 0 {
+            ctx.out.event(Event::ConnectionsNotKept { connections, reason: Fallback::Deadline });
         }
-        if conn.needs_held_frame_at() <= now {
-            if conn.may_be_waiting() {
-                self.send_early_ping(slot, ctx);
-            } else {
-                // An idle client pings by itself, and might take this frame for the reply to its next request.
-                self.conns[slot].held_pings.iter_mut().for_each(|held| held.replied_at = now);
-            }
+        if self.hold_deadline(ctx.cfg).is_some_and(|at| at <= now) {
+            self.on_stop_serving(ctx);
         }
-        let conn = &self.conns[slot];
-        self.hold
-            .iter_mut()
-            .for_each(|hold| hold.deadlines.schedule(conn.link, conn.next_held_timer(contact, ctx.cfg)));
     }
 
     /// Serves the held connections again. Every transaction of earlier epochs must have been applied. `proposals` is

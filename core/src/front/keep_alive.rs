@@ -1,9 +1,7 @@
 //! Keeps the session and the connection of a client alive while its next request waits (docs/overload.md).
 //!
-//! The client's pings are behind that request, and it would take a long silence for a dead server. So the server renews
-//! the session itself, and looks ahead in the input for pings. Some client libraries close the connection
-//! at a reply that they did not ask for, but those ping regularly. Others send no ping while they wait, and get a reply
-//! all the same just before they would give up.
+//! The client's pings are behind that request, so the server renews the session itself. A rate limit or a move record
+//! can delay a request for longer than the client waits for a frame, so the server then looks ahead for pings.
 
 use crate::front::conn::{Conn, Stage};
 use crate::front::spool::{Sink, Spool};
@@ -23,19 +21,6 @@ impl Conn {
         offset < self.searched && self.is_ping(frame)
     }
 
-    /// Returns when a client that does not ping needs a frame. The C and Java clients give up after 2/3 of their
-    /// timeout.
-    pub(super) fn needs_frame_at(&self) -> Millis {
-        let replied_at = self.held_pings.map_or(self.replied_at, |held| held.replied_at);
-        replied_at + (Millis::from(self.timeout) * 11 / 20).max(1)
-    }
-
-    /// Returns how long a request waits before its client gets a ping reply unasked, in ms. The client may have been
-    /// idle before, and its ping may be on its way.
-    pub(super) fn wait_before_unasked_reply(&self) -> Millis {
-        Millis::from(self.timeout) / 5
-    }
-
     fn is_ping(&self, frame: &[u8]) -> bool {
         self.xids.split(frame).is_some_and(|(code, _)| code == op::PING)
     }
@@ -49,10 +34,9 @@ impl Front {
             return;
         }
         // The least patient clients ping after 3/20 of their timeout, and give up after 8/20.
-        let divisor = if conn.account.delayed_for(ctx.now.mono_ms).is_some() { 12 } else { 3 };
-        let after = |divisor: Millis| ctx.now.mono_ms + (Millis::from(conn.timeout) / divisor).max(1);
-        let at =
-            if conn.account.is_overtaken() { conn.needs_frame_at().clamp(after(24), after(3)) } else { after(divisor) };
+        let is_delayed = conn.account.delayed_for(ctx.now.mono_ms).is_some() && !conn.account.is_overtaken();
+        let divisor = if is_delayed { 12 } else { 3 };
+        let at = ctx.now.mono_ms + (Millis::from(conn.timeout) / divisor).max(1);
         if conn.keep_alive_at.is_none_or(|scheduled| at < scheduled) {
             conn.keep_alive_at = Some(at);
             self.keep_alives.schedule(conn.link, at);
@@ -85,11 +69,11 @@ impl Front {
         }
     }
 
-    /// Answers the pings that have arrived behind a request that has waited for long, or during a hold.
-    pub(super) fn answer_overtaking_pings(&mut self, slot: usize, ctx: &mut FrontCtx<'_>) {
+    /// Answers the pings behind a request that has been delayed for long, and in a hold those before any request.
+    pub(super) fn answer_early_pings(&mut self, slot: usize, ctx: &mut FrontCtx<'_>) {
         let conn = &self.conns[slot];
-        let may_overtake = if conn.is_held() { conn.held_pings.is_some() } else { conn.account.is_overtaken() };
-        if !may_overtake || conn.moved || self.lacks_enforced_auth(slot, ctx.cfg) {
+        let may_answer = if conn.is_held() { conn.held_pings.is_some() } else { conn.account.is_overtaken() };
+        if !may_answer || conn.moved || self.lacks_enforced_auth(slot, ctx.cfg) {
             return;
         }
         loop {
@@ -99,6 +83,9 @@ impl Front {
             }
             let Ok(Some(frame)) = next_frame(&conn.inbox.bytes()[conn.searched..], usize::MAX) else { break };
             let is_ping = conn.is_ping(frame);
+            if conn.is_held() && !is_ping {
+                return;
+            }
             conn.searched += 4 + frame.len();
             if is_ping {
                 self.stats.operations.add(op::PING);
@@ -106,21 +93,13 @@ impl Front {
                 self.send_early_ping(slot, ctx);
             }
         }
-        let conn = &self.conns[slot];
-        let has_waited =
-            conn.account.delayed_for(ctx.now.mono_ms).is_some_and(|ms| ms > conn.wait_before_unasked_reply());
-        if has_waited && conn.needs_frame_at() <= ctx.now.mono_ms {
-            self.send_early_ping(slot, ctx);
-        }
     }
 
-    pub(super) fn send_early_ping(&mut self, slot: usize, ctx: &mut FrontCtx<'_>) {
+    fn send_early_ping(&mut self, slot: usize, ctx: &mut FrontCtx<'_>) {
         let conn = &mut self.conns[slot];
-        let (spool, zxid) = match &mut conn.held_pings {
-            Some(held) => {
-                held.replied_at = ctx.now.mono_ms;
-                (&mut Spool::default(), held.zxid)
-            }
+        // Watch events wait in the spool of a held connection.
+        let (spool, zxid) = match conn.held_pings {
+            Some(zxid) => (&mut Spool::default(), zxid),
             None => (&mut conn.spool, conn.seen),
         };
         let bytes = conn.xids.send_early_ping(&mut Sink { link: conn.link, outbox: ctx.out, spool }, zxid);

@@ -70,7 +70,7 @@ use conn::{Conn, RequestState, Stage};
 pub use flow::RateLimitUsage;
 use flow::{Flow, Load};
 use hold::Hold;
-pub(crate) use hold::{Loss, Proposals};
+pub(crate) use hold::{Advance, Loss, Proposals};
 use idle::IdleQueue;
 use keeper::KeeperState;
 use local::LocalSessions;
@@ -479,7 +479,7 @@ impl Front {
         let conn = &mut self.conns[slot];
         conn.meter.total.bytes_received += bytes.len() as u64;
         conn.account.note_received(bytes.len());
-        conn.note_heard(ctx.now.mono_ms);
+        conn.heard_at = ctx.now.mono_ms;
         if conn.local && conn.is_held() {
             self.local.touch(conn.session, conn.timeout, ctx.now.mono_ms);
         }

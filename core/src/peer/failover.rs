@@ -2,10 +2,10 @@
 
 mod invariants;
 
-use crate::config::{MemberKind, PeerConfig, PeerOptions};
+use crate::config::{MemberKind, PeerConfig};
 use crate::event::Role;
 use crate::failover::Fallback;
-use crate::front::{Front, FrontEffect, Loss, Proposals, ServeInfo};
+use crate::front::{Advance, Front, FrontEffect, Loss, Proposals, ServeInfo};
 use crate::ids::{LinkId, Millis, earlier};
 use crate::jute::Reader;
 use crate::mutant::plant;
@@ -14,22 +14,20 @@ use crate::peer::replica::member_kind;
 use crate::peer::state::State;
 use crate::wire::txn::TxnHeader;
 use crate::zab::Ctx;
-use crate::zab::history::SLOW_LOG_MS;
 use crate::zab::leader::Mode;
-use crate::zab::learner::Learner;
-
-/// The fsyncs that a server waits for, one after another, while it joins a leader.
-const FSYNCS_TO_JOIN: Millis = 5;
 
 pub(super) const fn holds_connections(cfg: &PeerConfig) -> bool {
     cfg.timing.failover_hold_ms > 0
 }
 
-/// Returns whether this server's disk would make it miss the end of a hold.
-fn is_too_slow_to_join(ctx: &Ctx<'_>) -> bool {
-    let (now, hold_ms) = (ctx.now.mono_ms, ctx.cfg.timing.failover_hold_ms);
-    ctx.history.log_lag_ms(now) >= SLOW_LOG_MS.max(hold_ms / 2)
-        || (ctx.disk.is_slow(now) && FSYNCS_TO_JOIN * ctx.disk.expected_fsync_ms(now) >= hold_ms)
+/// Returns how far a server has got with joining or becoming a leader.
+fn advance(state: &State, ctx: &Ctx<'_>) -> Advance {
+    let step = match state {
+        State::Following(learner) => learner.step(),
+        State::Leading(leader) => leader.zab.phase as u8 + 1,
+        _ => 0,
+    };
+    (step, ctx.history.last(), ctx.disk.durable())
 }
 
 /// Returns what a leader that this server has rejoined in the same epoch is still to commit, if that is known.
@@ -71,7 +69,7 @@ impl Clients {
     /// Returns when [`Clients::close_overdue_connections`] must next be called.
     #[inline]
     pub(super) fn failover_deadline(&self, cfg: &PeerConfig) -> Option<Millis> {
-        holds_connections(cfg).then(|| earlier(self.front.hold_deadline(), self.contact_deadline(cfg)))?
+        holds_connections(cfg).then(|| earlier(self.front.hold_deadline(cfg), self.contact_deadline(cfg)))?
     }
 
     /// Closes the connections whose sessions might expire elsewhere.
@@ -116,19 +114,10 @@ impl Clients {
     }
 
     /// Returns how the role that is about to end has lost its leader or its quorum.
-    pub(super) fn before_leaving_role(&mut self, state: &State, options: &PeerOptions, ctx: &mut Ctx<'_>) -> Loss {
+    pub(super) fn before_leaving_role(&mut self, state: &State, ctx: &mut Ctx<'_>) -> Loss {
         self.end_hold_at_snapshot(state, ctx);
-        let (now, timing) = (ctx.now.mono_ms, &ctx.cfg.timing);
-        let contact = if holds_connections(ctx.cfg) { self.last_contact(state, ctx) } else { now };
-        let is_confirmed = state.has_fast_detection();
-        let timeout_ms = state.learner().and_then(Learner::timeout_ms).unwrap_or(options.leader_timeout_ms);
-        let is_stall = now >= contact + timeout_ms || matches!(state, State::Leading(p) if p.zab.has_just_stalled(now));
-        let stall_end = contact + timing.tick_ms * timing.sync_limit;
-        Loss {
-            contact,
-            is_confirmed,
-            stall_ends_at: (is_confirmed && is_stall && now < stall_end).then_some(stall_end),
-        }
+        let contact = if holds_connections(ctx.cfg) { self.last_contact(state, ctx) } else { ctx.now.mono_ms };
+        Loss { contact, is_confirmed: state.has_fast_detection() }
     }
 
     /// Holds or closes the connections after a role has ended. `reloads` is whether the tree is about to be reloaded.
@@ -141,9 +130,6 @@ impl Clients {
             self.close_connections(Fallback::Snapshot, ctx);
         } else if self.served_epoch.is_none() {
             self.close_connections(Fallback::LeaderUnsupported, ctx);
-        } else if loss.stall_ends_at.is_none() && is_too_slow_to_join(ctx) {
-            // ZooKeeper closes them too, and the hold would only keep the clients from moving to a healthy server.
-            self.close_connections(Fallback::Deadline, ctx);
         } else if !self.front.is_holding() {
             // These requests are still pending, and would otherwise be submitted twice.
             self.effects.list.retain(|effect| !matches!(effect, FrontEffect::Submit { .. }));
@@ -154,13 +140,13 @@ impl Clients {
         }
     }
 
-    /// Extends a hold for as long as the server is joining a leader. Returns whether the hold has ended instead.
+    /// Tells a hold how far the server has got, and closes what is overdue. Returns whether that has ended the hold.
     #[inline]
     pub(super) fn review_hold(&mut self, state: &State, ctx: &mut Ctx<'_>) -> bool {
         if !self.front.is_holding() {
             return false;
         }
-        self.front.extend_hold(state.epoch() > 0);
+        self.front.advance_hold(advance(state, ctx), ctx.now.mono_ms, ctx.cfg);
         self.with(ctx, Front::expire_hold);
         !self.front.is_holding()
     }

@@ -36,7 +36,7 @@ fn put_millis(data: &mut Vec<u8>, ms: Millis) {
 }
 
 impl Handover {
-    pub(super) fn of(leader: &LeaderState, contact: Millis, valid_until: Millis, ctx: &Ctx<'_>) -> Self {
+    pub(super) fn of(leader: &LeaderState, contact: Millis, ctx: &Ctx<'_>) -> Self {
         let idle = leader.tracker.idle_at(contact, ctx.tree.sessions().keys().copied());
         let encode = |sessions: &[(SessionId, i32, Millis)]| {
             let mut data = Vec::new();
@@ -49,6 +49,7 @@ impl Handover {
             data
         };
         let packets = idle.chunks(SESSIONS_PER_PACKET).chain(idle.is_empty().then_some(&[][..])).map(encode).collect();
+        let valid_until = contact + ctx.cfg.timing.tick_ms * ctx.cfg.timing.sync_limit;
         Self { epoch: leader.zab.epoch, valid_until, packets }
     }
 
@@ -72,7 +73,6 @@ impl LeaderState {
     /// Handles a packet of the timers that the leader of `epoch` had.
     pub(super) fn resume_timers(&mut self, epoch: Epoch, data: &[u8], ctx: &mut Ctx<'_>) {
         let now = ctx.now.mono_ms;
-        self.zab.note_needless_election(now);
         let mut data = Reader::new(data);
         // A leader in between may have heard of the sessions.
         let is_predecessor = self.zab.logs_moves_since == Some(epoch) && self.zab.has_fast_detection();

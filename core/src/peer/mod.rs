@@ -57,7 +57,6 @@ use crate::error::CloseReason;
 use crate::event::{Action, AdminCommand, Event, Input, LinkEvent, Outbox, Port, Role};
 use crate::ids::{Epoch, LinkId, Millis, Now, Sid};
 use crate::quorum_auth::QuorumAuth;
-use crate::suspicion::LearntTimeout;
 use crate::tree::Applied;
 use crate::zab::BroadcastStats;
 use crate::zab::leader::{Mode, ProposalSizes};
@@ -88,7 +87,6 @@ struct RoleHistory {
     highest_accepted_epoch: Epoch,
     /// The next leader, if the previous leader named one. The election is then skipped.
     transferee: Option<Sid>,
-    learnt_timeout: LearntTimeout,
 }
 
 /// Scratch buffers that are reused across inputs to avoid allocations.

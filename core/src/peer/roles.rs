@@ -185,7 +185,7 @@ impl Peer {
     }
 
     const fn role_options(&self) -> RoleOptions {
-        RoleOptions::of(&self.options, self.role_history.learnt_timeout)
+        RoleOptions::of(&self.options)
     }
 
     fn start_leading(&mut self, now: Now, census: Census, out: &mut Outbox) {
@@ -269,7 +269,9 @@ impl Peer {
 
     fn begin_serving(&mut self, now: Now, out: &mut Outbox) {
         let (state, clients, ctx) = (&mut self.state, &mut self.clients, &mut self.replica.ctx(now, out));
-        if let Some(handover) = self.handover.take() {
+        // After a hold was stuck, the clients are looking for a server, and need the full timeout of a new leader.
+        let has_kept_clients = clients.front.has_advancing_hold() || !ctx.cfg.features.leader_serves;
+        if let Some(handover) = self.handover.take().filter(|_| has_kept_clients) {
             handover.deliver(state, ctx);
         }
         self.backoff.forget_failures();
@@ -301,16 +303,14 @@ impl Peer {
         }
         let (is_observer, is_flushing) = (self.replica.is_observer(), self.is_flushing());
         let ctx = &mut self.replica.ctx(now, out);
-        let loss = self.clients.before_leaving_role(&self.state, &self.options, ctx);
+        let loss = self.clients.before_leaving_role(&self.state, ctx);
         let mut reload = false;
         match &mut self.state {
             State::Leading(leader) if leader.zab.mode == Mode::Ensemble => {
-                if let Some(until) = loss.stall_ends_at.filter(|_| leader.zab.established() && !leader.zab.is_leaving())
-                {
-                    self.handover = Some(Handover::of(leader, loss.contact, until, ctx));
+                if loss.is_confirmed && leader.zab.established() && !leader.zab.is_leaving() {
+                    self.handover = Some(Handover::of(leader, loss.contact, ctx));
                 }
                 let zab = &mut leader.zab;
-                self.role_history.learnt_timeout = zab.learnt_timeout();
                 self.role_history.highest_accepted_epoch = zab.highest_accepted_epoch();
                 self.standoff.leadership_ended(zab, ctx);
                 zab.stop(ctx);
@@ -325,7 +325,6 @@ impl Peer {
                 }
             }
             State::Following(learner) => {
-                self.role_history.learnt_timeout = learner.learnt_timeout();
                 if learner.is_up()
                     && learner.next_deadline(ctx.cfg) <= now.mono_ms
                     && let Some(election) = &mut self.election

@@ -92,8 +92,7 @@ impl Timer {
             Self::PreVote => peer.pre_vote_deadline(),
             Self::ReadOnly => match state {
                 State::Looking { since, read_only: false } if peer.may_serve_read_only() => {
-                    // Read-only mode closes the held connections, which ZooKeeper would keep through a stall.
-                    Some(since + cfg.timing.tick_ms.max(MIN_READ_ONLY_DELAY_MS)).max(front.stall_ends_at())
+                    Some(since + cfg.timing.tick_ms.max(MIN_READ_ONLY_DELAY_MS))
                 }
                 _ => None,
             },

@@ -173,11 +173,16 @@ impl Peer {
     /// Returns the silence in ms after which the leader is suspected, if fast detection is in use.
     pub(crate) fn leader_timeout_ms(&self) -> Option<Millis> {
         let timeout_ms = match &self.state {
-            State::Leading(leader) => leader.zab.timeout_ms(),
+            State::Leading(leader) => leader.zab.timeout().map(|timeout| timeout.ms),
             State::Following(learner) => learner.timeout_ms(),
             _ => None,
         };
         timeout_ms.filter(|_| self.has_fast_detection())
+    }
+
+    /// Returns that timeout with its causes, which only the leader knows.
+    pub(crate) fn leader_timeout(&self) -> Option<crate::zab::leader::LeaderTimeout> {
+        self.state.elected_leader().filter(|zab| zab.has_fast_detection())?.timeout()
     }
 
     /// Returns size statistics for the proposals of this epoch, or `None` if this server is not the leader.

@@ -49,7 +49,6 @@ use crate::knob::Knobs;
 use crate::mutant::plant;
 use crate::quorum::Verifier;
 use crate::request::QueuedRequest;
-use crate::suspicion::LearntTimeout;
 use crate::tree::DataTree;
 use crate::wire::packet::{Packet, kind};
 use crate::wire::records::Id;
@@ -59,20 +58,21 @@ use history::History;
 #[doc(hidden)]
 pub use crate::compat::zab::*;
 
-/// The part of [`PeerOptions`] that a leader or learner is created with, and what earlier ones have learnt. The default
-/// has every option off.
+/// Neither end queues more on a quorum connection that holds this many bytes, because contact waits behind them.
+const LINK_BYTES: usize = 256 << 10;
+
+/// The part of [`PeerOptions`] that a leader or learner is created with. The default has every option off.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct RoleOptions {
     pub(crate) knobs: Knobs,
     leader_timeout_ms: Millis,
     transfers_on_slow_disk: bool,
-    learnt_timeout: LearntTimeout,
 }
 
 impl RoleOptions {
-    pub(crate) const fn of(options: &PeerOptions, learnt_timeout: LearntTimeout) -> Self {
+    pub(crate) const fn of(options: &PeerOptions) -> Self {
         let PeerOptions { knobs, leader_timeout_ms, transfers_on_slow_disk, .. } = *options;
-        Self { knobs, leader_timeout_ms, transfers_on_slow_disk, learnt_timeout }
+        Self { knobs, leader_timeout_ms, transfers_on_slow_disk }
     }
 }
 

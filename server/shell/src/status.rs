@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 use quorate_client::failure::{Failure, Outcome};
 use quorate_client::health::cluster::{Cluster, MemberStatus, lag};
-use quorate_client::health::report::{MemoryUsage, ServerStatus};
+use quorate_client::health::report::{LeaderTimeout, MemoryUsage, ServerStatus};
 use quorate_client::health::size::{Size, waiting};
 use quorate_client::health::{Evidence, Finding, Severity, Verdict, format_duration, problem_headline};
 use quorate_client::probe::in_parallel;
@@ -53,6 +53,7 @@ struct Row {
     /// How many ms ago the files were verified and last repaired, by the server's own clock.
     #[serde(skip)]
     file_ages: [Option<Millis>; 2],
+    leader_timeout: Option<LeaderTimeout>,
     /// What a server with `--join` waits for.
     waiting_for: Option<String>,
 }
@@ -94,6 +95,7 @@ impl Row {
                 let repaired_at = files.last_repair.as_ref().map(|repair| repair.at_ms);
                 [files.verified_at_ms, repaired_at].map(|at| Some(status.now.saturating_sub(at?)))
             }),
+            leader_timeout: status.leader_timeout.clone(),
             waiting_for: status.join.as_ref().and_then(|join| join.waiting_for.clone()),
             ..Self::default()
         }
@@ -204,6 +206,8 @@ impl Report {
         let non_voter = if self.size.is_some() { "no vote" } else { "observer" };
         print_line(&table::lines(columns, self.rows.iter().map(|row| row.cells(non_voter))).join("\n"));
         self.print_files();
+        let timeouts = self.rows.iter().filter_map(|row| row.leader_timeout.as_ref());
+        timeouts.filter_map(timeout_line).for_each(|line| print_line(&format!("\n{line}")));
         print_line(&format!("\n{} {}", self.verdict.text, self.verdict.more));
         if let Some(Size { desired, voters, source }) = &self.size {
             let desired = desired.map_or_else(|| "unknown".to_owned(), |size| size.to_string());
@@ -244,6 +248,18 @@ impl Report {
             "findings": self.findings.iter().map(finding).collect::<Vec<_>>(),
         }));
     }
+}
+
+/// Explains a timeout with which a failover takes more than a second.
+fn timeout_line(LeaderTimeout { ms, cause }: &LeaderTimeout) -> Option<String> {
+    let cause = match cause.as_str() {
+        "key" => "as quorate.leaderTimeout sets",
+        "network" => "because of long round trips or a busy server",
+        "session" => "because one session has many ephemeral znodes",
+        "disk" => "because a slow disk would delay an election",
+        _ => "for a reason that this version does not know",
+    };
+    (*ms > 1000).then(|| format!("A silent leader is replaced after {:.1} s, {cause}.", *ms as f64 / 1000.0))
 }
 
 /// Returns a member's client address if its server line has one, and otherwise its host.

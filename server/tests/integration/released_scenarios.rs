@@ -39,9 +39,10 @@ fn read(path: &Path) -> Scenario {
 }
 
 /// The released files that keep their verdict, but miss a count or a case that depends on the timing of their release's server.
-const MISSED_COUNTS: [(&str, &str, &str); 2] = [
+const MISSED_COUNTS: [(&str, &str, &str); 3] = [
     ("0.2.0", "leader-counts-echo-since-last-heartbeat.json", "expect.min_faults"),
     ("0.3.0", "election-needing-every-vote-ends-on-slow-network.json", "expect.reaches"),
+    ("0.3.0", "torn-write-keeps-bare-quorum-available.json", "expect."),
 ];
 
 #[test]

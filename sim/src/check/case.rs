@@ -100,7 +100,7 @@ cases! {
     TimersResumed "timers-resumed" "a leader continues the session timers of a predecessor that had only stalled",
     ConnectionsKept "connections-kept" "a server resumes the connections that it has held",
     ResentInEpoch "resent-in-same-epoch" "a learner rejoins its leader, and sends a request again",
-    LongHold "hold-outlasts-failover-hold" "a server resumes connections after a stall longer than its failoverHold",
+    LongHold "hold-outlasts-failover-hold" "a server resumes connections after a hold longer than its failoverHold",
     SlowLeaderCommits "slow-leader-commits" "a leader whose disk is slow commits a transaction",
     SlowDiskLoses "slow-disk-loses-tie" "a voter with a slow disk elects one with the same history and a smaller id",
     LeaderReassured "leader-hears-quorum-again" "a leader commits again after it has doubted its quorum",

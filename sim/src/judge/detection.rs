@@ -1,8 +1,8 @@
 //! Checks the promise of fast detection in a production run: a leader that dies or falls silent is replaced within
 //! twice `quorate.leaderTimeout`, apart from the time on the network and on disks (L11).
 //!
-//! The twin cannot show a slow failover, because ZooKeeper's is slower still. Only the first fault that ends is
-//! judged, because it may lengthen the timeout.
+//! The twin cannot show a slow failover, because ZooKeeper's is slower still. A fault may lengthen the
+//! timeout, so the next one is judged only after thirty calm seconds.
 
 use quorate_core::event::Event;
 
@@ -20,12 +20,14 @@ use crate::world::hook::Moment;
 const ROUND_TRIPS: u64 = 4;
 /// The ticks in which the ensemble gets over a server that has left for good.
 const SETTLE_TICKS: i64 = 2;
+/// The time after its end in which a fault may still lengthen the timeout.
+const CALM: Micros = 30_000_000;
 
 #[derive(Debug)]
 pub(super) struct Detection {
     timeout: Micros,
-    /// The time from which no earlier fault has any effect, unless one may have a lasting one.
-    calm_from: Option<Micros>,
+    /// The time from which no earlier fault has any effect.
+    calm_from: Micros,
     /// The failed leader, when it failed, and when it must have been replaced.
     awaited: Option<(usize, Micros, Micros)>,
 }
@@ -52,7 +54,7 @@ impl Detection {
     pub(super) fn new(spec: &RunSpec, settings: &RunSettings) -> Option<Self> {
         let applies = spec.kind_with(settings) == RunKind::Production && is_undisturbed(spec, settings);
         let timeout = setup::leader_timeout_ms(spec, settings).filter(|_| applies)?.unsigned_abs() * 1000;
-        Some(Self { timeout, calm_from: Some(0), awaited: None })
+        Some(Self { timeout, calm_from: 0, awaited: None })
     }
 
     fn observe_fault(&mut self, world: &World<'_>, fault: &FaultSpec) {
@@ -61,10 +63,13 @@ impl Detection {
         if is_on_clients || fault.kind == FaultKind::NameService {
             return;
         }
-        let was_calm = self.calm_from.take().is_some_and(|from| from <= world.now);
-        if was_calm && fault.kind == FaultKind::Shutdown && fault.hold_ms.is_none() {
-            self.calm_from = Some(world.now + world.ticks(SETTLE_TICKS));
-        }
+        let was_calm = self.calm_from <= world.now;
+        let effect = match fault.hold_ms {
+            Some(ms) => ms.unsigned_abs().saturating_mul(1000).saturating_add(CALM),
+            None if fault.kind == FaultKind::Shutdown => world.ticks(SETTLE_TICKS),
+            None => Micros::MAX,
+        };
+        self.calm_from = self.calm_from.max(world.now.saturating_add(effect));
         let bound = round_trip(world.spec).saturating_mul(ROUND_TRIPS).saturating_add(2 * self.timeout);
         let lasts = fault.hold_ms.is_none_or(|ms| ms.unsigned_abs() * 1000 > bound);
         self.awaited =

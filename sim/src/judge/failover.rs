@@ -8,8 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_core::config::Timing;
 use quorate_core::error::CloseReason;
 use quorate_core::event::{AdminCommand, Event, Input, LinkEvent, Port, Role};
-use quorate_core::ids::{Epoch, LinkId, Millis};
-use quorate_core::peer::Peer;
+use quorate_core::ids::{Epoch, LinkId, Millis, SessionId};
 
 use super::{Findings, Judge};
 use crate::check::trigger::Exception;
@@ -39,6 +38,10 @@ struct Server {
     is_replaced: bool,
     /// When it last received bytes from a leader or a learner.
     heard_at: Millis,
+    /// When it last did anything towards a leader, apart from voting again.
+    active_at: Millis,
+    /// Whether an election has ended since it stopped serving.
+    has_elected: bool,
     /// When it must have drained its clients, if it was told to stop.
     drains_until: Option<Millis>,
 }
@@ -58,11 +61,9 @@ pub(super) fn silence_limit(timeout_ms: Millis, is_local: bool, timing: &Timing)
     (timeout_ms / 2).max(timing.tick_ms * if is_local { timing.sync_limit.max(1) } else { 1 })
 }
 
-/// Returns the longest time in ms for which a server may hold connections without a new leader.
-pub(super) fn longest_hold(peer: &Peer) -> Millis {
-    let timing = &peer.config().timing;
-    let stall_ms = if peer.options().leader_timeout_ms > 0 { timing.tick_ms * timing.sync_limit } else { 0 };
-    timing.failover_hold_ms.max(stall_ms)
+/// Returns the longest time in ms after its last contact for which a server may hold connections.
+pub(super) fn longest_hold(timing: &Timing) -> Millis {
+    timing.failover_hold_ms.max(timing.tick_ms * timing.sync_limit)
 }
 
 /// Returns whether this is a command to stop or to transfer leadership, which destroys no reply.
@@ -92,6 +93,7 @@ impl Judge for Failover {
             Moment::Started(n) => self.servers[n] = Server::default(),
             Moment::Input(n, &Input::Link { link, event: LinkEvent::Bytes(_) }) => self.observe_bytes(world, n, link),
             Moment::Input(n, Input::Admin(AdminCommand::Shutdown)) => self.observe_shutdown(world, n),
+            Moment::Input(n, Input::Disk { .. }) => self.servers[n].active_at = own_ms(world, n),
             Moment::Event(n, event) => self.observe_event(world, n, event, findings),
             Moment::Frames(n, link, _) => self.check_frame(world, n, link, findings),
             Moment::Close(n, link, why) => self.observe_close(world, n, link, why),
@@ -118,7 +120,10 @@ impl Failover {
     /// Records that server `n` reads from a link.
     fn observe_bytes(&mut self, world: &World<'_>, n: usize, link: LinkId) {
         match (world.nodes[n].port_of(link), world.nodes[n].find(link)) {
-            (Some(Port::Quorum), _) => self.servers[n].heard_at = own_ms(world, n),
+            (Some(Port::Quorum), _) => {
+                let server = &mut self.servers[n];
+                (server.heard_at, server.active_at) = (own_ms(world, n), own_ms(world, n));
+            }
             (Some(Port::Client), Some((id, _))) => self.expiries.observe_client_bytes(world, id),
             _ => {}
         }
@@ -145,7 +150,12 @@ impl Failover {
                 server.epochs = [*epoch, server.epochs[0]];
             }
             Event::Recovered { current_epoch: epoch, .. } | Event::EpochCurrent(epoch) => server.current_epoch = *epoch,
-            Event::Elected { .. } => server.elected_in = server.current_epoch,
+            Event::Elected { .. } => {
+                server.elected_in = server.current_epoch;
+                if !std::mem::replace(&mut server.has_elected, true) {
+                    server.active_at = own_ms(world, n);
+                }
+            }
             Event::RoleChanged { role, .. } => server.is_read_only = *role == Role::ReadOnly,
             Event::TreeReplaced { .. } => server.is_replaced = true,
             Event::ConnectionsKept { .. } => self.check_kept(world, n, findings),
@@ -216,22 +226,29 @@ impl Failover {
         let server = &mut self.servers[n];
         if peer.serving() {
             server.unserved_since = None;
-            server.is_replaced = false;
+            (server.is_replaced, server.has_elected) = (false, false);
             return;
         }
         let now = own_ms(world, n);
         let held = now - *server.unserved_since.get_or_insert(now);
-        let hold = if peer.epoch() > 0 { Millis::MAX } else { longest_hold(peer) };
-        let sessions = peer.front().connections().filter(|conn| conn.session.is_some());
-        let limit = sessions.map(|conn| silence_limit(conn.timeout_ms.into(), conn.local, &peer.config().timing)).min();
-        if limit.is_some_and(|limit| held > hold.min(limit)) {
-            let happened = format!("the server has held a connection for {held} ms without a leader");
-            findings.unjustified(
-                n,
-                "C15",
-                &happened,
-                "a hold ends after half of the session timeout, or after quorate.failoverHold and syncLimit without a new leader",
-            );
+        let (timing, stuck) = (&peer.config().timing, held.min(now - server.active_at));
+        let is_overdue = |session: SessionId, timeout_ms: Millis, is_local: bool| {
+            // Its session must survive a move for as long as ZooKeeper would have waited.
+            let logged_ms = peer.tree().sessions().get(&session).map_or(0, |ms| (*ms).into());
+            let may_move = !is_local && timeout_ms.min(logged_ms) >= timing.tick_ms * timing.sync_limit;
+            held > silence_limit(timeout_ms, is_local, timing).min(longest_hold(timing))
+                || (may_move && stuck > timing.failover_hold_ms)
+        };
+        if peer
+            .front()
+            .connections()
+            .any(|conn| conn.session.is_some_and(|id| is_overdue(id, conn.timeout_ms.into(), conn.local)))
+        {
+            let happened =
+                format!("the server has held a connection for {held} ms, the last {stuck} ms without progress");
+            let rule = "a hold ends after half of the session timeout, after syncLimit, or after quorate.failoverHold \
+                        without progress";
+            findings.unjustified(n, "C15", &happened, rule);
         }
     }
 

@@ -3,11 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use quorate_core::error::ErrorCode;
-use quorate_core::event::Event;
+use quorate_core::event::{Event, Role};
 use quorate_core::ids::Epoch;
 use quorate_core::wire::client::{EventKind, Request};
 use serde::{Deserialize, Serialize};
 
+use super::contact::{Contacts, Flow, Gap, IsQuorum};
 use crate::check::observe::Obs;
 use crate::spec::request::is_write;
 use crate::spec::workload::{Kind, Lifetime, Op};
@@ -41,6 +42,19 @@ pub struct Costs {
     /// The listed znodes that were still there at the final healing.
     #[serde(skip)]
     pub(crate) remaining: BTreeSet<String>,
+    /// When each server lacked contact with a quorum.
+    #[serde(skip)]
+    pub(crate) gaps: Vec<Vec<Gap>>,
+}
+
+/// A connection that ended against the will of its client.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct Close {
+    /// When the client noticed.
+    pub(crate) at_ms: u64,
+    pub(crate) server: usize,
+    /// For how long that server had been without a leader.
+    pub(crate) leaderless_ms: u64,
 }
 
 /// The costs of one client.
@@ -49,8 +63,7 @@ pub(crate) struct ClientCosts {
     pub(crate) lost_sessions: u64,
     pub(crate) errors: u64,
     pub(crate) lost_events: u64,
-    /// When each of its connections was closed.
-    pub(crate) closes_ms: Vec<u64>,
+    pub(crate) closes: Vec<Close>,
     pub(crate) longest_pause_ms: u64,
     pub(crate) timeout_ms: u64,
 }
@@ -63,8 +76,10 @@ struct Account {
     has_session: bool,
     /// Whether the client is about to leave its connection on purpose.
     is_leaving: bool,
-    /// When it lost its connection. That counts once it tries again, because all clients leave at the end of a run.
-    detached_ms: Option<u64>,
+    /// The server of its last connection.
+    server: usize,
+    /// The loss of that connection. It counts once the client tries again, because all clients leave at the end of a run.
+    close: Option<Close>,
     /// Since when it has waited for a connection, or for a write that it sent on the last one.
     waiting_ms: Option<u64>,
     /// When each unanswered write was sent.
@@ -102,6 +117,9 @@ pub(crate) struct Ledger {
     first_leader: Option<usize>,
     elections_ms: Vec<u64>,
     is_healed: bool,
+    pub(crate) contacts: Contacts,
+    /// The last time for which each server did not serve.
+    leaderless: Vec<Gap>,
 }
 
 impl Ledger {
@@ -117,6 +135,8 @@ impl Ledger {
             first_leader: None,
             elections_ms: Vec::new(),
             is_healed: false,
+            contacts: Contacts::new(spec.servers()),
+            leaderless: vec![Gap { since: 0, until: u64::MAX }; spec.servers()],
         }
     }
 
@@ -125,7 +145,26 @@ impl Ledger {
         self.accounts[client].is_leaving = true;
     }
 
+    /// Records that a server has read from a quorum connection. That is no contact while it is still joining its leader.
+    pub(crate) fn received(&mut self, now_ms: u64, flow: &Flow, is_quorum: IsQuorum<'_>) {
+        if self.leaderless[flow.to].until < u64::MAX {
+            self.contacts.received(now_ms, flow, is_quorum);
+        }
+    }
+
+    fn observe_service(&mut self, now_ms: u64, node: usize, event: &Event) {
+        let gap = &mut self.leaderless[node];
+        if event.begins_service() {
+            gap.until = gap.until.min(now_ms);
+        } else if gap.until < u64::MAX && matches!(event, Event::RoleChanged { role: Role::Looking, .. }) {
+            *gap = Gap { since: now_ms, until: u64::MAX };
+        }
+    }
+
     pub(crate) fn observe(&mut self, now_ms: u64, what: &Obs<'_>) {
+        if let Obs::Server { node, event } = *what {
+            self.observe_service(now_ms, node, event);
+        }
         match *what {
             Obs::Server { node, event: Event::Established { epoch, .. } } if self.epoch < Some(*epoch) => {
                 self.first_leader.get_or_insert(node);
@@ -165,8 +204,9 @@ impl Ledger {
 
     fn observe_client(&mut self, now_ms: u64, what: &Obs<'_>) {
         match *what {
-            Obs::Attached { client, timeout_ms, .. } => {
+            Obs::Attached { client, node, timeout_ms, .. } => {
                 let account = &mut self.accounts[client];
+                account.server = node;
                 (account.has_session, account.costs.timeout_ms) = (true, timeout_ms.unsigned_abs());
                 account.waiting_ms.take().into_iter().for_each(|since| account.waited(now_ms - since));
             }
@@ -174,12 +214,18 @@ impl Ledger {
                 let account = &mut self.accounts[client];
                 let oldest = std::mem::take(&mut account.writes_ms).pop_front();
                 if !std::mem::take(&mut account.is_leaving) {
-                    (account.detached_ms, account.waiting_ms) = (Some(now_ms), oldest.or(Some(now_ms)));
+                    let (server, timeout_ms) = (account.server, account.costs.timeout_ms);
+                    let Gap { since, until } = self.leaderless[server];
+                    // The client may notice the close only when it gives up.
+                    let is_recent = until.saturating_add(timeout_ms * 2 / 3) >= now_ms;
+                    let leaderless_ms = if is_recent { until.min(now_ms) - since } else { 0 };
+                    account.close = Some(Close { at_ms: now_ms, server, leaderless_ms });
+                    account.waiting_ms = oldest.or(Some(now_ms));
                 }
             }
             Obs::Connecting { client, resuming } => {
                 let account = &mut self.accounts[client];
-                account.costs.closes_ms.extend(account.detached_ms.take());
+                account.costs.closes.extend(account.close.take());
                 if !resuming {
                     account.end_session();
                 }
@@ -236,13 +282,14 @@ impl Ledger {
             lost_sessions: sum(|client| client.lost_sessions),
             errors: sum(|client| client.errors),
             lost_events: sum(|client| client.lost_events),
-            closed_connections: sum(|client| client.closes_ms.len() as u64),
+            closed_connections: sum(|client| client.closes.len() as u64),
             longest_pause_ms: clients.iter().map(|client| client.longest_pause_ms).max().unwrap_or(0),
             leader_changes: self.elections_ms.len() as u64,
             removed_ms: self.removed_ms.clone(),
             first_leader: self.first_leader,
             elections_ms: self.elections_ms.clone(),
             remaining: created.filter(|path| !self.removed_ms.contains_key(*path)).cloned().collect(),
+            gaps: self.contacts.gaps(),
             clients,
         }
     }

@@ -9,10 +9,12 @@
 //! | `picture` | a bounded list of a run's facts, written as JSON |
 //! | `story` | the summary of a run: leaders, faults, outages, writes and expired sessions |
 //! | `costs` | what a run has cost its clients |
+//! | `contact` | when each server was in contact with a quorum |
 //! | `exercised` | which invariants a run put to the test |
 //!
 //! Reporting is only active if the run's [`crate::Options`] request it, and it never affects the run.
 
+pub(crate) mod contact;
 pub(crate) mod costs;
 mod describe;
 pub mod exercised;

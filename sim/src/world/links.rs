@@ -11,8 +11,10 @@ use crate::base::time::Micros;
 use crate::check::ballot::own_votes;
 use crate::check::case::Case;
 use crate::check::observe::Obs;
+use crate::report::contact::Flow;
 use crate::world::hook::Moment;
 use crate::world::name_service::{Address, Dial};
+use crate::world::network::Direction;
 use crate::world::network::{Chunk, ConnId, End, Sent, address_of, next_retransmission};
 use crate::world::queue::SimEvent;
 
@@ -281,10 +283,25 @@ impl World<'_> {
     /// Queues a server's bytes with their checksums, if it has any. Returns the time of a delivery to schedule.
     fn send_checked(&mut self, id: ConnId, side: usize, sent: &Sent<'_>) -> Option<Micros> {
         let conn = self.net.get(id)?;
-        let Some(end) = &mut conn.checked[side] else { return self.net.send(id, side as u8, self.now, sent) };
-        let wire = end.send(sent.bytes);
-        conn.dirs[side].overhead += wire.len().saturating_sub(sent.bytes.len()) as u64;
-        self.net.send(id, side as u8, self.now, &Sent { payload: Some(sent.bytes), ..Sent::bytes(&wire) })
+        let at = if let Some(end) = &mut conn.checked[side] {
+            let wire = end.send(sent.bytes);
+            conn.dirs[side].overhead += wire.len().saturating_sub(sent.bytes.len()) as u64;
+            self.net.send(id, side as u8, self.now, &Sent { payload: Some(sent.bytes), ..Sent::bytes(&wire) })
+        } else {
+            self.net.send(id, side as u8, self.now, sent)
+        };
+        if let (Some(flow), Some(ledger)) = (self.measured_flow(id, side, |dir| dir.sent), &mut self.journal.ledger) {
+            ledger.contacts.sent(self.now / 1000, &flow, &|includes| self.voters.is_quorum(includes));
+        }
+        at
+    }
+
+    /// Returns a direction of a quorum connection, if the run's costs are measured.
+    fn measured_flow(&self, id: ConnId, side: usize, bytes: fn(&Direction) -> u64) -> Option<Flow> {
+        let conn = self.journal.ledger.as_ref().and_then(|_| self.net.peek(id))?;
+        let [from, to] = [side, 1 - side].map(|end| conn.ends[end].host as usize);
+        let flow = Flow { direction: (id.number(), side), from, to, bytes: bytes(&conn.dirs[side]) };
+        (conn.port == Port::Quorum && from.max(to) < self.servers()).then_some(flow)
     }
 
     /// Sends bytes from a client or on an external connection.
@@ -533,6 +550,9 @@ impl World<'_> {
         if let Some(conn) = self.net.get(id).filter(|_| !chunk.bytes().is_empty()) {
             conn.dirs[d].received += chunk.bytes().len() as u64;
             conn.dirs[d].received_at = self.now;
+        }
+        if let (Some(flow), Some(ledger)) = (self.measured_flow(id, d, |dir| dir.received), &mut self.journal.ledger) {
+            ledger.received(self.now / 1000, &flow, &|includes| self.voters.is_quorum(includes));
         }
         if (sender.host as usize) < self.servers() && sender.alive {
             self.queue_drain(sender.host as usize, id, d);

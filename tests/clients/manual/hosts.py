@@ -18,11 +18,13 @@ from .runbook import ROOT, Tool, blocks, execute, run, settled
 RELEASE = "86d3871"
 LATEST_RELEASE = "e6cf843c"
 JOINING_RELEASE = "b66e0f1f"
+PREVIOUS_RELEASE = "4409de4b"
 # The environment variables that may name a ready binary of each release.
 RELEASE_VARIABLES = {
     RELEASE: "QUORATE_RELEASED",
     LATEST_RELEASE: "QUORATE_LATEST_RELEASE",
     JOINING_RELEASE: "QUORATE_JOINING_RELEASE",
+    PREVIOUS_RELEASE: "QUORATE_PREVIOUS_RELEASE",
 }
 EXAMPLE_ADDRESS = re.compile(r"10\.0\.0\.(\d+):2888:3888;2181")
 
@@ -287,3 +289,9 @@ def rolling_upgrade(context: Context) -> None:
 def rolling_upgrade_from_latest(context: Context) -> None:
     """Release e6cf843c is upgraded to this build, rolled back and upgraded again, without losing the session."""
     upgrade_and_roll_back(context, LATEST_RELEASE)
+
+
+@test("manual.upgrade-previous", limit_s=CARGO_LIMIT_S, ci=False)
+def rolling_upgrade_from_previous(context: Context) -> None:
+    """Release 0.3.0 is upgraded to this build, rolled back and upgraded again, without losing the session."""
+    upgrade_and_roll_back(context, PREVIOUS_RELEASE)

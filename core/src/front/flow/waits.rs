@@ -73,10 +73,10 @@ impl Wait {
         !matches!(self, Self::Output | Self::Pending | Self::InFlight | Self::Throttler)
     }
 
-    /// Returns whether pings overtake a request that has waited for long. They do not while the ensemble makes no
-    /// progress, because the client may then be better served elsewhere.
+    /// Returns whether pings overtake a request that has waited for long. That misleads a client which matches replies
+    /// by their order, so it is kept for the waits that a client which gives up would begin again for ever.
     const fn lets_pings_pass(self) -> bool {
-        self.lasts() && !matches!(self, Self::RequestMemory)
+        matches!(self, Self::Rate | Self::MoveRecord)
     }
 }
 

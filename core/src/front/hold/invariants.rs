@@ -15,12 +15,8 @@ impl Front {
     pub(in crate::front) fn check_hold(&self, cfg: &PeerConfig) -> Checked {
         if let Some(hold) = &self.hold {
             invariant!(self.serving.is_none(), "a server that holds connections does not serve");
-            let least = hold.since + cfg.timing.failover_hold_ms;
-            invariant!(hold.until >= least, "a hold lasts for quorate.failoverHold at least");
-            invariant!(hold.until == least || hold.loss.is_confirmed, "only fast detection makes a hold longer");
-            invariant!(hold.until > hold.since, "nothing is held with the feature off");
-            let is_timed = hold.is_extended || self.hold_deadline().is_some_and(|at| at <= hold.until);
-            invariant!(is_timed, "the server wakes up for the end of a hold");
+            invariant!(cfg.timing.failover_hold_ms > 0, "nothing is held with the feature off");
+            invariant!(hold.progress >= hold.since, "progress is made within the hold");
             invariant!(hold.keeper_writes == self.offers_keeper_writes(), "a hold knows what ClickHouse was offered");
         }
         for conn in self.all() {
@@ -38,7 +34,10 @@ impl Front {
             let is_open = matches!(conn.stage, Stage::Live | Stage::Closing);
             invariant!(!is_open || conn.moved || conn.last_move <= conn.since, "a later move record marks a session");
             invariant!(conn.is_held() || conn.held_pings.is_none(), "only a held connection has its pings apart");
-            if conn.is_held() {
+            if let Some(hold) = &self.hold {
+                let is_timed = self.hold_deadline(cfg).is_some_and(|at| at <= hold.closes_at(conn, cfg));
+                invariant!(is_timed, "the server wakes up to close a held connection");
+                invariant!(conn.held_pings.is_none() || conn.pending.is_empty(), "a held ping overtakes no request");
                 invariant!(is_open && !conn.moved, "a held session is open and has not moved");
                 let mut rest = conn.pending.iter().skip_while(|p| !ends_connection(&p.state));
                 invariant!(rest.next().is_some() == (conn.stage == Stage::Closing), "a held connection ends in order");

@@ -22,7 +22,8 @@ impl Peer {
         invariant!(self.shutdown != Shutdown::No || !clients.front.is_draining(), "only a shutdown drains the clients");
         let next = self.next_deadline();
         let is_covered = |at| next.is_some_and(|next| next <= at);
-        invariant!(clients.front.hold_deadline().is_none_or(is_covered), "the next deadline covers the end of a hold");
+        let hold = clients.front.hold_deadline(&self.replica.cfg);
+        invariant!(hold.is_none_or(is_covered), "the next deadline covers the end of a hold");
         if self.replica.cfg.timing.failover_hold_ms > 0 {
             let contact = clients.contact_deadline(&self.replica.cfg);
             invariant!(contact.is_none_or(is_covered), "the next deadline covers the loss of contact");

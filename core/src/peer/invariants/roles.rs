@@ -166,7 +166,7 @@ impl Peer {
             State::Leading(p) if self.role() == Role::Leading => [Some(p.zab.next_deadline()), None],
             State::Following(l) => [Some(l.next_deadline(&replica.cfg)), l.observers_deadline()],
             State::Looking { since, read_only: false } if self.may_serve_read_only() => {
-                [Some(since + replica.cfg.timing.tick_ms.max(2000)).max(clients.front.stall_ends_at()), None]
+                [Some(since + replica.cfg.timing.tick_ms.max(2000)), None]
             }
             State::Settling => [self.backoff.until(), None],
             _ => [None; 2],

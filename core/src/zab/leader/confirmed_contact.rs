@@ -1,4 +1,4 @@
-//! Tells each server up to which time a quorum has confirmed its contact with the leader (docs/failover.md).
+//! Tells each server up to which time a quorum has confirmed its contact with the leader (docs/failover-safety.md).
 //!
 //! Bytes from a leader prove little, because a majority may have replaced it. The echo of a PING proves that the voter
 //! still followed this leader when the PING was sent. Echoes from a quorum therefore prove that no newer leader existed

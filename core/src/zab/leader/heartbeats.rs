@@ -8,42 +8,28 @@ use serde::{Deserialize, Serialize};
 use super::confirmed_contact::ping_interval;
 use super::handler::{Handler, Stage};
 use super::rounds::Round;
+use super::slow_disk::SlowDisks;
+use super::timeout::{Facts, LeaderTimeout, leader_timeout};
 use super::{Leader, Mode};
 use crate::event::Outbox;
 use crate::ids::{Millis, Sid, Zxid};
-use crate::suspicion::{LearntTimeout, Suspicion};
+use crate::suspicion::Suspicion;
 use crate::zab::{Ctx, RoleOptions};
 
-/// A learner's timeout is `quorate.leaderTimeout` plus this many round trips.
-const ROUND_TRIPS: Millis = 3;
-/// Round trips make the timeout at most this many times `quorate.leaderTimeout`.
-const MAX_TIMEOUT_FACTOR: Millis = 3;
 /// The longest recent round trip shrinks by 1/N with each echo.
 const DECAY_DIVISOR: Millis = 64;
-/// The ephemeral znodes that even a busy server deletes in one ms, when their session ends.
-const EPHEMERALS_PER_MS: usize = 100;
 
 /// The failure detection of one leadership. Times are in ms.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(super) struct Heartbeats {
-    leader_timeout_ms: Millis,
-    learnt_timeout: LearntTimeout,
-    /// Whether this leader has already learnt that its election was needless.
-    was_needless: bool,
-    /// Half of the shortest session timeout, or `syncLimit`. From then on, waiting for a leader closes connections.
-    longest_wait_ms: Millis,
-    /// How long the end of the largest session keeps a server from sending.
-    longest_step_ms: Millis,
-    /// Whether any server has a slow disk, which would take seconds to join another leader.
-    is_election_slow: bool,
+    /// The round trip in these is that to a learner which has not echoed yet.
+    facts: Facts,
     /// Whether learners may start pre-votes. A learner that cannot would go on serving after a fast election.
     is_active: bool,
     /// When the last periodic PINGs were sent.
     sent_ms: Millis,
     /// Since when no quorum has been heard for the timeout.
     doubts_since: Option<Millis>,
-    /// When the last such doubt ended.
-    reassured_ms: Option<Millis>,
 }
 
 /// The failure detection of one learner.
@@ -52,7 +38,7 @@ pub(super) struct Liveness {
     /// Whether both sides have pre-votes on.
     pub(super) pre_votes: bool,
     /// What the learner has last reported about its disk, and those of its observers.
-    pub(super) has_slow_disk: bool,
+    pub(super) disks: SlowDisks,
     /// The longest recent round trip in ms, including the delays of both processes. It is unknown until the first echo.
     round_trip_ms: Option<Millis>,
     silent_ms: Millis,
@@ -70,51 +56,34 @@ impl Liveness {
 }
 
 impl Heartbeats {
-    pub(super) const fn new(options: RoleOptions, now: Millis) -> Self {
-        Self {
-            leader_timeout_ms: options.leader_timeout_ms,
-            learnt_timeout: options.learnt_timeout,
-            was_needless: false,
-            longest_wait_ms: 0,
-            longest_step_ms: 0,
-            is_election_slow: false,
-            is_active: options.leader_timeout_ms > 0,
-            sent_ms: now,
-            doubts_since: None,
-            reassured_ms: None,
-        }
+    pub(super) fn new(options: RoleOptions, now: Millis) -> Self {
+        let least_ms = options.leader_timeout_ms;
+        let facts = Facts { least_ms, round_trip_ms: least_ms, ..Facts::default() };
+        Self { facts, is_active: least_ms > 0, sent_ms: now, doubts_since: None }
     }
 
     /// Adapts the timeout to the sessions. Runs once per tick.
     pub(super) fn review_sessions(&mut self, ctx: &Ctx<'_>) {
-        if self.leader_timeout_ms > 0 {
+        if self.facts.least_ms > 0 {
             let halves = ctx.tree.sessions().values().map(|timeout| Millis::from(*timeout) / 2);
-            self.longest_wait_ms = halves.fold(ctx.cfg.timing.tick_ms * ctx.cfg.timing.sync_limit, Millis::min);
-            self.longest_step_ms = (ctx.tree.most_ephemerals() / EPHEMERALS_PER_MS) as Millis;
+            self.facts.longest_wait_ms = halves.fold(ctx.cfg.timing.tick_ms * ctx.cfg.timing.sync_limit, Millis::min);
+            self.facts.ephemerals = ctx.tree.most_ephemerals();
         }
     }
 
-    /// Returns the timeout that the network has proved to need, given its round trip. It leaves time for an election
-    /// before connections are closed.
-    fn learnt_ms(&self, round_trip_ms: Millis) -> Millis {
-        let (least, most) = (self.leader_timeout_ms, MAX_TIMEOUT_FACTOR * self.leader_timeout_ms);
-        let earlier = self.learnt_timeout.timeout_ms(self.sent_ms).min(most.max(self.longest_wait_ms / 2));
-        (least + ROUND_TRIPS * round_trip_ms).min(most).max(earlier)
+    fn timeout(&self, liveness: &Liveness) -> LeaderTimeout {
+        leader_timeout(Facts {
+            round_trip_ms: liveness.round_trip_ms.unwrap_or(self.facts.round_trip_ms),
+            ..self.facts
+        })
     }
 
-    fn timeout_ms(&self, liveness: &Liveness) -> Millis {
-        let longest = self.longest_wait_ms.max(MAX_TIMEOUT_FACTOR * self.leader_timeout_ms);
-        let learnt = self.learnt_ms(liveness.round_trip_ms.unwrap_or(self.leader_timeout_ms));
-        if self.is_election_slow { longest } else { longest.min(learnt + self.longest_step_ms) }
-    }
-
-    /// Queues the PING of a round of heartbeats. It announces the timeout, and what a later leader should start from.
+    /// Queues the PING of a round of heartbeats, which announces the timeout.
     pub(super) fn send(&self, h: &mut Handler, round: Round, last_proposed: Zxid, out: &mut Outbox) {
-        let timeout_ms = if self.is_active { self.timeout_ms(&h.liveness) } else { 0 };
-        let learnt_ms = self.learnt_ms(h.liveness.round_trip_ms.unwrap_or(0));
-        let data = [timeout_ms, learnt_ms].map(|ms| i32::try_from(ms).unwrap_or(i32::MAX).to_be_bytes());
+        let timeout_ms = if self.is_active { self.timeout(&h.liveness).ms } else { 0 };
+        let data = i32::try_from(timeout_ms).unwrap_or(i32::MAX).to_be_bytes();
         let announces = h.liveness.pre_votes && h.stage == Stage::Up;
-        h.send_round(round, last_proposed, announces.then_some(data.as_flattened()), out);
+        h.send_round(round, last_proposed, announces.then_some(&data[..]), out);
     }
 }
 
@@ -124,9 +93,10 @@ impl Leader {
         self.heartbeats.is_active
     }
 
-    /// Returns the longest timeout in ms that this leader announces to a learner.
-    pub(crate) fn timeout_ms(&self) -> Option<Millis> {
-        self.handlers.values().filter(|h| h.stage == Stage::Up).map(|h| self.heartbeats.timeout_ms(&h.liveness)).max()
+    /// Returns the longest timeout that this leader announces to a learner.
+    pub(crate) fn timeout(&self) -> Option<LeaderTimeout> {
+        let up = self.handlers.values().filter(|h| h.stage == Stage::Up);
+        up.map(|h| self.heartbeats.timeout(&h.liveness)).max_by_key(|timeout| timeout.ms)
     }
 
     /// Tells an observer master whether its own leader has pre-votes on.
@@ -146,24 +116,6 @@ impl Leader {
         }
     }
 
-    /// Returns what this leader has learnt about the network.
-    pub(crate) const fn learnt_timeout(&self) -> LearntTimeout {
-        self.heartbeats.learnt_timeout
-    }
-
-    /// Doubles the timeout, because the previous leader has only stalled.
-    pub(crate) fn note_needless_election(&mut self, now: Millis) {
-        let heartbeats = &mut self.heartbeats;
-        if !core::mem::replace(&mut heartbeats.was_needless, true) {
-            heartbeats.learnt_timeout = LearntTimeout::new(2 * heartbeats.learnt_ms(0), now);
-        }
-    }
-
-    /// Returns whether any learner has reported a slow disk.
-    pub(crate) fn has_slow_learner(&self) -> bool {
-        self.handlers.values().any(|h| h.liveness.has_slow_disk)
-    }
-
     /// Counts the silence of each learner before the periodic PINGs, which were due at `due`.
     pub(super) fn count_silence(&mut self, due: Millis, ctx: &Ctx<'_>) {
         let timeout_ms = self.options.leader_timeout_ms;
@@ -180,7 +132,10 @@ impl Leader {
             liveness.silent_ms = if h.heard_ms >= previous { 0 } else { liveness.silent_ms + interval };
         }
         if self.mode == Mode::Ensemble {
-            self.heartbeats.is_election_slow = ctx.disk.is_slow(now) || self.has_slow_learner();
+            let (own_ms, facts) = (ctx.disk.slow_fsync_ms(now), self.heartbeats.facts);
+            let slowest_fsync_ms = self.slowest_fsync_ms().max(own_ms);
+            let needed_fsync_ms = if slowest_fsync_ms > 0 { self.needed_fsync_ms(own_ms, ctx.verifier) } else { 0 };
+            self.heartbeats.facts = Facts { needed_fsync_ms, slowest_fsync_ms, ..facts };
             self.heartbeats.is_active = self.handlers.values().all(|h| h.sid.is_none() || h.liveness.pre_votes);
             self.check_quorum(ctx);
         }
@@ -199,21 +154,14 @@ impl Leader {
         let (heartbeats, interval) = (&self.heartbeats, ping_interval(self.options.leader_timeout_ms, ctx));
         // The learner was last heard during the interval before the first one that counts.
         let is_heard = |h: &Handler| {
-            h.heard_ms >= heartbeats.sent_ms || h.liveness.silent_ms + interval < heartbeats.timeout_ms(&h.liveness)
+            h.heard_ms >= heartbeats.sent_ms || h.liveness.silent_ms + interval < heartbeats.timeout(&h.liveness).ms
         };
         let applies = heartbeats.is_active && self.mode == Mode::Ensemble && self.established();
         if applies && !self.has_quorum(ctx.verifier, is_heard) {
             self.heartbeats.doubts_since.get_or_insert(ctx.now.mono_ms);
-        } else if self.heartbeats.doubts_since.take().is_some() {
-            self.heartbeats.reassured_ms = Some(ctx.now.mono_ms);
+        } else {
+            self.heartbeats.doubts_since = None;
         }
-    }
-
-    /// Returns whether this leader has missed its quorum within the last timeout. The echoes that a stall has delayed
-    /// arrive just before the news that the followers have left.
-    pub(crate) fn has_just_stalled(&self, now: Millis) -> bool {
-        let Heartbeats { doubts_since, reassured_ms, leader_timeout_ms, .. } = self.heartbeats;
-        doubts_since.is_some() || reassured_ms.is_some_and(|at| now - at <= leader_timeout_ms)
     }
 
     #[inline]

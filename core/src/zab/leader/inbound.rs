@@ -172,7 +172,7 @@ impl Leader {
                 }
                 self.on_echo(h, p.zxid.0, ctx);
             }
-            PacketKind::SlowDisk => h.liveness.has_slow_disk = p.zxid != Zxid::ZERO,
+            PacketKind::SlowDisk => h.liveness.disks = super::SlowDisks::decode(p),
             PacketKind::Timers => {
                 let data = Bytes::copy_from_slice(p.data.unwrap_or_default());
                 ctx.effects.push(Effect::Timers(p.zxid.epoch(), data));

@@ -19,9 +19,9 @@ use crate::invariant::{Checked, invariant};
 use crate::knob::Knob;
 use crate::mutant::plant;
 use crate::wire::txnlog::Record;
-use crate::zab::Ctx;
 use crate::zab::leader::Leader;
 use crate::zab::leader::handler::{Handler, Stage};
+use crate::zab::{Ctx, LINK_BYTES};
 
 /// A link is busy when it holds 1/N of the limit of a learner's queue.
 const LINK_SHARE_DIVISOR: usize = 16;
@@ -84,7 +84,7 @@ impl Handler {
     }
 
     fn link_limit(&self, cfg: &PeerConfig) -> usize {
-        self.queue_limit(cfg) / LINK_SHARE_DIVISOR
+        (self.queue_limit(cfg) / LINK_SHARE_DIVISOR).min(LINK_BYTES)
     }
 
     /// Stops queueing transactions if the link is busy with more than the initial sync. Everything up to these zxids is

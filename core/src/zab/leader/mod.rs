@@ -17,6 +17,7 @@ mod planted;
 pub(crate) mod reconfig;
 mod rounds;
 mod slow_disk;
+mod timeout;
 mod transfer;
 
 use alloc::boxed::Box;
@@ -43,6 +44,8 @@ use handler::{Handler, Stage, SyncSource};
 pub(crate) use lag::Response;
 use reconfig::PendingReconfig;
 use rounds::Round;
+pub(crate) use slow_disk::SlowDisks;
+pub(crate) use timeout::LeaderTimeout;
 use transfer::Transferee;
 
 /// The most proposals that a leader makes before [`Knob::EarlyStepDown`] ends its epoch.

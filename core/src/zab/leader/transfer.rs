@@ -70,7 +70,7 @@ impl Leader {
         plant!(ctx.cfg.mutants, TransferIgnoresRequestedServer => let to = None);
         let likely = self.candidates(ctx.verifier).filter(|(sid, _)| to.is_none_or(|to| to == *sid));
         let (next, _) = likely
-            .min_by_key(|(_, h)| (!h.ours, h.liveness.has_slow_disk, h.undrained))
+            .min_by_key(|(_, h)| (!h.ours, h.liveness.disks.has_any(), h.undrained))
             .ok_or("no matching follower is a synced voter")?;
         let (began, timing) = (ctx.now.mono_ms, &ctx.cfg.timing);
         let limit = timing.tick_ms.min(MAX_TRANSFER_MS);
@@ -116,7 +116,7 @@ impl Leader {
         }
         // A follower with a stalled disk responds too, but could not start an epoch. A Quorate follower needs no
         // election.
-        let rank = |h: &Handler| (h.unacknowledged > Zxid::ZERO, !h.ours, h.liveness.has_slow_disk);
+        let rank = |h: &Handler| (h.unacknowledged > Zxid::ZERO, !h.ours, h.liveness.disks.has_any());
         let responsive = self.candidates(quorums).filter(|(_, h)| has_responded(h));
         let (sid, best) = responsive.min_by_key(|(_, h)| (rank(h), h.undrained))?;
         let better_may_respond =

@@ -32,7 +32,7 @@ impl Learner {
             return;
         }
         let Some(conn) = &mut self.conn else { return };
-        conn.undrained += ctx.out.send_with(conn.link, |buf| {
+        conn.send_in_turn(ctx.out, |buf| {
             buf.put_i32(kind::REQUEST);
             buf.put_i64(from.0);
             frame(buf, |data| request.encode(data));

@@ -9,10 +9,11 @@ use super::Learner;
 use super::leader_doubt::LeaderDoubt;
 use crate::ids::{Epoch, Millis, Sid, Zxid, earlier};
 use crate::jute::Reader;
-use crate::suspicion::{LearntTimeout, Suspicion, heartbeat_interval};
+use crate::suspicion::{Suspicion, heartbeat_interval};
 use crate::wire::packet::{Packet, kind};
 use crate::zab::Ctx;
 use crate::zab::extensions::LeaderExtension;
+use crate::zab::leader::SlowDisks;
 
 /// The steps of the timeout. The first takes half of it, so that no timer fires while heartbeats arrive.
 const STEPS: u32 = 3;
@@ -32,7 +33,7 @@ pub(super) struct Silence {
     answers: u32,
     doubt: LeaderDoubt,
     /// What the leader was last told about the disks here.
-    has_reported_slow_disk: bool,
+    reported: SlowDisks,
 }
 
 impl Learner {
@@ -46,28 +47,21 @@ impl Learner {
             self.silence.timeout_ms = Some(timeout_ms.max(0).into());
             let is_active = self.has_fast_detection();
             self.observers_mut().into_iter().for_each(|zab| zab.relay_fast_detection(is_active));
-            if let Ok(learnt_ms) = data.i32() {
-                self.options.learnt_timeout = LearntTimeout::new(learnt_ms.max(0).into(), ctx.now.mono_ms);
-            }
             self.report_disk(ctx);
         }
     }
 
     fn report_disk(&mut self, ctx: &mut Ctx<'_>) {
-        let is_slow = ctx.disk.is_slow(ctx.now.mono_ms) || self.observers().is_some_and(|zab| zab.has_slow_learner());
-        if core::mem::replace(&mut self.silence.has_reported_slow_disk, is_slow) != is_slow {
-            self.send(ctx, kind::SLOW_DISK, Zxid(is_slow.into()), None);
+        let observers_ms = self.observers().map_or(0, |zab| zab.slowest_fsync_ms());
+        let disks = SlowDisks { own_ms: ctx.disk.slow_fsync_ms(ctx.now.mono_ms), observers_ms };
+        if core::mem::replace(&mut self.silence.reported, disks) != disks {
+            self.send(ctx, kind::SLOW_DISK, Zxid(disks.has_any().into()), Some(disks.encode().as_flattened()));
         }
     }
 
     /// Returns the timeout in ms that the leader has announced last.
     pub(crate) const fn timeout_ms(&self) -> Option<Millis> {
         self.silence.timeout_ms
-    }
-
-    /// Returns what the leaders so far have learnt about the network.
-    pub(crate) const fn learnt_timeout(&self) -> LearntTimeout {
-        self.options.learnt_timeout
     }
 
     const fn leader_sends_timeout(&self) -> bool {

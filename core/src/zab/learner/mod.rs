@@ -4,6 +4,7 @@
 mod ack;
 mod batches;
 mod clients;
+mod connection;
 mod heartbeats;
 mod invariants;
 mod leader_doubt;
@@ -32,7 +33,6 @@ use crate::ids::{Epoch, LinkId, Millis, SessionId, Sid, Zxid};
 use crate::jute::{Put, Reader};
 use crate::mutant::plant;
 use crate::session::TouchTable;
-use crate::wire::inbuf::InBuf;
 use crate::wire::packet::{ForwardedRequest, LearnerInfo, Packet, PacketKind, kind};
 use crate::wire::txn::decode_record;
 use crate::wire::txnlog::Record;
@@ -42,9 +42,10 @@ use crate::zab::extensions::{
 };
 use crate::zab::{Ctx, Effect, RoleOptions, disk_is_behind, log, packet_max, send_packet};
 use batches::Batches;
+use connection::Connection;
 use observer_master::ObserverMaster;
 use protect::Protection;
-use state::{Connection, LearnerKind, PersistStep, Stage, SyncBase};
+use state::{LearnerKind, PersistStep, Stage, SyncBase};
 
 /// The number of attempts to connect to the leader before a new election starts (docs/protocol/quorum.md 1).
 const CONNECT_TRIES: u32 = 5;
@@ -254,12 +255,15 @@ impl Learner {
         self.silence = heartbeats::Silence::default();
         self.stage = Stage::Connecting { retry_at: None };
         let link = ctx.out.connect(Port::Quorum, &self.address);
-        self.conn = Some(Connection { link, inbuf: InBuf::default(), undrained: 0, paused: false });
+        self.conn = Some(Connection::new(link));
     }
 
     fn send(&mut self, ctx: &mut Ctx<'_>, packet_kind: i32, zxid: Zxid, data: Option<&[u8]>) {
-        if let Some(c) = &mut self.conn {
+        let Some(c) = &mut self.conn else { return };
+        if matches!(packet_kind, kind::PING | kind::ACK | kind::SLOW_DISK) {
             c.undrained += send_packet(ctx.out, c.link, packet_kind, zxid, data);
+        } else {
+            c.send_in_turn(ctx.out, |buf| Packet::new(packet_kind, zxid, data).encode(buf));
         }
     }
 
@@ -287,7 +291,7 @@ impl Learner {
             }
             LinkEvent::Drained(n) => {
                 if let Some(c) = &mut self.conn {
-                    c.undrained = c.undrained.saturating_sub(n);
+                    c.on_drained(n, ctx.out);
                 }
             }
             LinkEvent::Closed => {

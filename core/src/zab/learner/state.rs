@@ -2,8 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::ids::{LinkId, Millis, Zxid};
-use crate::wire::inbuf::InBuf;
+use crate::ids::{Millis, Zxid};
 use crate::wire::snapshot::StreamDecoder;
 
 /// The protocol stage of a learner.
@@ -29,6 +28,24 @@ pub(super) enum Stage {
     Acked,
     /// The learner has received UPTODATE and takes part in the broadcast.
     Up,
+}
+
+impl super::Learner {
+    /// Returns a number that grows with each step of joining the leader.
+    pub(crate) const fn step(&self) -> u8 {
+        match self.stage {
+            Stage::Connecting { .. } | Stage::LeaderInfo => 1,
+            Stage::Accepting => 2,
+            Stage::Start => 3,
+            Stage::Truncating(_) | Stage::Snapshot(..) => 4,
+            Stage::Persisting(PersistStep::Epoch) => 7,
+            Stage::Persisting(PersistStep::Log(_)) if self.batches.is_last() => 6,
+            // A long sync alternates between these.
+            Stage::History | Stage::Persisting(_) => 5,
+            Stage::Acked => 8,
+            Stage::Up => 9,
+        }
+    }
 }
 
 /// The write that is in progress before the ACK of NEWLEADER. The history comes first and the epoch last
@@ -66,15 +83,4 @@ pub(super) enum SyncBase {
     OwnLog,
     /// A full snapshot from this leader. It is loaded into the tree first, and `installed` is set once it is on disk.
     Snapshot { installed: bool },
-}
-
-/// The connection to the leader.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct Connection {
-    pub(super) link: LinkId,
-    pub(super) inbuf: InBuf,
-    /// The number of bytes that are queued and not yet sent.
-    pub(super) undrained: usize,
-    /// Whether the driver was told to stop reading from the link.
-    pub(super) paused: bool,
 }

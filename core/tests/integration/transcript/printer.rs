@@ -316,7 +316,7 @@ pub fn quorum(p: &Packet<'_>, is_up_to_date: bool) -> String {
             Ok(f) => format!("{name} session {} cxid {} {}", f.session, f.cxid, request(f.op, f.body)),
             Err(_) => broken("undecodable request"),
         },
-        kind::PING if data.len() == 8 && is_up_to_date => {
+        kind::PING if data.len() == 4 && is_up_to_date => {
             format!("{name} {} timeout {} ms", p.zxid, Reader::new(data).i32().unwrap_or_default())
         }
         kind::PING if data.len() == 8 => {

@@ -77,6 +77,15 @@ pub struct LostLearner {
     pub sid: Sid,
 }
 
+/// How long a leader may be silent before it is replaced.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct LeaderTimeout {
+    /// The timeout that the leader announces.
+    pub ms: Millis,
+    /// What lengthens it most: `key`, `network`, `session` or `disk`.
+    pub cause: String,
+}
+
 /// The status of one server, as the admin command `condition` reports it.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -113,6 +122,8 @@ pub struct ServerStatus {
     pub memory: MemoryUsage,
     /// The server's `tickTime` in ms. Older servers do not report it.
     pub tick_ms: Option<Millis>,
+    /// The timeout of a leader with fast detection. Older servers do not report it.
+    pub leader_timeout: Option<LeaderTimeout>,
     /// The progress of a server that is still loading its data.
     pub reading: Option<LoadProgress>,
     /// The time since the server started, in ms.

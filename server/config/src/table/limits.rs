@@ -70,15 +70,14 @@ pub(super) static KEYS: &[Key] = &[
         "Offers ClickHouse the write operations of Keeper's dialect, such as recursive remove. Set it on every server, \
          once all voters run a release that has it. A server offers them only while its leader has it too."),
     Key::new("quorate.failoverHold", File, "ms", "2000", int(0, MAX, |s, v| s.peer.timing.failover_hold_ms = v),
-        "How long client connections [wait for a new leader](failover.md) after a crash or a transfer. After a stall \
-         they wait until syncLimit. 0 turns seamless failover off, and with it the draining of connections before the \
-         server stops, and quorate.leaderTimeout."),
+        "How long client connections [wait for a new leader](failover.md) without any progress. 0 turns seamless \
+         failover off, and with it the draining of connections before the server stops, and quorate.leaderTimeout."),
     Key::new(crate::options::LEADER_TIMEOUT, Zookeeper, "ms", "500", int(0, MAX, |_, _| ()),
         "The time after which a [silent leader](failover.md) is replaced, if a quorum agrees. It grows with the round \
          trip, after needless elections and while a disk is slow. With 0, only syncLimit ends a leadership. That is \
          the default with [a few other settings](failover.md#when-fast-detection-is-off).").strict(),
     Key::new(crate::options::TRANSFER_ON_SLOW_DISK, Zookeeper, "", "true", Rule::Flag(|_, _| ()),
-        "Lets a leader transfer leadership before its [slow disk](failover.md#a-slow-disk) stops all writes. If \
+        "Lets a leader transfer leadership before its [slow disk](slow-disks.md) stops all writes. If \
          false, writes wait for that disk once too much is in memory.").strict(),
     Key::new(crate::options::SCRUB_INTERVAL, Zookeeper, "ms", "3600000", int(0, MAX, |_, _| ()),
         "The time between two passes that [read the data files](integrity.md) to find corruption. With 0, only the \

@@ -51,23 +51,16 @@ fn session_outlives_a_delay_of_many_timeouts_and_each_ping_is_answered_once() {
     for link in [link, silent] {
         s.send(link, &[Request::Multi(vec![set("/", b""); 61]), get("/")]);
     }
-    let mut was_silent = false;
-    for round in 0..59_000 / (TIMEOUT_MS / 3) {
+    for _ in 0..59_000 / (TIMEOUT_MS / 3) {
         s.sleep((TIMEOUT_MS / 3).into());
         assert!(!s.paused.contains(&link) && s.frames(link).is_empty());
-        // A client that does not ping gets a frame within 2/3 of its timeout, and none while a ping may be on its way.
-        let unasked = s.frames(silent);
-        assert!(unasked.iter().all(|frame| frame.xid == xid::PING) && unasked.len() <= usize::from(round > 0));
-        assert!(!(was_silent && unasked.is_empty()), "round {round}");
-        was_silent = unasked.is_empty();
+        assert!(s.frames(silent).is_empty(), "no frame is sent without a request");
         s.send(link, &[Request::Ping]);
         assert_eq!(s.frames(link).iter().map(|frame| frame.xid).collect::<Vec<_>>(), [xid::PING]);
     }
     s.sleep(2000);
     assert_all_answered(&s.frames(link), 2);
-    let mut replies = s.frames(silent);
-    replies.retain(|frame| frame.xid != xid::PING);
-    assert_all_answered(&replies, 2);
+    assert_all_answered(&s.frames(silent), 2);
     assert!(s.closed.is_empty() && !s.events.iter().any(|e| matches!(e, Event::SessionExpired { .. })));
 }
 

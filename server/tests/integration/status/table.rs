@@ -91,3 +91,18 @@ fn a_new_standalone_server_has_no_data_fault() {
     let (status, _) = await_json("the row", &["status", &server.admin().to_string()], |s| count(s, "standalone") == 1);
     assert_eq!(column(&status, "data_fault"), [&Value::Null]);
 }
+
+#[test]
+fn a_long_leader_timeout_is_shown_with_its_cause() {
+    let ensemble = Ensemble::start("status-timeout", Visibility::ClientPorts, "quorate.leaderTimeout=60000\n");
+    let admins: Vec<String> = ensemble.servers.iter().map(|server| server.admin().to_string()).collect();
+    let all = admins.join(",");
+    await_json("the leader's timeout", &["status", &all], |status| {
+        column(status, "leader_timeout").iter().filter(|timeout| timeout["cause"] == "key").count() == 1
+    });
+    eventually("the line", || {
+        let text = output_text(&run_quorate(&["status", &all]));
+        (text.contains("A silent leader is replaced after 6") && text.contains("as quorate.leaderTimeout sets"))
+            .then_some(())
+    });
+}

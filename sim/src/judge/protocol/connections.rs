@@ -64,9 +64,9 @@ rules! { P6 Connections;
     HoldBegins "hold-begins"
         "a connection is held only if its leader logs moves, and its handshake and move record are complete",
     HoldIsSilent "hold-is-silent"
-        "a held connection gets only ping replies, under fast detection, and unasked only after a long wait",
+        "a held connection gets only the replies to its pings, under fast detection",
     HoldEnds "hold-ends"
-        "a hold ends after quorate.failoverHold or syncLimit, or half of the session timeout after the last contact",
+        "a hold ends within syncLimit or quorate.failoverHold, and half of the session timeout after the last contact",
     KeepIsSafe "keep-is-safe"
         "a connection is kept only with the same, complete tree, under a leader whose history has every move since",
     FallbackHasCause "fallback-has-cause" "a connection that is not kept meets the condition that the server names",

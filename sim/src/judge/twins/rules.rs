@@ -1,10 +1,13 @@
 //! When the costs of a run count as worse than those of its references.
 
+use std::ops::RangeInclusive;
+
 use serde::Serialize;
 
 use crate::base::names::server;
 use crate::check::trigger::{Exception, Exceptions};
-use crate::report::costs::{ClientCosts, Costs};
+use crate::report::contact::Gap;
+use crate::report::costs::{ClientCosts, Close, Costs};
 use crate::report::story::duration_text;
 use crate::spec::latency::{high_mean, longest_hop};
 use crate::spec::{At, Fault, FaultSpec, RunSettings, RunSpec, setup};
@@ -18,8 +21,6 @@ const ELECTION_ROUND_TRIPS: u64 = 10;
 const CONTACT_MESSAGES: u64 = 5;
 /// The fsyncs that a resumed session waits for: the one in progress, and that of its move record.
 const MOVE_FSYNCS: u64 = 2;
-/// The fsyncs that a write waits for after those: the one in progress, and its own.
-const WRITE_FSYNCS: u64 = 2;
 /// The fsyncs in sequence that an election lacks on ZooKeeper. They are of directories, and protect data.
 const EXTRA_FSYNCS: u64 = 5;
 /// The fsyncs in sequence from the loss of a leader to the first reply, on Quorate.
@@ -50,8 +51,6 @@ struct Stall {
     is_blip: bool,
     /// Whether it drops the packets of clients too.
     cuts_clients: bool,
-    /// Whether it can leave no server in contact with a leader.
-    hits_all: bool,
 }
 
 impl Stall {
@@ -78,24 +77,15 @@ impl Stall {
         };
         let is_everything = |hosts: &Option<String>| hosts.as_deref() == Some("*");
         let cuts_clients = is_blip && (is_everything(&fault.from) || is_everything(&fault.to));
-        let is_in = |hosts: &Option<String>, n| {
-            is_everything(hosts) || hosts.iter().flat_map(|list| list.split(',')).any(|h| server(h) == Some(n))
-        };
-        let hits = |n| match (is_in(&fault.from, n), is_in(&fault.to, n)) {
-            (true, true) => true,
-            (false, false) => false,
-            // A leader that loses only some of its packets stays, so every other server suffers.
-            _ => matches!(fault.fault(), Fault::PacketLoss { .. }),
-        };
-        Some(Self { from, lasts, silence, is_blip, cuts_clients, hits_all: (0..spec.servers()).all(hits) })
+        Some(Self { from, lasts, silence, is_blip, cuts_clients })
     }
 }
 
 /// Returns the longest time for which these faults can keep a client without a server. One that begins before the
 /// client is back prolongs the one before.
-fn longest_series_ms<'a>(stalls: impl Iterator<Item = &'a Stall>) -> u64 {
+fn longest_series_ms(stalls: &[Stall]) -> u64 {
     let (mut from, mut until, mut longest) = (0, 0, 0);
-    for stall in stalls {
+    for stall in stalls.iter().filter(|stall| stall.silence > 0) {
         from = if stall.from < until { from.min(stall.from) } else { stall.from };
         until = stall.from + stall.lasts.max(stall.silence) + RECONNECT_MS;
         longest = longest.max(until - from);
@@ -148,7 +138,7 @@ impl Rules<'_> {
                 Some(format!("{what} of client {}: {}, and {most} on the model of ZooKeeper", c + 1, of(client)))
             };
             // A persistent watch misses events while its client has no connection, which T2 judges.
-            let is_connected = client.closes_ms.is_empty();
+            let is_connected = client.closes.is_empty();
             worse("lost sessions", |client| client.lost_sessions)
                 .filter(|_| !self.may_lose_session(client))
                 .or_else(|| worse("errors", |client| client.errors))
@@ -157,59 +147,78 @@ impl Rules<'_> {
     }
 
     fn closes(&self) -> Option<String> {
-        let closes = |client: &ClientCosts| client.closes_ms.len() as u64;
+        let closes = |client: &ClientCosts| client.closes.len() as u64;
         self.own.clients.iter().enumerate().find_map(|(c, client)| {
             self.exceeded(c, closes(client), closes)?;
-            let is_excused =
-                |at: &&u64| self.exceptions.allow(Exception::LockSafety, self.may_lack_contact(client, **at));
-            let needless: Vec<&u64> = client.closes_ms.iter().filter(|at| !is_excused(at)).collect();
+            let is_excused = |close: &&Close| {
+                self.exceptions.allow(Exception::LockSafety, self.lacked_contact(client, close))
+                    || self.exceptions.allow(Exception::SlowRecovery, self.was_stuck(close))
+            };
+            let needless: Vec<&Close> = client.closes.iter().filter(|close| !is_excused(close)).collect();
             let most = self.exceeded(c, needless.len() as u64, closes)?;
-            if self.exceptions.allow(Exception::SlowRecovery, self.may_outwait_move(c, client)) {
-                return None;
-            }
             Some(format!(
                 "closed connections of client {}: {}, the first at {}, and {most} on the model of ZooKeeper",
                 c + 1,
                 needless.len(),
-                duration_text(*needless[0])
+                duration_text(needless[0].at_ms)
             ))
         })
     }
 
-    /// Returns whether a slow disk costs client `c` its connection in every reference too, and its first write after
-    /// each move record can take longer than it waits for a reply.
-    fn may_outwait_move(&self, c: usize, client: &ClientCosts) -> bool {
-        let is_too_slow = |fsync_ms| (WRITE_FSYNCS + MOVE_FSYNCS) * fsync_ms >= client.timeout_ms * 2 / 3;
-        self.is_always_closed(c) && self.needed_fsync_ms().is_some_and(is_too_slow)
-    }
-
     fn is_always_closed(&self, c: usize) -> bool {
-        self.references.iter().all(|costs| !costs.clients[c].closes_ms.is_empty())
+        self.references.iter().all(|costs| !costs.clients[c].closes.is_empty())
     }
 
-    /// Returns whether a fault can by itself have kept the client's server from a quorum for half of its timeout.
-    fn may_lack_contact(&self, client: &ClientCosts, at: u64) -> bool {
-        // Contact is confirmed four times per tick, and takes two round trips unless there is an election first.
-        let round_trips = if self.own.leader_changes > 0 { ELECTION_ROUND_TRIPS } else { 2 };
-        let age = self.spec.timing.tick_ms.unsigned_abs() / 4 + round_trips * self.round_trip;
-        let explains = |stall: &Stall| {
-            let until = stall.from + stall.lasts.max(stall.silence) + client.timeout_ms / 2;
-            stall.silence + age >= client.timeout_ms / 2 && (stall.from..=until).contains(&at)
+    /// Returns whether a fault, or the election after it, may still have an effect. A server must not excuse itself by
+    /// sending nothing.
+    fn follows_fault(&self, at: u64, noticed_ms: u64) -> bool {
+        let end = |stall: &Stall| stall.from + stall.lasts.max(stall.silence) + self.election_ms() + noticed_ms;
+        self.stalls.iter().any(|stall| (stall.from..=end(stall)).contains(&at))
+    }
+
+    /// Returns when this gap has lasted for half of the client's timeout, and when it has ended for the server.
+    fn overdue(&self, client: &ClientCosts, gap: &Gap) -> RangeInclusive<u64> {
+        // Contact is confirmed only with PINGs, and waits for two of them.
+        let pings_ms = self.spec.timing.tick_ms.unsigned_abs() / 4;
+        let from = gap.since + (client.timeout_ms / 2).saturating_sub(pings_ms);
+        from..=if from <= gap.until { gap.until.saturating_add(pings_ms + 2 * self.round_trip) } else { 0 }
+    }
+
+    /// Returns whether the network had kept the server of this connection from a quorum for half of its timeout.
+    fn lacked_contact(&self, client: &ClientCosts, close: &Close) -> bool {
+        // The close itself may be lost, and the client then gives up.
+        let noticed_ms = client.timeout_ms * 2 / 3;
+        let explains = |overdue: RangeInclusive<u64>| {
+            !overdue.is_empty() && (*overdue.start()..=overdue.end().saturating_add(noticed_ms)).contains(&close.at_ms)
         };
-        self.stalls.iter().any(explains)
+        self.follows_fault(close.at_ms, noticed_ms)
+            && self.own.gaps[close.server].iter().any(|gap| explains(self.overdue(client, gap)))
     }
 
-    /// Returns whether the client may have found no server for a whole timeout after it had to leave its own.
+    fn was_stuck(&self, close: &Close) -> bool {
+        let hold_ms = self.spec.limits.failover_hold_ms.unsigned_abs();
+        hold_ms > 0 && close.leaderless_ms >= hold_ms && self.follows_fault(close.at_ms, hold_ms)
+    }
+
+    /// Returns for how long after it had to leave its server the client could find no other that was in contact, at
+    /// most. A server must be in contact for as long as the client takes to try it.
+    fn longest_exile_ms(&self, client: &ClientCosts) -> Option<u64> {
+        // A handshake needs the leader, so a server is of no use from the start of a gap. Shorter ones only delay it.
+        let is_long = |gap: &&Gap| gap.until - gap.since >= RECONNECT_MS / 2 + 2 * self.round_trip;
+        let is_cut_off =
+            |gaps: &Vec<Gap>, at: u64| gaps.iter().filter(is_long).any(|gap| (gap.since..gap.until).contains(&at));
+        let is_open = |gaps, from: u64| (from..=from + RECONNECT_MS).step_by(100).all(|at| !is_cut_off(gaps, at));
+        let exile = |close: &Close| {
+            let mut times = (close.at_ms..duration_ms(self.spec)).step_by(100);
+            let back = times.find(|at| self.own.gaps.iter().any(|gaps| is_open(gaps, *at)));
+            back.unwrap_or_else(|| duration_ms(self.spec)).saturating_sub(close.at_ms) + RECONNECT_MS
+        };
+        client.closes.iter().filter(|close| self.lacked_contact(client, close)).map(exile).max()
+    }
+
+    /// Returns whether the client may have found no server in the half of its timeout that was left after the close.
     fn may_lose_session(&self, client: &ClientCosts) -> bool {
-        let lasts = |stall: &Stall| {
-            let needed_ms = stall.lasts.max(stall.silence) + self.election_ms() + RECONNECT_MS;
-            stall.silence > 0 && needed_ms >= client.timeout_ms * 3 / 2
-        };
-        // An election ends the recurrences of a fault, unless that hits all links or a slow disk rules one out.
-        let has_no_cure = |stall: &&Stall| stall.hits_all || (stall.silence > 0 && self.slow_fsync_ms().is_some());
-        let recurs = longest_series_ms(self.stalls.iter().filter(has_no_cure)) >= client.timeout_ms * 3 / 2;
-        let was_cut_off = client.closes_ms.iter().any(|at| self.may_lack_contact(client, *at))
-            && (recurs || self.stalls.iter().any(lasts));
+        let was_cut_off = self.longest_exile_ms(client).is_some_and(|ms| ms >= client.timeout_ms / 2);
         let election_ms = self.needed_fsync_ms().filter(|_| self.own.leader_changes > 0).map(|ms| ms * ELECTION_FSYNCS);
         self.exceptions.allow(Exception::LockSafety, was_cut_off)
             || self
@@ -219,8 +228,10 @@ impl Rules<'_> {
 
     /// Returns whether the client had to leave its server, and has waited only while faults cut off all the others too.
     fn may_stay_cut_off(&self, client: &ClientCosts) -> bool {
-        let longest = longest_series_ms(self.stalls.iter().filter(|stall| stall.hits_all));
-        client.longest_pause_ms <= longest && client.closes_ms.iter().any(|at| self.may_lack_contact(client, *at))
+        let is_overdue = |gap: &Gap| gap.since < duration_ms(self.spec) && !self.overdue(client, gap).is_empty();
+        client.longest_pause_ms <= longest_series_ms(&self.stalls)
+            && client.closes.iter().any(|close| self.lacked_contact(client, close))
+            && self.own.gaps.iter().all(|gaps| gaps.iter().any(is_overdue))
     }
 
     /// Returns how long the slowest disk takes for an fsync, if a fault slows any.
@@ -249,7 +260,7 @@ impl Rules<'_> {
     fn slowness_ms(&self, client: &ClientCosts) -> u64 {
         let fsync_ms = self.needed_fsync_ms().unwrap_or(0);
         if self.own.leader_changes == 0 {
-            return if client.closes_ms.is_empty() { 0 } else { MOVE_FSYNCS * fsync_ms };
+            return if client.closes.is_empty() { 0 } else { MOVE_FSYNCS * fsync_ms };
         }
         let delay =
             |fault: &FaultSpec| if let Fault::SlowLink { more_ms } = fault.fault() { Some(more_ms) } else { None };
@@ -294,9 +305,9 @@ impl Rules<'_> {
         let longest = self.references.iter().map(|costs| costs.longest_pause_ms).max()?;
         // A client that has lost its connection waits for as long as the fault lasts, and T2 judges that.
         let has_reference_closes = self.references.iter().any(|costs| costs.closed_connections > 0);
-        let is_compared = |client: &&ClientCosts| client.closes_ms.is_empty() || has_reference_closes;
+        let is_compared = |client: &&ClientCosts| client.closes.is_empty() || has_reference_closes;
         let allowed = |client: &ClientCosts| {
-            longest + self.election_ms() + if client.closes_ms.is_empty() { 0 } else { RECONNECT_MS }
+            longest + self.election_ms() + if client.closes.is_empty() { 0 } else { RECONNECT_MS }
         };
         let is_worse = |(c, client): &(usize, &ClientCosts)| {
             let excess_ms = client.longest_pause_ms.saturating_sub(allowed(client));
@@ -331,13 +342,11 @@ impl Rules<'_> {
     fn may_wait_on_kept_connection(&self, c: usize, client: &ClientCosts) -> bool {
         let timing = &self.spec.timing;
         let silence = self.stalls.iter().filter(|stall| stall.is_blip).map(|stall| stall.silence).max().unwrap_or(0);
-        let fault_ms = silence.min((timing.sync_limit * timing.tick_ms).unsigned_abs());
-        // A server that expects to need longer closes its connections at once.
-        let longest_join_ms = 2 * self.spec.limits.failover_hold_ms.unsigned_abs();
+        let sync_ms = (timing.sync_limit * timing.tick_ms).unsigned_abs();
         let join_ms = self.slow_fsync_ms().filter(|_| self.own.leader_changes > 0).map_or(0, |ms| JOIN_FSYNCS * ms);
-        client.closes_ms.is_empty()
+        client.closes.is_empty()
             && self.is_always_closed(c)
-            && client.longest_pause_ms <= fault_ms.max(join_ms.min(longest_join_ms) + self.election_ms())
+            && client.longest_pause_ms <= silence.max(join_ms + self.election_ms()).min(sync_ms)
     }
 
     fn elections(&self) -> Option<String> {

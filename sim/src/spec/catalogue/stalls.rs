@@ -8,7 +8,7 @@ const fn row(id: &'static str, mutation: &'static str, violates: &'static [&'sta
 
 pub(super) const ROWS: &[Row] = &[
     row("Q130", "A leader change closes the connections of local sessions", &["T1"]),
-    row("Q131", "A hold after a stall ends as soon as one after a crash", &["T2"]),
+    row("Q131", "A hold ends after quorate.failoverHold, although a session cannot survive a move", &["T1"]),
     row("Q132", "A stalled leader does not pass its timers on", &["T3"]),
     row("Q133", "An election ignores the speed of disks", &["T4"]),
     row("Q134", "A pre-vote is decided before the other side can answer", &["T5"]),

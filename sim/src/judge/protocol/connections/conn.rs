@@ -107,8 +107,6 @@ pub(super) struct Conn {
     pub(super) parsed: u64,
     /// The end of the newest request that counts as activity of the session.
     pub(super) activity_end: u64,
-    /// When the client last sent something while it was certainly waiting for nothing.
-    pub(super) asked_at: Millis,
     /// Whether a request has ever waited long enough for pings to overtake it.
     pub(super) was_delayed: bool,
     /// When a write last got its reply without having been forwarded.
@@ -165,7 +163,6 @@ impl Conn {
             received: 0,
             parsed: 0,
             activity_end: 0,
-            asked_at: ctx.now,
             was_delayed: false,
             answered_unforwarded_at: None,
             frame_left: 0,
@@ -273,10 +270,6 @@ impl Server {
     pub(super) fn on_client_bytes(&mut self, link: LinkId, bytes: &[u8], ctx: &mut Ctx<'_>) {
         let Some(at) = self.conns.iter().position(|conn| conn.link == link) else { return };
         let conn = &mut self.conns[at];
-        let has_no_input = conn.requests.is_empty() && conn.parsed == conn.received && conn.paused_since.is_none();
-        if has_no_input && conn.undrained == 0 {
-            conn.asked_at = ctx.now;
-        }
         conn.received += bytes.len() as u64;
         conn.note_activity(ctx);
         let mut joined = std::mem::take(&mut conn.partial);

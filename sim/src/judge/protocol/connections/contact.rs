@@ -1,4 +1,4 @@
-//! The rules of confirmed contact (docs/failover.md), followed through PINGs, their echoes and CONTACT.
+//! The rules of confirmed contact (docs/failover-safety.md), followed through PINGs, their echoes and CONTACT.
 
 use std::collections::{BTreeMap, VecDeque};
 

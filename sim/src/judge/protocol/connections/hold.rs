@@ -3,9 +3,7 @@
 use quorate_core::config::MemberKind;
 use quorate_core::event::{Event, Role};
 use quorate_core::failover::Fallback;
-use quorate_core::ids::Now;
 use quorate_core::ids::{Epoch, Millis, Zxid};
-use quorate_core::internal::has_slow_disk;
 use quorate_core::jute::Reader;
 
 use super::conn::{Bounds, Conn, Request};
@@ -55,8 +53,6 @@ pub(super) struct Service {
     pub(super) may_shed: usize,
     /// When it stops waiting for its clients, if it was told to stop.
     pub(super) stops_at: Option<Millis>,
-    /// When the hold ends, unless the server is joining a leader.
-    hold_ends_at: Millis,
 }
 
 /// Returns the flags of a LEADERINFO, and the previous epoch if the leader logs moves.
@@ -111,16 +107,6 @@ fn members<'a>(ctx: &Ctx<'a>) -> Option<&'a [u8]> {
     ctx.peer.tree().node("/zookeeper/config")?.data()
 }
 
-/// Returns whether a hold may go on beyond `quorate.failoverHold`.
-fn is_joining(ctx: &Ctx<'_>) -> bool {
-    ctx.peer.epoch() > 0
-}
-
-/// Returns the latest time at which a hold that begins now ends without a new leader.
-fn latest_end(ctx: &Ctx<'_>) -> Millis {
-    ctx.now + longest_hold(ctx.peer)
-}
-
 /// Returns whether a session may have been owned through an observer master.
 fn may_be_relayed(ctx: &Ctx<'_>) -> bool {
     ctx.cfg.observer_port.is_some() && (ctx.cfg.features.reconfig || ctx.cfg.kind == MemberKind::Observer)
@@ -130,6 +116,11 @@ impl Conn {
     /// Returns how long its session may be served or held without contact, in ms.
     pub(super) fn silence_limit(&self, ctx: &Ctx<'_>) -> Millis {
         silence_limit(self.timeout, false, &ctx.cfg.timing)
+    }
+
+    /// Returns the earliest time at which a hold that makes progress may close it, given the server's last contact.
+    fn earliest_close(&self, contact: Millis, ctx: &Ctx<'_>) -> Millis {
+        (contact.min(self.replied_at.low) + self.silence_limit(ctx)).min(contact + longest_hold(&ctx.cfg.timing))
     }
 
     /// Like [`Conn::silence_limit`], but allows for a session that may be local.
@@ -171,13 +162,13 @@ impl Conn {
         ctx.require(Rule::HoldBegins, self, may_hold, || format!("is held in the stage {:?}", self.stage));
         // Replies in the spool are not visible yet.
         let replied_at = if self.undrained > 0 { ctx.now } else { self.replied_at.high };
-        let low = (contact.low.min(self.replied_at.low) + self.silence_limit(ctx)).min(ctx.now + hold_ms);
+        let low = self.earliest_close(contact.low, ctx).min(ctx.now + hold_ms);
         let last = if ctx.may_answer_held_pings() { contact.high } else { contact.high.min(replied_at) };
-        let high = last + self.longest_silence(ctx);
+        let high = (last + self.longest_silence(ctx)).min(ctx.now + longest_hold(&ctx.cfg.timing));
         (self.held_until, self.is_report_due) = (Some(Bounds { low, high }), false);
         self.received_before_hold = self.received;
         let wakes_at = ctx.peer.next_deadline();
-        let is_timed = wakes_at.is_some_and(|at| at <= high && (at <= latest_end(ctx) || is_joining(ctx)));
+        let is_timed = wakes_at.is_some_and(|at| at <= high);
         ctx.require(Rule::HoldEnds, self, is_timed, || format!("is held until {high}, with a timer at {wakes_at:?}"));
     }
 }
@@ -267,8 +258,7 @@ impl Server {
         let needs_contact = service.has_leader() && ctx.cfg.timing.failover_hold_ms > 0;
         for conn in self.conns.iter_mut().filter(|conn| conn.has_session()) {
             if let Some(until) = conn.held_until {
-                let is_in_time =
-                    ctx.now < until.high && (ctx.now < service.hold_ends_at || is_joining(ctx)) && !peer.serving();
+                let is_in_time = ctx.now < until.high && !peer.serving();
                 ctx.require(Rule::HoldEnds, conn, is_in_time, || format!("is still held, until {}", until.high));
             } else {
                 if needs_contact && !conn.is_new {
@@ -279,7 +269,6 @@ impl Server {
                     });
                 }
                 if role.is_none() {
-                    service.hold_ends_at = latest_end(ctx);
                     conn.hold(contact.bounds(ctx), ctx);
                 }
             }
@@ -309,12 +298,8 @@ impl Server {
             Fallback::Moved => (has_lost_leader || is_held) && ctx.may_have_moved(conn),
             Fallback::LocalSession => has_lost_leader && features.local_sessions && service.lacks_refusals,
             Fallback::Deadline => {
-                let lag_ms = peer.log_lag_ms(Now { mono_ms: ctx.now, wall_ms: 0 });
-                let has_slow_log = 2 * lag_ms + 1 >= ctx.cfg.timing.failover_hold_ms || has_slow_disk(peer, ctx.now);
-                let is_overdue =
-                    self.contact.lower_bound(ctx).min(conn.replied_at.low) + conn.silence_limit(ctx) <= ctx.now;
-                conn.held_until.is_some_and(|until| until.low <= ctx.now)
-                    || (has_lost_leader && (has_slow_log || is_overdue))
+                let is_overdue = conn.earliest_close(self.contact.lower_bound(ctx), ctx) <= ctx.now;
+                conn.held_until.is_some_and(|until| until.low <= ctx.now) || (has_lost_leader && is_overdue)
             }
             Fallback::NoContact => {
                 let may_close = peer.options().leader_timeout_ms > 0;

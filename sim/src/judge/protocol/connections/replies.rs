@@ -32,7 +32,7 @@ impl Server {
                 } else {
                     let is_ping = conn.read_xid(&mut Reader::new(frame)) == Some(xid::PING.into());
                     if is_held && conn.held_until.is_some() {
-                        let may_send = is_ping && ctx.may_answer_held_pings() && conn.awaits_any_frame(ctx);
+                        let may_send = is_ping && ctx.may_answer_held_pings();
                         ctx.require(Rule::HoldIsSilent, conn, may_send, || "gets a frame".into());
                     }
                     conn.was_delayed |= is_held && is_ping;
@@ -109,9 +109,10 @@ impl Conn {
         self.was_delayed |= is_ping && self.may_be_overtaken(ctx);
         let at = self.requests.iter().position(|request| (request.op == op::PING) == is_ping);
         let request = at.and_then(|at| self.requests.remove(at));
-        // A ping may overtake a request that has waited for long, whose client may also get a reply unasked.
+        let may_wait_long = !ctx.cfg.limits.fairness.rate_limits.is_empty() || self.own_move.high > Zxid::ZERO;
+        let may_overtake = self.was_delayed && self.held_until.is_none() && may_wait_long;
         let is_next =
-            if is_ping { at == Some(0) || self.was_delayed } else { request.as_ref().is_some_and(|r| r.xid == xid) };
+            request.as_ref().is_some_and(|r| if is_ping { at == Some(0) || may_overtake } else { r.xid == xid });
         ctx.require(Rule::ReplyInOrder, self, is_next, || format!("gets a reply with xid {xid} for {request:?}"));
         let Some(request) = request else { return };
         self.check_authentication(&request, err, r.rest(), ctx);
@@ -131,11 +132,6 @@ impl Conn {
         if !request.authenticates() {
             self.idle.touched_at = request.arrived;
         }
-    }
-
-    /// Returns whether the client has pinged, or may have waited for so long that it needs a ping reply unasked.
-    fn awaits_any_frame(&self, ctx: &Ctx<'_>) -> bool {
-        self.requests.iter().any(|request| request.op == op::PING) || ctx.now - self.asked_at >= self.timeout / 5
     }
 
     /// Returns whether a request of this connection has waited long enough for pings to pass it.

@@ -166,10 +166,12 @@ impl Links {
         }
     }
 
-    /// Replaces the connection to `sid` if it has been silent for too long after `since`, at first for `quiet`.
-    pub(super) fn drop_if_silent(&mut self, sid: Sid, since: Millis, quiet: Millis, turn: &mut Turn<'_>) {
+    /// Replaces the connection to `sid` if it has been silent for too long after `since`, at first for `quiet`. Only a
+    /// pre-vote has such a time, and it replaces an attempt too.
+    pub(super) fn drop_if_silent(&mut self, sid: Sid, since: Option<Millis>, quiet: Millis, turn: &mut Turn<'_>) {
         if let Some(remote) = self.remotes.get_mut(&sid)
-            && let Some(link) = remote.link.filter(|_| turn.now - remote.heard_at.max(since) > quiet << remote.silences)
+            && let Some(link) = remote.link.or_else(|| since.and(remote.attempt))
+            && turn.now - remote.heard_at.max(since.unwrap_or(Millis::MIN)) > quiet << remote.silences
         {
             remote.silences = 6.min(remote.silences + 1);
             self.close(link, Rule::SilentLink, turn.out);

@@ -191,7 +191,7 @@ impl Model {
         let mut turn = Turn { now: self.now, own: self.votes.announcement(), out: &mut self.expected };
         for sid in self.votes.voters.iter().filter(|sid| **sid != self.me) {
             if let Some(quiet) = quiet {
-                self.links.drop_if_silent(*sid, Millis::MIN, quiet, &mut turn);
+                self.links.drop_if_silent(*sid, None, quiet, &mut turn);
             }
             self.links.notify(*sid, self.votes.rule, &mut turn);
         }
@@ -204,7 +204,7 @@ impl Model {
         let mut turn = Turn { now: self.now, own: self.votes.announcement(), out: &mut self.expected };
         let asks_all = self.now >= counts_from || suspect.0 == self.me;
         for sid in self.votes.voters.iter().filter(|sid| **sid != self.me && (asks_all || **sid == suspect.0)) {
-            self.links.drop_if_silent(*sid, since, timeout_ms, &mut turn);
+            self.links.drop_if_silent(*sid, Some(since), timeout_ms, &mut turn);
             self.links.pre_vote(*sid, suspect, &mut turn);
         }
     }
