@@ -169,7 +169,7 @@ impl EventLog {
                 "transferring leadership, because the log is {lag_ms} ms behind the quorum; check this server's disk"
             ),
             Event::TimersResumed { epoch, sessions, .. } => info!(target: LOG_TARGET,
-                "the leader of epoch {epoch} had only stalled; continuing its timers of {sessions} idle sessions"
+                "the leader of epoch {epoch} is back; continuing its timers of {sessions} idle sessions"
             ),
             Event::Join(step) => info!(target: LOG_TARGET, "{step}"),
             Event::Warning(text) => warn!(target: LOG_TARGET, "{text}"),

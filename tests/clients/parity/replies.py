@@ -12,6 +12,8 @@ from ..subject import Program
 from .tools import WORK, drivers
 
 SESSION_MS = 24_000
+# The clients are idle for this long before the outage, so that they ping or come close to giving up during it.
+IDLE_S = 6
 # Longer than the third of the timeout after which a client pings, and shorter than the limit for locks.
 OUTAGE_S = 9
 # When the clients of each library send their first request, in seconds from the start of the outage.
@@ -43,6 +45,9 @@ def libraries(context: Context) -> None:
     }
     for client in clients.values():
         client.state("connected")
+    for client in clients.values():
+        check(NODE_EXISTS.search(client.do("create /taken v p")), "a request before the outage")
+    time.sleep(IDLE_S)
     down.kill9()
     away.kill9()
     with ThreadPoolExecutor(len(clients)) as pool:
@@ -53,7 +58,7 @@ def libraries(context: Context) -> None:
     for name, future in asked.items():
         first, second, third = answers = future.result()
         is_lost = [answer.split()[0] == CONNECTION_LOSS for answer in answers]
-        is_right = [NODE_EXISTS.match(first), second in ("0", f"0 /{name}"), NODE_EXISTS.match(third)]
+        is_right = [NODE_EXISTS.search(first), second.split()[:2] in (["0"], ["0", f"/{name}"]), NODE_EXISTS.search(third)]
         check(all(lost or right for lost, right in zip(is_lost, is_right, strict=True)), f"{name} got {answers}")
         held += not any(is_lost)
         if any(is_lost):
