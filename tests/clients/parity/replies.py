@@ -58,7 +58,8 @@ def libraries(context: Context) -> None:
     for name, future in asked.items():
         first, second, third = answers = future.result()
         is_lost = [answer.split()[0] == CONNECTION_LOSS for answer in answers]
-        is_right = [NODE_EXISTS.search(first), second.split()[:2] in (["0"], ["0", f"/{name}"]), NODE_EXISTS.search(third)]
+        is_created = second.split()[:2] in (["0"], ["0", f"/{name}"])
+        is_right = [NODE_EXISTS.search(first), is_created, NODE_EXISTS.search(third)]
         check(all(lost or right for lost, right in zip(is_lost, is_right, strict=True)), f"{name} got {answers}")
         held += not any(is_lost)
         if any(is_lost):

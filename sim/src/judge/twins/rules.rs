@@ -197,7 +197,8 @@ impl Rules<'_> {
 
     fn was_stuck(&self, close: &Close) -> bool {
         let hold_ms = self.spec.limits.failover_hold_ms.unsigned_abs();
-        hold_ms > 0 && close.leaderless_ms >= hold_ms && self.follows_fault(close.at_ms, hold_ms)
+        // The server counts whole milliseconds of its own clock.
+        hold_ms > 0 && close.leaderless_ms + 2 >= hold_ms && self.follows_fault(close.at_ms, hold_ms)
     }
 
     /// Returns for how long after it had to leave its server the client could find no other that was in contact, at
@@ -338,15 +339,16 @@ impl Rules<'_> {
     }
 
     /// Returns whether client `c` has kept a connection that every reference closes, and has only waited for a fault to
-    /// pass or for a slow server to join its leader. A client that has to move escapes both.
+    /// pass or for a slow server to join its leader, which may give up in the end. A client that moves at once escapes
+    /// both.
     fn may_wait_on_kept_connection(&self, c: usize, client: &ClientCosts) -> bool {
         let timing = &self.spec.timing;
         let silence = self.stalls.iter().filter(|stall| stall.is_blip).map(|stall| stall.silence).max().unwrap_or(0);
         let sync_ms = (timing.sync_limit * timing.tick_ms).unsigned_abs();
         let join_ms = self.slow_fsync_ms().filter(|_| self.own.leader_changes > 0).map_or(0, |ms| JOIN_FSYNCS * ms);
-        client.closes.is_empty()
-            && self.is_always_closed(c)
-            && client.longest_pause_ms <= silence.max(join_ms + self.election_ms()).min(sync_ms)
+        let moves_ms = if client.closes.is_empty() { 0 } else { RECONNECT_MS };
+        let waits_ms = if client.closes.is_empty() { silence } else { 0 }.max(join_ms + self.election_ms());
+        self.is_always_closed(c) && client.longest_pause_ms <= waits_ms.min(sync_ms) + moves_ms
     }
 
     fn elections(&self) -> Option<String> {
