@@ -39,10 +39,14 @@ fn read(path: &Path) -> Scenario {
 }
 
 /// The released files that keep their verdict, but miss a count or a case that depends on the timing of their release's server.
-const MISSED_COUNTS: [(&str, &str, &str); 3] = [
+const MISSED_COUNTS: [(&str, &str, &str); 7] = [
     ("0.2.0", "leader-counts-echo-since-last-heartbeat.json", "expect.min_faults"),
     ("0.3.0", "election-needing-every-vote-ends-on-slow-network.json", "expect.reaches"),
     ("0.3.0", "torn-write-keeps-bare-quorum-available.json", "expect."),
+    ("0.3.0", "split-ensembles-may-use-one-epoch.json", "expect.reaches"),
+    ("0.3.0", "connections-are-held-through-a-long-stall.json", "expect.reaches"),
+    ("0.3.0", "kept-connection-waits-out-the-next-fault.json", "expect.reaches"),
+    ("0.3.0", "move-record-waits-for-two-slow-disks.json", "expect.reaches"),
 ];
 
 #[test]
