@@ -65,6 +65,8 @@ pub(crate) struct ClientCosts {
     pub(crate) lost_events: u64,
     pub(crate) closes: Vec<Close>,
     pub(crate) longest_pause_ms: u64,
+    /// The server on which that pause began.
+    pub(crate) paused_on: usize,
     pub(crate) timeout_ms: u64,
 }
 
@@ -90,7 +92,9 @@ struct Account {
 
 impl Account {
     fn waited(&mut self, ms: u64) {
-        self.costs.longest_pause_ms = self.costs.longest_pause_ms.max(ms);
+        if ms > self.costs.longest_pause_ms {
+            (self.costs.longest_pause_ms, self.costs.paused_on) = (ms, self.server);
+        }
     }
 
     fn end_session(&mut self) {
@@ -206,9 +210,9 @@ impl Ledger {
         match *what {
             Obs::Attached { client, node, timeout_ms, .. } => {
                 let account = &mut self.accounts[client];
-                account.server = node;
                 (account.has_session, account.costs.timeout_ms) = (true, timeout_ms.unsigned_abs());
                 account.waiting_ms.take().into_iter().for_each(|since| account.waited(now_ms - since));
+                account.server = node;
             }
             Obs::Detached { client, .. } => {
                 let account = &mut self.accounts[client];

@@ -26,7 +26,7 @@ const EXTRA_FSYNCS: u64 = 5;
 /// The fsyncs in sequence from the loss of a leader to the first reply, on Quorate.
 const ELECTION_FSYNCS: u64 = 8;
 /// The fsyncs in sequence of a server that is writing when it loses its leader, and then misses transactions.
-const JOIN_FSYNCS: u64 = 10;
+const JOIN_FSYNCS: u64 = 20;
 /// The longest time for which the Java client sleeps before it tries a server.
 const RECONNECT_MS: u64 = 2 * JAVA_SLEEP_US / 1000;
 
@@ -235,11 +235,15 @@ impl Rules<'_> {
             && self.own.gaps.iter().all(|gaps| gaps.iter().any(is_overdue))
     }
 
-    /// Returns how long the slowest disk takes for an fsync, if a fault slows any.
-    fn slow_fsync_ms(&self) -> Option<u64> {
+    /// Returns how long an fsync takes on the slowest disk that one of the matching faults slows.
+    fn slowest_fsync_ms(&self, matches: impl Fn(&FaultSpec) -> bool) -> Option<u64> {
         let factor =
             |fault: &FaultSpec| if let Fault::SlowDisk { factor } = fault.fault() { Some(factor) } else { None };
-        Some(self.spec.faults.explicit.iter().filter_map(factor).max()? * high_mean(self.spec.disk.fsync) / 1000)
+        Some(
+            self.spec.faults.explicit.iter().filter(|fault| matches(fault)).filter_map(factor).max()?
+                * high_mean(self.spec.disk.fsync)
+                / 1000,
+        )
     }
 
     /// Returns that time if the voters without any fault are no quorum.
@@ -254,7 +258,7 @@ impl Rules<'_> {
         };
         let voters = self.spec.topology.voters as usize;
         let is_needed = 2 * (0..voters).filter(is_faulty).count() >= voters;
-        self.slow_fsync_ms().filter(|_| is_needed)
+        self.slowest_fsync_ms(|_| is_needed)
     }
 
     /// Returns the time that slow disks and links may add to the client's pause.
@@ -314,7 +318,8 @@ impl Rules<'_> {
             let excess_ms = client.longest_pause_ms.saturating_sub(allowed(client));
             let is_slow = excess_ms <= self.slowness_ms(client)
                 || (has_reference_closes && self.may_back_off(client))
-                || self.may_wait_on_kept_connection(*c, client);
+                || self.may_wait_on_kept_connection(*c, client)
+                || excess_ms <= self.join_ms(client.paused_on);
             is_compared(client)
                 && excess_ms > 0
                 && !self.exceptions.allow(Exception::LockSafety, self.may_stay_cut_off(client))
@@ -339,16 +344,21 @@ impl Rules<'_> {
     }
 
     /// Returns whether client `c` has kept a connection that every reference closes, and has only waited for a fault to
-    /// pass or for a slow server to join its leader, which may give up in the end. A client that moves at once escapes
-    /// both.
+    /// pass. A client that has to move escapes it.
     fn may_wait_on_kept_connection(&self, c: usize, client: &ClientCosts) -> bool {
-        let timing = &self.spec.timing;
         let silence = self.stalls.iter().filter(|stall| stall.is_blip).map(|stall| stall.silence).max().unwrap_or(0);
-        let sync_ms = (timing.sync_limit * timing.tick_ms).unsigned_abs();
-        let join_ms = self.slow_fsync_ms().filter(|_| self.own.leader_changes > 0).map_or(0, |ms| JOIN_FSYNCS * ms);
-        let moves_ms = if client.closes.is_empty() { 0 } else { RECONNECT_MS };
-        let waits_ms = if client.closes.is_empty() { silence } else { 0 }.max(join_ms + self.election_ms());
-        self.is_always_closed(c) && client.longest_pause_ms <= waits_ms.min(sync_ms) + moves_ms
+        client.closes.is_empty() && self.is_always_closed(c) && client.longest_pause_ms <= silence.min(self.sync_ms())
+    }
+
+    /// Returns for how long server `n` may hold its clients after an election, because its own disk is slow.
+    fn join_ms(&self, n: usize) -> u64 {
+        let is_own = |fault: &FaultSpec| fault.node.as_deref().and_then(server) == Some(n);
+        let fsync_ms = self.slowest_fsync_ms(is_own).filter(|_| self.own.leader_changes > 0);
+        fsync_ms.map_or(0, |ms| (JOIN_FSYNCS * ms).min(self.sync_ms()))
+    }
+
+    fn sync_ms(&self) -> u64 {
+        (self.spec.timing.sync_limit * self.spec.timing.tick_ms).unsigned_abs()
     }
 
     fn elections(&self) -> Option<String> {
