@@ -21,6 +21,7 @@ struct Stamp {
 /// What a server has had from another.
 #[derive(Debug, Default)]
 struct Heard {
+    arrived: u64,
     sent: u64,
     echo: u64,
     confirmed: u64,
@@ -82,7 +83,9 @@ impl Contacts {
             heard.unconfirmed.pop_front();
             heard.confirmed = sent;
         }
-        let stamp = Stamp { sent: now, echo: heard.sent, confirmed: heard.confirmed };
+        // A learner, which has opened the connection, renews its contact only in answer to its leader.
+        let sent = if flow.direction.1 == 0 { heard.arrived } else { now };
+        let stamp = Stamp { sent, echo: heard.sent, confirmed: heard.confirmed };
         sender.heard.insert(flow.to, heard);
         self.in_flight.entry(flow.direction).or_default().push_back((flow.bytes, stamp));
     }
@@ -93,7 +96,7 @@ impl Contacts {
         let Some((_, stamp)) = stamps.drain(..arrived).next_back() else { return };
         let server = &mut self.servers[flow.to];
         let heard = server.heard.entry(flow.from).or_default();
-        (heard.sent, heard.echo) = (stamp.sent, stamp.echo);
+        (heard.arrived, heard.sent, heard.echo) = (now, stamp.sent, stamp.echo);
         heard.unconfirmed.push_back((now, stamp.sent));
         let echoes = server.heard.values().map(|heard| heard.echo).filter(|at| *at > server.contact);
         let direct = echoes.filter(|at| server.is_confirmed(*at, [flow.to; 2], is_quorum));

@@ -319,7 +319,8 @@ impl Rules<'_> {
             let is_slow = excess_ms <= self.slowness_ms(client)
                 || (has_reference_closes && self.may_back_off(client))
                 || self.may_wait_on_kept_connection(*c, client)
-                || excess_ms <= self.join_ms(client.paused_on);
+                || excess_ms <= self.join_ms(client.paused_on)
+                || client.closes.iter().any(|close| self.was_stuck(close) && excess_ms <= close.leaderless_ms);
             is_compared(client)
                 && excess_ms > 0
                 && !self.exceptions.allow(Exception::LockSafety, self.may_stay_cut_off(client))
