@@ -312,6 +312,11 @@ impl Limits {
     pub(crate) fn slow_log_bytes(&self) -> usize {
         self.learner_queue_bytes.saturating_mul(2).min(64 << 20)
     }
+
+    /// Returns the most bytes of transactions that may wait for a server's own log, which is more than that.
+    pub(crate) fn log_backlog_bytes(&self) -> usize {
+        self.slow_log_bytes() + self.learner_queue_bytes / 2
+    }
 }
 
 impl Default for Limits {

@@ -14,6 +14,7 @@ use core::ops::Range;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::config::MemoryBudget;
 use crate::error::{CloseReason, DiskError, ErrorCode};
 use crate::failover::Fallback;
 use crate::ids::{DiskOpId, Epoch, LinkId, Millis, Position, SessionId, Sid, Zxid};
@@ -131,6 +132,11 @@ pub enum AdminCommand {
     Leave,
     /// Reads the data files now, and repairs what is missing or corrupt.
     Scrub,
+    /// Tells the server that its memory limit, and with it the tree's budget, has changed. It is ignored unless the
+    /// server has had a known limit from its start.
+    MemoryLimit(MemoryBudget),
+    /// Tells the server how many bytes its host holds for the admin server, or waits to get.
+    AdminMemory(u64),
 }
 
 /// An operator's decision about the history of one server.

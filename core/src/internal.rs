@@ -3,7 +3,7 @@
 pub use crate::backup::contents::with_unlisted_files;
 pub use crate::backup::kinship::{Kinship, kinship};
 pub use crate::checksums::{Checksums, Mismatch};
-use crate::config::Limits;
+use crate::config::{Limits, MemoryBudget};
 pub use crate::disk::members::{MEMBERS_FILE, stored_members, with_forced_members};
 pub use crate::disk::offline::{StoredMark, StoredState, stored_ensemble, stored_lineage};
 pub use crate::disk::scrub::{CompletedRepair, FileStatus};
@@ -14,6 +14,7 @@ pub use crate::join::resize::{founds_again, is_restored};
 pub use crate::join::start::stored_elsewhere;
 pub use crate::names::{Lookup, NameAction, Names, REMEMBERED_CONNECT_MS, Resolved};
 use crate::peer::Peer;
+pub use crate::peer::account::MemoryAccount;
 pub use crate::peer::long_requests::above_max_buffer;
 use crate::tree::DataTree;
 
@@ -85,4 +86,21 @@ pub fn has_slow_disk(peer: &Peer, now: Millis) -> bool {
 #[must_use]
 pub fn tree_within(tree: DataTree, limits: &Limits) -> DataTree {
     tree.within(limits)
+}
+
+/// Sets the budget and the memory limit, and fits the buffers for replication to them.
+pub fn set_memory(limits: &mut Limits, memory: &MemoryBudget) {
+    limits.set_memory(memory);
+}
+
+/// Returns the state of a server's account for memory, unless its memory limit is unknown.
+#[must_use]
+pub fn memory_account(peer: &Peer) -> Option<MemoryAccount> {
+    peer.memory_account()
+}
+
+/// Returns about how many bytes a backup needs to verify this tree.
+#[must_use]
+pub fn backup_memory(tree: &DataTree) -> u64 {
+    tree.estimate_without_values()
 }

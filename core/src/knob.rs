@@ -49,6 +49,8 @@ knobs! {
     TinyDiskBuffers "tiny-disk-buffers",
     /// A leader treats a link with more than 32 queued bytes as busy, and keeps little for a learner that lags.
     TinyLearnerQueues "tiny-learner-queues",
+    /// The account for memory has 3 KiB, and a list of children is sent in pieces from 64 bytes on.
+    TinyMemory "tiny-memory",
 }
 
 /// A set of knobs, which is empty by default.

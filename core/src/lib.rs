@@ -40,6 +40,7 @@
 
 extern crate alloc;
 
+mod account;
 mod address;
 #[doc(hidden)]
 pub mod backup;

@@ -11,23 +11,29 @@ use bytes::Bytes;
 const COPY_BELOW: usize = 4096;
 /// The maximum number of bytes in one buffer. A long response is split across several reusable buffers.
 const BUFFER_MAX_BYTES: usize = 64 << 10;
-/// The maximum number of buffers in the pool.
+/// The maximum number of buffers in the pool, and their maximum size together in bytes.
 const POOL_MAX: usize = 256;
+const POOL_MAX_BYTES: usize = 4 << 20;
 /// The maximum number of chunks in one vectored write.
 const MAX_IO_SLICES: usize = 32;
 
 /// A pool of unused buffers, so that idle links do not need to own any.
 #[derive(Debug, Default)]
-pub(crate) struct BufferPool(Vec<Vec<u8>>);
+pub(crate) struct BufferPool {
+    buffers: Vec<Vec<u8>>,
+    bytes: usize,
+}
 
 impl BufferPool {
     pub(crate) fn take(&mut self) -> Vec<u8> {
-        self.0.pop().unwrap_or_default()
+        self.buffers.pop().inspect(|buffer| self.bytes -= buffer.capacity()).unwrap_or_default()
     }
     pub(crate) fn put(&mut self, mut buffer: Vec<u8>) {
-        if (1..=2 * BUFFER_MAX_BYTES).contains(&buffer.capacity()) && self.0.len() < POOL_MAX {
+        let has_room = self.buffers.len() < POOL_MAX && self.bytes < POOL_MAX_BYTES;
+        if (1..=2 * BUFFER_MAX_BYTES).contains(&buffer.capacity()) && has_room {
             buffer.clear();
-            self.0.push(buffer);
+            self.bytes += buffer.capacity();
+            self.buffers.push(buffer);
         }
     }
 }

@@ -15,7 +15,7 @@ use bytes::Bytes;
 use super::contents::list;
 use super::manifest::Manifest;
 use super::name::{Kind, Name};
-use super::restorer::{apply, follows};
+use super::restorer::{Values, apply, follows};
 use super::store::split_damage;
 use super::{
     Catalog, Chain, Checksum, ClockStep, Cursor, Error, ErrorKind, Files, Recorder, Refusal, Restorer, Segment,
@@ -201,7 +201,7 @@ impl Rebuild<'_> {
                 return Ok(());
             }
         }
-        match self.restore(|restorer| restorer.load(&snapshot))? {
+        match self.restore(|restorer| restorer.load(&snapshot, Values::Digested))? {
             Ok(tree) => {
                 self.drop_unconfirmed();
                 snapshot.time = known.map_or(snapshot.time, |(_, known)| known.time);
@@ -309,7 +309,9 @@ impl Rebuild<'_> {
     fn take_back_mismatch(&mut self) -> Result<(), Error> {
         self.drop_unconfirmed();
         let end = self.catalog.chains.last().map_or(Zxid::ZERO, |chain| chain.last);
-        let tree = self.restore(|restorer| restorer.tree(end))?.map_err(|why| Error::new(ErrorKind::Other, why))?;
+        let tree = self
+            .restore(|restorer| restorer.tree_with(end, Values::Digested))?
+            .map_err(|why| Error::new(ErrorKind::Other, why))?;
         self.end = self.end.take().map(|state| End { tree, ..state });
         Ok(())
     }

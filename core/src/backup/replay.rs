@@ -1,8 +1,10 @@
-//! Restores the newest point in memory, to find out whether a restore would (docs/protocol/backup.md 1.5).
+//! Restores the newest point in memory without its values, to find out whether a restore would succeed
+//! (docs/protocol/backup.md 1.5).
 
 use alloc::boxed::Box;
 use alloc::string::String;
 
+use super::restorer::Values;
 use super::{Catalog, Error, ErrorKind, File, Files, Findings, Point, Refusal, Restorer, Storage, Store};
 use crate::config::TtlForms;
 use crate::ids::Zxid;
@@ -65,7 +67,7 @@ impl Replay {
         };
         let storage = &mut Noting { store, findings: &mut findings };
         let mut restorer = Restorer { catalog, storage, ttl_forms: TtlForms::Extended };
-        let restored = tree.map_or_else(|| restorer.load(snapshot), Ok).and_then(|mut tree| {
+        let restored = tree.map_or_else(|| restorer.load(snapshot, Values::Digested), Ok).and_then(|mut tree| {
             let start = Point { zxid: tree.last_zxid(), time: snapshot.time };
             restorer.replay(&mut tree, start, chain.last, self.witness).map(|()| tree)
         });

@@ -69,6 +69,14 @@ pub struct Restorer<'a> {
     pub ttl_forms: TtlForms,
 }
 
+/// What becomes of the values of the znodes in a rebuilt tree.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Values {
+    Kept,
+    /// They only enter the tree digest. That suffices to verify a backup, because no transaction reads a value.
+    Digested,
+}
+
 pub(super) fn point_of(record: &Record) -> Point {
     let time = TxnHeader::decode(&mut Reader::new(&record.payload)).map_or(0, |header| header.time);
     Point { zxid: record.zxid, time }
@@ -252,8 +260,11 @@ impl<'a> Restorer<'a> {
         Ok(())
     }
 
-    pub(super) fn load(&mut self, snapshot: &Snapshot) -> Result<DataTree, Refusal> {
+    pub(super) fn load(&mut self, snapshot: &Snapshot, values: Values) -> Result<DataTree, Refusal> {
         let mut tree = DataTree::new(0, self.ttl_forms);
+        if values == Values::Digested {
+            tree = tree.without_values();
+        }
         tree.begin_bulk_load();
         let (mut decoder, mut decoded) = (FileDecoder::new(), Ok(()));
         let read = self.read(&snapshot.file, &mut |chunk| {
@@ -302,10 +313,14 @@ impl<'a> Restorer<'a> {
 
     /// Rebuilds the tree just after `zxid`. If the closest snapshot is damaged, an older one of the chain is used.
     pub fn tree(&mut self, zxid: Zxid) -> Result<DataTree, Refusal> {
+        self.tree_with(zxid, Values::Kept)
+    }
+
+    pub(super) fn tree_with(&mut self, zxid: Zxid, values: Values) -> Result<DataTree, Refusal> {
         let chain = self.chain(zxid)?;
         let mut damage = None;
         for snapshot in chain.snapshots.iter().rev().filter(|snapshot| snapshot.zxid <= zxid) {
-            match self.load(snapshot) {
+            match self.load(snapshot, values) {
                 Ok(mut tree) => return self.replay(&mut tree, snapshot.point(), zxid, None).map(|()| tree),
                 Err(Refusal::Damaged { what, .. }) => _ = damage.get_or_insert(what),
                 Err(other) => return Err(other),
@@ -331,7 +346,7 @@ impl<'a> Restorer<'a> {
             for (index, snapshot) in chain.snapshots.iter().enumerate() {
                 let next = chain.snapshots.get(index + 1);
                 let to = next.map_or(chain.last, |next| next.zxid);
-                let replayed = self.load(snapshot).and_then(|mut tree| {
+                let replayed = self.load(snapshot, Values::Digested).and_then(|mut tree| {
                     self.replay(&mut tree, snapshot.point(), to, None)?;
                     next.filter(|next| next.digest != tree.digest()).map_or(Ok(()), |next| {
                         let what = format!("{}: the log leads to a different tree", next.file.name);

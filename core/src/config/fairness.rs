@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
+use crate::account::to_size;
 use crate::config::Limits;
 pub use rate::{RateLimit, RateScope, RateUnit};
 
@@ -63,6 +64,17 @@ impl Limits {
         if self.fairness.watch_bytes == 0 { self.share(8) } else { self.fairness.watch_bytes }
     }
 
+    /// Returns the limit on the memory of watches beside a tree of this many bytes. By default they get what it leaves
+    /// of a quarter of the memory limit too, and give way to a larger one, down to a third of their own share.
+    pub(crate) fn watches_beside(&self, tree: u64) -> usize {
+        let (own, budget, quarter) = (self.total_watches(), self.memory.tree_bytes, self.memory.process_bytes / 4);
+        if self.fairness.watch_bytes > 0 || budget == 0 || quarter == 0 {
+            return own;
+        }
+        let (spare, excess) = (budget.min(quarter).saturating_sub(tree), tree.saturating_sub(quarter));
+        own.saturating_add(to_size(spare)).saturating_sub(to_size(excess / 6)).max(own / 3)
+    }
+
     /// Returns the limit on the results of one multiRead or getEphemerals, in bytes. Both can be far larger than the
     /// memory that the znodes take.
     #[must_use]
@@ -83,6 +95,6 @@ impl Limits {
     }
 
     fn share(&self, divisor: u64) -> usize {
-        usize::try_from(self.memory_limit() / divisor).unwrap_or(usize::MAX).max(MIN_SHARE_BYTES)
+        to_size(self.memory_limit() / divisor).max(MIN_SHARE_BYTES)
     }
 }

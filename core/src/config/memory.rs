@@ -2,6 +2,14 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::account::to_size;
+use crate::config::Limits;
+
+/// The send queue of one learner may take 1/N of the memory limit.
+const LEARNER_QUEUE_DIVISOR: u64 = 16;
+/// The transactions that are kept for syncing learners may take 1/N of the memory limit.
+const WINDOW_DIVISOR: u64 = 32;
+
 /// The memory that the tree may take (docs/memory.md).
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct MemoryBudget {
@@ -18,4 +26,16 @@ impl MemoryBudget {
     pub const NAMESPACES: usize = 1000;
     /// The maximum length in bytes of the name of a top-level znode that has its own series in a metric.
     pub const NAMESPACE_BYTES: usize = 255;
+}
+
+impl Limits {
+    /// Sets the budget and a known memory limit, and fits the buffers for replication to them.
+    pub(crate) fn set_memory(&mut self, memory: &MemoryBudget) {
+        let (share, most) = (|divisor: u64| to_size(memory.process_bytes / divisor), Self::default());
+        // A few of the largest transactions must fit, or a healthy learner would be disconnected as too slow.
+        let needed = (self.frame_max + self.frame_extra).saturating_mul(4);
+        self.learner_queue_bytes = most.learner_queue_bytes.min(share(LEARNER_QUEUE_DIVISOR).max(needed));
+        self.window_bytes = most.window_bytes.min(share(WINDOW_DIVISOR));
+        self.memory.clone_from(memory);
+    }
 }

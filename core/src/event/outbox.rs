@@ -10,8 +10,20 @@ use super::{Action, DiskOp, Event, Lane, Payload, Port};
 use crate::error::CloseReason;
 use crate::ids::{DiskOpId, LinkId};
 
-/// The buffer capacity in bytes that an [`Outbox`] retains between steps. It is enough for a list of 100,000 children.
+/// The buffer capacity in bytes that an [`Outbox`] retains between steps.
 const ARENA_RETAINED_BYTES: usize = 4 << 20;
+/// The size in bytes of the pieces in which a longer payload than that is sent.
+const PIECE_BYTES: usize = 1 << 20;
+
+/// Moves the bytes from `start` on out of a buffer, without ever holding much of them twice.
+fn split_off_pieces(buffer: &mut Vec<u8>, start: usize) -> impl Iterator<Item = Bytes> + use<> {
+    let mut pieces = Vec::new();
+    while buffer.len() > start {
+        pieces.push(Bytes::from(buffer.split_off(buffer.len().saturating_sub(PIECE_BYTES).max(start))));
+        buffer.shrink_to(ARENA_RETAINED_BYTES);
+    }
+    pieces.into_iter().rev()
+}
 
 /// The buffer in which a step returns its actions. The driver keeps one for the lifetime of its `Peer` and drains it
 /// after each step.
@@ -83,7 +95,10 @@ impl Outbox {
         if end == start {
             return 0;
         }
-        if let Some(Action::Send { link: last, payload: Payload::Inline(range) }) = self.actions.last_mut()
+        if end - start > ARENA_RETAINED_BYTES {
+            // The driver would copy it whole.
+            split_off_pieces(&mut self.arena, start).for_each(|piece| self.send_shared(link, piece));
+        } else if let Some(Action::Send { link: last, payload: Payload::Inline(range) }) = self.actions.last_mut()
             && *last == link
             && range.end == start
         {
@@ -98,6 +113,13 @@ impl Outbox {
         if !bytes.is_empty() {
             self.actions.push(Action::Send { link, payload: Payload::Shared(bytes) });
         }
+    }
+    /// Sends a buffer, a long one in pieces that are freed as they are written.
+    pub(crate) fn send_owned(&mut self, link: LinkId, mut bytes: Vec<u8>) {
+        if bytes.len() > ARENA_RETAINED_BYTES {
+            split_off_pieces(&mut bytes, 0).for_each(|piece| self.send_shared(link, piece));
+        }
+        self.send_shared(link, bytes.into());
     }
     /// Closes a connection after its queued bytes are written.
     pub fn close(&mut self, link: LinkId, why: CloseReason) {

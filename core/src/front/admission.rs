@@ -10,7 +10,6 @@
 mod invariants;
 mod wake;
 
-use crate::config::PeerConfig;
 use crate::error::CloseReason;
 use crate::event::Action;
 use crate::front::activity::Access;
@@ -116,7 +115,7 @@ impl Front {
     /// Records and counts a wait that [`Front::admit`] has returned.
     pub(super) fn begin_wait(&mut self, slot: usize, wait: Wait, now: Millis) {
         self.stats.yielded += u64::from(wait == Wait::Turn);
-        self.stats.buffer_waits += u64::from(matches!(wait, Wait::ReplyMemory(_) | Wait::OversizedReply));
+        self.stats.buffer_waits += u64::from(matches!(wait, Wait::ReplyMemory(_) | Wait::OversizedReply | Wait::Room));
         self.flow.lines.set_wait(&mut self.conns[slot].account, Some(wait), now);
     }
 
@@ -185,9 +184,9 @@ impl Front {
         self.flow.in_flight.waits_for_slow_log()
     }
 
-    /// Returns the bytes of this server's own writes among the proposals that have not been applied, or 0 if those are
-    /// too many.
-    pub(crate) fn own_bytes<'a>(&self, proposals: impl Iterator<Item = &'a Record>, cfg: &PeerConfig) -> usize {
+    /// Returns the bytes of this server's own writes among the proposals that have not been applied, or 0 if those have
+    /// `max` bytes.
+    pub(crate) fn own_bytes<'a>(&self, proposals: impl Iterator<Item = &'a Record>, max: usize) -> usize {
         let (mut own, mut all) = (0, 0);
         for record in proposals {
             let header = TxnHeader::decode(&mut Reader::new(&record.payload));
@@ -196,7 +195,7 @@ impl Front {
             }
             all += record.payload.len();
         }
-        if all < cfg.limits.slow_log_bytes() { own } else { 0 }
+        if all < max { own } else { 0 }
     }
 
     /// Exempts this many bytes of proposed writes from the limit on bytes in flight.

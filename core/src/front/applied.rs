@@ -38,6 +38,7 @@ impl Front {
     /// queued after that one.
     #[inline]
     pub(super) fn on_applied(&mut self, header: &TxnHeader, txn: &Txn<'_>, applied: &Applied, ctx: &mut FrontCtx<'_>) {
+        self.update_listings(&applied.changes, ctx);
         let changes = &applied.changes[..];
         plant!(ctx.cfg.mutants, EventBehindReply => let changes = &changes[..0]);
         // No client may see the new state before the event that announces it.

@@ -97,6 +97,15 @@ pub(super) enum ReadKind {
     Keeper(i32),
 }
 
+impl ReadKind {
+    pub(super) const fn code(self) -> i32 {
+        match self {
+            Self::ZooKeeper(op) => op.code(),
+            Self::Keeper(code) => code,
+        }
+    }
+}
+
 /// The zxid to put in the header of a reply that has no transaction.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(super) enum HeaderZxid {
@@ -239,7 +248,7 @@ impl Conn {
 
     /// Returns the bytes of replies and events that have not been written to the socket.
     pub(super) const fn unsent(&self) -> usize {
-        self.account.undrained() + self.spool.event_bytes()
+        self.account.undrained() + self.spool.deferred_bytes()
     }
 
     /// Returns the sizes of the buffered input.

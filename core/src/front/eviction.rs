@@ -38,7 +38,7 @@ impl Front {
         }
     }
 
-    /// Returns the connection to close because output that cannot wait has reached twice the limit. Such output is
+    /// Returns the connection to close because output that cannot wait has exceeded its room. Such output is
     /// watch events, small replies and the replies to reads that were queued between writes.
     pub(super) fn overflowing_connection(&self) -> Option<usize> {
         let (output, events) = (&self.flow.output, self.events.counted_bytes());
@@ -58,29 +58,20 @@ impl Front {
         while let Some(slot) = self.overflowing_connection() {
             self.evict(slot, CloseReason::TooSlow, ctx);
         }
-        while ctx.watches.bytes() > self.max_watch_bytes / 3 && ctx.watches.bytes() > self.watch_limit(ctx) {
+        let limits = &ctx.cfg.limits;
+        // The tree is not looked at while the watches are below their lowest limit.
+        let limit = || limits.watches_beside(ctx.tree.memory_estimate());
+        let limit = if ctx.watches.bytes() > limits.total_watches() / 3 { limit() } else { usize::MAX };
+        while ctx.watches.bytes() > limit {
             if ctx.watches.has_retired() {
                 Self::remove_retired_watches(ctx);
                 continue;
             }
             let Some(slot) = ctx.watches.heaviest_link().and_then(|link| self.slot(link)) else { break };
             let (key, what) = ("quorate.fairness.maxWatchBytes", "bytes of watches of all clients");
-            let (limit, asked) = (self.watch_limit(ctx), ctx.watches.bytes());
+            let asked = ctx.watches.bytes();
             self.evict(slot, CloseReason::Limit { key, limit, asked, what }, ctx);
         }
-    }
-
-    /// Returns the limit on the memory of watches. By default they share memory with the tree: they get what it leaves
-    /// of a quarter of the memory limit, and give way to a larger one, down to a third of their own share.
-    fn watch_limit(&self, ctx: &FrontCtx<'_>) -> usize {
-        let (limits, own) = (&ctx.cfg.limits, self.max_watch_bytes);
-        let (budget, quarter) = (limits.memory.tree_bytes, limits.memory.process_bytes / 4);
-        if limits.fairness.watch_bytes > 0 || budget == 0 || quarter == 0 {
-            return own;
-        }
-        let (tree, size) = (ctx.tree.memory_estimate(), |bytes| usize::try_from(bytes).unwrap_or(usize::MAX));
-        let (spare, excess) = (budget.min(quarter).saturating_sub(tree), tree.saturating_sub(quarter));
-        own.saturating_add(size(spare)).saturating_sub(size(excess / 6)).max(own / 3)
     }
 
     /// Removes the watches of a closed connection, in steps if the input is divided into turns.

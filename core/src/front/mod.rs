@@ -26,6 +26,7 @@ mod invariants;
 mod keep_alive;
 mod keeper;
 mod local;
+mod memory;
 mod namespaces;
 mod operations;
 #[cfg(feature = "mutants")]
@@ -181,10 +182,8 @@ pub struct Front {
     keep_alives: IdleQueue,
     flow: Flow,
     events: EventLog,
-    /// The limit on the watches of all connections, in bytes.
-    max_watch_bytes: usize,
-    /// The limit on the results of one read, in bytes.
-    max_results: usize,
+    /// The connections that may have a listing in their spool.
+    listers: Vec<LinkId>,
     /// On a learner, the callers whose syncs the leader has not answered yet, in request order.
     syncs: VecDeque<SyncCaller>,
     sampler: Sampler,
@@ -239,8 +238,7 @@ impl Front {
             keep_alives: IdleQueue::new(1),
             flow: Flow::new(cfg, knobs),
             events: EventLog::new(cfg.limits.total_output(), knobs),
-            max_watch_bytes: cfg.limits.total_watches(),
-            max_results: cfg.limits.max_results(),
+            listers: Vec::new(),
             syncs: VecDeque::new(),
             sampler: Sampler::new(now.mono_ms),
             stats: FrontStats::new(),
@@ -382,7 +380,7 @@ impl Front {
         self.keep_alives.clear();
         self.refusals.clear();
         self.syncs.clear();
-        self.lists = ChildListCache::default();
+        self.lists.clear();
     }
 
     /// Runs the timers that are due: keep-alives, delayed requests and authentication failures, stalled and idle
@@ -503,7 +501,7 @@ impl Front {
         let Some(slot) = self.slot(link) else { return };
         let conn = &mut self.conns[slot];
         let (was_full, has_spooled) = (conn.unsent() > ctx.cfg.limits.client_output_bytes, !conn.spool.is_empty());
-        self.flow.output.drain(&mut conn.account, bytes, conn.spool.event_bytes());
+        self.flow.output.drain(&mut conn.account, bytes, conn.spool.deferred_bytes());
         if has_spooled {
             self.send_spooled(slot, ctx);
         }

@@ -39,7 +39,7 @@ impl Front {
             ids: &conn.ids[..ids],
             auth: &ctx.cfg.features.auth,
             mutants: ctx.cfg.mutants,
-            max_results: self.max_results,
+            max_results: self.flow.output.rooms().results,
             work: Cell::new(0),
         };
         (context, &mut conn.xids, Sink { link: conn.link, outbox: ctx.out, spool: &mut conn.spool })
@@ -94,7 +94,11 @@ impl Front {
             output.stage(account, Box::new(StagedRead::oversized()));
             return Ok(());
         };
-        output.reserve(account, estimate.bytes, connections)?;
+        let bytes = if estimate.is_list { estimate.bytes.min(output.rooms().list) } else { estimate.bytes };
+        output.reserve(account, bytes, connections)?;
+        if estimate.is_open_ended && is_expensive && !output.has_room_for_results() {
+            output.reserve_large(account, usize::MAX)?;
+        }
         if estimate.is_divisible && is_expensive {
             return self.stage(slot, body, budget, ctx);
         }
@@ -159,8 +163,9 @@ impl Front {
         ctx: &mut FrontCtx<'_>,
     ) {
         let (staged, dialect, cfg) = (self.take_staged(slot), self.dialect(slot, ctx), ctx.cfg);
+        let (code, list_bytes) = (op.code(), self.flow.output.rooms().list);
         let (mut reading, xids, mut sink) = self.reading(slot, ids, ctx);
-        let (mut err, mut frames) = (ErrorCode::Ok, 1);
+        let (mut err, mut frames, mut unsent) = (ErrorCode::Ok, 1, 0);
         let bytes = if let Some(staged) = staged {
             let pieces;
             (err, pieces) = match op {
@@ -171,6 +176,12 @@ impl Front {
             let head = xids.send_head(&mut sink, ReplyHeader { xid, zxid: reading.zxid, err }, len);
             pieces.into_iter().for_each(|piece| sink.send_shared(piece));
             head + len
+        } else if let Some(list) = reading.long_list(code, body, dialect, list_bytes) {
+            let len = list.bytes();
+            let head = xids.send_head(&mut sink, ReplyHeader { xid, zxid: reading.zxid, err }, len);
+            reading.work.set(reading.work.get() + len);
+            unsent = sink.send_list(list);
+            head + len - unsent
         } else {
             let bytes = xids.send(&mut sink, |out| match (op, dialect) {
                 (ReadKind::ZooKeeper(ReadOp::GetData) | ReadKind::Keeper(op::GET_DATA), _)
@@ -191,15 +202,15 @@ impl Front {
         };
         let work = reading.work.get();
         self.charge(slot, work);
-        let op = match op {
-            ReadKind::ZooKeeper(op) => Some(Opcode::Read(op)),
-            ReadKind::Keeper(code) => Opcode::of(code),
-        };
-        if let (ErrorCode::Ok, Some(Opcode::Read(op))) = (err, op) {
-            self.namespaces.record_read(op, body, bytes);
+        if let (ErrorCode::Ok, Some(Opcode::Read(op))) = (err, Opcode::of(code)) {
+            self.namespaces.record_read(op, body, bytes + unsent);
         }
         let zxid = ctx.tree.last_zxid();
         self.record_reply(slot, zxid, since, bytes, frames, ctx);
+        if unsent > 0 {
+            self.stats.record_response_size(bytes + unsent);
+            self.begin_listing(slot, ctx);
+        }
     }
 }
 

@@ -2,9 +2,11 @@
 //!
 //! One transaction can cause thousands of events for each of many watchers. A connection therefore passes only a window
 //! of events to the driver. The others are encoded once, in the [`EventLog`], and its [`Spool`] refers to them. Replies
-//! queue up behind them, which keeps the order.
+//! queue up behind them, which keeps the order. The rest of a long list of children is likewise encoded only as the client
+//! reads it.
 
 mod invariants;
+mod lists;
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
@@ -19,12 +21,15 @@ use crate::front::{Front, FrontCtx};
 use crate::ids::LinkId;
 use crate::knob::Knobs;
 use crate::slots::Slots;
+use crate::tree::Listing;
 use crate::wire::client::{EventKind, next_frame};
 
 /// The largest unit in which the memory of events is allocated and freed, in bytes.
 const CHUNK_BYTES: Size = Size { usual: 32 << 10, tiny: 128 };
 /// The memory of one entry of a spool, in bytes.
 const SEGMENT_BYTES: usize = 16;
+/// A shared buffer of at most this many bytes is copied into a spool.
+const COPIED_BYTES: usize = 16 << 10;
 
 /// Consecutive events in one chunk of the log.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -155,6 +160,10 @@ enum Segment {
     /// Frames for this connection alone. The box keeps the other segments small.
     #[allow(clippy::box_collection)]
     Replies(Box<Vec<u8>>),
+    /// A part of a reply.
+    Shared(Box<Bytes>),
+    /// The rest of a list of children.
+    Listing(Box<Listing>),
 }
 
 /// The output of one connection that has not been passed to the driver, in order.
@@ -163,6 +172,8 @@ pub(super) struct Spool {
     segments: VecDeque<Segment>,
     event_bytes: usize,
     reply_bytes: usize,
+    /// The bytes that the listings have yet to send.
+    listed_bytes: usize,
     /// Whether nothing may be sent, because the connection is held through a leader change.
     pub(super) is_held: bool,
 }
@@ -177,8 +188,9 @@ impl Spool {
         self.is_empty() && !self.is_held
     }
 
-    pub(super) const fn event_bytes(&self) -> usize {
-        self.event_bytes
+    /// Returns the bytes of events and lists, which count as the connection's output only once they are sent.
+    pub(super) const fn deferred_bytes(&self) -> usize {
+        self.event_bytes + self.listed_bytes
     }
 
     fn runs(&self) -> impl Iterator<Item = Run> {
@@ -231,8 +243,11 @@ impl Sink<'_> {
     pub(super) fn send_shared(&mut self, bytes: Bytes) {
         if self.spool.is_bypassed() {
             self.outbox.send_shared(self.link, bytes);
-        } else {
+        } else if bytes.len() <= COPIED_BYTES {
             self.spool.push_replies(|frames| frames.extend_from_slice(&bytes));
+        } else {
+            self.spool.reply_bytes += bytes.len();
+            self.spool.segments.push_back(Segment::Shared(Box::new(bytes)));
         }
     }
 }
@@ -265,15 +280,21 @@ impl Front {
             let window = self.flow.output.window(self.conns.len());
             let conn = &mut self.conns[slot];
             let room = window.saturating_sub(conn.account.undrained().saturating_sub(conn.spool.reply_bytes));
-            if conn.is_held() || (room == 0 && matches!(conn.spool.segments.front(), Some(Segment::Events(_)))) {
+            let is_deferred = matches!(conn.spool.segments.front(), Some(Segment::Events(_) | Segment::Listing(_)));
+            if conn.is_held() || (room == 0 && is_deferred) {
                 break;
             }
             let Some(segment) = conn.spool.segments.pop_front() else { break };
             match segment {
                 Segment::Replies(frames) => {
                     conn.spool.reply_bytes -= frames.len();
-                    ctx.out.send_shared(conn.link, (*frames).into());
+                    ctx.out.send_owned(conn.link, *frames);
                 }
+                Segment::Shared(bytes) => {
+                    conn.spool.reply_bytes -= bytes.len();
+                    ctx.out.send_shared(conn.link, *bytes);
+                }
+                Segment::Listing(listing) => self.send_listed(slot, listing, ctx),
                 Segment::Events(mut run) => {
                     let (frames, count) = self.events.first_frames(run, room);
                     let mut sink = Sink { link: conn.link, outbox: ctx.out, spool: &mut Spool::default() };

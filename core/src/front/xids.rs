@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::error::{DecodeError, ErrorCode};
 use crate::front::spool::Sink;
 use crate::ids::Zxid;
-use crate::jute::{Put, Reader, frame};
+use crate::jute::{Put, Reader};
 use crate::wire::client::{ReplyHeader, RequestHeader, xid};
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -56,7 +56,7 @@ impl Xids {
             let start = out.len();
             fill(out);
             if let Self::Long(unanswered) = self {
-                widen(&out.split_off(start), unanswered, out);
+                widen(out, start, unanswered);
             }
         })
     }
@@ -67,7 +67,7 @@ impl Xids {
         let mut encoded = Vec::new();
         head.encode_frame(&mut encoded);
         if let Self::Long(unanswered) = self {
-            widen(&core::mem::take(&mut encoded), unanswered, &mut encoded);
+            widen(&mut encoded, 0, unanswered);
         }
         sink.send_with(|out| {
             out.put_len(encoded.len() - 4 + body_len);
@@ -84,17 +84,22 @@ impl Xids {
     }
 }
 
-/// Appends these frames with long xids.
-fn widen(frames: &[u8], unanswered: &mut VecDeque<i64>, out: &mut Vec<u8>) {
-    let mut r = Reader::new(frames);
+/// Gives the frames from `start` on long xids. It works in place, because a reply may be too large to hold twice.
+fn widen(out: &mut Vec<u8>, start: usize, unanswered: &mut VecDeque<i64>) {
+    let (mut frames, mut r) = (Vec::new(), Reader::new(&out[start..]));
     while let Ok(Some(reply)) = r.buffer()
         && let Some((short, rest)) = reply.split_first_chunk()
     {
         let short = i32::from_be_bytes(*short);
         let long = if short == xid::EVENT { None } else { unanswered.pop_front() };
-        frame(out, |out| {
-            out.put_i64(long.unwrap_or_else(|| short.into()));
-            out.extend_from_slice(rest);
-        });
+        let end = out.len() - r.remaining();
+        frames.push((long.unwrap_or_else(|| short.into()), end - rest.len()..end));
+    }
+    out.resize(out.len() + 4 * frames.len(), 0);
+    for (i, (long, rest)) in frames.into_iter().enumerate().rev() {
+        let to = rest.start + 4 * (i + 1);
+        out.copy_within(rest.clone(), to);
+        out[to - 12..to - 8].copy_from_slice(&(8 + rest.len() as u32).to_be_bytes());
+        out[to - 8..to].copy_from_slice(&long.to_be_bytes());
     }
 }

@@ -87,7 +87,7 @@ impl Clients {
     #[inline]
     pub(super) fn admit_behind_slow_log(&mut self, ctx: &mut Ctx<'_>) -> bool {
         if self.front.waits_for_slow_log() {
-            let bytes = self.front.own_bytes(ctx.history.tail(), ctx.cfg);
+            let bytes = self.front.own_bytes(ctx.history.tail(), ctx.history.slow_log_bytes(&ctx.cfg.limits));
             self.with(ctx, |front, ctx| front.exempt_proposals(bytes, ctx));
         }
         !self.effects.list.is_empty()

@@ -32,6 +32,7 @@ impl Peer {
                 && !Timer::Drain.run(self, now, out)
                 && !self.complete_leader_transfer(now, out)
                 && !self.clients.admit_behind_slow_log(&mut self.replica.ctx(now, out))
+                && !self.divide_memory(now, out)
             {
                 break;
             }

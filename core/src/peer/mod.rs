@@ -12,6 +12,7 @@
 //! A `Peer` consists of parts that are borrowed separately: its role (`State`), the data that every role works on
 //! (`Replica`), its `Clients` and its `Membership`. Its own methods route inputs and change roles.
 
+pub(crate) mod account;
 mod apply;
 mod auth;
 mod backoff;
@@ -50,6 +51,7 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
+use crate::account::to_size;
 use crate::config::{PeerConfig, PeerOptions};
 use crate::disk::DiskEvent;
 use crate::election::Election;
@@ -102,6 +104,7 @@ pub struct Peer {
     state: State,
     replica: Replica,
     clients: Clients,
+    entries: account::Entries,
     membership: Membership,
     joining: Option<Box<Joining>>,
     election: Option<Election>,
@@ -144,6 +147,7 @@ impl Peer {
         Self {
             state: State::Recovering,
             clients: Clients::new(cfg, &options, now),
+            entries: account::Entries::default(),
             membership: Membership::new(cfg),
             election: cfg.ensemble.is_some().then(|| Election::new(cfg, &replica.verifier).with_options(&options)),
             joining: options.join.clone().map(|join| Box::new(Joining::new(cfg, join, now))),
@@ -207,6 +211,7 @@ impl Peer {
             && self.clients.effects.list.is_empty()
             && self.replica.effects.list.is_empty()
             && !self.clients.front.is_draining()
+            && !self.waits_for_account()
         {
             return;
         }
@@ -227,6 +232,7 @@ impl Peer {
         if !self.state.is_stopped() {
             self.replica.disk.flush(now, out);
         }
+        self.count_learners();
     }
 
     fn on_link(&mut self, now: Now, link: LinkId, event: LinkEvent<'_>, out: &mut Outbox) {
@@ -283,6 +289,8 @@ impl Peer {
         match command {
             AdminCommand::Shutdown => self.on_shutdown(now, out),
             AdminCommand::Scrub => self.replica.disk.scrub_files(now, out),
+            AdminCommand::MemoryLimit(memory) => self.on_memory_limit(now, &memory, out),
+            AdminCommand::AdminMemory(bytes) => self.entries.admin = to_size(bytes).min(usize::MAX / 4),
             AdminCommand::Shed(percent) => {
                 self.clients.with(&mut self.replica.ctx(now, out), |front, ctx| front.shed(percent, ctx));
             }

@@ -3,54 +3,88 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::account::Rooms;
+use crate::config::Limits;
 use crate::ids::Zxid;
 use crate::jute::Put;
-use crate::tree::NodeRef;
+use crate::tree::{Listing, NodeRef};
 
 #[doc(hidden)]
 pub use crate::compat::request_lists::*;
 
-/// The minimum number of children for which a list is cached.
-const MIN_CACHED_CHILDREN: u32 = 1000;
-/// The maximum size of a cached list, in bytes.
-const MAX_CACHED_BYTES: usize = 16 << 20;
+/// A list of at most this many bytes is encoded straight into its reply, and is not cached.
+const SHORT_BYTES: usize = 64 << 10;
 
 /// A cache of the most recently requested large child list.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ChildListCache {
     path: String,
     /// The znode's czxid, pzxid and number of children, which validate the cache. The count is needed because a create
     /// may leave pzxid unchanged; a delete always updates it.
     state: Option<(Zxid, Zxid, u32)>,
-    /// The encoded child names. Empty until the same list is requested a second time.
-    names: Vec<u8>,
+    /// The encoded list. Empty until the same list is requested a second time.
+    pieces: Vec<Bytes>,
+    bytes: usize,
+    /// The most bytes that may be cached.
+    room: usize,
+}
+
+impl Default for ChildListCache {
+    fn default() -> Self {
+        let room = Rooms::shares(&Limits::default()).list_cache;
+        Self { path: String::new(), state: None, pieces: Vec::new(), bytes: 0, room }
+    }
+}
+
+/// Returns whether a list is certain to be short, if at most `max` bytes are encoded at once.
+pub(crate) fn is_short(node: &NodeRef<'_>, max: usize) -> bool {
+    node.most_list_bytes() <= SHORT_BYTES.min(max)
 }
 
 impl ChildListCache {
     /// Appends the encoded list of the children of `node`, the znode at `path`.
     pub fn append(&mut self, path: &str, node: &NodeRef<'_>, out: &mut Vec<u8>) {
-        if node.num_children() < MIN_CACHED_CHILDREN {
+        if is_short(node, usize::MAX) {
             encode(node, out);
-            return;
+        } else {
+            self.list(path, node, usize::MAX).0.into_iter().for_each(|piece| out.extend_from_slice(&piece));
         }
+    }
+
+    /// Returns the same as [`NodeRef::list`], or the whole list if that is cached.
+    pub(crate) fn list(&mut self, path: &str, node: &NodeRef<'_>, max: usize) -> (Vec<Bytes>, Option<Listing>) {
         let stat = node.persisted();
         let state = Some((stat.czxid, stat.pzxid, node.num_children()));
         let known = self.state == state && self.path == path;
-        if known && !self.names.is_empty() {
-            out.extend_from_slice(&self.names);
-            return;
+        if known && !self.pieces.is_empty() {
+            return (self.pieces.clone(), None);
         }
-        let start = out.len();
-        encode(node, out);
-        self.names.clear();
-        if known && out.len() - start <= MAX_CACHED_BYTES {
-            self.names.extend_from_slice(&out[start..]);
-        } else {
-            self.path = path.into();
-            self.state = state;
+        self.clear();
+        (self.path, self.state) = (path.into(), state);
+        let (pieces, rest) = node.list(max);
+        let bytes = pieces.iter().map(Bytes::len).sum();
+        if known && rest.is_none() && bytes <= self.room {
+            (self.pieces, self.bytes) = (pieces.clone(), bytes);
         }
+        (pieces, rest)
+    }
+
+    pub(crate) const fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    pub(crate) fn set_room(&mut self, bytes: usize) {
+        self.room = bytes;
+        if self.bytes > bytes {
+            self.clear();
+        }
+    }
+
+    pub(crate) fn clear(&mut self) {
+        (self.state, self.pieces, self.bytes) = (None, Vec::new(), 0);
     }
 }
 
@@ -65,6 +99,8 @@ mod tests {
     use crate::tree::{Applied, DataTree};
     use crate::wire::records::{Acl, op};
     use crate::wire::txn::{CreateMode, Txn, TxnHeader};
+
+    const MANY: u32 = 10_000;
 
     struct Server {
         tree: DataTree,
@@ -102,10 +138,10 @@ mod tests {
         let mut s = Server { tree: DataTree::new(1, true), lists: ChildListCache::default(), zxid: Zxid::ZERO };
         for parent in ["/a", "/b"] {
             s.create(parent);
-            (0..MIN_CACHED_CHILDREN + 5).for_each(|n| s.create(&alloc::format!("{parent}/{n}")));
+            (0..MANY).for_each(|n| s.create(&alloc::format!("{parent}/{n}")));
         }
         s.list("/a");
-        assert!(!s.lists.names.is_empty(), "a large list must be cached when it is requested again");
+        assert!(!s.lists.pieces.is_empty(), "a large list must be cached when it is requested again");
         s.list("/b");
         s.list("/a");
         s.create("/a/more");
@@ -117,10 +153,10 @@ mod tests {
         s.apply(&Txn::Delete { path: "/a/again".into() });
         s.list("/a");
         // A new znode at the same path.
-        (0..MIN_CACHED_CHILDREN + 5).for_each(|n| s.apply(&Txn::Delete { path: alloc::format!("/b/{n}").into() }));
+        (0..MANY).for_each(|n| s.apply(&Txn::Delete { path: alloc::format!("/b/{n}").into() }));
         s.apply(&Txn::Delete { path: "/b".into() });
         s.create("/b");
-        (0..MIN_CACHED_CHILDREN + 5).for_each(|n| s.create(&alloc::format!("/b/other-{n}")));
+        (0..MANY).for_each(|n| s.create(&alloc::format!("/b/other-{n}")));
         s.list("/b");
     }
 }

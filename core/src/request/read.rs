@@ -3,6 +3,7 @@
 
 mod estimate;
 mod keeper;
+mod long_list;
 mod parts;
 pub(crate) mod set_watches;
 mod staged;
@@ -22,6 +23,7 @@ use crate::watch::{WatchManager, WatchMode, WatcherType};
 use crate::wire::client::{EventKind, MultiHeader, ReplyHeader, Request, Undecodable, encode_event};
 use crate::wire::opcode::Opcode;
 use crate::wire::records::{Acl, Id, perm};
+pub(crate) use long_list::LongList;
 pub(crate) use parts::paths;
 pub(crate) use staged::{Dialect as ReadDialect, StagedRead};
 
@@ -63,7 +65,7 @@ const INDEXED_ACL_ENTRIES: usize = 8;
 /// The work of visiting one znode in a search.
 const VISIT_WORK: usize = 64;
 /// The maximum size of one list in a reply, in bytes. A frame's length must fit in an `i32`.
-const MAX_LIST_BYTES: usize = 1 << 30;
+const MAX_LIST_BYTES: usize = i32::MAX as usize - 1024;
 
 /// The error code of a failed read. The reply then has no body, except for the partial results of a multiRead.
 type ReadError = ErrorCode;
@@ -102,7 +104,7 @@ impl<'a> ReadContext<'a> {
             err = match request {
                 Ok(Request::MultiRead(parts)) => self.multi(&parts, out),
                 Ok(request) => {
-                    let result = self.single(&request, out);
+                    let result = self.single(&request, MAX_LIST_BYTES, out);
                     if result.is_err() {
                         // An error reply has no body (docs/protocol/client.md 1.4).
                         out.truncate(body_start);
@@ -117,7 +119,8 @@ impl<'a> ReadContext<'a> {
         (err, frames)
     }
 
-    fn single(&mut self, request: &Request<'_>, out: &mut Vec<u8>) -> Result<(), ReadError> {
+    /// Appends the result of one read, in which a list of children may take `max_list` bytes.
+    fn single(&mut self, request: &Request<'_>, max_list: usize, out: &mut Vec<u8>) -> Result<(), ReadError> {
         match request {
             Request::Exists { path, watch } => {
                 let path = non_null_path(path)?;
@@ -142,7 +145,7 @@ impl<'a> ReadContext<'a> {
             }
             Request::GetChildren { path, watch } | Request::GetChildren2 { path, watch } => {
                 let path = non_null_path(path)?;
-                let node = self.children(path, out)?;
+                let node = self.children(path, max_list, out)?;
                 if matches!(request, Request::GetChildren2 { .. }) {
                     node.stat().encode(out);
                 }
@@ -221,15 +224,15 @@ impl<'a> ReadContext<'a> {
         Ok(())
     }
 
-    fn children(&mut self, path: &str, out: &mut Vec<u8>) -> Result<NodeRef<'a>, ReadError> {
+    fn children(&mut self, path: &str, max: usize, out: &mut Vec<u8>) -> Result<NodeRef<'a>, ReadError> {
         let tree: &'a DataTree = self.tree;
         let node = tree.node(path).ok_or(ErrorCode::NoNode)?;
         self.require(&node, perm::READ)?;
-        let start = out.len();
-        self.lists.append(path, &node, out);
-        if out.len() - start > MAX_LIST_BYTES {
+        if node.most_list_bytes() > max && node.list_bytes() > max {
+            self.charge(node.num_children() as usize * VISIT_WORK);
             return Err(ErrorCode::MarshallingError);
         }
+        self.lists.append(path, &node, out);
         Ok(node)
     }
 
@@ -293,7 +296,7 @@ impl<'a> ReadContext<'a> {
         let result = match part {
             Request::GetData { path, .. } => non_null_path(path).and_then(|path| self.data(path, out)),
             Request::GetChildren { path, .. } => {
-                non_null_path(path).and_then(|path| self.children(path, out).map(|_| ()))
+                non_null_path(path).and_then(|path| self.children(path, self.max_results, out).map(|_| ()))
             }
             _ => Err(ErrorCode::MarshallingError),
         };

@@ -7,6 +7,7 @@ use core::ops::Deref;
 
 use serde::{Deserialize, Serialize};
 
+use super::arena::NodeId;
 use crate::error::ErrorCode;
 use crate::wire::client::{EventKind, NodeChange, SharedAcl};
 use crate::wire::records::Stat;
@@ -41,12 +42,27 @@ impl Default for OpResult {
     }
 }
 
+/// What has become of the znode in a slot.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(super) enum SlotChange {
+    /// It was deleted, and the change with this index has its path.
+    Vacated {
+        slot: NodeId,
+        change: u32,
+    },
+    Moved {
+        from: NodeId,
+        to: NodeId,
+    },
+}
+
 /// The changes of one transaction, in the order in which they trigger watches. The allocations are reused for the next
 /// transaction.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Changes {
     all: Vec<NodeChange>,
     used: usize,
+    slots: Vec<SlotChange>,
 }
 
 impl Deref for Changes {
@@ -80,6 +96,22 @@ impl Changes {
             self.all.shrink_to_fit();
         }
         self.used = 0;
+        self.slots.clear();
+        self.slots.shrink_to(RETAINED_CHANGES_MAX);
+    }
+
+    pub(super) fn slots(&self) -> &[SlotChange] {
+        &self.slots
+    }
+
+    /// Adds the deletion of the znode in a slot.
+    pub(super) fn push_deletion(&mut self, slot: NodeId, path: &str, acl: &SharedAcl) {
+        self.slots.push(SlotChange::Vacated { slot, change: self.used as u32 });
+        self.push(EventKind::Deleted, path, acl);
+    }
+
+    pub(super) fn push_move(&mut self, from: NodeId, to: NodeId) {
+        self.slots.push(SlotChange::Moved { from, to });
     }
 
     /// Makes room for exactly `count` more changes. Doubling could take more than the memory budget reserves.

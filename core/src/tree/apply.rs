@@ -84,7 +84,7 @@ impl DataTree {
             txn => applied.result = self.apply_single(header, txn, known, &mut applied.changes),
         }
         self.last_zxid = self.last_zxid.max(header.zxid);
-        self.close_gaps();
+        self.close_gaps(&mut applied.changes);
     }
 
     /// Applies only the first operation of a multi if the bug `MultiInTwoSteps` is planted. The rest follow when the
@@ -232,7 +232,7 @@ impl DataTree {
         self.prune(id);
         let node = self.nodes.get(id);
         let (bytes, acl) = (node.data_len(), node.acl);
-        changes.push(EventKind::Deleted, path, self.acls.get(acl));
+        changes.push_deletion(id, path, self.acls.get(acl));
         self.ttl_counts.deleted += u64::from(self.has_ttl(id));
         self.detach(id);
         self.quota_deleted(path, bytes);

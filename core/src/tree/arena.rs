@@ -163,6 +163,9 @@ pub(super) struct Arena {
     free: Option<NodeId>,
     taken: usize,
     vacant: usize,
+    /// The size of all names, and of the longest that there has ever been, in bytes.
+    name_bytes: usize,
+    longest_name: usize,
     /// A znode whose data is a shared buffer. This is used for the configuration znode, so that thousands of simulated
     /// servers need only one copy of its text.
     shared: Option<(NodeId, Bytes)>,
@@ -181,6 +184,12 @@ impl Arena {
     pub(super) fn ids(&self) -> impl Iterator<Item = NodeId> {
         (0..self.slot_count() as u32).map(NodeId).filter(|id| !self.get(*id).is_vacant())
     }
+    pub(super) const fn total_name_bytes(&self) -> usize {
+        self.name_bytes
+    }
+    pub(super) const fn longest_name(&self) -> usize {
+        self.longest_name
+    }
     /// Returns the bytes that free slots and removed contents take.
     #[inline]
     pub(super) const fn gaps(&self) -> usize {
@@ -191,6 +200,8 @@ impl Arena {
     }
     pub(super) fn insert(&mut self, node: Node, name: &str, data: Option<&[u8]>) -> NodeId {
         let id = self.occupy(node);
+        self.name_bytes += name.len();
+        self.longest_name = self.longest_name.max(name.len());
         self.store(id, name.as_bytes(), data);
         id
     }
@@ -212,6 +223,7 @@ impl Arena {
     }
     pub(super) fn remove(&mut self, id: NodeId) {
         self.unshare(id);
+        self.name_bytes -= self.get(id).name_len();
         self.contents.remove(self.get(id).content);
         self.vacate(id);
     }

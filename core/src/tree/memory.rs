@@ -29,6 +29,11 @@ impl DataTree {
         self.estimate_with_configuration() - config as u64
     }
 
+    /// Returns the estimated memory of this tree [without its values](DataTree::without_values), in bytes.
+    pub(crate) fn estimate_without_values(&self) -> u64 {
+        self.estimate_with_configuration() - self.bytes as u64 + self.nodes.total_name_bytes() as u64
+    }
+
     /// Returns nearly the same as [`DataTree::memory_estimate`], without a lookup.
     #[inline]
     pub(super) fn estimate_with_configuration(&self) -> u64 {

@@ -14,6 +14,7 @@ mod ephemerals;
 mod index;
 mod invariants;
 mod known;
+mod listing;
 mod load;
 pub mod memory;
 mod node_ref;
@@ -40,6 +41,7 @@ pub use apply::DigestCheck;
 pub(crate) use digest::changed_stat_digest;
 pub use digest::{content_crc, is_counted, node_digest, stat_digest};
 pub(crate) use known::{KnownSet, KnownSets};
+pub(crate) use listing::Listing;
 pub use node_ref::NodeRef;
 pub(crate) use overhead::SnapshotPressure;
 pub use ttl_counts::TtlCounts;
@@ -100,6 +102,8 @@ pub struct DataTree {
     /// The total size of all paths and data in bytes.
     bytes: usize,
     allowance: Allowance,
+    /// Whether values are stored. Without them, the tree still has its digest.
+    keeps_values: bool,
     serialiser: Option<Serialiser>,
     has_overflowed: bool,
     loading: Option<Loading>,
@@ -158,6 +162,7 @@ impl DataTree {
             digest: 0,
             bytes: 0,
             allowance: Allowance::OUTSIDE_A_SERVER,
+            keeps_values: true,
             serialiser: None,
             has_overflowed: false,
             loading: None,
@@ -167,6 +172,13 @@ impl DataTree {
         };
         tree.clear();
         tree
+    }
+
+    /// Makes this tree store every value as an empty one. It can then only be used to compare digests.
+    #[must_use]
+    pub(crate) const fn without_values(mut self) -> Self {
+        self.keeps_values = false;
+        self
     }
 
     /// Enables a planted bug in this tree.

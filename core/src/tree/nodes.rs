@@ -55,6 +55,7 @@ impl DataTree {
             node.crc = stat_digest(node.content_crc, stat) as u32;
         }
         self.digest = self.digest.wrapping_add(node.crc.into());
+        let data = self.stored(data);
         let data_len = data.map_or(0, <[u8]>::len);
         self.bytes += path.len() + data_len;
         self.adjust_subtree_totals(parent, data_len as i64);
@@ -70,6 +71,11 @@ impl DataTree {
         }
         self.reapable.update(id, None, key);
         id
+    }
+
+    #[inline]
+    const fn stored<'a>(&self, data: Option<&'a [u8]>) -> Option<&'a [u8]> {
+        if self.keeps_values { data } else { Some(&[]) }
     }
 
     /// Removes a childless znode.
@@ -100,8 +106,8 @@ impl DataTree {
         self.nodes.remove(id);
     }
 
-    /// Moves a znode other than the root to a free slot. It keeps its place among its siblings.
-    pub(super) fn relocate(&mut self, from: NodeId) {
+    /// Moves a znode other than the root to a free slot, and returns that. It keeps its place among its siblings.
+    pub(super) fn relocate(&mut self, from: NodeId) -> NodeId {
         // For a snapshot in progress, this is a deletion and a creation.
         self.preserve_for_snapshot(from);
         let to = self.nodes.relocate(from);
@@ -133,6 +139,7 @@ impl DataTree {
         if let Some(total) = self.subtree_totals.remove(&from) {
             self.subtree_totals.insert(to, total);
         }
+        to
     }
 
     fn ephemeral_owner(&self, id: NodeId) -> Option<SessionId> {
@@ -237,6 +244,7 @@ impl DataTree {
         plant!(self.mutants, SnapshotHasNewerData => self.bug_state.hides_change = true);
         self.preserve_for_snapshot(id);
         plant!(self.mutants, SnapshotHasNewerData => self.bug_state.hides_change = false);
+        let data = self.stored(data);
         let (before, after) = (self.nodes.get(id).data_len(), data.map_or(0, <[u8]>::len));
         self.nodes.set_data(id, data);
         self.modify(id, |node| {

@@ -3,8 +3,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::DataTree;
 use super::arena::NodeId;
+use super::{Changes, DataTree};
 use crate::config::Limits;
 
 /// The gaps may take 1/N of the estimate even at the budget. Closing them all would copy the tree for every change.
@@ -25,16 +25,18 @@ const OVERSHOOT_BYTES: u64 = 20 << 20;
 pub(super) struct Allowance {
     budget: u64,
     margin: u64,
+    /// What the server's account has left for the old values.
+    room: u64,
 }
 
 impl Allowance {
     /// The caller of [`DataTree::walk`] could not tell that its snapshot was given up, so the old values have no limit.
-    pub(super) const OUTSIDE_A_SERVER: Self = Self { budget: 2 << 30, margin: u64::MAX };
+    pub(super) const OUTSIDE_A_SERVER: Self = Self { budget: 2 << 30, margin: u64::MAX, room: u64::MAX };
 
     fn new(limits: &Limits) -> Self {
         let memory = limits.memory_limit();
         let budget = if limits.memory.tree_bytes == 0 { memory / 2 } else { limits.memory.tree_bytes };
-        Self { budget, margin: (memory / MARGIN_DIVISOR).max(MIN_MARGIN_BYTES) }
+        Self { budget, margin: (memory / MARGIN_DIVISOR).max(MIN_MARGIN_BYTES), room: u64::MAX }
     }
 }
 
@@ -55,8 +57,22 @@ impl DataTree {
     /// Fits the tree's overhead to the memory budget in these limits.
     #[must_use]
     pub(crate) fn within(mut self, limits: &Limits) -> Self {
-        self.allowance = Allowance::new(limits);
+        self.fit_to(limits);
         self
+    }
+
+    pub(crate) fn fit_to(&mut self, limits: &Limits) {
+        self.allowance = Allowance::new(limits);
+    }
+
+    pub(crate) const fn set_snapshot_room(&mut self, bytes: usize) {
+        self.allowance.room = bytes as u64;
+    }
+
+    /// Returns the memory of the tree with its gaps, in bytes.
+    #[inline]
+    pub(crate) fn footprint(&self) -> u64 {
+        self.estimate_with_configuration() + self.nodes.gaps() as u64
     }
 
     /// Returns the bytes that the tree leaves of its budget.
@@ -71,7 +87,8 @@ impl DataTree {
         if kept == 0 {
             return SnapshotPressure::Low;
         }
-        let room = self.spare_bytes().saturating_sub(self.nodes.gaps() as u64).saturating_add(self.allowance.margin);
+        let share = self.spare_bytes().saturating_sub(self.nodes.gaps() as u64).saturating_add(self.allowance.margin);
+        let room = share.min(self.allowance.room);
         match kept {
             _ if kept > room.saturating_add(OVERSHOOT_BYTES) => SnapshotPressure::Overflowing,
             _ if kept > room => SnapshotPressure::Full,
@@ -90,7 +107,7 @@ impl DataTree {
     /// Closes gaps until the rest are allowed. This changes the ids of znodes, so call it only between transactions.
     /// The work is in proportion to what the last transaction has freed, plus one segment.
     #[inline]
-    pub(super) fn close_gaps(&mut self) {
+    pub(super) fn close_gaps(&mut self, changes: &mut Changes) {
         while self.nodes.gaps() > 0 && self.nodes.gaps() as u64 > self.allowed_gaps() {
             let last = NodeId(self.nodes.slot_count() as u32 - 1);
             if !self.nodes.gaps_are_mostly_slots() {
@@ -98,7 +115,7 @@ impl DataTree {
             } else if self.nodes.get(last).is_vacant() {
                 self.nodes.drop_last_slot();
             } else {
-                self.relocate(last);
+                changes.push_move(last, self.relocate(last));
             }
         }
     }

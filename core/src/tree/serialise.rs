@@ -185,7 +185,7 @@ impl DataTree {
 
     /// Returns the bytes of old values that the snapshot in progress has yet to output.
     #[inline]
-    pub(super) fn kept_bytes(&self) -> u64 {
+    pub(crate) fn kept_bytes(&self) -> u64 {
         self.serialiser.as_ref().map_or(0, |serialiser| serialiser.kept_bytes as u64)
     }
 

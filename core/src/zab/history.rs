@@ -6,6 +6,7 @@
 
 mod ahead;
 mod invariants;
+mod memory;
 mod provenance;
 
 use alloc::collections::VecDeque;
@@ -50,6 +51,10 @@ pub struct History {
     window_bytes: usize,
     max_count: usize,
     max_bytes: usize,
+    /// What the server's account has left for the transactions that wait for the log, in bytes.
+    log_room: usize,
+    /// Whether it has room for more transactions in the queues of learners.
+    may_keep_for_learners: bool,
     /// The zxid just before the first record of the window, or of the tail if the window is empty.
     floor: Zxid,
     ahead: Ahead,
@@ -95,6 +100,8 @@ impl History {
             window_bytes: 0,
             max_count,
             max_bytes,
+            log_room: usize::MAX,
+            may_keep_for_learners: true,
             floor: Zxid::ZERO,
             ahead: Ahead::default(),
             tail: VecDeque::new(),

@@ -249,12 +249,11 @@ fn report_logged(record: &Record, cfg: &PeerConfig, out: &mut Outbox) {
     }
 }
 
-/// Returns whether so much waits for the log or for a snapshot that this server must take no more for now. The log has
-/// room for all that clients may have in flight, so it is behind only if commits do not need this server's disk.
+/// Returns whether so much waits for the log or for a snapshot that this server must take no more for now. Unless
+/// memory is scarce, the log has room for all that clients may have in flight, so it is behind only if commits do not
+/// need this server's disk.
 fn disk_is_behind(ctx: &Ctx<'_>) -> bool {
-    let (limits, waiting) = (&ctx.cfg.limits, ctx.history.tail_bytes() + ctx.history.ahead_bytes());
-    ctx.disk.snapshot_holds_writes()
-        || (ctx.disk.has_log_backlog() && waiting > limits.slow_log_bytes() + limits.learner_queue_bytes / 2)
+    ctx.disk.snapshot_holds_writes() || (ctx.disk.has_log_backlog() && ctx.history.is_backlog_full(&ctx.cfg.limits))
 }
 
 /// Payloads up to this many bytes are copied into the outbox, larger ones are shared.

@@ -34,7 +34,7 @@ const MODULES: &[(&str, Layers)] = &[
             "event",
             "jute",
             "config lineage",
-            "quorum wire",
+            "account quorum wire",
             "client disk session tree watch",
             "backup front/size request",
             "front/flow",
@@ -102,7 +102,7 @@ const MODULES: &[(&str, Layers)] = &[
         "server/support",
         &[
             "args duration encoding exit history_report load_report position process server_history signals time_text version",
-            "logging text",
+            "internal logging text",
             "input output progress time",
         ],
     ),

@@ -9,12 +9,12 @@
 //! bytes of the digest of all actions so far. The result is missing if the process died during the step.
 //!
 //! Format 5 adds the admin commands `Sync`, `DesiredSize` and `Leave` to format 4. Version 0.2.0 wrote them under the
-//! number 4, so they are read in any format.
+//! number 4, so they are read in any format. Format 6 adds `MemoryLimit` and `AdminMemory`.
 
 use std::net::{IpAddr, SocketAddr};
 
 use bytes::Bytes;
-use quorate_core::config::{PeerConfig, PeerOptions};
+use quorate_core::config::{MemoryBudget, PeerConfig, PeerOptions};
 use quorate_core::error::DiskError;
 use quorate_core::event::{AdminCommand, DiskReply, Input, LinkEvent, Port};
 use quorate_core::ids::{DiskOpId, LinkId, Now, Sid};
@@ -25,7 +25,7 @@ use crate::codec::{Reader, put_bytes, put_number, put_signed};
 use crate::legacy;
 
 /// The first bytes of a recording that this build writes. The last byte is the format version.
-pub const MAGIC: &[u8; 16] = b"QUORATE-RECORD\n\x05";
+pub const MAGIC: &[u8; 16] = b"QUORATE-RECORD\n\x06";
 /// The format version that this build writes.
 pub const FORMAT: u8 = MAGIC[FAMILY.len()];
 /// The oldest released format version. This build reads it and all later ones.
@@ -248,7 +248,16 @@ pub fn put_call(out: &mut Vec<u8>, now: Now, call: &Call<'_>, last: &mut Previou
                 AdminCommand::DesiredSize(_) => 20,
                 AdminCommand::Leave => 21,
                 AdminCommand::Scrub => 22,
+                AdminCommand::MemoryLimit(_) => 23,
+                AdminCommand::AdminMemory(_) => 24,
             });
+            if let AdminCommand::MemoryLimit(memory) = command {
+                put_number(out, memory.tree_bytes);
+                put_number(out, memory.process_bytes);
+            }
+            if let AdminCommand::AdminMemory(bytes) = command {
+                put_number(out, *bytes);
+            }
             if let AdminCommand::DesiredSize(read) = command {
                 put_bytes(out, &postcard::to_allocvec(read).unwrap_or_default());
             }
@@ -324,6 +333,8 @@ pub fn get_call<'a>(r: &mut Reader<'a>, last: &mut PreviousTime) -> Option<(Now,
             20 => AdminCommand::DesiredSize(postcard::from_bytes(r.bytes()?).ok()?),
             21 => AdminCommand::Leave,
             22 => AdminCommand::Scrub,
+            23 => AdminCommand::MemoryLimit(MemoryBudget { tree_bytes: r.number()?, process_bytes: r.number()? }),
+            24 => AdminCommand::AdminMemory(r.number()?),
             _ => return None,
         }),
         14 => {

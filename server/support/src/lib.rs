@@ -9,6 +9,7 @@ pub mod encoding;
 pub mod exit;
 pub mod history_report;
 pub mod input;
+pub mod internal;
 pub mod load_report;
 pub mod logging;
 pub mod output;

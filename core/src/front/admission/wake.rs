@@ -5,6 +5,7 @@
 
 use core::net::SocketAddr;
 
+use crate::account::Rooms;
 use crate::config::PeerConfig;
 use crate::error::ErrorCode;
 use crate::failover::Fallback;
@@ -44,6 +45,8 @@ inputs! {
     pub fn revalidated(session: SessionId, before: Option<Zxid>) => on_revalidated;
     pub fn returned(session: SessionId) => on_returned;
     pub(crate) fn exempt_proposals(bytes: usize) => on_exempt_proposals;
+    pub(crate) fn set_rooms(rooms: &Rooms) => on_rooms;
+    pub(crate) fn resize() => on_resize;
     pub fn start_serving(info: ServeInfo) => on_start_serving;
     pub fn stop_serving() => on_stop_serving;
     pub(crate) fn abandon_connections(reason: Fallback) => on_abandon_connections;

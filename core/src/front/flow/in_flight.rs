@@ -88,6 +88,11 @@ impl InFlight {
         Self { max, knobs, ..Self::default() }
     }
 
+    /// Follows a change of the memory limit.
+    pub(crate) fn resize(&mut self, cfg: &PeerConfig) {
+        self.max.bytes = max_bytes(cfg);
+    }
+
     pub(crate) const fn requests(&self) -> usize {
         self.total.requests
     }

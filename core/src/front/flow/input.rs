@@ -55,6 +55,10 @@ impl InputMemory {
         Self { bytes: 0, limit: limit.min(MAX_LIMIT_BYTES.get(knobs)), reservations: 0, knobs }
     }
 
+    pub(super) fn set_limit(&mut self, bytes: usize) {
+        self.limit = bytes.min(MAX_LIMIT_BYTES.get(self.knobs));
+    }
+
     pub(crate) const fn bytes(&self) -> usize {
         self.bytes
     }

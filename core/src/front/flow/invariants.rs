@@ -40,6 +40,9 @@ impl Flow {
         if first(Line::OversizedReply).is_some() {
             invariant!(self.output.has_oversized(), "one reply may always exceed the limit");
         }
+        if first(Line::Room).is_some() {
+            invariant!(!self.output.has_room_for_results(), "a large read runs when the account has room");
+        }
         if let Some(Wait::ReplyMemory(bytes)) = first(Line::ReplyMemory).and_then(Account::wait) {
             // Memory is promised to the connections that wait for their turn.
             invariant!(!self.output.fits(bytes) || !self.lines.is_empty(Line::Turn), "a read runs when its reply fits");

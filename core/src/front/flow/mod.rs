@@ -17,6 +17,7 @@ use alloc::boxed::Box;
 
 use serde::{Deserialize, Serialize};
 
+use crate::account::Rooms;
 use crate::config::PeerConfig;
 use crate::ids::{LinkId, Millis, earlier};
 use crate::knob::Knobs;
@@ -65,6 +66,8 @@ pub(crate) struct Account {
     reserved: usize,
     /// The bytes of output that the driver has not yet reported as written, and of the replies in the spool.
     undrained: usize,
+    /// The memory of the lists of children that are being sent, in bytes.
+    listings: usize,
     /// The results that have been encoded for the next request, which is an expensive multiRead.
     staged: Option<Box<StagedRead>>,
     /// The client's progress in reading its output.
@@ -99,10 +102,20 @@ impl Flow {
             turns: Turns::default(),
             rates: Rates::new(cfg.limits.fairness.rate_limits.len()),
             input: InputMemory::new(cfg.limits.total_input(), knobs),
-            output: OutputMemory::new(cfg.limits.total_output(), knobs),
+            output: OutputMemory::new(&cfg.limits, knobs),
             lines: Lines::default(),
             stall_check_at: None,
         }
+    }
+
+    pub(crate) fn set_rooms(&mut self, rooms: &Rooms) {
+        self.input.set_limit(rooms.requests);
+        self.output.set_rooms(rooms);
+    }
+
+    /// Returns whether a connection waits for memory.
+    pub(crate) fn is_memory_needed(&self) -> bool {
+        Line::FOR_MEMORY.into_iter().any(|line| !self.lines.is_empty(line))
     }
 
     /// Returns when a rate limit collects a payment or stalled clients are looked for, in ms of the monotonic clock.
@@ -120,7 +133,7 @@ impl Flow {
     pub(crate) fn release(&mut self, account: Account, cfg: &PeerConfig) {
         self.input.release(&account);
         plant!(cfg.mutants, OutputOfClosedConnectionStaysCounted =>
-            let account = Account { undrained: 0, staged: None, ..account });
+            let account = Account { undrained: 0, listings: 0, staged: None, ..account });
         self.output.release(&account);
     }
 
@@ -160,6 +173,7 @@ impl Flow {
         let (Self { lines, output, .. }, mut promised) = (self, 0);
         while let Some(slot) = lines
             .take_first(Line::OversizedReply, conns, |conn| output.try_become_oversized(conn.as_mut()))
+            .or_else(|| lines.take_first(Line::Room, conns, |_| output.has_room_for_results()))
             .or_else(|| lines.take_first(Line::ReplyMemory, conns, |conn| output.promise(conn.as_mut(), &mut promised)))
         {
             lines.set_wait(conns[slot].as_mut(), Some(Wait::Turn), now);

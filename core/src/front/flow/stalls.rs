@@ -52,7 +52,7 @@ impl Account {
     /// Returns for how many ms a client with this session timeout can wait for others that make no progress.
     pub(crate) fn stall_timeout(&self, session_timeout: Millis) -> Millis {
         match self.wait() {
-            Some(Wait::RequestMemory | Wait::ReplyMemory(_) | Wait::OversizedReply) => {
+            Some(Wait::RequestMemory | Wait::ReplyMemory(_) | Wait::OversizedReply | Wait::Room) => {
                 (session_timeout / TIMEOUT_DIVISOR).clamp(MIN_STALL_MS, MAX_STALL_MS)
             }
             _ => MAX_STALL_MS,
@@ -61,10 +61,6 @@ impl Account {
 }
 
 impl Flow {
-    fn is_memory_needed(&self) -> bool {
-        Line::FOR_MEMORY.into_iter().any(|line| !self.lines.is_empty(line))
-    }
-
     /// Starts to measure the progress of all clients if memory has become scarce.
     #[inline]
     pub(crate) fn watch_for_stalls(&mut self, conns: &mut Slots<impl AsMut<Account>>, now: Millis) {
@@ -96,7 +92,9 @@ impl Flow {
     pub(crate) fn reason_to_evict(&self, account: &Account, timeout: Millis) -> Option<CloseReason> {
         let blocks_requests = self.input.holds_much(account) && !self.lines.is_empty(Line::RequestMemory);
         let readers = if self.output.is_oversized(account) { Line::OversizedReply } else { Line::ReplyMemory };
-        if account.reading.stalled_ms >= timeout && (blocks_requests || !self.lines.is_empty(readers)) {
+        // A large reply takes room from the others too, if the account is what they lack.
+        let is_needed = !self.lines.is_empty(readers) || (self.output.is_short() && self.is_memory_needed());
+        if account.reading.stalled_ms >= timeout && (blocks_requests || is_needed) {
             return Some(CloseReason::TooSlow);
         }
         let why = "the client has stopped in the middle of a request, and other requests need the memory \

@@ -32,6 +32,8 @@ pub(crate) enum Wait {
     ReplyMemory(usize),
     /// The reply must exceed the limit on output, and another one already does.
     OversizedReply,
+    /// The reply is the one that may exceed that limit, and the server's account has no room for it yet.
+    Room,
     /// The request may not be pipelined, and earlier ones have not been answered.
     Replies,
     /// The request is a multi, and too many are in flight.
@@ -49,7 +51,7 @@ impl Wait {
             Self::RequestMemory => "request buffer",
             Self::Turn => "turn",
             Self::Rate => "rate limit",
-            Self::ReplyMemory(_) | Self::OversizedReply => "reply buffer",
+            Self::ReplyMemory(_) | Self::OversizedReply | Self::Room => "reply buffer",
             Self::Multis => "other multis",
             Self::MoveRecord => "move record",
         }
@@ -63,6 +65,7 @@ impl Wait {
             Self::Turn => Some(Line::Turn),
             Self::ReplyMemory(_) => Some(Line::ReplyMemory),
             Self::OversizedReply => Some(Line::OversizedReply),
+            Self::Room => Some(Line::Room),
             Self::Multis => Some(Line::Multis),
             Self::MoveRecord => Some(Line::MoveRecord),
         }
@@ -89,11 +92,12 @@ pub(crate) enum Line {
     RequestMemory,
     ReplyMemory,
     OversizedReply,
+    Room,
     Turn,
 }
 
 impl Line {
-    pub(super) const FOR_MEMORY: [Self; 3] = [Self::RequestMemory, Self::ReplyMemory, Self::OversizedReply];
+    pub(super) const FOR_MEMORY: [Self; 4] = [Self::RequestMemory, Self::ReplyMemory, Self::OversizedReply, Self::Room];
 }
 
 const LINES: usize = Line::Turn as usize + 1;

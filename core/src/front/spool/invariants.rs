@@ -3,6 +3,7 @@
 use super::{SEGMENT_BYTES, Segment};
 use crate::front::Front;
 use crate::invariant::{Checked, invariant};
+use crate::tree::Listing;
 
 impl Front {
     pub(in crate::front) fn check_spools(&self) -> Checked {
@@ -12,6 +13,10 @@ impl Front {
             for segment in &spool.segments {
                 match segment {
                     Segment::Replies(frames) => replies += frames.len(),
+                    Segment::Shared(bytes) => replies += bytes.len(),
+                    Segment::Listing(_) => {
+                        invariant!(self.listers.contains(&conn.link), "a listing is told of changes");
+                    }
                     Segment::Events(run) => {
                         let stored = log.chunks.get(run.chunk as usize).map_or(0, |chunk| chunk.frames.len());
                         invariant!(
@@ -23,6 +28,9 @@ impl Front {
                 }
             }
             invariant!((events, replies) == (spool.event_bytes, spool.reply_bytes), "the bytes of a spool are counted");
+            let sum = |bytes: fn(&Listing) -> usize| spool.listings().map(bytes).sum::<usize>();
+            invariant!(sum(Listing::unsent_bytes) == spool.listed_bytes, "the rest of the lists is counted");
+            invariant!(sum(Listing::held_bytes) == conn.account.listings(), "the memory of the listings is counted");
             invariant!(replies <= conn.account.undrained(), "spooled replies count as unsent");
             invariant!(
                 spool.is_empty() || spool.is_held || conn.account.undrained() > replies,

@@ -71,6 +71,13 @@ impl Budget {
         Self { limit, ..Self::default() }
     }
 
+    /// Changes a budget to another. There stays none if there was none, because the changes in flight are unknown then.
+    pub(super) const fn set_limit(&mut self, limit: u64) {
+        if self.limit > 0 && limit > 0 {
+            self.limit = limit;
+        }
+    }
+
     /// Returns the number of writes that the budget has refused.
     pub(super) const fn refused(&self) -> u64 {
         self.refused

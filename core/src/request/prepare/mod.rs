@@ -172,6 +172,10 @@ impl Preparer {
         }
     }
 
+    pub(crate) const fn set_budget(&mut self, bytes: u64) {
+        self.budget.set_limit(bytes);
+    }
+
     /// Turns a request into the transaction `zxid` and appends the record to `out`.
     ///
     /// Unless the outcome is [`Outcome::Txn`], nothing is appended and the zxid remains unused. The caller must propose

@@ -26,6 +26,10 @@ pub(crate) struct Estimate {
     pub(crate) work: usize,
     /// Whether the read is a well-formed multiRead, which can be spread over several turns.
     pub(crate) is_divisible: bool,
+    /// Whether the results may take much more than `bytes`, up to their limit.
+    pub(crate) is_open_ended: bool,
+    /// Whether the read is a single list of all children, which is sent in pieces.
+    pub(crate) is_list: bool,
 }
 
 impl ReadContext<'_> {
@@ -35,7 +39,10 @@ impl ReadContext<'_> {
         let mut sum = Estimate::default();
         match code {
             op::SET_WATCHES | op::SET_WATCHES2 => sum.bytes = body.len(),
-            op::GET_EPHEMERALS => sum.work = self.tree.ephemeral_count_of(self.session) * VISIT_WORK,
+            op::GET_EPHEMERALS => {
+                sum.work = self.tree.ephemeral_count_of(self.session) * VISIT_WORK;
+                sum.is_open_ended = true;
+            }
             op::MULTI_READ => {
                 let mut parts = Parts::new(body);
                 // A null path ends the results.
@@ -53,6 +60,7 @@ impl ReadContext<'_> {
                     return Some(Estimate::default());
                 }
                 sum.is_divisible = true;
+                sum.is_open_ended |= core::mem::take(&mut sum.is_list);
             }
             _ => {
                 let standard = Request::decode(code, body).map(Operation::Standard).ok();
@@ -87,10 +95,12 @@ impl ReadContext<'_> {
             Operation::Standard(Request::GetAcl { .. }) => (node.acl().len() * MIN_ACL_ENTRY_BYTES, 0),
             Operation::Standard(Request::GetChildren { .. } | Request::GetChildren2 { .. })
             | Operation::List { filter: Filter::All, details: None, .. } => {
+                sum.is_list = true;
                 (add_up(node, room, |child| 4 + child.name().len()).max(children * MIN_NAME_BYTES), 0)
             }
             // What these lists leave out is not known, so their size counts only as work.
             Operation::List { details, .. } => {
+                sum.is_open_ended = true;
                 let has_data = details.is_some_and(|details| details.data);
                 let data = |child: NodeRef<'_>| child.data().filter(|_| has_data).map_or(0, <[u8]>::len);
                 (0, add_up(node, room, |child| 4 + child.name().len() + data(child)) + children * VISIT_WORK)

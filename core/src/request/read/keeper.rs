@@ -114,7 +114,9 @@ impl<'a> KeeperRead<'_, 'a> {
     fn operation(&mut self, operation: &Operation<'_>, out: &mut Vec<u8>) -> Result<(), ReadError> {
         match operation {
             Operation::Standard(request @ (Request::GetData { path, .. } | Request::Exists { path, .. })) => {
-                let Some(value) = self.announcement(non_null_path(path)?) else { return self.ctx.single(request, out) };
+                let Some(value) = self.announcement(non_null_path(path)?) else {
+                    return self.ctx.single(request, self.ctx.max_results, out);
+                };
                 if matches!(request, Request::GetData { .. }) {
                     out.put_buffer(Some(&value));
                 }
@@ -122,7 +124,7 @@ impl<'a> KeeperRead<'_, 'a> {
                 Ok(())
             }
             Operation::Standard(request @ (Request::GetChildren { .. } | Request::GetChildren2 { .. })) => {
-                self.ctx.single(request, out)
+                self.ctx.single(request, self.ctx.max_results, out)
             }
             Operation::List { path, watch, filter, details } => {
                 self.list(path, *filter, *details, out)?;
@@ -169,8 +171,9 @@ impl<'a> KeeperRead<'_, 'a> {
     ) -> Result<(), ReadError> {
         let wanted = details.unwrap_or(Details { stats: false, data: false });
         let (mut listed, max) = (Vec::new(), self.ctx.max_results);
+        let end = out.len().saturating_add(max);
         let parent = if filter == Filter::All && !wanted.stats && !wanted.data {
-            self.ctx.children(path, out)?
+            self.ctx.children(path, max, out)?
         } else {
             let parent = self.readable(path)?;
             for child in children(parent) {
@@ -181,15 +184,15 @@ impl<'a> KeeperRead<'_, 'a> {
                     listed.push(child);
                 }
             }
-            put_list(&listed, max, out, |child, out| out.put_string(child.name()))?;
+            put_list(&listed, end, out, |child, out| out.put_string(child.name()))?;
             parent
         };
         parent.stat().encode(out);
         if details.is_some() {
-            put_list(if wanted.stats { &listed } else { &[] }, max, out, |child, out| child.stat().encode(out))?;
+            put_list(if wanted.stats { &listed } else { &[] }, end, out, |child, out| child.stat().encode(out))?;
             // ClickHouse has no null data.
             let put_data = |child: &NodeRef<'_>, out: &mut Vec<u8>| out.put_buffer(child.data().or(Some(&[])));
-            put_list(if wanted.data { &listed } else { &[] }, max, out, put_data)?;
+            put_list(if wanted.data { &listed } else { &[] }, end, out, put_data)?;
         }
         Ok(())
     }
@@ -243,18 +246,17 @@ fn children(parent: NodeRef<'_>) -> impl Iterator<Item = NodeRef<'_>> {
     core::iter::successors(parent.first_child(), NodeRef::younger)
 }
 
-/// Appends a vector with one item for each znode. It may take `max` bytes.
+/// Appends a vector with one item for each znode. Fails once `out` is longer than `end`.
 fn put_list(
     nodes: &[NodeRef<'_>],
-    max: usize,
+    end: usize,
     out: &mut Vec<u8>,
     put: impl Fn(&NodeRef<'_>, &mut Vec<u8>),
 ) -> Result<(), ReadError> {
-    let start = out.len();
     out.put_len(nodes.len());
     for node in nodes {
         put(node, out);
-        if out.len() - start > max {
+        if out.len() > end {
             return Err(ErrorCode::MarshallingError);
         }
     }

@@ -116,6 +116,7 @@ impl Handler {
         before: Zxid,
         record: &Record,
         new_leader: Option<Sid>,
+        may_keep: bool,
         cfg: &PeerConfig,
         out: &mut Outbox,
     ) {
@@ -128,7 +129,7 @@ impl Handler {
         if lag.committed == before && record.zxid <= lag.proposed {
             // A bare COMMIT is small, and a designated leader needs it at once.
             self.send_missed(out, record);
-        } else if lag.end() == before && lag.kept_bytes < limit {
+        } else if lag.end() == before && lag.kept_bytes < limit && may_keep {
             lag.keep(record);
         }
     }
@@ -196,6 +197,16 @@ impl Handler {
 }
 
 impl Leader {
+    /// Returns the memory of all send queues in bytes. Those that reach up to `committed` share their transactions.
+    pub(crate) fn queued_bytes(&self, committed: Zxid) -> usize {
+        let (mut own, mut shared) = (0, 0);
+        for h in self.handlers.values() {
+            let kept = h.lag.as_ref().filter(|lag| lag.end() == committed).map_or(0, |lag| lag.kept_bytes);
+            (own, shared) = (own + h.queued() - kept, shared.max(kept));
+        }
+        own + shared
+    }
+
     /// Continues to send the learner on `link` what it has missed, now that some bytes have drained.
     pub(super) fn continue_lagging(&mut self, link: LinkId, ctx: &mut Ctx<'_>) {
         self.with_handler(link, ctx, |leader, h, ctx| leader.catch_up(h, ctx));

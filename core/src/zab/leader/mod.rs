@@ -407,7 +407,7 @@ impl Leader {
                 plant!(ctx.cfg.mutants, ObserverMissesCommitsBeforeUpToDate => if h.observer && h.stage != Stage::Up {
                     continue;
                 });
-                h.offer_commit(before, record, new_leader, ctx.cfg, ctx.out);
+                h.offer_commit(before, record, new_leader, ctx.history.may_keep_for_learners(), ctx.cfg, ctx.out);
             }
         }
     }

@@ -1,8 +1,8 @@
 //! Derives the memory budget and the sizes of buffers from the memory that the process can use (docs/memory.md).
 
-mod limit;
-
-use quorate_core::config::Limits;
+use quorate_core::config::MemoryBudget;
+use quorate_core::internal::set_memory;
+use quorate_support::internal::memory_limit as limit;
 use quorate_support::text::size;
 
 use crate::ServerConfig;
@@ -16,10 +16,6 @@ const RESERVED_BYTES: u64 = 96 << 20;
 const MIN_PERCENT: u64 = 25;
 /// The smallest size that a key accepts, in bytes. A smaller number was probably meant in another unit.
 const MIN_BYTES: u64 = 64 << 10;
-/// The send queue of one learner may take 1/N of the memory limit.
-const LEARNER_QUEUE_DIVISOR: u64 = 16;
-/// The transactions that are kept for syncing learners may take 1/N of the memory limit.
-const WINDOW_DIVISOR: u64 = 32;
 
 /// The value of `quorate.memory.budget`.
 #[derive(Clone, Copy, Debug)]
@@ -63,6 +59,16 @@ impl MemorySettings {
         Ok(())
     }
 
+    /// Returns the budget in bytes, or 0 for none.
+    fn budget_within(self, limit: Option<u64>) -> u64 {
+        match (self.budget, limit) {
+            (Budget::Bytes(bytes), _) => bytes,
+            (Budget::Auto, Some(limit)) => safe_budget(limit),
+            (Budget::Percent(percent), Some(limit)) => percent_of(limit, percent),
+            (Budget::Auto | Budget::Percent(_), None) | (Budget::Off, _) => 0,
+        }
+    }
+
     /// Stores the budget in the configuration, fits its buffers to the memory limit, and warns about unsafe values.
     pub(crate) fn apply(self, config: &mut ServerConfig) {
         let detected = limit::detect();
@@ -75,15 +81,10 @@ impl MemorySettings {
             ));
         }
         let limit = self.limit.or(detected.map(|limit| limit.bytes));
-        let budget = match (self.budget, limit) {
-            (Budget::Bytes(bytes), _) => bytes,
-            (Budget::Auto, Some(limit)) => safe_budget(limit),
-            (Budget::Percent(percent), Some(limit)) => percent_of(limit, percent),
-            (Budget::Auto | Budget::Percent(_), None) | (Budget::Off, _) => 0,
-        };
+        let budget = self.budget_within(limit);
         config.peer.limits.memory.tree_bytes = budget;
         let Some(limit) = limit else { return };
-        fit_buffers(&mut config.peer.limits, limit);
+        set_memory(&mut config.peer.limits, &MemoryBudget { tree_bytes: budget, process_bytes: limit });
         if budget > safe_budget(limit) {
             config.warnings.push(format!(
                 "quorate.memory.budget: {} is more than the {} that are safe within the memory limit of {}, so the \
@@ -104,16 +105,6 @@ fn percent_of(bytes: u64, percent: u64) -> u64 {
 /// Returns the largest budget that is safe within a memory limit, in bytes. It is the default.
 fn safe_budget(limit: u64) -> u64 {
     percent_of(limit, SAFE_PERCENT).min(limit.saturating_sub(RESERVED_BYTES)).max(percent_of(limit, MIN_PERCENT))
-}
-
-/// Lowers the limits of the replication buffers on a server with little memory.
-fn fit_buffers(limits: &mut Limits, bytes: u64) {
-    let share = |divisor: u64| usize::try_from(bytes / divisor).unwrap_or(usize::MAX);
-    // A few of the largest transactions must fit, or a healthy learner would be disconnected as too slow.
-    let needed = (limits.frame_max + limits.frame_extra).saturating_mul(4);
-    limits.learner_queue_bytes = limits.learner_queue_bytes.min(share(LEARNER_QUEUE_DIVISOR).max(needed));
-    limits.window_bytes = limits.window_bytes.min(share(WINDOW_DIVISOR));
-    limits.memory.process_bytes = bytes;
 }
 
 /// Parses a whole number of bytes with an optional unit, as the JVM (`512m`) or Kubernetes (`512Mi`) writes it. Every
@@ -149,7 +140,19 @@ pub fn describe(config: &ServerConfig) -> String {
 
 /// What Quorate's own packages need, and what is not offered to users.
 pub mod internal {
-    use super::{ServerConfig, safe_budget, size};
+    use super::{MemoryBudget, MemorySettings, ServerConfig, limit, safe_budget, size};
+
+    /// Returns a function that reads the memory limit again and derives the budget, unless the limit is configured.
+    /// It returns `None` if the system does not answer.
+    pub fn rereader(config: &ServerConfig) -> Option<impl Fn() -> Option<MemoryBudget> + use<>> {
+        let given = |key: &str| config.properties.get(&format!("zookeeper.quorate.memory.{key}"));
+        let mut settings = MemorySettings::default();
+        given("budget").map_or(Ok(()), |text| settings.set_budget(text.trim())).ok()?;
+        given("limit").is_none().then_some(move || {
+            let process_bytes = limit::detect_again()?.bytes;
+            Some(MemoryBudget { tree_bytes: settings.budget_within(Some(process_bytes)), process_bytes })
+        })
+    }
 
     /// Returns a warning if a recording could copy a tree that does not fit in memory twice.
     #[must_use]

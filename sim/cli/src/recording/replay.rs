@@ -456,7 +456,7 @@ mod tests {
         let error = replay(&other_format, |_| None, 0, None, None).unwrap_err();
         let writer = format!("written by quorate {}, build {:016x}", header.version, header.build);
         assert!(
-            error.starts_with("the recording has format 1, but this version reads only formats 2 to 5")
+            error.starts_with("the recording has format 1, but this version reads only formats 2 to 6")
                 && error.contains(&writer),
             "{error}"
         );

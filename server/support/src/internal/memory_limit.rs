@@ -1,41 +1,85 @@
 //! Finds out how much memory this process can use.
 
+use std::cell::Cell;
 use std::fs;
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
-use quorate_support::process;
 use rustix::process::{Resource, getrlimit};
+
+use crate::process;
 
 /// A limit on the memory of this process.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Limit {
-    pub(super) bytes: u64,
+pub struct Limit {
+    /// The size of the limit.
+    pub bytes: u64,
     /// What imposes the limit, for the log.
-    pub(super) source: &'static str,
+    pub source: &'static str,
 }
 
-/// Returns the tightest of the limits of the cgroup, the process and the machine. It is read only once.
-pub(super) fn detect() -> Option<Limit> {
-    static LIMIT: LazyLock<Option<Limit>> = LazyLock::new(|| {
-        // The program's code counts towards the address space, and the data cannot use that part.
-        let mapped = field(&read(Path::new("/proc/self/status")).unwrap_or_default(), "VmSize:").unwrap_or(0) << 10;
-        let address_space = getrlimit(Resource::As).current.map(|bytes| (bytes.saturating_sub(mapped) >> 20).max(1));
-        let limits = [
-            (Some(process::memory().total).filter(|bytes| *bytes > 0), "the machine's memory"),
-            (of_cgroup(&read), "the cgroup's limit"),
-            (address_space.map(|mib| mib << 20), "the address space that ulimit -v leaves free"),
-            (getrlimit(Resource::Data).current, "ulimit -d"),
-        ];
-        let known = limits.into_iter().filter_map(|(bytes, source)| Some(Limit { bytes: bytes?, source }));
-        known.min_by_key(|limit| limit.bytes)
-    });
+/// Returns the tightest of the limits of the cgroup, the process and the machine, as it was at the first call.
+#[must_use]
+pub fn detect() -> Option<Limit> {
+    static LIMIT: LazyLock<Option<Limit>> = LazyLock::new(|| tightest(process::memory().total, &read));
     *LIMIT
 }
 
+/// Returns that limit as it is now. A file that cannot be read, for lack of descriptors say, must not lift its limit.
+#[must_use]
+pub fn detect_again() -> Option<Limit> {
+    let (machine, has_failed) = (process::memory().total, Cell::new(false));
+    let limit = tightest(machine, &|path| {
+        let is_lasting = |e: &io::Error| matches!(e.kind(), ErrorKind::NotFound | ErrorKind::PermissionDenied);
+        try_read(path).inspect_err(|e| has_failed.set(has_failed.get() || !is_lasting(e))).ok()
+    });
+    limit.filter(|_| machine > 0 && !has_failed.get())
+}
+
+fn tightest(machine: u64, read: &dyn Fn(&Path) -> Option<String>) -> Option<Limit> {
+    let limits =
+        [(Some(machine).filter(|bytes| *bytes > 0), "the machine's memory"), (of_cgroup(read), "the cgroup's limit")];
+    let known =
+        limits.into_iter().chain(of_process()).filter_map(|(bytes, source)| Some(Limit { bytes: bytes?, source }));
+    known.min_by_key(|limit| limit.bytes)
+}
+
+fn of_process() -> [(Option<u64>, &'static str); 2] {
+    // The program's code counts towards the address space, and the data cannot use that part.
+    static MAPPED: LazyLock<u64> = LazyLock::new(|| {
+        field(&read(Path::new("/proc/self/status")).unwrap_or_default(), "VmSize:").unwrap_or(0) << 10
+    });
+    let address_space = getrlimit(Resource::As).current.map(|bytes| (bytes.saturating_sub(*MAPPED) >> 20).max(1) << 20);
+    [(address_space, "the address space that ulimit -v leaves free"), (getrlimit(Resource::Data).current, "ulimit -d")]
+}
+
+/// Returns the bytes that this process can get without taking them from another, and what limits them.
+#[must_use]
+pub fn available() -> Option<(u64, &'static str)> {
+    let limits = beside_others(&read).into_iter().chain(of_process());
+    limits.filter_map(|(bytes, source)| Some((bytes?, source))).min()
+}
+
+/// Returns what the processes leave of the machine and of the cgroup. Caches count as free, even those of ZFS.
+fn beside_others(read: &dyn Fn(&Path) -> Option<String>) -> [(Option<u64>, &'static str); 2] {
+    let machine = read(Path::new("/proc/meminfo")).unwrap_or_default();
+    let [total, swap, used] = ["MemTotal:", "SwapFree:", "AnonPages:"].map(|label| field(&machine, label));
+    let of_machine = total.map(|total| (total + swap.unwrap_or(0)).saturating_sub(used.unwrap_or(0)) << 10);
+    let used = own_cgroups(read).into_iter().filter_map(|(mount, own)| {
+        field(&read(&own.join("memory.stat"))?, if mount.is_version_2 { "anon " } else { "total_rss " })
+    });
+    let of_cgroup = of_cgroup(read).map(|limit| limit.saturating_sub(used.max().unwrap_or(0)));
+    [(of_machine, "the machine's free memory"), (of_cgroup, "the free memory of the cgroup")]
+}
+
 /// Reads a file of the kernel. The name of any mount point, or of the program, may be other than UTF-8.
+fn try_read(path: &Path) -> io::Result<String> {
+    Ok(String::from_utf8_lossy(&fs::read(path)?).into_owned())
+}
+
 fn read(path: &Path) -> Option<String> {
-    Some(String::from_utf8_lossy(&fs::read(path).ok()?).into_owned())
+    try_read(path).ok()
 }
 
 /// Returns the number after `label` at the start of a line.
@@ -43,12 +87,21 @@ fn field(text: &str, label: &str) -> Option<u64> {
     text.lines().find_map(|line| line.strip_prefix(label)?.split_whitespace().next()?.parse().ok())
 }
 
+/// Returns each hierarchy that can limit memory, with the directory of this process's cgroup in it.
+fn own_cgroups(read: &dyn Fn(&Path) -> Option<String>) -> Vec<(Mount, PathBuf)> {
+    let [groups, mounts] =
+        ["cgroup", "mountinfo"].map(|name| read(&Path::new("/proc/self").join(name)).unwrap_or_default());
+    mounts
+        .lines()
+        .filter_map(Mount::parse)
+        .filter_map(|mount| mount.directory(&groups).map(|own| (mount, own)))
+        .collect()
+}
+
 /// Returns the lowest memory limit of this process's cgroup and its ancestors, in version 1 or 2.
 fn of_cgroup(read: &dyn Fn(&Path) -> Option<String>) -> Option<u64> {
-    let (groups, mounts) = (read(Path::new("/proc/self/cgroup"))?, read(Path::new("/proc/self/mountinfo"))?);
     let mut limits = Vec::new();
-    for mount in mounts.lines().filter_map(Mount::parse) {
-        let Some(own) = mount.directory(&groups) else { continue };
+    for (mount, own) in own_cgroups(read) {
         if mount.is_version_2 {
             // Above `memory.high` the kernel throttles the process so much that it would lose its quorum.
             let directories = own.ancestors().take_while(|directory| directory.starts_with(&mount.point));
@@ -122,6 +175,19 @@ mod tests {
         let high = ("system.slice/quorate.service/memory.high", "4000\n");
         assert_eq!(limit(groups, VERSION_2, &[own, slice, high]), Some(4000));
         assert_eq!(limit("0::/\n", VERSION_2, &[("memory.max", "3000\n")]), Some(3000), "in a cgroup namespace");
+    }
+
+    #[test]
+    fn other_processes_reduce_what_is_available_and_caches_do_not() {
+        let files = [
+            ("/proc/meminfo", "MemTotal: 900 kB\nMemAvailable: 1 kB\nSwapFree: 100 kB\nAnonPages: 300 kB\n"),
+            ("/proc/self/cgroup", "0::/\n"),
+            ("/proc/self/mountinfo", VERSION_2),
+            ("/sys/fs/cgroup/memory.max", "5000\n"),
+            ("/sys/fs/cgroup/memory.stat", "anon 3000\nfile 1900\n"),
+        ];
+        let read = |path: &Path| files.iter().find(|(name, _)| path == Path::new(name)).map(|(_, text)| (*text).into());
+        assert_eq!(beside_others(&read).map(|(bytes, _)| bytes), [Some(700 << 10), Some(2000)]);
     }
 
     #[test]

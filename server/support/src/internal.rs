@@ -1,0 +1,3 @@
+//! What Quorate's own packages need, and what is not offered to users.
+
+pub mod memory_limit;
