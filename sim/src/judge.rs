@@ -5,6 +5,7 @@
 //! | --- | --- | --- |
 //! | `fairness` | L9 L10 | a reply, a closed connection, an expiry, the end of a server's turn |
 //! | `reports` | L13, L12 for statistics | each poll of an operator, the end of the run |
+//! | `memory` | L13 for the account, with the knob `tiny-memory` | the end of a server's turn |
 //! | `join` | J1 J2 J3 | a founding, a resize, a server that may stop |
 //! | `timeouts` | C6 L2 L6 L8 L11, as far as a timeout needs a cause | a dropped link or session, a transfer |
 //! | `failover` | C15 C17, the closes of C16 | each input, a frame for a client, kept connections |
@@ -27,6 +28,7 @@ mod fairness;
 mod integrity;
 mod join;
 mod liveness;
+mod memory;
 mod mixed;
 mod procedures;
 pub(crate) mod protocol;
@@ -103,6 +105,7 @@ impl Findings {
 pub(crate) struct Panel {
     fairness: Option<fairness::Fairness>,
     reports: Option<reports::Reports>,
+    memory: Option<memory::Memory>,
     join: Option<join::Join>,
     timeouts: Option<timeouts::Timeouts>,
     failover: Option<failover::Failover>,
@@ -126,6 +129,7 @@ impl Panel {
         Self {
             fairness: fairness::Fairness::new(spec, settings),
             reports: reports::Reports::new(spec),
+            memory: memory::Memory::new(settings),
             join: Some(join::Join),
             timeouts: Some(timeouts::Timeouts),
             failover: failover::Failover::new(spec),
@@ -154,6 +158,7 @@ impl Panel {
         let findings = &mut self.findings;
         self.fairness.observe(world, moment, findings);
         self.reports.observe(world, moment, findings);
+        self.memory.observe(world, moment, findings);
         self.join.observe(world, moment, findings);
         self.timeouts.observe(world, moment, findings);
         self.failover.observe(world, moment, findings);

@@ -133,6 +133,7 @@ impl Fairness {
             is_only_cause: l.requests == 0
                 && l.total_output == 0
                 && !settings.knobs.has(Knob::TinyClientBuffers)
+                && !settings.knobs.has(Knob::TinyMemory)
                 && l.outstanding >= default.outstanding
                 && l.client_output >= default.client_output,
             turns: (0..spec.servers()).map(|_| Turn::default()).collect(),

@@ -14,6 +14,7 @@ mod storage;
 
 use quorate_core::event::{Action, Input, LinkEvent, Port};
 use quorate_core::ids::LinkId;
+use quorate_core::knob::Knob;
 
 use super::Findings;
 use crate::check::trigger::{Exceptions, TriggerKind, Triggers};
@@ -129,6 +130,8 @@ pub(super) struct Protocol {
     areas: Areas,
     packets: Packets,
     turns: u64,
+    /// Whether the rules apply, beside the self-checks. They take the limits on buffers for constants.
+    has_rules: bool,
 }
 
 #[derive(Debug)]
@@ -180,7 +183,8 @@ impl Protocol {
         let is_wanted = has_work
             && settings.outcomes_only != Some(true)
             && (spec.mutant.is_none() || settings.generation.monitors_planted_bugs);
-        is_wanted.then(|| Self { areas, packets: Packets::new(servers), turns: 0 })
+        let has_rules = !settings.knobs.has(Knob::TinyMemory);
+        is_wanted.then(|| Self { areas, packets: Packets::new(servers), turns: 0, has_rules })
     }
 
     /// Adds the counts of the rules to `triggers`.
@@ -193,7 +197,7 @@ impl Protocol {
 
     /// Checks a step of server `n`, and the packets that it completes. A test's own state machine has no rules.
     fn check_step(&mut self, world: &World<'_>, n: usize, step: &Step<'_>, findings: &mut Findings) {
-        if !matches!(step, Step::Stopped) && world.nodes[n].server().is_none() {
+        if !self.has_rules || (!matches!(step, Step::Stopped) && world.nodes[n].server().is_none()) {
             return;
         }
         let Self { areas, packets, .. } = self;

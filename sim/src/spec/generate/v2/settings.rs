@@ -24,8 +24,9 @@ pub(super) fn draw(kind: Kind, situation: Situation, spec: &RunSpec) -> RunSetti
     // A knob could make a diverged server the source of a snapshot, which spreads its tree.
     if kind != Kind::Service && !has_diverged_tree(spec) {
         let permille = KNOB_PERMILLE[usize::from(situation.is_scripted())];
-        settings.knobs =
-            Knob::ALL.iter().copied().filter(|knob| stream(spec, knob.name()).permille(permille)).collect();
+        // This generator is frozen, and does not know later knobs.
+        let known = Knob::ALL.iter().copied().take_while(|knob| *knob != Knob::TinyMemory);
+        settings.knobs = known.filter(|knob| stream(spec, knob.name()).permille(permille)).collect();
     }
     settings
 }

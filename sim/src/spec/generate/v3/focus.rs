@@ -34,11 +34,13 @@ const FOCUSES: &[Focus] = &[
     (2, &[Situation::Reconfig("members")], Plan::reconfigure_under_load),
     (2, &[Situation::Join], Plan::resize_without_some_servers),
 ];
+/// This focus is drawn apart, with this share per thousand, so that the other seeds keep their runs.
+const MEMORY: Focus = (80, FIXED, Plan::exhaust_memory);
 
 pub(super) fn generate(seed: u64, kind: Kind) -> RunSpec {
     let mut s = stream(seed, "focus");
     let all: Vec<&Focus> = FOCUSES.iter().flat_map(|focus| (0..focus.0).map(move |_| focus)).collect();
-    let (_, situations, focus) = *one_of(&mut s, &all);
+    let (_, situations, focus) = if stream(seed, "memory").permille(MEMORY.0) { MEMORY } else { *one_of(&mut s, &all) };
     let spec = v2::generate_situation(seed, kind, one_of(&mut s, situations));
     let mut plan = Plan { s, settings: RunSettings::of(&spec), spec };
     plan.spec.faults.explicit.clear();
@@ -168,8 +170,7 @@ impl Plan {
 
     /// Watchers have unsent events and replies when the leader changes.
     fn watch_slowly(&mut self) {
-        let is_on = |knob: &Knob| *knob == Knob::TinyClientBuffers || self.settings.knobs.has(*knob);
-        self.settings.knobs = Knob::ALL.iter().copied().filter(is_on).collect();
+        self.turn_on(Knob::TinyClientBuffers);
         self.spec.workload.generate.paths = 3;
         self.load(140, &[("watch", 8), ("watching", 4), ("set", 16), ("multi", 8), ("create", 4), ("delete", 4)]);
         let slow = Fault::SlowLink { more_ms: self.s.log_between(5, 60) };
@@ -179,6 +180,26 @@ impl Plan {
         for at in (FIRST_TICK + 2..TICKS).step_by(6) {
             let change = one_of(&mut self.s, &[Fault::HandOver, Fault::KILL, Fault::Pause]);
             self.on(at, [1, 4], change, Host::Leader);
+        }
+    }
+
+    /// Slow clients, learners and disks compete for a small account, while long lists of children change.
+    fn exhaust_memory(&mut self) {
+        self.turn_on(Knob::TinyMemory);
+        self.spec.topology.greedy_clients = self.s.below(2) as u32;
+        let load = &mut self.spec.workload.generate;
+        (load.paths, load.data_max, load.pipeline) = (4, 300, 8);
+        let writes = [("create-seq", 16), ("create-eph", 4), ("delete", 10), ("set", 10), ("renew", 1)];
+        self.load(200, &[&writes[..], &[("children", 16), ("multi-read", 3), ("watch", 3), ("flood", 1)]].concat());
+        let slow = Fault::SlowLink { more_ms: self.s.log_between(2, 30) };
+        for fault in [slow, Fault::Bounded { packets: 1, cuts: false }] {
+            self.between(FIRST_TICK, [TICKS; 2], fault, [Host::All, Host::Clients]);
+        }
+        for at in (FIRST_TICK + 2..TICKS).step_by(5) {
+            let disk = Fault::SlowDisk { factor: self.s.log_between(10, 300) };
+            let link = Fault::SlowReceiver { bytes_per_s: self.s.log_between(2000, 20_000) };
+            let (fault, host) = (one_of(&mut self.s, &[disk, link, Fault::HandOver, Fault::KILL]), self.any_server());
+            self.on(at, [1, 4], fault, if fault == Fault::HandOver { Host::Leader } else { host });
         }
     }
 
@@ -213,6 +234,10 @@ impl Plan {
             self.on(at, [4, 20], Fault::KILL, host);
         }
         self.at_random(FaultKind::PowerCutAll, None, 1);
+    }
+
+    fn turn_on(&mut self, knob: Knob) {
+        self.settings.knobs = self.settings.each_knob().chain([knob]).collect();
     }
 
     const fn tick_ms(&self) -> u64 {
