@@ -20,6 +20,10 @@ fn main() -> ExitCode {
         print_error(&format!("error: {why}"));
         return Exit::Invalid.into();
     }
+    if matches!(command, Command::Backup(_) | Command::Restore(_)) {
+        // If memory runs out, the kernel would otherwise kill the larger process, which is a server beside this one.
+        let _ = std::fs::write("/proc/self/oom_score_adj", "1000");
+    }
     let exit: Exit = match command {
         Command::Serve(options) => serve::serve_with(&options, &overrides),
         Command::Check(options) if peers => check::check_peers(&options),

@@ -194,7 +194,8 @@ pub(crate) fn settings(config: &ServerConfig, servers: usize) -> Settings {
             connect_ms: config.peer.timing.cnx_timeout_ms,
             reachability_ms: features.reachability_check.then_some(features.reachability_check_ms),
             server_handshake_ms: config.tls.handshake_ms,
-            drain_bytes: match config.peer.limits.memory.process_bytes / 16 {
+            // The account for memory does not know closed connections, so their output must fit into its reserve.
+            drain_bytes: match config.peer.limits.memory.process_bytes / 128 {
                 0 => Limits::default().drain_bytes,
                 share => Limits::default().drain_bytes.min(usize::try_from(share).unwrap_or(usize::MAX)),
             },

@@ -6,9 +6,12 @@ mod join;
 mod other_signals;
 mod removal;
 mod resident;
+mod resize;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 
 use quorate_config::data_dir::{self, DirLock};
 use quorate_config::launch::Launch;
@@ -118,7 +121,9 @@ fn unexpected(what: &str, e: &dyn std::fmt::Display) -> Exit {
 
 /// Runs one server on this thread until it is told to stop.
 fn run(config: ServerConfig, reporter: &other_signals::Reporter) -> Result<Exit, Exit> {
-    resident::watch(config.peer.limits.memory.process_bytes).map_err(|e| unexpected("cannot start a thread", &e))?;
+    let (memory_limit, own_config) =
+        (Arc::new(AtomicU64::new(config.peer.limits.memory.process_bytes)), config.clone());
+    resident::watch(Arc::clone(&memory_limit)).map_err(|e| unexpected("cannot start a thread", &e))?;
     let service_manager = ServiceManager::of_process();
     let removal = removal::Removal::default();
     let readiness = service_manager.awaiting(&config);
@@ -133,6 +138,7 @@ fn run(config: ServerConfig, reporter: &other_signals::Reporter) -> Result<Exit,
             exit => exit,
         }
     })?;
+    resize::follow(&own_config, memory_limit, member.remote()).map_err(|e| unexpected("cannot start a thread", &e))?;
     reporter.attach(member.query_client());
     removal.attach(member.remote());
     let remote = member.remote();

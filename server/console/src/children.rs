@@ -1,14 +1,16 @@
 //! Lists a znode's children in pages, sorted by name. The names are read in batches between client requests, and are
-//! cached while a user pages through them.
+//! cached while a user pages through them. Names that do not fit in memory stay in the tree's order, and are read again for
+//! each page.
 
-use std::ops::Range;
+use std::collections::VecDeque;
+use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use quorate_client::paths;
 use quorate_core::ids::Zxid;
 use quorate_core::tree::NodeRef;
-use quorate_daemon::memory;
+use quorate_daemon::memory::internal::Reservation;
 use serde_json::{Value, json};
 
 use crate::caller::Caller;
@@ -21,7 +23,7 @@ use crate::{Shared, lock};
 const BATCH_SIZE: usize = 20_000;
 /// The maximum total size of the names in one batch, in bytes.
 const BATCH_BYTES: usize = 1 << 20;
-/// The maximum total size of a znode's child names, in bytes. A larger list is not shown.
+/// The maximum total size of a znode's child names, in bytes. A larger list is not sorted.
 const NAMES_MAX: usize = 128 << 20;
 /// The names of one list, and those of all cached lists, may take 1/N of the memory limit.
 const NAMES_DIVISOR: u64 = 16;
@@ -49,6 +51,7 @@ pub(super) struct Names {
     text: String,
     /// The range of each name in `text`. After `sort`, the ranges are ordered by name.
     ranges: Vec<Range<u32>>,
+    memory: Option<Reservation>,
 }
 
 impl Names {
@@ -60,7 +63,13 @@ impl Names {
     fn sort(&mut self) {
         let text = &self.text;
         let name = |range: &Range<u32>| &text[range.start as usize..range.end as usize];
-        self.ranges.sort_by(|a, b| name(a).cmp(name(b)));
+        self.ranges.sort_unstable_by(|a, b| name(a).cmp(name(b)));
+    }
+    fn bytes(&self) -> usize {
+        self.text.len() + size_of_val(&self.ranges[..])
+    }
+    fn iter(&self) -> impl Iterator<Item = &str> {
+        (0..self.len()).map(|i| self.get(i))
     }
     fn len(&self) -> usize {
         self.ranges.len()
@@ -108,7 +117,7 @@ impl ChildListCache {
         self.0.retain(|other| other.path != cached.path);
         self.0.sort_by_key(|other| other.used);
         self.0.push(cached);
-        let bytes = |lists: &[CachedList]| lists.iter().map(|list| list.names.text.len()).sum::<usize>();
+        let bytes = |lists: &[CachedList]| lists.iter().map(|list| list.names.bytes()).sum::<usize>();
         while self.0.len() > LISTS_MAX || bytes(&self.0) > limit {
             self.0.remove(0);
         }
@@ -116,7 +125,7 @@ impl ChildListCache {
 }
 
 fn names_max(shared: &Shared) -> usize {
-    NAMES_MAX.min(memory::share(&shared.config, NAMES_DIVISOR))
+    NAMES_MAX.min(shared.memory.share(NAMES_DIVISOR))
 }
 
 /// Returns one batch of names, starting after the child `after` or else at the first child, and whether more names
@@ -131,11 +140,16 @@ fn read_batch(node: &NodeRef<'_>, after: Option<NodeRef<'_>>) -> (Names, bool) {
     (names, next.is_some())
 }
 
-/// Reads the names of all children of a znode, in batches.
-fn read(shared: &Shared, caller: &Caller, path: &str) -> ApiResult<(ListVersion, Names)> {
+/// Passes the names of a znode's children to `take` in batches, until it breaks. It begins again with `start` if it loses
+/// its position. Returns the version of the list, and whether all names were taken.
+fn scan<T>(
+    (shared, caller, path): (&Shared, &Caller, &str),
+    start: impl Fn() -> T,
+    take: impl Fn(&mut T, &Names) -> ControlFlow<()>,
+) -> ApiResult<(T, ListVersion, bool)> {
     let mut collecting = None;
     for _ in 0..ATTEMPTS_MAX {
-        let (mut names, mut last): (Names, Option<String>) = Default::default();
+        let (mut result, mut last) = (start(), None::<String>);
         loop {
             let (parent, from) = (path.to_owned(), last.take());
             let found = shared.view(caller, move |view| {
@@ -151,59 +165,121 @@ fn read(shared: &Shared, caller: &Caller, path: &str) -> ApiResult<(ListVersion,
             })?;
             // The child at which the last batch ended was deleted, so the position is lost. Start again.
             let Some((state, (more, has_more))) = found else { break };
-            (0..more.len()).for_each(|i| names.push(more.get(i)));
-            if names.text.len() > names_max(shared) {
-                let what = format!(
-                    "{path} has too many children to list in the console: their names exceed {} MiB",
-                    names_max(shared) >> 20
-                );
-                return Err(ApiError::new(413, what));
+            let goes_on = take(&mut result, &more).is_continue();
+            if !goes_on || !has_more {
+                return Ok((result, state, goes_on));
             }
-            last = has_more.then(|| more.get(more.len() - 1).to_owned());
-            if last.is_none() {
-                names.sort();
-                return Ok((state, names));
-            }
+            last = Some(more.get(more.len() - 1).to_owned());
             collecting.get_or_insert_with(|| lock(&shared.collecting_children));
         }
     }
     Err(ApiError::new(503, format!("the children of {path} change too fast to be listed")))
 }
 
-/// Returns the sorted names of a znode's children. A long list that changes constantly may be slightly out of date.
-fn names(shared: &Shared, caller: &Caller, path: &str) -> ApiResult<Arc<Names>> {
-    let wanted = path.to_owned();
+/// Returns the sorted names of a znode's children, if they fit in memory. A long list that changes constantly may be
+/// slightly out of date.
+fn sorted_names(shared: &Shared, caller: &Caller, path: &str) -> ApiResult<Option<Arc<Names>>> {
+    let (wanted, max) = (path.to_owned(), names_max(shared));
     let now = shared.view(caller, move |view| Ok(state(&view.readable(&wanted)?)))?;
     if let Some(names) = shared.child_lists().find(path, now) {
-        return Ok(names);
+        return Ok(Some(names));
     }
     let began = Instant::now();
-    let (state, names) = read(shared, caller, path)?;
+    let start = || Names { memory: Some(Reservation::of(&shared.names)), ..Names::default() };
+    let (mut names, state, is_whole) = scan((shared, caller, path), start, |names, more| {
+        // The names so far predict the rest, which spares reading most of a list that is far too long.
+        let (bytes, count) = (names.bytes() + more.bytes(), (names.len() + more.len()).max(1));
+        let fits = bytes <= max && (bytes / count).saturating_mul(now.2 as usize) / 2 <= max;
+        if !fits || !names.memory.as_mut().is_some_and(|memory| memory.resize(bytes)) {
+            return ControlFlow::Break(());
+        }
+        more.iter().for_each(|name| names.push(name));
+        ControlFlow::Continue(())
+    })?;
+    if !is_whole {
+        return Ok(None);
+    }
+    names.sort();
     let (names, took, now) = (Arc::new(names), began.elapsed(), Instant::now());
     let cached = CachedList { path: path.to_owned(), state, names: Arc::clone(&names), took, read: now, used: now };
-    shared.child_lists().insert(cached, names_max(shared));
-    Ok(names)
+    shared.child_lists().insert(cached, max);
+    Ok(Some(names))
+}
+
+/// Selects one page from names that pass in their order.
+#[derive(Clone, Default)]
+struct Page<'a> {
+    /// Only the names that contain this, in lower case, count.
+    filter: &'a str,
+    /// The name on which the page is centred, unless `from` is given.
+    near: Option<&'a str>,
+    limit: usize,
+    from: Option<usize>,
+    /// The number of names that have counted.
+    count: usize,
+    /// The position of `near`.
+    at: Option<usize>,
+    /// The names of the page, or the last half of a page while `from` is unknown.
+    names: VecDeque<String>,
+}
+
+impl Page<'_> {
+    fn take(&mut self, name: &str) {
+        if !self.filter.is_empty() && !name.to_lowercase().contains(self.filter) {
+            return;
+        }
+        if self.near == Some(name) {
+            self.at = Some(self.count);
+            self.from.get_or_insert(self.count - self.names.len());
+        }
+        if self.from.is_none_or(|from| from <= self.count && self.names.len() < self.limit) {
+            self.names.push_back(name.to_owned());
+        }
+        if self.from.is_none() && self.names.len() > self.limit / 2 {
+            self.names.pop_front();
+        }
+        self.count += 1;
+    }
+
+    /// Returns whether later names cannot change the page. With a filter, they must all be counted.
+    fn is_complete(&self) -> bool {
+        let is_placed = self.from.is_some() && self.near.is_some() == self.at.is_some();
+        is_placed && self.filter.is_empty() && self.names.len() == self.limit
+    }
+
+    fn of_sorted(mut self, names: &Names) -> Self {
+        self.at = self.near.take().map(|name| names.find(name));
+        let from = *self.from.get_or_insert(self.at.unwrap_or(0).saturating_sub(self.limit / 2));
+        if self.filter.is_empty() {
+            self.names = (from..names.len()).take(self.limit).map(|i| names.get(i).to_owned()).collect();
+            self.count = names.len();
+        } else {
+            names.iter().for_each(|name| self.take(name));
+        }
+        self
+    }
 }
 
 /// Handles `GET children`: returns one page of children, each with a preview of its value.
 pub(super) fn children(shared: &Shared, caller: &Caller, request: &Request) -> ApiResult {
     let path = path_of(request)?;
     let limit = request.number("limit")?.unwrap_or(100).min(PAGE_MAX);
-    let names = names(shared, caller, &path)?;
-    let filter = request.parameter("filter").unwrap_or_default().to_lowercase();
-    let hits: Option<Vec<usize>> = (!filter.is_empty())
-        .then(|| (0..names.len()).filter(|i| names.get(*i).to_lowercase().contains(&filter)).collect());
-    let count = hits.as_ref().map_or(names.len(), Vec::len);
-    // With `near`, the page is centred on that name.
-    let at = request.parameter("near").map(|name| names.find(name));
-    let from = match (request.number("from")?, at) {
-        (Some(from), _) => from,
-        (None, Some(at)) => at.saturating_sub(limit / 2),
-        (None, None) => 0,
+    let (filter, near) = (&request.parameter("filter").unwrap_or_default().to_lowercase(), request.parameter("near"));
+    let from = request.number("from")?.or_else(|| near.is_none().then_some(0));
+    let empty = Page { filter, near, limit, from, ..Page::default() };
+    let (page, total, is_sorted) = if let Some(names) = sorted_names(shared, caller, &path)? {
+        (empty.of_sorted(&names), names.len(), true)
+    } else {
+        let take = |page: &mut Page<'_>, more: &Names| {
+            more.iter().for_each(|name| page.take(name));
+            if page.is_complete() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        };
+        let (page, (.., total), _) = scan((shared, caller, &path), || empty.clone(), take)?;
+        (page, total as usize, false)
     };
-    let wanted = (from..count.min(from.saturating_add(limit))).map(|i| hits.as_ref().map_or(i, |hits| hits[i]));
-    let wanted: Vec<String> = wanted.map(|i| names.get(i).to_owned()).collect();
-    let total = names.len();
+    let Page { count, at, from, names: wanted, .. } = page;
+    let (from, count) =
+        (from.unwrap_or(count - wanted.len().min(count)), if filter.is_empty() { total } else { count });
     let found = shared.view(caller, move |view: &TreeView<'_>| {
         let node = view.readable(&path)?;
         let row = |name: &String| match view.tree.node(&paths::child(&path, name)) {
@@ -219,6 +295,7 @@ pub(super) fn children(shared: &Shared, caller: &Caller, request: &Request) -> A
             "count": count,
             "from": from,
             "at": at,
+            "sorted": is_sorted,
             "children": rows,
         }))
     })?;
@@ -230,11 +307,29 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_page_of_passing_names_is_the_one_that_the_whole_list_gives() {
+        let mut names = Names::default();
+        (10..40).for_each(|n| names.push(&format!("N{n}")));
+        let places = (0..32).map(|from| (Some(from), None)).chain(names.iter().map(|name| (None, Some(name))));
+        for ((from, near), limit) in places.flat_map(|place| [0, 1, 2, 5, 50].map(|limit| (place, limit))) {
+            for filter in if near.is_some() { &[""][..] } else { &["", "n2", "x"] } {
+                let mut page = Page { filter, near, limit, from, ..Page::default() };
+                let whole = page.clone().of_sorted(&names);
+                let _ = names.iter().any(|name| {
+                    page.take(name);
+                    page.is_complete()
+                });
+                assert_eq!((page.from, page.at, page.names), (whole.from, whole.at, whole.names));
+            }
+        }
+    }
+
+    #[test]
     fn names_are_sorted_and_searchable() {
         let mut names = Names::default();
         ["b", "ä", "a-10", "a-9", ""].iter().for_each(|name| names.push(name));
         names.sort();
-        let all: Vec<&str> = (0..names.len()).map(|i| names.get(i)).collect();
+        let all: Vec<&str> = names.iter().collect();
         assert_eq!(all, ["", "a-10", "a-9", "b", "ä"]);
         assert_eq!((names.find("a-9"), names.find("a"), names.find("zz")), (2, 1, 4));
     }

@@ -8,7 +8,6 @@ use quorate_client::restore::{Goal, Plan, Restored, apply};
 use quorate_core::ids::Zxid;
 use quorate_core::tree::{DataTree, acl};
 use quorate_core::wire::records::{Id, perm};
-use quorate_daemon::memory;
 use quorate_inspect::deleted::{Deletion, deleted_children};
 use quorate_inspect::point::{Point, Refusal, state_at};
 use serde_json::{Value, json};
@@ -132,9 +131,10 @@ fn with_subtree(
     let elsewhere =
         |status, what: &str| ApiError::new(status, format!("{what}. {}", advice(&root, Some(deletion.before))));
     let znodes = znodes + deletion.znodes;
-    if znodes > TREE_MAX.0 || bytes > TREE_MAX.1 || bytes + znodes * ZNODE_BYTES > memory::share(config, TREE_DIVISOR) {
+    if znodes > TREE_MAX.0 || bytes > TREE_MAX.1 || bytes + znodes * ZNODE_BYTES > shared.memory.share(TREE_DIVISOR) {
         return Err(elsewhere(413, "The tree is too large to rebuild in the server’s memory"));
     }
+    let _memory = shared.make_room(bytes + znodes * ZNODE_BYTES)?;
     let state = state_at(&config.data_dir, Some(&config.data_log_dir), Point::Zxid(deletion.before)).map_err(
         |(Refusal::Unreadable(what) | Refusal::Unavailable { what, .. })| {
             elsewhere(404, &format!("This server’s files do not reach back to the deletion ({what})"))

@@ -48,6 +48,7 @@ use quorate_client::health::report::{DiskUsage, ServerStatus};
 use quorate_config::ServerConfig;
 use quorate_core::ids::{Millis, Sid};
 use quorate_daemon::http::{ConnectionHandler, ConsoleHandler, QueryClient, QueryError, Stream};
+use quorate_daemon::memory::internal::{Account, Budget, Reservation, account_of};
 use quorate_daemon::status::peer::PeerStatusProvider;
 use quorate_net::Remote;
 use quorate_support::logging;
@@ -73,6 +74,10 @@ const STREAM_STATUS_TTL: Duration = Duration::from_secs(5);
 /// The state shared by all threads of the console.
 struct Shared {
     config: Arc<ServerConfig>,
+    memory: Arc<Account>,
+    /// The shares of the request bodies and of the names of children.
+    bodies: Arc<Budget>,
+    names: Arc<Budget>,
     querier: Mutex<QueryClient>,
     /// Each health check gets a fork of this client, so that it does not queue behind the queries of pages.
     checker: QueryClient,
@@ -130,6 +135,10 @@ impl Shared {
         query: impl FnOnce(&PeerStatusProvider<'_>) -> T + Send + 'static,
     ) -> ApiResult<T> {
         self.checker.fork().ask(query).map_err(unresponsive)
+    }
+    /// Waits until the server has room for a second tree of this many bytes.
+    fn make_room(&self, bytes: usize) -> ApiResult<Reservation> {
+        self.memory.wait_for(bytes).ok_or_else(|| ApiError::new(503, "the server’s memory is in use: try again later"))
     }
     fn child_lists(&self) -> MutexGuard<'_, ChildListCache> {
         lock(&self.child_lists)
@@ -193,8 +202,13 @@ pub struct Console(Arc<Shared>);
 impl Console {
     /// Starts the console for the server that the given handles are connected to.
     pub fn new(config: Arc<ServerConfig>, querier: QueryClient, remote: Remote) -> io::Result<Self> {
+        let memory = account_of(&querier);
         let shared = Arc::new(Shared {
             config,
+            bodies: Budget::new(&memory, 1, request::UPLOADS_MAX),
+            // The cache keeps its own limit.
+            names: Budget::new(&memory, 1, usize::MAX),
+            memory,
             checker: querier.fork(),
             querier: Mutex::new(querier),
             remote,

@@ -2,11 +2,12 @@
 
 use std::io::{self, ErrorKind};
 use std::str::FromStr;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 pub(super) use quorate_daemon::http::Request;
 use quorate_daemon::http::Upload;
+use quorate_daemon::memory::internal::{Budget, Reservation};
 use quorate_support::encoding;
 use serde::de::DeserializeOwned;
 
@@ -15,30 +16,7 @@ use crate::response::{ApiError, ApiResult};
 /// The timeout for a whole body that is read into memory, and for each chunk of a streamed body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(20);
 /// The maximum size in bytes of all bodies that are being read into memory, unless one body alone is larger.
-const UPLOADS_MAX: usize = 32 << 20;
-/// A body of at most this many bytes is always read, so that stalled uploads cannot prevent a login or a delete.
-const SMALL_BODY: usize = 64 << 10;
-
-/// The number of bytes in all [`Buffered`] bodies of this process.
-static BUFFERED: AtomicUsize = AtomicUsize::new(0);
-
-/// The number of bytes of one body that have arrived. They count towards [`UPLOADS_MAX`] until this is dropped.
-struct Buffered(usize);
-
-impl Buffered {
-    /// Counts more bytes, and returns whether there is room for them.
-    fn grow(&mut self, bytes: usize) -> bool {
-        self.0 += bytes;
-        let total = BUFFERED.fetch_add(bytes, Ordering::Relaxed) + bytes;
-        total <= UPLOADS_MAX || total == self.0 || self.0 <= SMALL_BODY
-    }
-}
-
-impl Drop for Buffered {
-    fn drop(&mut self) {
-        BUFFERED.fetch_sub(self.0, Ordering::Relaxed);
-    }
-}
+pub(super) const UPLOADS_MAX: usize = 32 << 20;
 
 /// Reads typed values from a request, and reports bad ones as status 400.
 pub(super) trait RequestExt {
@@ -69,7 +47,7 @@ pub(super) struct RequestBody<'a>(pub(super) &'a mut Upload);
 
 impl RequestBody<'_> {
     /// Reads a body of at most `limit` bytes into memory.
-    pub(super) fn read(&mut self, limit: usize) -> ApiResult<Vec<u8>> {
+    pub(super) fn read(&mut self, limit: usize, budget: &Arc<Budget>) -> ApiResult<Vec<u8>> {
         let too_long =
             |length| ApiError::new(413, format!("the body has {length} bytes; jute.maxbuffer allows {limit}"));
         if let Some(length) = self.0.length().filter(|length| *length > limit as u64) {
@@ -82,10 +60,13 @@ impl RequestBody<'_> {
             )
         };
         let (mut body, deadline) = (Vec::new(), Instant::now() + BODY_TIMEOUT);
-        let mut buffered = Buffered(0);
+        let mut memory = Reservation::of(budget);
         while let Some(chunk) = self.0.next(deadline).map_err(incomplete)? {
-            if !buffered.grow(chunk.len()) {
-                let why = format!("the uploads in progress exceed the limit of {} MiB; try again", UPLOADS_MAX >> 20);
+            if !memory.resize(body.len() + chunk.len()) {
+                let why = format!(
+                    "the uploads in progress exceed the limit of {} MiB, or the server's free memory; try again",
+                    UPLOADS_MAX >> 20
+                );
                 return Err(ApiError::new(503, why));
             }
             body.extend_from_slice(&chunk);

@@ -76,7 +76,7 @@ fn run(
         return Err(ApiError::new(429, "another snapshot is being restored"));
     };
     let live = shared.query(|s| s.peer.tree().memory_estimate())?;
-    let tree = upload::receive_tree(config, live, request, input, length)
+    let (tree, _memory) = upload::receive_tree(shared, live, request, input, length)
         .map_err(|fault| ApiError::new(fault.status, format!("{}; nothing was changed", fault.error)))?;
     let client = write::open_as(shared, caller, false, Box::new(|_| {}))?;
     let restored = restore_tree(&client, &tree);

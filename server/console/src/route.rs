@@ -126,7 +126,7 @@ impl Routes {
             access.authenticate(&request, &mut caller)?;
         }
         if !request.is_get() {
-            request.body = RequestBody(upload).read(shared.config.peer.limits.frame_max)?;
+            request.body = RequestBody(upload).read(shared.config.peer.limits.frame_max, &shared.bodies)?;
         }
         let answer = match handler {
             Plain(handle) => handle(shared, &caller, &request),

@@ -201,6 +201,7 @@ impl ServerHost {
             checksum_mismatches: self.checksum_mismatches,
             windows: &self.windows,
             listings: &self.words.listings,
+            memory: &self.words.running.memory,
         }
     }
 
@@ -366,6 +367,7 @@ impl Host<Recorded> for ServerHost {
         self.log_recovery_progress(machine);
         self.sample_metrics(now, machine);
         self.words.expire();
+        self.words.running.memory.update(&machine.peer);
         let mut commands = Vec::new();
         // Run only the queries that are already queued. A caller that sends a second query expects the action of its
         // first to have taken effect, so the second must wait for the next wake-up.
@@ -388,6 +390,7 @@ impl Host<Recorded> for ServerHost {
                 AdminAction::TraceMask(mask) => self.trace_mask = Some(mask),
             }
         }
+        commands.extend(self.words.running.memory.report());
         commands
     }
 

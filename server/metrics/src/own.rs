@@ -2,6 +2,7 @@
 
 use quorate_core::failover::Fallback;
 use quorate_core::ids::Now;
+use quorate_core::internal::{backup_memory, memory_account};
 use quorate_core::internal::{file_status, has_slow_disk, leader_timeout_ms};
 use quorate_core::peer::{Peer, View};
 use quorate_core::wire::records::op;
@@ -55,6 +56,7 @@ pub fn overload_metrics(peer: &Peer, view: &View) -> Vec<Extra> {
     let stats = front.stats();
     let used = [
         ("quorate_memory_tree_bytes", peer.tree().memory_estimate()),
+        ("quorate_memory_backup_bytes", backup_memory(peer.tree())),
         ("quorate_client_output_bytes", front.buffered_output() as u64),
         ("quorate_client_input_bytes", front.buffered_input() as u64),
         ("quorate_watch_bytes", peer.watches().bytes() as u64),
@@ -74,7 +76,13 @@ pub fn overload_metrics(peer: &Peer, view: &View) -> Vec<Extra> {
         ("quorate_reply_buffer_waits_total", stats.buffer_waits),
         ("quorate_evicted_connections_total", stats.evicted),
     ];
-    let gauges = used.into_iter().chain(allowed.into_iter().filter(|(_, bytes)| *bytes > 0));
+    let account = memory_account(peer).into_iter().flat_map(|account| {
+        [
+            ("quorate_memory_account_bytes", account.held as u64),
+            ("quorate_memory_account_limit_bytes", account.size as u64),
+        ]
+    });
+    let gauges = used.into_iter().chain(account).chain(allowed.into_iter().filter(|(_, bytes)| *bytes > 0));
     let all = gauges.map(|gauge| ("gauge", gauge)).chain(counters.map(|counter| ("counter", counter)));
     all.map(|(kind, (name, n))| Extra { name, kind, value: MetricValue::Whole(whole(n)) }).collect()
 }

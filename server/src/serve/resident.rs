@@ -5,6 +5,8 @@
 //! the growth of the heap.
 
 use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 use std::time::Duration;
 
@@ -67,22 +69,23 @@ impl Watch {
 }
 
 /// Starts the thread that watches a process with this memory limit in bytes, which is 0 if it is unknown.
-pub(super) fn watch(limit: u64) -> io::Result<()> {
+pub(super) fn watch(limit: Arc<AtomicU64>) -> io::Result<()> {
     let release = || {
         allocator::release_free_pages();
         process::anonymous_memory()
     };
-    let mut watch = Watch { limit, ..Watch::default() };
+    let mut watch = Watch::default();
     thread::Builder::new().name("memory".into()).spawn(move || {
         let mut resident = 0;
         loop {
+            watch.limit = limit.load(Ordering::Relaxed);
             thread::sleep(watch.interval(resident));
             resident = process::anonymous_memory();
             if watch.step(resident, release) {
                 warn!(
                     "the process uses {WARNING_PERCENT}% of its memory limit of {}, so it may run out of memory. Give \
                      it more memory, or lower quorate.memory.budget and delete znodes",
-                    size(limit)
+                    size(watch.limit)
                 );
             }
         }

@@ -227,6 +227,7 @@ function childrenView(path) {
   const pages = new Pages(async (from, limit) => {
     const page = await get('children', { path, from, limit, filter });
     said.textContent = filter ? `${num(page.count)} of ${num(page.total)}` : children(page.total);
+    if (!page.sorted) said.textContent += ', too many to sort';
     return { count: page.count, rows: page.children };
   }, () => list.draw(), frame.complain);
   const open = (i) => { const row = pages.get(i); if (row) { S.inside = true; frame.go(addressOf(join(path, row.name))); } };

@@ -6,16 +6,18 @@ use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read as _};
 use std::path::{Path, PathBuf};
 
-use quorate_config::ServerConfig;
 use quorate_config::data_dir::SIDE_DIR;
+use quorate_core::config::MemoryBudget;
 use quorate_core::ids::SessionId;
 use quorate_core::tree::DataTree;
 use quorate_core::tree::memory::{ZNODE_BYTES, acl_bytes};
 use quorate_core::wire::records::{Acl, StatPersisted};
 use quorate_core::wire::snapshot::{FileDecoder, SnapSink};
+use quorate_daemon::memory::internal::Reservation;
 use quorate_net::disk::open_snapshot;
 use quorate_support::text;
 
+use crate::Shared;
 use crate::request::{Request, RequestBody};
 use crate::response::{ApiError, ApiResult};
 
@@ -46,8 +48,7 @@ struct Bound {
 
 impl Bound {
     /// Leaves room for the server's own tree, which takes `live` bytes now and as many as the snapshot's in the end.
-    fn memory(config: &ServerConfig, live: u64) -> Self {
-        let memory = &config.peer.limits.memory;
+    fn memory(memory: &MemoryBudget, live: u64) -> Self {
         let budget = if memory.tree_bytes == 0 { u64::MAX } else { memory.tree_bytes };
         let both = if memory.process_bytes == 0 { u64::MAX } else { memory.tree_bytes.max(memory.process_bytes / 2) };
         let beside = (both / 2).min(both.saturating_sub(live));
@@ -71,20 +72,21 @@ impl Bound {
     }
 }
 
-/// Reads the snapshot in the request body and returns its tree. `live` is the memory estimate of the server's own
+/// Reads the snapshot in the request body and returns its tree with the memory for it. `live` is the memory estimate of the server's own
 /// tree. `length` is `u64::MAX` if the body is chunked.
 pub(super) fn receive_tree(
-    config: &ServerConfig,
+    shared: &Shared,
     live: u64,
     request: &Request,
     body: &mut RequestBody<'_>,
     length: u64,
-) -> ApiResult<DataTree> {
+) -> ApiResult<(DataTree, Reservation)> {
+    let config = &shared.config;
     let upload = UploadedFile(config.data_dir.join(SIDE_DIR).join("restore.tmp"));
     let unwritable =
         |e: io::Error| ApiError::new(500, format!("cannot write the uploaded snapshot to {}: {e}", upload.0.display()));
     let mut file = File::create(&upload.0).map_err(unwritable)?;
-    let memory = Bound::memory(config, live);
+    let memory = Bound::memory(&shared.memory.limits(), live);
     let bound = std::cmp::min_by_key(memory, Bound::disk(&file), |bound| bound.bytes);
     if length != u64::MAX && length > bound.bytes {
         return Err(bound.exceeded("the upload"));
@@ -94,12 +96,14 @@ pub(super) fn receive_tree(
         ErrorKind::UnexpectedEof => ApiError::new(400, e.to_string()),
         _ => unwritable(e),
     })?;
-    measure(&upload.0, memory, ENTRY_MAX.max(config.peer.limits.frame_max.saturating_mul(2)))?;
-    quorate_inspect::snapshot_tree(&upload.0).map_err(|why| ApiError::new(400, why.to_string()))
+    let bytes = measure(&upload.0, memory, ENTRY_MAX.max(config.peer.limits.frame_max.saturating_mul(2)))?;
+    let reservation = shared.make_room(usize::try_from(bytes).unwrap_or(usize::MAX / 2))?;
+    Ok((quorate_inspect::snapshot_tree(&upload.0).map_err(|why| ApiError::new(400, why.to_string()))?, reservation))
 }
 
-/// Fails if the snapshot is damaged, or as soon as its tree exceeds `memory` or one entry exceeds `entry_max` bytes.
-fn measure(file: &Path, memory: Bound, entry_max: usize) -> ApiResult<()> {
+/// Returns the estimate of a snapshot's tree. Fails if the snapshot is damaged, or as soon as its tree exceeds `memory`
+/// or one entry exceeds `entry_max` bytes.
+fn measure(file: &Path, memory: Bound, entry_max: usize) -> ApiResult<u64> {
     let damaged = |why: &dyn std::fmt::Display| ApiError::new(400, format!("the snapshot is damaged: {why}"));
     let mut plain = open_snapshot(file).map_err(|e| damaged(&e))?;
     let (mut decoder, mut estimate, mut chunk) = (FileDecoder::new(), Estimate(0), vec![0; CHUNK_BYTES]);
@@ -107,7 +111,7 @@ fn measure(file: &Path, memory: Bound, entry_max: usize) -> ApiResult<()> {
     loop {
         let length = plain.read(&mut chunk).map_err(|e| damaged(&e))?;
         if length == 0 {
-            return decoder.finish().map(drop).map_err(|e| damaged(&e));
+            return decoder.finish().map(|_| estimate.0).map_err(|e| damaged(&e));
         }
         let before = estimate.0;
         decoder.feed(&chunk[..length], &mut estimate).map_err(|e| damaged(&e))?;

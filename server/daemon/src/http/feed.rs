@@ -33,7 +33,7 @@ use super::lock;
 use super::query::QueryClient;
 use super::request::{Content, Request, Response};
 use crate::host::AdminAction;
-use crate::memory::{self, Budget, Reservation};
+use crate::memory::internal::{Account, Budget, Reservation};
 use crate::status::peer::PeerStatusProvider;
 
 /// How long a stream that has caught up waits before it looks for new transactions.
@@ -53,6 +53,7 @@ const FORMATTING_FACTOR: usize = 8;
 /// What the streams of one server share.
 pub(super) struct Feeds {
     config: Arc<ServerConfig>,
+    memory: Arc<Account>,
     query_client: Mutex<QueryClient>,
     /// The groups of the super user, of known users and of all other callers.
     groups: [Arc<Group>; 3],
@@ -115,11 +116,12 @@ struct Stream {
 
 impl Feeds {
     pub(super) fn new(config: Arc<ServerConfig>, query_client: QueryClient) -> Self {
+        let memory = Arc::clone(query_client.memory());
         let groups = std::array::from_fn(|_| {
-            let [records, acls] = [RECORDS_DIVISOR, ACLS_DIVISOR].map(|n| Budget::new(memory::share(&config, n)));
+            let [records, acls] = [RECORDS_DIVISOR, ACLS_DIVISOR].map(|n| Budget::essential(&memory, n));
             Arc::new(Group { open: Default::default(), records, acls, reading: Mutex::default() })
         });
-        Self { config, query_client: Mutex::new(query_client), groups }
+        Self { config, memory, query_client: Mutex::new(query_client), groups }
     }
 }
 

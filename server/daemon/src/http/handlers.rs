@@ -245,6 +245,9 @@ pub(super) fn monitor(c: &mut Context<'_>) -> CommandResult {
     all.extend(gauges.quotas.iter().flat_map(Labelled::keys).map(|(name, value)| (name, metric_to_json(value))));
     all.extend(gauges.usage.iter().flat_map(LabelledSummary::keys).map(|(name, value)| (name, metric_to_json(value))));
     all.extend(metrics.measured().into_iter().map(|(name, value)| (name, metric_to_json(value))));
+    // `quorate backup` reads this before it starts.
+    let backup = gauges.extra.iter().filter(|extra| extra.name == "quorate_memory_backup_bytes");
+    all.extend(backup.map(|extra| (extra.name.to_owned(), metric_to_json(extra.value))));
     Ok(all)
 }
 

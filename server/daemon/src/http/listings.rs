@@ -41,13 +41,14 @@ pub(super) fn open(
     query_client: &mut QueryClient,
 ) -> Result<ListingReader, CommandError> {
     let ids = Arc::clone(&caller.ids);
-    Ok(query_client.query_if_serving(move |source| {
+    let opened = query_client.query_if_serving(move |source| {
         let viewer = Some(Viewer::new(source.peer, &ids)).filter(|viewer| !viewer.sees_everything());
-        source.open_listing(Key::Command(name, viewer.map(|_| Arc::clone(&ids))), || {
+        source.open_listing(Key::Command(name, viewer.map(|_| Arc::clone(&ids))), Some(subject), || {
             let visible = |path: &str| viewer.is_none_or(|viewer| viewer.closed_ancestor(path).is_none());
             Listing::json(outline(name, subject, source), Rows::of(subject, source.peer, visible))
         })
-    })?)
+    })?;
+    opened.map_err(|why| CommandError::Refused(503, why))
 }
 
 /// Formats the listing twice, first for its length. That length lets the client notice a listing that was cut off.

@@ -178,6 +178,7 @@ impl Listeners {
 
     /// Creates a client for sending queries to the server that `remote` controls.
     pub fn query_client(&self, remote: Remote) -> QueryClient {
+        self.running.memory.attach(&remote);
         QueryClient {
             queries: self.queries.clone(),
             remote,

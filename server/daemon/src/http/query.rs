@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use quorate_net::Remote;
 
 use crate::host::{AdminAction, Query};
+use crate::memory::internal::Account;
 use crate::status::StatusProvider as _;
 use crate::status::listing::{PAUSE_FACTOR, RunningQuery, Vitals};
 use crate::status::peer::PeerStatusProvider;
@@ -45,6 +46,10 @@ impl QueryClient {
     pub fn fork(&self) -> Self {
         let (queries, remote, running) = (self.queries.clone(), self.remote.clone(), self.running.clone());
         Self { queries, remote, running, next_query_at: Instant::now() }
+    }
+
+    pub(crate) const fn memory(&self) -> &Arc<Account> {
+        &self.running.memory
     }
 
     /// Returns the state that the probes report. It never waits for another query to end.

@@ -14,6 +14,7 @@ use super::query::QueryClient;
 use super::request::{CommandResponse, Content, Request, Response, TEXT};
 use super::snapshot::{PendingSnapshot, Progress, SnapshotFile, SnapshotRateLimit};
 use super::{BoundPorts, CONNECTIONS_MAX, listings, lock};
+use crate::memory::internal::Account;
 
 /// The path below which the console's pages are.
 const CONSOLE: &str = "/console";
@@ -65,6 +66,7 @@ impl Lane {
 /// The routes of all HTTP ports of one server.
 pub(super) struct Router {
     pub(super) config: Arc<ServerConfig>,
+    pub(super) memory: Arc<Account>,
     access: Access,
     console: Option<Box<dyn ConsoleHandler>>,
     ports: Option<Arc<BoundPorts>>,
@@ -86,7 +88,8 @@ impl Router {
         let lane = || Mutex::new(Lane::new(&probes));
         let access = Access::new(Arc::clone(&config), probes.fork());
         let feeds = Arc::new(Feeds::new(Arc::clone(&config), probes.fork()));
-        Self { config, access, console, ports, commands: lane(), listings: lane(), probes, feeds }
+        let memory = Arc::clone(probes.memory());
+        Self { config, memory, access, console, ports, commands: lane(), listings: lane(), probes, feeds }
     }
 
     /// Returns how many connections may be busy, this one included, for a request to be handled. The last connections

@@ -34,7 +34,7 @@ use super::request::{CommandResponse, Content, Request, Response, TEXT};
 use super::route::{Router, Site};
 use super::transport::Transport;
 use super::{ConnectionHandler, lock};
-use crate::memory;
+use crate::memory::internal::Reservation;
 
 /// The maximum size of a request line and its headers, in bytes. It allows for the large cookies that proxies pass on.
 const HEAD_MAX: usize = 32 << 10;
@@ -55,6 +55,18 @@ pub(super) struct Listener {
     /// The port's TLS settings, or `None` if it serves plain HTTP.
     pub(super) tls: Option<HttpTls>,
     pub(super) listener: StdListener,
+}
+
+/// A response, which stays in the account for memory until it has been sent.
+struct Unsent<B> {
+    bytes: B,
+    _memory: Reservation,
+}
+
+impl<B: AsRef<[u8]>> AsRef<[u8]> for Unsent<B> {
+    fn as_ref(&self) -> &[u8] {
+        self.bytes.as_ref()
+    }
 }
 
 /// What all connections share.
@@ -208,7 +220,7 @@ impl Server {
                 server.handle(site, lacks_tls, busy, head, Upload::new(body), caller);
             match content {
                 Content::Bytes(bytes) => {
-                    let bytes = Bytes::from_owner(bytes);
+                    let bytes = Bytes::from_owner(Unsent { _memory: server.router.memory.charge(bytes.len()), bytes });
                     let _ = sender.send((status, headers, Some(bytes.len() as u64), Chunks::Whole(Some(bytes))));
                 }
                 Content::Stream { length, produce } => {
@@ -223,7 +235,8 @@ impl Server {
         let (status, headers, length, chunks) = receiver.await.map_err(io::Error::other)?;
         slot.enter(if length.is_some() { Phase::Writing } else { Phase::Streaming });
         if let Chunks::Whole(Some(bytes)) = &chunks {
-            slot.queued(bytes.len(), UNSENT_MAX.min(memory::share(&self.router.config, UNSENT_DIVISOR)));
+            let memory = &self.router.memory;
+            slot.queued(bytes.len(), UNSENT_MAX.min(memory.share(UNSENT_DIVISOR)).min(memory.most()));
         }
         let mut response = hyper::Response::new(Download { chunks, slot });
         *response.status_mut() = StatusCode::from_u16(status).unwrap_or(StatusCode::BAD_GATEWAY);

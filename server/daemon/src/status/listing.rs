@@ -9,9 +9,10 @@ use quorate_core::event::Role;
 use quorate_core::join::JoinStatus;
 use quorate_core::peer::Peer;
 
+use crate::memory::internal::Account;
 use crate::status::open_listings::{Key, ListingReader, OpenListings};
 use crate::status::peer::PeerStatusProvider;
-use crate::status::rows::{Listing, Rows};
+use crate::status::rows::{Listing, Rows, Subject};
 use crate::status::{StatusProvider as _, four_letter, keeper_words};
 
 /// A query that runs for longer than this counts as a hung thread.
@@ -68,13 +69,16 @@ fn not_ready_reason(peer: &Peer) -> Option<&'static str> {
 }
 
 /// Tells other threads that the server's thread is running a query. The server's state cannot change meanwhile, so the
-/// probes are answered from the state at the query's start.
+/// probes are answered from the state at the query's start. It also carries the account for the memory of all answers.
 #[derive(Clone, Debug, Default)]
-pub struct RunningQuery(Arc<Mutex<Option<(Instant, Vitals)>>>);
+pub struct RunningQuery {
+    running: Arc<Mutex<Option<(Instant, Vitals)>>>,
+    pub(crate) memory: Arc<Account>,
+}
 
 impl RunningQuery {
     pub(crate) fn during<T>(&self, source: &PeerStatusProvider<'_>, query: impl FnOnce() -> T) -> T {
-        let set = |value| *self.0.lock().unwrap_or_else(PoisonError::into_inner) = value;
+        let set = |value| *self.running.lock().unwrap_or_else(PoisonError::into_inner) = value;
         set(Some((Instant::now(), Vitals::of(source))));
         let result = query();
         set(None);
@@ -83,7 +87,7 @@ impl RunningQuery {
 
     /// Returns the server's state if a query is running.
     pub(crate) fn vitals(&self) -> Option<Vitals> {
-        let running = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let running = self.running.lock().unwrap_or_else(PoisonError::into_inner);
         running.as_ref().filter(|(began, _)| began.elapsed() < BUSY_MAX).map(|(_, vitals)| vitals.clone())
     }
 }
@@ -112,7 +116,15 @@ impl WordResponder {
             let listing = four_letter::listing(word, source, |subject| Rows::of(subject, source.peer, |_| true));
             listing.unwrap_or_else(|| Listing::text(four_letter::response(word, source.config, source)))
         };
-        let open = || source.open_listing(Key::Word(word), || self.running.during(source, build));
+        let subject = match &word {
+            b"dump" => Some(Subject::Ephemerals),
+            b"wchc" | b"wchp" => Some(Subject::WatchesByPath),
+            _ => None,
+        };
+        let open = || {
+            let opened = source.open_listing(Key::Word(word), subject, || self.running.during(source, build));
+            opened.unwrap_or_else(|why| ListingReader::of_text(format!("{why}\n")))
+        };
         (is_listing && source.peer.serving()).then(open)
     }
 

@@ -5,7 +5,9 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
 use quorate_core::wire::records::Id;
+use quorate_support::text::size;
 
+use crate::memory::internal::{Account, Reservation};
 use crate::status::listing::PAUSE_FACTOR;
 use crate::status::rows::{Listing, Position};
 
@@ -29,6 +31,7 @@ struct Entry {
     key: Key,
     listing: Shared,
     bytes: usize,
+    _memory: Reservation,
     built_at: Instant,
     /// The server's thread cannot make the callers of words pause, so until this time they get this listing again.
     reused_until: Instant,
@@ -46,17 +49,31 @@ pub(crate) struct OpenListings(Mutex<Vec<Entry>>);
 
 impl OpenListings {
     /// Returns a reader of a recent listing with this key, or else of a new one. Before a new one is built, the oldest
-    /// are cut off until the others take at most `limit` bytes.
-    pub(crate) fn open(&self, key: Key, limit: usize, build: impl FnOnce() -> Listing) -> ListingReader {
+    /// are cut off until the others take at most `limit` bytes, and the account has what is `needed`, given what is free.
+    pub(crate) fn open(
+        &self,
+        key: Key,
+        (account, limit): (&Arc<Account>, usize),
+        needed: impl FnOnce(usize) -> usize,
+        build: impl FnOnce() -> Listing,
+    ) -> Result<ListingReader, String> {
         self.expire();
         let mut entries = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let (began, mut total) = (Instant::now(), entries.iter().map(|entry| entry.bytes).sum::<usize>());
         let is_short = total > limit / 4;
         let is_recent = |entry: &Entry| began < entry.reused_until || (is_short && began < entry.built_at + STALE_MAX);
         if let Some(entry) = entries.iter().rfind(|e| e.key == key && e.bytes >= REUSED_FROM && is_recent(e)) {
-            return ListingReader::new(Arc::clone(&entry.listing));
+            return Ok(ListingReader::new(Arc::clone(&entry.listing)));
         }
-        while total > limit {
+        let needed = needed(account.free());
+        if needed > account.free().saturating_add(total) {
+            let advice = if needed > account.most() { "give it more memory" } else { "try again later" };
+            return Err(format!(
+                "the listing needs {}, which this server does not have free; {advice}",
+                size(needed as u64)
+            ));
+        }
+        while total > limit || (total > 0 && needed > account.free()) {
             let first = entries.iter().position(|entry| !entry.has_readers()).unwrap_or(0);
             let entry = entries.remove(first);
             *entry.listing.write().unwrap_or_else(PoisonError::into_inner) = None;
@@ -66,8 +83,9 @@ impl OpenListings {
         let (bytes, built_at) = (listing.bytes(), Instant::now());
         let pause = if bytes >= REUSED_FROM { (built_at - began) * PAUSE_FACTOR } else { Duration::ZERO };
         let listing = Arc::new(RwLock::new(Some(listing)));
-        entries.push(Entry { key, listing: Arc::clone(&listing), bytes, built_at, reused_until: built_at + pause });
-        ListingReader::new(listing)
+        let (_memory, reused_until) = (account.charge(bytes), built_at + pause);
+        entries.push(Entry { key, listing: Arc::clone(&listing), bytes, _memory, built_at, reused_until });
+        Ok(ListingReader::new(listing))
     }
 
     /// Frees the listings that have been sent and are too old to be reused.
@@ -94,6 +112,11 @@ pub(crate) struct ListingReader {
 }
 
 impl ListingReader {
+    /// Returns a reader of a short text.
+    pub(crate) fn of_text(text: String) -> Self {
+        Self::new(Arc::new(RwLock::new(Some(Listing::text(text)))))
+    }
+
     fn new(listing: Shared) -> Self {
         Self { listing, position: Position::default(), piece: String::new(), taken: 0 }
     }
@@ -128,7 +151,9 @@ mod tests {
     fn readers_share_a_listing_and_the_oldest_is_cut_off() {
         let (listings, limit) = (OpenListings::default(), 3 * REUSED_FROM);
         let open = |word: &[u8; 4], text: &str| {
-            listings.open(Key::Word(*word), limit, || Listing::text(text.repeat(REUSED_FROM)))
+            listings
+                .open(Key::Word(*word), (&Arc::default(), limit), |_| 0, || Listing::text(text.repeat(REUSED_FROM)))
+                .unwrap()
         };
         let (first, second) = (open(b"wchc", "é"), open(b"wchc", "x"));
         assert!(io::read_to_string(second).unwrap() == "é".repeat(REUSED_FROM));

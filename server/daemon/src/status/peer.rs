@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::net::SocketAddr;
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::{Mutex, PoisonError};
 
 use quorate_config::data_dir::VERSION_DIR;
@@ -18,14 +19,14 @@ use quorate_core::tree::DataTree;
 use quorate_core::tree::quota::QuotaValues;
 use quorate_support::{logging, process};
 
-use crate::memory;
+use crate::memory::internal::Account;
 use crate::metrics::{
     Advanced, Basic, Counter, Extra, Labelled, LabelledSummary, MetricValue, Metrics, Recent, Windows,
     failover_metrics, integrity_metrics, operation_counters, overload_metrics, stall_metrics,
 };
 use crate::status::history::History;
 use crate::status::open_listings::{Key, ListingReader, OpenListings};
-use crate::status::rows::Listing;
+use crate::status::rows::{Listing, Rows, Subject};
 use crate::status::{
     Connection, ConnectionSession, DirSizes, ExpiryBucket, Gauges, Latency, LeaderGauges, Overview, Sessions, Sizes,
     StatusProvider, TLS_HANDSHAKE_GAUGE, UNIFIED_PORT_GAUGES, WatchTotals,
@@ -62,6 +63,7 @@ pub struct PeerStatusProvider<'a> {
     /// The recent values of the summaries. Reading the gauges takes a sample.
     pub(crate) windows: &'a Mutex<Windows>,
     pub(crate) listings: &'a OpenListings,
+    pub(crate) memory: &'a Arc<Account>,
 }
 
 impl PeerStatusProvider<'_> {
@@ -75,9 +77,16 @@ impl PeerStatusProvider<'_> {
     pub fn view(&self) -> View {
         self.peer.view(self.now)
     }
-    /// Returns a reader of a recent listing with this key, or else of a new one.
-    pub(crate) fn open_listing(&self, key: Key, build: impl FnOnce() -> Listing) -> ListingReader {
-        self.listings.open(key, memory::share(self.config, LISTINGS_DIVISOR), build)
+    /// Returns a reader of a recent listing with this key, or else of a new one. The error says why it has no memory.
+    pub(crate) fn open_listing(
+        &self,
+        key: Key,
+        subject: Option<Subject>,
+        build: impl FnOnce() -> Listing,
+    ) -> Result<ListingReader, String> {
+        self.memory.update(self.peer);
+        let needed = |free| subject.map_or(0, |subject| Rows::bytes_of(subject, self.peer, free));
+        self.listings.open(key, (self.memory, self.memory.share(LISTINGS_DIVISOR)), needed, build)
     }
     fn to_wall_ms(&self, mono_ms: Millis) -> Millis {
         self.now.wall_ms - (self.now.mono_ms - mono_ms)

@@ -45,6 +45,20 @@ impl Rows {
         rows
     }
 
+    /// Returns an upper bound on the memory that [`Rows::of`] takes. It is a close one if it exceeds `enough` bytes.
+    pub(crate) fn bytes_of(subject: Subject, peer: &Peer, enough: usize) -> usize {
+        let (tree, watches, pair) = (peer.tree(), peer.watches(), size_of::<(SessionId, usize)>());
+        if subject != Subject::Ephemerals {
+            // The paths are sorted before they are copied.
+            let paths = || watches.data_watches().map(|(path, _)| path.len() + 2 * PATH_OVERHEAD).sum::<usize>();
+            let most = 2 * watches.bytes();
+            return if most <= enough { most } else { paths() + watches.count() * pair };
+        }
+        let fixed = tree.ephemeral_count() * (PATH_OVERHEAD + pair);
+        let paths = tree.ephemeral_sessions().flat_map(|session| tree.ephemerals_of(session));
+        fixed + if fixed + tree.data_size() <= enough { tree.data_size() } else { paths.map(|path| path.len()).sum() }
+    }
+
     /// Copies a server's watches or ephemeral znodes whose paths are `visible`.
     pub(crate) fn of(subject: Subject, peer: &Peer, visible: impl Fn(&str) -> bool) -> Self {
         let (tree, mut rows) = (peer.tree(), Self::new(subject, []));

@@ -125,6 +125,8 @@ fn unknown_metrics(ours: &Value) -> Vec<String> {
         // ZooKeeper registers an ack latency per learner, but had no samples during the recording.
         key.ends_with("_ack_latency")
             || is_newer_counter(key)
+            // `quorate backup` reads this one.
+            || key == "quorate_memory_backup_bytes"
             || parts.is_some_and(|((of, _), (_, kind))| theirs.get(format!("{of}_app_{kind}_per_namespace")).is_some())
     };
     found.retain(|what| !what.ends_with(": missing") && !is_theirs(what));

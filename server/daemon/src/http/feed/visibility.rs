@@ -22,7 +22,7 @@ use quorate_net::disk::open_snapshot;
 use super::{ACLS_DIVISOR, End, Kind, STATUS_INTERVAL, Stream};
 use crate::http::access;
 use crate::http::body::CHUNK_BYTES;
-use crate::memory::{self, Reservation};
+use crate::memory::internal::Reservation;
 
 /// The znodes that are hidden from one caller.
 pub(super) struct Visibility {
@@ -38,6 +38,8 @@ pub(super) struct Visibility {
     /// While a snapshot loads: the ids of its ACLs that let the caller read.
     readable_acls: BTreeSet<i64>,
     memory: Reservation,
+    /// The most bytes that `later` may take.
+    max_later: usize,
 }
 
 /// How a path loses a permission later in the log.
@@ -81,6 +83,7 @@ impl Visibility {
                 // The id -1 stands for the open ACL.
                 readable_acls: BTreeSet::from([-1]),
                 memory: Reservation::of(&stream.group.acls),
+                max_later: stream.feeds.memory.share(ACLS_DIVISOR / 2),
             };
             if visibility.read(file, keep_alive)? {
                 visibility.readable_acls.clear();
@@ -121,7 +124,7 @@ impl Visibility {
         let later = self.later.capacity() * (size_of::<(u64, [Loss; 2])>() + 1);
         let bytes = later + self.hidden.capacity() * (size_of::<u64>() + 1) + self.readable_acls.len() * 16;
         // The tree's budget bounds the hidden paths of a single stream, but nothing bounds the log.
-        if later <= memory::share(&self.config, ACLS_DIVISOR / 2) && self.memory.resize(bytes) {
+        if later <= self.max_later && self.memory.resize(bytes) {
             return Ok(());
         }
         let why = "the server has no memory to follow the ACLs for this stream: close other streams, choose a narrower \
