@@ -16,11 +16,13 @@ pub(super) struct Frames {
     taken: usize,
     /// The socket's read timeout, once this has set it.
     timeout: Option<Duration>,
+    /// The limit on a frame in bytes. It is low until the first one, to recognise the bytes of another protocol.
+    max: usize,
 }
 
 impl Frames {
     pub(super) const fn new(stream: Wire) -> Self {
-        Self { stream, buffer: Vec::new(), taken: 0, timeout: None }
+        Self { stream, buffer: Vec::new(), taken: 0, timeout: None, max: REPLY_BYTES_MAX }
     }
 
     /// Writes bytes that are already framed to the server.
@@ -35,11 +37,11 @@ impl Frames {
             self.timeout = Some(timeout);
         }
         loop {
-            let frame = next_frame(&self.buffer[self.taken..], REPLY_BYTES_MAX).map_err(|_| {
+            let frame = next_frame(&self.buffer[self.taken..], self.max).map_err(|_| {
                 io::Error::new(ErrorKind::InvalidData, "not a ZooKeeper server, or the port requires TLS (pass --tls)")
             })?;
             if let Some(frame) = frame {
-                self.taken += 4 + frame.len();
+                (self.taken, self.max) = (self.taken + 4 + frame.len(), usize::MAX);
                 return Ok(Some(frame.to_vec()));
             }
             self.buffer.drain(..std::mem::take(&mut self.taken));

@@ -153,6 +153,28 @@ impl Client {
 
     /// Returns the paths of all descendants of a znode, or `None` unless one recursive list can give them all.
     pub(super) fn list_recursive(&self, path: &str) -> Result<Option<Vec<String>>, Error> {
+        if !self.offers_lists(path)? {
+            return Ok(None);
+        }
+        // The list silently omits what the client may not read, so only the number of descendants shows it complete.
+        let count = unless_refused(self.all_children_number(path))?.and_then(|count| usize::try_from(count).ok());
+        let Some(count) = count.filter(|count| *count <= LIST_MAX) else { return Ok(None) };
+        Ok(self.list_up_to(path, count + 1)?.filter(|paths| paths.len() == count))
+    }
+
+    /// Returns the paths of the first descendants of a znode that the client may read, breadth first: `limit` of them, or
+    /// as many as fit into a reply. Returns `None` if the server cannot list a part.
+    pub(super) fn list_some(&self, path: &str, mut limit: usize) -> Result<Option<Vec<String>>, Error> {
+        while limit > 0 && self.offers_lists(path)? {
+            match self.list_up_to(path, limit)? {
+                None => limit /= 4,
+                some => return Ok(some),
+            }
+        }
+        Ok(None)
+    }
+
+    fn offers_lists(&self, path: &str) -> Result<bool, Error> {
         self.server_path(path)?;
         let state = self.shared.settled();
         if state.extensions.dialect == Dialect::Undecided || state.phase == Phase::Connecting {
@@ -160,16 +182,15 @@ impl Client {
         } else {
             drop(state);
         }
-        if !self.shared.lock().extensions.offers(LIST_RECURSIVE) || self.is_clickhouse_keeper()? {
-            return Ok(None);
-        }
-        // The list silently omits what the client may not read, so only the number of descendants shows it complete.
-        let count = unless_refused(self.all_children_number(path))?.and_then(|count| usize::try_from(count).ok());
-        let Some(count) = count.filter(|count| *count <= LIST_MAX) else { return Ok(None) };
-        let Some(reply) = self.call_recursive(LIST_RECURSIVE, op::LIST_RECURSIVE, path, count + 1)? else {
+        let is_offered = self.shared.lock().extensions.offers(LIST_RECURSIVE);
+        Ok(is_offered && !self.is_clickhouse_keeper()?)
+    }
+
+    fn list_up_to(&self, path: &str, limit: usize) -> Result<Option<Vec<String>>, Error> {
+        let Some(reply) = self.call_recursive(LIST_RECURSIVE, op::LIST_RECURSIVE, path, limit)? else {
             return Ok(None);
         };
-        let paths = Reader::new(reply.body()).strings().ok().flatten().filter(|paths| paths.len() == count);
+        let paths = Reader::new(reply.body()).strings().ok().flatten();
         Ok(paths
             .and_then(|paths| paths.iter().map(|path| path.strip_prefix(self.chroot()).map(str::to_owned)).collect()))
     }

@@ -14,6 +14,7 @@ pub mod four_letter;
 pub mod frame_limit;
 mod frames;
 pub mod health;
+pub mod internal;
 mod keeper;
 mod link;
 pub mod paths;

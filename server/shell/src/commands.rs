@@ -80,7 +80,7 @@ pub(super) const COMMANDS: &[Command] = &[
         "Delete a znode and all its descendants",
         [valued("b", "Number of znodes to delete per transaction"), DRY_RUN],
         1,
-        write::delete_all
+        crate::delete_all::delete_all
     ),
     command!(
         "delquota",

@@ -8,6 +8,7 @@
 mod admin;
 pub mod args;
 mod commands;
+mod delete_all;
 pub mod digest;
 mod discovery;
 mod editor;
