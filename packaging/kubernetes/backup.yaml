@@ -79,7 +79,7 @@ spec:
           resources:
             requests:
               cpu: 50m
-              memory: 64Mi
+              memory: 717Mi
           volumeMounts:
             - {name: backup, mountPath: /backup}
             # A snapshot for object storage is checked here before it is uploaded.

@@ -177,8 +177,9 @@ backup:
     existingClaim: ""
   podLabels: {}
   podAnnotations: {}
+  # Without a request for memory, it gets 70% of the servers' limit, which suffices for any tree (docs/backup.md#memory).
   resources:
-    requests: {cpu: 50m, memory: 64Mi}
+    requests: {cpu: 50m}
 
 # hard requires a node for each server. soft lets servers share a node, whose failure can then cost the quorum. The
 # default is hard, except that `helm upgrade` keeps soft for a StatefulSet that has no such requirement.

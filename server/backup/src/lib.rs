@@ -10,6 +10,7 @@ mod download;
 mod error;
 mod files;
 mod maintain;
+mod memory;
 mod report;
 mod source;
 mod store;

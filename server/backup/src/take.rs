@@ -23,9 +23,9 @@ use serde::Serialize;
 
 use crate::admin::{self, Failure, History, Server};
 use crate::args::{Backup, Keep};
-use crate::download;
 use crate::error::{Error, Point};
 use crate::files::Files;
+use crate::{download, memory};
 
 /// The longest time between two steps of the job.
 const TICK: Duration = Duration::from_millis(25);
@@ -183,6 +183,7 @@ fn back_up(options: &Backup, location: &str, servers: &mut Vec<Server>) -> Resul
     }
     let stop = Stop::on_signals();
     survey(servers, &settings, &files, &stop)?;
+    memory::check(&servers[0])?;
     settings.servers = servers.iter().map(ToString::to_string).collect();
     let _lock = files.lock()?;
     let (sender, events) = sync_channel(64);

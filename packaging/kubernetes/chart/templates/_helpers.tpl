@@ -140,3 +140,18 @@ because its cluster may have too few nodes, or its volumes may be tied to one.
 {{- define "quorate.idle" -}}
 [bash, -c, 'trap "exit 0" TERM; echo "Maintenance mode: this pod runs nothing (docs/kubernetes-recovery.md)."; sleep infinity & wait']
 {{- end -}}
+
+{{- /* The backup's resources. Unless they name any memory, it requests the most that a server's tree may take. */ -}}
+{{- define "quorate.backupResources" -}}
+{{- $own := deepCopy (.Values.backup.resources | default dict) -}}
+{{- $servers := .Values.resources | default dict -}}
+{{- $memory := ($servers.limits).memory | default ($servers.requests).memory -}}
+{{- if and $memory (not ($own.requests).memory) (not ($own.limits).memory) -}}
+{{- $mib := get (dict "Mi" 1 "Gi" 1024 "M" 0.954 "G" 954) (regexReplaceAll "^[0-9.]+" (toString $memory) "") -}}
+{{- if $mib -}}
+{{- $memory = printf "%dMi" (mulf (regexFind "^[0-9.]+" $memory) $mib 0.7 | ceil | int) -}}
+{{- end -}}
+{{- $_ := set $own "requests" (merge (dict "memory" $memory) ($own.requests | default dict)) -}}
+{{- end -}}
+{{- toYaml $own -}}
+{{- end -}}

@@ -66,7 +66,7 @@ spec:
           envFrom:
             - secretRef: {name: {{ .existingSecret | default (printf "%s-backup-s3" $name) | quote }}, optional: {{ empty .existingSecret }}}
           {{- include "quorate.containerSecurity" $ | nindent 10 }}
-          resources: {{- toYaml .resources | nindent 12 }}
+          resources: {{- include "quorate.backupResources" $ | nindent 12 }}
           volumeMounts:
             {{- if $hasVolume }}
             - {name: backup, mountPath: /backup}
