@@ -137,20 +137,20 @@ def zookeeper_capacity(context: Context, cap: int, sizes: Sequence[int]) -> floa
 class Cluster:
     """Some servers have `ulimit -d`. The others only know their limit, as in a container, and are measured."""
 
-    def __init__(self, context: Context, cap: int, measured: Sequence[int]) -> None:
+    def __init__(self, context: Context, cap: int, measured: Sequence[int], **settings: object) -> None:
         self.context, self.cap, self.peak = context, cap, 0
-        self.ensemble: Ensemble = context.ensemble(3, kinds=("quorate",), tickTime=2000, **SUPER)
+        self.ensemble: Ensemble = context.ensemble(3, kinds=("quorate",), tickTime=2000, **SUPER, **settings)
         self.measured = [self.ensemble.servers[n] for n in measured]
         self.admin = {server: f"127.0.0.1:{free_port()}" for server in self.ensemble.servers}
         for server, address in self.admin.items():
             host, port = address.split(":")
-            settings = {"admin.enableServer": "true", "admin.serverAddress": host, "admin.serverPort": port}
-            settings["admin.rateLimiterIntervalInMS"] = "0"
+            own = {"admin.enableServer": "true", "admin.serverAddress": host, "admin.serverPort": port}
+            own["admin.rateLimiterIntervalInMS"] = "0"
             if server in self.measured:
-                settings["quorate.memory.limit"] = str(cap)
+                own["quorate.memory.limit"] = str(cap)
             else:
                 server.wrapper = ["prlimit", f"--data={cap}", "--core=0"]
-            server.configure(self.ensemble.settings | settings, self.ensemble.members)
+            server.configure(self.ensemble.settings | own, self.ensemble.members)
 
     def running(self) -> list[Server]:
         return [server for server in self.ensemble.servers if server.process]
