@@ -105,6 +105,12 @@ impl Held {
     pub(crate) fn total(&self) -> usize {
         self.0.iter().sum()
     }
+
+    /// Returns what will be held when the large reply has grown to this many bytes.
+    pub(crate) fn expecting(mut self, bytes: usize) -> Self {
+        self[Holder::LargeReply] = self[Holder::LargeReply].max(bytes);
+        self
+    }
 }
 
 /// The most bytes that each holder may have now.
@@ -118,8 +124,8 @@ pub(crate) struct Rooms {
     pub(crate) large_reply: usize,
     /// The results of one read. More can never fit.
     pub(crate) results: usize,
-    /// Whether that much fits now.
-    pub(crate) has_room_for_results: bool,
+    /// The results that fit now, or `usize::MAX` if those of any read do.
+    pub(crate) results_now: usize,
     /// The part of a list of children that is encoded at once.
     pub(crate) list: usize,
     pub(crate) list_cache: usize,
@@ -168,18 +174,23 @@ impl Account {
     }
 
     /// Divides the account. No holder gets more than its share of the memory limit.
-    pub(crate) fn divide(self, limits: &Limits, held: &Held, results: usize) -> Rooms {
-        let (room, output) = (|holder| self.room(holder, held), limits.total_output());
+    ///
+    /// The large reply is `expected` to grow to that many bytes. The others wait for that, but are closed only for what
+    /// is really held.
+    pub(crate) fn divide(self, limits: &Limits, held: &Held, results: usize, expected: usize) -> Rooms {
+        let promised = held.expecting(expected.min(results));
+        let (room, output) = (|holder| self.room(holder, &promised), limits.total_output());
+        let overflow = self.room(Holder::Replies, held).saturating_add(OVERFLOW_UNITS * self.unit);
         let replies = room(Holder::Replies).min(output);
         let list = (replies / 4).clamp(self.unit, LIST_UNITS * self.unit);
         Rooms {
             requests: room(Holder::Requests).min(limits.total_input()),
             replies,
-            overflow: room(Holder::Replies).saturating_add(OVERFLOW_UNITS * self.unit).min(output.saturating_mul(2)),
+            overflow: overflow.min(output.saturating_mul(2)),
             large_reply: (Holder::Replies.floor() * self.unit / 2).min(output / 4),
             // The knob makes reads wait, but fails none.
             results: if self.unit == UNIT_BYTES { results } else { limits.max_results() },
-            has_room_for_results: room(Holder::LargeReply) >= results,
+            results_now: Some(room(Holder::LargeReply)).filter(|room| *room < results).unwrap_or(usize::MAX),
             list,
             list_cache: room(Holder::ListCache).min(list),
             log: (room(Holder::Log) / 2).min(limits.log_backlog_bytes()),
@@ -193,7 +204,7 @@ impl Account {
 impl Rooms {
     /// Returns the shares of the memory limit, which are the rooms while nothing is scarce.
     pub(crate) fn shares(limits: &Limits) -> Self {
-        Account::UNLIMITED.divide(limits, &Held::default(), limits.max_results())
+        Account::UNLIMITED.divide(limits, &Held::default(), limits.max_results(), 0)
     }
 }
 
@@ -249,12 +260,22 @@ mod tests {
     }
 
     #[test]
+    fn an_expected_reply_makes_others_wait_but_closes_none() {
+        let limits = Limits::default();
+        for_all(|account, held| {
+            let [before, after] = [0, usize::MAX].map(|expected| account.divide(&limits, held, 30, expected));
+            assert_eq!((after.overflow, after.results_now), (before.overflow, before.results_now));
+            assert!(after.replies == Holder::Replies.floor() || after.replies + 30 < account.size);
+        });
+    }
+
+    #[test]
     fn a_server_with_a_small_tree_gives_each_holder_its_share() {
         for mib in [256, 1024, 16_384] {
             let mut limits = Limits::default();
             limits.set_memory(&crate::config::MemoryBudget { tree_bytes: mib << 19, process_bytes: mib << 20 });
             let account = Account::new(&limits, Knobs::default(), 1 << 20).unwrap();
-            let rooms = account.divide(&limits, &Held::default(), account.results(&limits, &Held::default()));
+            let rooms = account.divide(&limits, &Held::default(), account.results(&limits, &Held::default()), 0);
             let shares = Rooms::shares(&limits);
             assert_eq!(Rooms { snapshot: shares.snapshot, ..rooms }, shares);
         }

@@ -10,12 +10,17 @@ impl Front {
         held[Holder::Replies] = self.events.bytes() + self.flow.output.waiting_results();
     }
 
-    /// Enters all that the connections hold, given the limit on the results of one read.
-    pub(crate) fn enter(&self, held: &mut Held, results: usize) {
+    /// Enters all that the connections hold.
+    pub(crate) fn enter(&self, held: &mut Held) {
         held[Holder::Requests] = self.flow.input.bytes();
         held[Holder::Replies] = self.events.bytes();
         held[Holder::ListCache] = self.lists.bytes();
-        self.flow.output.enter(held, results);
+        self.flow.output.enter(held);
+    }
+
+    /// Returns the bytes to which the one large reply may still grow.
+    pub(crate) fn expected_reply(&self) -> usize {
+        self.flow.output.expected()
     }
 
     pub(crate) const fn rooms(&self) -> &Rooms {

@@ -89,6 +89,8 @@ impl Front {
         if allowance.is_some_and(|allowance| cost > allowance) {
             return Err(Wait::Turn);
         }
+        let is_unsure = estimate.is_some_and(|e| e.is_open_ended) && !self.flow.output.has_room_for_results();
+        let most = (is_unsure && is_expensive).then(|| self.reading(slot, ids, ctx).0.most_bytes(code, body, dialect));
         let (connections, output, account) = (self.conns.len(), &mut self.flow.output, &mut self.conns[slot].account);
         let Some(estimate) = estimate else {
             output.stage(account, Box::new(StagedRead::oversized()));
@@ -96,8 +98,8 @@ impl Front {
         };
         let bytes = if estimate.is_list { estimate.bytes.min(output.rooms().list) } else { estimate.bytes };
         output.reserve(account, bytes, connections)?;
-        if estimate.is_open_ended && is_expensive && !output.has_room_for_results() {
-            output.reserve_large(account, usize::MAX)?;
+        if let Some(most) = most {
+            output.reserve_large(account, most)?;
         }
         if estimate.is_divisible && is_expensive {
             return self.stage(slot, body, budget, ctx);

@@ -49,7 +49,7 @@ impl Peer {
     fn held(&self, account: Account) -> (Held, usize) {
         let mut held = self.lasting();
         let results = account.results(&self.replica.cfg.limits, &held);
-        self.clients.front.enter(&mut held, results);
+        self.clients.front.enter(&mut held);
         self.replica.history.enter(&mut held);
         held[Holder::Learners] = self.entries.learners;
         held[Holder::Snapshot] = to_size(self.replica.tree.kept_bytes());
@@ -59,8 +59,10 @@ impl Peer {
     /// Returns the state of the account, unless the memory limit is unknown.
     pub(crate) fn memory_account(&self) -> Option<MemoryAccount> {
         let account = self.account()?;
-        let held = self.held(account).0;
-        let [admin_room, admin_room_at_best] = [held, self.lasting()].map(|held| account.room(Holder::Admin, &held));
+        let (held, results) = self.held(account);
+        let promised = held.expecting(self.clients.front.expected_reply().min(results));
+        let [admin_room, admin_room_at_best] =
+            [promised, self.lasting()].map(|held| account.room(Holder::Admin, &held));
         Some(MemoryAccount { size: account.size, held: held.total(), admin_room, admin_room_at_best })
     }
 
@@ -69,7 +71,7 @@ impl Peer {
     pub(super) fn divide_memory(&mut self, now: Now, out: &mut Outbox) -> bool {
         let Some(account) = self.account() else { return false };
         let (held, results) = self.held(account);
-        let mut rooms = account.divide(&self.replica.cfg.limits, &held, results);
+        let mut rooms = account.divide(&self.replica.cfg.limits, &held, results, self.clients.front.expected_reply());
         // This changes with every write, and concerns only the tree.
         self.replica.tree.set_snapshot_room(core::mem::take(&mut rooms.snapshot));
         if rooms == *self.clients.front.rooms() {

@@ -23,9 +23,10 @@ from typing import Any
 from .. import wire
 from ..ensemble import Server, four_letter
 from ..findings import binary
-from ..harness import Context, check, equal, test
+from ..harness import Context, check, equal, test, until
 from ..parity.client import Request, multi
 from .capacity import MIB, OVER_BUDGET, PATIENCE_S, Cluster, Writer
+from .memory import EXPORTER, metric
 
 # The bytes of a name and of a value. All znodes have one parent.
 SHAPES = {"names": (200, 0), "small": (16, 100), "large": (16, 500_000)}
@@ -58,8 +59,8 @@ class Bystander(threading.Thread):
 class Full:
     """Three full servers, and the things that are done to one of them."""
 
-    def __init__(self, context: Context, cap: int, shape: str) -> None:
-        self.context, self.cluster = context, Cluster(context, cap, [0, 1, 2], maxClientCnxns=0)
+    def __init__(self, context: Context, cap: int, shape: str, **settings: object) -> None:
+        self.context, self.cluster = context, Cluster(context, cap, [0, 1, 2], maxClientCnxns=0, **settings)
         (self.width, self.size), self.idle = SHAPES[shape], contextlib.ExitStack()
         self.ensemble, self.writing = self.cluster.ensemble, threading.Lock()
         self.cluster.start(*self.ensemble.servers)
@@ -96,8 +97,8 @@ class Full:
         with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, None, PATIENCE_S) as response:
             return json.load(response)
 
-    def multi_read(self, first: int) -> Request:
-        reads = [(wire.GET_DATA, wire.read(self.path((first + n) % self.count))) for n in range(60)]
+    def multi_read(self, first: int, count: int = 60) -> Request:
+        reads = [(wire.GET_DATA, wire.read(self.path((first + n) % self.count))) for n in range(count)]
         return MULTI_READ, multi(reads if self.size > 1000 else [(wire.GET_CHILDREN, wire.read("/q"))])[1]
 
     def watches(self, server: Server) -> None:
@@ -224,6 +225,31 @@ def survive(context: Context, cap: int, shape: str, rounds: int) -> None:
 def full_parent(context: Context) -> None:
     """three servers whose memory one parent's names fill survive floods, list that parent, and can be emptied"""
     survive(context, 256 * MIB, "names", 1)
+
+
+@test("overload.large-read", limit_s=PATIENCE_S)
+def large_read(context: Context) -> None:
+    """on a full server, a large read closes no other reader, and does not wait for memory that it does not need"""
+    # The limit on results is all that the account has here, and the leader outwaits the reads below.
+    full = Full(context, 320 * MIB, "large", syncLimit=100, **EXPORTER)
+    leader, get = full.ensemble.leader(), (wire.GET_DATA, wire.read(full.path(0)))
+    with contextlib.ExitStack() as stack, ThreadPoolExecutor(40) as pool:
+        clients = (wire.Client(leader.client_port, wire.Session(40_000)) for _ in range(41))
+        large, *readers = map(stack.enter_context, clients)
+        for reader, _ in itertools.product(readers, range(20)):
+            reader.send(*get)
+        until("unread replies", lambda: metric(leader, "account_bytes") > 12 * MIB)
+        large.send(*full.multi_read(0, 6))
+        errors = pool.map(lambda reader: {reader.receive().err for _ in range(20)}, readers)
+        equal(({large.receive().err}, set().union(*errors)), ({0}, {0}), "the errors of the reads")
+    follower = full.ensemble.follower()
+    follower.freeze()
+    sets = ((wire.SET_DATA, wire.set_data(full.path(n), bytes(full.size))) for n in range(40))
+    equal(full.write(sets).error, 0, "the error of the writes")
+    with wire.Client(leader.client_port, timeout_s=20) as client:
+        for request in (full.multi_read(0, 6), (MULTI_READ, multi([(wire.GET_CHILDREN, wire.read("/q"))] * 300)[1])):
+            equal(client.call(*request).err, 0, "the error of a multiRead beside the queue of a paused follower")
+    follower.thaw()
 
 
 @test("overload.memory-resize")

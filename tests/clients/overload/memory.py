@@ -25,12 +25,12 @@ ZNODE_BYTES = 160
 NEAR = "the tree has reached 80% of the memory budget"
 ABOVE = "the tree is larger than this server's memory budget"
 REFUSED = "Memory budget exceeded"
+EXPORTER = {"metricsProvider.httpHost": "127.0.0.1", "metricsProvider.httpPort": 0}
 
 
 def configured(context: Context, servers: int, **settings: object) -> Ensemble:
     """Configures Quorate servers that export metrics on a port of the kernel's choice."""
-    exporter = {"metricsProvider.httpHost": "127.0.0.1", "metricsProvider.httpPort": 0}
-    return context.ensemble(servers, kinds=("quorate",), forceSync="no", **exporter, **settings)
+    return context.ensemble(servers, kinds=("quorate",), forceSync="no", **EXPORTER, **settings)
 
 
 def limit_memory(context: Context, servers: Ensemble, free: int) -> None:

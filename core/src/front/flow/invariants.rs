@@ -41,7 +41,7 @@ impl Flow {
             invariant!(self.output.has_oversized(), "one reply may always exceed the limit");
         }
         if first(Line::Room).is_some() {
-            invariant!(!self.output.has_room_for_results(), "a large read runs when the account has room");
+            invariant!(!self.output.has_room_for_expected(), "a large read runs when the account has room");
         }
         if let Some(Wait::ReplyMemory(bytes)) = first(Line::ReplyMemory).and_then(Account::wait) {
             // Memory is promised to the connections that wait for their turn.

@@ -173,7 +173,7 @@ impl Flow {
         let (Self { lines, output, .. }, mut promised) = (self, 0);
         while let Some(slot) = lines
             .take_first(Line::OversizedReply, conns, |conn| output.try_become_oversized(conn.as_mut()))
-            .or_else(|| lines.take_first(Line::Room, conns, |_| output.has_room_for_results()))
+            .or_else(|| lines.take_first(Line::Room, conns, |_| output.has_room_for_expected()))
             .or_else(|| lines.take_first(Line::ReplyMemory, conns, |conn| output.promise(conn.as_mut(), &mut promised)))
         {
             lines.set_wait(conns[slot].as_mut(), Some(Wait::Turn), now);

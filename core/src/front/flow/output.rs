@@ -2,7 +2,7 @@
 //!
 //! Output is bounded by making large reads wait, because many healthy clients may ask for large replies at once. One
 //! connection at a time may exceed the limit with an *oversized* reply, so that every reply can be sent eventually. It
-//! starts only when the server's account has room for results of any size.
+//! starts only when the server's account has room for it.
 
 mod invariants;
 
@@ -52,8 +52,8 @@ struct Oversized {
     backlog: usize,
     /// The part of the backlog that is staged results.
     staged: usize,
-    /// Whether its reply has yet to be encoded, and may become as large as any.
-    is_growing: bool,
+    /// The backlog that it may have once its reply is encoded, or 0 after that.
+    expected: usize,
 }
 
 /// The memory that all connections hold for output.
@@ -91,7 +91,7 @@ impl OutputMemory {
 
     /// Returns whether the account, and not their share, is what the replies lack.
     pub(super) const fn is_short(&self) -> bool {
-        self.rooms.replies < self.share || !self.rooms.has_room_for_results
+        self.rooms.replies < self.share || !self.has_room_for_results()
     }
 
     /// Returns the staged results that stay until the oversized reply has been sent, in bytes.
@@ -99,11 +99,15 @@ impl OutputMemory {
         self.staged - self.oversized.map_or(0, |oversized| oversized.staged)
     }
 
-    /// Enters the output in the account. A reply that is still growing is charged `results` bytes in advance.
-    pub(crate) fn enter(&self, held: &mut Held, results: usize) {
+    /// Enters the output in the account.
+    pub(crate) fn enter(&self, held: &mut Held) {
         held[Holder::Replies] += self.counted_bytes();
-        held[Holder::LargeReply] =
-            self.oversized.map_or(0, |o| if o.is_growing { o.backlog.max(results) } else { o.backlog });
+        held[Holder::LargeReply] = self.oversized.map_or(0, |oversized| oversized.backlog);
+    }
+
+    /// Returns the bytes to which the oversized reply may still grow.
+    pub(crate) fn expected(&self) -> usize {
+        self.oversized.map_or(0, |oversized| oversized.expected)
     }
 
     pub(crate) const fn bytes(&self) -> usize {
@@ -185,7 +189,12 @@ impl OutputMemory {
     }
 
     pub(crate) const fn has_room_for_results(&self) -> bool {
-        self.rooms.has_room_for_results
+        self.rooms.results_now == usize::MAX
+    }
+
+    /// Returns whether the account has room for the oversized reply.
+    pub(super) fn has_room_for_expected(&self) -> bool {
+        self.expected() <= self.rooms.results_now
     }
 
     /// Returns whether this many bytes of unread events come near the point at which a watcher is closed.
@@ -219,8 +228,9 @@ impl OutputMemory {
         if !self.try_become_oversized(account) {
             return Err(Wait::OversizedReply);
         }
-        self.oversized.iter_mut().for_each(|oversized| oversized.is_growing = true);
-        if self.has_room_for_results() { Ok(()) } else { Err(Wait::Room) }
+        let expected = self.expected().max(account.undrained.saturating_add(bytes));
+        self.oversized.iter_mut().for_each(|oversized| oversized.expected = expected);
+        if self.has_room_for_expected() { Ok(()) } else { Err(Wait::Room) }
     }
 
     /// Returns whether the reply that a connection waits to send fits beside the `promised` bytes, and adds it to them.
@@ -245,14 +255,14 @@ impl OutputMemory {
             self.try_become_oversized(account);
         }
         if let Some(oversized) = self.oversized.as_mut().filter(|oversized| oversized.id == account.id) {
-            oversized.is_growing = false;
+            oversized.expected = 0;
         }
     }
 
     /// Lets a connection exceed the limit unless another one does. Returns whether it may.
     pub(super) fn try_become_oversized(&mut self, account: &Account) -> bool {
         let (id, backlog, staged) = (account.id, account.backlog(), account.staged_bytes());
-        self.oversized.get_or_insert(Oversized { id, backlog, staged, is_growing: false }).id == id
+        self.oversized.get_or_insert(Oversized { id, backlog, staged, expected: 0 }).id == id
     }
 
     pub(crate) fn is_oversized(&self, account: &Account) -> bool {

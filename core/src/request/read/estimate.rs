@@ -16,6 +16,8 @@ const MIN_NAME_BYTES: usize = 5;
 const MIN_ACL_ENTRY_BYTES: usize = 16;
 /// The work up to which an estimate checks a permission.
 const CHEAP_CHECK_WORK: usize = 1024;
+/// An upper bound on what the result of an operation has besides names and data, and on the details of a listed child.
+const HEADER_BYTES: usize = 96;
 
 /// The predicted cost of a read.
 #[derive(Clone, Copy, Debug, Default)]
@@ -72,20 +74,39 @@ impl ReadContext<'_> {
         Some(sum)
     }
 
+    /// Returns an upper bound on the results of an open-ended read, or any number above their limit. Unlike an estimate,
+    /// this takes time in proportion to the results.
+    pub(crate) fn most_bytes(&self, code: i32, body: &[u8], dialect: Dialect) -> usize {
+        let most = |operation: &Operation<'_>| self.most_of(operation, dialect);
+        match code {
+            op::GET_EPHEMERALS => {
+                let paths = self.tree.ephemerals_with_prefix(self.session, "");
+                sum_up_to(paths.map(|path| 4 + path.len()), self.max_results)
+            }
+            op::MULTI_READ => sum_up_to(Parts::new(body).map(|part| most(&part.operation)), self.max_results),
+            _ => Operation::decode(code, body).map_or(0, |operation| most(&operation)),
+        }
+    }
+
+    fn most_of(&self, operation: &Operation<'_>, dialect: Dialect) -> usize {
+        let Some(node) = path_of(operation).flatten().and_then(|path| self.tree.node(path)) else {
+            return HEADER_BYTES;
+        };
+        let data = |node: NodeRef<'_>| node.data().map_or(0, <[u8]>::len);
+        let bytes = match (operation, dialect) {
+            (Operation::Standard(Request::GetData { .. } | Request::Exists { .. }), _) => data(node),
+            (Operation::ListRecursive { .. }, Dialect::Keeper((_, frame_max))) => frame_max,
+            (Operation::List { details: Some(details), .. }, _) => add_up(node, self.max_results, |child| {
+                HEADER_BYTES + child.name().len() + if details.data { data(child) } else { 0 }
+            }),
+            _ => add_up(node, self.max_results, |child| 4 + child.name().len()),
+        };
+        bytes.saturating_add(HEADER_BYTES)
+    }
+
     /// Adds the cost of one operation to `sum`. Returns false if its path is null.
     fn add(&self, operation: &Operation<'_>, sum: &mut Estimate) -> bool {
-        let path = match operation {
-            Operation::Standard(
-                Request::GetData { path, .. }
-                | Request::GetChildren { path, .. }
-                | Request::GetChildren2 { path, .. }
-                | Request::Exists { path, .. }
-                | Request::GetAcl { path }
-                | Request::GetAllChildrenNumber { path },
-            ) => path.as_deref(),
-            Operation::List { path, .. } | Operation::ListRecursive { path, .. } => Some(&**path),
-            _ => return true,
-        };
+        let Some(path) = path_of(operation) else { return true };
         let Some(path) = path else { return false };
         let Some(node) = self.tree.node(path) else { return true };
         let room = EXACT_BYTES.saturating_sub(sum.bytes.saturating_add(sum.work));
@@ -119,12 +140,36 @@ impl ReadContext<'_> {
     }
 }
 
+/// Returns the path of an operation that reads one. The inner `None` is a null path.
+#[allow(clippy::option_option)]
+fn path_of<'a>(operation: &'a Operation<'_>) -> Option<Option<&'a str>> {
+    match operation {
+        Operation::Standard(
+            Request::GetData { path, .. }
+            | Request::GetChildren { path, .. }
+            | Request::GetChildren2 { path, .. }
+            | Request::Exists { path, .. }
+            | Request::GetAcl { path }
+            | Request::GetAllChildrenNumber { path },
+        ) => Some(path.as_deref()),
+        Operation::List { path, .. } | Operation::ListRecursive { path, .. } => Some(Some(path)),
+        _ => None,
+    }
+}
+
 /// Adds up the sizes of a znode's children, and stops once the sum exceeds `max`.
 fn add_up(node: NodeRef<'_>, max: usize, size: impl Fn(NodeRef<'_>) -> usize) -> usize {
-    let (mut next, mut sum) = (node.first_child(), 0);
-    while let Some(child) = next.filter(|_| sum <= max) {
-        sum += size(child);
-        next = child.younger();
+    sum_up_to(core::iter::successors(node.first_child(), NodeRef::younger).map(size), max)
+}
+
+/// Adds up sizes, and stops once the sum exceeds `max`.
+fn sum_up_to(sizes: impl Iterator<Item = usize>, max: usize) -> usize {
+    let mut sum: usize = 0;
+    for size in sizes {
+        sum = sum.saturating_add(size);
+        if sum > max {
+            break;
+        }
     }
     sum
 }
