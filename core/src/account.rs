@@ -6,7 +6,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::config::Limits;
+use crate::config::{Limits, to_size};
 use crate::knob::{Knob, Knobs};
 
 /// The unit of the fixed sizes, in bytes.
@@ -206,10 +206,6 @@ impl Rooms {
     pub(crate) fn shares(limits: &Limits) -> Self {
         Account::UNLIMITED.divide(limits, &Held::default(), limits.max_results(), 0)
     }
-}
-
-pub(crate) fn to_size(bytes: u64) -> usize {
-    usize::try_from(bytes).unwrap_or(usize::MAX)
 }
 
 #[cfg(test)]

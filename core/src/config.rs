@@ -33,6 +33,7 @@ pub use fairness::{Fairness, RateLimit, RateScope, RateUnit};
 pub use join::{JoinOptions, MAX_SIZE, MemberList, SizeSource};
 pub use member::{LineError, MAX_ADDRESSES, MAX_MEMBERS, PeerAddress};
 pub use memory::MemoryBudget;
+pub(crate) use memory::to_size;
 pub use options::{BudgetError, PeerOptions};
 pub use throttle::RequestThrottle;
 

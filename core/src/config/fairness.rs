@@ -6,8 +6,7 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use crate::account::to_size;
-use crate::config::Limits;
+use crate::config::{Limits, to_size};
 pub use rate::{RateLimit, RateScope, RateUnit};
 
 /// The memory limit that is assumed if the process has none that is known, in bytes.

@@ -2,7 +2,6 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::account::to_size;
 use crate::config::Limits;
 
 /// The send queue of one learner may take 1/N of the memory limit.
@@ -38,4 +37,9 @@ impl Limits {
         self.window_bytes = most.window_bytes.min(share(WINDOW_DIVISOR));
         self.memory.clone_from(memory);
     }
+}
+
+/// Converts a number of bytes, which may not fit on a small platform.
+pub(crate) fn to_size(bytes: u64) -> usize {
+    usize::try_from(bytes).unwrap_or(usize::MAX)
 }

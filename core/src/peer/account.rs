@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::account::{Account, Held, Holder, to_size};
-use crate::config::MemoryBudget;
+use crate::account::{Account, Held, Holder};
+use crate::config::{MemoryBudget, to_size};
 use crate::event::Outbox;
 use crate::front::Front;
 use crate::ids::Now;

@@ -51,8 +51,7 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use crate::account::to_size;
-use crate::config::{PeerConfig, PeerOptions};
+use crate::config::{PeerConfig, PeerOptions, to_size};
 use crate::disk::DiskEvent;
 use crate::election::Election;
 use crate::error::CloseReason;
