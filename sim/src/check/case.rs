@@ -166,6 +166,7 @@ cases! {
     PingRejected "ping-rejected" "a ping on a session's old connection is answered with an error",
     DelayedWriteAbandoned "delayed-write-abandoned" "a client leaves while a rate limit delays its write",
     SlowReply "reply-after-session-timeout" "a write succeeds after it has waited longer than the session timeout",
+    ListOutlastsDelete "list-outlasts-delete" "a list of children arrives after the reply to a later delete",
     OverBudget "write-over-budget" "the memory budget refuses a write",
     ConnectionLimit "connection-limit-reached" "a server refuses a connection because of maxCnxns",
     KeeperRead "keeper-read" "a read in Keeper's dialect succeeds",

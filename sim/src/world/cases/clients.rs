@@ -45,6 +45,8 @@ pub(super) struct Clients {
     current: BTreeMap<usize, SessionId>,
     /// The zxid at which the limits znode of a quota got a child.
     pub(super) quota_child: Option<Zxid>,
+    /// The newest zxid in a reply to a successful delete.
+    last_delete: Zxid,
     has_rate_limit: bool,
     has_only_budget: bool,
     has_observer_masters: bool,
@@ -56,6 +58,7 @@ impl Clients {
             sessions: BTreeMap::new(),
             current: BTreeMap::new(),
             quota_child: None,
+            last_delete: Zxid::ZERO,
             has_observer_masters: spec.topology.observer_masters,
             has_rate_limit: !spec.limits.rate_limits.is_empty(),
             has_only_budget: !spec.limits.memory_budget.is_empty() && !spec.topology.enforce_quota,
@@ -91,6 +94,13 @@ impl Clients {
             }
             Obs::Replied { conn, client, xid, request, zxid, err, .. } => {
                 counts.reach_if(Case::OverBudget, self.has_only_budget && err == ErrorCode::QuotaExceeded);
+                match (request, err) {
+                    (Request::Delete { .. }, ErrorCode::Ok) => self.last_delete = self.last_delete.max(zxid),
+                    (Request::GetChildren { .. } | Request::GetChildren2 { .. }, ErrorCode::Ok) => {
+                        counts.reach_if(Case::ListOutlastsDelete, zxid < self.last_delete);
+                    }
+                    _ => {}
+                }
                 let created =
                     if let (Request::Create(create), ErrorCode::Ok) = (request, err) { Some(create) } else { None };
                 if created
