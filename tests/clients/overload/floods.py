@@ -181,14 +181,17 @@ class Full:
         unread = [self.unread_values, self.unread_lists, self.unread_multi_reads, self.unread_events]
         floods = draws.sample([self.watches, self.unfinished_requests, *unread], draws.randint(3, 6))
         work = [self.reads, self.rewrites, self.replacements, self.listings, self.backup]
-        steps = [(step, target) for step in floods + draws.sample(work, draws.randint(2, 4))]
-        steps += [(step, spare) for step in draws.choice([[], [self.pause], [self.pause], [self.sync]])]
-        self.context.say(f"on {target} ({target.mode()}): {' '.join(step.__name__ for step, _ in steps)}")
+        steps = floods + draws.sample(work, draws.randint(2, 4))
+        faults = draws.choice([[], [self.pause], [self.pause], [self.sync]])
+        self.context.say(f"on {target} ({target.mode()}): {' '.join(step.__name__ for step in steps + faults)}")
         bystander = Bystander(target)
         with self.idle, ThreadPoolExecutor(len(steps)) as pool:
-            running = [pool.submit(*step) for step in steps]
-            time.sleep(ROUND_S)
-            wait(running, MAX_ROUND_S - ROUND_S)
+            began, running = time.monotonic(), [pool.submit(step, target) for step in steps]
+            # A server ends with the thread that has started it.
+            for fault in faults:
+                fault(spare)
+            time.sleep(max(0, began + ROUND_S - time.monotonic()))
+            wait(running, max(0, began + MAX_ROUND_S - time.monotonic()))
             self.idle.close()
             for step in running:
                 step.result()
