@@ -51,6 +51,13 @@ impl Refusal {
         Self { what, advice, missing: Vec::new() }
     }
 
+    fn unproven(name: &str, source: &str) -> Self {
+        let what = format!("nothing shows that {source} continues the history of {name}");
+        let advice = "Give a copy whose logs reach back to that directory's, or give the directory with --from if it is \
+                      only a copy. To replace its history instead, use `quorate restore`";
+        Self { what, advice, missing: Vec::new() }
+    }
+
     const fn conflict(what: String) -> Self {
         let advice = "Give only the directories of one history, or choose a history with `quorate members resolve`";
         Self { what, advice, missing: Vec::new() }
@@ -115,14 +122,16 @@ struct Directory {
     kept: Vec<String>,
     #[serde(skip)]
     kind: Kind,
+    #[serde(skip)]
+    may_change: bool,
 }
 
 pub(super) fn run(options: &Repair) -> crate::Result<bool> {
     let (mut out, mut report) = (Out::new(), Report::default());
-    let sources = Source::open_all(&options.sources)?;
+    let sources = Source::open_all(&options.sources, &options.from)?;
     let done = repair(&sources, options.dry_run, usize::MAX, &mut report, &mut out);
     if !options.dry_run && matches!(done, Ok(()) | Err(Failure::Unfinished(_))) {
-        for source in sources.iter().filter(|source| source.kind != Kind::Loose) {
+        for source in sources.iter().filter(|source| source.may_change) {
             install::remove_temporary_files(source, done.is_ok());
         }
     }
@@ -154,7 +163,7 @@ pub(super) fn run(options: &Repair) -> crate::Result<bool> {
 #[must_use]
 pub fn interrupt_repair(given: &[PathBuf], changes: usize) -> bool {
     let run = |sources: Vec<Source>| repair(&sources, false, changes, &mut Report::default(), &mut Out::new());
-    matches!(Source::open_all(given).map(run), Ok(Err(Failure::Unfinished(_))))
+    matches!(Source::open_all(given, &[]).map(run), Ok(Err(Failure::Unfinished(_))))
 }
 
 fn repair(
@@ -173,8 +182,10 @@ fn repair(
             repaired: false,
             kept: Vec::new(),
             kind: source.kind,
+            may_change: source.may_change,
         });
     }
+    refuse_unnoticed_loss(sources, &diagnoses)?;
     let damaged = choose_damaged(sources, &diagnoses)?;
     if damaged.is_empty() {
         return Ok(());
@@ -196,11 +207,27 @@ fn repair(
     install_all(&history, &proof, &damaged, max_changes, report, out).map_err(Failure::Unfinished)
 }
 
+/// Refuses if the first source is a standalone server that seems intact only because it has no watermark.
+fn refuse_unnoticed_loss(sources: &[Source], diagnoses: &[Diagnosis]) -> Result<(), Failure> {
+    let ends = sources.iter().zip(diagnoses).map(|(source, diagnosis)| (diagnosis.recovered.last_logged, source));
+    let Some(((end, server), (longest, copy))) = ends.clone().next().zip(ends.max_by_key(|(end, _)| *end)) else {
+        return Ok(());
+    };
+    let seems_intact = server.kind == Kind::Standalone && diagnoses[0].damage.is_none();
+    if !seems_intact || longest == end || server.mark()?.is_some() {
+        return Ok(());
+    }
+    let what = format!("{} shows no damage, but ends at {end}, and {} goes on to {longest}", server.name, copy.name);
+    let advice =
+        "If the copy has the right history, move the server's version-2 aside, and put the copy's in its place";
+    Err(Refusal { what, advice, missing: Vec::new() }.into())
+}
+
 /// Returns the indices of the sources that are to be repaired.
 fn choose_damaged(sources: &[Source], diagnoses: &[Diagnosis]) -> crate::Result<Vec<usize>> {
     let damaged = (0..sources.len()).filter(|at| diagnoses[*at].damage.is_some());
-    let (loose, damaged): (Vec<usize>, Vec<usize>) = damaged.partition(|at| sources[*at].kind == Kind::Loose);
-    if let ([at, ..], []) = (&loose[..], &damaged[..]) {
+    let (damaged, read_only): (Vec<usize>, Vec<usize>) = damaged.partition(|at| sources[*at].may_change);
+    if let Some(at) = read_only.iter().find(|at| damaged.is_empty() && sources[**at].kind == Kind::Loose) {
         return Err(format!(
             "only {} is damaged, but it is not a server's dataDir and is never changed; give the zoo.cfg or the dataDir \
              to repair",
@@ -251,8 +278,12 @@ fn install_all(
 }
 
 fn print(report: &Report, out: &mut Out) {
-    for Directory { source, damage, kind, .. } in &report.directories {
-        let use_of_it = if *kind == Kind::Loose { " (not a dataDir, so only read)" } else { "" };
+    for Directory { source, damage, kind, may_change, .. } in &report.directories {
+        let use_of_it = match (kind, may_change) {
+            (Kind::Loose, _) => " (not a dataDir, so only read)",
+            (_, false) => " (only read)",
+            (_, true) => "",
+        };
         let health = damage.as_ref().map_or("not damaged".to_owned(), |what| format!("damaged: {what}"));
         out.line(&format!("{source}{use_of_it}: {health}"));
     }

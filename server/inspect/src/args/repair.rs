@@ -8,7 +8,7 @@ use clap::Args;
 pub const REPAIR_EXAMPLES: &str = "Examples:
   quorate repair zk1/data zk2/data zk3/data --dry-run   check whether the three directories hold a whole history
   quorate repair zk1/zoo.cfg zk2/zoo.cfg zk3/zoo.cfg    write that history into each directory that is damaged
-  quorate repair /etc/quorate/zoo.cfg /backup/data      repair a standalone server from a copy of its dataDir
+  quorate repair /etc/quorate/zoo.cfg --from /backup    repair a standalone server from a copy of its dataDir
 
 Use this when too many servers are damaged to elect a leader. Stop the servers, and give the directory of every voter,
 or a copy of it. A server with a dataLogDir must be given by its zoo.cfg. Intact directories are only read, and replaced
@@ -25,6 +25,9 @@ pub struct Repair {
     /// The zoo.cfg or the dataDir of a stopped server, or a copy of a dataDir
     #[arg(value_name = "SOURCE", required = true)]
     pub sources: Vec<PathBuf>,
+    /// A further source that is only read, even if it is damaged, such as a backup
+    #[arg(long, value_name = "SOURCE")]
+    pub from: Vec<PathBuf>,
     /// Assemble and verify the history, but change nothing
     #[arg(long)]
     pub dry_run: bool,

@@ -13,6 +13,7 @@ use quorate_core::wire::txn::{TxnHeader, decode_record};
 use quorate_core::wire::txnlog::FRAME_LEN;
 
 use super::index::{Entry, EpochChange, Index, Snapshot, find, hash};
+use super::source::Kind;
 use super::{Failure, Refusal};
 
 /// The length of the shortest possible record, in bytes.
@@ -203,24 +204,52 @@ impl<'a> History<'a> {
     }
 
     /// Refuses a directory that has another history, or that would be replaced although nothing relates it to this one.
-    fn check_belongs(&self, dir: &Index<'a>) -> Result<(), Refusal> {
+    fn check_belongs(&self, dir: &Index<'a>) -> Result<(), Failure> {
         let (name, target) = (&dir.source.name, &self.target.source.name);
         if !self.contains_or_precedes(dir.committed()) {
-            return Err(self.lacks_committed(dir));
+            return Err(self.lacks_committed(dir).into());
         }
         let marked = dir.mark.zxid;
         let is_lost = !dir.holds(marked) && dir.snapshots.iter().all(|snapshot| snapshot.zxid != marked);
         if is_lost && find(&self.records, marked).is_some_and(|entry| entry.sum != dir.mark.sum) {
-            return Err(Refusal::conflict(format!("the watermark of {name} is of another transaction {marked}")));
+            return Err(Refusal::conflict(format!("the watermark of {name} is of another transaction {marked}")).into());
         }
-        let is_related = || {
-            let mut known = self.dirs.iter().filter(|other| self.is_of_same_ensemble(other));
-            dir.entries.is_empty() || self.is_of_same_ensemble(dir) || known.any(|other| dir.shares_record(other))
-        };
-        if dir.diagnosis.damage.is_some() && !is_related() && !self.checked_marker(dir).exists() {
-            return Err(Refusal::conflict(format!("nothing shows that {name} and {target} are of the same ensemble")));
+        if dir.diagnosis.damage.is_none() || self.checked_marker(dir).exists() {
+            return Ok(());
+        }
+        let mut known = self.dirs.iter().filter(|other| self.is_of_same_ensemble(other));
+        if !(dir.entries.is_empty() || self.is_of_same_ensemble(dir) || known.any(|other| dir.shares_record(other))) {
+            return Err(
+                Refusal::conflict(format!("nothing shows that {name} and {target} are of the same ensemble")).into()
+            );
+        }
+        let is_replaced = dir.source.kind == Kind::Standalone && dir.source.may_change;
+        if is_replaced && !self.continues(dir)? {
+            return Err(
+                Refusal::unproven(name, &self.snapshot.map_or(self.target, |(from, _)| from).source.name).into()
+            );
         }
         Ok(())
+    }
+
+    /// Returns whether the history is known to pass through the newest transaction that a standalone directory can show.
+    /// Its zxid proves nothing: a server that is set back to an older copy uses the same zxids again, under the same id.
+    fn continues(&self, dir: &Index<'a>) -> crate::Result<bool> {
+        let Some((from, snapshot)) = self.snapshot.filter(|(from, _)| !std::ptr::eq(*from, dir)) else {
+            return Ok(true);
+        };
+        let (own, marked) = (dir.entries.last(), dir.mark.zxid);
+        // `merge` has compared the records of the history, and `check_belongs` the watermark.
+        if marked > self.base || own.is_some_and(|own| own.zxid > self.base) {
+            return Ok(true);
+        }
+        if from.holds(marked) && own.is_none_or(|own| own.zxid < marked) {
+            return Ok(from.holds_mark_of(dir));
+        }
+        let Some(own) = own else { return Ok(marked == Zxid::ZERO) };
+        let digest = decode_record(payload(RecordReader::new(self.dirs).read(own)?)).ok().and_then(|record| record.2);
+        let of_snapshot = snapshot.trailer.as_ref().and_then(|trailer| trailer.digest);
+        Ok(from.holds(own.zxid) || digest.is_some_and(|digest| of_snapshot == Some((own.zxid, digest.digest))))
     }
 
     fn is_of_same_ensemble(&self, dir: &Index<'a>) -> bool {

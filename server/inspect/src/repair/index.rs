@@ -16,7 +16,7 @@ use quorate_core::wire::txnlog::{self, FRAME_LEN, HEADER_LEN};
 use quorate_support::text;
 
 use super::diagnosis::Diagnosis;
-use super::source::{Kind, Source, WATERMARK};
+use super::source::{Kind, Source};
 use crate::out::Out;
 use crate::reader::{self, LogItem, OnDamage};
 use crate::sources::{self, DataFile};
@@ -110,7 +110,7 @@ impl<'a> Index<'a> {
             entries: Vec::new(),
             changes: Vec::new(),
             tail: None,
-            mark: source.side_file(WATERMARK)?.as_deref().and_then(StoredMark::decode).unwrap_or_default(),
+            mark: source.mark()?.unwrap_or_default(),
             ensemble: source.side_file("lineage-provenance")?.as_deref().and_then(stored_ensemble),
         };
         let mut valid = Vec::new();
@@ -120,8 +120,8 @@ impl<'a> Index<'a> {
             valid.extend(trailer.is_some().then_some(zxid));
             index.snapshots.push(Snapshot { file, zxid, trailer });
         }
-        // Older logs are needed only to show that directories without an ensemble id belong together.
-        let oldest = valid.get(SNAPSHOTS_READ - 1).filter(|_| index.ensemble.is_some());
+        // Older logs only show that directories belong together. For members, the ensemble id does that.
+        let oldest = valid.get(SNAPSHOTS_READ - 1).filter(|_| index.ensemble.is_some() && source.kind == Kind::Member);
         let first = oldest.map_or(0, |oldest| sources::first_after(&index.logs, *oldest));
         for log in first..index.logs.len() {
             index.read_log(dir, log, out)?;
@@ -211,6 +211,11 @@ impl<'a> Index<'a> {
 
     pub(super) fn shares_record(&self, other: &Self) -> bool {
         self.entries.iter().any(|entry| find(&other.entries, entry.zxid).is_some_and(|copy| copy.hash == entry.hash))
+    }
+
+    /// Returns whether this directory has the transaction that another's watermark names.
+    pub(super) fn holds_mark_of(&self, other: &Self) -> bool {
+        find(&self.entries, other.mark.zxid).is_some_and(|entry| entry.sum == other.mark.sum)
     }
 
     /// Returns the newest zxid that anything in the directory shows to have been logged.

@@ -8,7 +8,7 @@ use quorate_config::data_dir::{VERSION_DIR, unfinished_restore};
 use quorate_config::{Environment, load};
 use quorate_core::config::PeerConfig;
 use quorate_core::disk::inspect::{log_zxid, snapshot_zxid};
-use quorate_core::internal::MEMBERS_FILE;
+use quorate_core::internal::{MEMBERS_FILE, StoredMark};
 use quorate_net::DataDirs;
 use quorate_support::input::{self, Limit};
 use quorate_support::text;
@@ -38,6 +38,8 @@ pub(super) struct Source {
     pub(super) name: String,
     pub(super) dirs: DataDirs,
     pub(super) kind: Kind,
+    /// Whether it is repaired if it is damaged. Otherwise it is only read.
+    pub(super) may_change: bool,
     /// The server's settings, if the argument is its configuration file.
     pub(super) config: Option<PeerConfig>,
     /// The locked file, unless no Quorate server has ever run in the directory.
@@ -46,10 +48,11 @@ pub(super) struct Source {
 
 impl Source {
     /// Opens every argument. Fails if a server is running in one, or if two are the same directory.
-    pub(super) fn open_all(given: &[PathBuf]) -> Result<Vec<Self>> {
+    pub(super) fn open_all(given: &[PathBuf], read_only: &[PathBuf]) -> Result<Vec<Self>> {
         let mut all: Vec<Self> = Vec::new();
-        for path in given {
+        for path in given.iter().chain(read_only) {
             let mut source = Self::find(path)?;
+            source.may_change &= all.len() < given.len();
             if let Some(other) = all.iter().find(|other| other.overlaps(&source)) {
                 return Err(format!("{} and {} name the same directory; give each once", other.name, source.name));
             }
@@ -83,7 +86,8 @@ impl Source {
             let is_member = config.peer.ensemble.is_some() || dirs.side.join(MEMBERS_FILE).exists();
             (dirs, if is_member { Kind::Member } else { Kind::Standalone }, Some(config.peer))
         };
-        unfinished_restore(&dirs.base).map_or(Ok(Self { name, dirs, kind, config, lock: None }), Err)
+        let may_change = kind != Kind::Loose;
+        unfinished_restore(&dirs.base).map_or(Ok(Self { name, dirs, kind, may_change, config, lock: None }), Err)
     }
 
     fn overlaps(&self, other: &Self) -> bool {
@@ -103,6 +107,10 @@ impl Source {
         // ZooKeeper takes no lock.
         let user = sources::process_using(&self.dirs.log);
         user.map_or(Ok(()), |pid| Err(format!("process {pid} has a log open; stop the server first")))
+    }
+
+    pub(super) fn mark(&self) -> Result<Option<StoredMark>> {
+        Ok(self.side_file(WATERMARK)?.as_deref().and_then(StoredMark::decode))
     }
 
     /// Reads a file in `quorate/`. One that cannot be read counts as empty, and therefore as corrupt.

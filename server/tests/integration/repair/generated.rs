@@ -335,3 +335,71 @@ fn what_no_checksum_shows_is_refused() {
     write(root.join("forgetful/quorate/state"), &StoredState::default().damaged().encode());
     assert_error(&repair(&forgetful), 1, "cannot tell where it ended");
 }
+
+/// Returns `history` with more transactions of a standalone server, up to this zxid. Each seed gives others.
+fn continued(history: &[Record], end: i64, seed: u64) -> Vec<Record> {
+    let (mut history, mut random) = (history.to_vec(), Random(seed));
+    (last(&history).0 + 1..=end).for_each(|zxid| append(&mut history, Zxid(zxid), true, &mut random));
+    history
+}
+
+/// Writes a standalone server that has a snapshot after `base` transactions, and a log without the first `purged`.
+fn standalone(root: &TempDir, name: &str, history: &[Record], base: usize, purged: usize) -> String {
+    let (data, side) = (root.join(name).join("version-2"), root.join(name).join("quorate"));
+    [&data, &side].iter().for_each(|dir| fs::create_dir_all(dir).unwrap());
+    write(data.join(format!("snapshot.{base:x}")), &snapshot_of(&history[..base]));
+    let (log, file, zxid) = (log_of(&history[purged..]), Zxid(purged as i64 + 1), last(history));
+    write(data.join(format!("log.{:x}", file.0)), &log);
+    let sum = txnlog::checksum(&history[history.len() - 1].payload);
+    write(side.join("watermark"), &StoredMark { file, zxid, offset: log.len() as u64, sum, committed: zxid }.encode());
+    write(side.join("state"), &StoredState::default().trusted().encode());
+    let sample = Path::new(env!("CARGO_MANIFEST_DIR")).join("../core/tests/vectors/side-files/lineage-provenance-1");
+    fs::copy(sample, side.join("lineage-provenance")).unwrap();
+    root.file(name)
+}
+
+fn cut_log(dir: &str, kept: &[Record]) {
+    write(Path::new(dir).join("version-2/log.1"), &log_of(kept));
+}
+
+#[test]
+fn a_standalone_server_takes_only_a_history_that_continues_its_own() {
+    let common = continued(&[], 3, 1);
+    let own = continued(&common, 8, 2);
+    for (kept, purged, is_fork) in [0, 2, 6].into_iter().flat_map(|kept| {
+        [0, 5, 12].into_iter().flat_map(move |purged| [false, true].map(|is_fork| (kept, purged, is_fork)))
+    }) {
+        let root = TempDir::new("fork");
+        let server = standalone(&root, "server", &own, 0, 0);
+        cut_log(&server, &own[..kept]);
+        let copy = standalone(&root, "copy", &continued(if is_fork { &common } else { &own }, 14, 3), 12, purged);
+        let output = run_quorate(&["repair", "--dry-run", &server, &copy]);
+        let is_proved = !is_fork && purged < own.len();
+        assert_eq!(output.status.code(), Some(i32::from(!is_proved)), "{kept} {purged} {is_fork}: {output:?}");
+    }
+}
+
+#[test]
+fn a_longer_copy_shows_what_a_server_without_a_watermark_has_lost() {
+    let (root, history) = (TempDir::new("longer"), continued(&[], 8, 1));
+    let (server, copy) = (standalone(&root, "server", &history[..5], 0, 0), standalone(&root, "copy", &history, 0, 0));
+    assert_exit(&run_quorate(&["repair", &server, &copy]), 0, "nothing to repair");
+    fs::remove_dir_all(root.join("server/quorate")).unwrap();
+    assert_error(&run_quorate(&["repair", &server, &copy]), 1, "goes on to 0x8");
+    assert_exit(&run_quorate(&["repair", &copy, &server]), 0, "nothing to repair");
+}
+
+#[test]
+fn a_damaged_copy_that_is_given_with_from_is_only_read() {
+    let (root, history) = (TempDir::new("from"), continued(&[], 8, 1));
+    let [server, copy] = ["server", "copy"].map(|name| standalone(&root, name, &history, 0, 0));
+    let log = |dir: &str| Path::new(dir).join("version-2/log.1");
+    let mut bytes = fs::read(log(&server)).unwrap();
+    bytes[HEADER_LEN + 20] ^= 1;
+    write(log(&server), &bytes);
+    cut_log(&copy, &history[..6]);
+    let before = contents(Path::new(&copy));
+    assert_exit(&run_quorate(&["repair", &server, "--from", &copy]), 0, "assembled the history up to 0x8");
+    assert_exit(&run_quorate(&["repair", &server, "--from", &copy]), 0, "nothing to repair");
+    assert!(contents(Path::new(&copy)) == before);
+}
