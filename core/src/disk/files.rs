@@ -233,9 +233,11 @@ impl Files {
         }
         self.logs.sort_by(|a, b| (a.first, &a.name).cmp(&(b.first, &b.name)));
     }
-    /// Forgets the renamed logs that a snapshot at `zxid` does not need. They then stay where they are.
-    pub(super) fn forget_renamed_logs(&mut self, zxid: Zxid) {
-        let needed = self.logs.get(self.log_from(zxid)).map_or(Zxid::ZERO, |f| f.first);
+    /// Forgets the renamed logs that a snapshot at `zxid` does not need. They then stay where they are. If the snapshot
+    /// `replaces_logs`, none that begins before it goes on after it.
+    pub(super) fn forget_renamed_logs(&mut self, zxid: Zxid, replaces_logs: bool) {
+        let first = self.logs.get(self.log_from(zxid)).map_or(Zxid::ZERO, |f| f.first);
+        let needed = if replaces_logs { Zxid(zxid.0.saturating_add(1)) } else { first };
         self.logs.retain(|f| f.first >= needed || !f.is_renamed());
     }
     pub(super) fn set_snaps(&mut self, list: &[(String, u64)]) {

@@ -37,6 +37,9 @@ struct ActiveFile {
     end: u64,
     /// The length of the file in bytes, including preallocated space.
     allocated: u64,
+    /// The offset of the last byte that a check has read. It starts at the header.
+    #[serde(default)]
+    checked: u64,
 }
 
 /// A group of records that is being written and synced.
@@ -216,7 +219,7 @@ impl Log {
         io.op(Lane::Log, DiskOp::WriteAt(name.clone(), 0, header), Job::Log(LogJob::Step));
         files.retain(|f| f.first < first);
         files.push(LogFile { name: name.clone(), first, end });
-        self.active = Some(ActiveFile { name, first, end, allocated: end });
+        self.active = Some(ActiveFile { name, first, end, allocated: end, checked: 0 });
     }
 
     /// Closes the active file and releases the preallocated space after its data.
@@ -272,6 +275,12 @@ impl Log {
     /// Returns the offset up to which this file has been passed to the disk, if it is the open one.
     pub(super) fn padding_start(&self, file: &FileName) -> Option<u64> {
         self.active.as_ref().filter(|active| active.name == *file).map(|active| active.end)
+    }
+
+    /// Notes that a check reads this offset of a file. If that is the open one, returns what the previous check read.
+    pub(super) fn note_check(&mut self, file: &FileName, at: u64) -> Option<u64> {
+        let active = self.active.as_mut().filter(|active| active.name == *file)?;
+        Some(core::mem::replace(&mut active.checked, at))
     }
 
     /// Returns the zxid of the last record that has been passed to the disk.

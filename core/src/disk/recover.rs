@@ -478,9 +478,11 @@ impl Disk {
     }
 
     fn scan_logs(&mut self, r: &mut Recovery, base: Zxid, ctx: &mut Ctx<'_>) {
+        // A purge can leave the same record as a repair. The watermark then shows what a log had after the snapshot.
+        let replaces_logs = r.log_start() >= base && r.mark.is_some() && !(r.java_since || r.foreign);
         // Without a snapshot, every log is needed.
         let from = r.base.map_or(0, |_| {
-            self.files.forget_renamed_logs(base);
+            self.files.forget_renamed_logs(base, replaces_logs);
             self.files.log_from(base)
         });
         r.unread.extend(r.lists[0].iter().filter_map(|(name, _)| renamed_snapshot(name)));

@@ -9,6 +9,7 @@ use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
+use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
@@ -197,6 +198,12 @@ impl Disk {
         // The end of a compressed snapshot can be reached only by decompressing all of it.
         let snapshot = self.files.newest_trusted().map(|s| (s.name.clone(), if s.packed { 0 } else { s.bytes - 1 }, 1));
         let logs = self.needed_logs().filter(|log| log.end > 0).map(|log| (log.name.clone(), log.end - 1, 1));
+        let mut logs: Vec<_> = logs.collect();
+        // If the open log is cut short, the next write restores its length, and leaves a hole before itself.
+        let earlier = logs.last().and_then(|(file, at, _)| {
+            self.log.note_check(file, *at).filter(|before| before < at).map(|before| (file.clone(), before, 1))
+        });
+        logs.extend(earlier);
         let probes = small.chain(snapshot).chain(logs).map(|(file, at, len)| Probe { file, at, len, attempts: 0 });
         self.scrub.probes = probes.map(|probe| send(probe, io)).collect();
         (self.scrub.tasks_before, self.scrub.skips_small_files) = (self.tasks.count(), !is_settled);
@@ -234,6 +241,7 @@ impl Disk {
             name::MEMBERS => UnloggedMembers::decode(bytes) == self.members,
             name::RESOLUTION => resolution::decode(bytes) == self.resolution,
             name::WATERMARK => watermark::read(bytes).is_some(),
+            _ if self.log.is_open(&probe.file) && probe.at == 0 => bytes == &txnlog::file_header()[..1],
             // An older copy of the open log has padding there. The other logs may end with padding anyway.
             _ if self.log.is_open(&probe.file) => bytes == [txnlog::END],
             _ => !bytes.is_empty(),
