@@ -15,9 +15,9 @@ const UNIT_BYTES: usize = 1 << 20;
 const TINY_UNIT_BYTES: usize = 64;
 const TINY_UNITS: usize = 48;
 /// The units that are left for what nothing counts: the program, the allocator, and the buffers of disks and sockets.
-const RESERVED_UNITS: usize = 24;
-/// So is 1/N of the memory limit, because the tree can take a little more than its estimate.
-const RESERVED_DIVISOR: usize = 32;
+const RESERVED_UNITS: usize = 16;
+/// So is 1/N of the memory limit, because the tree and the holders can take a little more than their estimates.
+const RESERVED_DIVISOR: usize = 16;
 /// The part of the reserve by which output that cannot wait may exceed its room, before a connection is closed.
 const OVERFLOW_UNITS: usize = 4;
 /// The most units of a list of children that are encoded at once.

@@ -123,6 +123,7 @@ fn unexpected(what: &str, e: &dyn std::fmt::Display) -> Exit {
 fn run(config: ServerConfig, reporter: &other_signals::Reporter) -> Result<Exit, Exit> {
     let (memory_limit, own_config) =
         (Arc::new(AtomicU64::new(config.peer.limits.memory.process_bytes)), config.clone());
+    allocator::fit_free_memory(config.peer.limits.memory.process_bytes);
     resident::watch(Arc::clone(&memory_limit)).map_err(|e| unexpected("cannot start a thread", &e))?;
     let service_manager = ServiceManager::of_process();
     let removal = removal::Removal::default();

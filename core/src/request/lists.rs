@@ -47,7 +47,8 @@ pub(crate) fn is_short(node: &NodeRef<'_>, max: usize) -> bool {
 impl ChildListCache {
     /// Appends the encoded list of the children of `node`, the znode at `path`.
     pub fn append(&mut self, path: &str, node: &NodeRef<'_>, out: &mut Vec<u8>) {
-        if is_short(node, usize::MAX) {
+        // A list that cannot be cached would only be held twice.
+        if is_short(node, usize::MAX) || (node.most_list_bytes() > self.room && node.list_bytes() > self.room) {
             encode(node, out);
         } else {
             self.list(path, node, usize::MAX).0.into_iter().for_each(|piece| out.extend_from_slice(&piece));

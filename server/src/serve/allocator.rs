@@ -1,45 +1,58 @@
 //! Adapts the C library's allocator to the limits on memory.
 
-/// Makes the heap take little address space if `ulimit -v` or `ulimit -d` is set. Call this before the first thread
-/// starts.
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+#[allow(unsafe_code)]
+mod glibc {
+    use std::ffi::c_int;
+
+    pub(super) const M_TRIM_THRESHOLD: c_int = -1;
+    pub(super) const M_MMAP_THRESHOLD: c_int = -3;
+    pub(super) const M_ARENA_MAX: c_int = -8;
+
+    // SAFETY: These are the signatures in <malloc.h>. The functions take no pointers, and accept any values.
+    unsafe extern "C" {
+        pub(super) safe fn mallopt(parameter: c_int, value: c_int) -> c_int;
+        pub(super) safe fn malloc_trim(pad: usize) -> c_int;
+    }
+}
+
+/// Returns whether `ulimit -v` or `ulimit -d` is set.
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+fn is_address_space_limited() -> bool {
+    use rustix::process::{Resource, getrlimit};
+
+    [Resource::As, Resource::Data].into_iter().any(|resource| getrlimit(resource).current.is_some())
+}
+
+/// Makes the heap take little address space if that is limited. Call this before the first thread starts.
 ///
 /// Such a limit counts free pages too. glibc otherwise gives each thread a heap of its own, and keeps the freed segments
 /// of the tree in the middle of it, where larger values do not fit.
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
-#[allow(unsafe_code)]
 pub(super) fn fit_address_space() {
-    use std::ffi::c_int;
-
-    use rustix::process::{Resource, getrlimit};
-
-    const M_MMAP_THRESHOLD: c_int = -3;
-    const M_ARENA_MAX: c_int = -8;
-    // SAFETY: This is the signature in <malloc.h>. The function takes no pointers and accepts any values.
-    unsafe extern "C" {
-        safe fn mallopt(parameter: c_int, value: c_int) -> c_int;
-    }
-    if [Resource::As, Resource::Data].into_iter().any(|resource| getrlimit(resource).current.is_some()) {
-        mallopt(M_ARENA_MAX, 1);
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    if is_address_space_limited() {
+        glibc::mallopt(glibc::M_ARENA_MAX, 1);
         // This is the initial value, which glibc raises unless it is set.
-        mallopt(M_MMAP_THRESHOLD, 128 << 10);
+        glibc::mallopt(glibc::M_MMAP_THRESHOLD, 128 << 10);
     }
 }
 
-/// Does nothing, because other allocators reserve no address space per thread.
-#[cfg(not(all(target_os = "linux", target_env = "gnu")))]
-pub(super) const fn fit_address_space() {}
+/// Bounds the free memory that a server with a small memory limit, in bytes, keeps at the end of each thread's heap.
+///
+/// Once a large block has been freed, glibc otherwise keeps up to 64 MiB there, which `malloc_trim` does not reach.
+#[cfg_attr(not(all(target_os = "linux", target_env = "gnu")), allow(unused_variables))]
+pub(super) fn fit_free_memory(limit: u64) {
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    if (1..4 << 30).contains(&limit) && !is_address_space_limited() {
+        // The largest request of the default size stays on the heap, which is faster than a mapping of its own.
+        let mapped = (limit / 128).max(2 << 20) as i32;
+        glibc::mallopt(glibc::M_MMAP_THRESHOLD, mapped);
+        glibc::mallopt(glibc::M_TRIM_THRESHOLD, 2 * mapped);
+    }
+}
 
 /// Gives the free pages in the middle of the heap back to the system. glibc otherwise keeps them.
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
-#[allow(unsafe_code)]
 pub(super) fn release_free_pages() {
-    // SAFETY: This is the signature in <malloc.h>. The function takes no pointers, and any thread may call it.
-    unsafe extern "C" {
-        safe fn malloc_trim(pad: usize) -> std::ffi::c_int;
-    }
-    malloc_trim(0);
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    glibc::malloc_trim(0);
 }
-
-/// Does nothing, because other allocators have no such call.
-#[cfg(not(all(target_os = "linux", target_env = "gnu")))]
-pub(super) const fn release_free_pages() {}

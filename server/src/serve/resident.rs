@@ -8,7 +8,7 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use quorate_support::process;
 use quorate_support::text::size;
@@ -28,6 +28,12 @@ const SMALL_BYTES: u64 = 128 << 20;
 const RELEASE_PERCENT: u64 = 50;
 /// The growth after which memory is given back again, in percent of the resident size.
 const GROWTH_PERCENT: u64 = 5;
+/// The share of the limit from which memory is given back without any growth, in percent. A burst may need what the one
+/// before has freed, and cannot get it from the heap of another thread.
+const SCARCE_PERCENT: u64 = 75;
+/// The pause between such releases is this many times the duration of the last one, but at least [`MIN_PAUSE`].
+const PAUSE_FACTOR: u32 = 100;
+const MIN_PAUSE: Duration = Duration::from_millis(100);
 /// The share of the limit at which a warning is logged, in percent.
 const WARNING_PERCENT: u64 = 90;
 /// The share of the limit below which the process must shrink before the warning is repeated, in percent.
@@ -52,12 +58,13 @@ impl Watch {
     }
 
     /// Handles a resident size in bytes, and returns whether to warn. `release` gives freed memory back and returns the
-    /// new size.
-    fn step(&mut self, mut resident: u64, release: impl FnOnce() -> u64) -> bool {
+    /// new size. `has_paused` is whether the pause after the last release has ended.
+    fn step(&mut self, mut resident: u64, has_paused: bool, release: impl FnOnce() -> u64) -> bool {
         let percent = |bytes: u64| bytes.saturating_mul(100).checked_div(self.limit).unwrap_or(0);
         let would_warn = |bytes| percent(bytes) >= WARNING_PERCENT && !self.has_warned;
         let has_grown = resident > self.lowest + self.lowest / 100 * GROWTH_PERCENT;
-        if (has_grown && (resident < SMALL_BYTES || percent(resident) >= RELEASE_PERCENT)) || would_warn(resident) {
+        let is_worthwhile = has_grown && (resident < SMALL_BYTES || percent(resident) >= RELEASE_PERCENT);
+        if is_worthwhile || (has_paused && percent(resident) >= SCARCE_PERCENT) || would_warn(resident) {
             resident = release();
             self.lowest = resident;
         }
@@ -70,18 +77,21 @@ impl Watch {
 
 /// Starts the thread that watches a process with this memory limit in bytes, which is 0 if it is unknown.
 pub(super) fn watch(limit: Arc<AtomicU64>) -> io::Result<()> {
-    let release = || {
-        allocator::release_free_pages();
-        process::anonymous_memory()
-    };
     let mut watch = Watch::default();
     thread::Builder::new().name("memory".into()).spawn(move || {
-        let mut resident = 0;
+        let (mut resident, mut paused_until) = (0, Instant::now());
         loop {
             watch.limit = limit.load(Ordering::Relaxed);
             thread::sleep(watch.interval(resident));
             resident = process::anonymous_memory();
-            if watch.step(resident, release) {
+            let began = Instant::now();
+            let has_paused = began >= paused_until;
+            let release = || {
+                allocator::release_free_pages();
+                paused_until = Instant::now() + MIN_PAUSE.max(began.elapsed() * PAUSE_FACTOR);
+                process::anonymous_memory()
+            };
+            if watch.step(resident, has_paused, release) {
                 warn!(
                     "the process uses {WARNING_PERCENT}% of its memory limit of {}, so it may run out of memory. Give \
                      it more memory, or lower quorate.memory.budget and delete znodes",
@@ -103,7 +113,7 @@ mod tests {
         let mut watch = Watch { limit: limit << 20, ..Watch::default() };
         for &(resident, left, expected) in steps {
             let mut released = false;
-            let warned = watch.step(resident << 20, || {
+            let warned = watch.step(resident << 20, false, || {
                 released = true;
                 left << 20
             });
@@ -124,6 +134,15 @@ mod tests {
             (900, 900, (true, true)),
         ];
         check(1000, &steps);
+    }
+
+    #[test]
+    fn a_process_near_its_limit_releases_memory_after_each_pause() {
+        for (resident, has_paused, lowest) in [(800, true, 700), (800, false, 800), (740, true, 740)] {
+            let mut watch = Watch { limit: 1000 << 20, lowest: 850 << 20, has_warned: false };
+            watch.step(resident << 20, has_paused, || 700 << 20);
+            assert_eq!(watch.lowest >> 20, lowest);
+        }
     }
 
     #[test]
