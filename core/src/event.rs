@@ -14,7 +14,6 @@ use core::ops::Range;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::config::MemoryBudget;
 use crate::error::{CloseReason, DiskError, ErrorCode};
 use crate::failover::Fallback;
 use crate::ids::{DiskOpId, Epoch, LinkId, Millis, Position, SessionId, Sid, Zxid};
@@ -134,7 +133,12 @@ pub enum AdminCommand {
     Scrub,
     /// Tells the server that its memory limit, and with it the tree's budget, has changed. It is ignored unless the
     /// server has had a known limit from its start.
-    MemoryLimit(MemoryBudget),
+    MemoryLimit {
+        /// The budget of the tree in bytes, or 0 for none.
+        tree_bytes: u64,
+        /// The memory limit in bytes.
+        process_bytes: u64,
+    },
     /// Tells the server how many bytes its host holds for the admin server, or waits to get.
     AdminMemory(u64),
 }

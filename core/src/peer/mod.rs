@@ -51,7 +51,7 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use crate::config::{PeerConfig, PeerOptions, to_size};
+use crate::config::{MemoryBudget, PeerConfig, PeerOptions, to_size};
 use crate::disk::DiskEvent;
 use crate::election::Election;
 use crate::error::CloseReason;
@@ -288,7 +288,9 @@ impl Peer {
         match command {
             AdminCommand::Shutdown => self.on_shutdown(now, out),
             AdminCommand::Scrub => self.replica.disk.scrub_files(now, out),
-            AdminCommand::MemoryLimit(memory) => self.on_memory_limit(now, &memory, out),
+            AdminCommand::MemoryLimit { tree_bytes, process_bytes } => {
+                self.on_memory_limit(now, &MemoryBudget { tree_bytes, process_bytes }, out);
+            }
             AdminCommand::AdminMemory(bytes) => self.entries.admin = to_size(bytes).min(usize::MAX / 4),
             AdminCommand::Shed(percent) => {
                 self.clients.with(&mut self.replica.ctx(now, out), |front, ctx| front.shed(percent, ctx));

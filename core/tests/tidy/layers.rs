@@ -141,7 +141,7 @@ const MODULES: &[(&str, Layers)] = &[
             "event failure keeper paths probe",
             "health",
             "address admin export four_letter frame_limit subtree terminal",
-            "counters requests wire",
+            "counters internal requests wire",
             "frames restore",
             "sasl",
             "link",
@@ -149,7 +149,10 @@ const MODULES: &[(&str, Layers)] = &[
     ),
     ("server/recording", &["codec images", "legacy", "format", "digest read", "writer", "parts samples"]),
     ("server/metrics", &["names window", "own", "exposition"]),
-    ("server/daemon", &["audit kerberos member_files memory visibility", "status", "events", "host", "http notify"]),
+    (
+        "server/daemon",
+        &["audit kerberos member_files memory visibility", "status", "events", "host", "http notify", "internal"],
+    ),
     (
         "server/console",
         &[
@@ -176,14 +179,14 @@ const MODULES: &[(&str, Layers)] = &[
     ),
     (
         "server/backup",
-        &["args error", "admin store", "changes files tail", "download source", "report take", "maintain"],
+        &["args error", "admin store", "changes files memory tail", "download source", "report take", "maintain"],
     ),
     ("server/restore", &["args", "source", "look offline online"]),
     (
         "server/shell",
         &[
             "admin args screen table words",
-            "digest discovery follow force may_stop quota read restore session transfer word",
+            "delete_all digest discovery follow force may_stop quota read restore session transfer word",
             "ensemble listing resolve status top write",
             "commands members",
             "editor",

@@ -14,7 +14,7 @@
 use std::net::{IpAddr, SocketAddr};
 
 use bytes::Bytes;
-use quorate_core::config::{MemoryBudget, PeerConfig, PeerOptions};
+use quorate_core::config::{PeerConfig, PeerOptions};
 use quorate_core::error::DiskError;
 use quorate_core::event::{AdminCommand, DiskReply, Input, LinkEvent, Port};
 use quorate_core::ids::{DiskOpId, LinkId, Now, Sid};
@@ -248,12 +248,12 @@ pub fn put_call(out: &mut Vec<u8>, now: Now, call: &Call<'_>, last: &mut Previou
                 AdminCommand::DesiredSize(_) => 20,
                 AdminCommand::Leave => 21,
                 AdminCommand::Scrub => 22,
-                AdminCommand::MemoryLimit(_) => 23,
+                AdminCommand::MemoryLimit { .. } => 23,
                 AdminCommand::AdminMemory(_) => 24,
             });
-            if let AdminCommand::MemoryLimit(memory) = command {
-                put_number(out, memory.tree_bytes);
-                put_number(out, memory.process_bytes);
+            if let AdminCommand::MemoryLimit { tree_bytes, process_bytes } = command {
+                put_number(out, *tree_bytes);
+                put_number(out, *process_bytes);
             }
             if let AdminCommand::AdminMemory(bytes) = command {
                 put_number(out, *bytes);
@@ -333,7 +333,7 @@ pub fn get_call<'a>(r: &mut Reader<'a>, last: &mut PreviousTime) -> Option<(Now,
             20 => AdminCommand::DesiredSize(postcard::from_bytes(r.bytes()?).ok()?),
             21 => AdminCommand::Leave,
             22 => AdminCommand::Scrub,
-            23 => AdminCommand::MemoryLimit(MemoryBudget { tree_bytes: r.number()?, process_bytes: r.number()? }),
+            23 => AdminCommand::MemoryLimit { tree_bytes: r.number()?, process_bytes: r.number()? },
             24 => AdminCommand::AdminMemory(r.number()?),
             _ => return None,
         }),

@@ -3,7 +3,7 @@
 use std::fs;
 
 use bytes::Bytes;
-use quorate_core::config::{MemoryBudget, PeerConfig};
+use quorate_core::config::PeerConfig;
 use quorate_core::error::DiskError;
 use quorate_core::event::{AdminCommand, DiskReply, Input, LinkEvent, Port, Resolution};
 use quorate_core::ids::{DiskOpId, LinkId, Now, Position, Sid, Zxid};
@@ -64,7 +64,7 @@ kinds! {
     In(Admin(Leave)),
     In(Admin(Shutdown)),
     In(Admin(Scrub)),
-    In(Admin(MemoryLimit(_))),
+    In(Admin(MemoryLimit { .. })),
     In(Admin(AdminMemory(_))),
 }
 
@@ -110,7 +110,7 @@ fn steps() -> Vec<(Now, Call<'static>)> {
         admin(AdminCommand::Leave),
         admin(AdminCommand::Shutdown),
         admin(AdminCommand::Scrub),
-        admin(AdminCommand::MemoryLimit(MemoryBudget { tree_bytes: 7 << 30, process_bytes: 10 << 30 })),
+        admin(AdminCommand::MemoryLimit { tree_bytes: 7 << 30, process_bytes: 10 << 30 }),
         admin(AdminCommand::AdminMemory(3 << 20)),
     ];
     (1..).map(|n| Now { mono_ms: START.mono_ms + 3 * n, wall_ms: START.wall_ms - 70 * n }).zip(calls).collect()

@@ -27,7 +27,10 @@ pub(super) fn follow(config: &ServerConfig, limit: Arc<AtomicU64>, remote: Remot
                 let budget = if memory.tree_bytes == 0 { "off".into() } else { size(memory.tree_bytes) };
                 let (before, now) = (size(before), size(memory.process_bytes));
                 info!("the memory limit has changed from {before} to {now}; the tree's memory budget is {budget}");
-                remote.send(AdminCommand::MemoryLimit(memory));
+                remote.send(AdminCommand::MemoryLimit {
+                    tree_bytes: memory.tree_bytes,
+                    process_bytes: memory.process_bytes,
+                });
             }
         }
     })?;

@@ -14,7 +14,6 @@ use quorate_core::peer::Peer;
 use quorate_net::Remote;
 
 use super::share_of;
-use crate::http::QueryClient;
 
 /// This many bytes can always be reserved. The number of connections bounds their total.
 const ALWAYS_GRANTED: usize = 64 << 10;
@@ -37,12 +36,6 @@ struct State {
 pub struct Account {
     state: Mutex<State>,
     remote: OnceLock<Remote>,
-}
-
-/// Returns the account of the server that this client queries.
-#[must_use]
-pub fn account_of(client: &QueryClient) -> Arc<Account> {
-    Arc::clone(client.memory())
 }
 
 impl Account {
