@@ -1,4 +1,6 @@
-//! Adapts the C library's allocator to the limits on memory.
+//! Adapts the C library's allocator and the stacks of threads to the limits on memory.
+
+use std::thread;
 
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 #[allow(unsafe_code)]
@@ -35,6 +37,11 @@ pub(super) fn fit_address_space() {
         // This is the initial value, which glibc raises unless it is set.
         glibc::mallopt(glibc::M_MMAP_THRESHOLD, 128 << 10);
     }
+}
+
+/// Returns the builder of a thread that needs little stack. A limit on the address space counts all of a stack.
+pub(super) fn small_thread(name: &str) -> thread::Builder {
+    thread::Builder::new().name(name.into()).stack_size(256 << 10)
 }
 
 /// Bounds the free memory that a server with a small memory limit, in bytes, keeps at the end of each thread's heap.

@@ -24,7 +24,7 @@ pub(super) fn handle() -> io::Result<Reporter> {
     let mut signals = Signals::new([SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2, SIGXFSZ])?;
     let reporter = Reporter::default();
     let own = reporter.clone();
-    std::thread::Builder::new().name("other-signals".into()).spawn(move || {
+    super::allocator::small_thread("other-signals").spawn(move || {
         for signal in signals.forever() {
             match signal {
                 SIGHUP => info!(target: LOG_TARGET, "SIGHUP: ignored; changes to zoo.cfg need a restart"),

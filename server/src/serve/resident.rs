@@ -78,7 +78,7 @@ impl Watch {
 /// Starts the thread that watches a process with this memory limit in bytes, which is 0 if it is unknown.
 pub(super) fn watch(limit: Arc<AtomicU64>) -> io::Result<()> {
     let mut watch = Watch::default();
-    thread::Builder::new().name("memory".into()).spawn(move || {
+    allocator::small_thread("memory").spawn(move || {
         let (mut resident, mut paused_until) = (0, Instant::now());
         loop {
             watch.limit = limit.load(Ordering::Relaxed);

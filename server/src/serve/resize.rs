@@ -13,12 +13,14 @@ use quorate_net::Remote;
 use quorate_support::text::size;
 use tracing::info;
 
+use super::allocator;
+
 const INTERVAL: Duration = Duration::from_secs(2);
 
 /// Starts the thread that tells the server of each new limit, and stores that in `limit`. A configured one stays.
 pub(super) fn follow(config: &ServerConfig, limit: Arc<AtomicU64>, remote: Remote) -> io::Result<()> {
     let Some(read) = rereader(config).filter(|_| config.peer.limits.memory.process_bytes > 0) else { return Ok(()) };
-    thread::Builder::new().name("memory limit".into()).spawn(move || {
+    allocator::small_thread("memory limit").spawn(move || {
         loop {
             thread::sleep(INTERVAL);
             let Some(memory) = read() else { continue };
