@@ -40,6 +40,11 @@ impl Zxid {
     pub const fn next(self) -> Self {
         Self(self.0 + 1)
     }
+    /// Returns whether this zxid can directly follow `last` in a log: it is the next one, or the first of a later epoch.
+    pub(crate) const fn follows(self, last: Self) -> bool {
+        matches!(self.0.checked_sub(1), Some(before) if before == last.0)
+            || (self.epoch() > last.epoch() && self.counter() == 1)
+    }
 }
 
 impl fmt::Debug for Zxid {

@@ -17,6 +17,7 @@ use crate::peer::Peer;
 pub use crate::peer::account::MemoryAccount;
 pub use crate::peer::long_requests::above_max_buffer;
 use crate::tree::DataTree;
+pub use crate::tree::replay::{Replay, ReplayError, Replayed};
 
 /// Returns what a server with `--join` waits for.
 #[must_use]

@@ -15,7 +15,7 @@ use bytes::Bytes;
 use super::contents::list;
 use super::manifest::Manifest;
 use super::name::{Kind, Name};
-use super::restorer::{Values, apply, follows};
+use super::restorer::{Values, apply};
 use super::store::split_damage;
 use super::{
     Catalog, Chain, Checksum, ClockStep, Cursor, Error, ErrorKind, Files, Recorder, Refusal, Restorer, Segment,
@@ -24,7 +24,8 @@ use super::{
 use crate::config::TtlForms;
 use crate::ids::{Millis, SessionId, Zxid};
 use crate::lineage::Lineage;
-use crate::tree::{Applied, DataTree};
+use crate::tree::DataTree;
+use crate::tree::replay::Replay;
 use crate::wire::records::{Acl, StatPersisted};
 use crate::wire::snapshot::{FileDecoder, SnapSink};
 use crate::wire::txn::TxnDigest;
@@ -97,6 +98,7 @@ pub(super) fn read_snapshot(store: &dyn Store, name: &str, zxid: Zxid) -> Result
 /// The state at the end of the newest range.
 struct End {
     tree: DataTree,
+    replay: Replay,
     cursor: Cursor,
     /// Whether the time of the range's first snapshot is known, as opposed to a lower bound.
     is_dated: bool,
@@ -211,7 +213,13 @@ impl Rebuild<'_> {
                     recorded.unwrap_or_else(|| format!("no intact file has the transactions after {}", chain.last))
                 });
                 let cursor = self.cursor_at(&snapshot);
-                self.end = Some(End { tree, cursor, is_dated: known.is_some(), unconfirmed: None });
+                self.end = Some(End {
+                    tree,
+                    replay: Replay::new(zxid, zxid),
+                    cursor,
+                    is_dated: known.is_some(),
+                    unconfirmed: None,
+                });
                 let complete_at = snapshot.time;
                 self.catalog.chains.push(Chain { gap_before: gap, snapshots: vec![snapshot], last: zxid, complete_at });
             }
@@ -247,7 +255,7 @@ impl Rebuild<'_> {
         if intact < bytes.len() as u64 {
             self.problems.push(format!("{name}: only its first {intact} of {} bytes are intact", bytes.len()));
         }
-        let (mut entry, mut applied, mut previous) = (None::<Segment>, Applied::default(), None::<Zxid>);
+        let (mut entry, mut previous) = (None::<Segment>, None::<Zxid>);
         let (mut skipped, mut has_mismatch) = (0, false);
         for (record, length) in records {
             while self.snapshots.front().is_some_and(|(zxid, _)| *zxid < record.zxid) {
@@ -266,7 +274,7 @@ impl Rebuild<'_> {
             let listed = || self.old.segments.iter().find(|segment| segment.file.name == name);
             let is_same_epoch = record.zxid.epoch() == end.epoch();
             let before = if is_same_epoch { Some(end) } else { before.or_else(|| Some(listed()?.after)) };
-            let is_next = follows(record.zxid, end) && before.is_none_or(|before| before == end);
+            let is_next = record.zxid.follows(end) && before.is_none_or(|before| before == end);
             let (Some(state), Some(chain), true) = (&mut self.end, self.catalog.chains.last_mut(), is_next) else {
                 skipped += usize::from(!has_mismatch);
                 continue;
@@ -274,7 +282,7 @@ impl Rebuild<'_> {
             if before.is_none() {
                 state.unconfirmed.get_or_insert_with(|| (chain.clone(), state.cursor.clone()));
             }
-            let (point, digest) = match apply(&mut state.tree, record, &mut applied) {
+            let (point, digest) = match apply(&mut state.tree, record, &mut state.replay) {
                 Ok(result) => result,
                 Err(why) => {
                     self.list(entry.take(), name, bytes);
@@ -312,7 +320,7 @@ impl Rebuild<'_> {
         let tree = self
             .restore(|restorer| restorer.tree_with(end, Values::Digested))?
             .map_err(|why| Error::new(ErrorKind::Other, why))?;
-        self.end = self.end.take().map(|state| End { tree, ..state });
+        self.end = self.end.take().map(|state| End { tree, replay: Replay::new(end, end), ..state });
         Ok(())
     }
 

@@ -11,7 +11,8 @@ use super::{Candidates, Catalog, Chain, ClockStep, Error, ErrorKind, File, Point
 use crate::config::TtlForms;
 use crate::ids::{Millis, Zxid};
 use crate::jute::Reader;
-use crate::tree::{Applied, DataTree, DigestCheck};
+use crate::tree::replay::Replay;
+use crate::tree::{DataTree, DigestCheck};
 use crate::wire::snapshot::FileDecoder;
 use crate::wire::txn::{TxnHeader, decode_record};
 use crate::wire::txnlog::{PAYLOAD_MAX, Record, ScanResult, Scanner};
@@ -82,23 +83,14 @@ pub(super) fn point_of(record: &Record) -> Point {
     Point { zxid: record.zxid, time }
 }
 
-/// Returns whether `zxid` can be the transaction after `last`.
-pub(super) fn follows(zxid: Zxid, last: Zxid) -> bool {
-    (zxid.epoch() > last.epoch() && zxid.counter() == 1) || zxid.0.checked_sub(1) == Some(last.0)
-}
-
 /// Applies a transaction and returns its digest, if it has one. In a backup, every mismatch is damage.
-pub(super) fn apply(
-    tree: &mut DataTree,
-    record: &Record,
-    applied: &mut Applied,
-) -> Result<(Point, Option<u64>), &'static str> {
-    let (header, check) = tree.replay(&record.payload, applied).map_err(|_| "cannot be decoded")?;
-    let point = Point { zxid: record.zxid, time: header.time };
-    match check {
+pub(super) fn apply(tree: &mut DataTree, record: &Record, replay: &mut Replay) -> Result<(Point, Option<u64>), String> {
+    let replayed = replay.apply(tree, record.zxid, &record.payload).map_err(|e| e.to_string())?;
+    let point = Point { zxid: record.zxid, time: replayed.time };
+    match replayed.digest {
         DigestCheck::Absent => Ok((point, None)),
         DigestCheck::Matches => Ok((point, Some(tree.digest()))),
-        DigestCheck::Differs => Err("gives a tree digest that differs from the ensemble's"),
+        DigestCheck::Differs => Err("gives a tree digest that differs from the ensemble's".into()),
     }
 }
 
@@ -148,7 +140,7 @@ impl<'a> Restorer<'a> {
             if records.is_empty() && record.zxid <= last {
                 continue;
             }
-            if !follows(record.zxid, last) {
+            if !record.zxid.follows(last) {
                 damage.get_or_insert_with(|| format!("transaction {} follows {last}", record.zxid));
                 break;
             }
@@ -291,13 +283,13 @@ impl<'a> Restorer<'a> {
         to: Zxid,
         witness: Option<(Zxid, u64)>,
     ) -> Result<(), Refusal> {
-        let (mut good, mut applied) = (start, Applied::default());
+        let (mut good, mut replay) = (start, Replay::new(start.zxid, start.zxid));
         for segment in self.catalog.segments_between(start.zxid, to) {
             let Intact { records, damage } = self.records(segment)?;
             for record in records.iter().filter(|record| start.zxid < record.zxid && record.zxid <= to) {
-                let reached = apply(tree, record, &mut applied).and_then(|(point, _)| {
+                let reached = apply(tree, record, &mut replay).and_then(|(point, _)| {
                     let differs = witness.is_some_and(|(zxid, digest)| zxid == point.zxid && digest != tree.digest());
-                    if differs { Err("gives a tree that differs from the server's") } else { Ok(point) }
+                    if differs { Err("gives a tree that differs from the server's".into()) } else { Ok(point) }
                 });
                 good = reached.map_err(|why| Refusal::Damaged {
                     what: format!("{}: transaction {} {why}", segment.file.name, record.zxid),

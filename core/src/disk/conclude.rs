@@ -1,25 +1,26 @@
-//! The concluding phase of recovery: determines the epochs and the disk's health, where to truncate the log, and what
-//! must be durable before the server continues.
+//! The last step of recovery: passes the evidence to the table in `health`, and plans what must be durable before the
+//! server continues.
 
 use alloc::format;
 use alloc::string::String;
 use alloc::vec;
 use alloc::vec::Vec;
 
-use crate::disk::epoch_ends::EpochEnds;
 use crate::disk::epochs::{write_epoch, write_state};
 use crate::disk::files::{LogFile, LogPosition, incoming_log_name, name};
+use crate::disk::health::{Evidence, Holds, Loss, Row};
 use crate::disk::io::{Io, Task, TaskOutcome};
+use crate::disk::origin::Origin;
 use crate::disk::preserve::keep_unreadable;
-use crate::disk::reconcile::{EpochDifference, EpochFiles, EpochValue, UnknownEpoch, reconcile};
-use crate::disk::recover::{BASE, Recovery, SmallFile, small};
+use crate::disk::reconcile::{EpochFiles, EpochValue};
+use crate::disk::recover::{BASE, Recovery};
 use crate::disk::resolution::Stored;
 use crate::disk::scan::Verdict;
-use crate::disk::state::{StateRecord, Trust};
+use crate::disk::state::Trust;
 use crate::disk::watermark::Mark;
 use crate::disk::{Disk, DiskEvent, KEPT_DIR, KeptBecause, Recovered, SESSION_ID_RESERVATION_MS};
-use crate::event::{Dir, DiskOp, Halt, Health, Resolution};
-use crate::ids::{Epoch, Millis, Zxid};
+use crate::event::{Dir, DiskOp, Health, Resolution};
+use crate::ids::{Millis, Zxid};
 use crate::mutant::plant;
 
 /// The result of reading the log.
@@ -32,164 +33,8 @@ struct LogRead {
 }
 
 impl Disk {
-    fn is_standalone(&self) -> bool {
+    pub(super) fn is_standalone(&self) -> bool {
         self.cfg.ensemble.is_none()
-    }
-
-    /// Returns the state record, or a substitute if it is missing or unreadable.
-    fn read_record(&mut self, r: &mut Recovery) -> StateRecord {
-        let file = &r.small[small::STATE];
-        r.record = if let SmallFile::Bytes(bytes) = file { StateRecord::decode(bytes) } else { None };
-        if let Some(record) = r.record {
-            return record;
-        }
-        match file {
-            SmallFile::Absent => StateRecord::default(),
-            SmallFile::Bytes(bytes) if StateRecord::is_newer(bytes) => {
-                let text = "quorate/state was written by a newer version of Quorate, so ZooKeeper's epoch files are used \
-                     instead. Until it has synced with a leader, this server counts towards a quorum only if all \
-                     voters are present";
-                self.late.push(DiskEvent::Warning(text.into()));
-                StateRecord {
-                    trust: if self.is_standalone() { Trust::Unknown } else { Trust::Doubtful },
-                    ..StateRecord::default()
-                }
-            }
-            SmallFile::Bytes(_) | SmallFile::Unreadable => {
-                self.late.push(DiskEvent::Warning(
-                    "quorate/state is corrupt, so ZooKeeper's epoch files are used instead".into(),
-                ));
-                if !self.is_standalone() {
-                    // The record may have stated that acknowledged transactions are missing, or from which zxid the log
-                    // is complete.
-                    let text = "quorate/state is unreadable, so this server cannot tell whether its history is complete. \
-                         If so many servers report this that no leader is elected, remove that file to make a \
-                         server trust its data; any transactions it has lost then stay lost";
-                    r.untrusted = Some(text.into());
-                    plant!(self.cfg.mutants, UnreadableTrustCountsAsTrust => r.untrusted = None);
-                }
-                StateRecord::default()
-            }
-        }
-    }
-
-    /// Determines one epoch from its file, its temporary file and the state record; see [`reconcile`].
-    fn read_epoch(
-        &mut self,
-        name: &str,
-        file: EpochValue,
-        tmp: EpochValue,
-        record: EpochValue,
-    ) -> Result<Option<Epoch>, Halt> {
-        if let (EpochValue::Bad, EpochValue::Good(recorded)) = (file, record) {
-            let text = format!("{name} is corrupt; using the epoch {recorded} from quorate/state");
-            self.late.push(DiskEvent::Warning(text));
-        }
-        reconcile(file, tmp, record, self.is_standalone()).map_err(|UnknownEpoch| {
-            Halt::BadData(format!(
-                "cannot determine {name}: neither the file in version-2 nor its copy in quorate/state is readable. \
-                 Write the highest acceptedEpoch of the other servers into acceptedEpoch and currentEpoch, or give \
-                 this server a new id and an empty data directory"
-            ))
-        })
-    }
-
-    /// Reads both epochs from the state record and ZooKeeper's epoch files. Fails if an epoch cannot be determined.
-    pub(super) fn read_epochs(&mut self, r: &mut Recovery) -> Result<(), Halt> {
-        let record = self.read_record(r);
-        let recorded = |epoch: Epoch| match (r.record, &r.small[small::STATE]) {
-            (Some(_), _) => EpochValue::Good(epoch),
-            (None, SmallFile::Absent) => EpochValue::Absent,
-            (None, _) => EpochValue::Bad,
-        };
-        let files = EpochFiles::of(&r.small);
-        let accepted = recorded(record.accepted);
-        let mut accepted = self.read_epoch(name::ACCEPTED, files.accepted, files.accepted_tmp, accepted)?;
-        r.current = self.read_epoch(name::CURRENT, files.current, EpochValue::Absent, recorded(record.current))?;
-        if r.record.is_some() {
-            self.handle_newer_epoch_files(r, files.compare_with(&record), record.current);
-        } else if let Some((promised, current)) = accepted.zip(r.current).filter(|(a, c)| c > a)
-            && !self.is_standalone()
-        {
-            // Either file may be the corrupt one. Assume the most that the server may have promised, and the least that
-            // it may have received.
-            r.untrusted = Some(format!("currentEpoch {current} is higher than acceptedEpoch {promised}"));
-            (accepted, r.current) = (Some(current), None);
-        }
-        let current = r.current.unwrap_or_default();
-        self.state = StateRecord { accepted: accepted.unwrap_or_default(), current, ..record };
-        if r.java_since {
-            // ZooKeeper may have truncated the log.
-            self.state.ends = EpochEnds::default();
-        }
-        Ok(())
-    }
-
-    /// Handles epoch files that are ahead of the state record. `recorded` is the `currentEpoch` in the state record.
-    fn handle_newer_epoch_files(&mut self, r: &mut Recovery, difference: EpochDifference, recorded: Epoch) {
-        match difference {
-            EpochDifference::Nothing => {}
-            EpochDifference::BothNewer => r.java_since = true,
-            EpochDifference::AboveAccepted { current, accepted } => {
-                let text = format!(
-                    "currentEpoch {current} is higher than acceptedEpoch {accepted}; using the epoch \
-                         {recorded} from quorate/state"
-                );
-                self.late.push(DiskEvent::Warning(text));
-                r.current = Some(recorded);
-            }
-            EpochDifference::OnlyCurrentNewer(_) if self.is_standalone() => {}
-            EpochDifference::OnlyCurrentNewer(current) => {
-                // The file has no checksum and may be corrupt. A vote with a wrongly high epoch would beat complete
-                // histories, so this server must get its history from a leader.
-                r.untrusted = Some(format!(
-                    "currentEpoch is {current}, but this server wrote {recorded} and has not accepted a newer epoch"
-                ));
-                r.current = Some(recorded);
-            }
-        }
-    }
-
-    /// Discards what the files in `quorate` say about the history if an operator has emptied or replaced `version-2`.
-    /// The accepted epoch is kept, because other servers rely on it.
-    pub(super) fn handle_replaced_directory(&mut self, r: &mut Recovery) {
-        let Some(record) = r.record else { return };
-        let emptied = r.is_emptied() && (record.shows_history() || r.mark.is_some_and(|m| m.mark.zxid > Zxid::ZERO));
-        if !emptied && !r.foreign {
-            return;
-        }
-        r.foreign = true;
-        r.untrusted = None;
-        if let Some(slot) = &mut r.mark {
-            slot.mark = Mark::default();
-        }
-        let kept = StateRecord { accepted: record.accepted, ids: record.ids, ..StateRecord::default() };
-        if emptied {
-            let text = "version-2 was emptied, but the directory quorate still describes the previous history; discarding \
-                 that description and starting as an empty server";
-            self.late.push(DiskEvent::Warning(text.into()));
-            self.state = StateRecord { fresh: true, ..kept };
-            r.current = Some(kept.current);
-            return;
-        }
-        let consequence = if self.is_standalone() {
-            ""
-        } else {
-            ". Until it has synced with a leader, this server counts towards a quorum only if all voters are present"
-        };
-        let text = format!(
-            "version-2 was replaced since this server last wrote to it, and the directory quorate describes a \
-             different history; using the files in version-2{consequence}"
-        );
-        self.late.push(DiskEvent::Warning(text));
-        let files = EpochFiles::of(&r.small);
-        r.current = files.current.epoch();
-        self.state = StateRecord {
-            accepted: files.accepted.at_least(kept.accepted),
-            current: r.current.unwrap_or_default(),
-            trust: if self.is_standalone() { Trust::Unknown } else { Trust::Doubtful },
-            ..kept
-        };
     }
 
     /// Returns the highest zxid that the name or the contents of any snapshot refer to.
@@ -221,13 +66,13 @@ impl Disk {
         if self.search_log_end(r, &problem, io) {
             return;
         }
-        let LogRead { last, mut verdict, ends } = self.finish_log_scan(r, problem);
+        let LogRead { last, verdict, ends } = self.finish_log_scan(r, problem);
         let is_unexpected = matches!(verdict, Verdict::Damaged(..)) || self.is_beyond_current_epoch(r, last);
-        if is_unexpected && r.has(2, name::REPLACED) && !r.foreign {
+        if is_unexpected && r.has(2, name::REPLACED) && !r.origin.is_reset() {
             // `version-2` was replaced, so it may hold an intact history that merely differs from the recorded one.
             // Recover again without the recorded state.
             self.late.clear();
-            *r = Self::list_directories(true, io);
+            *r = Self::list_directories(Origin::Replaced, io);
             return;
         }
         if self.resolution == Some(Stored::Pending(Resolution::Keep)) {
@@ -242,10 +87,7 @@ impl Disk {
         let doubt = self.recover_epochs(r, last).or(untrusted);
         // After `version-2` was replaced, the watermark may describe another history.
         self.log_end = r.log_end.filter(|_| doubt.is_none() && !r.has(2, name::REPLACED));
-        if let Some(what) = doubt.filter(|_| !matches!(verdict, Verdict::Damaged(..))) {
-            verdict = Verdict::Damaged(what, None);
-        }
-        if r.base.is_some() && (r.record.is_none() || r.java_since || r.foreign) {
+        if r.base.is_some() && r.origin != Origin::Own {
             // ZooKeeper also purges logs, so assume that the log before the oldest snapshot is gone.
             self.state.behind = self.files.snaps.first().map_or(Zxid::ZERO, |s| s.zxid);
         }
@@ -254,14 +96,20 @@ impl Disk {
             // are unusable, because the zxids would not reveal the gap if a new epoch starts after it.
             self.state.behind = self.state.behind.max(last);
         }
-        let (health, truncate_at) = self.determine_health(r, &verdict, last);
-        if let (Verdict::Damaged(what, corrupt_at), true) = (&verdict, self.is_standalone()) {
-            r.fatal = Some(format!(
-                "the data directory is damaged: {what}. A standalone server has no peer to repair it from: restore \
-                 a backup of version-2, or start this server as a member of an ensemble{}",
-                self.other_remedy(r, last, corrupt_at.is_some())
-            ));
+        let evidence = self.evidence(r, &verdict, doubt.is_some(), last);
+        let verdict = match (verdict, doubt) {
+            (Verdict::Whole | Verdict::Torn(_), Some(what)) => Verdict::Damaged(what, None),
+            (verdict, _) => verdict,
+        };
+        let (health, truncate_at) = (evidence.row().health(), verdict.valid_end());
+        self.explain(r, evidence.row(), &verdict);
+        if self.log_end.is_none() {
+            self.state.trust = evidence.trust();
         }
+        // A history written to an empty directory starts at zxid 0, so its log is valid before the first snapshot
+        // exists.
+        let starts_empty = self.has_no_files() || self.state.fresh;
+        self.state.fresh = r.base.is_none() && evidence.trust() != Trust::Damaged && starts_empty;
         // Session ids must never be reused, even if the wall clock has gone backwards.
         let ids_from = self.wall.max(self.state.ids + 1);
         self.state.ids = ids_from + SESSION_ID_RESERVATION_MS;
@@ -276,7 +124,7 @@ impl Disk {
         steps.extend(self.recovery_steps(r, truncate_at, health, &ends));
         if let Some(step) = self.recover_watermark(r, health, last) {
             // With epoch files, a directory no longer looks emptied, and its old watermark would indicate damage.
-            let is_urgent = r.foreign && r.is_emptied();
+            let is_urgent = r.origin.is_reset() && r.is_emptied();
             steps.insert(if is_urgent { 0 } else { steps.len() }, step);
         }
         r.outcome = Some(self.outcome(r, health, last, ids_from));
@@ -286,28 +134,10 @@ impl Disk {
         self.log.ends = r.scan.as_ref().map(|scan| scan.epoch_ends).unwrap_or_default();
         self.log.reset(last);
         self.health = health;
-        self.first_start = health != Health::Damaged && self.files.snaps.is_empty() && self.files.logs.is_empty();
+        self.first_start = health != Health::Damaged && self.has_no_files();
         Self::enter_writing_step(r);
         let task = steps.into_iter().fold(Task::new(TaskOutcome::Recovered), Task::step);
         self.tasks.push(task, io);
-    }
-
-    /// Returns a further sentence for the operator of a damaged standalone server, if there is another way to start.
-    fn other_remedy(&self, r: &Recovery, last: Zxid, is_corrupt: bool) -> String {
-        let mut text = String::new();
-        if let Some(snap) = r.base.map(|i| &self.files.snaps[i]).filter(|snap| snap.end > last && !is_corrupt) {
-            text = format!(
-                ". To serve {} without its log, rename it to {}; writes made while it was taken may then be partly \
-                 missing",
-                snap.name.name,
-                snap.name_at_end().name
-            );
-        }
-        if !r.foreign && (r.record.is_some() || r.mark.is_some()) {
-            text += ". If version-2 is correct, for example after a restore from backup, remove the directory quorate \
-                     next to it, which describes the previous contents";
-        }
-        text
     }
 
     /// Returns the operations that keep the logs which could not be read, before anything removes or truncates them.
@@ -354,7 +184,7 @@ impl Disk {
         let (file, offset, sum) = r.scan.as_ref().map_or((Zxid::ZERO, 0, 0), |scan| scan.end);
         let known = r.mark.map(|slot| slot.mark);
         let mark = Mark { file, zxid: last, offset, sum, committed: known.unwrap_or_default().committed };
-        (known != Some(mark) || r.foreign).then(|| self.mark.lower(mark))
+        (known != Some(mark) || r.origin.is_reset()).then(|| self.mark.lower(mark))
     }
 
     /// Takes missing epochs from the log, and raises `currentEpoch` if an intent file allows it. Returns a problem
@@ -371,85 +201,85 @@ impl Disk {
     /// Returns whether a member's history reaches an epoch that neither `currentEpoch` nor an intent file accounts for.
     fn is_beyond_current_epoch(&self, r: &Recovery, last: Zxid) -> bool {
         let known = r.current.map(|current| EpochFiles::of(&r.small).intent.at_least(current));
-        !self.is_standalone() && !r.foreign && known.is_some_and(|known| last.epoch() > known)
+        !self.is_standalone() && !r.origin.is_reset() && known.is_some_and(|known| last.epoch() > known)
     }
 
-    fn determine_health(&mut self, r: &mut Recovery, verdict: &Verdict, last: Zxid) -> (Health, Option<LogPosition>) {
-        let mut trust = if r.java_since { Trust::Unknown } else { self.state.trust };
-        if r.has_lost_watermark() && trust != Trust::Damaged {
+    fn has_no_files(&self) -> bool {
+        self.files.snaps.is_empty() && self.files.logs.is_empty()
+    }
+
+    fn evidence(&self, r: &Recovery, verdict: &Verdict, has_contradiction: bool, last: Zxid) -> Evidence {
+        let loss = match verdict {
+            Verdict::Whole => Loss::None,
+            Verdict::Torn(tear) if tear.interrupted => {
+                plant!(self.cfg.mutants, InterruptedWriteIsDoubtful => return Evidence {
+                    loss: Loss::Possible,
+                    ..self.evidence(r, &Verdict::Whole, has_contradiction, last)
+                });
+                Loss::None
+            }
+            Verdict::Torn(_) => Loss::Possible,
+            Verdict::Damaged(..) => Loss::Certain,
+        };
+        let holds = match last > Zxid::ZERO || self.state.current > 0 {
+            true => Holds::History,
+            false if self.has_no_files() => Holds::NoFiles,
+            false => Holds::NoHistory,
+        };
+        Evidence {
+            recorded: self.state.trust,
+            has_contradiction,
+            loss,
+            has_lost_watermark: r.has_lost_watermark() && !self.is_standalone(),
+            holds,
+            is_initialised: r.has(BASE, name::INITIALIZE),
+            may_create: self.cfg.storage.autocreate,
+        }
+    }
+
+    /// Tells the operator what was found. A standalone server cannot start with damage.
+    fn explain(&mut self, r: &mut Recovery, row: Row, verdict: &Verdict) {
+        if r.has_lost_watermark() && row != Row::RecordedDamage {
             let text = "quorate/watermark is missing or corrupt, so this server cannot prove that its log is complete";
             self.late.push(DiskEvent::Warning(text.into()));
-            // A standalone server has nobody to ask, and an empty history has no end to lose.
-            if !self.is_standalone() && (last > Zxid::ZERO || self.state.current > 0) {
-                trust = Trust::Doubtful;
-            }
         }
-        if trust == Trust::Doubtful && last <= Zxid::ZERO && self.state.current <= 0 {
-            // The server was about to receive a history but has none of it, so it is simply empty.
-            trust = Trust::Unknown;
-        }
-        let mut truncate_at = None;
-        match verdict {
-            Verdict::Whole => {}
-            Verdict::Torn(tear) => {
-                // An incomplete record was being written when the power failed or the disk filled up.
-                let consequence = if tear.interrupted {
-                    "the write was interrupted and never acknowledged; truncating the incomplete record"
-                } else {
-                    "truncating the end of the log; any acknowledged transactions in it are from the last second \
-                     before the server stopped"
-                };
-                self.late.push(DiskEvent::Warning(format!("{}: {consequence}", tear.what)));
-                truncate_at = Some(tear.place);
-                trust = if trust == Trust::Damaged || tear.interrupted { trust } else { Trust::Doubtful };
-                plant!(self.cfg.mutants, InterruptedWriteIsDoubtful => if trust != Trust::Damaged {
-                    trust = Trust::Doubtful;
-                });
-            }
-            Verdict::Damaged(what, at) => {
-                let counts = match self.log_end {
-                    Some(end) => format!("counts only for a leader that has everything up to {end}"),
-                    None => "does not count towards a quorum".into(),
-                };
-                let text =
-                    format!("this server's data is damaged, and it {counts} until it has synced with a leader: {what}");
-                self.late.push(DiskEvent::Warning(text));
-                truncate_at = *at;
-                trust = Trust::Damaged;
-            }
-        }
-        let empty = last <= Zxid::ZERO && self.state.current <= 0 && trust == Trust::Unknown;
-        let has_no_files = self.files.snaps.is_empty() && self.files.logs.is_empty();
-        let initialize = r.has(BASE, name::INITIALIZE);
-        if empty && initialize {
-            trust = Trust::Trusted;
-        }
-        if self.log_end.is_none() {
-            self.state.trust = trust;
-        }
-        // A history written to an empty directory starts at zxid 0, so its log is valid before the first snapshot
-        // exists.
-        self.state.fresh = r.base.is_none() && trust != Trust::Damaged && (has_no_files || self.state.fresh);
-        let health = match trust {
-            Trust::Damaged => Health::Damaged,
-            Trust::Doubtful => Health::Doubtful,
-            _ if empty && !initialize => {
-                if has_no_files && !self.cfg.storage.autocreate {
-                    if self.cfg.ensemble.is_none() {
-                        r.fatal = Some(
-                            "the data directory is empty: if that is intended, create the file initialize in \
-                             dataDir or enable db.autocreate"
-                                .into(),
-                        );
-                    }
-                    Health::Damaged
-                } else {
-                    Health::Empty
+        self.late.extend(
+            match verdict {
+                Verdict::Whole => None,
+                Verdict::Torn(tear) if tear.interrupted => Some(format!(
+                    "{}: the write was interrupted and never acknowledged; truncating the incomplete record",
+                    tear.what
+                )),
+                Verdict::Torn(tear) => Some(format!(
+                    "{}: truncating the end of the log; any acknowledged transactions in it are from the last second \
+                 before the server stopped",
+                    tear.what
+                )),
+                Verdict::Damaged(what, _) => {
+                    let counts = match self.log_end {
+                        Some(end) => format!("counts only for a leader that has everything up to {end}"),
+                        None => "does not count towards a quorum".into(),
+                    };
+                    Some(format!(
+                        "this server's data is damaged, and it {counts} until it has synced with a leader: {what}"
+                    ))
                 }
             }
-            _ => Health::Intact,
+            .map(DiskEvent::Warning),
+        );
+        r.fatal = match verdict {
+            _ if !self.is_standalone() => return,
+            Verdict::Damaged(what, _) => Some(format!(
+                "the data directory is damaged: {what}. A standalone server has no peer to repair it from: restore a \
+                 backup of version-2, or accept the loss with `quorate members resolve ZOO.CFG`"
+            )),
+            _ if row == Row::NotCreated => Some(
+                "the data directory is empty: if that is intended, create the file initialize in dataDir or enable \
+                 db.autocreate"
+                    .into(),
+            ),
+            _ => return,
         };
-        (health, truncate_at)
     }
 
     /// Returns the steps that must be durable before the result of recovery is reported.

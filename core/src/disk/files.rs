@@ -34,8 +34,8 @@ pub(super) mod name {
     pub(in crate::disk) const MEMBERS_TMP: &str = "members.tmp";
     pub(in crate::disk) const RESOLUTION: &str = "resolution";
     pub(in crate::disk) const RESOLUTION_TMP: &str = "resolution.tmp";
-    /// A marker that the files in `version-2` were replaced since this server last wrote them. The driver, which can
-    /// see when files were created, writes it before the server starts.
+    /// A marker that the files in `version-2` were replaced since this server last wrote them. The driver compares
+    /// its stamps, and writes this before the server starts.
     pub(in crate::disk) const REPLACED: &str = "replaced";
     /// A marker that the operator creates to confirm that an empty data directory is intentional.
     pub(in crate::disk) const INITIALIZE: &str = "initialize";
@@ -275,12 +275,6 @@ impl Files {
     }
 }
 
-/// Returns whether `next` may directly follow `last` in a log: it is either the next zxid of the same epoch or the
-/// first of a later epoch.
-pub(super) fn follows(last: Zxid, next: Zxid) -> bool {
-    next.0 == last.0.wrapping_add(1) || (next.epoch() > last.epoch() && next.counter() == 1)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -298,13 +292,5 @@ mod tests {
         assert_eq!(zxid("snapshot.24.snappy"), Some((0x24, true)));
         assert_eq!(zxid("snapshot.24.tmp"), None);
         assert_eq!(zxid("snapshot."), None);
-    }
-
-    #[test]
-    fn zxids_must_be_consecutive_or_start_an_epoch() {
-        let z = Zxid::new;
-        assert!(follows(z(1, 4), z(1, 5)) && follows(z(1, 4), z(3, 1)) && follows(z(2, 0), z(2, 1)));
-        assert!(!follows(z(1, 4), z(1, 6)) && !follows(z(1, 4), z(3, 2)) && !follows(z(1, 4), z(1, 4)));
-        assert!(!follows(z(2, 4), z(1, 1)));
     }
 }

@@ -20,6 +20,7 @@ use crate::disk::epochs::{write_small, write_state};
 use crate::disk::files::{LogFile, incoming_log_name, log_name, name, snapshot_name};
 use crate::disk::io::{Ctx, Io, Job, Task, TaskOutcome};
 use crate::disk::local_snapshot::inventory_entry;
+use crate::disk::owner::FileJob;
 use crate::disk::snapwriter::{SnapWriter, sync_interval};
 use crate::disk::state::{Install, StateRecord, Trust};
 use crate::disk::watermark::Mark;
@@ -69,9 +70,7 @@ impl Disk {
         self.incoming_abort(out);
         // The tree is about to be replaced, so a local snapshot of it is useless.
         self.with_io(out, Self::fail_local_snapshot);
-        self.with_io(out, Self::abandon_repair);
-        // A purge would count snapshots that the installation removes.
-        self.interrupt_purge();
+        self.with_io(out, |disk, io| disk.make_way_for(FileJob::Installation, io));
         assert!(self.incoming.is_none(), "an installation must finish before the next snapshot arrives");
         let id = self.files.next_stream();
         let mut io = Io { out, jobs: &mut self.jobs };
@@ -149,11 +148,9 @@ impl Disk {
 
     /// Starts the installation if the file is fully written and the log is idle.
     pub(super) fn install(&mut self, io: &mut Io<'_>) {
-        let Some(incoming) = &mut self.incoming else { return };
-        let ready = incoming.writer.is_finished() && incoming.writer.pending == 0;
-        if incoming.installing || !ready || !self.log.is_idle() || !self.tasks.is_idle() {
-            return;
-        }
+        let is_ready = |i: &Incoming| !i.installing && i.writer.is_finished() && i.writer.pending == 0;
+        let starts = self.incoming.as_ref().is_some_and(is_ready) && self.may_rewrite(FileJob::Installation);
+        let Some(incoming) = self.incoming.as_mut().filter(|_| starts) else { return };
         incoming.installing = true;
         let (zxid, tmp) = (incoming.writer.zxid, incoming.writer.tmp.clone());
         let first = incoming.log.as_ref().map(|log| log.end.file);

@@ -1,6 +1,7 @@
 //! The self-checks of the storage layer as a whole.
 
 use super::io::{Job, TaskOutcome};
+use super::owner::FileJob;
 use super::state::Trust;
 use super::{Disk, Phase, ReaderId};
 use crate::event::Health;
@@ -23,8 +24,9 @@ impl Disk {
         }
         self.tasks.check_invariants(&self.jobs)?;
         self.log.check_invariants(&self.jobs)?;
-        self.own.check_invariants(&self.jobs, self.log.durable)?;
+        self.own.check_invariants(&self.jobs, self.log.durable, self.may_run(FileJob::Naming))?;
         self.readers.check_invariants(&self.jobs, &self.files)?;
+        invariant!(self.has_one_owner(), "jobs that conflict never run together");
         self.check_incoming()?;
         self.check_purge()?;
         self.check_truncation()?;
@@ -34,10 +36,10 @@ impl Disk {
         invariant!(self.log_end.is_none() || self.health == Health::Damaged, "only a damaged log has a known end");
         let holds_log = self.cleaning || self.stale.is_some();
         invariant!(!holds_log || self.log.writing_since().is_none(), "corrupt data is removed before the next write");
-        let is_idle = self.log.is_idle() && self.tasks.is_idle() && self.cut.is_none() && self.incoming.is_none();
         match self.phase {
             Phase::New => {}
             Phase::Draining => {
+                let is_idle = self.may_rewrite(FileJob::Recovery);
                 invariant!(!is_idle || self.own.is_writing(), "a reload starts as soon as the disk is idle");
             }
             Phase::Recovering(_) => {
@@ -57,8 +59,7 @@ impl Disk {
                 invariant!(!is_written, "only a truncation has a truncation's task");
             }
             Some(cut) if cut.is_waiting() => {
-                let is_blocked = self.own.is_renaming() || !self.log.is_idle() || !self.tasks.is_idle();
-                invariant!(is_blocked, "a truncation starts as soon as the log is idle");
+                invariant!(!self.may_rewrite(FileJob::Truncation), "a truncation starts as soon as the log is idle");
             }
             Some(_) => {
                 let is_reading = self.jobs.all().any(|job| matches!(job, Job::Stream(_)));

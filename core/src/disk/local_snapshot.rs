@@ -10,6 +10,7 @@ use crate::config::Compression;
 use crate::disk::epochs::write_state;
 use crate::disk::files::{Keeping, SnapFile, name, snapshot_name};
 use crate::disk::io::{Ctx, Io, Job, Task, TaskOutcome};
+use crate::disk::owner::FileJob;
 use crate::disk::snapwriter::{SnapWriter, sync_interval};
 use crate::disk::{Disk, DiskEvent, Phase};
 use crate::error::DiskError;
@@ -233,11 +234,6 @@ impl Disk {
         (snap.exact_digest != Some(own.digest) && snap.end <= snap.zxid).then_some(snap)
     }
 
-    /// Returns whether a snapshot is getting its name. One that it replaces is not trusted meanwhile.
-    pub(super) fn is_renaming_snapshot(&self) -> bool {
-        self.own.writing.as_ref().is_some_and(|own| own.renaming)
-    }
-
     /// Returns whether a snapshot is taking the place of a file that the inventory still describes.
     pub(super) fn is_replacing_snapshot(&self) -> bool {
         let own = self.own.writing.as_ref().filter(|own| own.renaming && !own.is_duplicate);
@@ -247,10 +243,13 @@ impl Disk {
     /// Gives a durable snapshot its name, once the log has its transactions too. A crash would otherwise leave a gap
     /// in the log, and the older snapshots would be of no use if this one became unreadable.
     pub(super) fn rename_local_snapshot(&mut self, io: &mut Io<'_>) {
-        let is_ready = |own: &&mut PendingSnapshot| own.file.is_finished() && own.file.pending == 0 && !own.renaming;
+        let is_ready = |own: &PendingSnapshot| own.file.is_finished() && own.file.pending == 0 && !own.renaming;
+        if !(self.own.writing.as_ref().is_some_and(is_ready) && self.may_run(FileJob::Naming)) {
+            return;
+        }
         // If files are missing, it is the log that waits for the snapshot.
         let (repairs, log_waits) = (self.repair_awaits_snapshot(), self.repair_holds_log());
-        let Some(own) = self.own.writing.as_mut().filter(is_ready) else { return };
+        let Some(own) = &mut self.own.writing else { return };
         let is_ahead = self.log.durable < own.file.zxid.min(self.log.last) && !(repairs && log_waits);
         plant!(self.cfg.mutants, SnapshotAheadOfLog => let is_ahead = false);
         if is_ahead {
@@ -275,7 +274,7 @@ impl Disk {
         }
         // A purge that is reading the old file would pass its verdict on the new one.
         if self.is_replacing_snapshot() {
-            self.interrupt_purge();
+            self.cancel_readers_for(FileJob::Replacement);
         }
     }
 

@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use crate::disk::Disk;
 use crate::disk::epochs::write_state;
 use crate::disk::io::{Io, Task, TaskOutcome};
+use crate::disk::origin::Origin;
 use crate::disk::recover::Recovery;
 use crate::disk::scan::{LogScan, ScanParams, Verdict};
 use crate::disk::state::Trust;
@@ -44,7 +45,7 @@ impl Disk {
 
     /// Starts to read the end of a log that recovery has found damaged. Returns `false` if that can prove nothing.
     pub(super) fn search_log_end(&mut self, r: &mut Recovery, problem: &Option<String>, io: &mut Io<'_>) -> bool {
-        let is_own = r.record.is_some() && !r.java_since && !r.foreign && r.untrusted.is_none();
+        let is_own = r.origin == Origin::Own && r.untrusted.is_none();
         let is_trusted = matches!(self.state.trust, Trust::Unknown | Trust::Trusted) && self.resolution.is_none();
         let is_first = !core::mem::replace(&mut r.has_searched, true);
         let Some(mark) = r.mark.map(|slot| slot.mark).filter(|mark| mark.zxid > Zxid::ZERO) else { return false };

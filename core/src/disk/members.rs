@@ -109,7 +109,7 @@ impl Disk {
         let members = match &r.small[small::MEMBERS] {
             SmallFile::Absent => return self.members = None,
             // The file describes another history, or ZooKeeper's own files have superseded it.
-            _ if r.foreign || r.java_since => {
+            _ if !r.origin.is_described() => {
                 io.op(Lane::Bulk, DiskOp::Unlink(side(name::MEMBERS)), Job::Unawaited);
                 return self.members = None;
             }

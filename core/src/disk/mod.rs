@@ -9,6 +9,7 @@ mod epoch_ends;
 mod epochs;
 mod files;
 mod frame;
+mod health;
 mod incoming;
 pub mod inspect;
 mod invariants;
@@ -20,6 +21,8 @@ mod log_end;
 pub(crate) mod members;
 mod misnamed;
 pub(crate) mod offline;
+mod origin;
+mod owner;
 mod preserve;
 mod provenance;
 mod purge;
@@ -578,9 +581,7 @@ impl Disk {
         }
         self.rename_local_snapshot(&mut io);
         self.continue_truncation(&mut io);
-        if self.cut.is_none() && !self.own.is_renaming() {
-            self.install(&mut io);
-        }
+        self.install(&mut io);
         self.begin_purge(&mut io);
         self.jobs = jobs;
         self.reload_if_idle(out);

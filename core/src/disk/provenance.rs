@@ -97,7 +97,7 @@ impl Disk {
         if let Some((stored, ids)) = stored.as_mut().zip(own_ids) {
             stored.ids = [ids; 2];
         }
-        let is_current = own_ids.is_some() && !r.foreign && !r.java_since;
+        let is_current = own_ids.is_some() && r.origin.is_described();
         let marked = r.mark.map_or(Zxid::ZERO, |slot| slot.mark.zxid);
         self.provenance = ProvenanceFile { stored, is_current, marked, ..ProvenanceFile::default() };
     }

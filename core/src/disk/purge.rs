@@ -12,9 +12,10 @@ use serde::{Deserialize, Serialize};
 use crate::config::Storage;
 use crate::disk::files::Keeping;
 use crate::disk::io::{Ctx, Io, Job};
+use crate::disk::owner::FileJob;
 use crate::disk::state::Trust;
 use crate::disk::stream::{Stream, StreamEvent};
-use crate::disk::{Disk, DiskEvent, Phase};
+use crate::disk::{Disk, DiskEvent};
 use crate::error::DiskError;
 use crate::event::{Dir, DiskOp, DiskReply, FileName, Health, Lane, Outbox};
 use crate::ids::{DiskOpId, Zxid};
@@ -49,11 +50,20 @@ impl Purge {
         // Purge at startup too, so that a server that restarts more often than the purge interval still purges.
         Self { due: storage.purge_interval_ms > 0, run: None, removing: BTreeMap::new() }
     }
+
+    pub(super) const fn is_running(&self) -> bool {
+        self.run.is_some()
+    }
+
+    /// Cancels a running purge because the files are about to change. The purge restarts afterwards.
+    pub(super) fn interrupt(&mut self) {
+        self.due |= self.run.take().is_some();
+    }
 }
 
 impl Disk {
     /// Removes the files that no retained snapshot needs, once enough snapshots have been verified. The purge waits
-    /// while a truncation, an installation or the replacement of a snapshot is running, and while the disk is damaged.
+    /// for other jobs that change the files, and while the disk is damaged.
     pub fn purge(&mut self, out: &mut Outbox) {
         self.purge.due = true;
         self.with_io(out, Self::begin_purge);
@@ -61,19 +71,12 @@ impl Disk {
 
     /// Starts a purge if one is due and nothing blocks it.
     pub(super) fn begin_purge(&mut self, io: &mut Io<'_>) {
-        let is_idle = matches!(self.phase, Phase::Ready) && self.cut.is_none() && self.incoming.is_none();
-        let may_start = !self.dead && is_idle && self.purge.run.is_none() && self.health != Health::Damaged;
-        let may_start = may_start && !self.needs_repair();
-        if self.purge.due && may_start && !self.is_replacing_snapshot() {
+        let is_wanted = self.purge.due && !self.dead && !self.purge.is_running() && self.health != Health::Damaged;
+        if is_wanted && self.may_run(FileJob::Purge) {
             self.purge.due = false;
             self.purge.run = Some(PurgeRun { good: 0, done_from: Zxid(i64::MAX), verifying: None });
             self.continue_purge(io);
         }
-    }
-
-    /// Cancels a running purge because the files are about to change. The purge restarts afterwards.
-    pub(super) fn interrupt_purge(&mut self) {
-        self.purge.due |= self.purge.run.take().is_some();
     }
 
     fn continue_purge(&mut self, io: &mut Io<'_>) {

@@ -12,7 +12,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::disk::files::{Files, follows};
+use crate::disk::files::Files;
 use crate::disk::io::{Ctx, Io, Job};
 use crate::disk::snapwriter::CHECKSUM_RECORD_LEN;
 use crate::disk::{Disk, DiskEvent, LogChunk, LogEnd, ReaderId};
@@ -131,7 +131,7 @@ impl LogReader {
                 ScanResult::Record { record, .. } if record.zxid <= self.last => {}
                 ScanResult::Record { record, .. } => {
                     let unproved = record.zxid.epoch() != self.last.epoch() && (self.last < self.chain || self.torn);
-                    let gap = unproved || !follows(self.last, record.zxid);
+                    let gap = unproved || !record.zxid.follows(self.last);
                     plant!(mutants, LogWithGapBelowSnapshotIsRead => let gap = false);
                     if !self.found || gap {
                         return Ok(true);

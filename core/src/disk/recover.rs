@@ -16,10 +16,12 @@ use crate::disk::files::{
 };
 use crate::disk::io::{Ctx, Io, Job, LogJob, Task, TaskOutcome};
 use crate::disk::log_end::EndSearch;
+use crate::disk::origin::Origin;
+use crate::disk::owner::FileJob;
 use crate::disk::scan::{LogScan, ScanParams};
 use crate::disk::state::StateRecord;
 use crate::disk::stream::{Stream, StreamEvent};
-use crate::disk::watermark::{self, Slot};
+use crate::disk::watermark::{Mark, Slot};
 use crate::disk::{Disk, DiskEvent, Phase};
 use crate::error::DiskError;
 use crate::event::{Dir, DiskOp, DiskReply, FileName, Halt, Lane, Outbox};
@@ -33,6 +35,8 @@ const MAX_SNAPSHOT_CANDIDATES: usize = 100;
 /// The maximum size of a small metadata file, in bytes.
 const SMALL_MAX: u64 = 4096;
 const SMALL_TRIES: u32 = 3;
+const NO_FILES: &str = "all snapshots and transaction logs are missing (to start empty on purpose, stop the server and \
+                        remove the other files in version-2 too)";
 const DIRS: [Dir; 4] = [Dir::Data, Dir::Log, Dir::Side, Dir::Base];
 /// The index of `Dir::Base` in [`DIRS`].
 pub(super) const BASE: usize = 3;
@@ -119,11 +123,9 @@ pub(super) struct Recovery {
     waiting: usize,
     /// The state record (`quorate/state`), if it is intact.
     pub(super) record: Option<StateRecord>,
-    /// Whether ZooKeeper has run on this directory since the state record was written.
-    pub(super) java_since: bool,
-    /// Whether the files in `version-2` are not the ones this server wrote, so that the files in `quorate` describe a
-    /// different history.
-    pub(super) foreign: bool,
+    pub(super) origin: Origin,
+    /// The zxid before which the log no longer exists, according to the state record.
+    pub(super) log_start: Zxid,
     /// The reason why this history cannot be trusted even if it looks intact.
     pub(super) untrusted: Option<String>,
     /// The `currentEpoch` according to the epoch file and the state record. If it is `None`, the epoch is taken from
@@ -149,7 +151,7 @@ pub(super) struct Recovery {
 }
 
 impl Recovery {
-    fn new() -> Self {
+    fn new(origin: Origin) -> Self {
         Self {
             step: Step::Names,
             lists: Default::default(),
@@ -157,8 +159,8 @@ impl Recovery {
             tries: 0,
             waiting: 0,
             record: None,
-            java_since: false,
-            foreign: false,
+            origin,
+            log_start: Zxid::ZERO,
             untrusted: None,
             current: None,
             mark: None,
@@ -175,18 +177,17 @@ impl Recovery {
         }
     }
 
-    /// Returns the zxid before which the log no longer exists, according to the state record.
-    fn log_start(&self) -> Zxid {
-        self.record.filter(|_| !self.java_since && !self.foreign).unwrap_or_default().behind
+    /// Returns the watermark, if it is about these files.
+    fn own_mark(&self) -> Option<Mark> {
+        self.mark.map(|slot| slot.mark).filter(|_| self.origin.is_described())
     }
 
     /// Returns whether this server has had a watermark for these files, and no slot of it can be read.
     pub(super) fn has_lost_watermark(&self) -> bool {
-        self.mark.is_none() && !self.java_since && !self.foreign && self.record.is_some_and(|r| r.shows_history())
+        self.mark.is_none() && self.origin == Origin::Own && self.record.is_some_and(|r| r.shows_history())
     }
 
-    /// Returns whether no log, snapshot or epoch file remains. A faulty disk loses some files, but losing all of them
-    /// suggests that an operator emptied the directory.
+    /// Returns whether no log, snapshot or epoch file remains.
     pub(super) fn is_emptied(&self) -> bool {
         let is_history = |(name, _): &(String, u64)| name.starts_with("log.") || name.starts_with("snapshot.");
         !self.lists[..2].iter().flatten().any(is_history)
@@ -214,13 +215,12 @@ impl Recovery {
 impl Disk {
     /// Starts recovery by listing the directories. The completions drive the remaining steps.
     pub(super) fn begin_recovery(&mut self, io: &mut Io<'_>) {
-        self.phase = Phase::Recovering(Box::new(Self::list_directories(false, io)));
+        self.phase = Phase::Recovering(Box::new(Self::list_directories(Origin::Own, io)));
     }
 
-    /// Lists the directories and returns a new recovery. `foreign` is set if `version-2` is known to have been
-    /// replaced.
-    pub(super) fn list_directories(foreign: bool, io: &mut Io<'_>) -> Recovery {
-        let mut recovery = Recovery { foreign, ..Recovery::new() };
+    /// Lists the directories and returns a new recovery. The `origin` holds unless the small files show another.
+    pub(super) fn list_directories(origin: Origin, io: &mut Io<'_>) -> Recovery {
+        let mut recovery = Recovery::new(origin);
         recovery.waiting = DIRS.len();
         for (i, dir) in DIRS.into_iter().enumerate() {
             io.op(Lane::Bulk, DiskOp::List(dir), Job::List(i));
@@ -283,11 +283,7 @@ impl Disk {
     /// Interprets the directory listings and small files once all have been read, and starts loading the newest
     /// snapshot.
     fn on_metadata_read(&mut self, r: &mut Recovery, ctx: &mut Ctx<'_>) -> Result<(), Halt> {
-        self.read_epochs(r)?;
-        if let SmallFile::Bytes(bytes) = &r.small[small::WATERMARK] {
-            r.mark = watermark::read(bytes);
-        }
-        self.handle_replaced_directory(r);
+        self.read_origin(r)?;
         self.described.clear();
         self.read_provenance(r);
         self.read_unlogged_members(r, &mut ctx.io);
@@ -296,7 +292,7 @@ impl Disk {
             return Ok(());
         }
         if let Some(install) = self.state.install.take()
-            && !(r.java_since || r.foreign)
+            && r.origin == Origin::Own
             && self.resume_install(r, install, &mut ctx.io)
         {
             return Ok(());
@@ -357,8 +353,8 @@ impl Disk {
     fn load_without_snapshot(&mut self, r: &mut Recovery, ctx: &mut Ctx<'_>) {
         let (logs, snaps) = (!self.files.logs.is_empty(), !self.files.snaps.is_empty());
         plant!(self.cfg.mutants, PurgeCountsUnreadableSnapshots => return self.scan_logs(r, Zxid::ZERO, ctx));
-        if r.log_start() > Zxid::ZERO {
-            self.conclude(r, Some(missing_snapshot_message(r.log_start())), &mut ctx.io);
+        if r.log_start > Zxid::ZERO && (logs || snaps) {
+            self.conclude(r, Some(missing_snapshot_message(r.log_start)), &mut ctx.io);
             return;
         }
         if logs && (snaps || !(self.cfg.storage.trust_empty || self.state.fresh)) {
@@ -371,8 +367,8 @@ impl Disk {
         // A server that has started before has a snapshot, unless its state record shows that it has yet to write the
         // first one.
         let started = self.state.current > 0 || r.record.is_some();
-        if snaps || (!logs && started && !self.state.fresh) {
-            let what = if snaps { "no snapshot can be read" } else { "all snapshots and transaction logs are missing" };
+        if snaps || (!logs && started && (!self.state.fresh || r.log_start > Zxid::ZERO)) {
+            let what = if snaps { "no snapshot can be read" } else { NO_FILES };
             self.conclude(r, Some(what.to_string()), &mut ctx.io);
             return;
         }
@@ -470,8 +466,8 @@ impl Disk {
             (snap.end, if let SmallFile::Bytes(file) = &r.small[small::LINEAGE] { Some(&file[..]) } else { None });
         ctx.sink.snapshot_lineage(self.read_lineage(file, (zxid, digest)), end);
         r.base = Some(i);
-        if zxid < r.log_start() {
-            self.conclude(r, Some(missing_snapshot_message(r.log_start())), &mut ctx.io);
+        if zxid < r.log_start {
+            self.conclude(r, Some(missing_snapshot_message(r.log_start)), &mut ctx.io);
             return;
         }
         self.scan_logs(r, zxid, ctx);
@@ -479,7 +475,7 @@ impl Disk {
 
     fn scan_logs(&mut self, r: &mut Recovery, base: Zxid, ctx: &mut Ctx<'_>) {
         // A purge can leave the same record as a repair. The watermark then shows what a log had after the snapshot.
-        let replaces_logs = r.log_start() >= base && r.mark.is_some() && !(r.java_since || r.foreign);
+        let replaces_logs = r.log_start >= base && r.own_mark().is_some();
         // Without a snapshot, every log is needed.
         let from = r.base.map_or(0, |_| {
             self.files.forget_renamed_logs(base, replaces_logs);
@@ -490,7 +486,7 @@ impl Disk {
         self.log.bytes = 0;
         let setup = ScanParams {
             base,
-            mark: r.mark.map(|slot| slot.mark).filter(|_| !(r.java_since || r.foreign)),
+            mark: r.own_mark(),
             ends: self.state.ends,
             unread: r.unread.iter().copied().filter(|s| *s > base).collect(),
             max: self.search_payload_max(),
@@ -622,22 +618,16 @@ impl Disk {
             return;
         }
         self.with_io(out, Self::fail_local_snapshot);
-        self.with_io(out, Self::abandon_repair);
+        self.with_io(out, |disk, io| disk.make_way_for(FileJob::Recovery, io));
         self.incoming_abort(out);
         self.readers.clear();
-        self.interrupt_purge();
         self.phase = Phase::Draining;
         self.reload_if_idle(out);
     }
 
     /// Starts a pending reload if no operations remain in flight.
     pub(super) fn reload_if_idle(&mut self, out: &mut Outbox) {
-        let is_idle = !self.own.is_writing()
-            && self.log.is_idle()
-            && self.tasks.is_idle()
-            && self.cut.is_none()
-            && self.incoming.is_none();
-        if matches!(self.phase, Phase::Draining) && is_idle {
+        if matches!(self.phase, Phase::Draining) && !self.own.is_writing() && self.may_rewrite(FileJob::Recovery) {
             self.with_io(out, Self::begin_recovery);
         }
     }

@@ -20,6 +20,7 @@ use serde::{Deserialize, Serialize};
 use crate::disk::epochs::{write_epoch, write_small, write_state};
 use crate::disk::files::{LogFile, incoming_log_name, log_name, name, side};
 use crate::disk::io::{Io, Job, Task, TaskOutcome};
+use crate::disk::owner::FileJob;
 use crate::disk::scrub::CompletedRepair;
 use crate::disk::{Disk, DiskEvent, KEPT_DIR, KeptBecause, members, resolution};
 use crate::error::DiskError;
@@ -166,7 +167,7 @@ impl Disk {
 
     /// Adds a finding to the repair, which starts or starts again after the next check.
     pub(super) fn report_damage(&mut self, damage: Damage, what: String) {
-        self.interrupt_purge();
+        self.cancel_readers_for(FileJob::Repair);
         let repair = self.repair.get_or_insert_with(|| Repair {
             stage: Stage::Check,
             findings: Vec::new(),
@@ -226,7 +227,6 @@ impl Disk {
 
     /// Gives up the repair, because the leader's history or a reload replaces what is in memory.
     pub(super) fn abandon_repair(&mut self, io: &mut Io<'_>) {
-        self.scrub.interrupt(self.now);
         if self.repair.take().is_some() {
             self.tasks.resume(require_directories().into(), io);
             self.scrub.check_at(self.now);
@@ -249,13 +249,9 @@ impl Disk {
         repair.stage = Stage::SmallFiles;
         self.tasks.resume(require_directories().into(), io);
         let mut steps = Vec::from(require_directories());
-        if self.cfg.ensemble.is_some() {
-            let intent = self.needed_intent().into_iter();
-            steps.extend(intent.flat_map(|epoch| write_epoch(name::INTENT_NEW, name::CURRENT_TMP, epoch)));
-            steps.extend(self.write_epochs());
-        } else {
-            steps.extend(write_state(&self.state));
-        }
+        let intent = self.needed_intent().into_iter();
+        steps.extend(intent.flat_map(|epoch| write_epoch(name::INTENT_NEW, name::CURRENT_TMP, epoch)));
+        steps.extend(self.write_epochs());
         steps.extend(self.members.iter().flat_map(members::write));
         let awaiting = self.resolution.filter(|_| self.awaited_history().is_some());
         steps.extend(awaiting.into_iter().flat_map(resolution::write));

@@ -97,11 +97,15 @@ impl Disk {
     /// Reads `quorate/resolution`. Returns whether the history is being set aside, after which recovery starts again.
     pub(super) fn read_resolution(&mut self, r: &mut Recovery, io: &mut Io<'_>) -> bool {
         self.resolution = match &r.small[small::RESOLUTION] {
-            _ if self.cfg.ensemble.is_none() => None,
             SmallFile::Absent => None,
             SmallFile::Bytes(bytes) => decode(bytes).or(Some(Stored::Unreadable)),
             SmallFile::Unreadable => Some(Stored::Unreadable),
         };
+        if self.is_standalone() {
+            // It has no other server to follow. Its log shows every gap, because it stays in one epoch.
+            self.resolution.take_if(|stored| *stored != Stored::Pending(Resolution::Keep));
+            r.log_start = if self.resolution.is_some() { Zxid::ZERO } else { r.log_start };
+        }
         match self.resolution {
             Some(Stored::Pending(Resolution::Follow { server, committed })) => {
                 self.set_aside(r, Stored::Awaiting(server, committed), io);
@@ -138,11 +142,8 @@ impl Disk {
     /// Truncates the unreadable part of the history and trusts the rest, which ends at `last`. Recovery then starts
     /// again.
     pub(super) fn accept_history(&mut self, r: &Recovery, verdict: &Verdict, last: Zxid, io: &mut Io<'_>) {
-        let truncate_at = match verdict {
-            Verdict::Whole => None,
-            Verdict::Torn(tear) => Some(tear.place),
-            Verdict::Damaged(_, place) => place.or((last <= Zxid::ZERO).then_some(LogPosition::START)),
-        };
+        let is_unusable = matches!(verdict, Verdict::Damaged(..)) && last <= Zxid::ZERO;
+        let truncate_at = verdict.valid_end().or(is_unusable.then_some(LogPosition::START));
         let mut steps = Vec::new();
         if !matches!(verdict, Verdict::Whole) {
             steps.push(self.preserve_resolved(last, truncate_at));
@@ -181,10 +182,12 @@ impl Disk {
         self.preserve_ops(&set, truncate_at)
     }
 
+    /// Returns the steps that write the state record, and a member's epoch files.
     pub(super) fn write_epochs(&self) -> impl Iterator<Item = Vec<DiskOp>> + use<> {
         let accepted = write_epoch(name::ACCEPTED_TMP, name::ACCEPTED, self.state.accepted);
         let current = write_epoch(name::CURRENT_NEW, name::CURRENT, self.state.current);
-        write_state(&self.state).into_iter().chain(current).chain(accepted)
+        let files = (!self.is_standalone()).then(|| current.into_iter().chain(accepted));
+        write_state(&self.state).into_iter().chain(files.into_iter().flatten())
     }
 
     fn carry_out(&mut self, steps: Vec<Vec<DiskOp>>, io: &mut Io<'_>) {

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::disk::epoch_ends::EpochEnds;
-use crate::disk::files::{LogPosition, RENAMED, follows};
+use crate::disk::files::{LogPosition, RENAMED};
 use crate::disk::watermark::Mark;
 use crate::ids::Zxid;
 use crate::mutant::{Mutants, plant};
@@ -56,6 +56,17 @@ pub(super) enum Verdict {
     Torn(Tear),
     /// Durable data is missing or corrupt. Holds the reason and, if it lies within a file, the end of the valid data.
     Damaged(String, Option<LogPosition>),
+}
+
+impl Verdict {
+    /// Returns where the valid data ends, if something invalid follows it.
+    pub(super) const fn valid_end(&self) -> Option<LogPosition> {
+        match self {
+            Self::Whole => None,
+            Self::Torn(tear) => Some(tear.place),
+            Self::Damaged(_, place) => *place,
+        }
+    }
 }
 
 /// The parameters of a log scan.
@@ -377,7 +388,7 @@ impl LogScan {
         let last = self.last;
         plant!(self.setup.mutants, PurgeCountsUnreadableSnapshots =>
             if self.setup.base == Zxid::ZERO && self.previous.is_none() { return Ok(()) });
-        if !follows(last, zxid) {
+        if !zxid.follows(last) {
             return Err(format!("record {zxid} follows {last}: the records between them are missing"));
         }
         if let Some(tear) = self.tear.as_ref().filter(|t| t.within) {

@@ -16,10 +16,11 @@ use serde::{Deserialize, Serialize};
 use crate::config::PeerOptions;
 use crate::disk::files::{LogFile, data, name, side};
 use crate::disk::io::{Io, Job};
+use crate::disk::owner::FileJob;
 use crate::disk::repair::Damage;
 use crate::disk::state::StateRecord;
 use crate::disk::stream::MAX_READ_ATTEMPTS;
-use crate::disk::{Disk, Phase, UnloggedMembers, epochs, into_bytes, members, resolution, watermark};
+use crate::disk::{Disk, UnloggedMembers, epochs, into_bytes, members, resolution, watermark};
 use crate::error::DiskError;
 use crate::event::{Dir, DiskOp, DiskReply, FileName, Health, Lane, Outbox};
 use crate::ids::{DiskOpId, Millis, Now, Zxid, earlier};
@@ -91,6 +92,10 @@ impl Scrub {
         self.check_interval > 0
     }
 
+    pub(super) fn is_reading(&self) -> bool {
+        !self.probes.is_empty() || self.pass.is_some()
+    }
+
     /// Starts the timers, now that recovery has read the files.
     pub(super) fn start(&mut self, now: Millis, wall: Millis, health: Health) {
         self.check_at(now + self.check_interval);
@@ -156,8 +161,8 @@ impl Disk {
 
     /// Returns whether the files are meant to hold what is in memory. A damaged server waits for a leader's.
     pub(super) fn may_check(&self) -> bool {
-        let is_replacing = self.cut.is_some() || self.incoming.is_some() || self.stale.is_some() || self.cleaning;
-        self.scrub.is_on() && matches!(self.phase, Phase::Ready) && self.health != Health::Damaged && !is_replacing
+        let is_damaged = self.health == Health::Damaged || self.stale.is_some() || self.cleaning;
+        self.scrub.is_on() && !is_damaged && self.may_run(FileJob::Check)
     }
 
     /// Starts the check and the read of a pass, if they are due.
@@ -273,7 +278,7 @@ impl Disk {
         }
         // A learner's sync or a purge has found the newest snapshot unreadable, and the older ones are of no use.
         let has_no_base = self.newest_snapshot().is_none_or(|zxid| zxid < self.state.behind);
-        let is_unreadable = has_no_base && self.repair.is_none() && !self.is_renaming_snapshot();
+        let is_unreadable = has_no_base && self.repair.is_none() && !self.own.is_renaming();
         if let Some(snap) = self.files.snaps.last().filter(|_| is_unreadable) {
             self.report_damage(Damage::of(&snap.name, false), format!("{} cannot be read", snap.name.name));
         }

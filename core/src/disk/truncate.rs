@@ -13,12 +13,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::disk::conclude::{record_truncation, truncation_steps};
 use crate::disk::epochs::write_state;
-use crate::disk::files::{LogPosition, follows};
+use crate::disk::files::LogPosition;
 use crate::disk::io::{Io, Task, TaskOutcome};
+use crate::disk::owner::FileJob;
 use crate::disk::state::Trust;
 use crate::disk::stream::{Stream, StreamEvent};
 use crate::disk::watermark::Mark;
-use crate::disk::{Disk, DiskEvent, Phase};
+use crate::disk::{Disk, DiskEvent};
 use crate::error::DiskError;
 use crate::event::{Dir, DiskOp, DiskReply, Health, Outbox};
 use crate::ids::{DiskOpId, Zxid};
@@ -70,24 +71,15 @@ impl Disk {
         if self.own.is_above(to) {
             self.with_io(out, Self::fail_local_snapshot);
         }
-        self.with_io(out, Self::abandon_repair);
+        self.with_io(out, |disk, io| disk.make_way_for(FileJob::Truncation, io));
         self.with_io(out, Self::forget_log_end);
-        // A purge would invalidate the file indices that the truncation holds.
-        self.interrupt_purge();
         self.cut = Some(Truncation { to, step: Step::Waiting, base: Zxid::ZERO, last: Zxid::ZERO, end: None, sum: 0 });
         self.with_io(out, Self::continue_truncation);
     }
 
     /// Starts a waiting truncation once the log is idle.
     pub(super) fn continue_truncation(&mut self, io: &mut Io<'_>) {
-        let ready = !self.own.is_renaming()
-            && self.log.is_idle()
-            && self.tasks.is_idle()
-            && matches!(self.phase, Phase::Ready | Phase::Draining);
-        if let Some(cut) = &self.cut
-            && ready
-            && matches!(cut.step, Step::Waiting)
-        {
+        if self.cut.as_ref().is_some_and(Truncation::is_waiting) && self.may_rewrite(FileJob::Truncation) {
             let newest = self.files.snaps.len();
             self.choose_base(newest, io);
         }
@@ -231,7 +223,7 @@ impl Disk {
                             return;
                         }
                         ScanResult::Record { record, .. } if record.zxid <= cut.last => {}
-                        ScanResult::Record { record, .. } if !follows(cut.last, record.zxid) => {
+                        ScanResult::Record { record, .. } if !record.zxid.follows(cut.last) => {
                             self.refuse_truncation(io);
                             return;
                         }

@@ -206,8 +206,8 @@ impl Peer {
     fn start_standalone(&mut self, now: Now, r: &Recovered, out: &mut Outbox) {
         if matches!(r.health, Health::Damaged) {
             let message = "the transaction log or the snapshots are corrupt, and a standalone server has no peer to \
-                 repair them from: restore a backup of the data directory, or start this server as a member of an \
-                 ensemble";
+                 repair them from: restore a backup of version-2, or accept the loss with `quorate members resolve \
+                 ZOO.CFG`";
             self.halt(Halt::BadData(message.to_string()), out);
             return;
         }

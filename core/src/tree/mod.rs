@@ -24,6 +24,7 @@ mod overhead;
 mod planted;
 pub mod quota;
 mod reap;
+pub(crate) mod replay;
 mod serialise;
 mod ttl_counts;
 mod usage;

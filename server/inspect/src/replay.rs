@@ -9,7 +9,8 @@ use std::time::Duration;
 use quorate_core::config::TtlForms;
 use quorate_core::disk::inspect::Finding;
 use quorate_core::ids::{Millis, Zxid};
-use quorate_core::tree::{Applied, DataTree, DigestCheck};
+use quorate_core::internal::Replay;
+use quorate_core::tree::{DataTree, DigestCheck};
 use quorate_core::wire::snapshot::{SnapSink, StreamDecoder, Trailer};
 use quorate_core::wire::txn::TxnDigest;
 use quorate_support::text;
@@ -203,9 +204,9 @@ impl<'a> Backup<'a> {
             }
             let exact = stored == Some(base) || (base == Zxid::ZERO && tree.digest() == TxnDigest::INITIAL);
             tree.finish_load(if logs.is_empty() { end } else { base }, exact);
-            let mut replay = Replay::new(tree, end, self.to, unreadable);
+            let mut replay = LogReplay::new(tree, end, self.to, unreadable);
             let done = replay.run(&logs, &durable, out)?;
-            let (Replay { tree, transactions, time, .. }, source) = (replay, source.clone());
+            let (LogReplay { tree, transactions, time, .. }, source) = (replay, source.clone());
             return Ok(done.map(|()| Replayed { tree, source, trailer, transactions, time, skipped_damage }));
         }
         let which = limit.map(|to| format!(" from zxid {to} or earlier")).unwrap_or_default();
@@ -213,35 +214,31 @@ impl<'a> Backup<'a> {
     }
 }
 
-/// Applies log records to a tree and checks that none is missing.
-struct Replay {
+/// Reads the logs into a tree, and stops where a transaction is missing.
+struct LogReplay {
     tree: DataTree,
     /// The newest transaction that the snapshot may contain parts of.
     snapshot_end: Zxid,
     to: Option<Zxid>,
     /// The zxids of newer snapshots that cannot be read.
     unreadable: Vec<Zxid>,
-    applied: Applied,
+    replay: Replay,
     transactions: u64,
     time: Option<Millis>,
-    /// The last transaction before an epoch change, or the snapshot's, until a digest confirms that nothing is missing
-    /// after it.
-    unconfirmed: Option<Zxid>,
     /// The first transaction whose digest differs from the tree's although no transaction can be missing before it.
     mismatch: Option<Zxid>,
     /// Why the replay stopped, and the last transaction that is known to be correct.
     failure: Option<(String, Zxid)>,
 }
 
-impl Replay {
+impl LogReplay {
     fn new(tree: DataTree, snapshot_end: Zxid, to: Option<Zxid>, unreadable: Vec<Zxid>) -> Self {
         Self {
-            unconfirmed: Some(tree.last_zxid()),
+            replay: Replay::new(tree.last_zxid(), snapshot_end),
             tree,
             snapshot_end,
             to,
             unreadable,
-            applied: Applied::default(),
             transactions: 0,
             time: None,
             mismatch: None,
@@ -319,30 +316,23 @@ impl Replay {
             return;
         }
         // Each epoch counts from 1, so the zxids cannot show that transactions are missing here.
-        if zxid.epoch() != last.epoch() {
-            if let Some(snapshot) = self.unreadable.iter().find(|snapshot| last < **snapshot && **snapshot < zxid) {
-                self.failure = Some((
-                    format!("{zxid} follows {last}, and the snapshot {snapshot} between them is unreadable"),
-                    last,
-                ));
-                return;
-            }
-            self.unconfirmed.get_or_insert(last);
+        let is_between = |snapshot: &&Zxid| zxid.epoch() != last.epoch() && last < **snapshot && **snapshot < zxid;
+        if let Some(snapshot) = self.unreadable.iter().find(is_between) {
+            let what = format!("{zxid} follows {last}, and the snapshot {snapshot} between them is unreadable");
+            self.failure = Some((what, last));
+            return;
         }
-        let (header, check) = match self.tree.replay(payload, &mut self.applied) {
+        let replayed = match self.replay.apply(&mut self.tree, zxid, payload) {
             Ok(replayed) => replayed,
             Err(e) => {
-                self.failure = Some((format!("transaction {zxid} cannot be decoded: {e}"), last));
+                self.failure = Some((format!("transaction {zxid} {e}"), last));
                 return;
             }
         };
         self.transactions += 1;
-        self.time = Some(header.time);
-        if check == DigestCheck::Absent || zxid <= self.snapshot_end || self.mismatch.is_some() {
-            return;
-        }
-        match self.unconfirmed.take() {
-            _ if check == DigestCheck::Matches => {}
+        self.time = Some(replayed.time);
+        match replayed.unconfirmed {
+            _ if replayed.digest != DigestCheck::Differs || self.mismatch.is_some() => {}
             Some(good) => {
                 let what = format!(
                     "the digest of transaction {zxid} does not match: a log is missing after {good}, or is another \

@@ -211,7 +211,7 @@ fn consequence(recovery: Option<&Recovery>, last: Zxid) -> String {
     format!(
         "{unless}an ensemble member would start, and would not count towards a quorum until it has synced from the \
          leader; a standalone server would refuse to start: restore a backup, or accept the loss of everything after \
-         {last} (quorate log cut --help)"
+         {last} (quorate members resolve ZOO.CFG)"
     )
 }
 

@@ -3,6 +3,7 @@
 use super::Incoming;
 use crate::disk::Disk;
 use crate::disk::io::TaskOutcome;
+use crate::disk::owner::FileJob;
 use crate::invariant::{Checked, invariant};
 
 impl Disk {
@@ -14,7 +15,7 @@ impl Disk {
         );
         let Some(Incoming { writer, installing, .. }) = &self.incoming else { return Ok(()) };
         let is_written = writer.is_finished() && writer.pending == 0;
-        let is_blocked = !self.log.is_idle() || !self.tasks.is_idle() || self.cut.is_some() || self.own.is_renaming();
+        let is_blocked = !self.may_rewrite(FileJob::Installation);
         if *installing {
             invariant!(is_written && self.log.writing_since().is_none(), "nothing is written during an installation");
         } else {

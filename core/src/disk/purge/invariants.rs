@@ -1,7 +1,8 @@
 //! The self-checks of purging.
 
+use crate::disk::Disk;
 use crate::disk::io::Job;
-use crate::disk::{Disk, Phase};
+use crate::disk::owner::FileJob;
 use crate::invariant::{Checked, invariant};
 
 impl Disk {
@@ -9,8 +10,7 @@ impl Disk {
         let listed = self.purge.removing.keys().filter(|ticket| self.jobs.get(**ticket).is_some()).count();
         invariant!(listed == self.jobs.count(|job| job == Job::Removal), "every removal in flight is listed");
         let Some(run) = &self.purge.run else { return Ok(()) };
-        let is_undisturbed = matches!(self.phase, Phase::Ready) && self.cut.is_none() && self.incoming.is_none();
-        invariant!(is_undisturbed, "a reload, a truncation or an incoming snapshot ends a purge");
+        invariant!(self.may_run(FileJob::Purge), "a higher job ends a purge");
         let is_reading = run
             .verifying
             .as_ref()

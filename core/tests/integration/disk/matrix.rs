@@ -1,7 +1,7 @@
 //! Checks recovery against each kind of corruption that was measured on ZooKeeper (docs/protocol/storage.md 9).
 
-use quorate_core::disk::DiskEvent;
-use quorate_core::event::{Dir, Halt, Health};
+use quorate_core::disk::{DiskEvent, resolution_file};
+use quorate_core::event::{Dir, Halt, Health, Resolution};
 use quorate_core::ids::Zxid;
 use serde_json::Value;
 
@@ -127,6 +127,11 @@ fn standalone_server_refuses_damage_and_reports_its_location() {
             assert!(text.contains("restore a backup"), "{name}: {text}");
             assert!(text.contains("log.") || text.contains("snapshot") || text.contains("ends at"), "{name}: {text}");
             assert_eq!(before.names(Dir::Log), rig.store.names(Dir::Log), "{name}: no log file may be removed");
+            let (mut store, (file, content)) = (rig.store, resolution_file(Resolution::Keep));
+            store.put(Dir::Side, file, &content);
+            let mut accepted = Rig::recover(&standalone(), store);
+            assert_eq!(accepted.memory.replay(), 0, "{name}: what is left must be a prefix of the history");
+            assert_eq!(Rig::recover(&standalone(), accepted.store).recovered().health, Health::Intact, "{name}");
         }
     }
 }

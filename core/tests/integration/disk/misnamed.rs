@@ -82,13 +82,15 @@ fn member_that_lost_its_log_is_damaged() {
 fn each_remedy_for_a_fuzzy_snapshot_without_its_log_works() {
     let store = restored("snapshot.500000001", false);
     let Some(Halt::BadData(why)) = fatal(&Rig::recover(&standalone(), store.clone())) else { panic!("it starts") };
-    assert!(why.contains(&format!("rename it to {PROPER_NAME}")) && !why.contains("remove the directory"), "{why}");
+    assert!(why.contains("quorate members resolve"), "{why}");
     assert_eq!(outcome(&Rig::recover(&standalone(), restored(PROPER_NAME, false))), (Health::Intact, z(5, 3)));
 
-    let mut store = Rig::recover(&config(), store).store;
-    let (name, content) = resolution_file(Resolution::Keep);
-    store.put(Dir::Side, name, &content);
-    let kept = Rig::recover(&config(), store);
-    assert_eq!(outcome(&kept), (Health::Intact, z(5, 3)));
-    assert_eq!(outcome(&Rig::recover(&config(), kept.store)), (Health::Intact, z(5, 3)));
+    for cfg in [config(), standalone()] {
+        let mut store = Rig::recover(&cfg, store.clone()).store;
+        let (name, content) = resolution_file(Resolution::Keep);
+        store.put(Dir::Side, name, &content);
+        let kept = Rig::recover(&cfg, store);
+        assert_eq!(outcome(&kept), (Health::Intact, z(5, 3)));
+        assert_eq!(outcome(&Rig::recover(&cfg, kept.store)), (Health::Intact, z(5, 3)));
+    }
 }

@@ -305,7 +305,7 @@ fn state_files_are_reset_after_version_2_is_restored() {
             assert_eq!(found.recovered().health, Health::Damaged);
         } else {
             let Some(Halt::BadData(text)) = fatal(&found) else { panic!("{:?}", found.events) };
-            assert!(text.contains("remove the directory quorate"), "the message must give the remedy: {text}");
+            assert!(text.contains("quorate members resolve"), "the message must give the remedy: {text}");
         }
         store.put(Dir::Side, "replaced", b"");
         let found = Rig::recover(&cfg, store);

@@ -45,6 +45,7 @@
 //! lines can therefore rely on a disk operation that is printed above them.
 
 mod disk;
+mod faulty_disk;
 mod files;
 mod party;
 mod printer;

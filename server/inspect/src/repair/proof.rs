@@ -2,8 +2,8 @@
 
 use quorate_core::config::TtlForms;
 use quorate_core::ids::Zxid;
-use quorate_core::internal::stored_lineage;
-use quorate_core::tree::{Applied, DataTree, DigestCheck};
+use quorate_core::internal::{Replay, stored_lineage};
+use quorate_core::tree::{DataTree, DigestCheck};
 
 use super::assemble::{History, RecordReader, payload};
 use super::source::LINEAGE;
@@ -35,13 +35,12 @@ pub(super) fn prove(history: &History<'_>, out: &mut Out) -> Result<Proof, Failu
         fuzzy_until = snapshot.end();
     }
     let mut proof = Proof { digests: 0, lineage: lineage(history, tree.digest())? };
-    let (mut reader, mut applied) = (RecordReader::new(history.dirs), Applied::default());
+    let (mut reader, mut replay) = (RecordReader::new(history.dirs), Replay::new(history.base, fuzzy_until));
     for entry in &history.records {
         let zxid = entry.zxid;
         out.progress(|| format!("replayed up to {zxid} of {}", history.end));
-        let replayed = tree.replay(payload(reader.read(entry)?), &mut applied);
-        match replayed.map_err(|e| Refusal::incomplete(format!("transaction {zxid} cannot be decoded: {e}")))?.1 {
-            _ if zxid <= fuzzy_until => {}
+        let replayed = replay.apply(&mut tree, zxid, payload(reader.read(entry)?));
+        match replayed.map_err(|e| Refusal::incomplete(format!("transaction {zxid} {e}")))?.digest {
             DigestCheck::Absent => {}
             DigestCheck::Matches => proof.digests += 1,
             DigestCheck::Differs => {

@@ -119,7 +119,8 @@ pub enum MembersCommand {
     /// Unblock an ensemble that cannot recover by itself: readmit empty, damaged or doubtful voters, or choose between
     /// conflicting histories
     Resolve {
-        /// Change the stopped server with this configuration file, instead of using the admin servers
+        /// Change the stopped server with this configuration file, instead of using the admin servers. A damaged
+        /// standalone server then starts with what it can read
         #[arg(value_name = "ZOO.CFG")]
         file: Option<PathBuf>,
         /// The server whose history the ensemble continues with [default: the newest, unless histories conflict]

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use quorate_client::failure::{Failure, Outcome};
 use quorate_config::data_dir::{self, SIDE_DIR};
-use quorate_config::{Environment, dynamic, load, stored};
+use quorate_config::{Environment, ServerConfig, dynamic, load, stored};
 use quorate_core::config::Ensemble;
 use quorate_core::disk::{KEPT_DIR, resolution_file};
 use quorate_core::event::Resolution;
@@ -28,39 +28,51 @@ struct Plan {
     may_be_lost: String,
 }
 
+/// Fails unless the ensemble can continue with the history of `keep`.
+fn check_choice(config: &ServerConfig, file: &Path, keep: Sid) -> Outcome {
+    let is_own = keep == config.peer.sid;
+    match &config.peer.ensemble {
+        None if is_own => return Ok(()),
+        None => return Err(usage(format!("{}: this is a standalone server", file.display())).hint("omit --keep")),
+        Some(ensemble) if !config.joins() && !ensemble.is_voter(keep) => {
+            return Err(usage(format!("server {keep} is not a voter in {}", file.display())));
+        }
+        Some(_) => {}
+    }
+    let (join, members) = (config.peer_options().join, stored::members(config).map_err(|e| e.to_string())?);
+    let can_lead =
+        |(join, members): (_, Ensemble)| members.is_voter(keep) && stored_elsewhere(&join, &members).is_none();
+    if is_own && !join.zip(members).is_none_or(can_lead) {
+        return Err(usage(format!("server {keep} has no vote at its address, so it cannot lead"))
+            .hint("run `quorate members force` on it instead, and this command on the others"));
+    }
+    Ok(())
+}
+
 pub(super) fn run(file: &Path, keep: Option<Sid>, yes: bool, options: &Members) -> Outcome {
     if options.login.is_some() || !options.admin.is_empty() {
         return Err(usage("--login and --admin do not apply to a stopped server").hint("omit them, or omit the file"));
     }
     let config = load(file, &Environment::of_process()).map_err(|e| usage(e.to_string()))?;
     let server = config.peer.sid;
-    let ensemble = config.peer.ensemble.as_ref();
-    let ensemble = ensemble.ok_or_else(|| usage(format!("{}: this is a standalone server", file.display())))?;
     let (last_zxid, damage) = match quorate_inspect::last_recoverable_zxid(&config.data_dir, &config.data_log_dir) {
         Ok((zxid, damage)) => (Some(zxid.to_string()), damage),
         Err(problem) => (None, Some(problem)),
     };
     let history =
         last_zxid.as_ref().map_or("has no readable history".to_owned(), |zxid| format!("has a history up to {zxid}"));
-    let Some(keep) = keep else {
+    let is_standalone = config.peer.ensemble.is_none();
+    let Some(keep) = keep.or(is_standalone.then_some(server)) else {
         return Err(usage(format!("--keep ID is required; server {server} {history}"))
             .hint("run this on each server to compare, then keep the history with the newest zxid"));
     };
-    if !config.joins() && !ensemble.is_voter(keep) {
-        return Err(usage(format!("server {keep} is not a voter in {}", file.display())));
-    }
-    let (join, members) = (config.peer_options().join, stored::members(&config).map_err(|e| e.to_string())?);
-    let can_lead =
-        |(join, members): (_, Ensemble)| members.is_voter(keep) && stored_elsewhere(&join, &members).is_none();
-    if keep == server && !join.zip(members).is_none_or(can_lead) {
-        return Err(usage(format!("server {keep} has no vote at its address, so it cannot lead"))
-            .hint("run `quorate members force` on it instead, and this command on the others"));
-    }
+    check_choice(&config, file, keep)?;
     let _lock = data_dir::prepare(&config).map_err(|e| {
         Failure::new(e.to_string()).hint("stop the server first, or omit the file to use the admin ports")
     })?;
     let (resolution, effect, may_be_lost) = if keep == server {
-        let effect = "it trusts what it can read, and the ensemble continues with that".to_owned();
+        let who = if is_standalone { "" } else { "the ensemble " };
+        let effect = format!("it trusts what it can read, and {who}continues with that");
         (Resolution::Keep, effect, "every write that this server lacks or cannot read".to_owned())
     } else {
         let effect =
@@ -82,7 +94,9 @@ pub(super) fn run(file: &Path, keep: Option<Sid>, yes: bool, options: &Members) 
     confirm(yes)?;
     let (name, content) = resolution_file(resolution);
     dynamic::replace(&config.data_dir.join(SIDE_DIR).join(name), &content).map_err(|e| e.to_string())?;
-    if !options.json {
+    if !options.json && is_standalone {
+        print_line(&format!("Done. Start the server; it keeps the damaged files in {KEPT_DIR}."));
+    } else if !options.json {
         print_line(
             "Done. Repeat this on every other server that is empty, damaged, doubtful or in conflict, then start them.",
         );

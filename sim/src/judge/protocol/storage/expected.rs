@@ -298,7 +298,8 @@ pub(super) fn expected(image: &Image, disk: &SimDisk, config: &PeerConfig) -> Ex
         (image.sorted(Dir::Data, formats::snapshot_zxid), image.sorted(Dir::Log, formats::log_zxid));
     let (is_member, has_history) = (config.ensemble.is_some(), !snapshots.is_empty() || !logs.is_empty());
     let Some(mut meta) = Metadata::read(image, disk, is_member, has_history) else { return Expected::Refuses };
-    let resolution = image.small(disk, Dir::Side, "resolution").filter(|_| is_member).map(resolution_kind);
+    let resolution = image.small(disk, Dir::Side, "resolution").map(resolution_kind);
+    let resolution = resolution.filter(|kind| is_member || *kind == Some(1));
     meta.is_untrusted |= resolution == Some(None);
     let can_install = |install: &Install| {
         let name = format!("snapshot.{:x}{}", install.zxid.0, config.storage.compression.suffix());
