@@ -194,6 +194,8 @@ impl Files {
             DiskOp::Fsync(name) => self.fsync(name),
             DiskOp::Rename(from, to) => self.rename(from, to),
             DiskOp::Unlink(name) => self.unlink(name),
+            // A repair begins with this operation.
+            DiskOp::FsyncDir(Dir::Base) => self.restore_id().and_then(|()| self.fsync_dir(Dir::Base)),
             DiskOp::FsyncDir(dir) => self.fsync_dir(*dir),
             DiskOp::ReadRange(name, at, length) => self.read(name, *at, *length),
             DiskOp::List(dir) => self.list(*dir),
@@ -202,6 +204,11 @@ impl Files {
                 kept::preserve(&path, set, *copy).map(|()| DiskReply::Done).map_err(|e| to_disk_error(&path, &e))
             }
         }
+    }
+
+    fn restore_id(&self) -> Result<()> {
+        let restored = self.ownership.iter().try_for_each(|ownership| lock(ownership).restore_id(&self.dirs));
+        restored.map_err(|e| to_disk_error(&self.dirs.base, &e))
     }
 
     /// Closes the files that another lane may have renamed or removed. An unsynced file stays open unless it is known

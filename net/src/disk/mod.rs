@@ -10,6 +10,7 @@ mod files;
 mod kept;
 mod ownership;
 mod snapshots;
+mod stamp;
 
 use std::fs;
 use std::io;

@@ -10,6 +10,8 @@ use std::path::Path;
 
 use super::DataDirs;
 
+const MY_ID: &str = "myid";
+
 /// The directories that a server may write to.
 #[derive(Debug)]
 pub(super) struct Ownership {
@@ -17,13 +19,25 @@ pub(super) struct Ownership {
     directories: Vec<File>,
     /// The lock files, of which the first is locked by the caller. Without one, nothing is locked.
     locks: Vec<File>,
+    /// The content of `myid`, if the server has found that file.
+    id: Option<Vec<u8>>,
 }
 
 impl Ownership {
     /// Takes the directories that exist now, which the caller has locked.
     pub(super) fn of(dirs: &DataDirs) -> Self {
         let directories = [&dirs.data, &dirs.log].into_iter().flat_map(File::open).collect();
-        Self { directories, locks: File::open(dirs.lock_path()).into_iter().collect() }
+        let (locks, id) = (File::open(dirs.lock_path()).into_iter().collect(), fs::read(dirs.base.join(MY_ID)).ok());
+        Self { directories, locks, id }
+    }
+
+    /// Writes `myid` again if it is gone, because the server could not restart without it.
+    pub(super) fn restore_id(&self, dirs: &DataDirs) -> io::Result<()> {
+        let (path, new) = (dirs.base.join(MY_ID), dirs.base.join("myid.repair"));
+        let Some(id) = self.id.as_ref().filter(|_| fs::symlink_metadata(&path).is_err()) else { return Ok(()) };
+        fs::write(&new, id)?;
+        File::open(&new)?.sync_all()?;
+        fs::rename(new, path)
     }
 
     /// Returns whether the paths lead only to this server's directories, to ones without a history, or nowhere. Before

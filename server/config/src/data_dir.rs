@@ -3,13 +3,12 @@
 
 pub mod kept;
 
-use std::fs::{self, DirEntry, File, OpenOptions};
+use std::fs::{self, DirEntry, OpenOptions};
 use std::io;
 use std::path::Path;
-use std::time::SystemTime;
 
 pub use quorate_net::disk::DirLock;
-use quorate_net::disk::{DataDirs, make_dir, sync_dir};
+use quorate_net::disk::{DataDirs, make_dir};
 use quorate_support::exit::Exit;
 
 use crate::ServerConfig;
@@ -21,8 +20,6 @@ const LOG_TARGET: &str = "quorate_server::data_dir";
 
 /// The subdirectory of `dataDir` for Quorate's own files.
 pub const SIDE_DIR: &str = "quorate";
-/// The marker file that tells recovery that the files in [`VERSION_DIR`] have been replaced.
-const REPLACED: &str = "replaced";
 /// The file in [`VERSION_DIR`] that an offline restore creates first, and renames to its snapshot last.
 pub const RESTORE_PART: &str = "restore.part";
 
@@ -61,41 +58,12 @@ pub fn prepare(config: &ServerConfig) -> Result<DirLock, ConfigError> {
     if let Some(what) = unfinished_restore(&config.data_dir) {
         return Err(data_dir_error("dataDir", what));
     }
-    let claim = lock(&config.data_dir).map_err(|what| data_dir_error("dataDir", what))?;
-    let side = config.data_dir.join(SIDE_DIR);
-    if let Err(e) = update_replaced_marker(&side, &[&data, &log]) {
+    let mut claim = lock(&config.data_dir).map_err(|what| data_dir_error("dataDir", what))?;
+    if let Err(e) = claim.track_restores(&DataDirs::under(&config.data_dir)) {
+        let side = config.data_dir.join(SIDE_DIR);
         tracing::warn!(target: LOG_TARGET, "{}: cannot record whether version-2 was replaced: {e}", side.display());
     }
     Ok(claim)
-}
-
-/// Creates or removes the marker that says that `version-2` was replaced, for example by restoring a backup.
-///
-/// After a restore, Quorate's own files still describe the previous data. A failing disk loses files but never creates
-/// them, so the data was replaced if every log and snapshot was created after the last write to the watermark. If the
-/// file system has no creation times, no marker is set and recovery relies on the content alone.
-fn update_replaced_marker(side: &Path, dirs: &[&Path]) -> io::Result<()> {
-    let note = side.join(REPLACED);
-    let written = fs::metadata(side.join("watermark")).and_then(|m| m.modified());
-    if written.is_ok_and(|written| all_created_after(written, dirs)) {
-        File::create(&note)?.sync_all()?;
-    } else if note.try_exists()? {
-        fs::remove_file(&note)?;
-    } else {
-        return Ok(());
-    }
-    sync_dir(side)
-}
-
-fn all_created_after(time: SystemTime, dirs: &[&Path]) -> bool {
-    let Ok(entries) = dirs.iter().map(|dir| entries(dir)).collect::<io::Result<Vec<_>>>() else { return false };
-    let history = entries.iter().flatten().filter(|e| {
-        let name = e.file_name();
-        let name = name.to_string_lossy();
-        name.starts_with("log.") || name.starts_with("snapshot.")
-    });
-    let mut made = history.map(|e| e.metadata().and_then(|m| m.created()).is_ok_and(|made| made > time)).peekable();
-    made.peek().is_some() && made.all(|later| later)
 }
 
 /// Locks the data directory. Two servers that shared it would overwrite each other's acknowledged data.

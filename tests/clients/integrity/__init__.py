@@ -1,5 +1,5 @@
 """Checksums between servers, and servers that check and repair their own files: `integrity.*`."""
 
-from . import healthy, logs, missing, rounds, versions
+from . import healthy, logs, missing, restores, rounds, versions
 
-__all__ = ["healthy", "logs", "missing", "rounds", "versions"]
+__all__ = ["healthy", "logs", "missing", "restores", "rounds", "versions"]
