@@ -96,6 +96,25 @@ tests:
           - {labels: '{alertname="QuorateFilesRepaired"}', value: 1}
           - {labels: '{alertname="QuorateFileRepairFailing"}', value: 1}
 
+  - name: logs or kept files that fill a disk raise their alert
+    interval: 1m
+    input_series:
+      - {series: 'quorate_data_files_bytes{job="quorate", instance="kept", key="data"}', values: 10x30}
+      - {series: 'quorate_kept_files_bytes{job="quorate", instance="kept", key="data"}', values: 75x30}
+      - {series: 'quorate_disk_available_bytes{job="quorate", instance="kept", key="data"}', values: 15x30}
+      - {series: 'quorate_data_files_bytes{job="quorate", instance="logs", key="data"}', values: 10x30}
+      - {series: 'quorate_kept_files_bytes{job="quorate", instance="logs", key="data"}', values: 0x30}
+      - {series: 'quorate_disk_available_bytes{job="quorate", instance="logs", key="data"}', values: 90x30}
+      - {series: 'quorate_data_files_bytes{job="quorate", instance="logs", key="log"}', values: 85x30}
+      - {series: 'quorate_kept_files_bytes{job="quorate", instance="logs", key="log"}', values: 0x30}
+      - {series: 'quorate_disk_available_bytes{job="quorate", instance="logs", key="log"}', values: 15x30}
+    promql_expr_test:
+      - expr: count by (alertname, instance, key) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="QuorateDiskFilling", instance="kept", key="data"}', value: 1}
+          - {labels: '{alertname="QuorateDiskFilling", instance="logs", key="log"}', value: 1}
+
   - name: files that are not verified for a day raise their alert
     interval: 1m
     input_series:

@@ -89,6 +89,13 @@ groups:
         annotations:
           summary: "The data files of {{ $labels.instance }} were last verified {{ $value | humanizeDuration }} ago"
           description: Check quorate.scrubInterval, and whether reads from the disk hang.
+      - alert: QuorateDiskFilling
+        expr: quorate_data_files_bytes{job="quorate"} + quorate_kept_files_bytes > 4 * quorate_disk_available_bytes
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Logs, snapshots and kept files are filling the {{ $labels.key }} disk of {{ $labels.instance }}"
+          description: Turn autopurge on, move quorate-kept to another disk, or enlarge this one. Do not delete logs by hand.
       - alert: QuorateSlowFsync
         expr: histogram_quantile(0.99, rate(quorate_fsync_seconds_bucket{job="quorate"}[5m])) > 0.25
         for: 10m

@@ -7,7 +7,6 @@ use quorate_support::process;
 
 use super::BoundPorts;
 use super::access::{Caller, Denial, Requirement};
-use super::backup_reports;
 use super::feed::{self, Feeds};
 use super::handlers::{self as a, CommandError, CommandResult};
 use super::json::{Fields, Json, fields};
@@ -16,6 +15,7 @@ use super::request::{CommandResponse, Request, Response};
 use super::resolve;
 use super::shed;
 use super::snapshot::{PendingSnapshot, SnapshotRateLimit};
+use super::{backup_reports, disk_space};
 use crate::metrics::{Advanced, Labelled, MetricValue, failover_fallbacks, family, histogram};
 use crate::status::four_letter::NOT_SERVING;
 use crate::status::peer::PeerStatusProvider;
@@ -270,6 +270,7 @@ pub(super) fn metrics(config: &ServerConfig, query_client: &mut QueryClient, req
     let conflicts = MetricValue::Whole(i64::try_from(conflicts).unwrap_or(i64::MAX));
     family(&mut text, "quorate_history_conflicts", "gauge", conflicts);
     backup_reports::print_metrics(config, &mut text);
+    disk_space::print_metrics(config, &mut text);
     for left in [certificate_validity(config), crl_validity(config), fallbacks].into_iter().flatten() {
         left.print(&mut text);
     }

@@ -8,6 +8,7 @@ mod access;
 mod backup_reports;
 mod body;
 mod commands;
+mod disk_space;
 mod feed;
 mod handlers;
 mod json;
