@@ -21,7 +21,7 @@ pub use crate::args::Connections;
 /// The invariants that are still checked after the faults have exceeded the fault model.
 pub(crate) const CHECKED_OUTSIDE_FAULT_MODEL: [&str; 3] = ["U2", "U6", "U7"];
 /// Says the same to people.
-pub(crate) const PARTLY_CHECKED: &str = "only U2, U6 and U7 were checked from then on";
+pub(crate) const PARTLY_CHECKED: &str = "only U2, U6, U7, P1 and P7 were checked from then on";
 
 /// The verdict of a campaign's run that violated no invariant, but did not meet the expectations of its scenario file.
 pub const UNEXPECTED: &str = "unexpected";

@@ -111,7 +111,7 @@ fn a_pass_outside_the_fault_model_says_what_was_lost_and_checked() {
     assert!(lost > 1, "{result}");
 
     let text = output_text(&run_sim(&["replay", &file]));
-    let caveat = format!("acknowledged, {lost} lost, and only U2, U6 and U7 were checked");
+    let caveat = format!("acknowledged, {lost} lost, and only U2, U6, U7, P1 and P7 were checked");
     assert!(text.lines().next().is_some_and(|line| line.contains(&caveat)), "{text}");
 
     let summary = output_text(&run_sim(&["fuzz", &file, "--seeds", "0..2", "--out", &dir.display().to_string()]));
