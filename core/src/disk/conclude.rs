@@ -14,12 +14,11 @@ use crate::disk::origin::Origin;
 use crate::disk::preserve::keep_unreadable;
 use crate::disk::reconcile::{EpochFiles, EpochValue};
 use crate::disk::recover::{BASE, Recovery};
-use crate::disk::resolution::Stored;
 use crate::disk::scan::Verdict;
 use crate::disk::state::Trust;
 use crate::disk::watermark::Mark;
-use crate::disk::{Disk, DiskEvent, KEPT_DIR, KeptBecause, Recovered, SESSION_ID_RESERVATION_MS};
-use crate::event::{Dir, DiskOp, Health, Resolution};
+use crate::disk::{Disk, DiskEvent, KEPT_DIR, KeptBecause, RESTORE_ADVICE, Recovered, SESSION_ID_RESERVATION_MS};
+use crate::event::{Dir, DiskOp, Health};
 use crate::ids::{Millis, Zxid};
 use crate::mutant::plant;
 
@@ -75,7 +74,7 @@ impl Disk {
             *r = Self::list_directories(Origin::Replaced, io);
             return;
         }
-        if self.resolution == Some(Stored::Pending(Resolution::Keep)) {
+        if self.accepts_loss() {
             self.accept_history(r, &verdict, last, io);
             Self::enter_writing_step(r);
             return;
@@ -271,7 +270,7 @@ impl Disk {
             _ if !self.is_standalone() => return,
             Verdict::Damaged(what, _) => Some(format!(
                 "the data directory is damaged: {what}. A standalone server has no peer to repair it from: restore a \
-                 backup of version-2, or accept the loss with `quorate members resolve ZOO.CFG`"
+                 backup of version-2, or accept the loss with `quorate members resolve ZOO.CFG`. {RESTORE_ADVICE}"
             )),
             _ if row == Row::NotCreated => Some(
                 "the data directory is empty: if that is intended, create the file initialize in dataDir or enable \

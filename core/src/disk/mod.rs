@@ -222,6 +222,9 @@ pub enum DiskEvent {
 /// limit is higher. The limit only bounds the memory that garbage in the log can consume.
 const SEARCH_PAYLOAD_MAX: usize = 16 << 20;
 
+/// What a server says to an operator whose restore it may have taken for damage.
+pub(crate) const RESTORE_ADVICE: &str = "If you have just restored version-2, delete the file quorate-stamp in it";
+
 /// The lifecycle phase of the storage layer.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 enum Phase {

@@ -353,6 +353,10 @@ impl Disk {
     fn load_without_snapshot(&mut self, r: &mut Recovery, ctx: &mut Ctx<'_>) {
         let (logs, snaps) = (!self.files.logs.is_empty(), !self.files.snaps.is_empty());
         plant!(self.cfg.mutants, PurgeCountsUnreadableSnapshots => return self.scan_logs(r, Zxid::ZERO, ctx));
+        let is_whole = self.files.logs.first().is_some_and(|log| log.first.epoch() <= 1 && log.first.counter() == 1);
+        if is_whole && self.accepts_loss() {
+            return self.scan_logs(r, Zxid::ZERO, ctx);
+        }
         if r.log_start > Zxid::ZERO && (logs || snaps) {
             self.conclude(r, Some(missing_snapshot_message(r.log_start)), &mut ctx.io);
             return;

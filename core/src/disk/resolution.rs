@@ -11,10 +11,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::disk::epoch_ends::EpochEnds;
 use crate::disk::epochs::{write_epoch, write_small, write_state};
-use crate::disk::files::{LogPosition, data, name, side};
+use crate::disk::files::{LogPosition, data, name, renamed_snapshot, side};
 use crate::disk::frame::{frame_versioned, unframe_versioned};
 use crate::disk::io::{Io, Task, TaskOutcome};
-use crate::disk::preserve::KeptBecause;
+use crate::disk::preserve::{KeptBecause, keep_unreadable};
 use crate::disk::recover::{Recovery, SmallFile, small};
 use crate::disk::scan::Verdict;
 use crate::disk::state::{StateRecord, Trust};
@@ -94,6 +94,11 @@ impl Disk {
         if let Some(Stored::Awaiting(server, committed)) = self.resolution { Some((server, committed)) } else { None }
     }
 
+    /// Returns whether an operator has told recovery to trust what it can read.
+    pub(super) fn accepts_loss(&self) -> bool {
+        self.resolution == Some(Stored::Pending(Resolution::Keep))
+    }
+
     /// Reads `quorate/resolution`. Returns whether the history is being set aside, after which recovery starts again.
     pub(super) fn read_resolution(&mut self, r: &mut Recovery, io: &mut Io<'_>) -> bool {
         self.resolution = match &r.small[small::RESOLUTION] {
@@ -145,13 +150,19 @@ impl Disk {
         let is_unusable = matches!(verdict, Verdict::Damaged(..)) && last <= Zxid::ZERO;
         let truncate_at = verdict.valid_end().or(is_unusable.then_some(LogPosition::START));
         let mut steps = Vec::new();
-        if !matches!(verdict, Verdict::Whole) {
+        if !matches!(verdict, Verdict::Whole) || r.base.is_none() {
             steps.push(self.preserve_resolved(last, truncate_at));
         }
         self.mark.reset(r.mark, r.has(2, name::WATERMARK));
         self.mark.uncommit(last);
         steps.push(self.mark.lower(Mark::default()));
         steps.extend(self.clear_damage(truncate_at, last));
+        // The next start would again find these snapshots, which cannot be read, and which the log does not replace.
+        let renamed = r.lists[0].iter().filter(|(name, _)| renamed_snapshot(name).is_some_and(|zxid| zxid > last));
+        let unread = self.files.snaps.iter().filter(|_| r.base.is_none()).map(|snap| snap.name.clone());
+        for file in renamed.map(|(name, _)| data(name)).chain(unread) {
+            steps.extend([vec![keep_unreadable(&file)], vec![DiskOp::Unlink(file)]]);
+        }
         steps.push(vec![DiskOp::FsyncDir(Dir::Data)]);
         let mut base = r.base.map(|i| self.files.snaps[i].zxid);
         let mut last = last;

@@ -3,6 +3,7 @@
 //! A path can come to lead elsewhere: a volume is unmounted, a restore is moved into place, or the data is removed and
 //! another server starts there. A repair that followed the path would overwrite that history, or hide its own.
 
+use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt as _;
@@ -81,10 +82,13 @@ fn add(files: &mut Vec<File>, file: File) {
     files.push(file);
 }
 
+pub(super) fn is_history(name: &OsStr) -> bool {
+    ["log.", "snapshot."].iter().any(|prefix| name.as_encoded_bytes().starts_with(prefix.as_bytes()))
+}
+
 fn has_history(directory: &Path) -> io::Result<bool> {
     for entry in fs::read_dir(directory)? {
-        let name = entry?.file_name();
-        if ["log.", "snapshot."].iter().any(|prefix| name.as_encoded_bytes().starts_with(prefix.as_bytes())) {
+        if is_history(&entry?.file_name()) {
             return Ok(true);
         }
     }

@@ -1,7 +1,8 @@
 //! Tells a restored copy of `version-2` from one that has lost files (docs/disk-and-recovery.md#who-wrote-the-files).
 //!
 //! `version-2` and `quorate` each hold a stamp, whose number rises as the history grows. A copy takes its stamp along,
-//! and so falls behind. A disk that loses a log leaves the stamps equal.
+//! and so falls behind. A disk that loses a log leaves the stamps equal. So does a restore of only some files, but a
+//! failing disk creates none.
 
 use std::fs::{self, File, OpenOptions};
 use std::hash::{BuildHasher as _, RandomState};
@@ -15,7 +16,7 @@ use std::time::{Duration, Instant};
 
 use tracing::warn;
 
-use super::ownership::is_at;
+use super::ownership::{is_at, is_history};
 use super::{DataDirs, sync_dir};
 use crate::thread::join_until;
 
@@ -24,6 +25,8 @@ const FORMAT: u64 = 1;
 const INTERVAL: Duration = Duration::from_secs(1);
 /// On a slow disk, the interval is this many times the duration of the fsync, which competes with those of the log.
 const INTERVAL_FACTOR: u32 = 8;
+/// Copying the watermark takes less than this.
+const COPY_TIME: Duration = Duration::from_millis(20);
 /// How long a stop waits for the last stamp.
 const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -88,10 +91,27 @@ fn marker(dirs: &DataDirs) -> PathBuf {
     dirs.side.join("replaced")
 }
 
+/// Returns whether every log and snapshot was created after the server last wrote its watermark. The times say nothing
+/// if the watermark is a copy itself, and so was not written after its creation.
+fn has_only_new_files(dirs: &DataDirs) -> io::Result<bool> {
+    let mark = fs::metadata(dirs.side.join("watermark"))?;
+    let (written, mut count) = (mark.modified()?, 0);
+    for entry in fs::read_dir(&dirs.data)?.chain(fs::read_dir(&dirs.log)?) {
+        let entry = entry?;
+        if is_history(&entry.file_name()) {
+            if entry.metadata()?.created()? <= written {
+                return Ok(false);
+            }
+            count += 1;
+        }
+    }
+    Ok(count > 0 && mark.created()? + COPY_TIME < written)
+}
+
 /// Creates or removes the marker.
 pub(super) fn compare(dirs: &DataDirs) -> io::Result<()> {
     let [copy, own] = paths(dirs).map(|path| Found::at(&path));
-    if is_replaced(copy, own) {
+    if is_replaced(copy, own) || has_only_new_files(dirs).unwrap_or(false) {
         File::create(marker(dirs))?.sync_all()?;
     } else if marker(dirs).try_exists()? {
         fs::remove_file(marker(dirs))?;

@@ -59,7 +59,7 @@ pub fn prepare(config: &ServerConfig) -> Result<DirLock, ConfigError> {
         return Err(data_dir_error("dataDir", what));
     }
     let mut claim = lock(&config.data_dir).map_err(|what| data_dir_error("dataDir", what))?;
-    if let Err(e) = claim.track_restores(&DataDirs::under(&config.data_dir)) {
+    if let Err(e) = claim.track_restores(&DataDirs { log, ..DataDirs::under(&config.data_dir) }) {
         let side = config.data_dir.join(SIDE_DIR);
         tracing::warn!(target: LOG_TARGET, "{}: cannot record whether version-2 was replaced: {e}", side.display());
     }

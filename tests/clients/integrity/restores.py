@@ -15,6 +15,7 @@ from .servers import Cluster, Output, numbered_files
 RESTORES = {
     "cp": "rm -rf version-2/* && cp -a ../backup/* version-2",
     "mv": "rm -rf version-2 && mv ../backup version-2",
+    "files": "rm version-2/log.* version-2/snapshot.* && cp ../backup/log.* ../backup/snapshot.* version-2",
     "rsync": "cp -a ../backup/* version-2 && for f in version-2/*; do [ -e ../backup/${f#*/} ] || rm $f; done",
 }
 
@@ -41,7 +42,7 @@ def copy(server: Server) -> None:
 @test("integrity.restores.stopped")
 def stopped(context: Context) -> None:
     """An ensemble starts from older copies of `version-2`, however they were put back."""
-    cluster = Cluster(context, 3)
+    cluster = Cluster(context, len(RESTORES))
     cluster.ensemble.start()
     write(cluster.servers[0], 5)
     for server in cluster.servers:
@@ -55,7 +56,7 @@ def stopped(context: Context) -> None:
         server.stop()
         subprocess.run(restore, shell=True, cwd=server.data, check=True)
     cluster.ensemble.start()
-    equal([count(server) for server in cluster.servers], [5] * 3, "the znodes after the restore")
+    equal([count(server) for server in cluster.servers], [5] * len(RESTORES), "the znodes after the restore")
 
 
 @test("integrity.restores.live")

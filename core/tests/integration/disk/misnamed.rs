@@ -94,3 +94,21 @@ fn each_remedy_for_a_fuzzy_snapshot_without_its_log_works() {
         assert_eq!(outcome(&Rig::recover(&cfg, kept.store)), (Health::Intact, z(5, 3)));
     }
 }
+
+#[test]
+fn accepting_a_loss_replays_a_whole_log_and_sets_unreadable_snapshots_aside() {
+    for (cfg, other) in [config(), standalone()]
+        .into_iter()
+        .flat_map(|cfg| [(cfg.clone(), "snapshot.0"), (cfg, "snapshot.200000001.xz")])
+    {
+        let mut store = with_history(&cfg, 3).store;
+        store.remove(Dir::Data, "snapshot.0");
+        store.put(Dir::Data, other, b"unreadable");
+        let (name, content) = resolution_file(Resolution::Keep);
+        store.put(Dir::Side, name, &content);
+        let kept = Rig::recover(&cfg, store);
+        for found in [kept.recovered(), Rig::recover(&cfg, kept.store).recovered()] {
+            assert_eq!((found.health, found.last_logged), (Health::Intact, z(1, 3)), "{other}");
+        }
+    }
+}

@@ -1,6 +1,7 @@
 //! The metrics about the space that the server's files take.
 
 use std::fs;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
 use quorate_config::ServerConfig;
@@ -9,11 +10,12 @@ use quorate_core::disk::KEPT_DIR;
 
 use crate::metrics::Labelled;
 
-/// Returns the size of the files in a directory and, up to this depth, in its subdirectories.
+/// Returns the space that the files take in a directory and, up to this depth, in its subdirectories. The padding of a
+/// log may take none.
 fn size(dir: &Path, depth: u32) -> u64 {
     let size_of = |entry: fs::DirEntry| match entry.metadata() {
         Ok(found) if found.is_dir() && depth > 0 => size(&entry.path(), depth - 1),
-        Ok(found) if found.is_file() => found.len(),
+        Ok(found) if found.is_file() => found.blocks() * 512,
         _ => 0,
     };
     fs::read_dir(dir).into_iter().flatten().flatten().map(size_of).sum()

@@ -7,6 +7,8 @@
 //! 2. Abandoned transactions are removed, so that none of them is ever next to a later epoch.
 //! 3. The watermark is raised to the end of the history. The directory is now damaged until its log reaches that end.
 //! 4. The epochs are raised, the new files get their names, and the old ones are removed.
+//!
+//! The new files are older than the watermark, so a server does not take `version-2` for replaced.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufWriter, ErrorKind, Write as _};
