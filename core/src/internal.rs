@@ -49,12 +49,6 @@ pub const fn has_wrong_tree(peer: &Peer) -> bool {
     peer.has_wrong_tree()
 }
 
-/// Returns a server's durable `acceptedEpoch`.
-#[must_use]
-pub fn accepted_epoch(peer: &Peer) -> Epoch {
-    peer.disk().accepted_epoch()
-}
-
 /// Returns whether a server lets others win its current election, because its disk is slow.
 #[must_use]
 pub fn defers_for_slow_disk(peer: &Peer) -> bool {

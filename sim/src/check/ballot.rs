@@ -1,4 +1,4 @@
-//! Extracts a server's votes from the bytes that it sends on an election connection.
+//! Extracts votes from the bytes of an election connection.
 //!
 //! The bytes are parsed here (docs/protocol/quorum.md 2), because the codec in `core` is itself under test.
 
@@ -6,7 +6,7 @@ use quorate_core::ids::{Epoch, Sid, Zxid};
 
 /// The size in bytes of the fields after a frame's length: state, leader, zxid, round and epoch.
 const HEAD: usize = 36;
-/// The size in bytes of a pre-vote after its length.
+/// The size in bytes of a pre-vote or a greeting after its length.
 const PRE_VOTE: usize = 28;
 /// The size above which bytes are not a frame, but a configuration text or an authentication packet.
 const FRAME_MAX: usize = 1 << 19;
@@ -26,8 +26,12 @@ fn length(bytes: &[u8], at: usize) -> Option<usize> {
 }
 
 /// The fixed-size fields of a notification.
+#[derive(Clone, Copy, Debug)]
 pub(crate) struct Ballot {
     pub(crate) is_looking: bool,
+    /// Whether the sender follows or leads.
+    pub(crate) is_settled: bool,
+    pub(crate) is_leading: bool,
     pub(crate) leader: Sid,
     pub(crate) zxid: Zxid,
     pub(crate) epoch: Epoch,
@@ -36,14 +40,37 @@ pub(crate) struct Ballot {
     pub(crate) round_at: usize,
 }
 
+impl Ballot {
+    /// Reads the frame whose payload begins at this offset.
+    fn at(bytes: &[u8], frame: usize) -> Option<Self> {
+        let state = length(bytes, frame)?;
+        Some(Self {
+            is_looking: state == 0,
+            is_settled: matches!(state, 1 | 2),
+            is_leading: state == 2,
+            leader: Sid(long(bytes, frame + 4)?),
+            zxid: Zxid(long(bytes, frame + 12)?),
+            epoch: long(bytes, frame + 28)?,
+            round: long(bytes, frame + 20)?,
+            round_at: frame + 20,
+        })
+    }
+}
+
+/// Returns where the handshake or authentication packet at this offset ends, if there is one. Both end with a length
+/// and that many bytes.
+fn end_of_opening(bytes: &[u8], at: usize) -> Option<usize> {
+    let head = long(bytes, at).filter(|head| *head < 0 || *head == AUTH_MAGIC)?;
+    let length_at = at + if head < 0 { 16 } else { 12 };
+    Some(length(bytes, length_at).map_or(bytes.len() + 1, |rest| length_at + 4 + rest))
+}
+
 /// Returns the notifications in `bytes`, which must start with a frame, an authentication packet or the
 /// connection's handshake. The configuration text at the end of the last frame may be missing.
 pub(crate) fn all(bytes: &[u8]) -> impl Iterator<Item = Ballot> {
     let mut at = 0;
-    while let Some(head) = long(bytes, at).filter(|head| *head < 0 || *head == AUTH_MAGIC) {
-        // Both end with a length and that many bytes.
-        let length_at = at + if head < 0 { 16 } else { 12 };
-        at = length(bytes, length_at).map_or(bytes.len(), |rest| length_at + 4 + rest);
+    while let Some(end) = end_of_opening(bytes, at) {
+        at = end;
     }
     std::iter::from_fn(move || {
         while length(bytes, at) == Some(PRE_VOTE) {
@@ -51,14 +78,29 @@ pub(crate) fn all(bytes: &[u8]) -> impl Iterator<Item = Ballot> {
         }
         let frame = at + 4;
         at = frame + length(bytes, at).filter(|size| (HEAD..=FRAME_MAX).contains(size))?;
-        Some(Ballot {
-            is_looking: length(bytes, frame)? == 0,
-            leader: Sid(long(bytes, frame + 4)?),
-            zxid: Zxid(long(bytes, frame + 12)?),
-            epoch: long(bytes, frame + 28)?,
-            round: long(bytes, frame + 20)?,
-            round_at: frame + 20,
-        })
+        Ballot::at(bytes, frame)
+    })
+}
+
+/// A whole message on an election connection.
+pub(crate) enum Message<'a> {
+    /// A notification and its configuration text.
+    Notification(Ballot, &'a [u8]),
+    /// A pre-vote against this leader.
+    PreVote(Sid),
+    Other,
+}
+
+/// Takes the first message, if it is complete.
+pub(crate) fn take<'a>(bytes: &mut &'a [u8]) -> Option<Message<'a>> {
+    if let Some(end) = end_of_opening(bytes, 0) {
+        return bytes.split_off(..end).map(|_| Message::Other);
+    }
+    let frame = bytes.split_off(..4 + length(bytes, 0)?)?;
+    Some(match (Ballot::at(frame, 4), long(frame, 8)) {
+        (Some(ballot), _) => Message::Notification(ballot, frame.get(4 + HEAD + 8..).unwrap_or_default()),
+        (None, Some(leader)) if frame[4..].starts_with(b"QRPV") => Message::PreVote(Sid(leader)),
+        (None, _) => Message::Other,
     })
 }
 

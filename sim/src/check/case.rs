@@ -102,6 +102,7 @@ cases! {
     ResentInEpoch "resent-in-same-epoch" "a learner rejoins its leader, and sends a request again",
     LongHold "hold-outlasts-failover-hold" "a server resumes connections after a hold longer than its failoverHold",
     SlowLeaderCommits "slow-leader-commits" "a leader whose disk is slow commits a transaction",
+    RestartedServerLoses "restarted-server-loses" "a server that has just started lets a smaller id win with an equal log",
     SlowDiskLoses "slow-disk-loses-tie" "a voter with a slow disk elects one with the same history and a smaller id",
     LeaderReassured "leader-hears-quorum-again" "a leader commits again after it has doubted its quorum",
     QuorumReturns "quorum-returns" "a leader is established after too few voters were running",

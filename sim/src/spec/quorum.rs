@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use quorate_core::Peer;
-use quorate_core::config::{Configuration, Ensemble, Member};
+use quorate_core::config::{Configuration, Ensemble};
 use quorate_core::election::Election;
 use quorate_core::ids::Sid;
 
@@ -157,38 +157,12 @@ impl Electorate {
         std::iter::once(&self.active).chain(&self.proposed)
     }
 
-    /// Returns the voters of either configuration, in ascending order.
-    pub(crate) fn voters(&self) -> Vec<Sid> {
-        let mut voters: Vec<Sid> = self.both().flat_map(|members| members.voters()).map(|m| m.sid).collect();
-        voters.sort_unstable();
-        voters.dedup();
-        voters
-    }
-
-    /// Returns a server's line in the active configuration, or else in the proposed one.
-    pub(crate) fn member(&self, sid: Sid) -> Option<&Member> {
-        self.both().find_map(|members| members.member(sid))
-    }
-
     pub(crate) fn is_voter(&self, sid: Sid) -> bool {
         self.both().any(|members| members.is_voter(sid))
     }
 
-    pub(crate) fn has_weight(&self, sid: Sid) -> bool {
-        self.both().any(|members| weight_in(members, sid) > 0)
-    }
-
-    /// Returns whether server `sid` has a weight only in the proposed configuration.
-    pub(crate) fn is_new(&self, sid: Sid) -> bool {
-        self.proposed.is_some() && self.has_weight(sid) && weight_in(&self.active, sid) == 0
-    }
-
     pub(crate) fn is_quorum(&self, includes: impl Fn(Sid) -> bool) -> bool {
         self.both().all(|members| is_quorum_of(members, &includes))
-    }
-
-    pub(crate) fn is_quorum_of_either(&self, includes: impl Fn(Sid) -> bool) -> bool {
-        self.both().any(|members| is_quorum_of(members, &includes))
     }
 }
 

@@ -144,13 +144,15 @@ impl Cases {
     }
 
     fn on_elected(&mut self, scene: &Scene<'_>, n: usize, leader: usize, took_ms: Millis) {
-        self.servers[n].process.leader = Some(leader);
+        let is_first = self.servers[n].process.leader.replace(leader).is_none();
         let (Some(winner), own, counts) = (self.servers.get(leader), &self.servers[n], &mut self.counts) else {
             return;
         };
         let is_longer = own.logged.epoch() < winner.logged.epoch() && own.logged.counter() > winner.logged.counter();
         let is_slow = scene.nodes[n].server().is_some_and(defers_for_slow_disk);
         counts.reach_if(Case::SlowDiskLoses, is_slow && leader < n && own.logged == winner.logged);
+        let is_tie = leader < n && own.logged == winner.logged && own.logged > Zxid::ZERO && !winner.term.serves;
+        counts.reach_if(Case::RestartedServerLoses, is_first && is_tie);
         counts.reach_if(Case::LongElection, took_ms > LONG_ELECTION_MS);
         counts.reach_if(Case::OlderEpochLoses, is_longer && !winner.term.serves);
         counts.reach_if(Case::EmptyServerLoses, own.is_empty() && leader < n && winner.logged > Zxid::ZERO);

@@ -1,5 +1,4 @@
-//! The rules of elections that need no model. They compare the votes that servers have sent with each other and with
-//! the servers' disks, so they share no mistake of design with `core`, and hold with `--join` too.
+//! The rules that compare the votes that servers have sent with each other, and with the servers' disks.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,6 +28,8 @@ struct Voter {
     /// When bytes last arrived on an election connection from each server, in ms of its own clock.
     heard_at: BTreeMap<Sid, Millis>,
     pre_vote_timeout_ms: Millis,
+    /// The version of its members before the current input.
+    version: Option<i64>,
 }
 
 #[derive(Debug)]
@@ -61,7 +62,8 @@ impl Ballots {
         match *step {
             Step::Started => *voter = Voter::default(),
             Step::Input(input) => {
-                voter.has_just_started = false;
+                (voter.has_just_started, voter.version) =
+                    (false, peer.config().ensemble.as_ref().map(|own| own.version));
                 if let &Input::Link { link, event: LinkEvent::Bytes(_) } = input
                     && is_election(link)
                     && let Some((id, side)) = node.find(link)
@@ -123,6 +125,13 @@ impl Ballots {
             return rulebook.require(Rule::DamagedAbstains, status.health != Health::Damaged, happened);
         }
         rulebook.require(Rule::VoteWasStated, self.stated.contains(&(candidate, history)) || !is_trusted(), happened);
+        if let (Some(members), Some(election)) = (&peer.config().ensemble, peer.election())
+            && self.voters[n].version == Some(members.version)
+        {
+            let may_gain_weight = election.proposed().is_some() || election.candidate(candidate).is_some();
+            let has_weight = !members.is_voter(candidate) || weight_in(members, candidate) > 0;
+            rulebook.require(Rule::CandidateHasWeight, has_weight || may_gain_weight || !is_trusted(), happened);
+        }
         // The history of a server that cannot lead, or that an operator has set aside, need not survive.
         let may_lead = peer.config().ensemble.as_ref().is_some_and(|members| weight_in(members, me) > 0);
         if may_lead && status.awaits.is_none() && !peer.options().knobs.has(Knob::ArbitraryVoteOrder) {
@@ -134,7 +143,7 @@ impl Ballots {
 }
 
 /// Returns whether the server and those that `agree` are a quorum of its active configuration.
-fn has_quorum(peer: &Peer, agrees: impl Fn(Sid) -> bool) -> bool {
+pub(super) fn has_quorum(peer: &Peer, agrees: impl Fn(Sid) -> bool) -> bool {
     let cfg = peer.config();
     cfg.ensemble.as_ref().is_none_or(|members| is_quorum_of(members, |sid| sid == cfg.sid || agrees(sid)))
 }
