@@ -69,9 +69,13 @@ impl Ensemble {
     #[must_use]
     #[doc(hidden)]
     pub fn shares_a_member_with(&self, other: &Self) -> bool {
-        let overlap =
-            |a: &Member, b: &Member| a.quorum_addresses().any(|one| b.quorum_addresses().any(|two| one == two));
-        self.members.iter().any(|m| other.member(m.sid).is_some_and(|o| overlap(m, o)))
+        self.members.iter().any(|member| other.has_line_of(member))
+    }
+
+    /// Returns whether a member has the id of `line`, and one of its quorum addresses.
+    pub(crate) fn has_line_of(&self, line: &Member) -> bool {
+        let overlaps = |own: &Member| own.quorum_addresses().any(|one| line.quorum_addresses().any(|two| one == two));
+        self.member(line.sid).is_some_and(overlaps)
     }
 }
 

@@ -28,6 +28,7 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use crate::config::Timing;
+use crate::disk::RESTORE_ADVICE;
 use crate::election::by_sid::BySid;
 use crate::election::links::{Announcement, ReceivedNotification};
 use crate::election::{OwnHistory, REPAIR_ADVICE};
@@ -260,11 +261,7 @@ impl FastLeaderElection {
     }
 
     pub(super) fn hears_quorum(&self) -> bool {
-        let mut present = Tally::new();
-        for sid in self.verifier.voters().iter().filter(|sid| self.takes_part(**sid)) {
-            _ = present.add(&self.verifier, *sid);
-        }
-        present.is_quorum(&self.verifier)
+        Tally::of(&self.verifier, |sid| self.takes_part(sid)).is_quorum(&self.verifier)
     }
 
     /// Returns whether every other voter is LOOKING without a history, and its notification `fits`.
@@ -694,7 +691,9 @@ impl FastLeaderElection {
         let is_damaged = |n: &ReceivedNotification| n.vote.zxid == Zxid::NONE && n.vote.epoch > 0;
         let is_everyone_damaged = self.nothing_but(is_damaged) && self.own.damaged && self.own.epoch > 0;
         if is_everyone_damaged {
-            return Some(format!("no leader can be elected: no voter trusts its data. {REPAIR_ADVICE}"));
+            return Some(format!(
+                "no leader can be elected: no voter trusts its data. {RESTORE_ADVICE}. {REPAIR_ADVICE}"
+            ));
         }
         if all_empty || leader_exists || too_few || empty.is_empty() || absent.is_empty() {
             return None;

@@ -25,7 +25,7 @@ use crate::event::{CloseCause, Event, LinkEvent, Outbox, Port};
 use crate::hash::IdMap;
 use crate::ids::{LinkId, Millis, Now, Sid};
 use crate::jute::Reader;
-use crate::lineage::EnsembleId;
+use crate::lineage::{Greeting, Relation};
 use crate::mutant::{Mutants, plant};
 use crate::quorum::Verifier;
 use crate::wire::inbuf::InBuf;
@@ -100,8 +100,8 @@ struct Remote {
     /// The address from the server's handshake, if the configuration has a different one or none. It is used for one
     /// connection.
     address: Option<Arc<str>>,
-    /// The ensemble that the server has named on the established connection.
-    affiliation: Option<EnsembleId>,
+    /// The server's greeting on the established connection.
+    affiliation: Option<Greeting>,
     /// Whether the server's last notification on that connection said that it has a leader.
     has_leader: bool,
 }
@@ -236,8 +236,8 @@ pub struct Links {
     next: Option<Millis>,
     /// The pre-votes that the current input has brought.
     pre_votes: Vec<(Sid, PreVote)>,
-    /// The ensemble that this server names. Only one with `--join` does.
-    affiliation: Option<EnsembleId>,
+    /// This server's greeting. It has one if it may take members from others, once it knows its own.
+    affiliation: Option<Greeting>,
 }
 
 impl Links {
@@ -622,11 +622,19 @@ impl Links {
                 // A frame that is ignored counts as silence: after a corrupted length, every later frame may be one.
                 if let Some(n) = Notification::decode(&buf[4..len]).map_err(CloseReason::Undecodable)? {
                     self.remotes.or_default(sid).has_leader = n.state != VoterState::Looking;
-                    deliver(sid, &Notification { config: n.config.filter(|_| !self.is_foreign(sid)), ..n });
-                } else if let Some(Affiliation(id)) = Affiliation::decode(&buf[4..len]) {
-                    self.remotes.or_default(sid).affiliation = id;
+                    let relation = self.relation(sid);
+                    if relation == Relation::Stranger {
+                        // The connection is soon replaced, which looks the server's name up again.
+                        self.remotes.or_default(sid).silences = 0;
+                        return Ok(len);
+                    }
+                    deliver(sid, &Notification { config: n.config.filter(|_| relation.gives_members()), ..n });
+                } else if let Some(Affiliation(greeting)) = Affiliation::decode(&buf[4..len]) {
+                    self.remotes.or_default(sid).affiliation = Some(greeting);
                     return Ok(len);
-                } else if let Some(pre_vote) = PreVote::decode(&buf[4..len]) {
+                } else if let Some(pre_vote) =
+                    PreVote::decode(&buf[4..len]).filter(|_| self.relation(sid) != Relation::Stranger)
+                {
                     self.pre_votes.push((sid, pre_vote));
                 } else {
                     return Ok(len);

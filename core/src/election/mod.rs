@@ -30,7 +30,7 @@ use crate::config::{Configuration, PeerConfig, Timing};
 use crate::event::{Action, Event, LinkEvent, Outbox, Port};
 use crate::ids::{Epoch, LinkId, Millis, Now, Sid, Zxid, earlier};
 use crate::knob::Knob;
-use crate::lineage::EnsembleId;
+use crate::lineage::Greeting;
 use crate::mutant::plant;
 use crate::quorum::{Census, Founding, Verifier};
 use crate::wire::notification::{ElectionHandshake, Notification, Vote, VoterState};
@@ -360,9 +360,13 @@ impl Election {
     }
 
     /// Sets what a server with `--join` knows about its ensemble.
-    pub(crate) fn set_ensemble(&mut self, id: Option<EnsembleId>, founding: Founding, out: &mut Outbox) {
+    pub(crate) fn set_founding(&mut self, founding: Founding) {
         self.fle.census.set_founding(founding);
-        self.links.identify(id, out);
+    }
+
+    /// Sets what this server tells others about its ensemble.
+    pub(crate) fn greet(&mut self, own: Greeting, out: &mut Outbox) {
+        self.links.greet(own, out);
     }
 
     /// Makes this server as silent as one that has not found its ensemble yet, until its next election.
@@ -370,7 +374,7 @@ impl Election {
         let (knobs, is_fast) = (self.fle.knobs, self.fle.is_fast);
         self.fle = FastLeaderElection::new(self.fle.me(), self.fle.quorums().clone(), timing);
         (self.fle.knobs, self.fle.is_fast) = (knobs, is_fast);
-        self.links.identify(None, out);
+        self.links.greet(Greeting::default(), out);
     }
 
     /// Returns each connected server of another ensemble, and whether it has a leader.

@@ -121,7 +121,11 @@ impl fmt::Display for Advice {
             Self::SeveralEnsembles(sids) => {
                 write!(f, "{} have the data of different ensembles. {CHOOSE}", servers(sids))
             }
-            Self::Foreigners(sids) => write!(f, "the data of {} belongs to another ensemble. {CHOOSE}", servers(sids)),
+            Self::Foreigners(sids) => write!(
+                f,
+                "the data of {} belongs to another ensemble, unless a name in --join leads to the wrong machine. {CHOOSE}",
+                servers(sids)
+            ),
             Self::Outsider(sid) => write!(
                 f,
                 "the data directory belongs to another ensemble than that of server {sid}, which has a leader. \

@@ -18,7 +18,7 @@ use crate::ids::{LinkId, Millis, Sid};
 use crate::jute::Reader;
 use crate::wire::notification::{ElectionHandshake, FRAME_MAX};
 
-/// The id in a probe's handshake is this number plus the id of its sender.
+/// The id in a probe's handshake is this number plus the id of its sender, up to [`MAX_SIZE`].
 const ID_OFFSET: i64 = 1 << 62;
 /// The most probes of other servers that may be incomplete at a time.
 const MAX_ACCEPTED: usize = 64;
@@ -52,10 +52,10 @@ pub(crate) fn is_probe(earlier: &[u8], later: &[u8]) -> bool {
 }
 
 impl Probes {
-    pub(crate) fn new(cfg: &PeerConfig, own: &Member) -> Self {
+    pub(crate) fn new(cfg: &PeerConfig, own: Option<&Member>) -> Self {
         Self {
-            me: own.sid,
-            own_address: own.election.clone(),
+            me: cfg.sid,
+            own_address: own.map(|own| own.election.clone()).unwrap_or_default(),
             logs_in: cfg.quorum_logins.is_some_and(|logins| logins.learner_requires),
             timeout_ms: cfg.timing.tick_ms * cfg.timing.sync_limit,
             open: BTreeMap::new(),
@@ -67,12 +67,19 @@ impl Probes {
         self.open.contains_key(&link)
     }
 
+    pub(crate) fn is_idle(&self) -> bool {
+        self.open.is_empty()
+    }
+
     pub(crate) const fn responses(&self) -> &Responses {
         &self.responses
     }
 
     pub(crate) fn handshake(&self) -> ElectionHandshake {
-        ElectionHandshake { sid: Sid(ID_OFFSET + self.me.0), addresses: vec![(*self.own_address).into()] }
+        ElectionHandshake {
+            sid: Sid(ID_OFFSET + self.me.0.clamp(0, MAX_SIZE.into())),
+            addresses: vec![(*self.own_address).into()],
+        }
     }
 
     /// Ends the probes that are overdue, and probes each of `targets` that has none open. The responses of other

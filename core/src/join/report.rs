@@ -15,7 +15,7 @@ use crate::jute::{Put as _, Reader, frame};
 use crate::lineage::{EnsembleId, Identity, put_identity, read_identity};
 use crate::wire::notification::{Notification, VoterState};
 
-/// Starts a report. It is no valid state of a notification, so a server without `--join` skips the frame.
+/// Starts a report. It is no valid state of a notification, so a server that knows no probes skips the frame.
 const MAGIC: i32 = 0x5152_4a31;
 /// Starts the fields that format 2 appends.
 const FORMAT_2: i32 = 2;
@@ -27,7 +27,7 @@ pub(crate) type Responses = BTreeMap<Sid, Option<Report>>;
 /// The state of a server.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Report {
-    /// The line with which the server becomes a member. A server without `--join` has none.
+    /// The line with which the server becomes a member. An older server without `--join` reports none.
     pub(crate) own: Option<Member>,
     /// A checksum of the server's list and initial size, on which all founding members must agree.
     pub(crate) settings: u32,
@@ -144,7 +144,7 @@ impl Report {
         Some(Self { own, settings, is_available, has_history, stage, identity, initial_size })
     }
 
-    /// Reads the notification with which a server without `--join` greets a probe, as during a rolling restart that
+    /// Reads the notification with which an older server without `--join` greets a probe, as during a rolling restart that
     /// adds the option.
     pub(crate) fn of_notification(payload: &[u8]) -> Option<Self> {
         let notification = Notification::decode(payload).ok()??;

@@ -66,8 +66,11 @@ pub(crate) enum Founder {
 /// must be more than the ensemble can lose, or the others would continue beside them.
 #[must_use]
 pub fn founds_again(initial: u32, size: u32) -> Option<Advice> {
-    let is_safe = initial >= size || (initial > size / 2 && initial > LOST_DISKS);
-    (!is_safe).then_some(Advice::FoundsAgain { initial, size })
+    (size > largest_size(initial)).then_some(Advice::FoundsAgain { initial, size })
+}
+
+pub(crate) const fn largest_size(initial: u32) -> u32 {
+    if initial > LOST_DISKS { initial.saturating_mul(2) - 1 } else { initial }
 }
 
 /// Returns whether a restore brings back the znode at `path`. Those below `/zookeeper/config`, such as the size,

@@ -64,6 +64,11 @@ pub(crate) struct Identity {
 }
 
 impl Identity {
+    /// Returns whether a founding or a restore has chosen the id. Two such ids are never those of one ensemble.
+    pub(crate) fn is_chosen(self) -> bool {
+        self.since == Zxid::ZERO
+    }
+
     /// Returns the identity that derives from the znode with this creation zxid and time.
     pub(crate) const fn of_znode(czxid: Zxid, ctime: Millis) -> Self {
         Self { since: czxid, id: EnsembleId(nth_random(ctime as u64, czxid.0 as u64)) }

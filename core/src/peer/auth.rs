@@ -3,12 +3,10 @@
 
 use alloc::vec::Vec;
 
-use crate::election::Election;
 use crate::event::{LinkEvent, Outbox, Port};
 use crate::ids::{LinkId, Now};
 use crate::join::probes::Probes;
-use crate::peer::join::Joining;
-use crate::peer::{Peer, State};
+use crate::peer::Peer;
 use crate::quorum_auth::{AuthenticatedEvent, Ctx, QuorumAuth};
 use crate::sasl::Answer;
 
@@ -22,14 +20,15 @@ impl Peer {
 
     /// Handles a link event. A link to another server must authenticate before its events are passed on.
     pub(super) fn filter_link_event(&mut self, now: Now, link: LinkId, event: LinkEvent<'_>, out: &mut Outbox) {
+        let is_new = matches!(event, LinkEvent::Opened { .. }) && self.quorum_auth.is_some();
+        let of_probe = is_new.then(|| self.probes_of(link).map(Probes::handshake)).flatten();
         let Some(auth) = &mut self.quorum_auth else { return self.on_link(now, link, event, out) };
         let mut passed = Vec::new();
         let mut ctx = Ctx { now, out, passed: &mut passed };
         let held = match event {
             LinkEvent::Opened { port, remote } if port != Port::Client => {
                 let election = self.election.as_ref().expect("quorum authentication is only enabled in an ensemble");
-                let probes = self.joining.as_ref().map(|joining| &joining.probes).filter(|probes| probes.owns(link));
-                let handshake = probes.map_or_else(|| election.handshake(), Probes::handshake);
+                let handshake = of_probe.unwrap_or_else(|| election.handshake());
                 auth.opened(link, port, remote, &handshake, &mut ctx)
             }
             ref event if auth.holds(link) => {
@@ -56,8 +55,9 @@ impl Peer {
 
     /// Fails server-to-server authentication attempts that have timed out.
     pub(super) fn expire_auth_attempts(&mut self, now: Now, out: &mut Outbox) {
-        if let Some(auth) = &mut self.quorum_auth {
-            auth.retain(|link| needs_link(link, &self.state, self.election.as_ref(), self.joining.as_deref()));
+        if let Some(mut auth) = self.quorum_auth.take() {
+            auth.retain(|link| self.needs_link(link));
+            self.quorum_auth = Some(auth);
         }
         self.with_quorum_auth(now, out, QuorumAuth::tick);
     }
@@ -79,16 +79,16 @@ impl Peer {
                 AuthenticatedEvent::Bytes(link, bytes) => (*link, LinkEvent::Bytes(bytes)),
                 AuthenticatedEvent::Closed(link) => (*link, LinkEvent::Closed),
             };
-            if link.is_accepted() || needs_link(link, &self.state, self.election.as_ref(), self.joining.as_deref()) {
+            if link.is_accepted() || self.needs_link(link) {
                 self.on_link(now, link, event, out);
             }
         }
     }
-}
 
-/// Returns whether the election, a probe or the learner still needs this outgoing connection.
-fn needs_link(link: LinkId, state: &State, election: Option<&Election>, joining: Option<&Joining>) -> bool {
-    joining.is_some_and(|joining| joining.probes.owns(link))
-        || election.is_some_and(|election| election.owns(link))
-        || state.learner().is_some_and(|learner| learner.owns(link))
+    /// Returns whether the election, a probe or the learner still needs this outgoing connection.
+    fn needs_link(&self, link: LinkId) -> bool {
+        self.probes_of(link).is_some()
+            || self.election.as_ref().is_some_and(|election| election.owns(link))
+            || self.state.learner().is_some_and(|learner| learner.owns(link))
+    }
 }

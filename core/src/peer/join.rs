@@ -29,8 +29,11 @@ use crate::zab::leader::Leader;
 
 /// The longest time in ms between two rounds of probes and decisions. With short ticks it is half a tick.
 const MAX_ROUND_MS: Millis = 500;
+/// The rounds for which a server listens before it starts an ensemble that the servers of another may contest. Each
+/// side probes the other once in a round.
+pub(super) const LISTENING_ROUNDS: i64 = 3;
 
-fn round_ms(cfg: &PeerConfig) -> Millis {
+pub(super) fn round_ms(cfg: &PeerConfig) -> Millis {
     (cfg.timing.tick_ms / 2).clamp(1, MAX_ROUND_MS)
 }
 
@@ -73,6 +76,8 @@ pub(super) struct Joining {
     foreign_callers: BTreeMap<Sid, (bool, Millis)>,
     /// When this server last had a leader, or began to look for one.
     served_ms: Millis,
+    /// On a leader: the initial size that the founder has reported, with the connection on which it followed then.
+    founder_size: Option<(Option<LinkId>, u32)>,
     advice: Option<Advice>,
     pub(super) next_round: Millis,
 }
@@ -80,7 +85,7 @@ pub(super) struct Joining {
 impl Joining {
     pub(super) fn new(cfg: &PeerConfig, options: JoinOptions, now: Now) -> Self {
         Self {
-            probes: Probes::new(cfg, &options.own),
+            probes: Probes::new(cfg, Some(&options.own)),
             options,
             members: Members::Unknown,
             size: None,
@@ -90,6 +95,7 @@ impl Joining {
             applicants: BTreeMap::new(),
             foreign_callers: BTreeMap::new(),
             served_ms: now.mono_ms,
+            founder_size: None,
             advice: None,
             next_round: now.mono_ms,
         }
@@ -105,6 +111,11 @@ impl Joining {
         let reported = || self.probes.responses().get(&FOUNDER)?.as_ref()?.initial_size;
         let initial = if self.options.own.sid == FOUNDER { Some(own) } else { reported() };
         initial.map_or(Founder::Silent, Founder::InitialSize)
+    }
+
+    /// Returns the listed servers within the size.
+    pub(super) fn desired(&self) -> impl Iterator<Item = &Member> {
+        desired(self.size.unwrap_or(0)).filter_map(|sid| self.options.list.entry(sid))
     }
 
     /// Returns the size by which members may be changed: none after a failed read, and never 0.
@@ -149,27 +160,37 @@ impl Joining {
 impl Peer {
     /// Handles a link event if it belongs to a probe. Returns whether it did.
     pub(super) fn on_probe_link(&mut self, now: Now, link: LinkId, event: &LinkEvent<'_>, out: &mut Outbox) -> bool {
-        let (Some(joining), Some(election)) = (&mut self.joining, &mut self.election) else { return false };
+        let (Some(rivals), Some(election)) = (&mut self.rivals, &mut self.election) else { return false };
         if let LinkEvent::Bytes(bytes) | LinkEvent::Messages { bytes, .. } = event
             && let Some(earlier) = election.release(link, |earlier| is_probe(earlier, bytes))
         {
-            joining.probes.accept(link, earlier, now.mono_ms, out);
-        } else if !joining.probes.owns(link) {
+            rivals.probes.accept(link, earlier, now.mono_ms, out);
+            rivals.next_round.get_or_insert(now.mono_ms + round_ms(&self.replica.cfg));
+        } else if self.probes_of(link).is_none() {
             return false;
         }
-        let Some(own) = self.own_report() else { return false };
-        if let Some(report) = self.joining.as_mut().and_then(|joining| joining.probes.on_link(link, event, &own, out)) {
+        let own = self.own_report();
+        let mut all =
+            self.rivals.iter_mut().map(|it| &mut it.probes).chain(self.joining.iter_mut().map(|it| &mut it.probes));
+        if let Some(report) = all.find(|probes| probes.owns(link)).and_then(|it| it.on_link(link, event, &own, out)) {
+            self.note_rival_caller(now, &report, out);
             self.on_probed(now, report, out);
         }
+        self.review_rivals(now, out);
         self.act_on_responses(now, out);
         true
     }
 
-    fn own_report(&self) -> Option<Report> {
-        let joining = self.joining.as_ref()?;
-        let stage = match (&joining.members, self.known_members()) {
+    pub(super) fn probes_of(&self, link: LinkId) -> Option<&Probes> {
+        let all = self.rivals.iter().map(|it| &it.probes).chain(self.joining.iter().map(|it| &it.probes));
+        all.into_iter().find(|probes| probes.owns(link))
+    }
+
+    fn own_report(&self) -> Report {
+        let joining = self.joining.as_deref();
+        let stage = match (joining.map(|joining| &joining.members), self.known_members()) {
             _ if self.state.is_recovering() => Stage::Loading,
-            (Members::Elsewhere { .. }, _) => Stage::Foreign,
+            (Some(Members::Elsewhere { .. }), _) => Stage::Foreign,
             (_, None) => Stage::Unconfigured,
             (_, Some(active)) => Stage::Configured(Known {
                 active: active.clone(),
@@ -180,16 +201,19 @@ impl Peer {
         };
         let me = self.replica.cfg.sid;
         let is_voter = self.known_members().is_some_and(|active| active.is_voter(me));
-        let is_staying = joining.leaving == Leaving::No && self.shutdown == Shutdown::No;
-        Some(Report {
-            own: Some(joining.options.own.clone()),
-            settings: checksum(&joining.options),
-            is_available: is_staying && joining.size.map_or(is_voter, |size| is_desired(me, size)),
-            has_history: self.has_history(),
+        let is_available = |joining: &Joining| {
+            let is_staying = joining.leaving == Leaving::No && self.shutdown == Shutdown::No;
+            is_staying && joining.size.map_or(is_voter, |size| is_desired(me, size))
+        };
+        Report {
+            own: joining.map(|joining| &joining.options.own).or_else(|| self.known_members()?.member(me)).cloned(),
+            settings: joining.map_or(0, |joining| checksum(&joining.options)),
+            is_available: joining.is_some_and(is_available),
+            has_history: self.has_history() || joining.is_none(),
             stage,
             identity: self.identity(),
-            initial_size: joining.initial_size(),
-        })
+            initial_size: joining.and_then(Joining::initial_size),
+        }
     }
 
     /// Takes note of the report of a server that has probed this one.
@@ -261,6 +285,10 @@ impl Peer {
             self.replica.store_active_members(active.text().clone(), out);
             self.brief_election(out);
         }
+        if self.rivals.as_ref().is_some_and(|rivals| rivals.next_round.is_none()) {
+            self.run_rival_round(now, out);
+        }
+        self.limit_voters();
         let of_start = self.act_on_responses(now, out);
         let of_resize = self.resize(now, out);
         let (targets, advice) = (self.probe_targets(), self.current_advice(now, of_start.or(of_resize)));
@@ -303,10 +331,24 @@ impl Peer {
         plant!(self.replica.cfg.mutants, FounderIsForgotten => return false);
         let grows = joining.usable_size().is_some_and(|size| desired(size).any(|sid| !active.is_voter(sid)));
         let needs_call = match self.state.elected_leader() {
-            Some(zab) => grows || zab.handlers.values().all(|h| h.sid != Some(FOUNDER)),
+            Some(zab) => {
+                let link = founder_link(zab);
+                grows || link.is_none() || joining.founder_size.is_none_or(|(known, _)| known != link)
+            }
             None => self.state.is_looking(),
         };
         needs_call && self.replica.cfg.sid != FOUNDER && joining.initial_size().is_some()
+    }
+
+    /// Keeps a leader's clients from growing the ensemble further than [`resize::founds_again`] allows. Until the founder
+    /// has reported its initial size, this server's own stands in for it.
+    pub(super) fn limit_voters(&mut self) {
+        let (Some(joining), State::Leading(leader)) = (&mut self.joining, &mut self.state) else { return };
+        if let Founder::InitialSize(initial) = joining.founder() {
+            joining.founder_size = Some((founder_link(&leader.zab), initial));
+        }
+        let initial = joining.initial_size().map(|own| joining.founder_size.map_or(own, |(_, initial)| initial));
+        leader.prepare.limit_voters(initial.map(|initial| (FOUNDER, resize::largest_size(initial))));
     }
 
     fn takes_decisions(&self) -> bool {
@@ -394,6 +436,10 @@ impl Peer {
             self.observe(Fact::Proposed(next), out);
         }
     }
+}
+
+fn founder_link(zab: &Leader) -> Option<LinkId> {
+    zab.handlers.iter().find(|(_, handler)| handler.sid == Some(FOUNDER)).map(|(link, _)| *link)
 }
 
 fn parse_size(data: &[u8]) -> Result<Option<u32>, String> {

@@ -37,6 +37,7 @@ mod pre_vote;
 mod reaper;
 mod reconfig;
 mod replica;
+mod rivals;
 mod roles;
 mod shutdown;
 mod snapshot;
@@ -70,6 +71,7 @@ pub use log_status::LogStatus;
 use membership::Membership;
 pub use own_syncs::OwnSyncs;
 use replica::Replica;
+use rivals::Rivals;
 use shutdown::Shutdown;
 pub use standoff::HistoryStatus;
 use standoff::Standoff;
@@ -106,6 +108,7 @@ pub struct Peer {
     entries: account::Entries,
     membership: Membership,
     joining: Option<Box<Joining>>,
+    rivals: Option<Box<Rivals>>,
     election: Option<Election>,
     quorum_auth: Option<QuorumAuth>,
     shutdown: Shutdown,
@@ -150,7 +153,7 @@ impl Peer {
             membership: Membership::new(cfg),
             election: cfg.ensemble.is_some().then(|| Election::new(cfg, &replica.verifier).with_options(&options)),
             joining: options.join.clone().map(|join| Box::new(Joining::new(cfg, join, now))),
-
+            rivals: Rivals::new(cfg, options.join.as_ref().map(|join| &join.own)).map(Box::new),
             quorum_auth: QuorumAuth::new(cfg).filter(|_| cfg.ensemble.is_some()),
             shutdown: Shutdown::No,
             backoff: Backoff::default(),
@@ -272,6 +275,10 @@ impl Peer {
     }
 
     fn on_election_link(&mut self, now: Now, link: LinkId, event: LinkEvent<'_>, out: &mut Outbox) {
+        if !self.state.is_recovering() {
+            // The identity may have come from the leader, or from the first znode.
+            self.brief_election(out);
+        }
         let mut decision = None;
         if let Some(election) = &mut self.election {
             election.on_link(now, link, event, out, &mut decision);

@@ -15,7 +15,7 @@ impl Peer {
     /// Passes a fact to the membership, and its changes to the copies in the configuration, the quorum rules, the
     /// leader and the election. Nothing else writes those.
     pub(super) fn observe(&mut self, fact: Fact, out: &mut Outbox) {
-        let Self { state, replica, membership, election, joining, .. } = self;
+        let Self { state, replica, membership, election, joining, rivals, .. } = self;
         for change in membership.observe(fact, &replica.log()) {
             match change {
                 Change::Activated(next) => {
@@ -39,6 +39,7 @@ impl Peer {
                         if joining.is_some() {
                             replica.store_active_members(text.clone(), out);
                         }
+                        rivals.iter_mut().for_each(|rivals| rivals.lines = None);
                         out.event(Event::MembersInForce { version, text });
                     }
                     // The first version is assigned without a transaction, so take a snapshot to persist it.

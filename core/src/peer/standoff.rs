@@ -100,6 +100,16 @@ impl Standoff {
         }
     }
 
+    /// Records that a member of this leader runs another ensemble.
+    pub(super) fn on_rival(&mut self, sid: Sid, ctx: &mut Ctx<'_>) {
+        if self.learners.len() < MAX_LEARNERS && self.learners.insert(sid, ctx.now.mono_ms).is_none() {
+            ctx.out.event(Event::Error(format!(
+                "two ensembles: server {sid} has other data, and members without this server. Run `quorate members \
+                 resolve` to compare the histories and choose one"
+            )));
+        }
+    }
+
     /// Updates the conflict state when this server stops leading or gives up its attempt to lead.
     pub(super) fn leadership_ended(&mut self, leader: &Leader, ctx: &Ctx<'_>) {
         self.learners.clear();
@@ -172,6 +182,7 @@ impl Peer {
         self.backoff.clear();
         if resolution == Resolution::Keep {
             self.replica.history.is_right();
+            self.forget_rivals(out);
         }
         if resolution == Resolution::Keep
             && !self.take_over(out)
@@ -203,6 +214,9 @@ impl Peer {
         if let Some(conflict) = &self.standoff.conflict {
             return Some(describe(conflict));
         }
+        if self.has_yielded() {
+            return self.rival_obstacle();
+        }
         match &self.state {
             State::Leading(p) if p.zab.waits_for_trusted_disks(&self.replica.verifier) => {
                 return Some(UNTRUSTED.to_string());
@@ -225,7 +239,8 @@ impl Peer {
         let has_joined =
             |sid: Sid| matches!(&self.state, State::Leading(p) if p.zab.handlers.values().any(|h| h.sid == Some(sid)));
         let learners = self.standoff.learners.iter().filter(|(sid, seen)| is_recent(**seen) && !has_joined(**sid));
-        let own = (self.standoff.is_in_conflict() || self.is_outsider()).then_some(self.replica.cfg.sid);
+        let own = (self.standoff.is_in_conflict() || self.is_outsider() || self.has_yielded())
+            .then_some(self.replica.cfg.sid);
         learners.map(|(sid, _)| *sid).chain(own).collect()
     }
 

@@ -45,6 +45,7 @@ timers! {
     Abstention,
     Candidacy,
     Join,
+    Rivals,
     ObserverMaster,
     Leader,
     Sessions,
@@ -80,6 +81,7 @@ impl Timer {
             Self::Abstention => peer.standoff.abstains_until,
             Self::Candidacy => peer.candidacy_deadline(),
             Self::Join => peer.joining.as_ref().map(|joining| joining.next_round),
+            Self::Rivals => peer.rivals.as_ref().and_then(|rivals| rivals.next_round),
             Self::ObserverMaster => state.learner().and_then(Learner::observers_deadline),
             Self::Leader => state.elected_leader().map(|zab| zab.next_deadline()),
             Self::Sessions => {
@@ -131,6 +133,7 @@ impl Timer {
             }
             (Self::Candidacy, _) => peer.review_candidacy(now, out),
             (Self::Join, _) => peer.run_join_round(now, out),
+            (Self::Rivals, _) => peer.run_rival_round(now, out),
             (Self::ObserverMaster, State::Following(learner)) => learner.tick_observers(&mut replica.ctx(now, out)),
             (Self::Leader, State::Leading(leader)) => leader.zab.tick(&mut replica.ctx(now, out)),
             (Self::Sessions, State::Leading(leader)) => leader.expire_sessions(clients, &mut replica.ctx(now, out)),

@@ -138,6 +138,13 @@ impl Tally {
         Self { low: 0, high: Vec::new(), count: 0 }
     }
 
+    /// Returns the tally of the voters that `count`.
+    pub(crate) fn of(verifier: &Verifier, count: impl Fn(Sid) -> bool) -> Self {
+        let mut tally = Self::new();
+        verifier.voters().iter().filter(|sid| count(**sid)).for_each(|sid| _ = tally.add(verifier, *sid));
+        tally
+    }
+
     /// Adds server `sid` if it is a voter. Returns whether the tally changed.
     pub fn add(&mut self, verifier: &Verifier, sid: Sid) -> bool {
         let Some(i) = verifier.index(sid) else {

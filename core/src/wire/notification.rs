@@ -9,7 +9,7 @@ use crate::error::DecodeError;
 use crate::ids::Epoch;
 use crate::ids::{Sid, Zxid};
 use crate::jute::{Put, Reader, frame};
-use crate::lineage::EnsembleId;
+use crate::lineage::{EnsembleId, Greeting};
 pub use crate::message::{Vote, VoterState};
 
 #[doc(hidden)]
@@ -180,27 +180,33 @@ impl PreVote {
 /// Quorate extension: names the ensemble that the sender's configuration is of, if it knows (docs/protocol/quorum.md
 /// 19). Like a [`PreVote`], it has the form of a notification with an unknown state.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Affiliation(pub(crate) Option<EnsembleId>);
+pub(crate) struct Affiliation(pub(crate) Greeting);
 
 impl Affiliation {
     const STATE: i32 = 0x5152_4931;
 
-    /// Appends the length-prefixed frame. Notifications have no checksum, so the id is followed by its complement.
+    /// Appends the length-prefixed frame. Notifications have no checksum, so the id and the flags each come
+    /// with their complement.
     pub(crate) fn encode(self, out: &mut Vec<u8>) {
-        let fields = self.0.map(EnsembleId::bits).map_or([0; 3], |bits| [bits, !bits, 0]);
+        let [id, complement] = self.0.id.map(EnsembleId::bits).map_or([0; 2], |bits| [bits, !bits]);
+        let flags = i32::from(self.0.is_chosen) | i32::from(self.0.has_history) << 1;
         frame(out, |out| {
             out.put_i32(Self::STATE);
-            fields.into_iter().for_each(|field| out.put_i64(field));
+            [id, complement].into_iter().for_each(|field| out.put_i64(field));
+            [flags, !flags].into_iter().for_each(|field| out.put_i32(field));
         });
     }
 
     /// Decodes the payload of a frame, if it is an intact affiliation.
     pub(crate) fn decode(payload: &[u8]) -> Option<Self> {
         let mut r = Reader::new(payload.strip_prefix(&Self::STATE.to_be_bytes())?);
-        match (r.i64().ok()?, r.i64().ok()?) {
-            (0, 0) => Some(Self(None)),
-            (bits, complement) => (complement == !bits).then(|| Self(Some(EnsembleId::from_bits(bits)))),
-        }
+        let id = match (r.i64().ok()?, r.i64().ok()?) {
+            (0, 0) => None,
+            (bits, complement) => Some((complement == !bits).then(|| EnsembleId::from_bits(bits))?),
+        };
+        // Version 0.3.0 sends no flags.
+        let flags = Some(r.i32().ok()?).filter(|flags| r.i32() == Ok(!flags)).unwrap_or(0);
+        Some(Self(Greeting { id, is_chosen: flags & 1 != 0, has_history: flags & 2 != 0 }))
     }
 }
 

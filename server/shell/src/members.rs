@@ -192,6 +192,13 @@ fn reconfigure(client: &Client, change: &ReconfigArgs<'_>, next: &Ensemble) -> O
             Err(Failure::new("the leader refused a configuration in which a server has several addresses")
                 .hint("set multiAddress.enabled=true in zoo.cfg and restart the servers one at a time"))
         }
+        Err(Error::Refused(ErrorCode::BadArguments)) if change.joining.is_some() => {
+            Err(Failure::new("the leader refused these members").hint(format!(
+                "with --join, first restart server 1 with all {} servers in its list, and without a smaller --size; \
+                 otherwise it could found a second ensemble after a loss of disks",
+                next.voters().count()
+            )))
+        }
         answer => parse_config(answer.at(CONFIG)?.0),
     }
 }

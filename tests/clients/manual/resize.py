@@ -50,6 +50,8 @@ def resize(context: Context) -> None:
 
     quorate("members resize 0", 2, "1..=15")
     quorate("members resize 3 --login super:test", 1, "Restart it with all 3 servers in --join")
+    second = f"server.2=127.0.0.1:{servers[1].quorum_port}:{servers[1].election_port};{servers[1].address}"
+    quorate(f"members add {second} --login super:test", 1, "restart server 1 with all 2 servers")
     servers[0].cfg.write_text(servers[0].cfg.read_text().replace("quorate.join.size=1\n", ""))
     equal(servers[0].stop(), None, "what went wrong when server 1 stopped")
     servers[0].start()

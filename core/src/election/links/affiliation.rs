@@ -1,43 +1,43 @@
-//! Which ensemble the server at the other end of an election connection belongs to.
-//!
-//! Addresses and ids are reused, and the versions of two ensembles' configurations say nothing about each other. So a
-//! configuration counts only if it comes from the same ensemble. Votes count regardless: the leader's check of the
-//! lineage is the proof, and it also reunites members that have derived different identities.
+//! The greetings on the election connections, which decide what counts of the other server's notifications.
 
-use super::Links;
+use super::{Links, Remote};
 use crate::event::Outbox;
 use crate::ids::{LinkId, Sid};
-use crate::lineage::EnsembleId;
+use crate::lineage::{EnsembleId, Greeting, Relation};
 use crate::mutant::plant;
 use crate::wire::notification::Affiliation;
 
 impl Links {
-    /// Sets the identity of this server's ensemble, and tells the connected servers if it has changed.
-    pub(in crate::election) fn identify(&mut self, id: Option<EnsembleId>, out: &mut Outbox) {
-        if core::mem::replace(&mut self.affiliation, id) == id {
+    /// Sets this server's greeting, and tells the connected servers if it has changed.
+    pub(in crate::election) fn greet(&mut self, own: Greeting, out: &mut Outbox) {
+        if self.affiliation.replace(own) == Some(own) {
             return;
         }
         for remote in self.remotes.values_mut() {
             if let Some(link) = remote.channel {
-                remote.undrained += out.send_with(link, |buf| Affiliation(id).encode(buf));
+                remote.undrained += out.send_with(link, |buf| Affiliation(own).encode(buf));
             }
         }
     }
 
-    /// Sends the identity on a new connection, if there is one. Returns the number of bytes.
+    /// Sends the greeting on a new connection, if there is one. Returns the number of bytes.
     pub(super) fn introduce(&self, link: LinkId, out: &mut Outbox) -> usize {
-        self.affiliation.map_or(0, |id| out.send_with(link, |buf| Affiliation(Some(id)).encode(buf)))
+        self.affiliation.map_or(0, |own| out.send_with(link, |buf| Affiliation(own).encode(buf)))
     }
 
-    /// Returns whether the connected server `sid` has named another ensemble than this server's.
-    pub(super) fn is_foreign(&self, sid: Sid) -> bool {
-        plant!(self.mutants, ForeignConfigurationIsAdopted => return false);
-        let remote = self.remotes.get(sid).filter(|remote| remote.channel.is_some());
-        EnsembleId::differ(self.affiliation, remote.and_then(|remote| remote.affiliation))
+    pub(super) fn relation(&self, sid: Sid) -> Relation {
+        plant!(self.mutants, ForeignConfigurationIsAdopted => return Relation::Unknown);
+        let (own, remote) = (self.affiliation.unwrap_or_default(), self.remotes.get(sid));
+        remote.map_or(Relation::Unknown, |remote| own.relation(remote.affiliation, remote.has_leader))
     }
 
-    /// Returns each connected server of another ensemble, and whether it has a leader.
+    /// Returns each connected server that names another ensemble, and whether it has a leader.
     pub(in crate::election) fn foreigners(&self) -> impl Iterator<Item = (Sid, bool)> {
-        self.remotes.iter().filter(|(sid, _)| self.is_foreign(*sid)).map(|(sid, remote)| (sid, remote.has_leader))
+        let id = |greeting: Option<Greeting>| greeting?.id;
+        let is_foreign = move |(sid, remote): &(Sid, &Remote)| {
+            let differs = EnsembleId::differ(id(self.affiliation), id(remote.affiliation));
+            differs && remote.channel.is_some() && !self.relation(*sid).gives_members()
+        };
+        self.remotes.iter().filter(is_foreign).map(|(sid, remote)| (sid, remote.has_leader))
     }
 }

@@ -5,21 +5,17 @@ use alloc::vec;
 
 use bytes::Bytes;
 
-use super::Members;
+use super::{LISTENING_ROUNDS, Members};
 use crate::config::{Configuration, Ensemble, SizeSource};
 use crate::event::{Event, Health, JoinEvent, Outbox};
 use crate::ids::{Epoch, Now, Zxid};
 use crate::join::advice::Advice;
 use crate::join::report::checksum;
 use crate::join::start::{self, Newcomer, Start, stored_elsewhere};
-use crate::lineage::{FORCED_EPOCH_GAP, Identity};
-use crate::peer::Peer;
+use crate::lineage::{FORCED_EPOCH_GAP, Greeting, Identity};
 use crate::peer::membership::Fact;
+use crate::peer::{Peer, Replica};
 use crate::quorum::Founding;
-
-/// The rounds for which the founder listens before it founds an ensemble. Its list may lack the servers of an
-/// existing one, and they probe it once in each round.
-const LISTENING_ROUNDS: i64 = 3;
 
 impl Peer {
     /// Returns whether this server must stay out of elections, because it does not know its ensemble.
@@ -28,7 +24,7 @@ impl Peer {
     }
 
     /// Returns the active configuration, unless it only stands in until the server has found its ensemble.
-    pub(super) fn known_members(&self) -> Option<&Arc<Configuration>> {
+    pub(in crate::peer) fn known_members(&self) -> Option<&Arc<Configuration>> {
         self.membership.active().filter(|_| !self.awaits_members())
     }
 
@@ -78,11 +74,15 @@ impl Peer {
 
     /// Tells the election which ensemble the active configuration is of, and whether that has had a leader.
     pub(in crate::peer) fn brief_election(&mut self, out: &mut Outbox) {
-        let active = self.known_members().filter(|_| self.joining.is_some());
-        let founding = active.map(|active| if active.version == 0 { Founding::Pending } else { Founding::Complete });
-        let id = self.replica.history.provenance().identity.map(|identity| identity.id);
-        if let (Some(founding), Some(election)) = (founding, &mut self.election) {
-            election.set_ensemble(id, founding, out);
+        let Replica { cfg, history, .. } = &self.replica;
+        let Some(version) = self.known_members().filter(|_| cfg.features.reconfig).map(|active| active.version) else {
+            return;
+        };
+        let own = Greeting::new(history.provenance().identity, history.last() > Zxid::ZERO);
+        let Some(election) = &mut self.election else { return };
+        election.greet(own, out);
+        if self.joining.is_some() {
+            election.set_founding(if version == 0 { Founding::Pending } else { Founding::Complete });
         }
     }
 

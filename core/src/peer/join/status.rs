@@ -12,6 +12,7 @@ use crate::join::advice::Advice;
 use crate::join::{FOUNDER, JoinStatus, is_desired, resize};
 use crate::mutant::plant;
 use crate::peer::{Peer, State};
+use crate::quorum::Tally;
 
 /// An election that takes this many ticks is explained.
 const STALLED_TICKS: i64 = 2;
@@ -66,7 +67,11 @@ impl Peer {
         if now.mono_ms - joining.served_ms < STALLED_TICKS * self.replica.cfg.timing.tick_ms {
             return None;
         }
-        let outsider = foreigners.iter().find(|(_, has_leader)| **has_leader).map(|(sid, _)| Advice::Outsider(*sid));
+        // While its other members are a quorum, a name may only lead to the wrong machine.
+        let is_out =
+            !Tally::of(&self.replica.verifier, |sid| !foreigners.contains_key(&sid)).is_quorum(&self.replica.verifier);
+        let outsider =
+            foreigners.iter().find(|(_, has_leader)| **has_leader && is_out).map(|(sid, _)| Advice::Outsider(*sid));
         let is_stalled = matches!(self.state, State::Looking { since, .. }
             if now.mono_ms - since >= STALLED_TICKS * self.replica.cfg.timing.tick_ms);
         outsider.or_else(|| self.stall_advice(joining, active).or(named).filter(|_| is_stalled))

@@ -115,6 +115,8 @@ pub struct Preparer {
     bound_warnings: BoundWarnings,
     exceeded: QuotaViolations,
     budget: Budget,
+    /// The number of voters beyond which no request grows an ensemble in which this server votes.
+    voter_limit: Option<(Sid, u32)>,
 }
 
 /// The context for preparing one request: the state to validate against, the requester, and the transaction's header
@@ -169,6 +171,7 @@ impl Preparer {
             bound_warnings: BoundWarnings::default(),
             exceeded: QuotaViolations::default(),
             budget: Budget::new(cfg.limits.memory.tree_bytes),
+            voter_limit: None,
         }
     }
 

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use super::{Failure, Outcome, PrepareContext, Preparer};
 use crate::config::{Ensemble, Member, ReconfigArgs, RequestBounds};
 use crate::error::ErrorCode;
-use crate::ids::{Now, SessionId, Zxid};
+use crate::ids::{Now, SessionId, Sid, Zxid};
 use crate::request::ClientRequest;
 use crate::session::SessionTracker;
 use crate::tree::{CONFIG_NODE, DataTree};
@@ -72,6 +72,10 @@ impl Preparer {
         })
     }
 
+    pub(crate) const fn limit_voters(&mut self, limit: Option<(Sid, u32)>) {
+        self.voter_limit = limit;
+    }
+
     fn config_fits(&self, members: &[u8]) -> bool {
         members.len() <= MAX_CONFIG_BYTES.min(self.rules.record_max / 2)
     }
@@ -110,8 +114,9 @@ impl Preparer {
         if !self.rules.multi_address && next.members.iter().any(Member::has_multiple_addresses) {
             return Err(ErrorCode::BadArguments.into());
         }
-        let text = next.text();
-        if !self.config_fits(text.as_bytes()) {
+        let (text, voters) = (next.text(), next.voters().count());
+        let is_too_large = self.voter_limit.is_some_and(|(sid, most)| next.is_voter(sid) && voters > most as usize);
+        if !self.config_fits(text.as_bytes()) || (is_too_large && voters > members.voters().count()) {
             return Err(ErrorCode::BadArguments.into());
         }
         if !(membership.in_step)(&next) {

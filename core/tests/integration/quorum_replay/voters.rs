@@ -63,9 +63,12 @@ impl Voters {
             let sent = std::mem::take(server.sent(*link));
             let mut rest = &sent[..];
             while let Some(payload) = next_frame(rest, FRAME_MAX).expect("a frame") {
-                let notification = decode(payload);
-                self.round = notification.round;
-                self.last.insert(*sid, shown::notification(&notification));
+                // ZooKeeper skips a greeting too, because its state is unknown.
+                if !payload.starts_with(b"QRI1") {
+                    let notification = decode(payload);
+                    self.round = notification.round;
+                    self.last.insert(*sid, shown::notification(&notification));
+                }
                 rest = &rest[4 + payload.len()..];
             }
         }

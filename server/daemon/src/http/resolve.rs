@@ -65,9 +65,11 @@ pub(super) fn resolve(c: &mut Context<'_>) -> CommandResult {
     let committed = Position { zxid, origin: number(c.request, "origin")? };
     let problem = c.query_client.ask(move |source| {
         let config = source.peer.config();
+        // A server that has yielded goes back to the lines with which it has started.
+        let has_vote = [config, &source.config.peer].iter().flat_map(|cfg| &cfg.ensemble).any(|e| e.is_voter(keep));
         if config.sid != server {
             Some(format!("this is server {}, not server {server}", config.sid))
-        } else if !source.config.joins() && !config.ensemble.as_ref().is_some_and(|e| e.is_voter(keep)) {
+        } else if !source.config.joins() && !has_vote {
             Some(format!("server {keep} is not a voter in the configuration of server {server}"))
         } else {
             (source.peer.role() == Role::Recovering).then(|| format!("server {server} is still loading its data"))

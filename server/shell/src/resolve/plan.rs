@@ -123,7 +123,13 @@ pub(super) fn plan(reports: &[&HistoryReport], chosen: Option<Sid>) -> Outcome<O
     let ensemble = members.and_then(|text| Ensemble::read(text));
     let ensemble =
         ensemble.ok_or_else(|| Failure::new("this is a standalone server, so there is nothing to resolve"))?;
-    if let Some(non_member) = reports.iter().find(|r| r.join.is_none() && ensemble.member(r.server).is_none()) {
+    // The members of a server that has yielded lack the other side, whose members have that server.
+    let has_yielded_to = |r: &HistoryReport| {
+        let has = |other: &&HistoryReport| Ensemble::read(&r.members).is_some_and(|theirs| theirs.member(other.server).is_some());
+        reports.iter().filter(|other| other.is_in_conflict() && ensemble.is_voter(other.server)).any(has)
+    };
+    let is_member = |r: &HistoryReport| r.join.is_some() || ensemble.member(r.server).is_some() || has_yielded_to(r);
+    if let Some(non_member) = reports.iter().find(|r| !is_member(r)) {
         return Err(Failure::new(format!("server {} is not a member of this ensemble", non_member.server))
             .hint("name only members with --admin"));
     }

@@ -1,0 +1,83 @@
+//! Whether another server is of this one's ensemble (docs/membership.md#servers-of-another-ensemble).
+//!
+//! Addresses and ids are reused, and the versions of two ensembles' configurations say nothing about each other.
+
+use serde::{Deserialize, Serialize};
+
+use super::{EnsembleId, Identity};
+
+/// What a server says about its ensemble, in elections and in probes.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Greeting {
+    pub(crate) id: Option<EnsembleId>,
+    /// See [`Identity::is_chosen`].
+    pub(crate) is_chosen: bool,
+    /// Whether the server has a history to lose.
+    pub(crate) has_history: bool,
+}
+
+/// What a server may take from another, from the most to the least.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) enum Relation {
+    /// Both have the same identity.
+    Kin,
+    /// The other server cannot greet, or this one has no identity to compare. It is trusted as ZooKeeper trusts it.
+    Unknown,
+    /// Its votes count, but not its members. Servers of one ensemble can derive different identities, and must still
+    /// elect. The leader's check of the lineage then decides.
+    Unproven,
+    /// It counts as absent.
+    Stranger,
+}
+
+impl Greeting {
+    pub(crate) fn new(identity: Option<Identity>, has_history: bool) -> Self {
+        Self { id: identity.map(|it| it.id), is_chosen: identity.is_some_and(Identity::is_chosen), has_history }
+    }
+
+    /// Returns the relation to a server with the greeting `theirs`, which may have a leader.
+    pub(crate) fn relation(self, theirs: Option<Self>, has_leader: bool) -> Relation {
+        let Some(theirs) = theirs.filter(|_| self.id.is_some()) else { return Relation::Unknown };
+        // An unused volume of another ensemble has nothing to lose, so it may join, and be joined.
+        let would_conflict = self.has_history && (theirs.has_history || has_leader);
+        match theirs.id {
+            id if id == self.id => Relation::Kin,
+            Some(_) if self.is_chosen && theirs.is_chosen && would_conflict => Relation::Stranger,
+            _ => Relation::Unproven,
+        }
+    }
+}
+
+impl Relation {
+    /// Returns whether a newer list of members from the other server replaces this one's.
+    pub(crate) fn gives_members(self) -> bool {
+        self <= Self::Unknown
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn greetings() -> impl Iterator<Item = Greeting> + Clone {
+        let id = |n: i64| (n > 0).then(|| EnsembleId::from_bits(n));
+        (0..12).map(move |n| Greeting { id: id(n / 4), is_chosen: n & 1 > 0, has_history: n & 2 > 0 })
+    }
+
+    #[test]
+    fn only_proof_makes_a_stranger_and_only_kin_that_greets_changes_known_members() {
+        for (mine, theirs) in greetings().flat_map(|mine| greetings().map(move |theirs| (mine, theirs))) {
+            for has_leader in [false, true] {
+                let relation = mine.relation(Some(theirs), has_leader);
+                assert_eq!(relation.gives_members(), mine.id.is_none() || mine.id == theirs.id);
+                let is_proven = EnsembleId::differ(mine.id, theirs.id) && mine.is_chosen && theirs.is_chosen;
+                assert!(relation != Relation::Stranger || (is_proven && mine.has_history));
+                let follows_with_data = mine.has_history && has_leader && relation != Relation::Stranger;
+                assert!(!(is_proven && follows_with_data), "{mine:?} would follow {theirs:?}");
+                assert_eq!(mine.relation(None, has_leader), Relation::Unknown);
+            }
+            let ignores = |a: Greeting, b| a.relation(Some(b), false) == Relation::Stranger;
+            assert_eq!(ignores(mine, theirs), ignores(theirs, mine), "one would wait for the other's vote");
+        }
+    }
+}

@@ -1,0 +1,247 @@
+//! Ends the service of a server whose own list names another ensemble (docs/membership.md#two-ensembles).
+//!
+//! A server whose members lack most of the servers in its operator's list can lead without them. So it probes them. It
+//! *yields* if a majority of that list serves as another ensemble, which has this server as a member. Two sides with
+//! the same list therefore never both yield, and no visitor can stop an ensemble.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::format;
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use serde::{Deserialize, Serialize};
+
+use crate::config::{Configuration, Ensemble, Member, PeerConfig};
+use crate::event::{Event, Outbox};
+use crate::failover::Fallback;
+use crate::ids::{Millis, Now, Sid};
+use crate::join::probes::Probes;
+use crate::join::report::{Report, Stage};
+use crate::join::servers;
+use crate::lineage::Identity;
+use crate::peer::Peer;
+use crate::peer::join::{LISTENING_ROUNDS, round_ms};
+use crate::peer::membership::Fact;
+
+/// What a server knows about the listed servers that its members lack.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Rivals {
+    pub(super) probes: Probes,
+    /// The server lines of the start, until the members change and the files follow. There are none with `--join`.
+    pub(super) lines: Option<Arc<Configuration>>,
+    /// The servers that were last seen to serve in another ensemble.
+    found: BTreeSet<Sid>,
+    has_yielded: bool,
+    /// The rounds of probes that precede the first election.
+    rounds_to_wait: i64,
+    pub(super) next_round: Option<Millis>,
+}
+
+impl Rivals {
+    /// Returns `None` for a server whose members cannot change.
+    pub(super) fn new(cfg: &PeerConfig, joins_as: Option<&Member>) -> Option<Self> {
+        let lines = cfg.ensemble.clone().filter(|_| cfg.features.reconfig)?;
+        let probes = Probes::new(cfg, joins_as.or(lines.member(cfg.sid)));
+        let lines = joins_as.is_none().then_some(lines);
+        Some(Self { probes, lines, found: BTreeSet::new(), has_yielded: false, rounds_to_wait: 0, next_round: None })
+    }
+}
+
+/// Returns the `desired` servers that are no voters of `active`, if they are a majority and `me` votes without them.
+fn lacking<'a>(me: Sid, active: &Ensemble, desired: &[&'a Member]) -> Vec<&'a Member> {
+    let lacking: Vec<_> = desired.iter().copied().filter(|member| !active.is_voter(member.sid)).collect();
+    if active.is_voter(me) && lacking.len() > desired.len() / 2 { lacking } else { Vec::new() }
+}
+
+/// Returns whether the report from the address of `listed` shows a rival of the server `me`, unless it shows neither.
+/// A rival stays one while it is silent, restarts or elects.
+fn is_rival(me: &Member, identity: Option<Identity>, listed: &Member, report: &Report) -> Option<bool> {
+    let known = match &report.stage {
+        Stage::Loading => return None,
+        Stage::Unconfigured | Stage::Foreign => return Some(false),
+        Stage::Configured(known) => known,
+    };
+    let is_other = report.identity.is_some_and(|theirs| identity.is_none_or(|mine| mine.id != theirs.id));
+    let is_listed = report.own.as_ref().is_some_and(|own| own.sid == listed.sid) && known.active.has_line_of(listed);
+    if is_other && is_listed && known.active.has_line_of(me) { known.is_serving.then_some(true) } else { Some(false) }
+}
+
+impl Peer {
+    /// Returns the voters that the operator's list asks for.
+    fn desired_voters(&self) -> Vec<&Member> {
+        match (&self.joining, self.rivals.as_ref().and_then(|rivals| rivals.lines.as_ref())) {
+            (Some(joining), _) => joining.desired().collect(),
+            (None, lines) => lines.into_iter().flat_map(|lines| lines.voters()).collect(),
+        }
+    }
+
+    fn lacking_voters(&self) -> Vec<&Member> {
+        let active = self.known_members();
+        active.map_or_else(Vec::new, |active| lacking(self.replica.cfg.sid, active, &self.desired_voters()))
+    }
+
+    pub(super) fn has_yielded(&self) -> bool {
+        self.rivals.as_ref().is_some_and(|rivals| rivals.has_yielded)
+    }
+
+    /// Returns whether the first election waits for the first probes.
+    pub(super) fn awaits_rivals(&self) -> bool {
+        self.rivals.as_ref().is_some_and(|rivals| rivals.rounds_to_wait > 0)
+    }
+
+    /// Compares the members that recovery has found with the server lines. Returns whether they lack most of them. The
+    /// lines must then stay in the files, or the next start would not look for those servers.
+    pub(super) fn compare_with_lines(&mut self, now: Now, out: &mut Outbox) -> bool {
+        let Some(lines) = self.rivals.as_ref().and_then(|rivals| rivals.lines.clone()) else { return false };
+        if self.has_yielded() && self.replica.awaited_server().is_some() {
+            // The stored members were set aside with their history.
+            self.observe(Fact::Joined(lines), out);
+        }
+        let lacking: Vec<Sid> = self.lacking_voters().iter().map(|member| member.sid).collect();
+        let Some(rivals) = self.rivals.as_mut().filter(|_| !lacking.is_empty()) else { return false };
+        rivals.next_round = Some(now.mono_ms);
+        if self.role_history.elections == 0 {
+            rivals.rounds_to_wait = LISTENING_ROUNDS + 1;
+            out.event(Event::Warning(format!(
+                "the members in the data directory lack {} of the server lines, so this server first asks whether those \
+                 are another ensemble. If they were removed, remove their lines too",
+                servers(&lacking)
+            )));
+        }
+        true
+    }
+
+    /// Probes the listed servers that the members lack, for as long as there are any.
+    pub(super) fn run_rival_round(&mut self, now: Now, out: &mut Outbox) {
+        let targets: BTreeMap<_, _> = self.lacking_voters().iter().map(|m| (m.sid, m.election_list())).collect();
+        let Some(rivals) = &mut self.rivals else { return };
+        rivals.probes.run(&targets, now.mono_ms, out);
+        rivals.next_round =
+            (!targets.is_empty() || !rivals.probes.is_idle()).then(|| now.mono_ms + round_ms(&self.replica.cfg));
+        let ends_wait = rivals.rounds_to_wait == 1 || (rivals.rounds_to_wait > 1 && targets.is_empty());
+        rivals.rounds_to_wait = if ends_wait { 0 } else { (rivals.rounds_to_wait - 1).max(0) };
+        self.review_rivals(now, out);
+        if ends_wait && self.state.is_settling() {
+            self.start_election_when_idle(now, out);
+        }
+    }
+
+    /// Yields, or takes part again, by the latest responses.
+    pub(super) fn review_rivals(&mut self, now: Now, out: &mut Outbox) {
+        let (Some(rivals), false) = (&self.rivals, self.state.is_recovering()) else { return };
+        let me = self.known_members().and_then(|active| active.member(self.replica.cfg.sid));
+        let is_found = |listed: &&Member| {
+            let shown =
+                || is_rival(me?, self.identity(), listed, rivals.probes.responses().get(&listed.sid)?.as_ref()?);
+            shown().unwrap_or(rivals.found.contains(&listed.sid))
+        };
+        let found: BTreeSet<Sid> = self.lacking_voters().into_iter().filter(is_found).map(|m| m.sid).collect();
+        let yields = found.len() > self.desired_voters().len() / 2;
+        let Some(rivals) = &mut self.rivals else { return };
+        rivals.found = found;
+        if core::mem::replace(&mut rivals.has_yielded, yields) == yields {
+            return;
+        }
+        if let Some(text) = self.rival_obstacle() {
+            out.event(Event::Error(text));
+            self.step_down(now, "yielding to the other ensemble", out);
+            self.clients.close_connections(Fallback::Snapshot, &mut self.replica.ctx(now, out));
+        }
+        if self.state.is_looking() {
+            self.restart_election(now, out);
+        }
+    }
+
+    /// Forgets the rivals, because an operator has chosen this server's history.
+    pub(super) fn forget_rivals(&mut self, out: &mut Outbox) {
+        if let Some(rivals) = &mut self.rivals {
+            rivals.probes.forget(|_| true, out);
+            (rivals.found, rivals.has_yielded) = Default::default();
+        }
+    }
+
+    /// Notes a probe from a member that leads or looks without this server, with the data of another ensemble.
+    pub(super) fn note_rival_caller(&mut self, now: Now, report: &Report, out: &mut Outbox) {
+        let (Some(line), Some(known), Some(active)) = (&report.own, report.known(), self.known_members()) else {
+            return;
+        };
+        let is_apart = known.active.is_voter(line.sid) && !known.active.is_voter(self.replica.cfg.sid);
+        if active.has_line_of(line)
+            && is_apart
+            && report.is_foreign_to(self.identity())
+            && self.state.elected_leader().is_some()
+        {
+            self.standoff.on_rival(line.sid, &mut self.replica.ctx(now, out));
+        }
+    }
+
+    pub(super) fn rival_obstacle(&self) -> Option<String> {
+        let found: Vec<Sid> = self.rivals.as_ref().filter(|rivals| rivals.has_yielded)?.found.iter().copied().collect();
+        Some(format!(
+            "two ensembles: {} of this server's own list serve without it, with other data. This server keeps its \
+             files, and neither votes nor serves. Run `quorate members resolve` to compare the histories and choose one",
+            servers(&found)
+        ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ids::Zxid;
+    use crate::join::report::Known;
+
+    const SERVERS: i64 = 5;
+
+    /// Returns the ensemble of the servers in a set of bits.
+    fn ensemble(set: u32, host: &str) -> Arc<Configuration> {
+        let lines = (1..=SERVERS).filter(|n| set >> (n - 1) & 1 == 1).map(|n| format!("server.{n}={host}{n}:1:2\n"));
+        Configuration::read(lines.collect::<String>().into()).expect("valid lines")
+    }
+
+    fn report(own: &Member, active: &Arc<Configuration>, identity: Option<Identity>, is_serving: bool) -> Report {
+        let stage = Stage::Configured(Known { active: active.clone(), is_serving, is_final: true, is_durable: true });
+        let own = Some(own.clone());
+        Report { own, settings: 0, is_available: true, has_history: true, stage, identity, initial_size: None }
+    }
+
+    fn identity(n: Millis) -> Option<Identity> {
+        (n > 0).then(|| Identity::of_znode(Zxid(1), n))
+    }
+
+    /// Each listed server runs with the members `sides[0]` if it is in the set `first`, and otherwise with `sides[1]`.
+    #[test]
+    fn two_sides_with_one_list_never_both_yield() {
+        let (all, mut splits) = ((0..1 << SERVERS).map(|set| ensemble(set.max(1), "s")).collect::<Vec<_>>(), 0);
+        let desired: Vec<&Member> = all[all.len() - 1].voters().collect();
+        for (first, a, b) in (0..1 << (3 * SERVERS)).map(|n: usize| (n >> 10, n >> 5 & 31, n & 31)) {
+            let (sides, side) = ([&all[a], &all[b]], |member: &Member| first >> (member.sid.0 - 1) & 1);
+            let yields = |me: &Member| {
+                let is_found = |other: &&&Member| {
+                    let theirs = report(other, sides[side(other)], identity(side(other) as Millis + 1), true);
+                    is_rival(me, identity(side(me) as Millis + 1), other, &theirs) == Some(true)
+                };
+                lacking(me.sid, sides[side(me)], &desired).iter().filter(is_found).count() > desired.len() / 2
+            };
+            let yielding: BTreeSet<usize> = desired.iter().filter(|me| yields(me)).map(|me| side(me)).collect();
+            assert!(yielding.len() < 2, "{first:b} {a:b} {b:b}");
+            splits += yielding.len();
+        }
+        assert!(splits > 0);
+    }
+
+    #[test]
+    fn a_rival_serves_at_its_own_address_in_another_ensemble_that_lists_this_server() {
+        let list = ensemble(0b111, "s");
+        let (me, listed) = (&list.members[0], &list.members[1]);
+        let others = [(list.clone(), true), (ensemble(0b110, "s"), false), (ensemble(0b111, "elsewhere"), false)];
+        for ((active, lists_both), n) in others.iter().flat_map(|other| (0..12).map(move |n| (other, n))) {
+            let (is_serving, is_itself, theirs) = (n & 1 > 0, n & 2 > 0, n / 4);
+            let own = if is_itself { listed } else { &list.members[2] };
+            let shown = is_rival(me, identity(1), listed, &report(own, active, identity(theirs), is_serving));
+            let is_other = *lists_both && is_itself && theirs == 2;
+            assert_eq!(shown, if is_other { is_serving.then_some(true) } else { Some(false) }, "{n}");
+        }
+    }
+}
