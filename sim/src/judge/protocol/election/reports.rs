@@ -21,8 +21,8 @@ pub(super) struct Reports {
     /// The latest notification of each server, and the leader in its latest pre-vote.
     states: BTreeMap<Sid, (Millis, Ballot)>,
     suspects: BTreeMap<Sid, (Millis, Sid)>,
-    /// The latest notification of each server since the last election began or ended.
-    recent: BTreeMap<Sid, Ballot>,
+    /// The latest notification of each server since the last election began or ended, with its connection.
+    recent: BTreeMap<Sid, (LinkId, Ballot)>,
     /// How often each configuration has arrived, and the last one in the current input.
     texts: BTreeMap<Vec<u8>, u32>,
     new_text: Option<Vec<u8>>,
@@ -59,13 +59,23 @@ impl Reports {
                     Input::Link { link, event: LinkEvent::Bytes(bytes) | LinkEvent::Messages { bytes, .. } }
                         if node.port_of(link) == Some(Port::Election) =>
                     {
-                        let host = node.find(link).and_then(|(id, side)| Some(world.net.peek(id)?.ends[1 - side].host));
-                        self.receive(link, host.map(|host| Sid(i64::from(host) + 1)), bytes, now());
+                        // An address may lead to another server than the one that was called.
+                        let called = peer.election().and_then(|election| {
+                            election.open().zip(election.connected()).find(|((open, _), _)| *open == link)
+                        });
+                        let host =
+                            || node.find(link).and_then(|(id, side)| Some(world.net.peek(id)?.ends[1 - side].host));
+                        let sender = called.map(|(_, sid)| sid).or_else(|| Some(Sid(i64::from(host()?) + 1)));
+                        self.receive(link, sender, bytes, now());
                     }
                     _ => {}
                 }
             }
-            Step::Action(Action::Close { link, .. }, _) => _ = self.incomplete.remove(link),
+            Step::Action(Action::Close { link, .. }, _) => {
+                self.incomplete.remove(link);
+                // The server may have refused the connection before it read the notification.
+                self.recent.retain(|_, (arrived_on, _)| arrived_on != link);
+            }
             Step::Action(Action::Event(event), _) => self.on_event(peer, event, now(), is_trusted, rulebook),
             Step::Received(..) => self.won_at = None,
             // With `--join`, a vote may come from another ensemble, and not count.
@@ -85,7 +95,7 @@ impl Reports {
                 Message::PreVote(leader) => self.suspects.extend(sender.map(|sid| (sid, (now, leader)))),
                 Message::Notification(ballot, text) => {
                     self.states.extend(sender.map(|sid| (sid, (now, ballot))));
-                    self.recent.extend(sender.map(|sid| (sid, ballot)));
+                    self.recent.extend(sender.map(|sid| (sid, (link, ballot))));
                     *self.texts.entry(text.to_vec()).or_default() += 1;
                     (self.new_text, self.has_news) = (Some(text.to_vec()), true);
                 }
@@ -141,8 +151,10 @@ impl Reports {
     fn check_progress(&self, peer: &Peer, now: Millis, is_trusted: impl Fn() -> bool, rulebook: &mut Rulebook) {
         let (cfg, election) = (peer.config(), peer.election().filter(|_| !self.is_stopping));
         let (Some(members), Some(election)) = (&cfg.ensemble, election) else { return };
-        let latest =
-            |sid: Sid| self.recent.get(&sid).filter(|_| sid != cfg.sid && election.connected().any(|c| c == sid));
+        let latest = |sid: Sid| {
+            let (_, ballot) = self.recent.get(&sid)?;
+            (sid != cfg.sid && election.connected().any(|c| c == sid)).then_some(ballot)
+        };
         if self.is_electing {
             let is_reported = |leader: &Sid| {
                 let Some(own) = latest(*leader).filter(|vote| vote.is_leading && vote.leader == *leader) else {
