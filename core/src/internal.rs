@@ -1,14 +1,16 @@
 //! What Quorate's own packages need, and what is not offered to users.
 
+use alloc::vec::Vec;
+
 pub use crate::backup::contents::with_unlisted_files;
 pub use crate::backup::kinship::{Kinship, kinship};
 pub use crate::checksums::{Checksums, Mismatch};
-use crate::config::{Limits, MemoryBudget};
+use crate::config::{Ensemble, Limits, Member, MemoryBudget};
 pub use crate::disk::members::{MEMBERS_FILE, stored_members, with_forced_members};
 pub use crate::disk::offline::{StoredMark, StoredState, stored_ensemble, stored_lineage};
 pub use crate::disk::scrub::{CompletedRepair, FileStatus};
 use crate::election::Election;
-use crate::ids::{Epoch, Millis, Zxid};
+use crate::ids::{Epoch, Millis, Sid, Zxid};
 pub use crate::join::advice::Advice;
 pub use crate::join::resize::{founds_again, is_restored};
 pub use crate::join::start::stored_elsewhere;
@@ -47,6 +49,12 @@ pub fn damaged_log_end(peer: &Peer) -> Option<(Epoch, Zxid)> {
 #[must_use]
 pub const fn has_wrong_tree(peer: &Peer) -> bool {
     peer.has_wrong_tree()
+}
+
+/// Returns the listed servers that a server's members lack, if it has yielded to their ensemble.
+#[must_use]
+pub fn rivals(peer: &Peer) -> Vec<&Member> {
+    peer.rivals()
 }
 
 /// Returns whether a server lets others win its current election, because its disk is slow.
@@ -98,4 +106,10 @@ pub fn memory_account(peer: &Peer) -> Option<MemoryAccount> {
 #[must_use]
 pub fn backup_memory(tree: &DataTree) -> u64 {
     tree.estimate_without_values()
+}
+
+/// Returns whether the configuration `active` of the server `me` lacks most of its server `lines`.
+#[must_use]
+pub fn lacks_most(me: Sid, active: &str, lines: &Ensemble) -> bool {
+    Ensemble::read(active).is_some_and(|active| crate::peer::rivals::lacks_most(me, &active, lines))
 }

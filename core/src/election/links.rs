@@ -623,7 +623,7 @@ impl Links {
                 if let Some(n) = Notification::decode(&buf[4..len]).map_err(CloseReason::Undecodable)? {
                     self.remotes.or_default(sid).has_leader = n.state != VoterState::Looking;
                     let relation = self.relation(sid);
-                    if relation == Relation::Stranger {
+                    if relation == Relation::Foreign {
                         // The connection is soon replaced, which looks the server's name up again.
                         self.remotes.or_default(sid).silences = 0;
                         return Ok(len);
@@ -633,7 +633,7 @@ impl Links {
                     self.remotes.or_default(sid).affiliation = Some(greeting);
                     return Ok(len);
                 } else if let Some(pre_vote) =
-                    PreVote::decode(&buf[4..len]).filter(|_| self.relation(sid) != Relation::Stranger)
+                    PreVote::decode(&buf[4..len]).filter(|_| self.relation(sid) != Relation::Foreign)
                 {
                     self.pre_votes.push((sid, pre_vote));
                 } else {

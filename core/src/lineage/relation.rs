@@ -10,7 +10,7 @@ use super::{EnsembleId, Identity};
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Greeting {
     pub(crate) id: Option<EnsembleId>,
-    /// See [`Identity::is_chosen`].
+    /// Whether the server has `--join`, and its identity [is chosen](Identity::is_chosen).
     pub(crate) is_chosen: bool,
     /// Whether the server has a history to lose.
     pub(crate) has_history: bool,
@@ -27,7 +27,7 @@ pub(crate) enum Relation {
     /// elect. The leader's check of the lineage then decides.
     Unproven,
     /// It counts as absent.
-    Stranger,
+    Foreign,
 }
 
 impl Greeting {
@@ -42,7 +42,7 @@ impl Greeting {
         let would_conflict = self.has_history && (theirs.has_history || has_leader);
         match theirs.id {
             id if id == self.id => Relation::Kin,
-            Some(_) if self.is_chosen && theirs.is_chosen && would_conflict => Relation::Stranger,
+            Some(_) if self.is_chosen && theirs.is_chosen && would_conflict => Relation::Foreign,
             _ => Relation::Unproven,
         }
     }
@@ -65,18 +65,18 @@ mod tests {
     }
 
     #[test]
-    fn only_proof_makes_a_stranger_and_only_kin_that_greets_changes_known_members() {
+    fn only_proof_makes_a_server_foreign_and_only_kin_that_greets_changes_known_members() {
         for (mine, theirs) in greetings().flat_map(|mine| greetings().map(move |theirs| (mine, theirs))) {
             for has_leader in [false, true] {
                 let relation = mine.relation(Some(theirs), has_leader);
                 assert_eq!(relation.gives_members(), mine.id.is_none() || mine.id == theirs.id);
                 let is_proven = EnsembleId::differ(mine.id, theirs.id) && mine.is_chosen && theirs.is_chosen;
-                assert!(relation != Relation::Stranger || (is_proven && mine.has_history));
-                let follows_with_data = mine.has_history && has_leader && relation != Relation::Stranger;
+                assert!(relation != Relation::Foreign || (is_proven && mine.has_history));
+                let follows_with_data = mine.has_history && has_leader && relation != Relation::Foreign;
                 assert!(!(is_proven && follows_with_data), "{mine:?} would follow {theirs:?}");
                 assert_eq!(mine.relation(None, has_leader), Relation::Unknown);
             }
-            let ignores = |a: Greeting, b| a.relation(Some(b), false) == Relation::Stranger;
+            let ignores = |a: Greeting, b| a.relation(Some(b), false) == Relation::Foreign;
             assert_eq!(ignores(mine, theirs), ignores(theirs, mine), "one would wait for the other's vote");
         }
     }

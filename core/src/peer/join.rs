@@ -78,6 +78,8 @@ pub(super) struct Joining {
     served_ms: Millis,
     /// On a leader: the initial size that the founder has reported, with the connection on which it followed then.
     founder_size: Option<(Option<LinkId>, u32)>,
+    /// On a leader: the connection on which the founder followed when it was probed.
+    founder_link: Option<LinkId>,
     advice: Option<Advice>,
     pub(super) next_round: Millis,
 }
@@ -96,6 +98,7 @@ impl Joining {
             foreign_callers: BTreeMap::new(),
             served_ms: now.mono_ms,
             founder_size: None,
+            founder_link: None,
             advice: None,
             next_round: now.mono_ms,
         }
@@ -288,7 +291,6 @@ impl Peer {
         if self.rivals.as_ref().is_some_and(|rivals| rivals.next_round.is_none()) {
             self.run_rival_round(now, out);
         }
-        self.limit_voters();
         let of_start = self.act_on_responses(now, out);
         let of_resize = self.resize(now, out);
         let (targets, advice) = (self.probe_targets(), self.current_advice(now, of_start.or(of_resize)));
@@ -342,10 +344,15 @@ impl Peer {
 
     /// Keeps a leader's clients from growing the ensemble further than [`resize::founds_again`] allows. Until the founder
     /// has reported its initial size, this server's own stands in for it.
-    pub(super) fn limit_voters(&mut self) {
+    pub(super) fn limit_voters(&mut self, out: &mut Outbox) {
         let (Some(joining), State::Leading(leader)) = (&mut self.joining, &mut self.state) else { return };
+        let link = founder_link(&leader.zab);
+        if core::mem::replace(&mut joining.founder_link, link) != link && link.is_some() {
+            // The founder may have restarted with another list.
+            joining.probes.forget(|sid| sid == FOUNDER, out);
+        }
         if let Founder::InitialSize(initial) = joining.founder() {
-            joining.founder_size = Some((founder_link(&leader.zab), initial));
+            joining.founder_size = Some((link, initial));
         }
         let initial = joining.initial_size().map(|own| joining.founder_size.map_or(own, |(_, initial)| initial));
         leader.prepare.limit_voters(initial.map(|initial| (FOUNDER, resize::largest_size(initial))));
@@ -357,6 +364,7 @@ impl Peer {
 
     /// Takes the decisions that depend on probes. Returns why the server still has no configuration, if it waits.
     fn act_on_responses(&mut self, now: Now, out: &mut Outbox) -> Option<Advice> {
+        self.limit_voters(out);
         self.review_removal(out);
         self.find_members(now, out)
     }

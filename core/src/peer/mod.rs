@@ -37,7 +37,7 @@ mod pre_vote;
 mod reaper;
 mod reconfig;
 mod replica;
-mod rivals;
+pub(crate) mod rivals;
 mod roles;
 mod shutdown;
 mod snapshot;

@@ -14,7 +14,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::config::{Configuration, Ensemble, Member, PeerConfig};
 use crate::event::{Event, Outbox};
-use crate::failover::Fallback;
 use crate::ids::{Millis, Now, Sid};
 use crate::join::probes::Probes;
 use crate::join::report::{Report, Stage};
@@ -33,7 +32,7 @@ pub(super) struct Rivals {
     /// The servers that were last seen to serve in another ensemble.
     found: BTreeSet<Sid>,
     has_yielded: bool,
-    /// The rounds of probes that precede the first election.
+    /// The rounds of probes that precede the first vote.
     rounds_to_wait: i64,
     pub(super) next_round: Option<Millis>,
 }
@@ -52,6 +51,11 @@ impl Rivals {
 fn lacking<'a>(me: Sid, active: &Ensemble, desired: &[&'a Member]) -> Vec<&'a Member> {
     let lacking: Vec<_> = desired.iter().copied().filter(|member| !active.is_voter(member.sid)).collect();
     if active.is_voter(me) && lacking.len() > desired.len() / 2 { lacking } else { Vec::new() }
+}
+
+/// Returns whether the members `active` of the server `me` lack most of its server `lines`.
+pub(crate) fn lacks_most(me: Sid, active: &Ensemble, lines: &Ensemble) -> bool {
+    !lacking(me, active, &lines.voters().collect::<Vec<_>>()).is_empty()
 }
 
 /// Returns whether the report from the address of `listed` shows a rival of the server `me`, unless it shows neither.
@@ -81,25 +85,30 @@ impl Peer {
         active.map_or_else(Vec::new, |active| lacking(self.replica.cfg.sid, active, &self.desired_voters()))
     }
 
+    /// Returns the lines of the servers to which this one has yielded.
+    pub(crate) fn rivals(&self) -> Vec<&Member> {
+        if self.has_yielded() { self.lacking_voters() } else { Vec::new() }
+    }
+
     pub(super) fn has_yielded(&self) -> bool {
         self.rivals.as_ref().is_some_and(|rivals| rivals.has_yielded)
     }
 
-    /// Returns whether the first election waits for the first probes.
+    /// Returns whether this server abstains until the first responses are due. It must not be silent meanwhile: servers
+    /// that it has removed learn that from its notifications, and would otherwise elect one of themselves.
     pub(super) fn awaits_rivals(&self) -> bool {
         self.rivals.as_ref().is_some_and(|rivals| rivals.rounds_to_wait > 0)
     }
 
-    /// Compares the members that recovery has found with the server lines. Returns whether they lack most of them. The
-    /// lines must then stay in the files, or the next start would not look for those servers.
-    pub(super) fn compare_with_lines(&mut self, now: Now, out: &mut Outbox) -> bool {
-        let Some(lines) = self.rivals.as_ref().and_then(|rivals| rivals.lines.clone()) else { return false };
+    /// Compares the members that recovery has found with the server lines.
+    pub(super) fn compare_with_lines(&mut self, now: Now, out: &mut Outbox) {
+        let Some(lines) = self.rivals.as_ref().and_then(|rivals| rivals.lines.clone()) else { return };
         if self.has_yielded() && self.replica.awaited_server().is_some() {
             // The stored members were set aside with their history.
             self.observe(Fact::Joined(lines), out);
         }
         let lacking: Vec<Sid> = self.lacking_voters().iter().map(|member| member.sid).collect();
-        let Some(rivals) = self.rivals.as_mut().filter(|_| !lacking.is_empty()) else { return false };
+        let Some(rivals) = self.rivals.as_mut().filter(|_| !lacking.is_empty()) else { return };
         rivals.next_round = Some(now.mono_ms);
         if self.role_history.elections == 0 {
             rivals.rounds_to_wait = LISTENING_ROUNDS + 1;
@@ -109,7 +118,6 @@ impl Peer {
                 servers(&lacking)
             )));
         }
-        true
     }
 
     /// Probes the listed servers that the members lack, for as long as there are any.
@@ -122,8 +130,8 @@ impl Peer {
         let ends_wait = rivals.rounds_to_wait == 1 || (rivals.rounds_to_wait > 1 && targets.is_empty());
         rivals.rounds_to_wait = if ends_wait { 0 } else { (rivals.rounds_to_wait - 1).max(0) };
         self.review_rivals(now, out);
-        if ends_wait && self.state.is_settling() {
-            self.start_election_when_idle(now, out);
+        if ends_wait && self.state.is_looking() {
+            self.restart_election(now, out);
         }
     }
 
@@ -145,11 +153,9 @@ impl Peer {
         }
         if let Some(text) = self.rival_obstacle() {
             out.event(Event::Error(text));
-            self.step_down(now, "yielding to the other ensemble", out);
-            self.clients.close_connections(Fallback::Snapshot, &mut self.replica.ctx(now, out));
-        }
-        if self.state.is_looking() {
-            self.restart_election(now, out);
+            self.withdraw(now, out);
+        } else if self.state.is_settling() {
+            self.start_election_when_idle(now, out);
         }
     }
 

@@ -41,8 +41,8 @@ impl Peer {
             self.observe(Fact::Stored(active), out);
         }
         self.recover_joined_members(out);
-        let keeps_lines = self.compare_with_lines(now, out);
-        if let Some(own) = self.membership.active().filter(|_| self.replica.cfg.features.reconfig && !keeps_lines) {
+        self.compare_with_lines(now, out);
+        if let Some(own) = self.membership.active().filter(|_| self.replica.cfg.features.reconfig) {
             out.event(Event::MembersInForce { version: own.version, text: own.text().clone() });
         }
         self.observe(Fact::Recovered, out);
@@ -55,7 +55,7 @@ impl Peer {
         });
         let newest = SessionIdGenerator::newest(self.replica.cfg.sid, self.replica.tree.sessions());
         self.clients.front.set_id_floor(newest, recovered.ids_from.max(now.wall_ms));
-        if self.is_flushing() || self.awaits_members() || self.awaits_rivals() {
+        if self.is_flushing() || self.awaits_members() || self.has_yielded() {
             self.state = State::Settling;
         } else if self.replica.cfg.ensemble.is_none() {
             self.start_standalone(now, recovered, out);
@@ -78,7 +78,7 @@ impl Peer {
         // A vote can name the end of the log only when all writes from the previous role have finished.
         let log_is_idle = !self.replica.disk.is_busy();
         plant!(self.replica.cfg.mutants, ElectionBeforeLogIsQuiet => let log_is_idle = true);
-        let waits = self.backoff.until().is_some() || self.awaits_members() || self.awaits_rivals();
+        let waits = self.backoff.until().is_some() || self.awaits_members() || self.has_yielded();
         if log_is_idle && !waits && !self.is_flushing() {
             self.start_election(now, out);
         }
@@ -125,7 +125,7 @@ impl Peer {
 
     /// Returns whether this server must not vote, whatever the state of its disk.
     fn must_abstain(&self) -> bool {
-        self.membership.is_superseded(&self.replica.log()) || self.standoff.withholds_vote() || self.has_yielded()
+        self.membership.is_superseded(&self.replica.log()) || self.standoff.withholds_vote() || self.awaits_rivals()
     }
 
     /// Returns whether read-only mode is allowed. A tree that conflicts with the ensemble's history, or that an
@@ -133,7 +133,6 @@ impl Peer {
     pub(super) fn may_serve_read_only(&self) -> bool {
         self.replica.cfg.features.read_only_mode
             && !self.standoff.is_in_conflict()
-            && !self.has_yielded()
             && self.replica.awaited_server().is_none()
             && (self.joining.is_none() || self.replica.disk.health() != Health::Empty)
     }
@@ -242,7 +241,7 @@ impl Peer {
                 self.observe(Fact::Proposed(next), out);
             }
         }
-        self.limit_voters();
+        self.limit_voters(out);
         // A leader that steps down for its tree may have missed the creation of a session.
         let steps_down = self.has_wrong_tree() && self.replica.cfg.ensemble.is_some();
         if let Some(leader) = self.state.leader_mut().filter(|_| !steps_down) {

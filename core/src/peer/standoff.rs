@@ -197,14 +197,19 @@ impl Peer {
             return;
         }
         self.replica.disk.resolve(resolution, out);
+        self.withdraw(now, out);
+        if !self.state.is_recovering() {
+            self.reload(out);
+        }
+    }
+
+    /// Leaves the role and the election, and lets all clients go.
+    pub(super) fn withdraw(&mut self, now: Now, out: &mut Outbox) {
         self.leave_role(now, out);
         self.clients.close_connections(Fallback::Snapshot, &mut self.replica.ctx(now, out));
         if let Some(election) = self.election.as_mut().filter(|election| election.announcement().round > 0) {
-            // The vote for the old history must not count while the disk is being read.
+            // The vote for the old history must not count any longer.
             election.settle(VoterState::Following, election.current());
-        }
-        if !self.state.is_recovering() {
-            self.reload(out);
         }
     }
 
@@ -221,6 +226,7 @@ impl Peer {
             State::Leading(p) if p.zab.waits_for_trusted_disks(&self.replica.verifier) => {
                 return Some(UNTRUSTED.to_string());
             }
+            State::Looking { .. } if self.awaits_rivals() => return None,
             State::Looking { .. } | State::Settling => {}
             State::Leading(_) | State::Following(_) if !self.serving() => {}
             _ => return None,

@@ -9,6 +9,7 @@ use quorate_config::dynamic::DynamicFiles;
 use quorate_config::stored::ServerLines;
 use quorate_core::event::Event;
 use quorate_core::ids::Epoch;
+use quorate_core::internal::lacks_most;
 use tracing::warn;
 
 /// The target of this module's log lines. `RUST_LOG` filters match it, so it must not change.
@@ -52,8 +53,15 @@ impl MemberFiles {
             return None;
         }
         let mut files = DynamicFiles::new(file, config.peer.sid, members);
+        let (sid, lines, mut recovered) = (config.peer.sid, members.clone(), None);
         Self::start(move |update| {
             let written = match update {
+                // The next start must look for the missing servers again (docs/membership.md#two-ensembles).
+                MembershipEvent::Active(version, text)
+                    if *recovered.get_or_insert(version) == version && lacks_most(sid, &text, &lines) =>
+                {
+                    Ok(())
+                }
                 MembershipEvent::Proposed(text) => files.proposed(&text),
                 MembershipEvent::Active(version, text) => files.in_force(version, &text),
                 MembershipEvent::Inherited(text) => files.inherited(text.as_deref()),

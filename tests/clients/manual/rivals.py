@@ -11,17 +11,17 @@ from .resolve import children, kept, online, readiness, with_client
 RECONFIG = "reconfigEnabled=true\nstandaloneEnabled=false\n"
 
 
-def meet(stranger: Host, others: list[Host], keeps_majority: bool = True) -> None:
+def meet(single: Host, others: list[Host], keeps_majority: bool = True) -> None:
     """Checks that both sides say so and only the majority serves, and then keeps one history."""
-    until("the single server to yield", lambda: "two ensembles" in readiness(stranger))
+    until("the single server to yield", lambda: "two ensembles" in readiness(single))
     until("the others to serve", lambda: all(host.serves() for host in others))
     until("their leader to name it", lambda: any("two ensembles" in host.log_text() for host in others))
-    check(not stranger.serves(), "both sides serve")
-    online(others[0] if keeps_majority else stranger)
-    until("all to serve", lambda: all(host.serves() for host in [stranger, *others]))
+    check(not single.serves(), "both sides serve")
+    online(others[0] if keeps_majority else single)
+    until("all to serve", lambda: all(host.serves() for host in [single, *others]))
     wanted = {"ours" if keeps_majority else "foreign"}
-    equal([children(host) for host in [stranger, *others]], [wanted] * 3, "the znodes")
-    check(kept(stranger if keeps_majority else others[0], "resolved"), "the other history is gone")
+    equal([children(host) for host in [single, *others]], [wanted] * 3, "the znodes")
+    check(kept(single if keeps_majority else others[0], "resolved"), "the other history is gone")
 
 
 @test("manual.rivals.lines")
@@ -37,36 +37,36 @@ def keep_minority(context: Context) -> None:
 
 
 def with_lines(context: Context, keeps_majority: bool) -> None:
-    *others, stranger = site = hosts(context, 3)
+    *others, single = site = hosts(context, 3)
     start(site, RECONFIG + lines(3))
-    with_client(stranger, lambda client: client.create("/foreign"))
-    stranger.shell("quorate members remove 1 2")
+    with_client(single, lambda client: client.create("/foreign"))
+    single.shell("quorate members remove 1 2")
     for host in site:
         host.stop()
-    volume = shutil.copytree(stranger.data, context.directory / "volume")
+    volume = shutil.copytree(single.data, context.directory / "volume")
     for host in site:
         host.replace_disk()
     start(site, RECONFIG + lines(3))
-    with_client(stranger, lambda client: client.create("/ours"))
-    stranger.kill9()
-    shutil.rmtree(stranger.data)
-    shutil.copytree(volume, stranger.data)
-    stranger.write_config(RECONFIG + lines(3))
+    with_client(single, lambda client: client.create("/ours"))
+    single.kill9()
+    shutil.rmtree(single.data)
+    shutil.copytree(volume, single.data)
+    single.write_config(RECONFIG + lines(3))
     until("the others to serve", lambda: all(host.serves() for host in others))
     for _ in range(2):
-        stranger.stop()
-        stranger.start()
-        until("the single server to yield", lambda: "two ensembles" in readiness(stranger))
+        single.stop()
+        single.start()
+        until("the single server to yield", lambda: "two ensembles" in readiness(single))
     for host in others:
         host.stop()
         host.start()
-    meet(stranger, others, keeps_majority)
+    meet(single, others, keeps_majority)
 
 
 @test("manual.rivals.join")
 def with_join(context: Context) -> None:
     """A founder that has lost its disk and has founded again gives way to the others, once its size includes them."""
-    stranger, *others = site = hosts(context, 3)
+    single, *others = site = hosts(context, 3)
     listed = ",".join(f"127.0.0.1:{host.quorum_port}:{host.election_port}" for host in site)
 
     def serve(host: Host, size: int) -> None:
@@ -75,17 +75,41 @@ def with_join(context: Context) -> None:
 
     for host in site:
         serve(host, 3)
-    with_client(stranger, lambda client: client.create("/ours"))
+    with_client(single, lambda client: client.create("/ours"))
     until("all to have the znode", lambda: all(host.serves() and children(host) for host in site))
     for host in site:
         host.kill9()
-    stranger.replace_disk()
-    serve(stranger, 1)
-    with_client(stranger, lambda client: client.create("/new"))
-    stranger.stop()
-    serve(stranger, 3)
-    until("the founder to serve", stranger.serves)
-    stranger.shell("quorate members resize 3 --wait 1s || true")
+    single.replace_disk()
+    serve(single, 1)
+    with_client(single, lambda client: client.create("/new"))
+    single.stop()
+    serve(single, 3)
+    until("the founder to serve", single.serves)
+    single.shell("quorate members resize 3 --wait 1s || true")
     for host in others:
         serve(host, 3)
-    meet(stranger, others)
+    meet(single, others)
+
+
+@test("manual.rivals.removed")
+def removed_servers_return(context: Context) -> None:
+    """Servers that return while their survivor looks for rivals learn its members, and elect nobody themselves."""
+    *lost, survivor = site = hosts(context, 3)
+    start(site, RECONFIG + lines(3))
+    with_client(survivor, lambda client: client.create("/before"))
+    until("all to have the znode", lambda: all(children(host) for host in site))
+    volumes = [shutil.copytree(host.data, context.directory / f"volume{host.sid}") for host in lost]
+    survivor.shell("quorate members remove 1 2")
+    with_client(survivor, lambda client: client.create("/after"))
+    for host in site:
+        host.stop()
+    for host, volume in zip(lost, volumes, strict=True):
+        shutil.rmtree(host.data)
+        shutil.copytree(volume, host.data)
+    for host in site:
+        host.write_config(RECONFIG + lines(3))
+    survivor.start()
+    until("the survivor to look for rivals", lambda: "first asks whether" in survivor.log_text())
+    for host in lost:
+        host.start()
+    until("all to have its data", lambda: all(host.serves() and "after" in children(host) for host in site))

@@ -43,7 +43,7 @@ impl Peer {
             invariant!(replica.disk.delays_stop(), "a server that stops waits only for its disk");
         } else if self.shutdown == Shutdown::Transferring {
             invariant!(self.is_transferring_leadership(), "only a leader transfer delays the end of a role");
-        } else if matches!(state, State::Settling) && !self.awaits_members() {
+        } else if matches!(state, State::Settling) && !self.awaits_members() && !self.has_yielded() {
             invariant!(self.backoff.until().is_some() || replica.disk.is_busy(), "an election waits only for a reason");
         }
         if matches!(state, State::Looking { .. }) {

@@ -78,7 +78,9 @@ impl Peer {
         let Some(version) = self.known_members().filter(|_| cfg.features.reconfig).map(|active| active.version) else {
             return;
         };
-        let own = Greeting::new(history.provenance().identity, history.last() > Zxid::ZERO);
+        let mut own = Greeting::new(history.provenance().identity, history.last() > Zxid::ZERO);
+        // With server lines, only the leader's check of the lineage tells the operator about a conflict.
+        own.is_chosen &= self.joining.is_some();
         let Some(election) = &mut self.election else { return };
         election.greet(own, out);
         if self.joining.is_some() {

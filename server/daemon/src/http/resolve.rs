@@ -6,6 +6,7 @@ use quorate_config::admin_address::admin_address;
 use quorate_core::config::SizeSource;
 use quorate_core::event::{Resolution, Role};
 use quorate_core::ids::{Position, Sid, Zxid};
+use quorate_core::internal::rivals;
 use quorate_support::history_report::HistoryReport;
 
 use super::commands::Context;
@@ -17,7 +18,7 @@ use crate::status::peer::PeerStatusProvider;
 
 fn report(source: &PeerStatusProvider<'_>) -> HistoryReport {
     let (peer, ensemble) = (source.peer, source.peer.config().ensemble.as_deref());
-    let others = ensemble.iter().flat_map(|e| &e.members).filter(|m| m.sid != peer.config().sid);
+    let others = ensemble.iter().flat_map(|e| &e.members).chain(rivals(peer)).filter(|m| m.sid != peer.config().sid);
     HistoryReport {
         server: peer.config().sid,
         role: peer.role().name().to_owned(),

@@ -125,7 +125,9 @@ pub(super) fn plan(reports: &[&HistoryReport], chosen: Option<Sid>) -> Outcome<O
         ensemble.ok_or_else(|| Failure::new("this is a standalone server, so there is nothing to resolve"))?;
     // The members of a server that has yielded lack the other side, whose members have that server.
     let has_yielded_to = |r: &HistoryReport| {
-        let has = |other: &&HistoryReport| Ensemble::read(&r.members).is_some_and(|theirs| theirs.member(other.server).is_some());
+        let has = |other: &&HistoryReport| {
+            Ensemble::read(&r.members).is_some_and(|theirs| theirs.member(other.server).is_some())
+        };
         reports.iter().filter(|other| other.is_in_conflict() && ensemble.is_voter(other.server)).any(has)
     };
     let is_member = |r: &HistoryReport| r.join.is_some() || ensemble.member(r.server).is_some() || has_yielded_to(r);
