@@ -269,7 +269,7 @@ def upgrade_and_roll_back(context: Context, release: str) -> None:
     start(site, "snapCount=50\n" + lines(3))
     writer = Writer(context, site)
     writer.client.retry(writer.client.create, "/session", ephemeral=True)
-    upgrade, roll_back = blocks("upgrading.md", "Rolling upgrade")
+    upgrade, roll_back, _ = blocks("upgrading.md", "Rolling upgrade")
     for install, expected in ((upgrade, binary(context)), (roll_back, released), (upgrade, binary(context))):
         for host in leader_last(site):
             host.shell(install)

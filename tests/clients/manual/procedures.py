@@ -301,7 +301,7 @@ def upgrade(context: Context) -> None:
         site.configure(host)
     site.start()
     writer = Writer(context, site.hosts)
-    forward, back = blocks("upgrading.md", "Rolling upgrade")
+    forward, back, _ = blocks("upgrading.md", "Rolling upgrade")
     for install, expected in ((forward, binary(context)), (back, released), (forward, binary(context))):
         for turn, host in enumerate(leader_last(site.hosts)):
             host.shell(install)
