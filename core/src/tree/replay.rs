@@ -77,7 +77,7 @@ mod tests {
     use super::*;
     use crate::config::TtlForms;
     use crate::ids::SessionId;
-    use crate::wire::txn::{Txn, TxnDigest, TxnHeader, encode_record};
+    use crate::wire::txn::{Txn, TxnHeader, encode_record};
 
     /// Replays transactions that leave the tree as it is, each with or without its digest.
     fn replay(records: &[(i64, u32, bool)]) -> Result<Option<Zxid>, ReplayError> {
@@ -85,7 +85,7 @@ mod tests {
         records.iter().try_fold(None, |_, &(epoch, counter, has_digest)| {
             let (zxid, mut payload) = (Zxid::new(epoch, counter), Vec::new());
             let header = TxnHeader { session: SessionId(1), cxid: 1, zxid, time: 0, kind: -10 };
-            let digest = has_digest.then(|| TxnDigest { version: 2, digest: tree.digest() });
+            let digest = has_digest.then(|| tree.digest());
             encode_record(&header, &Txn::CreateSession { timeout: 1 }, digest, &mut payload);
             Ok(replay.apply(&mut tree, zxid, &payload)?.unconfirmed)
         })

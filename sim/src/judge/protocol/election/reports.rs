@@ -136,12 +136,11 @@ impl Reports {
                 let holds = has_quorum(peer, agrees) || !is_trusted();
                 rulebook.require(Rule::PreVoteQuorum, holds, || format!("the server gives up server {leader}"));
             }
-            Event::MembersInForce { version, ref text } if self.is_electing => {
-                if self.new_text.take().is_some_and(|new| new.ends_with(text)) {
-                    let count: u32 = self.texts.iter().filter(|(seen, _)| seen.ends_with(text)).map(|(_, n)| n).sum();
-                    rulebook
-                        .require(Rule::NewerConfiguration, count > 1, || format!("the server activates {version:x}"));
-                }
+            Event::MembersInForce { version, ref text }
+                if self.is_electing && self.new_text.take().is_some_and(|new| new.ends_with(text)) =>
+            {
+                let count: u32 = self.texts.iter().filter(|(seen, _)| seen.ends_with(text)).map(|(_, n)| n).sum();
+                rulebook.require(Rule::NewerConfiguration, count > 1, || format!("the server activates {version:x}"));
             }
             _ => {}
         }
