@@ -81,8 +81,6 @@ struct Server {
     applied: Zxid,
     durable: Zxid,
     is_recovering: bool,
-    /// Whether the recovery in progress has announced its members.
-    is_announced: bool,
     /// Whether the server has announced a new client address since its last activation.
     has_moved_client_port: bool,
     /// Whether the server has activated or applied a configuration, or begun to serve, in this turn.
@@ -145,7 +143,6 @@ impl Server {
             applied: Zxid::ZERO,
             durable: Zxid::ZERO,
             is_recovering: true,
-            is_announced: false,
             has_moved_client_port: false,
             has_changed: false,
             term: None,
@@ -188,7 +185,6 @@ impl Server {
                 self.was_observer = self.observes(self.pending.as_ref());
             }
             (Event::MembersInForce { text, .. }, _) => {
-                self.is_announced = self.is_recovering;
                 Configuration::read(text.clone()).into_iter().for_each(|next| self.activate(next, history, rulebook));
             }
             (Event::MembersInherited(text), _) => {
@@ -199,10 +195,6 @@ impl Server {
             (Event::RoleChanged { role: Role::Recovering, .. }, _) => self.is_recovering = true,
             (Event::Recovered { applied, last_logged, .. }, _) => {
                 (self.applied, self.durable, self.is_recovering) = (*applied, *last_logged, false);
-                // Members that lack most of the server lines are not announced, so that the files keep those lines.
-                if !std::mem::take(&mut self.is_announced) {
-                    self.active = peer.config().ensemble.clone().unwrap_or_default();
-                }
             }
             (Event::Durable(zxid), _) => self.durable = *zxid,
             (Event::TreeReplaced { zxid, .. }, _) => self.applied = *zxid,
