@@ -29,7 +29,7 @@ pub(super) struct Evidence {
     /// Whether a small file is corrupt, or contradicts another file, and nothing takes its place.
     pub(super) has_contradiction: bool,
     pub(super) loss: Loss,
-    /// Whether a member has lost its watermark. A standalone server has nobody to ask for the end of its log.
+    /// Whether a member has lost its watermark. A standalone server has no peer that knows the end of its log.
     pub(super) has_lost_watermark: bool,
     pub(super) holds: Holds,
     /// Whether the file `initialize` exists.

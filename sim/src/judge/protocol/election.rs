@@ -17,7 +17,7 @@ rules! { P2 Election;
     DamagedAbstains "damaged-is-no-candidate" "a damaged server never states a history for itself",
     LeaderHasQuorum "winner-has-quorum" "a server wins only if a quorum has sent a vote for it in one round of this election",
     PreVoteHasContact "pre-vote-has-contact" "a pre-vote succeeds only if a quorum was heard within its timeout",
-    CandidateHasWeight "candidate-has-weight" "nobody supports a voter of weight 0, unless a proposal may give it one",
+    CandidateHasWeight "candidate-has-weight" "no server votes for a voter of weight 0, unless a proposal may give it one",
     PreVoteQuorum "pre-vote-quorum" "a pre-vote succeeds only if a quorum has given the leader up within its timeout",
     Join "join-leader" "a LOOKING server joins a leader that a quorum, with that leader, has reported to it",
     Abandoned "abandoned-leader" "a leader without learners steps down within two ticks if a quorum is LOOKING",
