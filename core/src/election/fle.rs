@@ -18,6 +18,7 @@ mod invariants;
 mod joining;
 mod knobs;
 mod new_voter;
+mod standing;
 mod withdrawal;
 
 use alloc::collections::BTreeMap;
@@ -86,6 +87,18 @@ struct LatestVote {
     round: i64,
 }
 
+/// What a server knows at the start of an election, apart from its history.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Circumstances {
+    /// After `quorate members resolve`, the server votes only for the given server or for that server's candidate.
+    pub(crate) restricted_to: Option<Sid>,
+    /// The newest epoch and zxid that the server can have acknowledged, if it is damaged and knows them. It then votes
+    /// for a candidate that has at least that much.
+    pub(crate) damaged_log_end: Option<(Epoch, Zxid)>,
+    pub(crate) accepted_epoch: Epoch,
+    pub(crate) has_slow_disk: bool,
+}
+
 /// One server's voting state. A server that has no candidate votes for [`NO_CANDIDATE`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct FastLeaderElection {
@@ -124,17 +137,10 @@ pub struct FastLeaderElection {
     /// The last round in which this server joined a leader without a notification from that leader.
     joined_on_reports_in: Option<i64>,
     withdrawal: Withdrawal,
-    /// After `quorate members resolve`, this server votes only for the given server or for that server's candidate.
-    restricted_to: Option<Sid>,
-    /// The newest epoch and zxid that this server can have acknowledged, if it is damaged and knows them.
-    pub(super) damaged_log_end: Option<(Epoch, Zxid)>,
-    /// The epoch that this server had accepted when its latest election began.
-    pub(super) accepted_epoch: Epoch,
+    pub(super) circumstances: Circumstances,
     pub(super) knobs: Knobs,
     /// Whether `quorate.leaderTimeout` is on, and with it the rules that shorten an election.
     pub(super) is_fast: bool,
-    /// Whether this server's disk was slow when its latest election began.
-    pub(super) has_slow_disk: bool,
     /// The leader that a pre-vote has put in doubt, until it speaks or the election ends. Its vote is not waited for.
     pub(super) silent_leader: Option<Sid>,
     looking_since: Millis,
@@ -187,12 +193,9 @@ impl FastLeaderElection {
             candidacy: Candidacy::HoldsBack,
             joined_on_reports_in: None,
             withdrawal: Withdrawal::new(timing),
-            restricted_to: None,
-            damaged_log_end: None,
-            accepted_epoch: 0,
+            circumstances: Circumstances::default(),
             knobs: Knobs::default(),
             is_fast: true,
-            has_slow_disk: false,
             silent_leader: None,
             looking_since: 0,
         }
@@ -228,11 +231,7 @@ impl FastLeaderElection {
     /// Returns the state, vote and round that this server sends in its notifications.
     #[must_use]
     pub fn announcement(&self) -> Announcement {
-        // Send a vote that loses to every other one. Unlike a vote for `NO_CANDIDATE`, it moves the other voters to
-        // this round. A transfer can make a leader of a server whose last election was restricted.
-        let is_restricted = self.looking() && self.restricted_to.is_some();
-        let defers_to_others = self.vote.leader == self.me && (self.holds_back() || is_restricted);
-        let vote = if defers_to_others { Vote { leader: self.me, ..NO_VOTE } } else { self.offered_vote() };
+        let vote = if self.vote.leader == self.me { self.standing().encode(self.vote) } else { self.vote };
         Announcement { state: self.state, vote, round: self.round }
     }
 
@@ -245,7 +244,7 @@ impl FastLeaderElection {
 
     /// Returns whether this damaged server votes for a candidate that has all that it can have acknowledged.
     fn supports_although_damaged(&self) -> bool {
-        self.damaged_log_end.is_some() && self.verifier.is_voter(self.me) && self.vote.leader != self.me
+        self.circumstances.damaged_log_end.is_some() && self.verifier.is_voter(self.me) && self.vote.leader != self.me
     }
 
     /// Returns whether every voter, including this one, is LOOKING without a history, as after an interrupted first
@@ -529,21 +528,18 @@ impl FastLeaderElection {
     fn prefers(&self, n: &ReceivedNotification, to: &Vote, introduced: bool) -> bool {
         let theirs = &n.vote;
         if self
+            .circumstances
             .restricted_to
             .is_some_and(|server| theirs.leader == self.me || (n.sid != server && theirs.leader != server))
         {
             return false;
         }
         let is_too_old = |end| theirs.leader == self.me || (theirs.epoch, theirs.zxid) < end;
-        if self.verifier.is_voter(self.me) && self.damaged_log_end.is_some_and(is_too_old) {
+        if self.verifier.is_voter(self.me) && self.circumstances.damaged_log_end.is_some_and(is_too_old) {
             return false;
         }
         let matches_own_history = (theirs.zxid, theirs.epoch) == (self.own.zxid, self.own.epoch);
-        let to = if to.leader == self.me && (self.holds_back() || self.restricted_to.is_some() || self.loses_ties()) {
-            Vote { leader: NO_CANDIDATE, ..*to }
-        } else {
-            *to
-        };
+        let to = if to.leader == self.me { self.standing().to_beat(*to) } else { *to };
         let may_win = self.may_win(theirs.leader) || introduced;
         plant!(self.mutants(), NewWeightIsIgnored => let may_win = self.may_win(theirs.leader));
         (theirs.leader != self.me || matches_own_history) && may_win && self.is_above(theirs, &to)
@@ -551,7 +547,7 @@ impl FastLeaderElection {
 
     fn on_looking(&mut self, now: Millis, n: &ReceivedNotification, introduced: bool) -> Reaction {
         if !self.can_vote() && self.verifier.is_voter(self.me) && !self.supports_although_damaged() {
-            if self.damaged_log_end.is_none() || n.round < 1 || !self.prefers(n, &self.vote, introduced) {
+            if self.circumstances.damaged_log_end.is_none() || n.round < 1 || !self.prefers(n, &self.vote, introduced) {
                 return Reaction::Nothing;
             }
             // The others ignore the round of a server that abstains, so it takes theirs.
@@ -662,15 +658,11 @@ impl FastLeaderElection {
         let starts_history = self.own.empty && decision.vote.zxid <= Zxid::ZERO;
         let waits = (starts_history && self.verifier.voters().iter().any(may_have_data))
             || (starts_history && !self.census.lets_history_begin() && decision.leader == self.me)
-            || (self.restricted_to.is_some() && decision.leader == self.me);
+            || (self.circumstances.restricted_to.is_some() && decision.leader == self.me);
         if waits {
             self.quorum_since = Some(now);
         }
         waits
-    }
-
-    pub(super) const fn restrict_vote(&mut self, server: Option<Sid>) {
-        self.restricted_to = server;
     }
 
     /// Returns a message for the operator if no leader can be elected because some voters may have lost data and others

@@ -34,6 +34,7 @@ use crate::lineage::Greeting;
 use crate::mutant::plant;
 use crate::quorum::{Census, Founding, Verifier};
 use crate::wire::notification::{ElectionHandshake, Notification, Vote, VoterState};
+pub(crate) use fle::Circumstances;
 pub use fle::Decision;
 use fle::{FastLeaderElection, Reaction};
 use links::{Announcement, Ctx, Links, ReceivedNotification};
@@ -155,6 +156,18 @@ impl Election {
 
     /// Enters LOOKING and starts a new round with the given history.
     pub fn look(&mut self, now: Now, own: OwnHistory, out: &mut Outbox, decision: &mut Option<Decision>) {
+        self.look_in(now, own, Circumstances::default(), out, decision);
+    }
+
+    pub(crate) fn look_in(
+        &mut self,
+        now: Now,
+        own: OwnHistory,
+        circumstances: Circumstances,
+        out: &mut Outbox,
+        decision: &mut Option<Decision>,
+    ) {
+        self.fle.circumstances = circumstances;
         self.looking_since = now.mono_ms;
         self.next_report_at = now.mono_ms + STALLED_MS;
         self.waits_for_loading_until.get_or_insert(now.mono_ms + LOADING_TICKS * self.tick_ms);
@@ -332,31 +345,8 @@ impl Election {
         }
     }
 
-    /// Makes this server vote only for `server` or its candidate, from the next election on. `None` lifts the
-    /// restriction.
-    pub(crate) const fn restrict_vote(&mut self, server: Option<Sid>) {
-        self.fle.restrict_vote(server);
-    }
-
-    /// Sets the newest epoch and zxid that this damaged server can have acknowledged, from the next election on. It
-    /// then votes for a candidate that has at least that much.
-    pub(crate) const fn set_damaged_log_end(&mut self, end: Option<(Epoch, Zxid)>) {
-        self.fle.damaged_log_end = end;
-    }
-
-    /// Sets the epoch that this server has accepted, from the next election on.
-    pub(crate) const fn set_accepted_epoch(&mut self, epoch: Epoch) {
-        self.fle.accepted_epoch = epoch;
-    }
-
-    /// Sets whether this server's disk is slow, from the next election on. A healthy one then wins among equal
-    /// histories.
-    pub(crate) const fn set_slow_disk(&mut self, is_slow: bool) {
-        self.fle.has_slow_disk = is_slow && self.fle.is_fast;
-    }
-
     pub(crate) const fn has_slow_disk(&self) -> bool {
-        self.fle.has_slow_disk
+        self.fle.is_fast && self.fle.circumstances.has_slow_disk
     }
 
     /// Sets what a server with `--join` knows about its ensemble.

@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 
 use crate::config::{Member, MemberKind, PeerConfig};
 use crate::disk::Recovered;
-use crate::election::{Decision, Election, OwnHistory};
+use crate::election::{Circumstances, Decision, Election, OwnHistory};
 use crate::event::{Event, Halt, Health, Outbox, Role};
 use crate::failover::Fallback;
 use crate::front::{Front, ServeInfo};
@@ -95,16 +95,17 @@ impl Peer {
         if self.join_successor(now, out) {
             return;
         }
-        let (own, awaited) = (self.own_history(), self.replica.awaited_server());
-        let log_end = self.damaged_log_end().filter(|_| !self.must_abstain());
-        let mut decision = None;
+        let has_slow_disk = self.replica.disk.is_slow(now.mono_ms);
+        plant!(self.replica.cfg.mutants, SlowDiskWinsTie => let has_slow_disk = false);
+        let circumstances = Circumstances {
+            restricted_to: self.replica.awaited_server(),
+            damaged_log_end: self.damaged_log_end().filter(|_| !self.must_abstain()),
+            accepted_epoch: self.replica.disk.accepted_epoch(),
+            has_slow_disk,
+        };
+        let (own, mut decision) = (self.own_history(), None);
         if let Some(election) = &mut self.election {
-            election.restrict_vote(awaited);
-            election.set_damaged_log_end(log_end);
-            election.set_accepted_epoch(self.replica.disk.accepted_epoch());
-            election.set_slow_disk(self.replica.disk.is_slow(now.mono_ms));
-            plant!(self.replica.cfg.mutants, SlowDiskWinsTie => election.set_slow_disk(false));
-            election.look(now, own, out, &mut decision);
+            election.look_in(now, own, circumstances, out, &mut decision);
         }
         self.on_election_result(now, decision, out);
     }

@@ -48,14 +48,14 @@ impl FastLeaderElection {
     /// Without fast detection, a leader that lacks a quorum keeps its followers for long. This server then waits until
     /// the other voters count as silent, and joins only if it completes a quorum.
     fn takes_word_of_leader(&self, now: Millis, leader: Sid, epoch: Epoch) -> bool {
-        let is_trusted = !self.own.damaged && self.own.zxid > Zxid::ZERO && self.restricted_to.is_none();
+        let is_trusted = !self.own.damaged && self.own.zxid > Zxid::ZERO && self.circumstances.restricted_to.is_none();
         let waited = now - self.looking_since;
         let is_due = if self.is_fast {
             waited >= self.min_interval
         } else {
             waited >= SILENCE_INTERVALS * self.max_interval && self.completes_quorum_of(leader)
         };
-        is_trusted && epoch >= self.accepted_epoch && self.quorum_since.is_none() && is_due
+        is_trusted && epoch >= self.circumstances.accepted_epoch && self.quorum_since.is_none() && is_due
     }
 
     /// Returns whether this server forms a quorum with the voters that report `leader` as their leader.

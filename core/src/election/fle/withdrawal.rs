@@ -11,14 +11,9 @@ use super::{FastLeaderElection, SILENCE_INTERVALS};
 use crate::config::Timing;
 use crate::election::by_sid::BySid;
 use crate::election::links::ReceivedNotification;
-use crate::ids::{Epoch, Millis, Zxid};
+use crate::ids::{Millis, Zxid};
 use crate::mutant::plant;
 use crate::quorum::Tally;
-use crate::wire::notification::Vote;
-
-/// The epoch in the vote of a candidate that has withdrawn, which loses to every other vote. The vote keeps the real
-/// zxid, so that empty servers still learn that there is data.
-const WITHDRAWN: Epoch = Epoch::MIN;
 
 /// A server sits out an election after this many consecutive wins after which no quorum connected to it.
 const MAX_FAILED_WINS: u32 = 2;
@@ -62,13 +57,6 @@ impl Withdrawal {
 }
 
 impl FastLeaderElection {
-    /// Returns the vote to send. Even after withdrawing, a server does not vote for a candidate with an older history,
-    /// because that leader would reject it.
-    pub(super) fn offered_vote(&self) -> Vote {
-        let withdrawn = self.looking() && self.vote.leader == self.me && self.withdrawal.status != Status::Candidate;
-        if withdrawn { Vote { epoch: WITHDRAWN, ..self.vote } } else { self.vote }
-    }
-
     /// Returns the log message that explains why this server has withdrawn, if it has.
     pub(in crate::election) const fn withdrawal_reason(&self) -> Option<&'static str> {
         match self.withdrawal.status {
@@ -115,7 +103,8 @@ impl FastLeaderElection {
         let withdrawal = &mut self.withdrawal;
         withdrawal.contact.clear();
         withdrawal.supported_since = None;
-        withdrawal.status = if self.has_slow_disk { Status::SlowDisk } else { Status::Candidate };
+        withdrawal.status =
+            if self.is_fast && self.circumstances.has_slow_disk { Status::SlowDisk } else { Status::Candidate };
         if withdrawal.failed_terms >= MAX_FAILED_WINS {
             withdrawal.status = Status::SitsOut(until);
             withdrawal.failed_terms = 0;

@@ -1,0 +1,73 @@
+//! How readily a server offers itself as leader (docs/protocol/quorum.md 2.6).
+//!
+//! Every reason to let another server win is a fact here. The standing that follows from the facts decides both the vote
+//! that the server sends for itself, and which other candidates it supports.
+
+use super::{FastLeaderElection, NO_CANDIDATE, NO_VOTE};
+use crate::ids::Epoch;
+use crate::wire::notification::Vote;
+
+/// A server's standing as a candidate, from the highest to the lowest.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) enum Standing {
+    /// It competes as a ZooKeeper server does.
+    Eager,
+    Withdrawn,
+    LosesTies,
+    LastResort,
+}
+
+/// What decides the standing.
+#[derive(Clone, Copy, Debug, Default)]
+struct Facts {
+    is_restricted: bool,
+    holds_back: bool,
+    has_slow_disk: bool,
+    has_withdrawn: bool,
+}
+
+impl Standing {
+    const fn of(facts: Facts) -> Self {
+        if facts.is_restricted || facts.holds_back {
+            Self::LastResort
+        } else if facts.has_slow_disk {
+            Self::LosesTies
+        } else if facts.has_withdrawn {
+            Self::Withdrawn
+        } else {
+            Self::Eager
+        }
+    }
+
+    /// Returns what a server sends in place of its `own` vote for itself.
+    pub(super) const fn encode(self, own: Vote) -> Vote {
+        match self {
+            Self::Eager => own,
+            Self::Withdrawn | Self::LosesTies => Vote { epoch: Epoch::MIN, ..own },
+            Self::LastResort => Vote { leader: own.leader, ..NO_VOTE },
+        }
+    }
+
+    /// Returns the vote that another must beat to replace the server's `own` vote for itself.
+    pub(super) const fn to_beat(self, own: Vote) -> Vote {
+        match self {
+            Self::Eager | Self::Withdrawn => own,
+            Self::LosesTies | Self::LastResort => Vote { leader: NO_CANDIDATE, ..own },
+        }
+    }
+}
+
+impl FastLeaderElection {
+    pub(super) fn standing(&self) -> Standing {
+        // A transfer can make a leader of a server that had a lower standing in its last election.
+        if !self.looking() {
+            return Standing::Eager;
+        }
+        Standing::of(Facts {
+            is_restricted: self.circumstances.restricted_to.is_some(),
+            holds_back: self.holds_back(),
+            has_slow_disk: self.loses_ties(),
+            has_withdrawn: self.withdrawal_reason().is_some(),
+        })
+    }
+}
