@@ -3,7 +3,7 @@
 //! Every reason to let another server win is a fact here. The standing that follows from the facts decides both the vote
 //! that the server sends for itself, and which other candidates it supports.
 
-use super::{FastLeaderElection, NO_CANDIDATE, NO_VOTE};
+use super::{FastLeaderElection, NO_CANDIDATE};
 use crate::ids::Epoch;
 use crate::wire::notification::Vote;
 
@@ -12,8 +12,7 @@ use crate::wire::notification::Vote;
 pub(super) enum Standing {
     /// It competes as a ZooKeeper server does.
     Eager,
-    Withdrawn,
-    LosesTies,
+    /// It sends a vote that loses to every other, and supports any candidate whose history is as recent as its own.
     LastResort,
 }
 
@@ -22,37 +21,28 @@ pub(super) enum Standing {
 struct Facts {
     is_restricted: bool,
     holds_back: bool,
-    has_slow_disk: bool,
     has_withdrawn: bool,
 }
 
 impl Standing {
     const fn of(facts: Facts) -> Self {
-        if facts.is_restricted || facts.holds_back {
-            Self::LastResort
-        } else if facts.has_slow_disk {
-            Self::LosesTies
-        } else if facts.has_withdrawn {
-            Self::Withdrawn
-        } else {
-            Self::Eager
-        }
+        if facts.is_restricted || facts.holds_back || facts.has_withdrawn { Self::LastResort } else { Self::Eager }
     }
 
     /// Returns what a server sends in place of its `own` vote for itself.
     pub(super) const fn encode(self, own: Vote) -> Vote {
         match self {
             Self::Eager => own,
-            Self::Withdrawn | Self::LosesTies => Vote { epoch: Epoch::MIN, ..own },
-            Self::LastResort => Vote { leader: own.leader, ..NO_VOTE },
+            // The zxid stays, so that empty servers still learn that there is data.
+            Self::LastResort => Vote { epoch: Epoch::MIN, ..own },
         }
     }
 
     /// Returns the vote that another must beat to replace the server's `own` vote for itself.
     pub(super) const fn to_beat(self, own: Vote) -> Vote {
         match self {
-            Self::Eager | Self::Withdrawn => own,
-            Self::LosesTies | Self::LastResort => Vote { leader: NO_CANDIDATE, ..own },
+            Self::Eager => own,
+            Self::LastResort => Vote { leader: NO_CANDIDATE, ..own },
         }
     }
 }
@@ -66,7 +56,6 @@ impl FastLeaderElection {
         Standing::of(Facts {
             is_restricted: self.circumstances.restricted_to.is_some(),
             holds_back: self.holds_back(),
-            has_slow_disk: self.loses_ties(),
             has_withdrawn: self.withdrawal_reason().is_some(),
         })
     }

@@ -73,11 +73,6 @@ impl FastLeaderElection {
         }
     }
 
-    /// Returns whether this server prefers another candidate with the same history to itself.
-    pub(super) fn loses_ties(&self) -> bool {
-        self.withdrawal.status == Status::SlowDisk
-    }
-
     /// Returns whether this server has just started, and lets the sender of `n`, which is in a later round, win a tie.
     /// A server that crashes again and again would otherwise regain the leadership each time, and each new leader
     /// grants dead clients a full timeout.
