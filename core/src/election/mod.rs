@@ -154,6 +154,11 @@ impl Election {
         }
     }
 
+    /// Records that this leader's followers have given it up, so that it lets another server win the next election.
+    pub(crate) fn note_silent_term(&mut self) {
+        self.fle.note_silent_term();
+    }
+
     /// Enters LOOKING and starts a new round with the given history.
     pub fn look(&mut self, now: Now, own: OwnHistory, out: &mut Outbox, decision: &mut Option<Decision>) {
         self.look_in(now, own, Circumstances::default(), out, decision);

@@ -27,9 +27,6 @@ pub(super) enum Delay {
     /// Syncs keep failing. A leader may refuse them for minutes, for example while it replaces a file that it cannot
     /// read.
     FailedSyncs,
-    /// A leader's followers have given it up after `syncLimit`. It would win their election by its id or its unanswered
-    /// proposals, and fall silent again. ZooKeeper's leader misses that election, because it looks every half tick.
-    SilentLeader,
     /// A leader without a confirmed quorum has rejected this server's history again.
     SuspectedConflict,
     /// A confirmed leader has rejected this server's history. The delay is in ms.
@@ -69,7 +66,6 @@ impl Backoff {
                 let steps = self.failed_syncs.saturating_sub(PROMPT_SYNC_RETRIES).min(SYNC_BACKOFF_STEPS);
                 timing.tick_ms * Millis::from(steps) / Millis::from(SYNC_BACKOFF_STEPS)
             }
-            Delay::SilentLeader => (2 * timing.min_notification_ms).min(timing.tick_ms / 2),
             Delay::SuspectedConflict => timing.tick_ms / 2,
             Delay::Conflict(ms) => ms,
         };

@@ -409,7 +409,7 @@ impl Peer {
             let silent_ms = now.mono_ms - zab.quorum_contact(now.mono_ms, verifier);
             if zab.established() && zab.has_fast_detection() && silent_ms >= cfg.timing.tick_ms * cfg.timing.sync_limit
             {
-                self.backoff.delay(Delay::SilentLeader, now, cfg);
+                self.election.iter_mut().for_each(Election::note_silent_term);
             }
             self.backoff.step_downs += 1;
             self.step_down(

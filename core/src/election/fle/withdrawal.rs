@@ -3,7 +3,8 @@
 //! Voters relay votes, so one working link is enough for the best candidate to win every election. If the other voters
 //! cannot connect to it, they fail to join it and then elect it again, although they could elect one of their own.
 //!
-//! A candidate with a slow disk withdraws for a moment too, because every write would wait while it starts its epoch.
+//! A candidate that would probably lead badly withdraws for a while too. If the others need its history, it stands after
+//! that time.
 
 use serde::{Deserialize, Serialize};
 
@@ -24,9 +25,19 @@ enum Status {
     Candidate,
     /// The server has withdrawn until it receives notifications from a quorum.
     Partitioned,
-    /// The server has withdrawn until this time, because voters did not connect to its quorum port.
-    SitsOut(Millis),
-    /// The server has withdrawn until it first resends its vote, because its disk is slow.
+    /// The server has withdrawn until it first resends its vote after this time.
+    Until(Millis, Cause),
+}
+
+/// Why a server withdraws for a while.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+enum Cause {
+    /// Voters did not connect to its quorum port.
+    FailedTerms,
+    /// Its followers gave it up after `syncLimit`. It would win by its id or its unanswered proposals, and fall silent
+    /// again.
+    Silence,
+    /// Every write would wait while it starts its epoch.
     SlowDisk,
 }
 
@@ -40,6 +51,8 @@ pub(super) struct Withdrawal {
     supported_since: Option<Millis>,
     /// The number of consecutive election wins after which no quorum connected.
     failed_terms: u32,
+    /// Whether this server's last term ended because it was silent.
+    was_silent: bool,
     /// The longest time in ms for which a voter tries to connect to its leader.
     connect_ms: Millis,
 }
@@ -51,6 +64,7 @@ impl Withdrawal {
             contact: BySid::default(),
             supported_since: None,
             failed_terms: 0,
+            was_silent: false,
             connect_ms: timing.cnx_timeout_ms.max(timing.tick_ms * timing.connect_limit),
         }
     }
@@ -61,12 +75,17 @@ impl FastLeaderElection {
     pub(in crate::election) const fn withdrawal_reason(&self) -> Option<&'static str> {
         match self.withdrawal.status {
             Status::Candidate => None,
-            Status::SlowDisk => Some("letting another server win this election, because this server's disk is slow"),
+            Status::Until(_, Cause::Silence) => {
+                Some("letting another server win this election, because this server's followers have given it up")
+            }
+            Status::Until(_, Cause::SlowDisk) => {
+                Some("letting another server win this election, because this server's disk is slow")
+            }
             Status::Partitioned => Some(
                 "withdrawing from the election until a quorum of voters is reachable, so that the others can elect a \
                  leader; check that they are running and that their election ports are reachable",
             ),
-            Status::SitsOut(_) => Some(
+            Status::Until(_, Cause::FailedTerms) => Some(
                 "sitting out this election: this server was elected twice, but no quorum of voters connected to it; \
                  check that its quorum port is reachable",
             ),
@@ -86,6 +105,10 @@ impl FastLeaderElection {
         self.withdrawal.failed_terms += 1;
     }
 
+    pub(in crate::election) fn note_silent_term(&mut self) {
+        self.withdrawal.was_silent = true;
+    }
+
     /// Records that this server has been part of a quorum.
     pub(in crate::election) fn forget_failed_terms(&mut self) {
         self.withdrawal.failed_terms = 0;
@@ -94,16 +117,21 @@ impl FastLeaderElection {
     /// Resets the withdrawal for a new election. A server never sits out two in a row, because the others may need its
     /// history.
     pub(super) fn reset_withdrawal(&mut self, now: Millis) {
-        let until = now + self.withdrawal.connect_ms + self.contact_timeout();
+        let sit_out_ms = self.withdrawal.connect_ms + self.contact_timeout();
         let withdrawal = &mut self.withdrawal;
         withdrawal.contact.clear();
         withdrawal.supported_since = None;
-        withdrawal.status =
-            if self.is_fast && self.circumstances.has_slow_disk { Status::SlowDisk } else { Status::Candidate };
-        if withdrawal.failed_terms >= MAX_FAILED_WINS {
-            withdrawal.status = Status::SitsOut(until);
+        let was_silent = core::mem::take(&mut withdrawal.was_silent);
+        withdrawal.status = if withdrawal.failed_terms >= MAX_FAILED_WINS {
             withdrawal.failed_terms = 0;
-        }
+            Status::Until(now + sit_out_ms, Cause::FailedTerms)
+        } else if was_silent {
+            Status::Until(now + 2 * self.min_interval, Cause::Silence)
+        } else if self.is_fast && self.circumstances.has_slow_disk {
+            Status::Until(now, Cause::SlowDisk)
+        } else {
+            Status::Candidate
+        };
     }
 
     /// Records a notification. Returns whether it makes this server a candidate again.
@@ -126,14 +154,13 @@ impl FastLeaderElection {
     /// Withdraws, or ends a timed withdrawal, before notifications are sent again.
     pub(super) fn review_withdrawal(&mut self, now: Millis) {
         match self.withdrawal.status {
-            Status::SitsOut(until) if now >= until => self.withdrawal.status = Status::Candidate,
-            Status::SlowDisk => self.withdrawal.status = Status::Candidate,
+            Status::Until(until, _) if now >= until => self.withdrawal.status = Status::Candidate,
             Status::Candidate if self.blocks_election(now) => {
                 self.withdrawal.status = Status::Partitioned;
                 // A new round is needed, because no voter returns to a worse vote within a round.
                 self.next_round(now);
             }
-            Status::Candidate | Status::Partitioned | Status::SitsOut(_) => {}
+            Status::Candidate | Status::Partitioned | Status::Until(..) => {}
         }
     }
 
