@@ -39,6 +39,7 @@ use crate::mutant::{Mutants, plant};
 use crate::quorum::{Census, Tally, Verifier};
 use crate::wire::notification::{Vote, VoterState};
 use new_voter::Candidacy;
+use standing::Standing;
 use withdrawal::Withdrawal;
 
 #[doc(hidden)]
@@ -539,7 +540,7 @@ impl FastLeaderElection {
             return false;
         }
         let matches_own_history = (theirs.zxid, theirs.epoch) == (self.own.zxid, self.own.epoch);
-        let to = if to.leader == self.me { self.standing().to_beat(*to) } else { *to };
+        let to = if to.leader == self.me { self.standing().to_beat(*to, theirs) } else { *to };
         let may_win = self.may_win(theirs.leader) || introduced;
         plant!(self.mutants(), NewWeightIsIgnored => let may_win = self.may_win(theirs.leader));
         (theirs.leader != self.me || matches_own_history) && may_win && self.is_above(theirs, &to)
@@ -646,7 +647,6 @@ impl FastLeaderElection {
     ///
     /// An empty server does not start a new history without the current vote of every voter that `is_listening`. Such a
     /// voter may have the only copy of the data if it has not voted yet, or still reports the vote that began an epoch.
-    /// A server whose vote is restricted to another server never leads.
     pub(super) fn postpones(&mut self, now: Millis, decision: &Decision, is_listening: impl Fn(Sid) -> bool) -> bool {
         let may_have_data = |sid: &Sid| {
             let has_voted = self.without_history.get(*sid).is_some()
@@ -658,7 +658,7 @@ impl FastLeaderElection {
         let starts_history = self.own.empty && decision.vote.zxid <= Zxid::ZERO;
         let waits = (starts_history && self.verifier.voters().iter().any(may_have_data))
             || (starts_history && !self.census.lets_history_begin() && decision.leader == self.me)
-            || (self.circumstances.restricted_to.is_some() && decision.leader == self.me);
+            || (self.standing() >= Standing::Supporter && decision.leader == self.me);
         if waits {
             self.quorum_since = Some(now);
         }
@@ -752,16 +752,9 @@ impl FastLeaderElection {
     }
 
     /// Moves a server that has no candidate back to the voters' round, because the voters never advance to its round. A
-    /// proposed configuration that it has not seen may need its vote. For the same reason, a voter with weight zero
-    /// drops its vote for itself.
+    /// proposed configuration that it has not seen may need its vote.
     pub(super) fn align_round(&mut self, n: &ReceivedNotification) {
         let is_voting = n.state == VoterState::Looking && self.verifier.is_voter(n.sid) && n.round > 0;
-        let is_hopeless = self.looking() && self.can_vote() && self.vote.leader == self.me && !self.may_win(self.me);
-        if is_hopeless && is_voting && n.vote.zxid > Zxid::ZERO && self.may_win(n.vote.leader) {
-            self.vote = NO_VOTE;
-            self.agree = Tally::new();
-            self.quorum_since = None;
-        }
         let has_no_candidate = self.looking() && self.vote.leader == NO_CANDIDATE;
         plant!(self.mutants(), NewVoterStaysInItsRound => return);
         if has_no_candidate && is_voting {

@@ -3,8 +3,8 @@
 //! Every reason to let another server win is a fact here. The standing that follows from the facts decides both the vote
 //! that the server sends for itself, and which other candidates it supports.
 
-use super::{FastLeaderElection, NO_CANDIDATE};
-use crate::ids::Epoch;
+use super::{FastLeaderElection, NO_CANDIDATE, NO_VOTE};
+use crate::ids::{Epoch, Zxid};
 use crate::wire::notification::Vote;
 
 /// A server's standing as a candidate, from the highest to the lowest.
@@ -14,19 +14,27 @@ pub(super) enum Standing {
     Eager,
     /// It sends a vote that loses to every other, and supports any candidate whose history is as recent as its own.
     LastResort,
+    /// It never leads, so it also supports a candidate with an older history, unless that has no data.
+    Supporter,
 }
 
 /// What decides the standing.
 #[derive(Clone, Copy, Debug, Default)]
 struct Facts {
-    is_restricted: bool,
+    may_lead: bool,
     holds_back: bool,
     has_withdrawn: bool,
 }
 
 impl Standing {
     const fn of(facts: Facts) -> Self {
-        if facts.is_restricted || facts.holds_back || facts.has_withdrawn { Self::LastResort } else { Self::Eager }
+        if !facts.may_lead {
+            Self::Supporter
+        } else if facts.holds_back || facts.has_withdrawn {
+            Self::LastResort
+        } else {
+            Self::Eager
+        }
     }
 
     /// Returns what a server sends in place of its `own` vote for itself.
@@ -34,15 +42,16 @@ impl Standing {
         match self {
             Self::Eager => own,
             // The zxid stays, so that empty servers still learn that there is data.
-            Self::LastResort => Vote { epoch: Epoch::MIN, ..own },
+            Self::LastResort | Self::Supporter => Vote { epoch: Epoch::MIN, ..own },
         }
     }
 
-    /// Returns the vote that another must beat to replace the server's `own` vote for itself.
-    pub(super) const fn to_beat(self, own: Vote) -> Vote {
+    /// Returns the vote that `theirs` must beat to replace the server's `own` vote for itself.
+    pub(super) fn to_beat(self, own: Vote, theirs: &Vote) -> Vote {
         match self {
             Self::Eager => own,
-            Self::LastResort => Vote { leader: NO_CANDIDATE, ..own },
+            Self::Supporter if theirs.zxid > Zxid::ZERO => NO_VOTE,
+            Self::LastResort | Self::Supporter => Vote { leader: NO_CANDIDATE, ..own },
         }
     }
 }
@@ -54,7 +63,7 @@ impl FastLeaderElection {
             return Standing::Eager;
         }
         Standing::of(Facts {
-            is_restricted: self.circumstances.restricted_to.is_some(),
+            may_lead: self.may_win(self.me) && self.circumstances.restricted_to.is_none(),
             holds_back: self.holds_back(),
             has_withdrawn: self.withdrawal_reason().is_some(),
         })
