@@ -277,8 +277,7 @@ impl FastLeaderElection {
         if !self.verifier.is_electable(self.me) {
             return NO_VOTE;
         }
-        let votes = self.can_vote() || !self.verifier.is_voter(self.me);
-        let zxid = if votes { self.own.zxid } else { Zxid::NONE };
+        let zxid = if self.standing() == Standing::Abstains { Zxid::NONE } else { self.own.zxid };
         Vote { leader: self.me, zxid, epoch: self.own.epoch }
     }
 
@@ -526,7 +525,7 @@ impl FastLeaderElection {
 
     /// Returns whether the vote in `n` should replace the vote `to`. Others may vote for this server with a history
     /// that it has since lost, so it adopts a vote for itself only if that vote matches its actual history.
-    fn prefers(&self, n: &ReceivedNotification, to: &Vote, introduced: bool) -> bool {
+    fn prefers(&self, n: &ReceivedNotification, to: Vote, standing: Standing, introduced: bool) -> bool {
         let theirs = &n.vote;
         if self
             .circumstances
@@ -540,7 +539,7 @@ impl FastLeaderElection {
             return false;
         }
         let matches_own_history = (theirs.zxid, theirs.epoch) == (self.own.zxid, self.own.epoch);
-        let to = if to.leader == self.me { self.standing().to_beat(*to, theirs) } else { *to };
+        let to = if to.leader == self.me { standing.to_beat(to, theirs) } else { to };
         let may_win = self.may_win(theirs.leader) || introduced;
         plant!(self.mutants(), NewWeightIsIgnored => let may_win = self.may_win(theirs.leader));
         (theirs.leader != self.me || matches_own_history) && may_win && self.is_above(theirs, &to)
@@ -548,7 +547,10 @@ impl FastLeaderElection {
 
     fn on_looking(&mut self, now: Millis, n: &ReceivedNotification, introduced: bool) -> Reaction {
         if !self.can_vote() && self.verifier.is_voter(self.me) && !self.supports_although_damaged() {
-            if self.circumstances.damaged_log_end.is_none() || n.round < 1 || !self.prefers(n, &self.vote, introduced) {
+            if self.circumstances.damaged_log_end.is_none()
+                || n.round < 1
+                || !self.prefers(n, self.vote, self.standing(), introduced)
+            {
                 return Reaction::Nothing;
             }
             // The others ignore the round of a server that abstains, so it takes theirs.
@@ -564,12 +566,12 @@ impl FastLeaderElection {
         let mut changed = false;
         if n.round > self.round {
             let own = self.carried_vote(n).unwrap_or_else(|| self.initial_vote());
-            let rival = if self.yields_after_restart(n) { Vote { leader: NO_CANDIDATE, ..own } } else { own };
+            let standing = self.standing_against(n);
             self.round = n.round;
-            self.vote = if self.prefers(n, &rival, introduced) { n.vote } else { own };
+            self.vote = if self.prefers(n, own, standing, introduced) { n.vote } else { own };
             plant!(self.mutants(), ObserverTakesAnyVote => if own.leader == NO_CANDIDATE { self.vote = n.vote });
             changed = true;
-        } else if self.prefers(n, &self.vote, introduced) {
+        } else if self.prefers(n, self.vote, self.standing(), introduced) {
             self.vote = n.vote;
             changed = true;
         }
@@ -704,11 +706,13 @@ impl FastLeaderElection {
         if now < self.resend_at {
             return false;
         }
-        if self.interval == self.max_interval && self.is_history_overstated() {
-            self.next_round(now);
-        }
+        let before = self.standing();
         self.review_candidacy(now);
         self.review_withdrawal(now);
+        // No voter returns to a worse vote within a round.
+        if self.standing() > before || (self.interval == self.max_interval && self.is_history_overstated()) {
+            self.next_round(now);
+        }
         self.interval = (self.interval * 2).min(self.max_interval);
         self.resend_at = now + self.interval;
         true
@@ -741,7 +745,7 @@ impl FastLeaderElection {
     }
 
     /// Returns whether others vote for this server with a newer history than it has, because it has lost data or a vote
-    /// was corrupted. It cannot agree, and no voter returns to a worse vote within a round, so a new round is needed.
+    /// was corrupted. It cannot agree with them.
     fn is_history_overstated(&self) -> bool {
         let overstates = |seen: &LatestVote| {
             let current = seen.state == VoterState::Looking && seen.round == self.round;

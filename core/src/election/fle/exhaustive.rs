@@ -398,10 +398,17 @@ fn any_two_quorums_intersect() {
     }
 }
 
-/// Runs a whole election among the servers in `up`, delivering notifications in FIFO order until none are left.
+/// Runs a whole election among the servers in `up`.
 fn elect(servers: Servers, up: &[i64], own: &[Vote], rounds: &[i64]) -> Vec<Option<i64>> {
     let mut all: Vec<Real> =
         up.iter().zip(own).zip(rounds).map(|((sid, own), round)| Real::new(servers, *sid, *own, *round)).collect();
+    exchange(&mut all);
+    all.iter().map(Real::elected).collect()
+}
+
+/// Lets each server send its vote, and delivers notifications in FIFO order until none are left.
+fn exchange(all: &mut [Real]) {
+    let up: Vec<i64> = all.iter().map(|real| real.fle.me.0).collect();
     let announced = |r: &Real| {
         let a = r.fle.announcement();
         arrival(r.fle.me.0, a.state, a.vote, a.round)
@@ -423,7 +430,6 @@ fn elect(servers: Servers, up: &[i64], own: &[Vote], rounds: &[i64]) -> Vec<Opti
             Reaction::Nothing | Reaction::Join(_) => {}
         }
     }
-    all.iter().map(Real::elected).collect()
 }
 
 #[test]
@@ -446,9 +452,7 @@ fn running_server_with_newest_history_wins() {
                     let rounds: Vec<i64> = (0..up.len()).map(|i| 1 + (i as i64 * skew) % 3).collect();
                     let got = elect(servers, &up, &own, &rounds);
                     for (sid, got) in up.iter().zip(got) {
-                        // A voter with weight zero keeps its own vote until the others report their leader.
-                        let waits = weight(servers, *sid) == 0 && got.is_none();
-                        assert!(got == winner || waits, "{own:?} in {rounds:?}: s{sid} {got:?}, not {winner:?}");
+                        assert_eq!(got, winner, "{own:?} in {rounds:?}: s{sid}");
                     }
                     cases += 1;
                 }
@@ -456,6 +460,97 @@ fn running_server_with_newest_history_wins() {
         }
     }
     assert_eq!(cases, 2 * (124 + 3124 + 624 + 3124));
+}
+
+/// What lowers a voter in [`every_standing_elects_a_leader_with_all_that_its_quorum_has`].
+#[derive(Clone, Copy, PartialEq, Debug)]
+enum Condition {
+    Healthy,
+    Restarted,
+    SlowDisk,
+    WasSilent,
+    FailedTerms,
+    /// It is empty, and waits for the history of server 1.
+    SetAside,
+    Empty,
+    Damaged,
+    DamagedWithLogEnd,
+}
+
+impl Condition {
+    const ALL: [Self; 9] = [
+        Self::Healthy,
+        Self::Restarted,
+        Self::SlowDisk,
+        Self::WasSilent,
+        Self::FailedTerms,
+        Self::SetAside,
+        Self::Empty,
+        Self::Damaged,
+        Self::DamagedWithLogEnd,
+    ];
+
+    const fn is_intact(self) -> bool {
+        !matches!(self, Self::SetAside | Self::Empty | Self::Damaged | Self::DamagedWithLogEnd)
+    }
+
+    fn look(self, me: i64, zxid: Zxid) -> Real {
+        let mut real = Real::new(THREE, me, vote(me, zxid.0, 1), i64::from(self != Self::Restarted));
+        let (fle, empty) = (&mut real.fle, matches!(self, Self::SetAside | Self::Empty));
+        fle.circumstances = Circumstances {
+            restricted_to: (self == Self::SetAside).then_some(Sid(1)),
+            damaged_log_end: (self == Self::DamagedWithLogEnd).then_some((1, zxid)),
+            accepted_epoch: 1,
+            has_slow_disk: self == Self::SlowDisk,
+        };
+        match self {
+            Self::WasSilent => fle.note_silent_term(),
+            Self::FailedTerms => (0..2).for_each(|_| fle.count_failed_term()),
+            _ => {}
+        }
+        let (zxid, epoch) = if empty { (Zxid::ZERO, 0) } else { (zxid, 1) };
+        fle.look(0, OwnHistory { zxid, epoch, damaged: !self.is_intact() && !empty, empty });
+        real
+    }
+}
+
+/// Each of three voters is down, or has any condition and one of two histories. The first result is checked, and then
+/// the result after every withdrawal has ended.
+#[test]
+fn every_standing_elects_a_leader_with_all_that_its_quorum_has() {
+    let states = || Condition::ALL.into_iter().flat_map(|it| [1, 2].map(|zxid| Some((it, Zxid(zxid))))).chain([None]);
+    let mut cases = 0;
+    for states in states().flat_map(|a| states().flat_map(move |b| states().map(move |c| [a, b, c]))) {
+        let up = || (1..).zip(states).filter_map(|(sid, state)| Some((sid, state?.0, state?.1)));
+        let intact = || up().filter(|(_, condition, _)| condition.is_intact());
+        let Some(newest) = intact().map(|(.., zxid)| zxid).max() else { continue };
+        let mut all: Vec<Real> = up().map(|(sid, condition, zxid)| condition.look(sid, zxid)).collect();
+        for now in [0, LATE / 2] {
+            all.iter_mut().for_each(|real| _ = real.fle.resend_due(now));
+            (0..2).for_each(|_| exchange(&mut all));
+            let winners: Vec<i64> = all.iter().filter_map(Real::elected).collect();
+            assert!(winners.iter().all(|winner| *winner == winners[0]), "{states:?} elect {winners:?}");
+            let Some(&winner) = winners.first() else {
+                assert!(now == 0 || intact().count() < 2, "{states:?} elect no leader");
+                continue;
+            };
+            let (condition, zxid) = states[winner as usize - 1].expect("the winner is up");
+            assert!(condition.is_intact(), "{states:?} elect {winner}");
+            // An empty voter counts only if no absent one can have more.
+            let is_covered = |(_, condition, own): &(i64, Condition, Zxid)| match condition {
+                Condition::Damaged => false,
+                Condition::Empty | Condition::SetAside => up().count() == 3,
+                _ => *own <= zxid,
+            };
+            assert!(up().filter(is_covered).count() >= 2, "{states:?} elect {winner}");
+            let has_eager_equal = up().any(|(_, it, own)| it == Condition::Healthy && own == newest);
+            assert!(!has_eager_equal || now > 0 || zxid == newest, "{states:?} elect {winner}");
+            let has_withdrawn = !matches!(condition, Condition::Healthy | Condition::Restarted);
+            assert!(!has_withdrawn || (now > 0 && !has_eager_equal), "{states:?} elect {winner}");
+            cases += 1;
+        }
+    }
+    assert!(cases > 5000, "{cases}");
 }
 
 /// The same comparison detects the planted bugs in the election rules.

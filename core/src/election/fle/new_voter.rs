@@ -132,7 +132,6 @@ impl FastLeaderElection {
             Candidacy::Stands(since)
                 if now - since >= CANDIDACY_INTERVALS * self.max_interval && self.quorum_since.is_none() =>
             {
-                self.next_round(now);
                 Candidacy::HoldsBack
             }
             unchanged => unchanged,

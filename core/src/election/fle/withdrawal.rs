@@ -92,14 +92,6 @@ impl FastLeaderElection {
         }
     }
 
-    /// Returns whether this server has just started, and lets the sender of `n`, which is in a later round, win a tie.
-    /// A server that crashes again and again would otherwise regain the leadership each time, and each new leader
-    /// grants dead clients a full timeout.
-    pub(super) fn yields_after_restart(&self, n: &ReceivedNotification) -> bool {
-        let is_running_candidate = n.vote.leader == n.sid && !self.verifier.is_new(n.sid);
-        self.is_fast && self.round == 1 && self.own.zxid > Zxid::ZERO && is_running_candidate
-    }
-
     /// Records that no quorum connected to this server after it won an election.
     pub(in crate::election) fn count_failed_term(&mut self) {
         self.withdrawal.failed_terms += 1;
@@ -155,11 +147,7 @@ impl FastLeaderElection {
     pub(super) fn review_withdrawal(&mut self, now: Millis) {
         match self.withdrawal.status {
             Status::Until(until, _) if now >= until => self.withdrawal.status = Status::Candidate,
-            Status::Candidate if self.blocks_election(now) => {
-                self.withdrawal.status = Status::Partitioned;
-                // A new round is needed, because no voter returns to a worse vote within a round.
-                self.next_round(now);
-            }
+            Status::Candidate if self.blocks_election(now) => self.withdrawal.status = Status::Partitioned,
             Status::Candidate | Status::Partitioned | Status::Until(..) => {}
         }
     }
