@@ -18,6 +18,7 @@ pub use crate::names::{Lookup, NameAction, Names, REMEMBERED_CONNECT_MS, Resolve
 use crate::peer::Peer;
 pub use crate::peer::account::MemoryAccount;
 pub use crate::peer::long_requests::above_max_buffer;
+pub use crate::peer::membership::stored_members_warning;
 use crate::tree::DataTree;
 pub use crate::tree::replay::{Replay, ReplayError, Replayed};
 
@@ -112,4 +113,10 @@ pub fn backup_memory(tree: &DataTree) -> u64 {
 #[must_use]
 pub fn lacks_most(me: Sid, active: &str, lines: &Ensemble) -> bool {
     Ensemble::read(active).is_some_and(|active| crate::peer::rivals::lacks_most(me, &active, lines))
+}
+
+/// Returns the members that a reconfiguration or a leader has left in the tree.
+#[must_use]
+pub fn members_in_tree(tree: &DataTree) -> Option<Ensemble> {
+    Ensemble::read(core::str::from_utf8(tree.committed_config()?).ok()?)
 }

@@ -8,6 +8,7 @@
 
 mod identity;
 mod invariants;
+pub(crate) mod offer;
 mod provenance;
 mod relation;
 

@@ -9,7 +9,7 @@ use std::net::IpAddr;
 use quorate_config::ServerConfig;
 use quorate_config::launch::Launch;
 use quorate_config::logins::Logins;
-use quorate_core::config::RateLimit;
+use quorate_core::config::{Ensemble, RateLimit};
 use quorate_core::ids::Millis;
 use quorate_core::internal::stored_elsewhere;
 use quorate_support::exit::Exit;
@@ -69,7 +69,8 @@ fn report(config: &ServerConfig, now: Millis) -> (String, Exit) {
         }
     }
     let _ = writeln!(out, "{}", quorate_config::settings::memory::describe(config));
-    out.extend(stored::describe(config).iter().map(|line| format!("{}\n", name(line))));
+    let (lines, members) = stored::describe(config);
+    out.extend(lines.iter().map(|line| format!("{}\n", name(line))));
     for limit in &config.peer.limits.fairness.rate_limits {
         let _ = writeln!(out, "rate limit: {}", name(&describe_rate_limit(limit)));
     }
@@ -81,7 +82,7 @@ fn report(config: &ServerConfig, now: Millis) -> (String, Exit) {
         let _ = writeln!(out, "problem: {why}\nthe server would not start");
         return (out, Exit::Invalid);
     }
-    if let Some(why) = refused_members(config) {
+    if let Some(why) = refused_members(config, members.as_ref()) {
         let _ = writeln!(out, "problem: {}\nthe server would start, but stay out of the ensemble", name(&why));
         return (out, Exit::Invalid);
     }
@@ -98,11 +99,10 @@ fn report(config: &ServerConfig, now: Millis) -> (String, Exit) {
 }
 
 /// Explains why a server with `--join` would not continue with the members in its data directory, if it would not.
-fn refused_members(config: &ServerConfig) -> Option<String> {
+fn refused_members(config: &ServerConfig, stored: Option<&Ensemble>) -> Option<String> {
     // Server lines may be newer than what an earlier run with `--join` has stored.
     let join = config.peer_options().join.filter(|_| config.peer.ensemble.iter().all(|e| e.voters().count() == 0))?;
-    let stored = quorate_config::stored::members(config).ok()??;
-    Some(stored_elsewhere(&join, &stored)?.to_string())
+    Some(stored_elsewhere(&join, stored?)?.to_string())
 }
 
 /// Formats a rate limit with its path or id in quotes, which show where it ends.

@@ -65,11 +65,13 @@ impl Ensemble {
     }
 
     /// Returns whether some member has the same id and a common quorum address in both ensembles. This is false for a
-    /// data directory that was copied from another ensemble.
+    /// data directory that was copied from another ensemble. A wildcard counts only if this one has no other address.
     #[must_use]
     #[doc(hidden)]
     pub fn shares_a_member_with(&self, other: &Self) -> bool {
-        self.members.iter().any(|member| other.has_line_of(member))
+        let is_wildcard = |member: &Member| member.hosts().all(|host| matches!(host, "0.0.0.0" | "::" | "[::]"));
+        let has_only_wildcards = self.members.iter().all(is_wildcard);
+        self.members.iter().any(|member| (has_only_wildcards || !is_wildcard(member)) && other.has_line_of(member))
     }
 
     /// Returns whether a member has the id of `line`, and one of its quorum addresses.
@@ -189,6 +191,9 @@ mod tests {
             three.shares_a_member_with(&read("server.1=a:2888:1"))
                 && !three.shares_a_member_with(&read("server.1=z:2888:1"))
         );
+        let [alone, with_a, with_b] =
+            ["", "server.2=a:1:2", "server.2=b:1:2"].map(|rest| read(&format!("server.1=0.0.0.0:1:2\n{rest}")));
+        assert!(alone.shares_a_member_with(&with_a) && !with_a.shares_a_member_with(&with_b));
     }
 
     #[test]

@@ -158,6 +158,11 @@ impl Member {
         self.quorum_addresses().map(|address| split_port(address).0)
     }
 
+    /// Returns the number by which a learner tells its leader where it is.
+    pub(crate) fn address_checksum(&self) -> u32 {
+        crc32fast::hash(self.quorum.to_ascii_lowercase().as_bytes())
+    }
+
     /// Returns whether the member's line lists more than one address.
     #[must_use]
     pub fn has_multiple_addresses(&self) -> bool {

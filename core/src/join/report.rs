@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::config::{Configuration, Ensemble, JoinOptions, Member, SizeSource};
 use crate::ids::Sid;
 use crate::jute::{Put as _, Reader, frame};
-use crate::lineage::{EnsembleId, Identity, put_identity, read_identity};
+use crate::lineage::{Greeting, Identity, Relation, put_identity, read_identity};
 use crate::wire::notification::{Notification, VoterState};
 
 /// Starts a report. It is no valid state of a notification, so a server that knows no probes skips the frame.
@@ -83,9 +83,14 @@ impl Report {
         self.known().is_some_and(|known| known.is_serving)
     }
 
-    /// Returns whether the server is known to belong to another ensemble than this one.
+    /// Returns what the reporting server is to one with this identity.
+    pub(crate) fn relation(&self, own: Option<Identity>) -> Relation {
+        Greeting::new(own, true).relation(Some(Greeting::new(self.identity, self.has_history)), self.is_serving())
+    }
+
+    /// Returns whether the server names another ensemble than this one.
     pub(crate) fn is_foreign_to(&self, ensemble: Option<Identity>) -> bool {
-        EnsembleId::differ(self.identity.map(|theirs| theirs.id), ensemble.map(|ours| ours.id))
+        self.relation(ensemble).is_other()
     }
 
     /// Appends the report as a frame of the election port.

@@ -14,7 +14,8 @@ use super::report::{Known, Report, Responses, Stage, checksum};
 use super::{FOUNDER, desired, is_desired, server_line};
 use crate::config::{Configuration, Ensemble, JoinOptions, MAX_SIZE};
 use crate::ids::Sid;
-use crate::lineage::{EnsembleId, Identity};
+use crate::lineage::Identity;
+use crate::lineage::offer::{Deployment, Offer, Source, Verdict, may_replace};
 use crate::mutant::{Mutants, plant};
 
 /// The least number of a pattern's servers that are probed. After a scale-down, the only copy of the data may be on a
@@ -132,7 +133,7 @@ fn choose_ensemble(own: &Newcomer<'_>, responses: &Responses) -> Result<Option<I
     let mut named: Vec<_> = named.collect();
     let Some((first, _, identity)) = named.iter().copied().max() else { return Ok(None) };
     named.retain(|(rank, ..)| *rank == first);
-    if named.iter().any(|(.., other)| EnsembleId::differ(Some(other.id), Some(identity.id))) {
+    if named.iter().any(|(.., other)| other.id != identity.id) {
         return Err(Advice::SeveralEnsembles(named.into_iter().map(|(_, sid, _)| sid).collect()));
     }
     Ok(Some(identity))
@@ -178,7 +179,9 @@ fn configured(responses: &Responses) -> impl Iterator<Item = (Sid, &Report, &Kno
 /// Explains why a server with these options cannot continue with the `stored` members, if it cannot.
 #[must_use]
 pub fn stored_elsewhere(options: &JoinOptions, stored: &Ensemble) -> Option<Advice> {
-    let conflict = options.list.foreign_reason(stored, options.own.sid)?;
+    let conflict = options.list.foreign_reason(stored, options.own.sid);
+    let offer = Offer { source: Source::Disk, overlaps: conflict.is_none(), is_own_confirmed: false };
+    let conflict = conflict.filter(|_| may_replace(Deployment::Join, offer) == Verdict::Wait)?;
     Some(Advice::StoredElsewhere { conflict, line: server_line(&options.own) })
 }
 

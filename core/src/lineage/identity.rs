@@ -21,11 +21,6 @@ use crate::jute::{Put as _, Reader};
 pub struct EnsembleId(u64);
 
 impl EnsembleId {
-    /// Returns whether both ids are known, and are those of different ensembles.
-    pub(crate) fn differ(one: Option<Self>, other: Option<Self>) -> bool {
-        one.zip(other).is_some_and(|(one, other)| one != other)
-    }
-
     pub(crate) const fn bits(self) -> i64 {
         self.0 as i64
     }

@@ -23,8 +23,10 @@ pub(crate) enum Relation {
     Kin,
     /// The other server cannot greet, or this one has no identity to compare. It is trusted as ZooKeeper trusts it.
     Unknown,
-    /// Its votes count, but not its members. Servers of one ensemble can derive different identities, and must still
-    /// elect. The leader's check of the lineage then decides.
+    /// It has no identity. Its votes count, but not its members.
+    Nameless,
+    /// It has another identity, and is treated in the same way. Servers of one ensemble can derive different identities,
+    /// and must still elect. The leader's check of the lineage then decides.
     Unproven,
     /// It counts as absent.
     Foreign,
@@ -43,7 +45,8 @@ impl Greeting {
         match theirs.id {
             id if id == self.id => Relation::Kin,
             Some(_) if self.is_chosen && theirs.is_chosen && would_conflict => Relation::Foreign,
-            _ => Relation::Unproven,
+            Some(_) => Relation::Unproven,
+            None => Relation::Nameless,
         }
     }
 }
@@ -52,6 +55,11 @@ impl Relation {
     /// Returns whether a newer list of members from the other server replaces this one's.
     pub(crate) fn gives_members(self) -> bool {
         self <= Self::Unknown
+    }
+
+    /// Returns whether the other server names another ensemble.
+    pub(crate) fn is_other(self) -> bool {
+        self >= Self::Unproven
     }
 }
 
@@ -70,7 +78,8 @@ mod tests {
             for has_leader in [false, true] {
                 let relation = mine.relation(Some(theirs), has_leader);
                 assert_eq!(relation.gives_members(), mine.id.is_none() || mine.id == theirs.id);
-                let is_proven = EnsembleId::differ(mine.id, theirs.id) && mine.is_chosen && theirs.is_chosen;
+                assert_eq!(relation.is_other(), mine.id.zip(theirs.id).is_some_and(|(a, b)| a != b));
+                let is_proven = relation.is_other() && mine.is_chosen && theirs.is_chosen;
                 assert!(relation != Relation::Foreign || (is_proven && mine.has_history));
                 let follows_with_data = mine.has_history && has_leader && relation != Relation::Foreign;
                 assert!(!(is_proven && follows_with_data), "{mine:?} would follow {theirs:?}");

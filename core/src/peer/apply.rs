@@ -12,6 +12,7 @@ use crate::disk::RecoverySink;
 use crate::event::{Event, Outbox};
 use crate::ids::{Now, SessionId, Zxid};
 use crate::lineage::Lineage;
+use crate::lineage::offer::Source;
 use crate::mutant::{Mutants, plant};
 use crate::peer::long_requests::least_request_bytes;
 use crate::peer::membership::Fact;
@@ -205,7 +206,7 @@ impl Peer {
                 self.replica.tree.set_config_text(text.clone(), version, header.time);
             }
             // Activate the new configuration before any client is notified of it.
-            self.observe(Fact::Committed(text), out);
+            self.observe(Fact::Committed(Source::Log, text), out);
         }
         if let State::Leading(p) = &mut self.state {
             // Transactions of the initial history did not pass through this leader's preparer.

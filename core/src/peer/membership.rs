@@ -21,6 +21,7 @@
 #[cfg(test)]
 mod exhaustive;
 
+use alloc::format;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -30,7 +31,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::config::{Configuration, Ensemble, PeerConfig};
 use crate::ids::{Epoch, Zxid};
+use crate::lineage::offer::{Deployment, Offer, Source, Verdict, may_replace};
 use crate::mutant::{Mutants, plant};
+use crate::peer::rivals::lacks_most;
 use crate::zab::history::History;
 
 /// What this server has stored about proposals.
@@ -50,11 +53,8 @@ impl Log<'_> {
 /// Something that a server has learned about the membership. Each text is that of a configuration.
 #[derive(Clone, Debug)]
 pub(super) enum Fact {
-    /// The configuration is committed.
-    Committed(Bytes),
-    /// The tree or `quorate/members` holds this committed configuration. It may be that of another ensemble, whose data
-    /// directory was copied.
-    Stored(Bytes),
+    /// The configuration is committed. It may be that of another ensemble, whose data directory was copied.
+    Committed(Source, Bytes),
     /// A server with `--join` has found its ensemble, whose configuration replaces the one that it started with.
     Joined(Arc<Configuration>),
     /// Recovery has read the log and the files.
@@ -69,6 +69,8 @@ pub(super) enum Fact {
     Voting,
     /// This server is the established leader of this epoch, and has inherited nothing.
     Established(Epoch),
+    /// The server has applied the history of an established leader.
+    Serving,
     /// This leader has proposed the configuration with its last transaction.
     Proposed(Arc<Configuration>),
 }
@@ -88,21 +90,53 @@ pub(super) enum Change {
     Proposed(Arc<Configuration>),
 }
 
+/// Explains how a server with server lines would treat the `stored` members, if its operator would not expect that.
+#[must_use]
+pub fn stored_members_warning(cfg: &PeerConfig, stored: &Ensemble) -> Option<String> {
+    let lines = cfg.ensemble.as_ref()?;
+    let consequence = match Membership::new(cfg, false).judge(Source::Disk, stored)? {
+        Verdict::Ignore | Verdict::Wait => {
+            "None is in the server lines, so the server will ignore them, and use the data with the servers of its lines"
+        }
+        Verdict::Relabel if !lines.has_quorums_of(stored) => {
+            "The server lines have other voters, so the server will neither vote nor lead. Correct the lines"
+        }
+        Verdict::Take if lacks_most(cfg.sid, stored, lines) => {
+            "They replace the server lines, most of which they lack. Unless the servers of those lines serve as another \
+             ensemble, this one will do without them. Check that this is the right volume"
+        }
+        Verdict::Take | Verdict::Relabel => return None,
+    };
+    let members: Vec<String> =
+        stored.members.iter().map(|member| format!("{}={}", member.sid, member.quorum)).collect();
+    Some(format!("the data directory has the members {}. {consequence}", members.join(", ")))
+}
+
 /// One server's knowledge of the ensemble's members.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Membership {
     /// A standalone server has no configuration.
     active: Option<Arc<Configuration>>,
     inherited: Option<Arc<Configuration>>,
-    /// Whether `reconfigEnabled` is set.
-    is_dynamic: bool,
+    deployment: Deployment,
+    /// Whether the data directory has the members of another ensemble, and this server has not served since.
+    has_foreign_disk: bool,
     mutants: Mutants,
 }
 
 impl Membership {
-    pub(super) fn new(cfg: &PeerConfig) -> Self {
+    pub(super) fn new(cfg: &PeerConfig, joins: bool) -> Self {
+        let deployment = match (cfg.features.reconfig, joins) {
+            (false, _) => Deployment::Fixed,
+            (true, false) => Deployment::Reconfig,
+            (true, true) => Deployment::Join,
+        };
         let (active, inherited) = (cfg.ensemble.clone(), cfg.proposed.clone());
-        Self { active, inherited, is_dynamic: cfg.features.reconfig, mutants: cfg.mutants }
+        Self { active, inherited, deployment, has_foreign_disk: false, mutants: cfg.mutants }
+    }
+
+    fn is_dynamic(&self) -> bool {
+        self.deployment != Deployment::Fixed
     }
 
     pub(super) const fn active(&self) -> Option<&Arc<Configuration>> {
@@ -127,9 +161,9 @@ impl Membership {
 
     /// Returns whether reconfiguration is disabled on this server and the ensemble may have moved to different quorums.
     pub(super) fn is_superseded(&self, log: &Log<'_>) -> bool {
-        let Some(own) = self.active.as_ref().filter(|_| !self.is_dynamic) else { return false };
+        let Some(own) = self.active.as_ref().filter(|_| !self.is_dynamic()) else { return false };
         let mut proposed = log.history.proposed_members().filter_map(Configuration::read);
-        own.is_superseded() || proposed.any(|next| self.is_newer(&next) && !own.has_quorums_of(&next))
+        own.is_superseded() || proposed.any(|next| self.is_proposed(&next) && !own.has_quorums_of(&next))
     }
 
     /// Takes a fact into account. Returns what has changed, in order.
@@ -137,15 +171,9 @@ impl Membership {
     pub(super) fn observe(&mut self, fact: Fact, log: &Log<'_>) -> Vec<Change> {
         let mut changes = Vec::new();
         match fact {
-            Fact::Committed(text) => self.commit(text, &mut changes),
-            Fact::Stored(text) => {
-                plant!(self.mutants, RecoveryKeepsOldMembers => return changes);
-                // Recovery reports this after every read, so the text is parsed only if it is newer.
-                let own = self.active.as_ref().filter(|own| Ensemble::version_of(&text) > own.version);
-                let known = own.and_then(|_| Configuration::read(text.clone()));
-                if own.zip(known).is_some_and(|(own, known)| own.shares_a_member_with(&known)) {
-                    self.commit(text, &mut changes);
-                }
+            Fact::Committed(source, text) => {
+                plant!(self.mutants, RecoveryKeepsOldMembers => if source == Source::Disk { return changes });
+                self.commit(source, text, &mut changes);
             }
             Fact::Joined(members) => {
                 self.active = Some(members.clone());
@@ -162,7 +190,7 @@ impl Membership {
                 let Some(next) = Configuration::read(text.clone()) else { return changes };
                 // Only one reconfiguration is in flight at a time, so an earlier one in the history is committed.
                 if let Some(earlier) = log.history.newest_members().filter(|t| Ensemble::version_of(t) < next.version) {
-                    self.commit(earlier, &mut changes);
+                    self.commit(Source::Log, earlier, &mut changes);
                 }
                 if self.inherit(next, log) {
                     changes.push(Change::Inherited(Some(text)));
@@ -171,8 +199,8 @@ impl Membership {
             Fact::Synced(text) => {
                 // A ZooKeeper leader may send a configuration that it has only proposed.
                 let at = log.history.proposal_of_members(Ensemble::version_of(&text));
-                if !self.is_dynamic || at.is_none_or(|at| at <= log.history.committed()) {
-                    self.commit(text, &mut changes);
+                if !self.is_dynamic() || at.is_none_or(|at| at <= log.history.committed()) {
+                    self.commit(Source::Leader, text, &mut changes);
                 }
                 // The sync may have removed a proposal from the log.
                 self.review(log, &mut changes);
@@ -187,40 +215,56 @@ impl Membership {
             Fact::Established(epoch) => {
                 // The initial configuration starts without a version. Giving it one makes it newer than the member
                 // list of any server that wants to join.
-                if let Some(own) = self.active.as_mut().filter(|own| own.version == 0 && self.is_dynamic) {
+                let is_dynamic = self.is_dynamic();
+                if let Some(own) = self.active.as_mut().filter(|own| own.version == 0 && is_dynamic) {
                     *own = own.with_version(Zxid::new(epoch, 0).0);
                     changes.push(Change::Activated(own.clone()));
                 }
             }
+            Fact::Serving => self.has_foreign_disk = false,
             Fact::Proposed(next) => changes.push(Change::Proposed(next)),
         }
         changes
     }
 
-    fn is_newer(&self, next: &Ensemble) -> bool {
-        self.active.as_ref().is_some_and(|own| next.version > own.version)
+    /// Decides on a list, unless it is no newer than the active one.
+    fn judge(&self, source: Source, next: &Ensemble) -> Option<Verdict> {
+        let own = self.active.as_ref().filter(|own| next.version > own.version)?;
+        let is_own_confirmed = own.version > 0 && !self.has_foreign_disk;
+        Some(may_replace(self.deployment, Offer { source, overlaps: own.shares_a_member_with(next), is_own_confirmed }))
+    }
+
+    /// Returns whether a list in the log or in a file may become active here.
+    fn is_proposed(&self, next: &Ensemble) -> bool {
+        matches!(self.judge(Source::Log, next), Some(Verdict::Take | Verdict::Relabel))
     }
 
     /// Returns the newest configuration in the log, if it is not active yet.
     fn logged(&self, log: &Log<'_>) -> Option<Arc<Configuration>> {
-        Configuration::read(log.history.newest_members()?).filter(|next| self.is_newer(next))
+        Configuration::read(log.history.newest_members()?).filter(|next| self.is_proposed(next))
     }
 
     fn is_ahead_of(&self, log: &Log<'_>, next: &Ensemble) -> bool {
-        self.is_dynamic && self.is_newer(next) && (Zxid(next.version) > log.history.last() || log.stores(next))
+        self.is_dynamic() && self.is_proposed(next) && (Zxid(next.version) > log.history.last() || log.stores(next))
     }
 
-    /// Adopts a committed configuration, unless it is no newer than the active one.
-    fn commit(&mut self, text: Bytes, changes: &mut Vec<Change>) {
-        let newer = Configuration::read(text).filter(|next| self.is_newer(next));
-        let (Some(own), Some(newer)) = (&mut self.active, newer) else { return };
-        if self.is_dynamic {
-            *own = newer;
-            changes.push(Change::Activated(own.clone()));
-        } else {
-            let advice = if own.has_quorums_of(&newer) { Vec::new() } else { own.advice(&newer) };
-            *own = own.with_committed(&newer, newer.text().clone());
-            changes.push(Change::Relabelled(own.clone(), advice));
+    /// Adopts a committed configuration, as far as [`may_replace`] allows.
+    fn commit(&mut self, source: Source, text: Bytes, changes: &mut Vec<Change>) {
+        // Recovery reports the tree's list after every read, so the own one is not parsed again.
+        let is_news = |own: &Arc<Configuration>| *own.text() != text && Ensemble::version_of(&text) >= own.version;
+        let Some(own) = self.active.clone().filter(is_news) else { return };
+        let Some(next) = Configuration::read(text) else { return };
+        if source == Source::Disk && next.version > 0 {
+            self.has_foreign_disk = !own.shares_a_member_with(&next);
+        }
+        match self.judge(source, &next) {
+            Some(Verdict::Take) => changes.push(Change::Activated(self.active.insert(next).clone())),
+            Some(Verdict::Relabel) => {
+                let advice = if own.has_quorums_of(&next) { Vec::new() } else { own.advice(&next) };
+                let own = self.active.insert(own.with_committed(&next, next.text().clone()));
+                changes.push(Change::Relabelled(own.clone(), advice));
+            }
+            Some(Verdict::Ignore | Verdict::Wait) | None => {}
         }
     }
 
@@ -251,7 +295,7 @@ impl Membership {
 
     /// Reduces the proposals to at most one, and reports it.
     fn review(&mut self, log: &Log<'_>, changes: &mut Vec<Change>) {
-        if !self.is_dynamic {
+        if !self.is_dynamic() {
             return;
         }
         let mut proposals: Vec<Bytes> = log.history.proposed_members().chain(log.stored.clone()).collect();
@@ -260,7 +304,7 @@ impl Membership {
         // Only one reconfiguration is in flight at a time, so the one before the last has been committed. Adopting it
         // also lets other servers learn it from this one.
         if let Some(committed) = proposals.into_iter().nth_back(1) {
-            self.commit(committed, changes);
+            self.commit(Source::Log, committed, changes);
         }
         self.drop_resolved(log, changes);
         changes.push(Change::Pending(self.pending(log)));

@@ -28,7 +28,7 @@ mod join;
 mod leading;
 mod log_status;
 pub(crate) mod long_requests;
-mod membership;
+pub(crate) mod membership;
 mod memory;
 mod own_syncs;
 #[cfg(feature = "mutants")]
@@ -52,7 +52,7 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use crate::config::{MemoryBudget, PeerConfig, PeerOptions, to_size};
+use crate::config::{Member, MemoryBudget, PeerConfig, PeerOptions, to_size};
 use crate::disk::DiskEvent;
 use crate::election::Election;
 use crate::error::CloseReason;
@@ -107,6 +107,8 @@ pub struct Peer {
     clients: Clients,
     entries: account::Entries,
     membership: Membership,
+    /// The checksum of the address that this server was started with, whatever its members say since.
+    listed_address: Option<u32>,
     joining: Option<Box<Joining>>,
     rivals: Option<Box<Rivals>>,
     election: Option<Election>,
@@ -146,11 +148,13 @@ impl Peer {
         options.leader_timeout_ms = options.leader_timeout_ms.clamp(0, i32::MAX.into());
         let replica = Replica::new(cfg, &options);
         let cfg = &replica.cfg;
+        let own = options.join.as_ref().map(|join| &join.own).or_else(|| cfg.ensemble.as_ref()?.member(cfg.sid));
         Self {
             state: State::Recovering,
             clients: Clients::new(cfg, &options, now),
             entries: account::Entries::default(),
-            membership: Membership::new(cfg),
+            membership: Membership::new(cfg, options.join.is_some()),
+            listed_address: own.map(Member::address_checksum),
             election: cfg.ensemble.is_some().then(|| Election::new(cfg, &replica.verifier).with_options(&options)),
             joining: options.join.clone().map(|join| Box::new(Joining::new(cfg, join, now))),
             rivals: Rivals::new(cfg, options.join.as_ref().map(|join| &join.own)).map(Box::new),

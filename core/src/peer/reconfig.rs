@@ -7,6 +7,7 @@ use bytes::Bytes;
 
 use crate::config::{Configuration, Ensemble, Member, PeerConfig};
 use crate::event::{Action, Event, Outbox, Port};
+use crate::lineage::offer::Source;
 use crate::peer::Peer;
 use crate::peer::membership::{Change, Fact};
 use crate::quorum::Verifier;
@@ -73,7 +74,7 @@ impl Peer {
     /// snapshot, whether the server's own or a leader's.
     pub(super) fn adopt_configuration_of_tree(&mut self, out: &mut Outbox) {
         if let Some(text) = self.replica.tree.committed_config().map(Bytes::copy_from_slice) {
-            self.observe(Fact::Stored(text), out);
+            self.observe(Fact::Committed(Source::Disk, text), out);
         }
     }
 
@@ -83,8 +84,8 @@ impl Peer {
         let Some(text) = self.election.as_mut().and_then(|e| e.take_newer_configuration()) else { return false };
         let version = |peer: &Self| peer.membership.active().map(|own| own.version);
         let before = version(self);
-        if self.replica.cfg.features.reconfig && self.state.is_looking() {
-            self.observe(Fact::Committed(text), out);
+        if self.state.is_looking() {
+            self.observe(Fact::Committed(Source::Peer, text), out);
         }
         version(self) > before
     }

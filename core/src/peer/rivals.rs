@@ -18,7 +18,7 @@ use crate::ids::{Millis, Now, Sid};
 use crate::join::probes::Probes;
 use crate::join::report::{Report, Stage};
 use crate::join::servers;
-use crate::lineage::Identity;
+use crate::lineage::{Identity, Relation};
 use crate::peer::Peer;
 use crate::peer::join::{LISTENING_ROUNDS, round_ms};
 use crate::peer::membership::Fact;
@@ -66,7 +66,7 @@ fn is_rival(me: &Member, identity: Option<Identity>, listed: &Member, report: &R
         Stage::Unconfigured | Stage::Foreign => return Some(false),
         Stage::Configured(known) => known,
     };
-    let is_other = report.identity.is_some_and(|theirs| identity.is_none_or(|mine| mine.id != theirs.id));
+    let is_other = report.identity.is_some() && report.relation(identity) != Relation::Kin;
     let is_listed = report.own.as_ref().is_some_and(|own| own.sid == listed.sid) && known.active.has_line_of(listed);
     if is_other && is_listed && known.active.has_line_of(me) { known.is_serving.then_some(true) } else { Some(false) }
 }

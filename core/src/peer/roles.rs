@@ -14,6 +14,7 @@ use crate::failover::Fallback;
 use crate::front::{Front, ServeInfo};
 use crate::hash::nth_random;
 use crate::ids::{Epoch, Now, Sid, Zxid};
+use crate::lineage::offer::Source;
 use crate::mutant::plant;
 use crate::peer::backoff::Delay;
 use crate::peer::candidacy::Candidacy;
@@ -38,7 +39,7 @@ impl Peer {
         let Replica { cfg, disk, tree, history, .. } = &mut self.replica;
         history.recover_provenance(cfg.ensemble.is_none(), tree, disk, out);
         if let Some(active) = disk.unlogged_members().active.filter(|_| self.joining.is_none()) {
-            self.observe(Fact::Stored(active), out);
+            self.observe(Fact::Committed(Source::Disk, active), out);
         }
         self.recover_joined_members(out);
         self.compare_with_lines(now, out);
@@ -188,7 +189,9 @@ impl Peer {
     }
 
     const fn role_options(&self) -> RoleOptions {
-        RoleOptions::of(&self.options)
+        let mut options = RoleOptions::of(&self.options);
+        options.address = self.listed_address;
+        options
     }
 
     fn start_leading(&mut self, now: Now, census: Census, out: &mut Outbox) {
@@ -272,6 +275,7 @@ impl Peer {
     }
 
     fn begin_serving(&mut self, now: Now, out: &mut Outbox) {
+        self.observe(Fact::Serving, out);
         let (state, clients, ctx) = (&mut self.state, &mut self.clients, &mut self.replica.ctx(now, out));
         // After a hold was stuck, the clients are looking for a server, and need the full timeout of a new leader.
         let has_kept_clients = clients.front.has_advancing_hold() || !ctx.cfg.features.leader_serves;

@@ -42,6 +42,8 @@ pub(crate) const FLAG_PRE_VOTE: i32 = 1024;
 
 /// Learner flag: the learner holds client connections, so it prefers any length of log to a snapshot.
 pub(crate) const FLAG_HOLDS: i32 = 2048;
+/// The checksum of the quorum address in the learner's own file follows the other fields.
+pub(crate) const FLAG_ADDRESS: i32 = 4096;
 
 /// What a Quorate leader tells a Quorate learner in LEADERINFO, after the protocol version.
 ///

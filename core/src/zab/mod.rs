@@ -67,12 +67,14 @@ pub(crate) struct RoleOptions {
     pub(crate) knobs: Knobs,
     leader_timeout_ms: Millis,
     transfers_on_slow_disk: bool,
+    /// See [`extensions::FLAG_ADDRESS`].
+    pub(crate) address: Option<u32>,
 }
 
 impl RoleOptions {
     pub(crate) const fn of(options: &PeerOptions) -> Self {
         let PeerOptions { knobs, leader_timeout_ms, transfers_on_slow_disk, .. } = *options;
-        Self { knobs, leader_timeout_ms, transfers_on_slow_disk }
+        Self { knobs, leader_timeout_ms, transfers_on_slow_disk, address: None }
     }
 }
 

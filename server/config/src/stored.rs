@@ -26,7 +26,12 @@ fn read(config: &ServerConfig) -> io::Result<Vec<u8>> {
 
 /// Returns the members that a server with `--join` has stored. There are none before it has joined an ensemble.
 pub fn members(config: &ServerConfig) -> io::Result<Option<Ensemble>> {
-    Ok(if config.joins() { stored_members(&read(config)?) } else { None })
+    if config.joins() { members_of_any_run(config) } else { Ok(None) }
+}
+
+/// Returns the members in the file, whether or not the server has `--join` now.
+pub fn members_of_any_run(config: &ServerConfig) -> io::Result<Option<Ensemble>> {
+    Ok(stored_members(&read(config)?))
 }
 
 /// Replaces the stored members of a stopped server.

@@ -1,12 +1,13 @@
-//! Compares the tree in a server's data directory with its memory budget and with `jute.maxbuffer`.
+//! Compares a server's data directory with its memory budget, with `jute.maxbuffer` and with its server lines.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 
 use quorate_config::ServerConfig;
 use quorate_config::data_dir::{SIDE_DIR, VERSION_DIR};
+use quorate_core::config::Ensemble;
 use quorate_core::disk::inspect::snapshot_zxid;
-use quorate_core::internal::above_max_buffer;
+use quorate_core::internal::{above_max_buffer, members_in_tree, stored_members_warning};
 use quorate_inspect::point::{Point, Refusal, state_at};
 use quorate_support::text::size;
 
@@ -14,26 +15,38 @@ use quorate_support::text::size;
 const WARNING_PERCENT: u64 = 80;
 const REMEDY: &str = "Give the server more memory, raise quorate.memory.budget, or delete znodes";
 
-/// Returns the lines of the report, which are none if there is no budget or no data.
-pub(super) fn describe(config: &ServerConfig) -> Vec<String> {
+/// Returns the lines of the report, and the newest members that are stored.
+pub(super) fn describe(config: &ServerConfig) -> (Vec<String>, Option<Ensemble>) {
+    let (mut lines, in_tree) = describe_tree(config);
+    let in_file = quorate_config::stored::members_of_any_run(config).ok().flatten();
+    let members = in_file.into_iter().chain(in_tree).max_by_key(|members| members.version);
+    let judged = members.as_ref().filter(|_| !config.joins());
+    lines.extend(judged.and_then(|it| stored_members_warning(&config.peer, it)).map(|text| format!("warning: {text}")));
+    (lines, members)
+}
+
+/// Returns the lines on the tree, which are none if there is no budget or no data, and its members if it was loaded.
+fn describe_tree(config: &ServerConfig) -> (Vec<String>, Option<Ensemble>) {
     let budget = config.peer.limits.memory.tree_bytes;
-    let Some(snapshot) = newest_snapshot_bytes(config).filter(|_| budget > 0) else { return Vec::new() };
+    let Some(snapshot) = newest_snapshot_bytes(config).filter(|_| budget > 0) else { return Default::default() };
     // A tree takes more than its snapshot. One that is this large might not fit in memory, so it is not loaded.
     if snapshot > budget {
-        return vec![compare(snapshot, "at least ", budget)];
+        return (vec![compare(snapshot, "at least ", budget)], None);
     }
     // A second copy of the tree would count towards the memory limit of a container.
     if is_running(config) {
-        return vec!["the server is running; `quorate status` shows how much of the budget its tree takes".to_owned()];
+        let line = "the server is running; `quorate status` shows how much of the budget its tree takes";
+        return (vec![line.to_owned()], None);
     }
     match state_at(&config.data_dir, Some(&config.data_log_dir), Point::Latest) {
         Ok(state) => {
             let too_long = above_max_buffer(&state.tree, 0, config.peer.limits.frame_max);
             let takes = compare(state.tree.memory_estimate(), "", budget);
-            [takes].into_iter().chain(too_long.map(|warning| format!("warning: {warning}"))).collect()
+            let lines = [takes].into_iter().chain(too_long.map(|warning| format!("warning: {warning}")));
+            (lines.collect(), members_in_tree(&state.tree))
         }
         Err(Refusal::Unreadable(why) | Refusal::Unavailable { what: why, .. }) => {
-            vec![format!("the stored tree was not compared with the budget: {why}")]
+            (vec![format!("the stored tree was not compared with the budget: {why}")], None)
         }
     }
 }

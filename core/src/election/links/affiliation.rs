@@ -3,7 +3,7 @@
 use super::{Links, Remote};
 use crate::event::Outbox;
 use crate::ids::{LinkId, Sid};
-use crate::lineage::{EnsembleId, Greeting, Relation};
+use crate::lineage::{Greeting, Relation};
 use crate::mutant::plant;
 use crate::wire::notification::Affiliation;
 
@@ -33,11 +33,7 @@ impl Links {
 
     /// Returns each connected server that names another ensemble, and whether it has a leader.
     pub(in crate::election) fn foreigners(&self) -> impl Iterator<Item = (Sid, bool)> {
-        let id = |greeting: Option<Greeting>| greeting?.id;
-        let is_foreign = move |(sid, remote): &(Sid, &Remote)| {
-            let differs = EnsembleId::differ(id(self.affiliation), id(remote.affiliation));
-            differs && remote.channel.is_some() && !self.relation(*sid).gives_members()
-        };
+        let is_foreign = |(sid, remote): &(Sid, &Remote)| remote.channel.is_some() && self.relation(*sid).is_other();
         self.remotes.iter().filter(is_foreign).map(|(sid, remote)| (sid, remote.has_leader))
     }
 }

@@ -12,7 +12,7 @@ use crate::ids::{Epoch, Now, Zxid};
 use crate::join::advice::Advice;
 use crate::join::report::checksum;
 use crate::join::start::{self, Newcomer, Start, stored_elsewhere};
-use crate::lineage::{FORCED_EPOCH_GAP, Greeting, Identity};
+use crate::lineage::{FORCED_EPOCH_GAP, Greeting, Identity, Relation};
 use crate::peer::membership::Fact;
 use crate::peer::{Peer, Replica};
 use crate::quorum::Founding;
@@ -105,7 +105,7 @@ impl Peer {
             // server while it was down.
             let Start::Adopt(sid, members, _) = &decision else { return None };
             let source = responses.get(sid)?.as_ref().filter(|report| report.is_serving())?;
-            if members.version <= version || source.identity?.id != own.identity?.id {
+            if members.version <= version || source.relation(own.identity) != Relation::Kin {
                 return None;
             }
         }

@@ -1,8 +1,6 @@
 //! Tests [`Membership`] on every short sequence of events, against [`Model`], which states the rules on bare version
 //! numbers. Transactions have even zxids, and the versions that ZooKeeper proposes without one are odd.
 
-use alloc::format;
-
 use super::*;
 use crate::ids::{SessionId, Sid};
 use crate::wire::opcode::WriteOp;
@@ -98,9 +96,10 @@ impl World {
         let mut history = History::new(0, 0);
         history.reset(Zxid(INITIAL));
         let (active, mutants) = (Configuration::read(text(INITIAL)), Mutants::default());
+        let deployment = if is_dynamic { Deployment::Reconfig } else { Deployment::Fixed };
         Self {
             model: Model { is_dynamic, active: INITIAL, last_zxid: INITIAL, ..Model::default() },
-            membership: Membership { active, inherited: None, is_dynamic, mutants },
+            membership: Membership { active, inherited: None, deployment, has_foreign_disk: false, mutants },
             history,
             copy: (INITIAL, None),
         }
@@ -146,7 +145,7 @@ impl World {
                 model.show_committed(version);
                 self.history.commit_to(zxid);
                 self.history.applied_first();
-                version.into_iter().for_each(|version| self.observe(Fact::Committed(text(version))));
+                version.into_iter().for_each(|version| self.observe(Fact::Committed(Source::Log, text(version))));
                 self.observe(Fact::Applied { is_learner: false });
             }
             Truncate => {
@@ -166,7 +165,7 @@ impl World {
             Announce => {
                 let version = model.pending()?;
                 model.show_committed(Some(version));
-                self.observe(Fact::Committed(text(version)));
+                self.observe(Fact::Committed(Source::Log, text(version)));
             }
             Sync => {
                 let version = model.proposals().max()?;

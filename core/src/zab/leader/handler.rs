@@ -89,6 +89,8 @@ pub struct Handler {
     pub empty: bool,
     /// The newest epoch and zxid that the learner can have acknowledged, if it is damaged and knows them.
     pub(crate) damaged_log_end: Option<(Epoch, Zxid)>,
+    /// The checksum of the address in the learner's own file, if it has stated that.
+    pub(crate) address: Option<u32>,
     /// Whether this leader has the learner's committed transactions; `None` if the learner sent no claim.
     pub(crate) verdict: Option<Verdict>,
     /// Whether the epochs alone would have proved the claim; `None` if the learner sent no samples.
@@ -176,6 +178,7 @@ impl Handler {
             doubtful: false,
             empty: false,
             damaged_log_end: None,
+            address: None,
             verdict: None,
             shares_epoch: None,
             rejected: None,

@@ -4,6 +4,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
+use crate::config::Member;
 use crate::error::CloseReason;
 use crate::event::CloseCause;
 use crate::ids::SessionId;
@@ -16,8 +17,8 @@ use crate::session::Origin;
 use crate::wire::opcode::{Opcode, WriteOp};
 use crate::wire::packet::{ForwardedRequest, LearnerInfo, Packet, PacketKind, decode_ack_epoch, decode_touches, kind};
 use crate::zab::extensions::{
-    FLAG_AWAITS_MOVES, FLAG_CLAIM, FLAG_CONTACT, FLAG_DOUBTFUL, FLAG_EMPTY, FLAG_HEARTBEATS, FLAG_HOLDS, FLAG_LOG_END,
-    FLAG_PRE_VOTE, FLAG_SAMPLES, QUORATE_MARKER, decode_observer_id,
+    FLAG_ADDRESS, FLAG_AWAITS_MOVES, FLAG_CLAIM, FLAG_CONTACT, FLAG_DOUBTFUL, FLAG_EMPTY, FLAG_HEARTBEATS, FLAG_HOLDS,
+    FLAG_LOG_END, FLAG_PRE_VOTE, FLAG_SAMPLES, QUORATE_MARKER, decode_observer_id,
 };
 use crate::zab::leader::handler::{Handler, Stage};
 use crate::zab::leader::{Leader, Mode, Response};
@@ -115,8 +116,18 @@ impl Leader {
         let mut extra = Reader::new(p.data.unwrap_or_default().get(20..).unwrap_or_default());
         let runs_quorate = extra.i32() == Ok(QUORATE_MARKER);
         let flags = extra.i32().unwrap_or_default();
-        if let Some(claim) = Claim::decode(&mut extra).filter(|_| runs_quorate && flags & FLAG_CLAIM != 0)
-            && let samples = (flags & FLAG_SAMPLES != 0).then(|| Samples::decode(&mut extra)).flatten()
+        let has = |flag: i32| runs_quorate && flags & flag != 0;
+        let claim = Claim::decode(&mut extra).filter(|_| has(FLAG_CLAIM));
+        let samples = has(FLAG_SAMPLES).then(|| Samples::decode(&mut extra)).flatten();
+        h.damaged_log_end = has(FLAG_LOG_END).then(|| extra.i64().ok().zip(extra.i64().ok().map(Zxid))).flatten();
+        h.address = extra.i32().ok().filter(|_| has(FLAG_ADDRESS)).map(|checksum| checksum as u32);
+        if self.is_visitor(info.sid, h.address, ctx) {
+            return Err(CloseReason::Refused(
+                "a server with this id is connected from another address; check the myid files, and that no name leads \
+                 the servers of another ensemble here",
+            ));
+        }
+        if let Some(claim) = claim
             && !self.admit(h, info.sid, claim, samples.as_ref(), ctx)?
         {
             return Ok(());
@@ -135,22 +146,27 @@ impl Leader {
         plant!(ctx.cfg.mutants, NewVoterIsNotAsked => let is_voter = false);
         h.observer = p.kind == kind::OBSERVERINFO && !is_voter;
         h.ours = runs_quorate;
-        h.beats = runs_quorate && flags & FLAG_HEARTBEATS != 0;
-        h.confirms_contact = runs_quorate && flags & FLAG_CONTACT != 0 && ctx.cfg.timing.failover_hold_ms > 0;
-        h.awaits_moves = runs_quorate && flags & FLAG_AWAITS_MOVES != 0;
-        h.holds_clients = runs_quorate && flags & FLAG_HOLDS != 0;
-        h.liveness.pre_votes = runs_quorate && flags & FLAG_PRE_VOTE != 0 && self.options.leader_timeout_ms > 0;
+        h.beats = has(FLAG_HEARTBEATS);
+        h.confirms_contact = has(FLAG_CONTACT) && ctx.cfg.timing.failover_hold_ms > 0;
+        h.awaits_moves = has(FLAG_AWAITS_MOVES);
+        h.holds_clients = has(FLAG_HOLDS);
+        h.liveness.pre_votes = has(FLAG_PRE_VOTE) && self.options.leader_timeout_ms > 0;
         if !h.liveness.pre_votes {
             self.stop_pre_votes(ctx);
         }
-        h.doubtful = runs_quorate && flags & FLAG_DOUBTFUL != 0;
-        h.empty = runs_quorate && flags & FLAG_EMPTY != 0;
-        if runs_quorate && flags & FLAG_LOG_END != 0 {
-            h.damaged_log_end = extra.i64().ok().zip(extra.i64().ok().map(Zxid));
-        }
+        h.doubtful = has(FLAG_DOUBTFUL);
+        h.empty = has(FLAG_EMPTY);
         h.accepted = p.zxid.epoch();
         self.learner_info(h, ctx);
         Ok(())
+    }
+
+    /// Returns whether a learner would displace one that has stated another address, although the members do not have
+    /// it at its own.
+    fn is_visitor(&self, sid: Sid, address: Option<u32>, ctx: &Ctx<'_>) -> bool {
+        let listed = ctx.cfg.ensemble.as_ref().and_then(|own| own.member(sid)).map(Member::address_checksum);
+        let is_other = |h: &Handler| h.sid == Some(sid) && h.address.is_some() && h.address != address;
+        address.is_some() && address != listed && self.handlers.values().any(|h| is_other(h))
     }
 
     /// Closes older connections from the same server. This happens only on ACKEPOCH, so a peer that merely claims a

@@ -125,7 +125,9 @@ impl Leader {
         if !ctx.cfg.features.reconfig {
             return own.text().clone();
         }
-        let pending = || self.inherited.clone().or_else(|| ctx.history.newest_members());
+        // A list in the log does not count if it is that of another ensemble.
+        let logged = || ctx.history.newest_members().filter(|_| ctx.verifier.is_joint());
+        let pending = || self.inherited.clone().or_else(logged);
         match if self.established() { None } else { pending() } {
             Some(text) => text,
             // Give an unversioned configuration a version, so that it is newer than that of any joining server.

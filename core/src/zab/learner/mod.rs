@@ -37,8 +37,8 @@ use crate::wire::packet::{ForwardedRequest, LearnerInfo, Packet, PacketKind, kin
 use crate::wire::txn::decode_record;
 use crate::wire::txnlog::Record;
 use crate::zab::extensions::{
-    FLAG_AWAITS_MOVES, FLAG_CLAIM, FLAG_CONTACT, FLAG_DOUBTFUL, FLAG_EMPTY, FLAG_HEARTBEATS, FLAG_HOLDS, FLAG_LOG_END,
-    FLAG_PRE_VOTE, FLAG_SAMPLES, LeaderExtension, QUORATE_MARKER,
+    FLAG_ADDRESS, FLAG_AWAITS_MOVES, FLAG_CLAIM, FLAG_CONTACT, FLAG_DOUBTFUL, FLAG_EMPTY, FLAG_HEARTBEATS, FLAG_HOLDS,
+    FLAG_LOG_END, FLAG_PRE_VOTE, FLAG_SAMPLES, LeaderExtension, QUORATE_MARKER,
 };
 use crate::zab::{Ctx, Effect, RoleOptions, disk_is_behind, log, packet_max, send_packet};
 use batches::Batches;
@@ -328,9 +328,11 @@ impl Learner {
         };
         let pre_vote = if self.options.leader_timeout_ms > 0 { FLAG_PRE_VOTE } else { 0 };
         let holds = if self.holds_clients { FLAG_HOLDS } else { 0 };
-        data.put_i32(FLAG_HEARTBEATS | FLAG_CLAIM | FLAG_SAMPLES | history | failover | pre_vote | holds);
+        let address = if self.options.address.is_some() { FLAG_ADDRESS } else { 0 };
+        data.put_i32(FLAG_HEARTBEATS | FLAG_CLAIM | FLAG_SAMPLES | history | failover | pre_vote | holds | address);
         self.put_claim(&mut data, ctx);
         log_end.into_iter().flat_map(|(epoch, zxid)| [epoch, zxid.0]).for_each(|field| data.put_i64(field));
+        self.options.address.into_iter().for_each(|checksum| data.put_i32(checksum as i32));
         let packet_kind = if self.is_observer() { kind::OBSERVERINFO } else { kind::FOLLOWERINFO };
         let accepted = Zxid::new(ctx.disk.accepted_epoch(), 0);
         self.stage = Stage::LeaderInfo;
