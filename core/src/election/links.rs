@@ -104,10 +104,14 @@ struct Remote {
     affiliation: Option<Greeting>,
     /// Whether the server's last notification on that connection said that it has a leader.
     has_leader: bool,
+    /// Whether the members in that notification were all at other addresses than this server's.
+    is_apart: bool,
 }
 
 /// The maximum number of times that the timeout of a silent connection is doubled.
 const MAX_TIMEOUT_DOUBLINGS: u32 = 6;
+/// The same for a connection that may lead to the wrong machine. It may also lead to a member with other names for all.
+const MAX_STRANGER_DOUBLINGS: u32 = 1;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 enum LinkState {
@@ -549,7 +553,7 @@ impl Links {
         let remote = self.remotes.or_default(sid);
         remote.dialing = remote.dialing.filter(|d| *d != link);
         remote.channel = Some(link);
-        (remote.affiliation, remote.has_leader) = (None, false);
+        (remote.affiliation, remote.has_leader, remote.is_apart) = (None, false, false);
         remote.undrained = sent;
         remote.heard_ms = ctx.now.mono_ms;
         remote.redial_at = None;
@@ -621,14 +625,16 @@ impl Links {
                 let Some(len) = frame_len(buf)? else { return Ok(0) };
                 // A frame that is ignored counts as silence: after a corrupted length, every later frame may be one.
                 if let Some(n) = Notification::decode(&buf[4..len]).map_err(CloseReason::Undecodable)? {
-                    self.remotes.or_default(sid).has_leader = n.state != VoterState::Looking;
-                    let relation = self.relation(sid);
-                    if relation == Relation::Foreign {
-                        // The connection is soon replaced, which looks the server's name up again.
-                        self.remotes.or_default(sid).silences = 0;
+                    let relation = self.note_affiliation(sid, &n);
+                    if relation != Relation::Foreign {
+                        deliver(sid, &Notification { config: n.config.filter(|_| relation.gives_members()), ..n });
+                    }
+                    if relation == Relation::Foreign || self.is_apart(sid) {
+                        // The connection counts as silent, so it is replaced, which looks the server's name up again.
+                        let remote = self.remotes.or_default(sid);
+                        remote.silences = remote.silences.min(MAX_STRANGER_DOUBLINGS);
                         return Ok(len);
                     }
-                    deliver(sid, &Notification { config: n.config.filter(|_| relation.gives_members()), ..n });
                 } else if let Some(Affiliation(greeting)) = Affiliation::decode(&buf[4..len]) {
                     self.remotes.or_default(sid).affiliation = Some(greeting);
                     return Ok(len);

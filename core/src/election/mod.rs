@@ -377,6 +377,11 @@ impl Election {
         self.links.foreigners()
     }
 
+    /// Returns whether the name of `sid` has led to a server with wholly other members.
+    pub(crate) fn is_apart(&self, sid: Sid) -> bool {
+        self.links.is_apart(sid)
+    }
+
     /// Returns what the election that ended with `decision` has found out about the data of the voters.
     pub(crate) fn census(&self, decision: &Decision) -> Census {
         self.fle.census.concluded(decision.nothing_anywhere, self.has_heard_of_transactions())

@@ -129,7 +129,8 @@ impl fmt::Display for Advice {
             Self::Outsider(sid) => write!(
                 f,
                 "the data directory belongs to another ensemble than that of server {sid}, which has a leader. \
-                 Nothing was changed. {CHOOSE}, or start this server with its own volume or an empty one"
+                 Nothing was changed. Check that the names in --join lead to the right machines. If they do, start \
+                 this server with its own volume, or compare the histories with `quorate members resolve`"
             ),
             Self::Empty(voters) => write!(
                 f,

@@ -116,9 +116,10 @@ impl Joining {
         initial.map_or(Founder::Silent, Founder::InitialSize)
     }
 
-    /// Returns the listed servers within the size.
+    /// Returns the listed servers within the size that the operator has given. A size in the tree does not count, because
+    /// the volume may be that of another ensemble.
     pub(super) fn desired(&self) -> impl Iterator<Item = &Member> {
-        desired(self.size.unwrap_or(0)).filter_map(|sid| self.options.list.entry(sid))
+        desired(self.initial_size().or(self.size).unwrap_or(0)).filter_map(|sid| self.options.list.entry(sid))
     }
 
     /// Returns the size by which members may be changed: none after a failed read, and never 0.

@@ -37,6 +37,8 @@ pub(super) struct Standoff {
     /// The conflict with a confirmed leader that lacks this server's committed transactions. This server neither votes
     /// nor serves until a leader has them.
     conflict: Option<Conflict>,
+    /// Whether that leader has wholly other members. This server then votes, because its own ensemble may need that.
+    is_leader_apart: bool,
     /// The latest unconfirmed reason why no leader is established, and when it was seen.
     suspicion: Option<(String, Millis)>,
     /// Whether this server has rejected a voter during its current attempt to lead.
@@ -58,7 +60,7 @@ impl Standoff {
     }
 
     pub(super) const fn withholds_vote(&self) -> bool {
-        self.conflict.is_some() || self.abstains_until.is_some()
+        (self.conflict.is_some() && !self.is_leader_apart) || self.abstains_until.is_some()
     }
 
     /// Clears all conflict state, for example because this server now leads a quorum or a leader has accepted its
@@ -68,7 +70,7 @@ impl Standoff {
     }
 
     /// Handles a history conflict in which this server rejected a learner or was rejected by a leader.
-    pub(super) fn on_conflict(&mut self, conflict: Conflict, backoff: &mut Backoff, ctx: &mut Ctx<'_>) {
+    pub(super) fn on_conflict(&mut self, conflict: Conflict, is_apart: bool, backoff: &mut Backoff, ctx: &mut Ctx<'_>) {
         let (at, timing) = (ctx.now.mono_ms, &ctx.cfg.timing);
         let is_leader = conflict.leader == ctx.cfg.sid;
         match (is_leader, conflict.confirmed) {
@@ -80,14 +82,14 @@ impl Standoff {
             }
             (true, false) => self.rejected_voter |= ctx.verifier.is_voter(conflict.learner),
             (false, true) => {
-                self.conflict = Some(conflict);
+                (self.conflict, self.is_leader_apart) = (Some(conflict), is_apart);
                 backoff.delay(Delay::Conflict(self.next_delay(timing.tick_ms)), ctx.now, ctx.cfg);
             }
             // The first retry is prompt: in a healthy ensemble this was a race between two elections.
             (false, false) if self.suspicion.is_none() => {}
             (false, false) => backoff.delay(Delay::SuspectedConflict, ctx.now, ctx.cfg),
         }
-        let text = describe(&conflict);
+        let text = describe(&conflict, is_apart);
         if conflict.confirmed {
             ctx.out.event(Event::Conflict { leader: conflict.leader, learner: conflict.learner });
         } else {
@@ -144,13 +146,18 @@ pub struct HistoryStatus {
     pub awaits: Option<Sid>,
 }
 
-fn describe(conflict: &Conflict) -> String {
+fn describe(conflict: &Conflict, is_apart: bool) -> String {
     let Conflict { leader, leader_last, learner, learner_last, confirmed } = conflict;
     let histories = format!(
         "server {learner} (last zxid {learner_last}) has committed transactions that server {leader} \
          (last zxid {leader_last}) lacks"
     );
-    if *confirmed {
+    if is_apart {
+        format!(
+            "the address of server {leader} leads to an ensemble with other members and other data. Nothing was \
+             changed, and this server joins once the address is right. If it is right, run `quorate members resolve`"
+        )
+    } else if *confirmed {
         format!(
             "conflicting histories: {histories}. Server {leader} leads a quorum, so server {learner} keeps its files \
              and neither votes nor serves. Run `quorate members resolve` to compare the histories and choose one"
@@ -217,7 +224,7 @@ impl Peer {
     #[must_use]
     pub fn obstacle(&self, now: Now) -> Option<String> {
         if let Some(conflict) = &self.standoff.conflict {
-            return Some(describe(conflict));
+            return Some(describe(conflict, self.standoff.is_leader_apart));
         }
         if self.has_yielded() {
             return self.rival_obstacle();

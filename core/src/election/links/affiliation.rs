@@ -1,11 +1,12 @@
 //! The greetings on the election connections, which decide what counts of the other server's notifications.
 
 use super::{Links, Remote};
+use crate::config::Ensemble;
 use crate::event::Outbox;
 use crate::ids::{LinkId, Sid};
 use crate::lineage::{Greeting, Relation};
 use crate::mutant::plant;
-use crate::wire::notification::Affiliation;
+use crate::wire::notification::{Affiliation, Notification, VoterState};
 
 impl Links {
     /// Sets this server's greeting, and tells the connected servers if it has changed.
@@ -23,6 +24,22 @@ impl Links {
     /// Sends the greeting on a new connection, if there is one. Returns the number of bytes.
     pub(super) fn introduce(&self, link: LinkId, out: &mut Outbox) -> usize {
         self.affiliation.map_or(0, |own| out.send_with(link, |buf| Affiliation(own).encode(buf)))
+    }
+
+    /// Records what a notification shows about its sender's ensemble, and returns the relation to it.
+    pub(super) fn note_affiliation(&mut self, sid: Sid, n: &Notification<'_>) -> Relation {
+        self.remotes.or_default(sid).has_leader = n.state != VoterState::Looking;
+        let relation = self.relation(sid);
+        let text = n.config.filter(|text| relation != Relation::Kin && **text != self.text.config[..]);
+        let theirs = text.and_then(|text| Ensemble::read(core::str::from_utf8(text).ok()?));
+        self.remotes.or_default(sid).is_apart =
+            theirs.is_some_and(|theirs| !self.ensemble.shares_a_member_with(&theirs));
+        relation
+    }
+
+    /// Returns whether the name of `sid` has led to a server whose members have no address in common with this one's.
+    pub(in crate::election) fn is_apart(&self, sid: Sid) -> bool {
+        self.remotes.get(sid).is_some_and(|remote| remote.is_apart)
     }
 
     pub(super) fn relation(&self, sid: Sid) -> Relation {

@@ -7,7 +7,7 @@ use crate::peer::{Peer, State};
 impl Peer {
     pub(in crate::peer) fn check_standoff(&self) -> Checked {
         let standoff = &self.standoff;
-        let withholds_vote = standoff.conflict.is_some() || standoff.abstains_until.is_some();
+        let withholds_vote = standoff.withholds_vote();
         invariant!(standoff.conflict.is_none_or(|c| c.confirmed), "only a confirmed conflict excludes a server");
         invariant!(withholds_vote <= (standoff.failures > 0), "each conflict and abstention lengthens the next delay");
         invariant!(withholds_vote <= self.own_history().damaged, "a server in conflict or abstaining does not vote");

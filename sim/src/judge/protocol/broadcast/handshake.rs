@@ -21,6 +21,7 @@ pub(super) mod learner_flag {
     pub(in super::super) const AWAITS_MOVES: i32 = 512;
     pub(in super::super) const PRE_VOTE: i32 = 1024;
     pub(in super::super) const HOLDS: i32 = 2048;
+    pub(in super::super) const ADDRESS: i32 = 4096;
 }
 
 /// The flags of LEADERINFO.
@@ -82,6 +83,8 @@ impl LearnerInfo {
         let claim = position(&mut r).zip(position(&mut r)).filter(|_| has_claim);
         let claim = claim.map(|(committed, logged)| Claim { committed, logged });
         let has_end = flags.is_some_and(|flags| flags & learner_flag::LOG_END != 0);
+        let has_address = flags.is_some_and(|flags| flags & learner_flag::ADDRESS != 0);
+        let data = if has_address { data.split_last_chunk::<4>()?.0 } else { data };
         let mut end = Reader::new(data.last_chunk::<16>()?);
         let log_end = end.i64().ok().zip(end.i64().ok().map(Zxid)).filter(|_| has_end);
         Some(Self { sid, config_version, flags, claim, log_end })

@@ -26,7 +26,7 @@ impl Learner {
         // The connections that it held at its election may have been closed since.
         let holds_any = cx.peer.front().is_holding() && cx.peer.front().connections().any(|c| c.session.is_some());
         let claims_hold = has_failover && sent.as_ref().is_some_and(|sent| sent.has(learner_flag::HOLDS));
-        let flags = flags | flag_if(holds_any || claims_hold, learner_flag::HOLDS);
+        let flags = flags | flag_if(holds_any || claims_hold, learner_flag::HOLDS) | learner_flag::ADDRESS;
         let expected = (cx.cfg.sid, cx.cfg.ensemble.as_ref().map_or(0, |own| own.version), Some(flags));
         let holds = self.conn.stage == Stage::Connecting
             && zxid == Zxid::new(cx.replica.accepted, 0)
