@@ -268,8 +268,8 @@ pub(super) fn replaced(g: &mut ProposalTree, n: usize, zxid: Zxid) -> Result<Pro
     }
 }
 
-/// Checks the log that recovery found, which ends at `last`.
-pub(super) fn recovered(g: &mut ProposalTree, n: usize, last: Zxid, health: Health) -> Checked {
+/// Checks the log that recovery found, which ends at `last`. `disks_lie` says whether the run has had a lying disk.
+pub(super) fn recovered(g: &mut ProposalTree, n: usize, last: Zxid, health: Health, disks_lie: bool) -> Checked {
     let s = &g.servers[n];
     let (durable, resync, corrupted) = (s.durable, s.resync, s.corrupted);
     if s.log_has_gap && health != Health::Damaged {
@@ -301,10 +301,13 @@ pub(super) fn recovered(g: &mut ProposalTree, n: usize, last: Zxid, health: Heal
             || allow(Exception::InterruptedSync, empty || observer)
             || health == Health::Damaged
     };
-    if resync.is_none() && !g.contains(at, durable) && !is_excused() {
+    let lost_records = || {
         let second = format!("the log was durable up to {}", g.zxid(durable));
         let earlier = EarlierFact::of(Kind::Durable, n);
-        return broken_by("U1", format!("recovery finds a log that ends at {last} ({health:?})"), second, earlier);
+        broken_by("U1", format!("recovery finds a log that ends at {last} ({health:?})"), second, earlier)
+    };
+    if resync.is_none() && !g.contains(at, durable) && !is_excused() {
+        return lost_records();
     }
     if g.loses_committed(n, durable, at) && !is_excused() {
         let second = format!("{} was committed and durable on this server", g.zxid(g.last_committed(durable)));
@@ -322,7 +325,12 @@ pub(super) fn recovered(g: &mut ProposalTree, n: usize, last: Zxid, health: Heal
         && !allow(Exception::InterruptedSync, resync.is_some())
         && !allow(Exception::FailedDisk, g.servers[n].failing || known)
     {
-        return broken("U3", format!("recovery reports {health:?} at {last}"), "no fault has damaged this disk".into());
+        // The server is right to report what a lying disk has lost, so the finding is the loss.
+        if disks_lie && !g.contains(at, durable) {
+            return lost_records();
+        }
+        let second = if disks_lie { "every fsync had reported success" } else { "no fault has damaged this disk" };
+        return broken("U3", format!("recovery reports {health:?} at {last}"), second.into());
     }
     // The server may have completed a requested truncation and crashed before reporting it.
     let cut = resync.is_some() && !g.contains(at, durable);

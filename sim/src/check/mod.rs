@@ -495,7 +495,7 @@ impl Checks {
         let g = &mut self.proposals;
         inherited::known(g, n, *last_logged);
         epochs::recovered(g, n, *accepted_epoch, *current_epoch)?;
-        log::recovered(g, n, *last_logged, *health)?;
+        log::recovered(g, n, *last_logged, *health, self.injected.contains(&FaultKind::LyingDisk))?;
         // The proposals that a standalone server has lost were never sent, so a first leader may reuse their zxids.
         let is_alone = g.leaders.values().all(|leader| *leader == n) && g.contains(g.servers[n].logged, g.tip);
         if std::mem::take(&mut g.servers[n].was_standalone) && is_alone {
