@@ -38,6 +38,7 @@ mod world;
 /// What `quorate sim` and `quorate dev` need, and what is not offered to users.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::base::names::fault_name;
     pub use crate::judge::{Comparison, Shortfall, compare_with_zookeeper};
     pub use crate::report::costs::Costs;
     pub use crate::report::story::builder::encounters;

@@ -1,4 +1,4 @@
-//! Formats and parses host names and host lists as used in scenario files and reports.
+//! The names of hosts, ports and faults in scenario files and reports.
 
 use quorate_core::event::Port;
 
@@ -66,4 +66,16 @@ pub(crate) fn hosts(text: &str, servers: usize, all: usize) -> Vec<bool> {
 /// Formats server indexes as a comma-separated list of names.
 pub(crate) fn names(list: &[usize]) -> String {
     list.iter().map(|n| host_name(*n)).collect::<Vec<_>>().join(",")
+}
+
+/// Returns the name of a fault, as scenario files and all texts have it. `kind` is its spelling in schema 1 and in JSON
+/// results, which scripts rely on.
+#[must_use]
+pub fn fault_name(kind: &str) -> &str {
+    match kind {
+        "power-cut" | "torn-write" => "crash",
+        "shutdown" => "stop",
+        "stop" => "restart",
+        name => name,
+    }
 }

@@ -519,7 +519,7 @@ pub(crate) const HOLDER: &str = "oldest ";
 
 /// Returns a one-line description of a fault.
 pub(crate) fn describe(fault: &FaultSpec) -> String {
-    let mut text = format!("fault {} {}", fault.id, fault.kind.name());
+    let mut text = format!("fault {} {}", fault.id, crate::base::names::fault_name(fault.kind.name()));
     let parts = [("on", &fault.node), ("from", &fault.from), ("to", &fault.to), ("effect", &fault.effect)];
     for (word, value) in parts.into_iter().chain([("owner of", &fault.owner), ("op", &fault.op), ("path", &fault.path)])
     {

@@ -48,7 +48,7 @@ fn a_minority_with_the_leader_and_then_a_crash_are_two_outages() {
     let text = output_text(&run_sim(&["replay", &write(&dir.join("no-quorum.json"), scenario)]));
     let line = |reason: &str| text.lines().find(|line| line.contains(reason)).unwrap_or_else(|| panic!("{text}"));
     assert!(line("no quorum after partition").contains(" from 3.0 s to 3."), "{text}");
-    assert!(line("no quorum after torn-write").contains(" to 10."), "{text}");
+    assert!(line("no quorum after crash").contains(" to 10."), "{text}");
     assert!(rest.contains(line("  leaders ")), "the page shows another run: {text}");
 }
 

@@ -371,7 +371,7 @@ fn client_name(client: usize) -> String {
 
 /// Describes a fault by its kind and targets.
 fn describe(fault: &FaultSpec) -> String {
-    let kind = fault.kind.name();
+    let kind = names::fault_name(fault.kind.name());
     let side = |hosts: &str| if hosts == "*" { "all".to_owned() } else { hosts.to_owned() };
     match (&fault.node, &fault.from, &fault.to) {
         (Some(node), ..) => format!("{kind} {node}"),

@@ -46,6 +46,13 @@ impl fmt::Display for Outage {
     }
 }
 
+impl InjectedFault {
+    fn name(&self) -> &str {
+        // `quorate dev` gives the name itself as the kind.
+        if self.text.starts_with(&self.kind) { &self.kind } else { names::fault_name(&self.kind) }
+    }
+}
+
 impl Story {
     /// Returns each heading of the story with its lines, which contain no control characters.
     #[must_use]
@@ -77,7 +84,7 @@ impl Story {
         }
         // A step that names several servers is one fault for each, but gets one line.
         fn server(fault: &InjectedFault) -> Option<&str> {
-            fault.text.strip_prefix(&fault.kind)?.strip_prefix(' ').filter(|name| names::server(name).is_some())
+            fault.text.strip_prefix(fault.name())?.strip_prefix(' ').filter(|name| names::server(name).is_some())
         }
         let same_step = |a: &InjectedFault, b: &InjectedFault| {
             let same_end = a.until_ms.map(seconds) == b.until_ms.map(seconds);
@@ -95,7 +102,7 @@ impl Story {
         }
         let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
         for fault in &self.faults {
-            *counts.entry(&fault.kind).or_default() += 1;
+            *counts.entry(fault.name()).or_default() += 1;
         }
         let mut counts: Vec<_> = counts.into_iter().collect();
         counts.sort_by_key(|(_, count)| Reverse(*count));

@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use super::repeat;
 use super::settings::{effect, limit, schedule};
 use super::shape::{Hosts, Key, Shape, TAG, Unit, Variant, key};
+use crate::base::names::fault_name;
 use crate::spec::request::WriteFilter;
 use crate::spec::{At, Fault, FaultKind, FaultSpec, HOLDER, Host};
 
@@ -270,11 +271,7 @@ pub(super) fn is_fault(name: &str) -> bool {
 
 /// Returns the value of `do` for a kind of fault.
 pub(in crate::scenario) fn name_of(kind: FaultKind) -> &'static str {
-    match kind {
-        FaultKind::TornWrite => "crash",
-        FaultKind::Stop => "restart",
-        kind => ROWS.iter().find(|row| row.1 == kind).map_or(kind.name(), |row| row.0),
-    }
+    fault_name(kind.name())
 }
 
 /// Builds the fault for a valid entry.

@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use super::shape::{Hosts, Key, Shape, Unit, key};
+use crate::base::names::fault_name;
 use crate::scenario::{BOUNDS, INVARIANTS};
 use crate::spec::effect::Effect;
 use crate::spec::generate::Version;
@@ -252,12 +253,7 @@ fn as_switch(value: &Value) -> Option<Value> {
 }
 
 pub(super) fn random_faults() -> Shape {
-    let name = |old: &'static str| match old {
-        "power-cut" => "crash",
-        "stop" => "restart",
-        other => other,
-    };
-    let kinds = Shape::Choice("fault", KINDS.iter().map(|(_, old)| (name(old), (*old).into())).collect());
+    let kinds = Shape::Choice("fault", KINDS.iter().map(|(_, old)| (fault_name(old), (*old).into())).collect());
     let modes = ["isolate", "split", "leader", "leader-minority", "partial", "bridge", "sides"];
     let lasts = Shape::Duration(Unit::Ticks, 0, limit("hold_ticks")).or_range();
     let generator = vec![
