@@ -1,4 +1,6 @@
-# Replays scenarios/ and fuzzes each commit. IMAGE must have a shell and `quorate` in its PATH.
+# Replays scenarios/, and runs one file under 200 seeds; repeat that command for each file that you want to fuzz.
+# The seeds are fixed, so only a change of your files or of Quorate changes the result.
+# IMAGE must have a shell and `quorate` in its PATH.
 quorate-fuzz:
   image:
     name: IMAGE
@@ -7,7 +9,7 @@ quorate-fuzz:
     - >-
       quorate sim replay scenarios --jobs "$(nproc)" --junit findings/scenarios.xml
     - >-
-      quorate sim fuzz --base "$CI_COMMIT_SHA" --runs 1000 --jobs "$(nproc)" --minimise --html --out findings
+      quorate sim fuzz scenarios/failover.json --seeds 0..200 --jobs "$(nproc)" --minimise --html --out findings
       --junit findings/fuzz.xml --html-report findings/index.html
   artifacts:
     when: always

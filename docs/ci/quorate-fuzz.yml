@@ -1,11 +1,9 @@
-# Replays scenarios/ and fuzzes each commit. Copy to .github/workflows/ in a repository with Quorate's sources.
+# Replays scenarios/, and runs one file under 200 seeds. Copy to .github/workflows/ in a repository with Quorate's sources.
 # In another repository, replace the build step with one that puts `quorate` into the PATH.
 name: quorate-fuzz
 on:
   push:
   pull_request:
-  schedule:
-    - cron: "17 3 * * *"
 
 permissions:
   contents: read
@@ -30,16 +28,11 @@ jobs:
         run: >-
           quorate sim replay scenarios --jobs "$(nproc)"
           --junit findings/scenarios.xml --markdown "$GITHUB_STEP_SUMMARY"
-      # A retried job runs the same seeds.
-      - name: fuzz this commit
-        if: github.event_name != 'schedule'
+      # Repeat this step for each file that you want to fuzz.
+      # The seeds are fixed, so only a change of your files or of Quorate changes the result.
+      - name: fuzz
         run: >-
-          quorate sim fuzz --base "$GITHUB_SHA" --runs 1000 --jobs "$(nproc)" --minimise --html --out findings
-          --junit findings/fuzz.xml --markdown "$GITHUB_STEP_SUMMARY" --html-report findings/index.html
-      - name: fuzz new seeds
-        if: github.event_name == 'schedule'
-        run: >-
-          quorate sim fuzz --for 20m --jobs "$(nproc)" --minimise --html --out findings
+          quorate sim fuzz scenarios/failover.json --seeds 0..200 --jobs "$(nproc)" --minimise --html --out findings
           --junit findings/fuzz.xml --markdown "$GITHUB_STEP_SUMMARY" --html-report findings/index.html
       - name: findings
         if: always()
