@@ -81,7 +81,7 @@ unused_seed() {
 fuzz() {
     local code=0 small
     rm -rf "$findings"
-    "${quorate:?}" sim fuzz --jobs 2 --minimise --html --out "$findings" "$@" || code=$?
+    "${quorate:?}" sim fuzz --jobs 2 --coverage --minimise --html --out "$findings" "$@" || code=$?
     for small in "$findings"/*-min.json; do
         [[ ! -e $small ]] || { printf '\n-- %s, drawn in %s\n' "$small" "${small%.json}.html"; head --lines 300 "$small"; }
     done

@@ -44,6 +44,7 @@ pub mod internal {
     pub use crate::report::story::builder::encounters;
     pub use crate::report::story::encounters::Encounter;
     pub use crate::scenario::bugs::planted;
+    pub use crate::scenario::idle::fault_entries;
     pub use crate::scenario::reaches::cases;
     pub use crate::search::variants::{control, variant, with_current_generator};
     pub use crate::simulation::attach::internal::serve as attach;

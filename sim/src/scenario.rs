@@ -9,6 +9,7 @@ mod expectations;
 mod fault_options;
 #[doc(hidden)]
 pub mod freeze;
+pub(crate) mod idle;
 mod invariants;
 #[doc(hidden)]
 pub mod json_position;
@@ -46,7 +47,7 @@ pub use {expectations::Figures, problem::Locator};
 
 use crate::check::observe::{Outcome, Verdict};
 use crate::spec::generate::Version;
-use crate::spec::{At, FaultKind, FaultSpec, RunSpec};
+use crate::spec::{At, RunSpec};
 
 /// The invariant that is violated when two runs of the same spec differ.
 #[doc(hidden)]
@@ -303,10 +304,7 @@ impl Scenario {
     pub fn idle(&self, outcome: &Outcome) -> Vec<Difference> {
         let list = self.spec.faults.explicit.iter().enumerate();
         list.filter(|(_, fault)| outcome.verdict != Verdict::Violation && !outcome.took.contains(&fault.id))
-            .map(|(i, fault)| Difference {
-                field: format!("faults.explicit[{i}]"),
-                what: format!("{} had no effect{}", crate::spec::describe(fault), why_idle(fault)),
-            })
+            .map(|(i, fault)| idle::note(i, fault))
             .collect()
     }
 
@@ -379,20 +377,6 @@ impl Scenario {
             out.extend(e.unmet_znodes(&outcome.results.znodes));
         }
         out
-    }
-}
-
-/// Returns the likely reason why a step of schema 2 had no effect, as the end of a sentence.
-fn why_idle(fault: &FaultSpec) -> &'static str {
-    match fault.kind {
-        _ if matches!(fault.at, At::Request { .. }) => {
-            ": the clients sent fewer requests, or the fault changed nothing"
-        }
-        FaultKind::TornWrite => ": a write is torn only if the server is running and writes to its log within 1s",
-        FaultKind::DropReply => ": no matching write succeeded",
-        _ if fault.owner.is_some() => ": no session owned that znode within 2s",
-        _ if fault.needs_resolving() => ": no server had that role within 2s, or the fault changed nothing",
-        _ => "",
     }
 }
 

@@ -186,8 +186,8 @@ fn shards_merge_to_the_campaign() {
 #[test]
 fn a_campaign_names_its_generator_and_what_it_never_triggered() {
     let dir = TempDir::new("generators");
-    let (new, old, page) = (dir.file("new.json"), dir.file("old.json"), dir.file("page.md"));
-    let out = run_sim(&["fuzz", "--seeds", "0..1", "--json", "--report", &new, "--markdown", &page]);
+    let (new, old, page) = (dir.file("new.json"), dir.file("old.json"), dir.file("page.html"));
+    let out = run_sim(&["fuzz", "--seeds", "0..1", "--json", "--coverage", "--report", &new, "--html-report", &page]);
     let summary = lines(&out).pop().expect("a summary");
     assert_eq!(summary["generator"], 3);
     assert_eq!(summary["kinds"].as_object().map(|kinds| kinds.values().collect::<Vec<_>>()), Some(vec![&1.into()]));
@@ -226,7 +226,7 @@ fn a_campaign_runs_seeds_twice_and_writes_digests() {
     let dir = TempDir::new("digests");
     let file = dir.file("digests");
     let out = sim_succeeds(&["fuzz", "--seeds", "5..8", "--jobs", "2", "--twice", "--digests", &file]);
-    assert!(String::from_utf8_lossy(&out.stderr).contains(", 0 nondeterministic"), "{out:?}");
+    assert!(String::from_utf8_lossy(&out.stdout).contains(", 0 nondeterministic"), "{out:?}");
     let text = std::fs::read_to_string(&file).expect("written");
     let listed = text.strip_prefix("# generator 3\n").expect("the file names its generator");
     let digests: Vec<(&str, &str)> = listed.lines().filter_map(|l| l.split_once(' ')).collect();

@@ -4,6 +4,7 @@ mod ci;
 mod results;
 mod resume;
 mod story;
+mod summary;
 mod twins;
 
 use std::path::Path;

@@ -99,7 +99,7 @@ pub enum SimCommand {
     #[command(after_help = help::ATTACH_HELP)]
     Attach,
     /// Merge the reports of a campaign's shards
-    #[command(after_help = help::MERGE_HELP)]
+    #[command(after_help = help::MERGE_HELP, arg = seeds::coverage())]
     Merge(Merge),
     /// Enable each planted bug in turn and check that some seed detects it
     Mutants(Mutants),

@@ -1,16 +1,15 @@
-//! The summary of a fuzzing campaign, as a table or JSON, and the thresholds that detect a campaign with too little
-//! activity.
+//! The totals of a fuzzing campaign, and the thresholds that detect a campaign with too little activity.
 
 mod coverage;
 mod service;
 pub(crate) mod stored;
+mod text;
 
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
 
 use quorate_sim::RunSpec;
-use quorate_sim::spec::FaultKind;
 use quorate_support::exit::SimExit;
+use quorate_support::text::count;
 use quorate_support::version;
 use serde::{Deserialize, Serialize};
 
@@ -18,8 +17,7 @@ use crate::args::Connections;
 pub use crate::args::{Shard, Span};
 use crate::conclusion::Conclusion;
 use crate::seed_run::{PARTLY_CHECKED, RunResult, UNEXPECTED};
-use crate::twins::Totals;
-pub(crate) use coverage::Coverage;
+pub(crate) use coverage::{Coverage, fault_label};
 pub use service::{OUTAGE_BOUNDS_MS, Service};
 
 /// The schema version of the summary's JSON. Increment it for any change that could break a reader.
@@ -42,6 +40,8 @@ const EXCUSED_ONE_IN: u64 = 100;
 const WIDENED_ONE_IN: u64 = 25;
 /// The minimum number of runs for the activity thresholds to apply. Means over fewer runs are not reliable.
 pub const FLOOR_RUNS: u64 = 200;
+/// The number of runs in which each listed fault must have had an effect once. In fewer, it may miss by chance.
+const IDLE_STEP_RUNS: u64 = 10;
 
 /// The number of ranges of seeds that a text names. A corpus has hundreds.
 const MAX_LISTED_RANGES: usize = 16;
@@ -129,6 +129,13 @@ pub struct Failure {
     /// The story of the run as text.
     #[serde(default)]
     pub story: String,
+}
+
+impl Failure {
+    /// Returns the first expectation that the run missed, if that is why it failed. The text begins with its field.
+    pub(crate) fn expectation(&self) -> Option<&str> {
+        self.text.split(": ").next().filter(|_| self.verdict == UNEXPECTED)
+    }
 }
 
 /// The options of a campaign. All shards of one campaign must have the same settings.
@@ -247,11 +254,6 @@ pub struct Summary {
     pub exit: u8,
 }
 
-/// Returns the name that scenario files use for a kind of fault.
-fn name_of(kind: FaultKind) -> String {
-    serde_json::to_value(kind).ok().and_then(|v| v.as_str().map(str::to_owned)).unwrap_or_default()
-}
-
 impl Summary {
     /// Creates an empty summary.
     #[must_use]
@@ -311,6 +313,11 @@ impl Summary {
     pub(crate) fn partly_checked(&self) -> u64 {
         // A report of an earlier build lacks the count.
         self.service.partly_checked_runs.max(self.outside_fault_model + self.excused).min(self.pass + self.excused)
+    }
+
+    /// Returns the number of runs that cannot have ended before all their faults were due.
+    fn finished_runs(&self) -> u64 {
+        self.pass + self.excused + self.unexpected + self.liveness_failures
     }
 
     pub(crate) fn fully_passed(&self) -> u64 {
@@ -400,8 +407,8 @@ impl Summary {
     fn count_faults(&mut self, ran: &RunResult, spec: &RunSpec) {
         let swarm = if spec.faults.swarm { quorate_sim::generate::swarm(spec) } else { Vec::new() };
         for generator in swarm.iter().chain(&spec.faults.generate) {
-            let name = generator.schedule.map_or_else(|| name_of(generator.kind), |s| s.name().to_owned());
-            self.faults.entry(name).or_default().drawn += 1;
+            let name = generator.schedule.map_or(generator.kind.name(), |schedule| schedule.name());
+            self.faults.entry(name.into()).or_default().drawn += 1;
         }
         for (name, times) in ran.outcome.iter().flat_map(|o| &o.effective) {
             let count = self.faults.entry((*name).to_owned()).or_default();
@@ -411,9 +418,15 @@ impl Summary {
     }
 
     /// Returns a description of each activity threshold that the campaign misses.
-    fn missed_thresholds(&self) -> Vec<String> {
+    fn missed_thresholds(&self, coverage: Option<&Coverage>) -> Vec<String> {
         let mut out = Vec::new();
-        if self.runs < FLOOR_RUNS || !self.settings.floors {
+        let idle = coverage.and_then(|coverage| coverage.idle_steps.as_ref()).map_or(0, Vec::len);
+        // Another shard may see the effect, so that is left to the merge.
+        if self.settings.floors && idle > 0 && self.finished_runs() >= IDLE_STEP_RUNS && self.shard.is_none() {
+            let faults = count(idle as u64, "listed fault");
+            out.push(format!("too little activity: {faults} had no effect in any run; --no-floors accepts that"));
+        }
+        if self.runs < FLOOR_RUNS || !self.settings.floors || self.settings.scenario.is_some() {
             return out;
         }
         if self.worked * 1000 < self.runs * RUNS_PERMILLE {
@@ -452,8 +465,12 @@ impl Summary {
 
     /// Completes the summary after the last run: sorts the failures, checks the thresholds and returns the exit code.
     pub fn finish(&mut self) -> SimExit {
+        self.finish_with(None)
+    }
+
+    pub(crate) fn finish_with(&mut self, coverage: Option<&Coverage>) -> SimExit {
         self.failures.sort_by_key(|f| f.seed);
-        self.shortfalls = self.missed_thresholds();
+        self.shortfalls = self.missed_thresholds(coverage);
         let mut exit = SimExit::Clean;
         for (count, how) in [
             (self.unexpected, SimExit::Unexpected),
@@ -494,96 +511,6 @@ impl Summary {
             coverage: Option<&'a Coverage>,
         }
         serde_json::to_string(&Report { totals: self, coverage }).unwrap_or_default() + "\n"
-    }
-
-    /// Returns the summary as a human-readable table.
-    #[must_use]
-    pub fn table(&self, colour: bool) -> String {
-        self.table_with(None, colour)
-    }
-
-    pub(crate) fn table_with(&self, coverage: Option<&Coverage>, colour: bool) -> String {
-        let (red, green, plain) = if colour { ("\x1b[31m", "\x1b[32m", "\x1b[0m") } else { ("", "", "") };
-        let (conclusion, is_stopped) = (self.conclusion(), self.exit == SimExit::Stopped as u8);
-        let tint = match conclusion {
-            Conclusion::Failed => red,
-            Conclusion::Passed if !is_stopped => green,
-            _ => "",
-        };
-        let mut out = format!(
-            "{tint}{}: {} runs, {} failed{plain}; {} passed ({} needed extra recovery after disk faults), {} partly \
-             checked ({} inconclusive), {} violations, {} liveness failures, {} panics",
-            if is_stopped { "interrupted" } else { conclusion.words() },
-            self.runs,
-            self.failed(),
-            self.fully_passed(),
-            self.widened,
-            self.partly_checked(),
-            self.excused,
-            self.violations,
-            self.liveness_failures,
-            self.panics
-        );
-        if self.settings.twice {
-            let _ = write!(out, ", {} nondeterministic", self.nondeterministic);
-        }
-        if self.settings.scenario.is_some() {
-            let _ = write!(out, ", {} not as expected", self.unexpected);
-        }
-        if let Some(caveat) = self.caveat() {
-            let _ = write!(out, "\n  {:<18} {caveat}", "partly checked");
-        }
-        let twins = coverage.and_then(|coverage| coverage.twins.as_ref());
-        let rows = self.service.rows(true).into_iter().chain(coverage.into_iter().flat_map(Coverage::rows));
-        for (what, text) in rows.chain(twins.into_iter().flat_map(Totals::summary)) {
-            let _ = write!(out, "\n  {what:<18} {text}");
-        }
-        let _ = writeln!(out, "\n  {:<18} {:>14} {:>10} {:>12}", "", "total", "min", "mean");
-        for (what, a) in [
-            ("commits", self.commits),
-            ("leader changes", self.leader_changes),
-            ("effective faults", self.faults_effective),
-            ("reads checked", self.reads),
-            ("writes completed", self.writes),
-            ("quorum messages", self.messages),
-            ("virtual ms", self.virtual_ms),
-        ] {
-            let _ = writeln!(out, "  {what:<18} {:>14} {:>10} {:>12.1}", a.sum, a.min, a.mean);
-        }
-        if self.seconds > 0.0 {
-            let rate = self.runs as f64 / self.seconds;
-            let _ = writeln!(out, "  {:<18} {:>14.1} {:>10} {rate:>10.1}/s", "seconds", self.seconds, "");
-        }
-        if !self.faults.is_empty() {
-            let _ = writeln!(out, "  {:<18} {:>14} {:>10} {:>12}", "fault", "runs enabled", "runs hit", "times hit");
-            for (name, f) in &self.faults {
-                let _ = writeln!(out, "  {name:<18} {:>14} {:>10} {:>12}", f.drawn, f.runs, f.effective);
-            }
-        }
-        for f in &self.failures {
-            let file = f.file.as_deref().unwrap_or("no file");
-            let _ = writeln!(out, "  {red}seed {}: {} {}{plain}, {file}", f.seed, f.verdict, f.invariant);
-        }
-        for shortfall in &self.shortfalls {
-            let _ = writeln!(out, "  {red}{shortfall}{plain}");
-        }
-        out
-    }
-
-    /// Returns a table of how often the model checked each operation: the successes first, then each error code.
-    #[must_use]
-    pub fn operations_table(&self) -> String {
-        let mut out = format!("  {:<40} {:>10}  errors\n", "operation checked", "ok");
-        for (name, counts) in &self.operations {
-            let _ = write!(out, "  {name:<40} {:>10} ", counts.get(&0).copied().unwrap_or(0));
-            for (err, count) in counts.iter().rev().filter(|(err, _)| **err != 0) {
-                let _ = write!(out, " {err}: {count}");
-            }
-            out.push('\n');
-        }
-        let all: u64 = self.operations.values().flat_map(BTreeMap::values).sum();
-        let _ = writeln!(out, "  {all} checks in total, covering {} kinds of operation", self.operations.len());
-        out
     }
 
     /// Merges another part into this summary. The caller must have checked that both belong to the same campaign.

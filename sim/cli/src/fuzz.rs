@@ -12,8 +12,8 @@ use std::time::{Duration, Instant, SystemTime};
 
 use quorate_sim::corpus::{Corpus, CorpusBuilder};
 use quorate_sim::generate::Version;
-use quorate_sim::internal::Comparison;
-use quorate_sim::scenario::{DETERMINISM, Scenario};
+use quorate_sim::internal::{Comparison, fault_entries};
+use quorate_sim::scenario::{DETERMINISM, Locator, Scenario};
 use quorate_sim::trigger::Triggers;
 use quorate_sim::{Options, RunSpec};
 use quorate_support::exit::SimExit;
@@ -217,6 +217,16 @@ fn read_corpus(file: &Path) -> Result<Corpus, String> {
     Corpus::parse(&name, &input::read_text(file, Limit::SCENARIO).map_err(|e| format!("{name}: {e}"))?)
 }
 
+/// A scenario with the entries of its file's `faults`.
+type Listed = (Scenario, Vec<(Vec<u32>, String)>);
+
+fn read_scenario(file: &Path, mutant: Option<&str>) -> Result<Listed, String> {
+    let bytes = source::contents(file)?;
+    let (scenario, text) = source::read(file, &bytes, mutant)?;
+    let entries = fault_entries(&scenario, &Locator::new(&file.display().to_string(), text));
+    Ok((scenario, entries))
+}
+
 pub(crate) fn fuzz_with(options: &Fuzz, more: &SeedOptions) -> SimExit {
     let mutant = options.common.mutant.as_deref();
     let prepare = || -> Result<_, String> {
@@ -224,7 +234,7 @@ pub(crate) fn fuzz_with(options: &Fuzz, more: &SeedOptions) -> SimExit {
         let positions = corpus.as_ref().map(|corpus| (None, Span { from: 0, to: corpus.seeds.len() as u64 }));
         let checkpoint = more.resume.as_deref().map(Checkpoint::open).transpose()?;
         let seeds = positions.map_or_else(|| seeds_of(options, checkpoint.as_ref()), Ok)?;
-        let scenario = options.file.as_ref().map(|file| source::file(file, mutant)).transpose()?;
+        let scenario = options.file.as_ref().map(|file| read_scenario(file, mutant)).transpose()?;
         let files = [&options.report, &options.digests, &options.reach, &more.write_corpus, &more.resume];
         output::check_writable(files.into_iter().filter_map(Option::as_deref).chain(options.reports.files()))?;
         output::check_dir_writable(&options.common.out)?;
@@ -234,6 +244,7 @@ pub(crate) fn fuzz_with(options: &Fuzz, more: &SeedOptions) -> SimExit {
         Ok(prepared) => prepared,
         Err(e) => return output::usage(&e),
     };
+    let (scenario, entries) = scenario.unzip();
     let (scenario, list) = (scenario.as_ref(), corpus.as_ref().map(|corpus| &corpus.seeds[..]));
     if let Some(note) = scenario.and_then(findings::unchecked_under_seeds) {
         eprintln!("note: {note}");
@@ -248,7 +259,9 @@ pub(crate) fn fuzz_with(options: &Fuzz, more: &SeedOptions) -> SimExit {
     let began = Instant::now();
     let duration = options.duration.or_else(|| count.is_none().then_some(DEFAULT_DURATION));
     let until = duration.map(|d| began + d);
-    let floors = !options.no_floors && mutant.is_none() && of_file.is_none() && more.kind.is_none();
+    // A saved or frozen run lists whatever its seed drew, so a fault without an effect is no mistake there.
+    let is_saved = scenario.is_some_and(|scenario| !scenario.version.is_empty());
+    let floors = !options.no_floors && mutant.is_none() && list.is_none() && more.kind.is_none() && !is_saved;
     let connections = options.common.connections;
     let settings = Settings {
         mutant: options.common.mutant.clone(),
@@ -259,7 +272,8 @@ pub(crate) fn fuzz_with(options: &Fuzz, more: &SeedOptions) -> SimExit {
         scenario: options.file.as_deref().zip(scenario).map(|(file, scenario)| identify(file, scenario)),
         ..Settings::default()
     };
-    let (mut totals, mut coverage) = (Summary::new(settings, options.shard), Coverage::new(generator));
+    let mut totals = Summary::new(settings, options.shard);
+    let mut coverage = Coverage::new(generator, entries.unwrap_or_default());
     if let Some(Err(e)) = checkpoint.as_mut().map(|checkpoint| checkpoint.restore(&mut totals, &mut coverage)) {
         return output::usage(&e);
     }
@@ -278,7 +292,7 @@ pub(crate) fn fuzz_with(options: &Fuzz, more: &SeedOptions) -> SimExit {
         if let Some((ran, triggers, twins)) = ran {
             totals.add_seed(ran.seed);
             twins.iter().for_each(|twins| Totals::join(&mut coverage.twins, &Totals::of(twins)));
-            coverage.add(&ran.spec, &triggers);
+            coverage.add(&ran, &triggers);
             if let Some(outcome) = ran.outcome.as_ref().filter(|_| more.write_corpus.is_some() && !ran.failed()) {
                 chosen.add(outcome, &triggers, &ran.exercised);
             }
@@ -326,11 +340,12 @@ pub(crate) fn fuzz_with(options: &Fuzz, more: &SeedOptions) -> SimExit {
         eprintln!("{}", reached.words(span.from));
         written &= write(file, &reached.lines());
     }
-    let exit = conclude_with(&mut totals, Some(&coverage), options.common.json, options.report.as_deref());
+    let exit =
+        conclude_with(&mut totals, Some(&coverage), more.coverage, options.common.json, options.report.as_deref());
     written &= checkpoint.as_mut().is_none_or(|checkpoint| checkpoint.save(&totals, &coverage));
     written &= Results::of_campaign(&totals, &coverage, exit).write(&options.reports);
     if options.operations {
-        eprint!("{}", totals.operations_table());
+        print_text(&totals.operations_table(), options.common.json);
     }
     if totals.ended != Ended::Complete {
         let why = if totals.ended == Ended::Time { "time limit reached" } else { "stopped early" };
@@ -388,11 +403,7 @@ fn first_of_each(failures: &[Failure]) -> Vec<&Failure> {
     let mut seen = BTreeSet::new();
     let mut list: Vec<&Failure> = failures.iter().filter(|f| f.verdict != DETERMINISM).collect();
     list.sort_by_key(|f| f.seed);
-    list.retain(|f| {
-        // The text of a missed expectation begins with its field.
-        let expectation = f.text.split(": ").next().filter(|_| f.verdict == UNEXPECTED);
-        seen.insert((&f.invariant, expectation.or(minimise::panic_location(&f.invariant, &f.text))))
-    });
+    list.retain(|f| seen.insert((&f.invariant, f.expectation().or(minimise::panic_location(&f.invariant, &f.text)))));
     list
 }
 
@@ -418,23 +429,33 @@ fn record_run(
     }
 }
 
-/// Finishes a campaign or a merge: prints the table and JSON, writes the report file and returns the exit code.
+/// Finishes a campaign or a merge: prints the result, writes the report file and returns the exit code.
 pub fn conclude(totals: &mut Summary, as_json: bool, report: Option<&Path>) -> SimExit {
-    conclude_with(totals, None, as_json, report)
+    conclude_with(totals, None, false, as_json, report)
 }
 
 pub(crate) fn conclude_with(
     totals: &mut Summary,
     coverage: Option<&Coverage>,
+    shows_coverage: bool,
     as_json: bool,
     report: Option<&Path>,
 ) -> SimExit {
-    let exit = totals.finish();
-    eprint!("{}", totals.table_with(coverage, std::io::stderr().is_terminal()));
+    let exit = totals.finish_with(coverage);
+    let colour = if as_json { std::io::stderr().is_terminal() } else { std::io::stdout().is_terminal() };
+    print_text(&totals.result_text(coverage, colour), as_json);
+    if shows_coverage {
+        print_text(&totals.coverage_table(coverage), as_json);
+    }
     if as_json {
         print(&totals.json_with(coverage));
     }
     if report.is_none_or(|file| write(file, &totals.json_with(coverage))) { exit } else { exit.worse(SimExit::Usage) }
+}
+
+/// Prints text for people. With `--json`, standard output has only JSON.
+fn print_text(text: &str, as_json: bool) {
+    if as_json { eprint!("{text}") } else { print(text) }
 }
 
 /// Writes one line per seed, sorted, so that `diff` shows where two builds differ. The file of generator 1

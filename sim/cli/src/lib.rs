@@ -61,7 +61,7 @@ fn execute(command: &SimCommand, seeds: &SeedOptions) -> SimExit {
         SimCommand::Minimise(o) => minimise::run_with(o, seeds.generator),
         SimCommand::Fuzz(o) => fuzz::fuzz_with(o, seeds),
         SimCommand::Attach => attach::attach(),
-        SimCommand::Merge(o) => merge::merge(o),
+        SimCommand::Merge(o) => merge::merge_with(o, seeds.coverage),
         SimCommand::Mutants(o) => mutants::mutants(o),
         SimCommand::Renew(o) => renew::renew(o),
         SimCommand::Exhaust(o) => exhaust::exhaust(o),

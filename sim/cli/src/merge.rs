@@ -14,6 +14,10 @@ use crate::fuzz;
 /// Runs `quorate sim merge`.
 #[must_use]
 pub fn merge(options: &Merge) -> SimExit {
+    merge_with(options, false)
+}
+
+pub(crate) fn merge_with(options: &Merge, shows_coverage: bool) -> SimExit {
     if let Err(e) = output::check_writable(options.reports.files().chain(options.report.as_deref())) {
         return output::usage(&e);
     }
@@ -23,7 +27,13 @@ pub fn merge(options: &Merge) -> SimExit {
     };
     match join(parts) {
         Ok(mut whole) => {
-            let exit = fuzz::conclude_with(&mut whole, Some(&coverage), options.json, options.report.as_deref());
+            let exit = fuzz::conclude_with(
+                &mut whole,
+                Some(&coverage),
+                shows_coverage,
+                options.json,
+                options.report.as_deref(),
+            );
             whole.missing.iter().for_each(|part| eprintln!("error: no report covers {part}"));
             if Results::of_campaign(&whole, &coverage, exit).write(&options.reports) {
                 exit
@@ -45,8 +55,11 @@ fn read_all(files: &[PathBuf]) -> Result<(Vec<(String, Summary)>, Coverage), Str
             let (own, other) = (coverage.generator, all.generator);
             return Err(format!("{name}: its seeds are of generator {own}, but those of {first} are of {other}"));
         }
-        all.generator = coverage.generator;
-        all.join(&coverage);
+        if parts.is_empty() {
+            all = coverage;
+        } else {
+            all.join(&coverage);
+        }
         parts.push((name, part));
     }
     Ok((parts, all))

@@ -64,7 +64,7 @@ impl<'a> Checkpoint<'a> {
             return true;
         }
         let mut totals = Summary { ended: Ended::Stopped, ..totals.clone() };
-        totals.finish();
+        totals.finish_with(Some(coverage));
         self.save(&totals, coverage)
     }
 

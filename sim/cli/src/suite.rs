@@ -231,7 +231,7 @@ impl<'a> Suite<'a> {
             exit,
             cases: self.cases,
             of_files: true,
-            coverage: Vec::new(),
+            coverage: None,
             twins: self.twins,
             totals: &self.totals,
         };

@@ -36,7 +36,7 @@ def readme(context: Context) -> None:
     for command, shown in examples("sim"):
         arguments = [binary(context).resolve(), *shlex.split(command)[1:]]
         done = subprocess.run(arguments, cwd=context.directory, capture_output=True, text=True, check=False)
-        printed = done.stdout or done.stderr
+        printed = done.stdout
         equal(done.returncode, int(shown.startswith("failed")), f"the exit code of {command}")
         check(prints(shown, printed), f"README.md shows:\n{shown}but `{command}` printed:\n{printed}")
 

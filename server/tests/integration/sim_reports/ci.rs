@@ -113,6 +113,19 @@ fn a_violation_reaches_every_report() {
     assert!(output_text(&again).contains(" acknowledged, unknown how many lost"), "{again:?}");
 }
 
+/// Depending on the seed, a server finds its log intact, or damaged because its watermark is ahead.
+#[test]
+fn lying_disks_are_reported_as_lost_records() {
+    let dir = TempDir::new("lost-records");
+    let file = write(&dir.join("lie.json"), lying_disks());
+    let runs = json_lines(&run_sim(&["fuzz", &file, "--seeds", "0..20", "--json", "--out", &dir.file("out")]));
+    let texts: Vec<String> = runs.iter().map(|run| format!("{} {}", run["invariant"], run["text"])).collect();
+    assert!(texts.iter().all(|text| !text.contains("no fault has")), "{texts:#?}");
+    let names_the_loss =
+        |text: &String| text.starts_with(r#""U1""#) && text.contains("(Damaged); but the log was durable");
+    assert!(texts.iter().any(names_the_loss), "{texts:#?}");
+}
+
 #[test]
 fn coverage_counts_only_the_invariants_that_a_run_could_violate() {
     let dir = TempDir::new("coverage");
@@ -148,13 +161,19 @@ fn commands(text: &str) -> Vec<String> {
     let joined = text.replace("\n          --", " --").replace("\n      --", " --");
     let commands = joined.lines().filter(|line| line.starts_with("    "));
     let commands = commands.filter_map(|line| line.trim_start().strip_prefix("quorate sim "));
-    let smaller = [
-        ("--runs 1000", "--runs 1"),
-        ("--runs 200", "--runs 2"),
-        ("0..1000", "0..2"),
-        ("--for 20m", "--for 1s --base 0"),
-    ];
+    let smaller =
+        [("--runs 1000", "--runs 1"), ("0..200", "0..2"), ("0..1000", "0..2"), ("--for 20m", "--for 1s --base 0")];
     commands.map(|command| smaller.iter().fold(command.to_owned(), |text, (a, b)| text.replace(a, b))).collect()
+}
+
+const TEMPLATES: [&str; 2] =
+    [include_str!("../../../../docs/ci/quorate-fuzz.yml"), include_str!("../../../../docs/ci/gitlab-ci.yml")];
+
+#[test]
+fn the_templates_run_no_unused_seeds() {
+    for command in TEMPLATES.into_iter().flat_map(commands).filter(|command| command.starts_with("fuzz")) {
+        assert!(command.starts_with("fuzz scenarios/") && command.contains(" --seeds 0.."), "{command}");
+    }
 }
 
 #[test]
@@ -163,16 +182,12 @@ fn the_commands_of_the_manual_and_its_pipelines_run() {
     write_scenario(&dir.join("scenarios/failover.json"), 1, json!([]), json!({"verdict": "pass"}));
     write(&dir.join("findings/quorate-seed-N.json"), lying_disks());
     let hash = "7b0beb5f0c1d2e3f4a5b6c7d8e9f00112233aabb";
-    for page in [
-        include_str!("../../../../docs/fuzzing-in-ci.md"),
-        include_str!("../../../../docs/ci/quorate-fuzz.yml"),
-        include_str!("../../../../docs/ci/gitlab-ci.yml"),
-    ] {
+    for page in [include_str!("../../../../docs/fuzzing-in-ci.md")].into_iter().chain(TEMPLATES) {
         assert!(commands(page).len() >= 2, "{page}");
         for command in commands(page) {
             let out = Command::new("sh")
                 .args(["-c", &format!("git() {{ echo {hash}; }}; \"$0\" sim {command}"), env!("CARGO_BIN_EXE_quorate")])
-                .envs([("GITHUB_SHA", hash), ("CI_COMMIT_SHA", hash), ("GITHUB_STEP_SUMMARY", "summary.md")])
+                .env("GITHUB_STEP_SUMMARY", "summary.md")
                 .current_dir(&*dir)
                 .output()
                 .expect("sh starts");

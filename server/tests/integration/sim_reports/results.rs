@@ -73,7 +73,7 @@ fn the_first_word_the_badges_and_the_test_case_agree() {
         assert_eq!((&line["verdict"], &line["result"]), (&json!("pass"), &json!(result)));
 
         let out = run_sim(&["fuzz", &file, "--seeds", "0..1", "--out", &dir.file("out"), "--html-report", &report]);
-        assert!(output_text(&out).contains(&format!("{words}: 1 runs")), "{out:?}");
+        assert!(output_text(&out).contains(&format!("{words}: 1 run,")), "{out:?}");
         assert!(read_to_string(&report).unwrap().contains(&format!(r#"class="badge {words}""#)), "{words}");
     }
 }

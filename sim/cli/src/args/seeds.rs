@@ -1,4 +1,4 @@
-//! The options that say which generator and which seeds a command uses, and whether its runs get twins.
+//! The options that say which generator and which seeds a command uses, and what it reports beyond the result.
 //!
 //! Callers can write the structs of the commands as literals, so those gain no fields. A command with one of these
 //! options is parsed as [`SimCommand::WithSeedOptions`].
@@ -10,12 +10,13 @@ use quorate_sim::generate::Version;
 
 use super::{Sim, SimCommand, help};
 
-/// `--generator`, `--kind`, `--corpus`, `--write-corpus`, `--resume` and `--zookeeper`.
+/// `--generator`, `--kind`, `--corpus`, `--write-corpus`, `--resume`, `--zookeeper` and `--coverage`.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct SeedOptions {
     pub(crate) generator: Option<Version>,
     pub(crate) kind: Option<String>,
     pub(crate) compares: bool,
+    pub(crate) coverage: bool,
     pub(crate) corpus: Option<PathBuf>,
     pub(crate) write_corpus: Option<PathBuf>,
     pub(crate) resume: Option<PathBuf>,
@@ -32,7 +33,12 @@ pub(super) fn zookeeper() -> Arg {
     Arg::new("zookeeper").long("zookeeper").action(ArgAction::SetTrue).help(help)
 }
 
-pub(super) fn of_fuzz() -> [Arg; 6] {
+pub(super) fn coverage() -> Arg {
+    let help = "Also show the activity of the runs, their faults, and the rules, knobs and exceptions never triggered";
+    Arg::new("coverage").long("coverage").action(ArgAction::SetTrue).help(help)
+}
+
+pub(super) fn of_fuzz() -> [Arg; 7] {
     let file =
         |name, help| Arg::new(name).long(name).value_name("FILE").value_parser(value_parser!(PathBuf)).help(help);
     [
@@ -44,6 +50,7 @@ pub(super) fn of_fuzz() -> [Arg; 6] {
             .help("Run only the seeds of this kind")
             .conflicts_with_all(["file", "corpus", "shard"]),
         zookeeper(),
+        coverage(),
         file("corpus", "Run the seeds that this file lists, with the generator that it names").conflicts_with_all([
             "file",
             "seeds",
@@ -84,7 +91,8 @@ impl FromArgMatches for Sim {
         let (corpus, write_corpus) = (get(matches, "corpus"), get(matches, "write-corpus"));
         let (kind, compares) = (get(matches, "kind"), get(matches, "zookeeper").unwrap_or_default());
         let (generator, resume) = (get(matches, "generator"), get(matches, "resume"));
-        let options = SeedOptions { generator, kind, compares, corpus, write_corpus, resume };
+        let coverage = get(matches, "coverage").unwrap_or_default();
+        let options = SeedOptions { generator, kind, compares, coverage, corpus, write_corpus, resume };
         let command = Derived::from_arg_matches(matches)?.command;
         let is_plain = options == SeedOptions::default();
         Ok(Self { command: if is_plain { command } else { SimCommand::WithSeedOptions(Box::new(command), options) } })

@@ -92,6 +92,6 @@ impl Service {
         if self.lost_unknown_runs > 0 {
             writes += &format!("; unknown for {} without a leader at the end", count(self.lost_unknown_runs, "run"));
         }
-        [("outages", outages), ("writes", writes), ("sessions", format!("{} expired", self.sessions_expired))]
+        [("writes", writes), ("sessions", format!("{} expired", self.sessions_expired)), ("outages", outages)]
     }
 }

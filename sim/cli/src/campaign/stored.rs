@@ -64,8 +64,8 @@ pub(crate) fn differing_setting(a: &Settings, b: &Settings, is_split: bool) -> O
         ("version", a.version != b.version),
         ("mutant", a.mutant != b.mutant),
         ("twice", a.twice != b.twice),
-        ("floors", a.floors != b.floors),
         ("scenario", a.scenario.as_ref().map(|s| &s.hash) != b.scenario.as_ref().map(|s| &s.hash)),
+        ("floors", a.floors != b.floors),
         ("whole", is_split && a.whole != b.whole),
     ];
     differs.into_iter().find_map(|(field, differs)| differs.then_some(field))

@@ -6,7 +6,7 @@ use std::path::{Component, Path};
 use quorate_sim::report::story::duration_text;
 
 use super::{Case, MAX_DESCRIBED, Results, Status, coverage, escape};
-use crate::campaign::{OUTAGE_BOUNDS_MS, Summary};
+use crate::campaign::{OUTAGE_BOUNDS_MS, Summary, fault_label};
 use crate::twins::{Figure, REFERENCE, Totals};
 
 const STYLE: &str = include_str!("report.css");
@@ -19,13 +19,10 @@ pub(super) fn document(results: &Results<'_>, file: &Path) -> String {
          <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n\
          <title>{title}: {verdict}</title>\n<style>\n{STYLE}</style>\n</head>\n<body>\n\
          <header><h1>{title}</h1><span class=\"badge {verdict}\">{verdict}</span><span>{}</span></header>\n\
-         <div class=\"columns\">\n<section id=\"summary\"><h2>Summary</h2><table>\n",
+         <div class=\"columns\">\n",
         escape(&results.headline)
     );
-    for (label, text) in results.figures() {
-        let _ = writeln!(out, "<tr><th>{label}</th><td>{}</td></tr>", escape(&text));
-    }
-    out += "</table></section>\n";
+    out += &section("summary", "Summary", &results.figures());
     out += &outages(totals);
     out.extend(results.twins.as_ref().map(twins));
     out += "</div>\n";
@@ -34,10 +31,18 @@ pub(super) fn document(results: &Results<'_>, file: &Path) -> String {
     out += &faults(totals);
     out += &invariants(totals);
     out += "</div>\n";
+    if let Some(coverage) = results.coverage {
+        out += &section("triggers", "Rules, knobs and exceptions", &coverage.rows());
+    }
     if results.of_files {
         out += &files(&results.cases);
     }
     out + "</body>\n</html>\n"
+}
+
+fn section(id: &str, heading: &str, rows: &[(&str, String)]) -> String {
+    let rows = rows.iter().map(|(label, text)| format!("<tr><th>{label}</th><td>{}</td></tr>\n", escape(text)));
+    format!("<section id=\"{id}\"><h2>{heading}</h2><table>\n{}</table></section>\n", rows.collect::<String>())
 }
 
 /// Returns two table cells: a count, and a bar that shows it as a share of `whole`.
@@ -139,7 +144,7 @@ fn faults(totals: &Summary) -> String {
         rows.len()
     );
     for (name, count) in rows {
-        let (class, name, runs) = (row_class(count.runs), escape(name), bar(count.runs, totals.runs));
+        let (class, name, runs) = (row_class(count.runs), escape(&fault_label(name)), bar(count.runs, totals.runs));
         let _ = writeln!(out, "<tr{class}><td>{name}</td>{runs}<td class=\"number\">{}</td></tr>", count.effective);
     }
     out + "</table></section>\n"

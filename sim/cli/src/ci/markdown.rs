@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use quorate_sim::report::plain_text;
 use quorate_sim::report::story::duration_text;
 
-use super::{Case, MAX_DESCRIBED, Results, coverage};
+use super::{Case, MAX_DESCRIBED, Results};
 
 /// The most scenario files that the table lists.
 const MAX_LISTED: usize = 1000;
@@ -17,7 +17,6 @@ pub(super) fn document(results: &Results<'_>) -> String {
     for (label, text) in results.figures() {
         let _ = writeln!(out, "- {label}: {}", inline(&text));
     }
-    out += &coverage_lines(results);
     let is_only = results.of_files && results.cases.len() == 1;
     let described: Vec<&Case> = results.cases.iter().filter(|case| case.is_bad() || is_only).collect();
     for case in described.iter().take(MAX_DESCRIBED) {
@@ -43,22 +42,6 @@ pub(super) fn document(results: &Results<'_>) -> String {
         out += "\n</details>\n";
     }
     out
-}
-
-fn coverage_lines(results: &Results<'_>) -> String {
-    let line = |label: &str, verb: &str, all: Vec<(&str, u64)>| {
-        let names = |hit: bool| all.iter().filter(|(_, runs)| (*runs > 0) == hit).map(|(name, _)| *name).collect();
-        let (hit, missed): (Vec<&str>, Vec<&str>) = (names(true), names(false));
-        let list = match (hit.len(), missed.len()) {
-            (0, _) | (_, 0) => String::new(),
-            (few, many) if few < many => format!(" ({})", hit.join(", ")),
-            _ => format!(" (all but {})", missed.join(", ")),
-        };
-        format!("- {label}: {} of {} {verb}{}\n", hit.len(), all.len(), inline(&list))
-    };
-    let faults = coverage::faults(results.totals).into_iter().map(|(name, count)| (name, count.runs));
-    let invariants = coverage::invariants(results.totals).into_iter().map(|(rule, count)| (rule.id, count.runs));
-    line("kinds of faults", "took effect", faults.collect()) + &line("invariants", "exercised", invariants.collect())
 }
 
 /// Escapes text so that it stays literal in a heading, a list item or a table cell.

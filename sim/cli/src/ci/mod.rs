@@ -101,21 +101,22 @@ pub(crate) struct Results<'a> {
     /// Whether each case is a scenario file. Otherwise the cases are those of a campaign.
     pub(crate) of_files: bool,
     pub(crate) totals: &'a Summary,
-    /// The generator and what was triggered, as labels and texts.
-    pub(crate) coverage: Vec<(&'static str, String)>,
+    /// What the runs of a campaign reached.
+    pub(crate) coverage: Option<&'a Coverage>,
     pub(crate) twins: Option<Totals>,
 }
 
 impl<'a> Results<'a> {
     /// Describes a finished campaign.
-    pub(crate) fn of_campaign(totals: &'a Summary, coverage: &Coverage, exit: SimExit) -> Self {
-        let (coverage, twins) = (coverage.rows(), coverage.twins.clone());
+    pub(crate) fn of_campaign(totals: &'a Summary, coverage: &'a Coverage, exit: SimExit) -> Self {
+        let faults = totals.fault_rows(Some(coverage));
+        let faults: String = faults.iter().map(|(label, text)| format!("\n{label}: {text}")).collect();
         let mut cases: Vec<Case> = totals.failures.iter().map(Case::of_failure).collect();
         let mut add = |name: &str, status, result: &str, message: String| {
             cases.push(Case { message, ..Case::new(name, status, result) });
         };
         if !totals.shortfalls.is_empty() {
-            add("activity thresholds", Status::Failed, "too little activity", totals.shortfalls.join("\n"));
+            add("activity thresholds", Status::Failed, "too little activity", totals.shortfalls.join("\n") + &faults);
         }
         if !totals.missing.is_empty() {
             add("all shards", Status::Error, "incomplete", format!("no report covers {}", totals.missing.join(", ")));
@@ -137,7 +138,7 @@ impl<'a> Results<'a> {
             // The name is the same in every campaign, so that a CI server can show its history.
             let passed =
                 format!("{} passed, of the seeds {}", count(totals.fully_passed(), "run"), totals.seeds_text());
-            let details = coverage.iter().fold(passed, |all, (label, text)| format!("{all}\n{label}: {text}"));
+            let details = format!("{passed}\ngenerator: {}{faults}", coverage.generator);
             cases.push(Case {
                 details,
                 seconds: totals.seconds,
@@ -152,8 +153,8 @@ impl<'a> Results<'a> {
             cases,
             of_files: false,
             totals,
-            coverage,
-            twins,
+            coverage: Some(coverage),
+            twins: coverage.twins.clone(),
         }
     }
 
@@ -185,10 +186,11 @@ impl<'a> Results<'a> {
         rows.push(("time", format!("{simulated:.0} s simulated in {:.1} s", totals.seconds)));
         let (commits, changes) =
             (count(totals.commits.sum, "commit"), count(totals.leader_changes.sum, "leader change"));
-        rows.push(("activity", format!("{commits}, {changes}, {}", count(totals.faults_effective.sum, "fault"))));
+        rows.push(("activity", format!("{commits}, {changes}")));
         rows.extend(totals.service.rows(!self.of_files));
+        rows.extend(totals.fault_rows(self.coverage));
         rows.extend(totals.settings.mutant.clone().map(|id| ("planted bug", id)));
-        rows.extend(self.coverage.iter().cloned());
+        rows.extend(self.coverage.map(|coverage| ("generator", coverage.generator.to_string())));
         rows.extend(self.twins.iter().flat_map(Totals::summary));
         rows.push(("version", totals.settings.version.clone()));
         rows
