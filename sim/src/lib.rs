@@ -38,11 +38,13 @@ mod world;
 /// What `quorate sim` and `quorate dev` need, and what is not offered to users.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::base::names::fault_name;
     pub use crate::judge::{Comparison, Shortfall, compare_with_zookeeper};
     pub use crate::report::costs::Costs;
     pub use crate::report::story::builder::encounters;
     pub use crate::report::story::encounters::Encounter;
     pub use crate::scenario::bugs::planted;
+    pub use crate::scenario::idle::fault_entries;
     pub use crate::scenario::reaches::cases;
     pub use crate::search::variants::{control, variant, with_current_generator};
     pub use crate::simulation::attach::internal::serve as attach;
