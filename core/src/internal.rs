@@ -52,7 +52,7 @@ pub const fn has_wrong_tree(peer: &Peer) -> bool {
     peer.has_wrong_tree()
 }
 
-/// Returns the listed servers that a server's members lack, if it has yielded to their ensemble.
+/// Returns the listed servers to whose ensemble a server has yielded.
 #[must_use]
 pub fn rivals(peer: &Peer) -> Vec<&Member> {
     peer.rivals()
@@ -109,10 +109,10 @@ pub fn backup_memory(tree: &DataTree) -> u64 {
     tree.estimate_without_values()
 }
 
-/// Returns whether the configuration `active` of the server `me` lacks most of its server `lines`.
+/// Returns whether the server `me` can have a quorum of the configuration `active` without most of its server `lines`.
 #[must_use]
-pub fn lacks_most(me: Sid, active: &str, lines: &Ensemble) -> bool {
-    Ensemble::read(active).is_some_and(|active| crate::peer::rivals::lacks_most(me, &active, lines))
+pub fn bypasses(me: Sid, active: &str, lines: &Ensemble) -> bool {
+    Ensemble::read(active).is_some_and(|active| crate::peer::rivals::bypasses(me, &active, lines))
 }
 
 /// Returns the members that a reconfiguration or a leader has left in the tree.

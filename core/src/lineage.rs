@@ -23,7 +23,7 @@ pub use identity::EnsembleId;
 pub(crate) use identity::{Identity, put_identity, read_identity};
 pub use provenance::Evidence;
 pub(crate) use provenance::{Contents, Provenance, Sample, Samples};
-pub(crate) use relation::{Greeting, Relation};
+pub(crate) use relation::{Greeting, Relation, Sighting};
 
 /// The number of epochs that `quorate members force` skips, which is more than the lost servers can have used. A gap of
 /// this size in a history records that an operator accepted the loss of whatever other servers committed in those

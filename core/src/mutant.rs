@@ -487,6 +487,14 @@ planted! {
     Q134 PreVoteDoesNotWait,
     /// Each pause of the leader grants every session a full timeout.
     Q135 PauseRenewsSessions,
+    /// A server takes the members on its disk, although it has no address in common with them.
+    Q136 CopiedMembersAreTaken,
+    /// A server never asks whether the servers of its list are another ensemble.
+    Q137 RivalsAreIgnored,
+    /// A server keeps an election connection that leads to another ensemble.
+    Q138 WrongAddressIsKept,
+    /// A conflict with the leader of another ensemble costs a server its vote.
+    Q139 StrangerCostsTheVote,
 }
 
 /// The former name of [`Planted`].

@@ -69,9 +69,8 @@ impl Ensemble {
     #[must_use]
     #[doc(hidden)]
     pub fn shares_a_member_with(&self, other: &Self) -> bool {
-        let is_wildcard = |member: &Member| member.hosts().all(|host| matches!(host, "0.0.0.0" | "::" | "[::]"));
-        let has_only_wildcards = self.members.iter().all(is_wildcard);
-        self.members.iter().any(|member| (has_only_wildcards || !is_wildcard(member)) && other.has_line_of(member))
+        let has_only_wildcards = self.members.iter().all(Member::is_wildcard);
+        self.members.iter().any(|member| (has_only_wildcards || !member.is_wildcard()) && other.has_line_of(member))
     }
 
     /// Returns whether a member has the id of `line`, and one of its quorum addresses.

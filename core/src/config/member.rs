@@ -158,9 +158,14 @@ impl Member {
         self.quorum_addresses().map(|address| split_port(address).0)
     }
 
+    /// Returns whether the line names no machine, as a server's own line may.
+    pub(crate) fn is_wildcard(&self) -> bool {
+        self.hosts().all(|host| matches!(host, "0.0.0.0" | "::" | "[::]"))
+    }
+
     /// Returns the number by which a learner tells its leader where it is.
-    pub(crate) fn address_checksum(&self) -> u32 {
-        crc32fast::hash(self.quorum.to_ascii_lowercase().as_bytes())
+    pub(crate) fn address_checksum(&self) -> Option<u32> {
+        (!self.is_wildcard()).then(|| crc32fast::hash(self.quorum.to_ascii_lowercase().as_bytes()))
     }
 
     /// Returns whether the member's line lists more than one address.

@@ -96,6 +96,8 @@ pub(crate) struct Circumstances {
     /// The newest epoch and zxid that the server can have acknowledged, if it is damaged and knows them. It then votes
     /// for a candidate that has at least that much.
     pub(crate) damaged_log_end: Option<(Epoch, Zxid)>,
+    /// A leader of another ensemble, and the time until which the server does not try to join it again.
+    pub(crate) avoided_leader: Option<(Sid, Millis)>,
     pub(crate) accepted_epoch: Epoch,
     pub(crate) has_slow_disk: bool,
 }

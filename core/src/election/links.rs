@@ -25,7 +25,7 @@ use crate::event::{CloseCause, Event, LinkEvent, Outbox, Port};
 use crate::hash::IdMap;
 use crate::ids::{LinkId, Millis, Now, Sid};
 use crate::jute::Reader;
-use crate::lineage::{Greeting, Relation};
+use crate::lineage::{Greeting, Relation, Sighting};
 use crate::mutant::{Mutants, plant};
 use crate::quorum::Verifier;
 use crate::wire::inbuf::InBuf;
@@ -102,10 +102,8 @@ struct Remote {
     address: Option<Arc<str>>,
     /// The server's greeting on the established connection.
     affiliation: Option<Greeting>,
-    /// Whether the server's last notification on that connection said that it has a leader.
-    has_leader: bool,
-    /// Whether the members in that notification were all at other addresses than this server's.
-    is_apart: bool,
+    /// What the server's last notification on that connection has shown.
+    seen: Sighting,
 }
 
 /// The maximum number of times that the timeout of a silent connection is doubled.
@@ -553,7 +551,7 @@ impl Links {
         let remote = self.remotes.or_default(sid);
         remote.dialing = remote.dialing.filter(|d| *d != link);
         remote.channel = Some(link);
-        (remote.affiliation, remote.has_leader, remote.is_apart) = (None, false, false);
+        (remote.affiliation, remote.seen) = Default::default();
         remote.undrained = sent;
         remote.heard_ms = ctx.now.mono_ms;
         remote.redial_at = None;
@@ -629,7 +627,7 @@ impl Links {
                     if relation != Relation::Foreign {
                         deliver(sid, &Notification { config: n.config.filter(|_| relation.gives_members()), ..n });
                     }
-                    if relation == Relation::Foreign || self.is_apart(sid) {
+                    if self.may_mislead(sid) {
                         // The connection counts as silent, so it is replaced, which looks the server's name up again.
                         let remote = self.remotes.or_default(sid);
                         remote.silences = remote.silences.min(MAX_STRANGER_DOUBLINGS);

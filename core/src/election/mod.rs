@@ -177,12 +177,13 @@ impl Election {
         self.next_report_at = now.mono_ms + STALLED_MS;
         self.waits_for_loading_until.get_or_insert(now.mono_ms + LOADING_TICKS * self.tick_ms);
         self.links.forget_unreachable();
+        self.links.close_misleading(out);
         let reaction = self.fle.look(now.mono_ms, own);
         let vote = self.fle.announcement().vote;
-        let withdrawn = self.fle.withdrawal_reason();
-        let epoch = if withdrawn.is_some() { own.epoch } else { vote.epoch };
+        // A lowered standing hides the epoch only from the other servers.
+        let epoch = if (vote.zxid, vote.epoch) == (own.zxid, Epoch::MIN) { own.epoch } else { vote.epoch };
         out.event(Event::ElectionStarted { round: self.fle.round(), zxid: vote.zxid, epoch });
-        if let Some(why) = withdrawn {
+        if let Some(why) = self.fle.withdrawal_reason() {
             out.event(Event::Warning(why.into()));
         }
         self.react(now, reaction, out, decision);
@@ -375,11 +376,6 @@ impl Election {
     /// Returns each connected server of another ensemble, and whether it has a leader.
     pub(crate) fn foreigners(&self) -> impl Iterator<Item = (Sid, bool)> {
         self.links.foreigners()
-    }
-
-    /// Returns whether the name of `sid` has led to a server with wholly other members.
-    pub(crate) fn is_apart(&self, sid: Sid) -> bool {
-        self.links.is_apart(sid)
     }
 
     /// Returns what the election that ended with `decision` has found out about the data of the voters.

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::config::{Configuration, Ensemble, JoinOptions, Member, SizeSource};
 use crate::ids::Sid;
 use crate::jute::{Put as _, Reader, frame};
-use crate::lineage::{Greeting, Identity, Relation, put_identity, read_identity};
+use crate::lineage::{Greeting, Identity, Relation, Sighting, put_identity, read_identity};
 use crate::wire::notification::{Notification, VoterState};
 
 /// Starts a report. It is no valid state of a notification, so a server that knows no probes skips the frame.
@@ -85,7 +85,8 @@ impl Report {
 
     /// Returns what the reporting server is to one with this identity.
     pub(crate) fn relation(&self, own: Option<Identity>) -> Relation {
-        Greeting::new(own, true).relation(Some(Greeting::new(self.identity, self.has_history)), self.is_serving())
+        let seen = Sighting { has_leader: self.is_serving(), ..Sighting::default() };
+        Greeting::new(own, true).relation(Some(Greeting::new(self.identity, self.has_history)), seen)
     }
 
     /// Returns whether the server names another ensemble than this one.

@@ -16,6 +16,15 @@ pub(crate) struct Greeting {
     pub(crate) has_history: bool,
 }
 
+/// What another server's latest notification shows.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Sighting {
+    pub(crate) has_leader: bool,
+    /// Whether its members have no address in common with this server's.
+    pub(crate) is_apart: bool,
+    pub(crate) has_older_members: bool,
+}
+
 /// What a server may take from another, from the most to the least.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum Relation {
@@ -37,13 +46,19 @@ impl Greeting {
         Self { id: identity.map(|it| it.id), is_chosen: identity.is_some_and(Identity::is_chosen), has_history }
     }
 
-    /// Returns the relation to a server with the greeting `theirs`, which may have a leader.
-    pub(crate) fn relation(self, theirs: Option<Self>, has_leader: bool) -> Relation {
-        let Some(theirs) = theirs.filter(|_| self.id.is_some()) else { return Relation::Unknown };
+    /// Returns the relation to a server with the greeting `theirs`.
+    pub(crate) fn relation(self, theirs: Option<Self>, seen: Sighting) -> Relation {
+        let is_elsewhere = seen.has_leader && seen.is_apart;
+        let (Some(own), Some(theirs)) = (self.id, theirs) else {
+            // Newer members may be this server's own, after a reconfiguration that has replaced every address.
+            let is_foreign = self.id.is_some() && is_elsewhere && seen.has_older_members;
+            return if is_foreign { Relation::Foreign } else { Relation::Unknown };
+        };
         // An unused volume of another ensemble has nothing to lose, so it may join, and be joined.
-        let would_conflict = self.has_history && (theirs.has_history || has_leader);
+        let would_conflict = self.has_history && (theirs.has_history || seen.has_leader);
         match theirs.id {
-            id if id == self.id => Relation::Kin,
+            Some(id) if id == own => Relation::Kin,
+            _ if is_elsewhere => Relation::Foreign,
             Some(_) if self.is_chosen && theirs.is_chosen && would_conflict => Relation::Foreign,
             Some(_) => Relation::Unproven,
             None => Relation::Nameless,
@@ -72,21 +87,35 @@ mod tests {
         (0..12).map(move |n| Greeting { id: id(n / 4), is_chosen: n & 1 > 0, has_history: n & 2 > 0 })
     }
 
+    fn sightings() -> impl Iterator<Item = Sighting> {
+        (0..8).map(|n| Sighting { has_leader: n & 1 > 0, is_apart: n & 2 > 0, has_older_members: n & 4 > 0 })
+    }
+
     #[test]
     fn only_proof_makes_a_server_foreign_and_only_kin_that_greets_changes_known_members() {
         for (mine, theirs) in greetings().flat_map(|mine| greetings().map(move |theirs| (mine, theirs))) {
-            for has_leader in [false, true] {
-                let relation = mine.relation(Some(theirs), has_leader);
-                assert_eq!(relation.gives_members(), mine.id.is_none() || mine.id == theirs.id);
-                assert_eq!(relation.is_other(), mine.id.zip(theirs.id).is_some_and(|(a, b)| a != b));
-                let is_proven = relation.is_other() && mine.is_chosen && theirs.is_chosen;
-                assert!(relation != Relation::Foreign || (is_proven && mine.has_history));
-                let follows_with_data = mine.has_history && has_leader && relation != Relation::Foreign;
-                assert!(!(is_proven && follows_with_data), "{mine:?} would follow {theirs:?}");
-                assert_eq!(mine.relation(None, has_leader), Relation::Unknown);
+            for seen in sightings() {
+                let (relation, case) = (mine.relation(Some(theirs), seen), (mine, theirs, seen));
+                assert_eq!(relation.gives_members(), mine.id.is_none() || mine.id == theirs.id, "{case:?}");
+                let differs = mine.id.zip(theirs.id).is_some_and(|(own, other)| own != other);
+                assert!(!differs || relation.is_other(), "{case:?}");
+                let is_elsewhere = seen.has_leader && seen.is_apart && !relation.gives_members();
+                let is_proven = differs && mine.is_chosen && theirs.is_chosen && mine.has_history;
+                assert!(relation != Relation::Foreign || is_proven || is_elsewhere, "{case:?}");
+                let may_follow = seen.has_leader && relation != Relation::Foreign;
+                assert!(!(may_follow && (is_proven || is_elsewhere)), "{case:?}");
             }
-            let ignores = |a: Greeting, b| a.relation(Some(b), false) == Relation::Foreign;
+            let ignores = |a: Greeting, b| a.relation(Some(b), Sighting::default()) == Relation::Foreign;
             assert_eq!(ignores(mine, theirs), ignores(theirs, mine), "one would wait for the other's vote");
+        }
+    }
+
+    #[test]
+    fn server_that_does_not_greet_is_trusted_unless_it_serves_elsewhere_with_older_members() {
+        for (mine, seen) in greetings().flat_map(|mine| sightings().map(move |seen| (mine, seen))) {
+            let is_foreign =
+                mine.id.is_some() && seen == Sighting { has_leader: true, is_apart: true, has_older_members: true };
+            assert_eq!(mine.relation(None, seen), if is_foreign { Relation::Foreign } else { Relation::Unknown });
         }
     }
 }

@@ -132,8 +132,7 @@ impl Peer {
             Effect::UpToDate => self.on_up_to_date(now, out),
             Effect::EpochKnown(epoch) => self.on_epoch_known(epoch),
             Effect::Conflict(conflict) => {
-                let is_apart = self.election.as_ref().is_some_and(|election| election.is_apart(conflict.leader));
-                self.standoff.on_conflict(conflict, is_apart, &mut self.backoff, &mut replica.ctx(now, out))
+                self.standoff.on_conflict(conflict, &mut self.backoff, &mut replica.ctx(now, out))
             }
             Effect::SnapshotWanted => replica.hurry_snapshot(),
             Effect::ConfigurationOffered(text) => self.observe(Fact::Offered(text), out),

@@ -33,7 +33,7 @@ use crate::config::{Configuration, Ensemble, PeerConfig};
 use crate::ids::{Epoch, Zxid};
 use crate::lineage::offer::{Deployment, Offer, Source, Verdict, may_replace};
 use crate::mutant::{Mutants, plant};
-use crate::peer::rivals::lacks_most;
+use crate::peer::rivals::bypasses;
 use crate::zab::history::History;
 
 /// What this server has stored about proposals.
@@ -101,9 +101,9 @@ pub fn stored_members_warning(cfg: &PeerConfig, stored: &Ensemble) -> Option<Str
         Verdict::Relabel if !lines.has_quorums_of(stored) => {
             "The server lines have other voters, so the server will neither vote nor lead. Correct the lines"
         }
-        Verdict::Take if lacks_most(cfg.sid, stored, lines) => {
-            "They replace the server lines, most of which they lack. Unless the servers of those lines serve as another \
-             ensemble, this one will do without them. Check that this is the right volume"
+        Verdict::Take if bypasses(cfg.sid, stored, lines) => {
+            "They replace the server lines, and have a quorum without most of them. Unless the servers of those lines \
+             serve as another ensemble, this one will do without them. Check that this is the right volume"
         }
         Verdict::Take | Verdict::Relabel => return None,
     };
@@ -231,7 +231,9 @@ impl Membership {
     fn judge(&self, source: Source, next: &Ensemble) -> Option<Verdict> {
         let own = self.active.as_ref().filter(|own| next.version > own.version)?;
         let is_own_confirmed = own.version > 0 && !self.has_foreign_disk;
-        Some(may_replace(self.deployment, Offer { source, overlaps: own.shares_a_member_with(next), is_own_confirmed }))
+        let overlaps = own.shares_a_member_with(next);
+        plant!(self.mutants, CopiedMembersAreTaken => let overlaps = overlaps || source == Source::Disk);
+        Some(may_replace(self.deployment, Offer { source, overlaps, is_own_confirmed }))
     }
 
     /// Returns whether a list in the log or in a file may become active here.

@@ -154,7 +154,7 @@ impl Peer {
             clients: Clients::new(cfg, &options, now),
             entries: account::Entries::default(),
             membership: Membership::new(cfg, options.join.is_some()),
-            listed_address: own.map(Member::address_checksum),
+            listed_address: own.and_then(Member::address_checksum),
             election: cfg.ensemble.is_some().then(|| Election::new(cfg, &replica.verifier).with_options(&options)),
             joining: options.join.clone().map(|join| Box::new(Joining::new(cfg, join, now))),
             rivals: Rivals::new(cfg, options.join.as_ref().map(|join| &join.own)).map(Box::new),

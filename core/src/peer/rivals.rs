@@ -1,8 +1,8 @@
 //! Ends the service of a server whose own list names another ensemble (docs/membership.md#two-ensembles).
 //!
-//! A server whose members lack most of the servers in its operator's list can lead without them. So it probes them. It
-//! *yields* if a majority of that list serves as another ensemble, which has this server as a member. Two sides with
-//! the same list therefore never both yield, and no visitor can stop an ensemble.
+//! A server whose members are fewer than its operator's list may have a quorum without most of that list. It then probes
+//! the listed servers. It *yields* if a majority of them serves as another ensemble, which has this server as a member.
+//! Two sides with the same list therefore never both yield, and no visitor can stop an ensemble.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
@@ -19,11 +19,12 @@ use crate::join::probes::Probes;
 use crate::join::report::{Report, Stage};
 use crate::join::servers;
 use crate::lineage::{Identity, Relation};
+use crate::mutant::plant;
 use crate::peer::Peer;
 use crate::peer::join::{LISTENING_ROUNDS, round_ms};
 use crate::peer::membership::Fact;
 
-/// What a server knows about the listed servers that its members lack.
+/// What a server knows about the listed servers that could be another ensemble.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Rivals {
     pub(super) probes: Probes,
@@ -47,15 +48,17 @@ impl Rivals {
     }
 }
 
-/// Returns the `desired` servers that are no voters of `active`, if they are a majority and `me` votes without them.
-fn lacking<'a>(me: Sid, active: &Ensemble, desired: &[&'a Member]) -> Vec<&'a Member> {
-    let lacking: Vec<_> = desired.iter().copied().filter(|member| !active.is_voter(member.sid)).collect();
-    if active.is_voter(me) && lacking.len() > desired.len() / 2 { lacking } else { Vec::new() }
+/// Returns the other `desired` servers, if `me` can have a quorum of `active` without a majority of them.
+fn suspects<'a>(me: Sid, active: &Ensemble, desired: &[&'a Member]) -> Vec<&'a Member> {
+    let listed = desired.iter().filter(|member| active.is_voter(member.sid)).count();
+    let needed = listed.min(active.voters().count() / 2 + 1);
+    let is_split = active.is_voter(me) && desired.len() - needed > desired.len() / 2;
+    desired.iter().copied().filter(|member| is_split && member.sid != me).collect()
 }
 
-/// Returns whether the members `active` of the server `me` lack most of its server `lines`.
-pub(crate) fn lacks_most(me: Sid, active: &Ensemble, lines: &Ensemble) -> bool {
-    !lacking(me, active, &lines.voters().collect::<Vec<_>>()).is_empty()
+/// Returns whether the server `me` can have a quorum of its members `active` without a majority of its server `lines`.
+pub(crate) fn bypasses(me: Sid, active: &Ensemble, lines: &Ensemble) -> bool {
+    !suspects(me, active, &lines.voters().collect::<Vec<_>>()).is_empty()
 }
 
 /// Returns whether the report from the address of `listed` shows a rival of the server `me`, unless it shows neither.
@@ -80,14 +83,16 @@ impl Peer {
         }
     }
 
-    fn lacking_voters(&self) -> Vec<&Member> {
+    fn suspects(&self) -> Vec<&Member> {
+        plant!(self.replica.cfg.mutants, RivalsAreIgnored => return Vec::new());
         let active = self.known_members();
-        active.map_or_else(Vec::new, |active| lacking(self.replica.cfg.sid, active, &self.desired_voters()))
+        active.map_or_else(Vec::new, |active| suspects(self.replica.cfg.sid, active, &self.desired_voters()))
     }
 
     /// Returns the lines of the servers to which this one has yielded.
     pub(crate) fn rivals(&self) -> Vec<&Member> {
-        if self.has_yielded() { self.lacking_voters() } else { Vec::new() }
+        let is_found = |sid| self.rivals.as_ref().is_some_and(|it| it.has_yielded && it.found.contains(&sid));
+        self.suspects().into_iter().filter(|member| is_found(member.sid)).collect()
     }
 
     pub(super) fn has_yielded(&self) -> bool {
@@ -107,7 +112,8 @@ impl Peer {
             // The stored members were set aside with their history.
             self.observe(Fact::Joined(lines), out);
         }
-        let lacking: Vec<Sid> = self.lacking_voters().iter().map(|member| member.sid).collect();
+        let is_lacking = |sid: &Sid| self.known_members().is_some_and(|active| !active.is_voter(*sid));
+        let lacking: Vec<Sid> = self.suspects().iter().map(|member| member.sid).filter(is_lacking).collect();
         let Some(rivals) = self.rivals.as_mut().filter(|_| !lacking.is_empty()) else { return };
         rivals.next_round = Some(now.mono_ms);
         if self.role_history.elections == 0 {
@@ -120,9 +126,9 @@ impl Peer {
         }
     }
 
-    /// Probes the listed servers that the members lack, for as long as there are any.
+    /// Probes the listed servers for as long as they could be another ensemble.
     pub(super) fn run_rival_round(&mut self, now: Now, out: &mut Outbox) {
-        let targets: BTreeMap<_, _> = self.lacking_voters().iter().map(|m| (m.sid, m.election_list())).collect();
+        let targets: BTreeMap<_, _> = self.suspects().iter().map(|m| (m.sid, m.election_list())).collect();
         let Some(rivals) = &mut self.rivals else { return };
         rivals.probes.run(&targets, now.mono_ms, out);
         rivals.next_round =
@@ -144,7 +150,7 @@ impl Peer {
                 || is_rival(me?, self.identity(), listed, rivals.probes.responses().get(&listed.sid)?.as_ref()?);
             shown().unwrap_or(rivals.found.contains(&listed.sid))
         };
-        let found: BTreeSet<Sid> = self.lacking_voters().into_iter().filter(is_found).map(|m| m.sid).collect();
+        let found: BTreeSet<Sid> = self.suspects().into_iter().filter(is_found).map(|m| m.sid).collect();
         let yields = found.len() > self.desired_voters().len() / 2;
         let Some(rivals) = &mut self.rivals else { return };
         rivals.found = found;
@@ -167,14 +173,13 @@ impl Peer {
         }
     }
 
-    /// Notes a probe from a member that leads or looks without this server, with the data of another ensemble.
+    /// Notes a probe from a member that can lead without this server's quorum, with the data of another ensemble.
     pub(super) fn note_rival_caller(&mut self, now: Now, report: &Report, out: &mut Outbox) {
         let (Some(line), Some(known), Some(active)) = (&report.own, report.known(), self.known_members()) else {
             return;
         };
-        let is_apart = known.active.is_voter(line.sid) && !known.active.is_voter(self.replica.cfg.sid);
         if active.has_line_of(line)
-            && is_apart
+            && bypasses(line.sid, &known.active, active)
             && report.is_foreign_to(self.identity())
             && self.state.elected_leader().is_some()
         {
@@ -216,9 +221,9 @@ mod tests {
         (n > 0).then(|| Identity::of_znode(Zxid(1), n))
     }
 
-    /// Each listed server runs with the members `sides[0]` if it is in the set `first`, and otherwise with `sides[1]`.
+    /// Each listed server runs with the members `sides[1]` if it is in the set `first`, and otherwise with `sides[0]`.
     #[test]
-    fn two_sides_with_one_list_never_both_yield() {
+    fn of_two_sides_with_one_list_the_minority_yields_and_never_both() {
         let (all, mut splits) = ((0..1 << SERVERS).map(|set| ensemble(set.max(1), "s")).collect::<Vec<_>>(), 0);
         let desired: Vec<&Member> = all[all.len() - 1].voters().collect();
         for (first, a, b) in (0..1 << (3 * SERVERS)).map(|n: usize| (n >> 10, n >> 5 & 31, n & 31)) {
@@ -228,10 +233,13 @@ mod tests {
                     let theirs = report(other, sides[side(other)], identity(side(other) as Millis + 1), true);
                     is_rival(me, identity(side(me) as Millis + 1), other, &theirs) == Some(true)
                 };
-                lacking(me.sid, sides[side(me)], &desired).iter().filter(is_found).count() > desired.len() / 2
+                suspects(me.sid, sides[side(me)], &desired).iter().filter(is_found).count() > desired.len() / 2
             };
             let yielding: BTreeSet<usize> = desired.iter().filter(|me| yields(me)).map(|me| side(me)).collect();
             assert!(yielding.len() < 2, "{first:b} {a:b} {b:b}");
+            let has_quorum = b > 0 && (b & first).count_ones() > b.count_ones() / 2;
+            let is_outnumbered = a == all.len() - 1 && first.count_ones() <= 2;
+            assert!(!(has_quorum && is_outnumbered) || yielding.contains(&1), "{first:b} {b:b}");
             splits += yielding.len();
         }
         assert!(splits > 0);

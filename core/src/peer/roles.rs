@@ -101,6 +101,7 @@ impl Peer {
         let circumstances = Circumstances {
             restricted_to: self.replica.awaited_server(),
             damaged_log_end: self.damaged_log_end().filter(|_| !self.must_abstain()),
+            avoided_leader: self.standoff.avoided_leader(),
             accepted_epoch: self.replica.disk.accepted_epoch(),
             has_slow_disk,
         };

@@ -15,6 +15,7 @@ use crate::election::{Election, REPAIR_ADVICE};
 use crate::event::{Event, Health, Outbox, Resolution};
 use crate::failover::Fallback;
 use crate::ids::{Epoch, Millis, Now, Sid};
+use crate::join::servers;
 use crate::lineage::{Claim, EnsembleId, Evidence, Identity, Lineage};
 use crate::peer::backoff::{Backoff, Delay};
 use crate::peer::{Peer, Replica, Shutdown, State};
@@ -28,6 +29,8 @@ const LOG_INTERVAL_MS: Millis = 60_000;
 const MAX_DOUBLINGS: u32 = 3;
 /// The number of ticks for which a reported conflict stays current. This exceeds the longest retry delay.
 const REPORT_TICKS: Millis = 40;
+/// An election that takes this many ticks is explained.
+pub(super) const STALLED_TICKS: Millis = 2;
 /// The maximum number of conflicting learners that a leader remembers.
 const MAX_LEARNERS: usize = 64;
 
@@ -37,8 +40,9 @@ pub(super) struct Standoff {
     /// The conflict with a confirmed leader that lacks this server's committed transactions. This server neither votes
     /// nor serves until a leader has them.
     conflict: Option<Conflict>,
-    /// Whether that leader has wholly other members. This server then votes, because its own ensemble may need that.
-    is_leader_apart: bool,
+    /// The time until which this server does not join that leader, if it is a stranger. This server votes meanwhile,
+    /// because its own ensemble may need that.
+    avoids_until: Millis,
     /// The latest unconfirmed reason why no leader is established, and when it was seen.
     suspicion: Option<(String, Millis)>,
     /// Whether this server has rejected a voter during its current attempt to lead.
@@ -59,8 +63,12 @@ impl Standoff {
         self.conflict.is_some()
     }
 
-    pub(super) const fn withholds_vote(&self) -> bool {
-        (self.conflict.is_some() && !self.is_leader_apart) || self.abstains_until.is_some()
+    pub(super) fn avoided_leader(&self) -> Option<(Sid, Millis)> {
+        self.conflict.filter(|conflict| conflict.is_stranger).map(|conflict| (conflict.leader, self.avoids_until))
+    }
+
+    pub(super) fn withholds_vote(&self) -> bool {
+        self.conflict.is_some_and(|conflict| !conflict.is_stranger) || self.abstains_until.is_some()
     }
 
     /// Clears all conflict state, for example because this server now leads a quorum or a leader has accepted its
@@ -70,7 +78,7 @@ impl Standoff {
     }
 
     /// Handles a history conflict in which this server rejected a learner or was rejected by a leader.
-    pub(super) fn on_conflict(&mut self, conflict: Conflict, is_apart: bool, backoff: &mut Backoff, ctx: &mut Ctx<'_>) {
+    pub(super) fn on_conflict(&mut self, conflict: Conflict, backoff: &mut Backoff, ctx: &mut Ctx<'_>) {
         let (at, timing) = (ctx.now.mono_ms, &ctx.cfg.timing);
         let is_leader = conflict.leader == ctx.cfg.sid;
         match (is_leader, conflict.confirmed) {
@@ -82,14 +90,19 @@ impl Standoff {
             }
             (true, false) => self.rejected_voter |= ctx.verifier.is_voter(conflict.learner),
             (false, true) => {
-                (self.conflict, self.is_leader_apart) = (Some(conflict), is_apart);
-                backoff.delay(Delay::Conflict(self.next_delay(timing.tick_ms)), ctx.now, ctx.cfg);
+                self.conflict = Some(conflict);
+                let delay_ms = self.next_delay(timing.tick_ms);
+                if conflict.is_stranger {
+                    self.avoids_until = at + delay_ms;
+                } else {
+                    backoff.delay(Delay::Conflict(delay_ms), ctx.now, ctx.cfg);
+                }
             }
             // The first retry is prompt: in a healthy ensemble this was a race between two elections.
             (false, false) if self.suspicion.is_none() => {}
             (false, false) => backoff.delay(Delay::SuspectedConflict, ctx.now, ctx.cfg),
         }
-        let text = describe(&conflict, is_apart);
+        let text = describe(&conflict);
         if conflict.confirmed {
             ctx.out.event(Event::Conflict { leader: conflict.leader, learner: conflict.learner });
         } else {
@@ -106,7 +119,7 @@ impl Standoff {
     pub(super) fn on_rival(&mut self, sid: Sid, ctx: &mut Ctx<'_>) {
         if self.learners.len() < MAX_LEARNERS && self.learners.insert(sid, ctx.now.mono_ms).is_none() {
             ctx.out.event(Event::Error(format!(
-                "two ensembles: server {sid} has other data, and members without this server. Run `quorate members \
+                "two ensembles: server {sid} has other data and other members. Run `quorate members \
                  resolve` to compare the histories and choose one"
             )));
         }
@@ -146,16 +159,17 @@ pub struct HistoryStatus {
     pub awaits: Option<Sid>,
 }
 
-fn describe(conflict: &Conflict, is_apart: bool) -> String {
-    let Conflict { leader, leader_last, learner, learner_last, confirmed } = conflict;
+fn describe(conflict: &Conflict) -> String {
+    let Conflict { leader, leader_last, learner, learner_last, confirmed, is_stranger } = conflict;
     let histories = format!(
         "server {learner} (last zxid {learner_last}) has committed transactions that server {leader} \
          (last zxid {leader_last}) lacks"
     );
-    if is_apart {
+    if *is_stranger {
         format!(
-            "the address of server {leader} leads to an ensemble with other members and other data. Nothing was \
-             changed, and this server joins once the address is right. If it is right, run `quorate members resolve`"
+            "conflicting histories: {histories}. Server {leader} leads another ensemble, whose members lack server \
+             {learner}. No files were changed. If a name leads to the wrong machine, correct it. Otherwise run `quorate \
+             members resolve` to compare the histories and choose one"
         )
     } else if *confirmed {
         format!(
@@ -224,7 +238,7 @@ impl Peer {
     #[must_use]
     pub fn obstacle(&self, now: Now) -> Option<String> {
         if let Some(conflict) = &self.standoff.conflict {
-            return Some(describe(conflict, self.standoff.is_leader_apart));
+            return Some(describe(conflict));
         }
         if self.has_yielded() {
             return self.rival_obstacle();
@@ -241,7 +255,23 @@ impl Peer {
         let is_recent = |(_, at): &&(String, Millis)| now.mono_ms - at < REPORT_TICKS * self.replica.cfg.timing.tick_ms;
         let suspicion = self.standoff.suspicion.as_ref().filter(is_recent).map(|(text, _)| text.clone());
         let election = || self.election.as_ref().filter(|e| e.looking()).and_then(Election::stall_reason);
-        suspicion.or_else(|| self.join_obstacle()).or_else(election).or_else(|| self.replica.own_obstacle())
+        let membership = || if self.joining.is_some() { self.join_obstacle() } else { self.foreign_obstacle(now) };
+        suspicion.or_else(membership).or_else(election).or_else(|| self.replica.own_obstacle())
+    }
+
+    /// Names the servers that have a leader in another ensemble, once this server's election has stalled.
+    fn foreign_obstacle(&self, now: Now) -> Option<String> {
+        let is_stalled = matches!(self.state, State::Looking { since, .. }
+            if now.mono_ms - since >= STALLED_TICKS * self.replica.cfg.timing.tick_ms);
+        let foreigners = self.election.as_ref().filter(|_| is_stalled)?.foreigners();
+        let sids: Vec<Sid> = foreigners.filter(|(_, has_leader)| *has_leader).map(|(sid, _)| sid).collect();
+        (!sids.is_empty()).then(|| {
+            format!(
+                "another ensemble answers at the address of {}. No files were changed. If a name leads to the wrong \
+                 machine, correct it. Otherwise run `quorate members resolve` to compare the histories and choose one",
+                servers(&sids)
+            )
+        })
     }
 
     /// Returns the servers whose histories are known to conflict with the leader's: this server itself, or the learners

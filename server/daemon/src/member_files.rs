@@ -9,7 +9,7 @@ use quorate_config::dynamic::DynamicFiles;
 use quorate_config::stored::ServerLines;
 use quorate_core::event::Event;
 use quorate_core::ids::Epoch;
-use quorate_core::internal::lacks_most;
+use quorate_core::internal::bypasses;
 use tracing::warn;
 
 /// The target of this module's log lines. `RUST_LOG` filters match it, so it must not change.
@@ -58,7 +58,7 @@ impl MemberFiles {
             let written = match update {
                 // The next start must look for the missing servers again (docs/membership.md#two-ensembles).
                 MembershipEvent::Active(version, text)
-                    if *recovered.get_or_insert(version) == version && lacks_most(sid, &text, &lines) =>
+                    if *recovered.get_or_insert(version) == version && bypasses(sid, &text, &lines) =>
                 {
                     Ok(())
                 }

@@ -27,7 +27,9 @@ impl FastLeaderElection {
         plant!(self.mutants(), LateJoinerCountsOwnRoundOnly => let in_epoch = false);
         let has_quorum = in_epoch || (same_round && quorum(self.same_round.get(&(leader, n.round))));
         let is_enough = has_quorum || (n.sid == leader && self.takes_word_of_leader(now, leader, n.vote.epoch));
-        if ((leads && is_enough) || self.joins_on_follower_reports(leader, n.round)) && leader != self.me {
+        let is_avoided = self.circumstances.avoided_leader.is_some_and(|(sid, until)| sid == leader && now < until);
+        if !is_avoided && ((leads && is_enough) || self.joins_on_follower_reports(leader, n.round)) && leader != self.me
+        {
             // After a reconfiguration ZooKeeper reports round 0 or -1. Here round 0 means that the log is still being
             // read.
             self.round = n.round.max(1);

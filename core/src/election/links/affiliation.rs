@@ -1,10 +1,13 @@
 //! The greetings on the election connections, which decide what counts of the other server's notifications.
 
+use alloc::vec::Vec;
+
 use super::{Links, Remote};
 use crate::config::Ensemble;
+use crate::error::CloseReason;
 use crate::event::Outbox;
 use crate::ids::{LinkId, Sid};
-use crate::lineage::{Greeting, Relation};
+use crate::lineage::{Greeting, Relation, Sighting};
 use crate::mutant::plant;
 use crate::wire::notification::{Affiliation, Notification, VoterState};
 
@@ -28,29 +31,43 @@ impl Links {
 
     /// Records what a notification shows about its sender's ensemble, and returns the relation to it.
     pub(super) fn note_affiliation(&mut self, sid: Sid, n: &Notification<'_>) -> Relation {
-        self.remotes.or_default(sid).has_leader = n.state != VoterState::Looking;
-        let relation = self.relation(sid);
-        let text = n.config.filter(|text| relation != Relation::Kin && **text != self.text.config[..]);
+        let text = n.config.filter(|text| **text != self.text.config[..]);
         let theirs = text.and_then(|text| Ensemble::read(core::str::from_utf8(text).ok()?));
-        self.remotes.or_default(sid).is_apart =
-            theirs.is_some_and(|theirs| !self.ensemble.shares_a_member_with(&theirs));
-        relation
-    }
-
-    /// Returns whether the name of `sid` has led to a server whose members have no address in common with this one's.
-    pub(in crate::election) fn is_apart(&self, sid: Sid) -> bool {
-        self.remotes.get(sid).is_some_and(|remote| remote.is_apart)
+        self.remotes.or_default(sid).seen = Sighting {
+            has_leader: n.state != VoterState::Looking,
+            is_apart: theirs.as_ref().is_some_and(|theirs| !self.ensemble.shares_a_member_with(theirs)),
+            has_older_members: theirs.is_some_and(|theirs| theirs.version < self.ensemble.version),
+        };
+        self.relation(sid)
     }
 
     pub(super) fn relation(&self, sid: Sid) -> Relation {
         plant!(self.mutants, ForeignConfigurationIsAdopted => return Relation::Unknown);
         let (own, remote) = (self.affiliation.unwrap_or_default(), self.remotes.get(sid));
-        remote.map_or(Relation::Unknown, |remote| own.relation(remote.affiliation, remote.has_leader))
+        remote.map_or(Relation::Unknown, |remote| own.relation(remote.affiliation, remote.seen))
+    }
+
+    /// Returns whether the connection to `sid` may lead to the wrong machine.
+    pub(super) fn may_mislead(&self, sid: Sid) -> bool {
+        plant!(self.mutants, WrongAddressIsKept => return false);
+        match self.relation(sid) {
+            Relation::Kin => false,
+            Relation::Foreign => true,
+            _ => self.remotes.get(sid).is_some_and(|remote| remote.seen.is_apart),
+        }
+    }
+
+    /// Closes those connections. Their answers could otherwise end each new election before they are replaced.
+    pub(in crate::election) fn close_misleading(&mut self, out: &mut Outbox) {
+        let misleading = self.remotes.iter().filter(|(sid, _)| self.may_mislead(*sid));
+        for link in misleading.filter_map(|(_, remote)| remote.channel).collect::<Vec<_>>() {
+            self.drop_link(link, CloseReason::Replaced, out);
+        }
     }
 
     /// Returns each connected server that names another ensemble, and whether it has a leader.
     pub(in crate::election) fn foreigners(&self) -> impl Iterator<Item = (Sid, bool)> {
         let is_foreign = |(sid, remote): &(Sid, &Remote)| remote.channel.is_some() && self.relation(*sid).is_other();
-        self.remotes.iter().filter(is_foreign).map(|(sid, remote)| (sid, remote.has_leader))
+        self.remotes.iter().filter(is_foreign).map(|(sid, remote)| (sid, remote.seen.has_leader))
     }
 }

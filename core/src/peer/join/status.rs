@@ -11,11 +11,9 @@ use crate::ids::{Now, Sid};
 use crate::join::advice::Advice;
 use crate::join::{FOUNDER, JoinStatus, is_desired, resize};
 use crate::mutant::plant;
+use crate::peer::standoff::STALLED_TICKS;
 use crate::peer::{Peer, State};
 use crate::quorum::Tally;
-
-/// An election that takes this many ticks is explained.
-const STALLED_TICKS: i64 = 2;
 
 #[doc(hidden)]
 impl Peer {

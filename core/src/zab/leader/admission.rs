@@ -7,9 +7,10 @@
 
 use alloc::vec::Vec;
 
+use crate::config::Member;
 use crate::error::CloseReason;
 use crate::ids::{LinkId, Sid, Zxid};
-use crate::lineage::{Claim, Contents, Samples, Verdict};
+use crate::lineage::{Claim, Contents, Greeting, Relation, Samples, Sighting, Verdict};
 use crate::mutant::plant;
 use crate::wire::packet::kind;
 use crate::zab::leader::confirm::SyncOrigin;
@@ -59,6 +60,10 @@ impl Leader {
         }
         h.stage = Stage::EpochPending;
         h.rejected = Some((sid, claim.logged.zxid.max(claim.committed.zxid)));
+        let theirs = Greeting::new(samples.and_then(|samples| samples.identity), true);
+        let relation =
+            Greeting::new(ctx.history.provenance().identity, true).relation(Some(theirs), Sighting::default());
+        h.is_stranger = relation != Relation::Kin && is_unlisted(sid, h.address, ctx);
         if leading.is_none() {
             return Err(self.reject(h, false, ctx));
         }
@@ -74,8 +79,11 @@ impl Leader {
     fn reject(&self, h: &mut Handler, confirmed: bool, ctx: &mut Ctx<'_>) -> CloseReason {
         let (learner, learner_last) = h.rejected.expect("CONFLICT is sent only to a rejected learner");
         let leader_last = ctx.history.last();
-        h.send(ctx.out, kind::CONFLICT, leader_last, Some(&[u8::from(confirmed)]));
-        ctx.effects.push(Effect::Conflict(Conflict { leader: self.me, leader_last, learner, learner_last, confirmed }));
+        let is_stranger = confirmed && h.is_stranger;
+        plant!(ctx.cfg.mutants, StrangerCostsTheVote => let is_stranger = false);
+        h.send(ctx.out, kind::CONFLICT, leader_last, Some(&[u8::from(confirmed) + u8::from(is_stranger)]));
+        let conflict = Conflict { leader: self.me, leader_last, learner, learner_last, confirmed, is_stranger };
+        ctx.effects.push(Effect::Conflict(conflict));
         CloseReason::Refused("the learner has committed transactions that this leader lacks")
     }
 
@@ -87,4 +95,10 @@ impl Leader {
             h.send(ctx.out, kind::LINEAGE, snapshot, Some(&data));
         }
     }
+}
+
+/// Returns whether a learner has stated an address at which the members do not have it.
+pub(super) fn is_unlisted(sid: Sid, address: Option<u32>, ctx: &Ctx<'_>) -> bool {
+    let listed = ctx.cfg.ensemble.as_ref().and_then(|own| own.member(sid));
+    address.is_some() && address != listed.and_then(Member::address_checksum)
 }

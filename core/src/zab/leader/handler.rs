@@ -91,6 +91,8 @@ pub struct Handler {
     pub(crate) damaged_log_end: Option<(Epoch, Zxid)>,
     /// The checksum of the address in the learner's own file, if it has stated that.
     pub(crate) address: Option<u32>,
+    /// Whether the rejected learner is of another ensemble, and no member of this one.
+    pub(crate) is_stranger: bool,
     /// Whether this leader has the learner's committed transactions; `None` if the learner sent no claim.
     pub(crate) verdict: Option<Verdict>,
     /// Whether the epochs alone would have proved the claim; `None` if the learner sent no samples.
@@ -179,6 +181,7 @@ impl Handler {
             empty: false,
             damaged_log_end: None,
             address: None,
+            is_stranger: false,
             verdict: None,
             shares_epoch: None,
             rejected: None,

@@ -4,7 +4,6 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use crate::config::Member;
 use crate::error::CloseReason;
 use crate::event::CloseCause;
 use crate::ids::SessionId;
@@ -164,9 +163,8 @@ impl Leader {
     /// Returns whether a learner would displace one that has stated another address, although the members do not have
     /// it at its own.
     fn is_visitor(&self, sid: Sid, address: Option<u32>, ctx: &Ctx<'_>) -> bool {
-        let listed = ctx.cfg.ensemble.as_ref().and_then(|own| own.member(sid)).map(Member::address_checksum);
         let is_other = |h: &Handler| h.sid == Some(sid) && h.address.is_some() && h.address != address;
-        address.is_some() && address != listed && self.handlers.values().any(|h| is_other(h))
+        super::admission::is_unlisted(sid, address, ctx) && self.handlers.values().any(|h| is_other(h))
     }
 
     /// Closes older connections from the same server. This happens only on ACKEPOCH, so a peer that merely claims a

@@ -417,7 +417,9 @@ impl Learner {
     fn on_packet(&mut self, p: &Packet<'_>, ctx: &mut Ctx<'_>) -> Result<(), CloseReason> {
         match self.stage {
             Stage::LeaderInfo if p.kind == kind::LEADERINFO => self.on_leader_info(p, ctx),
-            Stage::LeaderInfo if p.kind == kind::CONFLICT => Err(self.refuse(p.zxid, p.data == Some(&[1]), ctx)),
+            Stage::LeaderInfo if p.kind == kind::CONFLICT => {
+                Err(self.refuse(p.zxid, matches!(p.data, Some([1 | 2])), p.data == Some(&[2]), ctx))
+            }
             Stage::LeaderInfo => Err(CloseReason::Misbehaved("expected LEADERINFO")),
             Stage::Start => self.on_sync_start(p, ctx),
             Stage::History => self.on_history(p, ctx),

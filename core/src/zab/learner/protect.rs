@@ -85,11 +85,17 @@ impl Learner {
     }
 
     /// Reports that the leader, whose history ends at `leader_last`, lacks transactions of this server.
-    pub(super) fn refuse(&self, leader_last: Zxid, confirmed: bool, ctx: &mut Ctx<'_>) -> CloseReason {
+    pub(super) fn refuse(
+        &self,
+        leader_last: Zxid,
+        confirmed: bool,
+        is_stranger: bool,
+        ctx: &mut Ctx<'_>,
+    ) -> CloseReason {
         let (learner, learner_last) = (ctx.cfg.sid, self.protection.claim.logged.zxid);
         // A server that set its history aside has nothing to defend. It only waits for the right leader.
         let confirmed = confirmed && ctx.disk.awaited_history().is_none();
-        let conflict = Conflict { leader: self.leader, leader_last, learner, learner_last, confirmed };
+        let conflict = Conflict { leader: self.leader, leader_last, learner, learner_last, confirmed, is_stranger };
         ctx.effects.push(Effect::Conflict(conflict));
         CloseReason::Refused("the leader lacks transactions that this server knows to be committed")
     }
@@ -110,14 +116,14 @@ impl Learner {
         // An observer master may lag, and ZooKeeper may truncate what it has committed in its own epoch but not yet
         // applied.
         let may_be_transient = self.master != self.leader || committed.epoch() == self.epoch;
-        Err(self.refuse(end, !may_be_transient, ctx))
+        Err(self.refuse(end, !may_be_transient, false, ctx))
     }
 
     /// Reports a conflict if a leader that does not check claims offers an epoch older than this server's last
     /// transaction.
     pub(super) fn check_old_epoch(&self, offered: Zxid, ctx: &mut Ctx<'_>) {
         if self.protection.verdict.is_none() && offered.epoch() < self.protection.claim.logged.zxid.epoch() {
-            self.refuse(offered, false, ctx);
+            self.refuse(offered, false, false, ctx);
         }
     }
 

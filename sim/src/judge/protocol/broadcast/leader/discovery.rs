@@ -150,7 +150,7 @@ impl Leader {
         let holds = link.stage <= Stage::Rejected
             && self.may_lack_history(link, cx)
             && packet.zxid == self.last
-            && packet.data == [u8::from(is_confirmed)]
+            && matches!((packet.data, is_confirmed), ([0], false) | ([1 | 2], true))
             && is_confirmed == (self.phase == Phase::Established);
         let (claim, last, data) = (link.info.claim, self.last, packet.data);
         require!(cx, Admission, holds, "its history ends at {last}, and it answers {claim:?} with CONFLICT {data:?}");
