@@ -16,6 +16,7 @@
 //! | `integrity` | Z22 U10 U11, U3 for repairs | changed bytes, a completed pass, a repair, recovery |
 //! | `mixed` | Z21 | each packet for a ZooKeeper learner |
 //! | `procedures` | J5 J6 J7, L12 for `members resolve` | each write of an operator, the state after healing |
+//! | `mishaps` | J7 to J11 | each look of an operator at two sites, a changed role |
 //! | `protocol` | P1 to P7 | each step of a server |
 //! | `twins` | T1 to T5, in production runs | the end of the run |
 //! | `liveness` | the deadlines of L1 to L7, J4 | once per tick after healing |
@@ -29,6 +30,7 @@ mod integrity;
 mod join;
 mod liveness;
 mod memory;
+mod mishaps;
 mod mixed;
 mod procedures;
 pub(crate) mod protocol;
@@ -116,6 +118,7 @@ pub(crate) struct Panel {
     integrity: Option<integrity::Integrity>,
     mixed: Option<mixed::Mixed>,
     procedures: Option<procedures::Procedures>,
+    mishaps: Option<mishaps::Mishaps>,
     protocol: Option<protocol::Protocol>,
     twins: Option<twins::Twins>,
     liveness: liveness::Liveness,
@@ -126,6 +129,10 @@ impl Panel {
     /// Returns every judge that applies to this run.
     pub(crate) fn new(spec: &RunSpec) -> Self {
         let settings = &RunSettings::of(spec);
+        if settings.operator_mishaps.is_some() {
+            // The other judges take all machines for one ensemble.
+            return Self { mishaps: Some(mishaps::Mishaps::default()), ..Self::default() };
+        }
         Self {
             fairness: fairness::Fairness::new(spec, settings),
             reports: reports::Reports::new(spec),
@@ -140,6 +147,7 @@ impl Panel {
             integrity: Some(integrity::Integrity::new(spec)),
             mixed: Some(mixed::Mixed),
             procedures: Some(procedures::Procedures),
+            mishaps: None,
             protocol: protocol::Protocol::new(spec, settings),
             twins: twins::Twins::new(spec, settings, Self::of_twin),
             liveness: liveness::Liveness::default(),
@@ -169,6 +177,7 @@ impl Panel {
         self.integrity.observe(world, moment, findings);
         self.mixed.observe(world, moment, findings);
         self.procedures.observe(world, moment, findings);
+        self.mishaps.observe(world, moment, findings);
         self.protocol.observe(world, moment, findings);
         self.twins.observe(world, moment, findings);
         self.liveness.observe(world, moment, findings);
@@ -192,6 +201,8 @@ impl Judges for Panel {
     fn rule(&mut self, world: &World<'_>, is_out_of_time: bool) -> Ruling {
         let exceptions = &self.findings.exceptions;
         match &world.operators.site {
+            // That operator decides when the run ends.
+            _ if world.operators.fleet.is_some() => Ruling::End,
             _ if is_out_of_time => self.liveness.rule_at_limit(world, exceptions),
             Some(site) => procedures::rule(world, site),
             None => self.liveness.rule(world, exceptions),

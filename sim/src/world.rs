@@ -367,6 +367,7 @@ impl<'a> World<'a> {
             SimEvent::Operation(i) => self.operation(i as usize),
             SimEvent::Scale if self.operators.orchestrator.is_some() => self.orchestrate(),
             SimEvent::Scale if self.operators.site.is_some() => self.operate(),
+            SimEvent::Scale if self.operators.fleet.is_some() => self.run_fleet(),
             SimEvent::Scale => self.continue_scaling(),
             SimEvent::Poll => self.poll_server(),
             SimEvent::ForceMembers => self.force_members(),
@@ -684,6 +685,7 @@ impl<'a> World<'a> {
         self.journal.observe(Obs::Server { node: n, event });
         self.observe_join(n, event);
         self.operators.site.iter_mut().for_each(|site| site.observe(n, event));
+        self.operators.fleet.iter_mut().for_each(|fleet| fleet.observe(n, event));
         self.show(&Moment::Event(n, event));
     }
 

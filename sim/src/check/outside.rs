@@ -7,7 +7,7 @@
 //! by zxid and hash: servers that have forgotten an epoch, or whose ensemble has split, may use an epoch twice. Under
 //! one leader a zxid is enough, so the final trees of servers that have synced with the same leader are compared too.
 //!
-//! The only other check applies when two servers share an id (P9): no leader may be established by counting both.
+//! The only other check applies when two servers share an id: no leader may be established by counting both.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -8,7 +8,8 @@ use crate::check::observe::{Verdict, Violation};
 use crate::world::World;
 use crate::world::healing::Stage;
 use crate::world::hook::{Finding, Moment, Ruling};
-use crate::world::operators::procedures::{Site, has_write, voters, write_path};
+use crate::world::operators::errand::{has_write, write_path};
+use crate::world::operators::procedures::{Site, voters};
 
 /// The deadline for the whole ensemble is this many times that for one recovery, because advice may lead to more.
 const RECOVERIES: u64 = 4;
@@ -34,11 +35,11 @@ impl Judge for Procedures {
     }
 }
 
-fn violation(world: &World<'_>, invariant: &'static str, n: usize, text: String) -> Violation {
+pub(super) fn violation(world: &World<'_>, invariant: &'static str, n: usize, text: String) -> Violation {
     Violation { invariant, at_ms: world.journal.ms(), node: Some(n), text, earlier: None }
 }
 
-fn is_checked(world: &World<'_>, violation: &Violation) -> bool {
+pub(super) fn is_checked(world: &World<'_>, violation: &Violation) -> bool {
     let checks = &world.spec.checks;
     checks.safety && !checks.skip.iter().any(|skipped| skipped == violation.invariant)
 }

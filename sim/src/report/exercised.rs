@@ -78,6 +78,7 @@ triggers! {
     Resize "a leader changes the voters to follow the desired size",
     Leave "a server decides that it may stop",
     Operated "a transaction is committed in a run with an operator",
+    Mishap "a transaction is committed in a run with an operator's mishaps",
     Held "a server keeps connections through a leader change",
     Compared "the faults of a production run end",
     Drained "a server closes a connection in good order",
@@ -190,6 +191,10 @@ rules! {
     J5 Operated "no procedure splits the ensemble or loses a write that it does not give up",
     J6 Operated "only an operator makes the ensemble smaller",
     J7 Operated "an operator who follows the servers’ advice gets the desired ensemble",
+    J8 Mishap "no write crosses between two sites",
+    J9 Mishap "the ready servers of a site become one ensemble",
+    J10 Mishap "a mishap at one site stops no server of another",
+    J11 Mishap "a majority with its own volumes serves its data, without a restart",
     T1 Compared "clients lose no session, request or event that ZooKeeper keeps",
     T2 Compared "clients lose no connection that ZooKeeper keeps",
     T3 Compared "dead sessions, containers and TTL znodes go as soon as on ZooKeeper",
@@ -223,7 +228,7 @@ pub struct Exercised {
     impostor: Option<usize>,
     zookeepers: Vec<usize>,
     is_polled: bool,
-    has_operator: bool,
+    operator: Option<Trigger>,
     has_budget: bool,
     scrubs: bool,
     /// The number of clients, from the first on, that are greedy towards servers with a budget of work.
@@ -243,7 +248,10 @@ impl Exercised {
             seen: 0,
             epoch_len: crate::spec::setup::epoch_len(spec),
             impostor: crate::spec::setup::impostor(spec),
-            has_operator: settings.operator_steps.is_some(),
+            operator: settings
+                .operator_steps
+                .map(|_| Trigger::Operated)
+                .or(settings.operator_mishaps.map(|_| Trigger::Mishap)),
             scrubs: settings.scrub_interval.is_some_and(|ms| ms > 0),
             is_polled: spec.checks.monitoring,
             zookeepers: spec.topology.zookeeper.iter().filter_map(|name| crate::base::names::server(name)).collect(),
@@ -334,8 +342,10 @@ impl Exercised {
 
 impl Check for Exercised {
     fn observe(&mut self, what: &Observation<'_>) -> Result<(), Violation> {
-        if self.has_operator && matches!(what.what, Obs::Server { event: Event::Decided(_), .. }) {
-            self.mark(Trigger::Operated);
+        if let Some(trigger) = self.operator
+            && matches!(what.what, Obs::Server { event: Event::Decided(_), .. })
+        {
+            self.mark(trigger);
         }
         // The regular checks are off once the faults have exceeded the fault model.
         if self.has(Trigger::Outside) {

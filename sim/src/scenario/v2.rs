@@ -239,9 +239,16 @@ fn check_settings(scenario: &Scenario, mix: &Value, reader: &mut Reader) {
     } else if top.reconfig && !top.scaling.is_empty() && !RunSettings::of(spec).joins(spec) {
         reader.reject("topology.scaling", r#"with "reconfig", needs "generator": 3 and at most 15 servers"#);
     }
-    if RunSettings::of(spec).operator_steps.is_some() && !RunSettings::suits_operator(spec) {
+    if RunSettings::of(spec).operator_steps.is_some() && !RunSettings::suits_operator(spec, 5) {
         let needs = r#"needs five servers, a client, "reconfig" and "super_digest", and no other change of members"#;
         reader.reject("settings.operator_steps", needs);
+    }
+    if RunSettings::of(spec).operator_mishaps.is_some() {
+        let has_faults = spec.faults.swarm || !spec.faults.generate.is_empty() || !spec.faults.explicit.is_empty();
+        if !RunSettings::suits_operator(spec, 8) || has_faults || spec.workload.generate.ops > 0 {
+            let needs = r#"needs eight servers, a client, "reconfig" and "super_digest", and no faults or workload"#;
+            reader.reject("settings.operator_mishaps", needs);
+        }
     }
     if RunSettings::of(spec).idle_clients > Some(top.clients.into()) {
         reader.reject("settings.idle_clients", format!("there are only {} clients", top.clients));

@@ -80,100 +80,100 @@ impl Default for Faults {
 }
 
 named! {
-    /// A kind of fault. The ids in parentheses refer to docs/simulator-catalogue.md.
+    /// A kind of fault. docs/simulator-catalogue.md describes them.
     enum FaultKind;
     /// Every fault kind that a seed can generate, with its name in schema 1.
     const KINDS;
 
-    /// One server loses power and part of its unsynced data (P1, F1, F11). It restarts after the hold time.
+    /// One server loses power and part of its unsynced data. It restarts after the hold time.
     PowerCut "power-cut",
-    /// A server process is killed; the page cache survives (P1, P2).
+    /// A server process is killed; the page cache survives.
     Kill "kill",
-    /// All servers, or a majority, lose power at once (P3).
+    /// All servers, or a majority, lose power at once.
     PowerCutAll "power-cut-all",
-    /// A server or client process is paused for the hold time (P4).
+    /// A server or client process is paused for the hold time.
     Pause "pause",
     /// Starts a stopped server. Useful in explicit fault lists.
     Start "start",
-    /// Traffic between two sets of hosts stalls in both directions (N7 or N9, depending on the mode).
+    /// Traffic between two sets of hosts stalls in both directions.
     Partition "partition",
-    /// Traffic from one set of hosts to another stalls in that direction only (N8).
+    /// Traffic from one set of hosts to another stalls in that direction only.
     OneWay "one-way",
-    /// A connection is reset while data is in flight (N3).
+    /// A connection is reset while data is in flight.
     Cut "cut",
-    /// Traffic in one direction stalls and then arrives in a burst (N5).
+    /// Traffic in one direction stalls and then arrives in a burst.
     Clog "clog",
-    /// One kind of port is blocked between servers (N10).
+    /// One kind of port is blocked between servers.
     PortBlock "port-block",
-    /// A connection closes on one side only. The other side notices when it writes, or never (N11).
+    /// A connection closes on one side only. The other side notices when it writes, or never.
     HalfOpen "half-open",
-    /// A server reads slowly or not at all, so its senders' buffers do not drain (N12).
+    /// A server reads slowly or not at all, so its senders' buffers do not drain.
     SlowReceiver "slow-receiver",
-    /// Traffic in one direction has a long delay (N1).
+    /// Traffic in one direction has a long delay.
     SlowLink "slow-link",
-    /// Disk operations are slow (F10).
+    /// Disk operations are slow.
     SlowDisk "slow-disk",
-    /// Reads, writes, fsyncs or directory operations fail with EIO, once or repeatedly (F3, F4).
+    /// Reads, writes, fsyncs or directory operations fail with EIO, once or repeatedly.
     DiskError "disk-error",
-    /// The disk is full for the hold time (F9).
+    /// The disk is full for the hold time.
     DiskFull "disk-full",
-    /// Bits flip in durable data (F6).
+    /// Bits flip in durable data.
     BitRot "bit-rot",
-    /// The wall clock jumps (T1, T3).
+    /// The wall clock jumps.
     ClockJump "clock-jump",
-    /// The monotonic clock runs too fast or too slow (T2).
+    /// The monotonic clock runs too fast or too slow.
     ClockDrift "clock-drift",
     /// Ends all active faults, such as partitions, stalls and slowdowns. Useful in explicit fault lists.
     Heal "heal",
-    /// Traffic is reordered across connections so that the newest bytes arrive first (N2).
+    /// Traffic is reordered across connections so that the newest bytes arrive first.
     NewestFirst "newest-first",
-    /// Only a few packets can be in flight in one direction. Further packets wait or reset the connection (N6).
+    /// Only a few packets can be in flight in one direction. Further packets wait or reset the connection.
     Bounded "bounded",
     /// A server's address changes. Its connections break, and for the hold time its host name resolves to nothing or to
-    /// another server (N13).
+    /// another server.
     AddressChange "address-change",
-    /// An external connection sends malformed data: random bytes, a huge length or half a frame (N14).
+    /// An external connection sends malformed data: random bytes, a huge length or half a frame.
     Garbage "garbage",
-    /// Bits flip in the traffic of one kind of port (N14). This is outside the fault model on the client port, and on
+    /// Bits flip in the traffic of one kind of port. This is outside the fault model on the client port, and on
     /// the quorum port of servers without checksums.
     Corrupt "corrupt",
-    /// Chunks in flight are lost like datagrams (N3, N4). This is outside the fault model.
+    /// Chunks in flight are lost like datagrams. This is outside the fault model.
     Lose "lose",
-    /// Chunks in flight arrive twice (N4). This is outside the fault model.
+    /// Chunks in flight arrive twice. This is outside the fault model.
     Duplicate "duplicate",
-    /// The bytes sent on one connection are replayed on a new one (N4). This is outside the fault model.
+    /// The bytes sent on one connection are replayed on a new one. This is outside the fault model.
     Replay "replay",
-    /// A process takes a long time to handle each input (P5).
+    /// A process takes a long time to handle each input.
     SlowNode "slow-node",
-    /// The server restarts with an empty disk (P8).
+    /// The server restarts with an empty disk.
     Wipe "wipe",
-    /// The server restarts with different settings (P7).
+    /// The server restarts with different settings.
     Reconfigure "reconfigure",
-    /// Fsyncs report success without making data durable (F2). A later power loss is outside the fault model.
+    /// Fsyncs report success without making data durable. A later power loss is outside the fault model.
     LyingDisk "lying-disk",
-    /// Durable sectors become unreadable (F5).
+    /// Durable sectors become unreadable.
     LatentError "latent-error",
-    /// A misdirected write puts data in the wrong sector (F7).
+    /// A misdirected write puts data in the wrong sector.
     Misdirected "misdirected",
-    /// A sector returns its contents from before the last write (F8).
+    /// A sector returns its contents from before the last write.
     StaleRead "stale-read",
-    /// The server restarts and finds leftover temporary files and an empty newest log file (F11).
+    /// The server restarts and finds leftover temporary files and an empty newest log file.
     Leftovers "leftovers",
-    /// The server's disk is backed up for a later `restore` (F12).
+    /// The server's disk is backed up for a later `restore`.
     Backup "backup",
-    /// The server restarts with its disk restored from the backup (F12). This is outside the fault model.
+    /// The server restarts with its disk restored from the backup. This is outside the fault model.
     Restore "restore",
-    /// The server restarts with its newest snapshots, or all of them, missing or unreadable (F13).
+    /// The server restarts with its newest snapshots, or all of them, missing or unreadable.
     LoseSnapshots "lose-snapshots",
-    /// The machine is suspended, which also stops its monotonic clock (T5).
+    /// The machine is suspended, which also stops its monotonic clock.
     Suspend "suspend",
-    /// Timers fire late, and several at once (T6).
+    /// Timers fire late, and several at once.
     LateTimers "late-timers",
-    /// The machine restarts with the id of the server named in `to` (P9). This is outside the fault model.
+    /// The machine restarts with the id of the server named in `to`. This is outside the fault model.
     Clone "clone",
-    /// The server shuts down gracefully and restarts soon after. A leader transfers leadership first (P1, P2).
+    /// The server shuts down gracefully and restarts soon after. A leader transfers leadership first.
     Stop "stop",
-    /// Requests a leader transfer to this server, or away from it if it is the leader (P10).
+    /// Requests a leader transfer to this server, or away from it if it is the leader.
     HandOver "hand-over",
     /// Starts the fault schedule named in `schedule`.
     Schedule "schedule",
@@ -252,31 +252,31 @@ named! {
     LeaderChange "leader-change",
     /// Every server is restarted, one by one.
     RollingRestart "rolling-restart",
-    /// A server crashes repeatedly during recovery (P6).
+    /// A server crashes repeatedly during recovery.
     CrashLoop "crash-loop",
-    /// A random subset of the links stalls one by one and recovers in a different order (N5).
+    /// A random subset of the links stalls one by one and recovers in a different order.
     Swizzle "swizzle",
-    /// Each server can reach only its two neighbours in a ring (N9).
+    /// Each server can reach only its two neighbours in a ring.
     Ring "ring",
-    /// Two servers lose their disks, the second after the first has recovered (P8).
+    /// Two servers lose their disks, the second after the first has recovered.
     TwoWipes "two-wipes",
-    /// All servers lose power while one of them has transactions that the others lack (P3).
+    /// All servers lose power while one of them has transactions that the others lack.
     UncommittedTail "uncommitted-tail",
     /// A server falls so far behind that it needs a snapshot, and the transfer is interrupted.
     SnapInterrupted "snap-interrupted",
-    /// The servers' wall clocks differ from the start of the run (T1).
+    /// The servers' wall clocks differ from the start of the run.
     ClockSkew "clock-skew",
-    /// A wall clock is moved in many small steps (T3).
+    /// A wall clock is moved in many small steps.
     ClockSmear "clock-smear",
-    /// A wall clock jumps back and forth (T3).
+    /// A wall clock jumps back and forth.
     ClockSwing "clock-swing",
-    /// A server's disk is later restored from an old backup (F12).
+    /// A server's disk is later restored from an old backup.
     OldDisk "old-disk",
-    /// A server has transactions that the others lack, and its disk fails while it truncates them (F9).
+    /// A server has transactions that the others lack, and its disk fails while it truncates them.
     CutFails "cut-fails",
     /// Two servers fall behind, and the first to return becomes the leader of the other.
     LeftBehind "left-behind",
-    /// A server's newest snapshots become unreadable. The server starts, runs for a while, and restarts (F13).
+    /// A server's newest snapshots become unreadable. The server starts, runs for a while, and restarts.
     BadSnapshots "bad-snapshots",
 }
 

@@ -164,6 +164,7 @@ settings! {
     JoinEvictions join_evictions Number(0, 1000), "The chance per thousand, at each read, that a server must leave.";
     JoinLostDisks join_lost_disks Number(0, 1000), "The chance per thousand, at each read, that disks are lost.";
     OperatorSteps operator_steps Number(1, 1000), "An operator takes this many steps of the manual, drawn by the seed.";
+    OperatorMishaps operator_mishaps Number(1, 1000), "An operator of two sites mixes up volumes and names this often.";
     MultiAddress multi_address Flag, "A member may have several addresses (multiAddress.enabled).";
 
     SkipAcl skip_acl Flag, "ACLs are not checked (skipACL).";
@@ -198,11 +199,11 @@ impl RunSettings {
         spec.topology.reconfig && !spec.topology.scaling.is_empty() && self.generation.may_join && is_small
     }
 
-    /// Returns whether the run has the machines that `operator_steps` needs.
-    pub(crate) fn suits_operator(spec: &RunSpec) -> bool {
+    /// Returns whether the run has what an operator with this many machines needs.
+    pub(crate) fn suits_operator(spec: &RunSpec, machines: usize) -> bool {
         let top = &spec.topology;
         let is_plain = top.observers == 0 && top.groups.is_empty() && top.scaling.is_empty() && !top.forced_members;
-        is_plain && top.voters == 5 && top.clients > 0 && top.reconfig && top.super_digest
+        is_plain && spec.servers() == machines && top.clients > 0 && top.reconfig && top.super_digest
     }
 
     /// Returns whether the servers other than ZooKeeper have checksums. They change nothing unless bytes are corrupted,

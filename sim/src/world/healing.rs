@@ -136,6 +136,10 @@ impl World<'_> {
     pub(crate) fn heal(&mut self) {
         self.faults.stop();
         self.net.end_fault_period();
+        if self.operators.fleet.is_some() {
+            // The operator's mishaps are the only faults, and end by themselves.
+            return;
+        }
         let load = &self.spec.workload.generate;
         if load.ops == Generate::UNTIL_HEALED {
             self.work.left = self.work.left.min(self.settings.generation.operations_after_healing);

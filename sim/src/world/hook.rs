@@ -58,6 +58,8 @@ pub(crate) enum Moment<'a> {
     Inspected(usize),
     /// The server has acknowledged the operator's write `number`, which was sent after this many others were.
     Acknowledged { n: usize, number: u64, after: usize },
+    /// An operator with two sites has looked at the servers. `is_last` is whether it stops waiting for them.
+    Surveyed { is_last: bool },
     /// The server does not serve, and the operator has tried everything.
     Unresolved(usize),
     /// A quorum has been healed, or healed again with more help.

@@ -74,6 +74,7 @@ impl World<'_> {
             setup::join(&self.ensemble, &mut cfg, &mut options);
         }
         self.operators.site.iter().for_each(|site| site.configure(n, &self.ensemble, &mut cfg, &mut options));
+        self.operators.fleet.iter_mut().for_each(|fleet| fleet.configure(n, &mut cfg, &mut options));
         cfg.ensemble.take_if(|_| self.nodes[n].active_faults.standalone);
         cfg.limits.frame_max = self.nodes[n].frame_max.unwrap_or(cfg.limits.frame_max);
         cfg.timing.failover_hold_ms = self.hold_ms(n).unwrap_or(cfg.timing.failover_hold_ms);

@@ -34,7 +34,8 @@ pub(super) struct Dial {
 
 #[derive(Debug)]
 struct Outage {
-    fault_id: u32,
+    /// An operator's mishap has none.
+    fault_id: Option<u32>,
     lookups: Lookups,
     /// The address of each server's name when the fault began.
     before: Vec<Option<Address>>,
@@ -63,7 +64,14 @@ impl World<'_> {
         self.begin_to_remember_names();
         self.heal_name_service(n);
         let before = (0..self.nodes.len()).map(|name| self.address_of_name(name)).collect();
-        self.resolvers[n].outage = Some(Outage { fault_id, lookups, before });
+        self.resolvers[n].outage = Some(Outage { fault_id: Some(fault_id), lookups, before });
+    }
+
+    /// Makes the name of each server lead machine `n` to the machine at its position in `hosts`, or nowhere.
+    pub(super) fn misdirect_names(&mut self, n: usize, hosts: &[Option<usize>]) {
+        self.begin_to_remember_names();
+        let before = hosts.iter().map(|host| self.address_of_name((*host)?)).collect();
+        self.resolvers[n].outage = Some(Outage { fault_id: None, lookups: Lookups::Stale, before });
     }
 
     pub(super) fn heal_name_service(&mut self, n: usize) {
@@ -131,8 +139,8 @@ impl World<'_> {
         let resolver = &mut self.resolvers[n];
         if let Some(outage) = &resolver.outage {
             let stale = name.and_then(|name| *outage.before.get(name)?);
-            if outage.lookups != Lookups::Stale || stale != found {
-                self.faults.mark_effective(outage.fault_id);
+            if let Some(fault_id) = outage.fault_id.filter(|_| outage.lookups != Lookups::Stale || stale != found) {
+                self.faults.mark_effective(fault_id);
             }
             match outage.lookups {
                 Lookups::Fail => return resolver.names.on_lookup(&host, Lookup::Failed(String::new())),

@@ -1,7 +1,9 @@
 //! The simulated operators. They act on the servers as people and orchestrators do, and judge nothing.
 
 mod disaster;
+pub(crate) mod errand;
 pub(crate) mod join;
+pub(crate) mod mishaps;
 mod polling;
 pub(crate) mod procedures;
 mod rescue;
@@ -18,6 +20,7 @@ pub(crate) struct Operators {
     pub(super) scaling: Option<scaling::Scaling>,
     pub(crate) orchestrator: Option<join::Orchestrator>,
     pub(crate) site: Option<Box<procedures::Site>>,
+    pub(crate) fleet: Option<Box<mishaps::Fleet>>,
     pub(super) disaster: disaster::Disaster,
     poller: polling::Poller,
 }
@@ -29,19 +32,26 @@ impl Operators {
             scaling: scaling::Scaling::new(spec, settings),
             orchestrator: join::Orchestrator::new(spec, settings),
             site: procedures::Site::new(spec, settings),
+            fleet: mishaps::Fleet::new(spec, settings),
             disaster: disaster::Disaster::default(),
             poller: polling::Poller::new(spec),
         }
+    }
+
+    /// Returns whether an operator installs the servers and has the only workload.
+    pub(super) const fn is_in_charge(&self) -> bool {
+        self.site.is_some() || self.fleet.is_some()
     }
 }
 
 impl World<'_> {
     /// Returns whether machine `n` has a server. It has none before an operator adds it, or after it is removed.
     pub(crate) fn is_installed(&self, n: usize) -> bool {
-        let Operators { scaling, orchestrator, site, .. } = &self.operators;
+        let Operators { scaling, orchestrator, site, fleet, .. } = &self.operators;
         scaling.as_ref().is_none_or(|scaling| scaling.is_installed(n))
             && orchestrator.as_ref().is_none_or(|orchestrator| orchestrator.is_installed(n))
             && site.as_ref().is_none_or(|site| site.is_installed(n))
+            && fleet.as_ref().is_none_or(|fleet| fleet.is_installed(n))
     }
 
     /// Schedules the procedures that the operator carries out during the fault period.
@@ -50,10 +60,10 @@ impl World<'_> {
             self.announce_sizes();
             self.queue.push(self.ticks(1), SimEvent::Scale);
         }
-        if self.operators.site.is_some() {
+        if self.operators.is_in_charge() {
             self.leave_fault_model("an operator gives up data and starts new ensembles");
         }
-        if self.operators.orchestrator.is_some() || self.operators.site.is_some() {
+        if self.operators.orchestrator.is_some() || self.operators.is_in_charge() {
             self.queue.push(self.ticks(1) / 4, SimEvent::Scale);
         }
         if self.spec.checks.monitoring {

@@ -3,6 +3,7 @@
 
 mod combinations;
 mod focus;
+mod mishaps;
 mod production;
 
 use super::kinds::Kind;
@@ -12,6 +13,8 @@ use crate::spec::{Generation, RunSettings, RunSpec};
 
 /// One in this many seeds is a production run. It costs about five other runs.
 const PRODUCTION_ONE_IN: u64 = 16;
+/// One in this many of the other seeds has an operator's mishaps.
+const MISHAPS_ONE_IN: u64 = 40;
 /// The share of the other runs with many faults, per thousand, that are focused.
 const FOCUS_PERMILLE: u64 = 400;
 /// The share of the safety runs of generator 2, per thousand, that get a deadline.
@@ -22,6 +25,9 @@ const OUTCOMES_ONLY_PERMILLE: u64 = 330;
 pub(super) fn generate(seed: u64) -> RunSpec {
     if stream(seed, "kind").below(PRODUCTION_ONE_IN) == 0 {
         return production::generate(seed);
+    }
+    if stream(seed, "has mishaps").below(MISHAPS_ONE_IN) == 0 {
+        return mishaps::generate(seed);
     }
     let kind = match Kind::of(seed) {
         Kind::Safety if stream(seed, "deadline").permille(DEADLINE_PERMILLE) => Kind::Convergence,

@@ -1,5 +1,5 @@
 //! Duplicate server ids: a machine restarts with another server's id, and with a copy of that server's disk or an empty
-//! one (P9).
+//! one.
 //!
 //! The machine's own server stays down meanwhile. The clone makes and accepts connections at the machine's own address.
 

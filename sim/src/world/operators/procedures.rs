@@ -4,7 +4,6 @@
 //! give up data and start new ensembles, so no single history describes such a run. It is judged by what a client sees.
 
 mod advice;
-mod errand;
 mod steps;
 
 use std::sync::Arc;
@@ -16,6 +15,7 @@ use quorate_core::internal::{Advice, advice};
 use quorate_core::join::SIZE_NODE;
 use quorate_core::peer::Peer;
 
+use super::errand::{Errand, Task};
 use crate::base::rng::{Purpose, Stream};
 use crate::base::time::Micros;
 use crate::check::observe::Down;
@@ -23,7 +23,6 @@ use crate::spec::{RunSettings, RunSpec, setup};
 use crate::world::World;
 use crate::world::hook::Moment;
 use crate::world::queue::SimEvent;
-use errand::{Errand, Task};
 use steps::Step;
 
 /// What a machine's `zoo.cfg` says about the members.
@@ -77,7 +76,7 @@ pub(crate) struct Site {
 
 impl Site {
     pub(super) fn new(spec: &RunSpec, settings: &RunSettings) -> Option<Box<Self>> {
-        let steps_left = settings.operator_steps.filter(|_| RunSettings::suits_operator(spec))?;
+        let steps_left = settings.operator_steps.filter(|_| RunSettings::suits_operator(spec, 5))?;
         let mut stream = Stream::new(spec.seed, Purpose::Join, 2);
         let machine = Machine { deployment: None, is_stale: false, leaving: None, may_stop: false, waits: None };
         let (size, plan) = steps::beginning(&mut stream);
@@ -132,14 +131,6 @@ impl Site {
     pub(in crate::world) fn observe(&mut self, n: usize, event: &Event) {
         self.machines[n].may_stop |= matches!(event, Event::Join(JoinEvent::MayStop));
     }
-}
-
-pub(crate) fn write_path(number: u64) -> String {
-    format!("/operator-{number}")
-}
-
-pub(crate) fn has_write(peer: &Peer, number: u64) -> bool {
-    peer.tree().node(&write_path(number)).is_some()
 }
 
 pub(crate) fn voters(peer: &Peer) -> Vec<Sid> {
@@ -212,7 +203,7 @@ impl World<'_> {
     /// Collects the replies, and sends a write to one server, and the size if that is due.
     fn run_errands(&mut self) {
         for mut errand in std::mem::take(&mut self.site_mut().errands) {
-            match (self.poll_errand(&mut errand), errand.task) {
+            match (self.poll_errand(&mut errand), errand.task.clone()) {
                 (None, _) => self.site_mut().errands.push(errand),
                 (Some(true), Task::Write { number, after }) => {
                     self.site_mut().owed.push(number);
@@ -223,7 +214,7 @@ impl World<'_> {
                     site.unwritten_size.take_if(|unwritten| *unwritten == size);
                     site.backups.push(size);
                 }
-                (Some(false), _) => {}
+                (Some(_), _) => {}
             }
         }
         let is_idle = |n: &usize| self.serves(*n) && self.site().errands.iter().all(|errand| errand.server != *n);

@@ -7,12 +7,13 @@ use quorate_core::internal::{MEMBERS_FILE, is_restored, with_forced_members};
 use quorate_core::join::SIZE_NODE;
 use quorate_core::lineage::FORCED_EPOCH_GAP;
 
-use super::{Deployment, has_write};
+use super::Deployment;
 use crate::base::rng::Stream;
 use crate::check::case::Case;
 use crate::check::fact::Origin;
 use crate::spec::{Fault, setup};
 use crate::world::World;
+use crate::world::operators::errand::has_write;
 
 const SIZES: [usize; 6] = [1, 1, 2, 3, 3, 5];
 /// The operator who removes an installation remembers this many volumes. The others are then too few for a quorum.
@@ -118,7 +119,8 @@ impl World<'_> {
 
     /// Gives up the writes that server `n` lacks.
     fn keep_only_writes_of(&mut self, n: usize) {
-        self.drop_errands();
+        let errands = std::mem::take(&mut self.site_mut().errands);
+        self.drop_errands(errands);
         let (Some(site), Some(peer)) = (&mut self.operators.site, self.nodes[n].server()) else { return };
         site.owed.retain(|number| has_write(peer, *number));
     }
@@ -161,7 +163,8 @@ impl World<'_> {
     }
 
     fn reinstall(&mut self, size: usize) {
-        self.drop_errands();
+        let errands = std::mem::take(&mut self.site_mut().errands);
+        self.drop_errands(errands);
         let site = self.site_mut();
         (site.size, site.fewest_voters) = (size, size);
         site.owed.clear();

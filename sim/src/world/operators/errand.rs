@@ -1,13 +1,13 @@
-//! One request of the operator, on a session of its own with one server.
+//! One request of an operator, on a session of its own with one server.
 
 use core::time::Duration;
 
 use quorate_core::client::{Action, Client, Event, Input};
 use quorate_core::join::SIZE_NODE;
+use quorate_core::peer::Peer;
 use quorate_core::wire::client::{Create, Request};
 use quorate_core::wire::records::{Acl, op, perm};
 
-use super::write_path;
 use crate::base::time::Micros;
 use crate::world::network::ConnId;
 use crate::world::{ExternalConn, World};
@@ -15,12 +15,22 @@ use crate::world::{ExternalConn, World};
 /// The ticks after which the operator gives a request up.
 const TIMEOUT_TICKS: i64 = 6;
 
-#[derive(Clone, Copy, Debug)]
+pub(crate) fn write_path(number: u64) -> String {
+    format!("/operator-{number}")
+}
+
+pub(crate) fn has_write(peer: &Peer, number: u64) -> bool {
+    peer.tree().node(&write_path(number)).is_some()
+}
+
+#[derive(Clone, Debug)]
 pub(super) enum Task {
     /// Creates a znode, after this many earlier ones were acknowledged.
     Write { number: u64, after: usize },
     /// Writes the size's znode if it still has this version, so that a delayed request cannot undo a later one.
     SetSize { size: usize, version: Option<i32> },
+    /// Replaces the members by these server lines, if the configuration still has this version.
+    Reconfigure { lines: String, version: i64 },
 }
 
 #[derive(Debug)]
@@ -36,12 +46,17 @@ pub(super) struct Errand {
 
 impl Errand {
     fn submit(&mut self) {
+        self.client.submit(&Request::Auth { scheme: Some("digest".into()), auth: Some(b"super:s") });
         let (path, data, version) = match self.task {
             Task::Write { number, .. } => (write_path(number), String::new(), None),
             Task::SetSize { size, version } => (SIZE_NODE.to_owned(), size.to_string(), version),
+            Task::Reconfigure { ref lines, version } => {
+                let new_members = Some(lines.as_str().into());
+                let request = Request::Reconfig { joining: None, leaving: None, new_members, config_id: version };
+                return self.xid = self.client.submit(&request);
+            }
         };
         let (path, data) = (Some(path.as_str().into()), Some(data.as_bytes()));
-        self.client.submit(&Request::Auth { scheme: Some("digest".into()), auth: Some(b"super:s") });
         self.xid = self.client.submit(&match version {
             Some(version) => Request::SetData { path, data, version },
             None => {
@@ -94,9 +109,9 @@ impl World<'_> {
         result
     }
 
-    /// Gives up the requests in flight, whose replies would be those of a history that the operator discards.
-    pub(super) fn drop_errands(&mut self) {
-        for errand in std::mem::take(&mut self.site_mut().errands) {
+    /// Gives up requests in flight, whose replies would be those of a history that the operator discards.
+    pub(super) fn drop_errands(&mut self, errands: Vec<Errand>) {
+        for errand in errands {
             self.hang_up(errand.conn, 0, true);
         }
     }
