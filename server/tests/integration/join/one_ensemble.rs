@@ -104,3 +104,27 @@ fn force_continues_from_a_former_member_and_leaves_the_configuration_file_alone(
     let client = cluster.connect([1]);
     assert!(crate::support::eventually("a read", || client.children("/", false).ok()).0.len() > 1);
 }
+
+#[test]
+fn check_says_what_the_stored_members_would_do_to_the_server_lines() {
+    let (mut cluster, writer) = Cluster::shrunk();
+    drop(writer);
+    cluster.stop(&[1]);
+    let (file, own) = (cluster.dir.file("zoo1.cfg"), cluster.entry(1));
+    fs::write(cluster.dir.join("data1/myid"), "1").unwrap();
+    let settings = fs::read_to_string(&file).unwrap() + "initLimit=10\nsyncLimit=5\nstandaloneEnabled=false\n";
+    let warning = |reconfig: bool, ids: &[u16]| {
+        let lines: String = (1..).zip(ids).map(|(sid, id)| format!("server.{sid}={}\n", cluster.entry(*id))).collect();
+        fs::write(&file, format!("{settings}reconfigEnabled={reconfig}\n{lines}")).unwrap();
+        let output = run_quorate(&["check", &file]);
+        assert!(output.status.success(), "{}", output_text(&output));
+        let start = format!("the data directory has the members 1={}. ", own.rsplit_once(':').unwrap().0);
+        output_text(&output).lines().find_map(|line| Some(line.split_once(&start)?.1.to_owned()))
+    };
+    for reconfig in [false, true] {
+        assert_eq!(warning(reconfig, &[1]), None);
+        assert!(warning(reconfig, &[3, 4, 5]).unwrap().starts_with("None is in the server lines"));
+    }
+    assert!(warning(false, &[1, 2, 3]).unwrap().contains("will neither vote nor lead"));
+    assert!(warning(true, &[1, 2, 3]).unwrap().contains("have a quorum without most of them"));
+}
