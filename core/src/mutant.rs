@@ -494,7 +494,7 @@ planted! {
     /// A server keeps an election connection that leads to another ensemble.
     Q138 WrongAddressIsKept,
     /// A conflict with the leader of another ensemble costs a server its vote.
-    Q139 StrangerCostsTheVote,
+    Q139 ForeignLeaderCostsTheVote,
 }
 
 /// The former name of [`Planted`].

@@ -109,7 +109,7 @@ struct Remote {
 /// The maximum number of times that the timeout of a silent connection is doubled.
 const MAX_TIMEOUT_DOUBLINGS: u32 = 6;
 /// The same for a connection that may lead to the wrong machine. It may also lead to a member with other names for all.
-const MAX_STRANGER_DOUBLINGS: u32 = 1;
+const MAX_MISLED_DOUBLINGS: u32 = 1;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 enum LinkState {
@@ -630,7 +630,7 @@ impl Links {
                     if self.may_mislead(sid) {
                         // The connection counts as silent, so it is replaced, which looks the server's name up again.
                         let remote = self.remotes.or_default(sid);
-                        remote.silences = remote.silences.min(MAX_STRANGER_DOUBLINGS);
+                        remote.silences = remote.silences.min(MAX_MISLED_DOUBLINGS);
                         return Ok(len);
                     }
                 } else if let Some(Affiliation(greeting)) = Affiliation::decode(&buf[4..len]) {

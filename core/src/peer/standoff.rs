@@ -40,7 +40,7 @@ pub(super) struct Standoff {
     /// The conflict with a confirmed leader that lacks this server's committed transactions. This server neither votes
     /// nor serves until a leader has them.
     conflict: Option<Conflict>,
-    /// The time until which this server does not join that leader, if it is a stranger. This server votes meanwhile,
+    /// The time until which this server does not join that leader, if it is foreign. This server votes meanwhile,
     /// because its own ensemble may need that.
     avoids_until: Millis,
     /// The latest unconfirmed reason why no leader is established, and when it was seen.
@@ -64,11 +64,11 @@ impl Standoff {
     }
 
     pub(super) fn avoided_leader(&self) -> Option<(Sid, Millis)> {
-        self.conflict.filter(|conflict| conflict.is_stranger).map(|conflict| (conflict.leader, self.avoids_until))
+        self.conflict.filter(|conflict| conflict.is_foreign).map(|conflict| (conflict.leader, self.avoids_until))
     }
 
     pub(super) fn withholds_vote(&self) -> bool {
-        self.conflict.is_some_and(|conflict| !conflict.is_stranger) || self.abstains_until.is_some()
+        self.conflict.is_some_and(|conflict| !conflict.is_foreign) || self.abstains_until.is_some()
     }
 
     /// Clears all conflict state, for example because this server now leads a quorum or a leader has accepted its
@@ -92,7 +92,7 @@ impl Standoff {
             (false, true) => {
                 self.conflict = Some(conflict);
                 let delay_ms = self.next_delay(timing.tick_ms);
-                if conflict.is_stranger {
+                if conflict.is_foreign {
                     self.avoids_until = at + delay_ms;
                 } else {
                     backoff.delay(Delay::Conflict(delay_ms), ctx.now, ctx.cfg);
@@ -160,12 +160,12 @@ pub struct HistoryStatus {
 }
 
 fn describe(conflict: &Conflict) -> String {
-    let Conflict { leader, leader_last, learner, learner_last, confirmed, is_stranger } = conflict;
+    let Conflict { leader, leader_last, learner, learner_last, confirmed, is_foreign } = conflict;
     let histories = format!(
         "server {learner} (last zxid {learner_last}) has committed transactions that server {leader} \
          (last zxid {leader_last}) lacks"
     );
-    if *is_stranger {
+    if *is_foreign {
         format!(
             "conflicting histories: {histories}. Server {leader} leads another ensemble, whose members lack server \
              {learner}. No files were changed. If a name leads to the wrong machine, correct it. Otherwise run `quorate \

@@ -166,7 +166,7 @@ pub struct Conflict {
     /// Whether the leader still had a quorum afterwards, which rules out a race between two elections.
     pub(crate) confirmed: bool,
     /// Whether the leader is of another ensemble, whose members lack the learner.
-    pub(crate) is_stranger: bool,
+    pub(crate) is_foreign: bool,
 }
 
 /// The effects of one input and the bytes that they refer to. The `Peer` clears both before the next input.

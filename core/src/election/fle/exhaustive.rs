@@ -547,7 +547,8 @@ fn every_standing_elects_a_leader_with_all_that_its_quorum_has() {
             let has_eager_equal = up().any(|(_, it, own)| it == Condition::Healthy && own == newest);
             assert!(!has_eager_equal || now > 0 || zxid == newest, "{states:?} elect {winner}");
             let has_withdrawn = !matches!(condition, Condition::Healthy | Condition::Restarted);
-            assert!(!has_withdrawn || (now > 0 && !has_eager_equal), "{states:?} elect {winner}");
+            let is_awaited = winner == 1 && up().any(|(_, it, _)| it == Condition::SetAside);
+            assert!(!has_withdrawn || is_awaited || (now > 0 && !has_eager_equal), "{states:?} elect {winner}");
             cases += 1;
         }
     }

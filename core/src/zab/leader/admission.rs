@@ -63,7 +63,7 @@ impl Leader {
         let theirs = Greeting::new(samples.and_then(|samples| samples.identity), true);
         let relation =
             Greeting::new(ctx.history.provenance().identity, true).relation(Some(theirs), Sighting::default());
-        h.is_stranger = relation != Relation::Kin && is_unlisted(sid, h.address, ctx);
+        h.is_foreign = relation != Relation::Kin && is_unlisted(sid, h.address, ctx);
         if leading.is_none() {
             return Err(self.reject(h, false, ctx));
         }
@@ -79,10 +79,10 @@ impl Leader {
     fn reject(&self, h: &mut Handler, confirmed: bool, ctx: &mut Ctx<'_>) -> CloseReason {
         let (learner, learner_last) = h.rejected.expect("CONFLICT is sent only to a rejected learner");
         let leader_last = ctx.history.last();
-        let is_stranger = confirmed && h.is_stranger;
-        plant!(ctx.cfg.mutants, StrangerCostsTheVote => let is_stranger = false);
-        h.send(ctx.out, kind::CONFLICT, leader_last, Some(&[u8::from(confirmed) + u8::from(is_stranger)]));
-        let conflict = Conflict { leader: self.me, leader_last, learner, learner_last, confirmed, is_stranger };
+        let is_foreign = confirmed && h.is_foreign;
+        plant!(ctx.cfg.mutants, ForeignLeaderCostsTheVote => let is_foreign = false);
+        h.send(ctx.out, kind::CONFLICT, leader_last, Some(&[u8::from(confirmed) + u8::from(is_foreign)]));
+        let conflict = Conflict { leader: self.me, leader_last, learner, learner_last, confirmed, is_foreign };
         ctx.effects.push(Effect::Conflict(conflict));
         CloseReason::Refused("the learner has committed transactions that this leader lacks")
     }

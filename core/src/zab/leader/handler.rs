@@ -92,7 +92,7 @@ pub struct Handler {
     /// The checksum of the address in the learner's own file, if it has stated that.
     pub(crate) address: Option<u32>,
     /// Whether the rejected learner is of another ensemble, and no member of this one.
-    pub(crate) is_stranger: bool,
+    pub(crate) is_foreign: bool,
     /// Whether this leader has the learner's committed transactions; `None` if the learner sent no claim.
     pub(crate) verdict: Option<Verdict>,
     /// Whether the epochs alone would have proved the claim; `None` if the learner sent no samples.
@@ -181,7 +181,7 @@ impl Handler {
             empty: false,
             damaged_log_end: None,
             address: None,
-            is_stranger: false,
+            is_foreign: false,
             verdict: None,
             shares_epoch: None,
             rejected: None,

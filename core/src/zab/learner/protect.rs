@@ -89,13 +89,13 @@ impl Learner {
         &self,
         leader_last: Zxid,
         confirmed: bool,
-        is_stranger: bool,
+        is_foreign: bool,
         ctx: &mut Ctx<'_>,
     ) -> CloseReason {
         let (learner, learner_last) = (ctx.cfg.sid, self.protection.claim.logged.zxid);
         // A server that set its history aside has nothing to defend. It only waits for the right leader.
         let confirmed = confirmed && ctx.disk.awaited_history().is_none();
-        let conflict = Conflict { leader: self.leader, leader_last, learner, learner_last, confirmed, is_stranger };
+        let conflict = Conflict { leader: self.leader, leader_last, learner, learner_last, confirmed, is_foreign };
         ctx.effects.push(Effect::Conflict(conflict));
         CloseReason::Refused("the leader lacks transactions that this server knows to be committed")
     }

@@ -106,7 +106,7 @@ impl Row {
     /// Returns the file under `scenarios/` that triggers this bug, if random seeds rarely do.
     #[must_use]
     pub fn rare(&self) -> Option<&'static str> {
-        own::RARE.iter().chain(stalls::RARE).find(|(id, _)| *id == self.id).map(|(_, file)| *file)
+        own::RARE.iter().chain(stalls::RARE).chain(join::RARE).find(|(id, _)| *id == self.id).map(|(_, file)| *file)
     }
 }
 
@@ -114,7 +114,7 @@ impl Row {
 pub fn rows() -> impl Iterator<Item = &'static Row> {
     [sync::ROWS, pipeline::ROWS, tree::ROWS, classical::ROWS, own::ROWS, failover::ROWS, own::LATER_ROWS]
         .into_iter()
-        .chain([join::ROWS, integrity::ROWS, stalls::ROWS])
+        .chain([join::ROWS, integrity::ROWS, stalls::ROWS, join::LATER_ROWS])
         .flatten()
 }
 

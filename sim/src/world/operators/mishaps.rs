@@ -32,7 +32,7 @@ pub(crate) use site::Site;
 const MAIN: Range<usize> = 0..5;
 const NEIGHBOUR: Range<usize> = 5..8;
 /// The ticks after which a list that has not grown is taken to need a restart of server 1.
-const PATIENCE_TICKS: i64 = 25;
+const STEP_TIMEOUT_TICKS: i64 = 25;
 /// The least and the most ticks for which the operator watches once all servers run and all names are right.
 const WATCH_TICKS: [i64; 2] = [15, 100];
 
@@ -191,7 +191,7 @@ impl World<'_> {
         } else if now > self.fleet().stepped_at + self.ticks(WATCH_TICKS[1]) {
             self.show(&Moment::Surveyed { is_last: true });
             self.over.get_or_insert(Verdict::Pass);
-        } else if now > self.fleet().stepped_at + self.ticks(PATIENCE_TICKS) {
+        } else if now > self.fleet().stepped_at + self.ticks(STEP_TIMEOUT_TICKS) {
             self.extend_list_of_founder();
         }
     }

@@ -52,7 +52,7 @@ pub(crate) struct Restart {
 
 #[derive(Clone, Debug)]
 pub(super) enum Step {
-    /// The site starts anew, with empty volumes.
+    /// The site starts again, with empty volumes.
     Install { site: usize, deployment: Deployment, size: usize },
     /// The main site gets these voters, by its size or else by a reconfiguration.
     Resize { voters: Vec<usize>, by_size: bool },
@@ -62,7 +62,7 @@ pub(super) enum Step {
     Switch(usize, Deployment),
     /// Servers of the main site restart. For the first ticks, an external size is 1.
     Mishap { restarts: Vec<Restart>, ticks_at_one: u64 },
-    /// The neighbour starts anew, on copies of the main site's volumes.
+    /// The neighbour starts again, on copies of the main site's volumes.
     Copy { deployment: Deployment, restarts: Vec<Restart> },
 }
 
