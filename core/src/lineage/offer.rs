@@ -54,8 +54,9 @@ pub(crate) enum Verdict {
 pub(crate) const fn may_replace(deployment: Deployment, offer: Offer) -> Verdict {
     let is_foreign = match offer.source {
         Source::Disk => !offer.overlaps,
-        Source::Log | Source::Peer => !offer.overlaps && !offer.is_own_confirmed,
-        Source::Leader => false,
+        Source::Log => !offer.overlaps && !offer.is_own_confirmed,
+        // A running server is where the own list leads, although its list may spell every address differently.
+        Source::Peer | Source::Leader => false,
     };
     match (deployment, offer.source, is_foreign) {
         (Deployment::Join, Source::Disk, true) => Verdict::Wait,
@@ -70,14 +71,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_leader_or_a_confirmed_list_leads_to_other_machines() {
+    fn only_a_running_server_or_a_confirmed_list_leads_to_other_machines() {
         let sources = [Source::Disk, Source::Log, Source::Peer, Source::Leader];
         for deployment in [Deployment::Fixed, Deployment::Reconfig, Deployment::Join] {
             for (source, n) in sources.into_iter().flat_map(|source| (0..4).map(move |n| (source, n))) {
                 let offer = Offer { source, overlaps: n & 1 > 0, is_own_confirmed: n & 2 > 0 };
                 let (verdict, case) = (may_replace(deployment, offer), (deployment, offer));
                 let is_continued = offer.is_own_confirmed && source != Source::Disk;
-                let is_ours = offer.overlaps || is_continued || source == Source::Leader;
+                let is_ours = offer.overlaps || is_continued || matches!(source, Source::Peer | Source::Leader);
                 let is_fixed = deployment == Deployment::Fixed;
                 assert_eq!(verdict == Verdict::Take, is_ours && !is_fixed, "{case:?}");
                 // A server with a fixed list must notice that its quorums are outdated, but not on hearsay.

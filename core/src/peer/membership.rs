@@ -96,7 +96,8 @@ pub fn stored_members_warning(cfg: &PeerConfig, stored: &Ensemble) -> Option<Str
     let lines = cfg.ensemble.as_ref()?;
     let consequence = match Membership::new(cfg, false).judge(Source::Disk, stored)? {
         Verdict::Ignore | Verdict::Wait => {
-            "None is in the server lines, so the server will ignore them, and use the data with the servers of its lines"
+            "None is in the server lines, so the server will ignore them, and use the data with the servers of its lines. \
+             If they are the same machines under other names, correct the lines"
         }
         Verdict::Relabel if !lines.has_quorums_of(stored) => {
             "The server lines have other voters, so the server will neither vote nor lead. Correct the lines"

@@ -116,7 +116,7 @@ impl Leader {
         let runs_quorate = extra.i32() == Ok(QUORATE_MARKER);
         let flags = extra.i32().unwrap_or_default();
         let has = |flag: i32| runs_quorate && flags & flag != 0;
-        let claim = Claim::decode(&mut extra).filter(|_| has(FLAG_CLAIM));
+        let claim = has(FLAG_CLAIM).then(|| Claim::decode(&mut extra)).flatten();
         let samples = has(FLAG_SAMPLES).then(|| Samples::decode(&mut extra)).flatten();
         h.damaged_log_end = has(FLAG_LOG_END).then(|| extra.i64().ok().zip(extra.i64().ok().map(Zxid))).flatten();
         h.address = extra.i32().ok().filter(|_| has(FLAG_ADDRESS)).map(|checksum| checksum as u32);
@@ -161,10 +161,11 @@ impl Leader {
     }
 
     /// Returns whether a learner would displace one that has stated another address, although the members do not have
-    /// it at its own.
+    /// it at its own. One that has been silent for a tick may have lost its machine, and have moved.
     fn is_visitor(&self, sid: Sid, address: Option<u32>, ctx: &Ctx<'_>) -> bool {
         let is_other = |h: &Handler| h.sid == Some(sid) && h.address.is_some() && h.address != address;
-        super::admission::is_unlisted(sid, address, ctx) && self.handlers.values().any(|h| is_other(h))
+        let is_alive = |h: &Handler| ctx.now.mono_ms - h.heard_ms < ctx.cfg.timing.tick_ms;
+        super::admission::is_unlisted(sid, address, ctx) && self.handlers.values().any(|h| is_other(h) && is_alive(h))
     }
 
     /// Closes older connections from the same server. This happens only on ACKEPOCH, so a peer that merely claims a

@@ -209,7 +209,10 @@ impl Script {
                 data = LearnerInfo { sid, protocol, config_version: args.number("version", 0) }.encode();
                 if args.flag("ours") || args.flag("doubtful") || args.flag("speaks") {
                     data.put_i32(MARKER);
-                    data.put_i32(i32::from(args.flag("doubtful")) | i32::from(args.flag("speaks")) << 2);
+                    let address = Some(args.number("address", 0) as i32).filter(|checksum| *checksum != 0);
+                    let flags = i32::from(args.flag("doubtful")) | i32::from(args.flag("speaks")) << 2;
+                    data.put_i32(flags | i32::from(address.is_some()) << 12);
+                    address.into_iter().for_each(|checksum| data.put_i32(checksum));
                 }
                 let k = if what == "FOLLOWERINFO" { kind::FOLLOWERINFO } else { kind::OBSERVERINFO };
                 packet(k, Zxid::new(args.number("accepted", 0), 0), Some(&data));

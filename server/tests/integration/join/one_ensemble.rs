@@ -5,7 +5,7 @@ use std::fs;
 use serde_json::json;
 
 use super::{Cluster, Writer};
-use crate::support::{output_text, run_quorate, wait_until};
+use crate::support::{eventually, localhost, output_text, run_quorate, server_mode, wait_until};
 
 impl Cluster {
     /// Runs `quorate members` with the admin servers of all running servers. Returns its exit code and its output.
@@ -102,7 +102,7 @@ fn force_continues_from_a_former_member_and_leaves_the_configuration_file_alone(
     (1..=3).for_each(|id| cluster.start(id, 3));
     cluster.await_voters(1);
     let client = cluster.connect([1]);
-    assert!(crate::support::eventually("a read", || client.children("/", false).ok()).0.len() > 1);
+    assert!(eventually("a read", || client.children("/", false).ok()).0.len() > 1);
 }
 
 #[test]
@@ -127,4 +127,33 @@ fn check_says_what_the_stored_members_would_do_to_the_server_lines() {
     }
     assert!(warning(false, &[1, 2, 3]).unwrap().contains("will neither vote nor lead"));
     assert!(warning(true, &[1, 2, 3]).unwrap().contains("have a quorum without most of them"));
+}
+
+#[test]
+fn old_server_lines_in_another_spelling_lead_back_to_the_ensemble() {
+    let mut cluster = Cluster::new();
+    let start = |cluster: &mut Cluster, id: u16, listed: &[u16], host: &str| {
+        let line = |sid: &u16| format!("server.{sid}={}\n", cluster.entry(*sid).replace("127.0.0.1", host));
+        let lines: String = listed.iter().map(line).collect();
+        cluster.settings = format!("initLimit=10\nsyncLimit=5\nreconfigEnabled=true\n{lines}");
+        let data = cluster.dir.join(format!("data{id}"));
+        fs::create_dir_all(&data).and_then(|()| fs::write(data.join("myid"), id.to_string())).unwrap();
+        cluster.start_with(id, &[]);
+    };
+    (1..=3).for_each(|id| start(&mut cluster, id, &[1, 2, 3], "localhost"));
+    let writer = Writer::start(&cluster);
+    writer.verify(&cluster, 3);
+    for is_empty in [false, true] {
+        // The lines lack the leader, so only the other follower can say where it is.
+        let follows = |id: &u16| server_mode(localhost(cluster.client_port(*id))).as_deref() == Some("follower");
+        let followers =
+            eventually("two followers", || <[u16; 2]>::try_from(Vec::from_iter((1..=3).filter(follows))).ok());
+        if is_empty {
+            cluster.lose_disk(followers[0])
+        } else {
+            cluster.stop(&followers[..1])
+        }
+        start(&mut cluster, followers[0], &followers, "127.0.0.1");
+        writer.verify(&cluster, 3);
+    }
 }
