@@ -273,14 +273,14 @@ impl Election {
         let (reconfig, mutants, newer) = (self.reconfig, self.fle.mutants(), &mut self.newer_configs);
         let mut ctx = Ctx { now, own: self.fle.announcement(), out };
         self.links.on_link(link, event, &mut ctx, &mut |sid, n: &Notification<'_>| {
-            let mut address = None;
+            let (mut address, looking) = (None, Some(sid).filter(|_| n.state == VoterState::Looking));
             if let Some(text) = n.config.filter(|text| reconfig && **text != own[..]) {
                 match candidates::parse_introduction(text) {
                     Some((candidate, at, text)) if candidate == n.vote.leader && *text == own[..] => {
                         address = Some(at.into())
                     }
-                    Some((.., text)) => newer.record(&own, text, mutants),
-                    None => newer.record(&own, text, mutants),
+                    Some((.., text)) => newer.record(&own, text, looking, mutants),
+                    None => newer.record(&own, text, looking, mutants),
                 }
             }
             let arrival =

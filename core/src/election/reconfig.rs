@@ -27,18 +27,20 @@ pub(super) struct NewerConfigs {
     unconfirmed: Vec<Bytes>,
     /// The newest configuration that was received twice.
     newest: Option<Bytes>,
+    /// The server that has sent it last, if that has no leader.
+    looking_sender: Option<Sid>,
 }
 
 impl NewerConfigs {
     /// Records a configuration if it is newer than both this server's `own` and the newest accepted one.
-    pub(super) fn record(&mut self, own: &[u8], text: &[u8], mutants: Mutants) {
+    pub(super) fn record(&mut self, own: &[u8], text: &[u8], looking_sender: Option<Sid>, mutants: Mutants) {
         let known = self.newest.as_ref().map_or(own, |news| &news[..]);
         if Ensemble::version_of(text) <= Ensemble::version_of(known) {
             return;
         }
         plant!(mutants, NewsOfMembersBelievedAtOnce => self.unconfirmed.push(Bytes::copy_from_slice(text)));
         if let Some(at) = self.unconfirmed.iter().position(|seen| **seen == *text) {
-            self.newest = Some(self.unconfirmed.remove(at));
+            (self.newest, self.looking_sender) = (Some(self.unconfirmed.remove(at)), looking_sender);
             return;
         }
         if self.unconfirmed.len() == MAX_UNCONFIRMED {
@@ -93,6 +95,11 @@ impl Election {
         self.newer_configs.newest.take()
     }
 
+    /// Returns the server that has sent that configuration, if it has no leader.
+    pub(crate) const fn looking_sender(&self) -> Option<Sid> {
+        self.newer_configs.looking_sender
+    }
+
     /// Skips the election because the previous leader has named its successor. Returns the vote and round that this
     /// server reports from now on.
     pub fn skip(&mut self, now: Now, own: OwnHistory, leader: Sid, out: &mut Outbox) -> (Vote, i64) {
@@ -118,9 +125,9 @@ mod tests {
             (b"", false),
         ] {
             let before = news.newest.clone();
-            news.record(own, text, Mutants::default());
+            news.record(own, text, None, Mutants::default());
             assert_eq!(news.newest, before, "{text:?} was received only once");
-            news.record(own, text, Mutants::default());
+            news.record(own, text, None, Mutants::default());
             assert_eq!(news.newest != before, accepted, "{text:?}");
         }
     }

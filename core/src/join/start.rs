@@ -83,7 +83,7 @@ fn find_or_found(own: &Newcomer<'_>, responses: &Responses) -> Result<Start, Adv
     let is_usable = |(sid, report, known): &(Sid, &Report, &Known)| {
         let is_settled =
             known.active.version > 0 || report.has_history || me == FOUNDER || (*sid == FOUNDER && known.is_durable);
-        is_settled && !report.is_foreign_to(identity)
+        is_settled && report.relation(identity).gives_members()
     };
     let best =
         configured(responses).filter(is_usable).max_by_key(|(.., known)| (known.is_serving, known.active.version));

@@ -82,6 +82,9 @@ fn the_newer_configuration_of_another_ensemble_is_not_adopted() {
     let (ours, theirs) = (members(&[1, 2, 3], 5), members(&[1], 9));
     let mut reports = Vec::from([empty(2), of(OURS, member(3, &ours, |_| {})), of(THEIRS, member(4, &theirs, |_| {}))]);
     assert_eq!(start_of(1, Some(3), &responses(&reports)), "adopt 5 from 3");
+    // An unused volume of 0.2.0 has no identity.
+    reports[2] = member(4, &theirs, |_| {});
+    assert_eq!(start_of(1, Some(3), &responses(&reports)), "adopt 5 from 3");
     reports[2] = of(THEIRS, member(4, &members(&[1, 4], 9), |_| {}));
     assert!(start_of(1, Some(3), &responses(&reports)).starts_with("servers 3, 4 have the data of different"));
     reports[1] = of(OURS, member(3, &ours, |k| k.is_serving = true));

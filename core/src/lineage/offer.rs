@@ -24,6 +24,9 @@ pub(crate) enum Source {
     Log,
     /// It is active on a server whose [relation](super::Relation::gives_members) allows that.
     Peer,
+    /// The same, but that server has neither a leader nor a vote in it, and this one is empty and would have a quorum
+    /// without most of its own list. It could then begin a history, although the sender has data.
+    Hearsay,
     /// It is that of a leader with which the server synchronises.
     Leader,
 }
@@ -57,6 +60,7 @@ pub(crate) const fn may_replace(deployment: Deployment, offer: Offer) -> Verdict
         Source::Log => !offer.overlaps && !offer.is_own_confirmed,
         // A running server is where the own list leads, although its list may spell every address differently.
         Source::Peer | Source::Leader => false,
+        Source::Hearsay => true,
     };
     match (deployment, offer.source, is_foreign) {
         (Deployment::Join, Source::Disk, true) => Verdict::Wait,
@@ -72,16 +76,17 @@ mod tests {
 
     #[test]
     fn only_a_running_server_or_a_confirmed_list_leads_to_other_machines() {
-        let sources = [Source::Disk, Source::Log, Source::Peer, Source::Leader];
+        let sources = [Source::Disk, Source::Log, Source::Peer, Source::Hearsay, Source::Leader];
         for deployment in [Deployment::Fixed, Deployment::Reconfig, Deployment::Join] {
             for (source, n) in sources.into_iter().flat_map(|source| (0..4).map(move |n| (source, n))) {
                 let offer = Offer { source, overlaps: n & 1 > 0, is_own_confirmed: n & 2 > 0 };
                 let (verdict, case) = (may_replace(deployment, offer), (deployment, offer));
                 let is_continued = offer.is_own_confirmed && source != Source::Disk;
                 let is_ours = offer.overlaps || is_continued || matches!(source, Source::Peer | Source::Leader);
+                let is_ours = is_ours && source != Source::Hearsay;
                 let is_fixed = deployment == Deployment::Fixed;
                 assert_eq!(verdict == Verdict::Take, is_ours && !is_fixed, "{case:?}");
-                // A server with a fixed list must notice that its quorums are outdated, but not on hearsay.
+                // A server with a fixed list must notice that its quorums are outdated, but not from a mere vote.
                 assert_eq!(verdict == Verdict::Relabel, is_ours && is_fixed && source != Source::Peer, "{case:?}");
                 // Without server lines, there is no list to go on with.
                 let has_no_list = deployment == Deployment::Join && source == Source::Disk && !is_ours;

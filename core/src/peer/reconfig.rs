@@ -6,10 +6,12 @@ use alloc::sync::Arc;
 use bytes::Bytes;
 
 use crate::config::{Configuration, Ensemble, Member, PeerConfig};
-use crate::event::{Action, Event, Outbox, Port};
+use crate::election::Election;
+use crate::event::{Action, Event, Health, Outbox, Port};
 use crate::lineage::offer::Source;
 use crate::peer::Peer;
 use crate::peer::membership::{Change, Fact};
+use crate::peer::rivals::bypasses;
 use crate::quorum::Verifier;
 
 impl Peer {
@@ -85,9 +87,20 @@ impl Peer {
         let version = |peer: &Self| peer.membership.active().map(|own| own.version);
         let before = version(self);
         if self.state.is_looking() {
-            self.observe(Fact::Committed(Source::Peer, text), out);
+            let source = if self.is_hearsay(&text) { Source::Hearsay } else { Source::Peer };
+            self.observe(Fact::Committed(source, text), out);
         }
         version(self) > before
+    }
+
+    /// See [`Source::Hearsay`].
+    fn is_hearsay(&self, text: &Bytes) -> bool {
+        let sender = self.election.as_ref().and_then(Election::looking_sender);
+        let sender = sender.filter(|_| self.replica.disk.health() == Health::Empty);
+        sender.zip(self.membership.active()).is_some_and(|(sender, own)| {
+            let offered = Configuration::read(text.clone());
+            offered.is_some_and(|next| !next.is_voter(sender) && bypasses(self.replica.cfg.sid, &next, own))
+        })
     }
 }
 
