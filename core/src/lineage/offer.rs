@@ -57,9 +57,10 @@ pub(crate) enum Verdict {
 pub(crate) const fn may_replace(deployment: Deployment, offer: Offer) -> Verdict {
     let is_foreign = match offer.source {
         Source::Disk => !offer.overlaps,
-        Source::Log => !offer.overlaps && !offer.is_own_confirmed,
-        // A running server is where the own list leads, although its list may spell every address differently.
-        Source::Peer | Source::Leader => false,
+        // Server lines may spell every address differently from the members. `--join` refuses that.
+        Source::Peer if !matches!(deployment, Deployment::Join) => false,
+        Source::Log | Source::Peer => !offer.overlaps && !offer.is_own_confirmed,
+        Source::Leader => false,
         Source::Hearsay => true,
     };
     match (deployment, offer.source, is_foreign) {
@@ -82,8 +83,8 @@ mod tests {
                 let offer = Offer { source, overlaps: n & 1 > 0, is_own_confirmed: n & 2 > 0 };
                 let (verdict, case) = (may_replace(deployment, offer), (deployment, offer));
                 let is_continued = offer.is_own_confirmed && source != Source::Disk;
-                let is_ours = offer.overlaps || is_continued || matches!(source, Source::Peer | Source::Leader);
-                let is_ours = is_ours && source != Source::Hearsay;
+                let is_reached = source == Source::Leader || (source == Source::Peer && deployment != Deployment::Join);
+                let is_ours = (offer.overlaps || is_continued || is_reached) && source != Source::Hearsay;
                 let is_fixed = deployment == Deployment::Fixed;
                 assert_eq!(verdict == Verdict::Take, is_ours && !is_fixed, "{case:?}");
                 // A server with a fixed list must notice that its quorums are outdated, but not from a mere vote.

@@ -215,9 +215,9 @@ impl Membership {
             Fact::Voting => self.review(log, &mut changes),
             Fact::Established(epoch) => {
                 // The initial configuration starts without a version. Giving it one makes it newer than the member
-                // list of any server that wants to join.
-                let is_dynamic = self.is_dynamic();
-                if let Some(own) = self.active.as_mut().filter(|own| own.version == 0 && is_dynamic) {
+                // list of any server that wants to join, and than those of another ensemble in the log.
+                let needs_version = self.is_dynamic() && !self.is_confirmed();
+                if let Some(own) = self.active.as_mut().filter(|_| needs_version) {
                     *own = own.with_version(Zxid::new(epoch, 0).0);
                     changes.push(Change::Activated(own.clone()));
                 }
@@ -228,13 +228,21 @@ impl Membership {
         changes
     }
 
+    pub(super) const fn has_foreign_disk(&self) -> bool {
+        self.has_foreign_disk
+    }
+
+    /// See [`Offer::is_own_confirmed`].
+    fn is_confirmed(&self) -> bool {
+        self.active.as_ref().is_some_and(|own| own.version > 0) && !self.has_foreign_disk
+    }
+
     /// Decides on a list, unless it is no newer than the active one.
     fn judge(&self, source: Source, next: &Ensemble) -> Option<Verdict> {
         let own = self.active.as_ref().filter(|own| next.version > own.version)?;
-        let is_own_confirmed = own.version > 0 && !self.has_foreign_disk;
         let overlaps = own.shares_a_member_with(next);
         plant!(self.mutants, CopiedMembersAreTaken => let overlaps = overlaps || source == Source::Disk);
-        Some(may_replace(self.deployment, Offer { source, overlaps, is_own_confirmed }))
+        Some(may_replace(self.deployment, Offer { source, overlaps, is_own_confirmed: self.is_confirmed() }))
     }
 
     /// Returns whether a list in the log or in a file may become active here.

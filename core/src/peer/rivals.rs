@@ -83,7 +83,7 @@ impl Peer {
         }
     }
 
-    fn suspects(&self) -> Vec<&Member> {
+    pub(super) fn suspects(&self) -> Vec<&Member> {
         plant!(self.replica.cfg.mutants, RivalsAreIgnored => return Vec::new());
         let active = self.known_members();
         active.map_or_else(Vec::new, |active| suspects(self.replica.cfg.sid, active, &self.desired_voters()))

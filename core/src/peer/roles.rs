@@ -189,9 +189,10 @@ impl Peer {
         self.state = State::Following(Box::new(learner));
     }
 
-    const fn role_options(&self) -> RoleOptions {
+    fn role_options(&self) -> RoleOptions {
         let mut options = RoleOptions::of(&self.options);
-        options.address = self.listed_address;
+        (options.address, options.bypasses_list) = (self.listed_address, !self.suspects().is_empty());
+        options.has_foreign_disk = self.membership.has_foreign_disk();
         options
     }
 

@@ -167,9 +167,9 @@ fn describe(conflict: &Conflict) -> String {
     );
     if *is_foreign {
         format!(
-            "conflicting histories: {histories}. Server {leader} leads another ensemble, whose members lack server \
-             {learner}. No files were changed. If a name leads to the wrong machine, correct it. Otherwise run `quorate \
-             members resolve` to compare the histories and choose one"
+            "conflicting histories: {histories}. Server {leader} leads another ensemble. No files were changed. \
+             If a name leads to the wrong machine, correct it. Otherwise run `quorate members resolve` to compare the \
+             histories and choose one"
         )
     } else if *confirmed {
         format!(

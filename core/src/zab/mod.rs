@@ -69,12 +69,23 @@ pub(crate) struct RoleOptions {
     transfers_on_slow_disk: bool,
     /// See [`extensions::FLAG_ADDRESS`].
     pub(crate) address: Option<u32>,
+    /// Whether the server can have a quorum without most of its own list, which may thus be another ensemble.
+    pub(crate) bypasses_list: bool,
+    /// Whether the data directory has the members of another ensemble.
+    pub(crate) has_foreign_disk: bool,
 }
 
 impl RoleOptions {
     pub(crate) const fn of(options: &PeerOptions) -> Self {
         let PeerOptions { knobs, leader_timeout_ms, transfers_on_slow_disk, .. } = *options;
-        Self { knobs, leader_timeout_ms, transfers_on_slow_disk, address: None }
+        Self {
+            knobs,
+            leader_timeout_ms,
+            transfers_on_slow_disk,
+            address: None,
+            bypasses_list: false,
+            has_foreign_disk: false,
+        }
     }
 }
 
@@ -165,7 +176,7 @@ pub struct Conflict {
     pub(crate) learner_last: Zxid,
     /// Whether the leader still had a quorum afterwards, which rules out a race between two elections.
     pub(crate) confirmed: bool,
-    /// Whether the leader is of another ensemble, whose members lack the learner.
+    /// Whether the leader is of another ensemble, and the learner may have a quorum without it.
     pub(crate) is_foreign: bool,
 }
 

@@ -52,7 +52,7 @@ exceptions! {
     PlannedElection "planned-election" "A reconfiguration, the last zxid of an epoch or a knob may cause an election.",
     SlowRecovery "slow-recovery" "No fixed deadline fits a slow disk or a slow link.",
     LockSafety "lock-safety" "A server that is cut off for half of a session's timeout must close its connection.",
-    BlankServer "blank-server" "A server with server lines and no identity knows its ensemble only by the names.",
+    BlankServer "blank-server" "A server with server lines and without its own data knows its ensemble only by the names.",
     NoMajority "no-majority" "Of two ensembles, one stops only if the other has most of its list, and it as a member.",
 }
 

@@ -11,7 +11,7 @@ use crate::check::trigger::{Exception, Exceptions};
 use crate::world::World;
 use crate::world::hook::{Finding, Moment};
 use crate::world::operators::errand::{has_write, write_path};
-use crate::world::operators::mishaps::plan::Volume;
+use crate::world::operators::mishaps::plan::{Restart, Volume};
 use crate::world::operators::mishaps::{Fleet, Mishap, Site};
 use crate::world::operators::procedures::voters;
 
@@ -48,12 +48,18 @@ impl Mishaps {
         };
         match *moment {
             Moment::Event(n, _) if fleet.sites[1 - mishap.site].machines.contains(&n) => {
-                Some(("J10", n, "the server leaves its role; but the mishap is at the other site".into()))
+                // A copy that joins may have accepted a newer epoch, which takes an election.
+                let is_copy = |it: &Restart| it.volume == Volume::Copied && is_blank(fleet, mishap, it.machine);
+                let is_excused = exceptions.allow(Exception::BlankServer, mishap.restarts.iter().any(is_copy));
+                (!is_excused)
+                    .then(|| ("J10", n, "the server leaves its role; but the mishap is at the other site".into()))
             }
             Moment::Surveyed { is_last } => {
                 let split = self.check_split(world, fleet, mishap, exceptions);
-                let last =
-                    || check_crossing(world, fleet, mishap, exceptions).or_else(|| check_due(world, fleet, mishap));
+                let last = || {
+                    check_crossing(world, fleet, mishap, exceptions)
+                        .or_else(|| check_due(world, fleet, mishap, exceptions))
+                };
                 split.or_else(|| is_last.then(last).flatten())
             }
             _ => None,
@@ -103,12 +109,14 @@ fn is_one_ensemble(one: &Peer, other: &Peer) -> bool {
     std::ptr::eq(one, other) || (leader(one) == leader(other) && !are_both_leaders && voters(one) == voters(other))
 }
 
-/// Returns whether server `n` has server lines, no data of its site, and a name that leads to the other site.
+/// Returns whether server `n` has server lines and no data of its site, and such a server has a name that leads to the
+/// other site. That one passes the other site's members on.
 fn is_blank(fleet: &Fleet, mishap: &Mishap, n: usize) -> bool {
     let is_misled =
         |names: &[Option<usize>]| names.iter().enumerate().any(|(name, to)| to.is_some_and(|to| to != name));
     let has_lines = fleet.files[n].as_ref().is_some_and(|file| !file.deployment.joins());
-    has_lines && mishap.restarts.iter().any(|it| it.machine == n && it.volume != Volume::Own && is_misled(&it.names))
+    let is_led_away = mishap.restarts.iter().any(|it| it.volume != Volume::Own && is_misled(&it.names));
+    has_lines && !mishap.has_own_volume(n) && is_led_away
 }
 
 /// Checks that no server has a write that the other site has acknowledged during the mishap (J8).
@@ -127,10 +135,22 @@ fn check_crossing(world: &World<'_>, fleet: &Fleet, mishap: &Mishap, exceptions:
 }
 
 /// Checks that the servers that need no operator serve their data (J11).
-fn check_due(world: &World<'_>, fleet: &Fleet, mishap: &Mishap) -> Option<Wrong> {
+fn check_due(world: &World<'_>, fleet: &Fleet, mishap: &Mishap, exceptions: &Exceptions) -> Option<Wrong> {
     let has_data = |peer: &Peer| mishap.owed.is_none_or(|write| has_write(peer, write));
     let is_back = |n: &usize| world.is_ready(*n) && world.nodes[*n].server().is_some_and(has_data);
+    // A server that has not learned that a reconfiguration is committed needs a quorum of the old voters too.
+    let needs_lost_volumes = |n: &usize| {
+        let is_pending = |peer: &&Peer| peer.election().is_some_and(|election| election.proposed().is_some());
+        world.nodes[*n].server().filter(is_pending).is_some_and(|peer| {
+            let (old, site) = (voters(peer), &fleet.sites[mishap.site]);
+            let kept = site.machines.clone().filter(|n| old.contains(&site.sid(*n)) && mishap.has_own_volume(*n));
+            2 * kept.count() <= old.len()
+        })
+    };
     let n = fleet.due(mishap).into_iter().find(|n| !is_back(n))?;
+    if exceptions.allow(Exception::UntrustedQuorum, fleet.due(mishap).iter().any(needs_lost_volumes)) {
+        return None;
+    }
     let node = &world.nodes[n];
     let why = node.server().and_then(|peer| peer.obstacle(node.clock.now(world.now))).map(|why| format!(" ({why})"));
     let text = format!(

@@ -63,7 +63,7 @@ impl Leader {
         let theirs = Greeting::new(samples.and_then(|samples| samples.identity), true);
         let relation =
             Greeting::new(ctx.history.provenance().identity, true).relation(Some(theirs), Sighting::default());
-        h.is_foreign = relation != Relation::Kin && is_unlisted(sid, h.address, ctx);
+        h.is_foreign = relation != Relation::Kin && (self.options.bypasses_list || is_unlisted(sid, h.address, ctx));
         if leading.is_none() {
             return Err(self.reject(h, false, ctx));
         }

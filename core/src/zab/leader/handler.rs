@@ -91,7 +91,7 @@ pub struct Handler {
     pub(crate) damaged_log_end: Option<(Epoch, Zxid)>,
     /// The checksum of the address in the learner's own file, if it has stated that.
     pub(crate) address: Option<u32>,
-    /// Whether the rejected learner is of another ensemble, and no member of this one.
+    /// Whether the rejected learner is of another ensemble, which may need its vote.
     pub(crate) is_foreign: bool,
     /// Whether this leader has the learner's committed transactions; `None` if the learner sent no claim.
     pub(crate) verdict: Option<Verdict>,

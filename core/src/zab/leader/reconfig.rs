@@ -128,10 +128,11 @@ impl Leader {
         // A list in the log does not count if it is that of another ensemble.
         let logged = || ctx.history.newest_members().filter(|_| ctx.verifier.is_joint());
         let pending = || self.inherited.clone().or_else(logged);
+        let needs_version = own.version == 0 || (self.options.has_foreign_disk && !self.established());
         match if self.established() { None } else { pending() } {
             Some(text) => text,
-            // Give an unversioned configuration a version, so that it is newer than that of any joining server.
-            None if own.version == 0 && !ctx.verifier.is_joint() => {
+            // The version must be newer than that of any joining server, and of another ensemble's lists in the log.
+            None if needs_version && !ctx.verifier.is_joint() => {
                 own.with_version(Zxid::new(self.epoch, 0).0).text().clone()
             }
             None => own.text().clone(),

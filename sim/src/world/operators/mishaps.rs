@@ -49,6 +49,12 @@ pub(crate) struct Mishap {
     pub(crate) first_write: u64,
 }
 
+impl Mishap {
+    pub(crate) fn has_own_volume(&self, n: usize) -> bool {
+        self.restarts.iter().all(|it| it.machine != n || it.volume == Volume::Own)
+    }
+}
+
 /// The operator's machines, and what it has done with them.
 #[derive(Debug)]
 pub(crate) struct Fleet {
@@ -127,8 +133,7 @@ impl Fleet {
         if mishap.site == 1 {
             return if site.deployment.joins() { Vec::new() } else { site.voters.clone() };
         }
-        let has_own = |n: &usize| mishap.restarts.iter().all(|it| it.machine != *n || it.volume == Volume::Own);
-        let own: Vec<usize> = site.voters.iter().copied().filter(has_own).collect();
+        let own: Vec<usize> = site.voters.iter().copied().filter(|n| mishap.has_own_volume(*n)).collect();
         if 2 * own.len() > site.voters.len() { own } else { Vec::new() }
     }
 }
