@@ -11,7 +11,7 @@ use crate::check::trigger::{Exception, Exceptions};
 use crate::world::World;
 use crate::world::hook::{Finding, Moment};
 use crate::world::operators::errand::{has_write, write_path};
-use crate::world::operators::mishaps::plan::{Restart, Volume};
+use crate::world::operators::mishaps::plan::Volume;
 use crate::world::operators::mishaps::{Fleet, Mishap, Site};
 use crate::world::operators::procedures::voters;
 
@@ -48,9 +48,9 @@ impl Mishaps {
         };
         match *moment {
             Moment::Event(n, _) if fleet.sites[1 - mishap.site].machines.contains(&n) => {
-                // A copy that joins may have accepted a newer epoch, which takes an election.
-                let is_copy = |it: &Restart| it.volume == Volume::Copied && is_blank(fleet, mishap, it.machine);
-                let is_excused = exceptions.allow(Exception::BlankServer, mishap.restarts.iter().any(is_copy));
+                // A server that joins may have accepted a newer epoch, which takes an election.
+                let has_blank = mishap.restarts.iter().any(|it| is_blank(fleet, mishap, it.machine));
+                let is_excused = exceptions.allow(Exception::BlankServer, has_blank);
                 (!is_excused)
                     .then(|| ("J10", n, "the server leaves its role; but the mishap is at the other site".into()))
             }

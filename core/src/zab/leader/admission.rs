@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 use crate::config::Member;
 use crate::error::CloseReason;
 use crate::ids::{LinkId, Sid, Zxid};
-use crate::lineage::{Claim, Contents, Greeting, Relation, Samples, Sighting, Verdict};
+use crate::lineage::{Claim, Contents, Greeting, Identity, Relation, Samples, Sighting, Verdict};
 use crate::mutant::plant;
 use crate::wire::packet::kind;
 use crate::zab::leader::confirm::SyncOrigin;
@@ -28,10 +28,15 @@ impl Leader {
         samples: Option<&Samples>,
         ctx: &mut Ctx<'_>,
     ) -> Result<bool, CloseReason> {
+        let (identity, has_history) = (samples.and_then(|samples| samples.identity), claim.logged.zxid > Zxid::ZERO);
+        // An empty server knows its ensemble only with `--join`. Its probes expose every other ensemble but this kind.
+        let is_misled = !has_history && identity.is_some_and(Identity::is_chosen) && !is_kin(identity, ctx);
+        if is_misled && !ctx.cfg.features.reconfig && is_unlisted(sid, h.address, ctx) {
+            return Err(CloseReason::Refused("the learner has joined another ensemble; check the names in its --join"));
+        }
         let leading = (self.established() && self.mode == Mode::Ensemble).then_some(self.epoch);
         let by_epochs = ctx.history.lineage().check(&claim, leading, ctx.cfg.mutants);
         let contents = samples.map_or(Contents::Unknown, |samples| ctx.history.compare(samples));
-        let has_history = claim.logged.zxid > Zxid::ZERO;
         plant!(ctx.cfg.mutants, HistoriesComparedByZxid => let contents = Contents::Equal);
         let verdict = match (by_epochs, contents) {
             (_, Contents::Forked) => {
@@ -48,7 +53,7 @@ impl Leader {
             // A server that lost its copy of the identity may have derived another. No learner has received it yet.
             let is_related = has_history && (by_epochs == Verdict::Proved || contents == Contents::Equal);
             if is_related && self.phase == Phase::Gathering {
-                ctx.history.reconcile_identity(samples.and_then(|samples| samples.identity));
+                ctx.history.reconcile_identity(identity);
                 ctx.history.store_provenance(ctx.tree, ctx.disk, ctx.out);
             }
             return Ok(true);
@@ -60,10 +65,7 @@ impl Leader {
         }
         h.stage = Stage::EpochPending;
         h.rejected = Some((sid, claim.logged.zxid.max(claim.committed.zxid)));
-        let theirs = Greeting::new(samples.and_then(|samples| samples.identity), true);
-        let relation =
-            Greeting::new(ctx.history.provenance().identity, true).relation(Some(theirs), Sighting::default());
-        h.is_foreign = relation != Relation::Kin && (self.options.bypasses_list || is_unlisted(sid, h.address, ctx));
+        h.is_foreign = !is_kin(identity, ctx) && (self.options.bypasses_list || is_unlisted(sid, h.address, ctx));
         if leading.is_none() {
             return Err(self.reject(h, false, ctx));
         }
@@ -101,4 +103,9 @@ impl Leader {
 pub(super) fn is_unlisted(sid: Sid, address: Option<u32>, ctx: &Ctx<'_>) -> bool {
     let listed = ctx.cfg.ensemble.as_ref().and_then(|own| own.member(sid));
     address.is_some() && address != listed.and_then(Member::address_checksum)
+}
+
+fn is_kin(theirs: Option<Identity>, ctx: &Ctx<'_>) -> bool {
+    let own = Greeting::new(ctx.history.provenance().identity, true);
+    own.relation(Some(Greeting::new(theirs, true)), Sighting::default()) == Relation::Kin
 }
