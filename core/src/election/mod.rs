@@ -269,18 +269,19 @@ impl Election {
     ) {
         let mut arrivals = Vec::new();
         plant!(self.fle.mutants(), ElectionCallsCross => self.links.forget_round_trips());
-        let own = self.links.words();
+        let (own, me) = (self.links.words(), self.fle.me());
         let (reconfig, mutants, newer) = (self.reconfig, self.fle.mutants(), &mut self.newer_configs);
         let mut ctx = Ctx { now, own: self.fle.announcement(), out };
         self.links.on_link(link, event, &mut ctx, &mut |sid, n: &Notification<'_>| {
-            let (mut address, looking) = (None, Some(sid).filter(|_| n.state == VoterState::Looking));
+            let leaderless = Some(sid).filter(|_| n.state == VoterState::Looking || n.vote.leader == me);
+            let mut address = None;
             if let Some(text) = n.config.filter(|text| reconfig && **text != own[..]) {
                 match candidates::parse_introduction(text) {
                     Some((candidate, at, text)) if candidate == n.vote.leader && *text == own[..] => {
                         address = Some(at.into())
                     }
-                    Some((.., text)) => newer.record(&own, text, looking, mutants),
-                    None => newer.record(&own, text, looking, mutants),
+                    Some((.., text)) => newer.record(&own, text, leaderless, mutants),
+                    None => newer.record(&own, text, leaderless, mutants),
                 }
             }
             let arrival =

@@ -27,20 +27,20 @@ pub(super) struct NewerConfigs {
     unconfirmed: Vec<Bytes>,
     /// The newest configuration that was received twice.
     newest: Option<Bytes>,
-    /// The server that has sent it last, if that has no leader.
-    looking_sender: Option<Sid>,
+    /// The server that has sent it last, unless that has a leader other than this server.
+    leaderless_sender: Option<Sid>,
 }
 
 impl NewerConfigs {
     /// Records a configuration if it is newer than both this server's `own` and the newest accepted one.
-    pub(super) fn record(&mut self, own: &[u8], text: &[u8], looking_sender: Option<Sid>, mutants: Mutants) {
+    pub(super) fn record(&mut self, own: &[u8], text: &[u8], leaderless_sender: Option<Sid>, mutants: Mutants) {
         let known = self.newest.as_ref().map_or(own, |news| &news[..]);
         if Ensemble::version_of(text) <= Ensemble::version_of(known) {
             return;
         }
         plant!(mutants, NewsOfMembersBelievedAtOnce => self.unconfirmed.push(Bytes::copy_from_slice(text)));
         if let Some(at) = self.unconfirmed.iter().position(|seen| **seen == *text) {
-            (self.newest, self.looking_sender) = (Some(self.unconfirmed.remove(at)), looking_sender);
+            (self.newest, self.leaderless_sender) = (Some(self.unconfirmed.remove(at)), leaderless_sender);
             return;
         }
         if self.unconfirmed.len() == MAX_UNCONFIRMED {
@@ -95,9 +95,9 @@ impl Election {
         self.newer_configs.newest.take()
     }
 
-    /// Returns the server that has sent that configuration, if it has no leader.
-    pub(crate) const fn looking_sender(&self) -> Option<Sid> {
-        self.newer_configs.looking_sender
+    /// Returns the server that has sent that configuration, unless it has a leader other than this server.
+    pub(crate) const fn leaderless_sender(&self) -> Option<Sid> {
+        self.newer_configs.leaderless_sender
     }
 
     /// Skips the election because the previous leader has named its successor. Returns the vote and round that this

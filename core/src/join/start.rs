@@ -83,10 +83,12 @@ fn find_or_found(own: &Newcomer<'_>, responses: &Responses) -> Result<Start, Adv
     let is_usable = |(sid, report, known): &(Sid, &Report, &Known)| {
         let is_settled =
             known.active.version > 0 || report.has_history || me == FOUNDER || (*sid == FOUNDER && known.is_durable);
-        is_settled && report.relation(identity).gives_members()
+        is_settled && !report.is_foreign_to(identity)
     };
-    let best =
-        configured(responses).filter(is_usable).max_by_key(|(.., known)| (known.is_serving, known.active.version));
+    // This server passes the members on under the identity, so a server without one comes last.
+    let best = configured(responses).filter(is_usable).max_by_key(|(_, report, known)| {
+        (report.relation(identity).gives_members(), known.is_serving, known.active.version)
+    });
     if let Some((sid, report, known)) = best {
         check_addresses(options, sid, report, known)?;
         if known.is_serving {

@@ -96,6 +96,8 @@ fn a_server_with_data_joins_only_the_ensemble_of_that_data() {
     let restored = |reports: &[Report]| start_with(1, Some(2), &responses(reports), |own| own.identity = OURS);
     let old = members(&[1, 2], 5);
     assert_eq!(restored(&[of(OURS, Report { has_history: true, ..empty(2) })]), "found 2");
+    // A server with fixed server lines reports no identity.
+    assert_eq!(restored(&[member(2, &old, |k| k.is_serving = true)]), "adopt 5 from 2");
     assert!(restored(&[of(THEIRS, member(2, &old, |_| {}))]).starts_with("the data of server 2 belongs to another"));
     assert!(
         restored(&[of(THEIRS, member(2, &old, |k| k.is_serving = true))]).starts_with("the data directory belongs")

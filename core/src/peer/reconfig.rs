@@ -95,7 +95,7 @@ impl Peer {
 
     /// See [`Source::Hearsay`].
     fn is_hearsay(&self, text: &Bytes) -> bool {
-        let sender = self.election.as_ref().and_then(Election::looking_sender);
+        let sender = self.election.as_ref().and_then(Election::leaderless_sender);
         let sender = sender.filter(|_| self.replica.disk.health() == Health::Empty);
         sender.zip(self.membership.active()).is_some_and(|(sender, own)| {
             let offered = Configuration::read(text.clone());

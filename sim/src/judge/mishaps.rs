@@ -11,7 +11,7 @@ use crate::check::trigger::{Exception, Exceptions};
 use crate::world::World;
 use crate::world::hook::{Finding, Moment};
 use crate::world::operators::errand::{has_write, write_path};
-use crate::world::operators::mishaps::plan::Volume;
+use crate::world::operators::mishaps::plan::{Deployment, Volume};
 use crate::world::operators::mishaps::{Fleet, Mishap, Site};
 use crate::world::operators::procedures::voters;
 
@@ -109,14 +109,17 @@ fn is_one_ensemble(one: &Peer, other: &Peer) -> bool {
     std::ptr::eq(one, other) || (leader(one) == leader(other) && !are_both_leaders && voters(one) == voters(other))
 }
 
-/// Returns whether server `n` has server lines and no data of its site, and such a server has a name that leads to the
-/// other site. That one passes the other site's members on.
+/// Returns whether server `n` has no data of its site and relies on names, and such a server has a name that leads to
+/// the other site. That one passes the other site's members on.
 fn is_blank(fleet: &Fleet, mishap: &Mishap, n: usize) -> bool {
     let is_misled =
         |names: &[Option<usize>]| names.iter().enumerate().any(|(name, to)| to.is_some_and(|to| to != name));
     let has_lines = fleet.files[n].as_ref().is_some_and(|file| !file.deployment.joins());
+    // With `--join`, neither an identity nor a probe tells a copy from an original that has fixed server lines.
+    let is_unnoticed = fleet.sites[1 - mishap.site].deployment == Deployment::Lines
+        && mishap.restarts.iter().any(|it| it.volume == Volume::Copied);
     let is_led_away = mishap.restarts.iter().any(|it| it.volume != Volume::Own && is_misled(&it.names));
-    has_lines && !mishap.has_own_volume(n) && is_led_away
+    (has_lines || is_unnoticed) && !mishap.has_own_volume(n) && is_led_away
 }
 
 /// Checks that no server has a write that the other site has acknowledged during the mishap (J8).

@@ -16,7 +16,7 @@ use crate::spec::setup;
 #[derive(Debug)]
 pub(crate) struct Site {
     pub(crate) machines: Range<usize>,
-    pub(super) deployment: Deployment,
+    pub(crate) deployment: Deployment,
     /// The machines that are to be the voters.
     pub(crate) voters: Vec<usize>,
     /// Whether a list is resized by `members resize`, rather than by `members add` and `remove`.
