@@ -88,7 +88,7 @@ def test_forced_shrinking_names_the_way_back(site):
 
 def test_tls_authentication_and_backup(site):
     def store_certificate(name):
-        issue_certificate(site.directory, "tls", f"DNS:{name}")
+        issue_certificate(site.directory, "tls", f"DNS:{name},DNS:*.quorate-members")
         files = " ".join(f"--from-file={site.directory / file}" for file in ("tls.crt", "tls.key", "ca.crt"))
         site.run(f"kubectl create secret generic tls {files} --dry-run=client -o json | kubectl apply -f -")
         return ssl.PEM_cert_to_DER_cert((site.directory / "tls.crt").read_text())
