@@ -86,10 +86,7 @@ impl Mishaps {
         }
         let is_outnumbered = |(n, peer): &(usize, &Peer)| {
             let is_rival = |other: &Peer| !is_one_ensemble(peer, other) && voters(other).contains(&site.sid(*n));
-            let listed = fleet.listed(*n);
-            // The manual lets a site outgrow only a list of three or more, and states the cost.
-            let is_outgrown = (3..site.voters.len()).contains(&listed);
-            !is_outgrown && 2 * ready.iter().filter(|(_, other)| is_rival(other)).count() > listed
+            !is_outgrown(fleet, *n) && 2 * ready.iter().filter(|(_, other)| is_rival(other)).count() > fleet.listed(*n)
         };
         let is_excused = exceptions
             .allow(Exception::BlankServer, ready.iter().any(|(n, _)| is_blank(fleet, mishap, *n)))
@@ -101,6 +98,11 @@ impl Mishaps {
 
 fn ready<'a>(world: &'a World<'_>, site: &Site) -> Vec<(usize, &'a Peer)> {
     site.machines.clone().filter(|n| world.is_ready(*n)).filter_map(|n| Some((n, world.nodes[n].server()?))).collect()
+}
+
+/// The manual lets a site outgrow only a list of three or more, and states the cost.
+fn is_outgrown(fleet: &Fleet, n: usize) -> bool {
+    (3..fleet.site_of(n).voters.len()).contains(&fleet.listed(n))
 }
 
 fn is_one_ensemble(one: &Peer, other: &Peer) -> bool {
@@ -151,7 +153,10 @@ fn check_due(world: &World<'_>, fleet: &Fleet, mishap: &Mishap, exceptions: &Exc
         })
     };
     let n = fleet.due(mishap).into_iter().find(|n| !is_back(n))?;
-    if exceptions.allow(Exception::UntrustedQuorum, fleet.due(mishap).iter().any(needs_lost_volumes)) {
+    let cannot_yield = |n: usize| !mishap.has_own_volume(n) && world.is_ready(n) && is_outgrown(fleet, n);
+    if exceptions.allow(Exception::UntrustedQuorum, fleet.due(mishap).iter().any(needs_lost_volumes))
+        || exceptions.allow(Exception::NoMajority, fleet.sites[mishap.site].machines.clone().any(cannot_yield))
+    {
         return None;
     }
     let node = &world.nodes[n];

@@ -29,10 +29,13 @@ impl Leader {
         ctx: &mut Ctx<'_>,
     ) -> Result<bool, CloseReason> {
         let (identity, has_history) = (samples.and_then(|samples| samples.identity), claim.logged.zxid > Zxid::ZERO);
-        // An empty server knows its ensemble only with `--join`. Its probes expose every other ensemble but this kind.
-        let is_misled = !has_history && identity.is_some_and(Identity::is_chosen) && !is_kin(identity, ctx);
-        if is_misled && !ctx.cfg.features.reconfig && is_unlisted(sid, h.address, ctx) {
-            return Err(CloseReason::Refused("the learner has joined another ensemble; check the names in its --join"));
+        // An empty server with `--join` knows its ensemble, but has no history that could conflict with this one.
+        let is_misled = h.empty && identity.is_some() && !is_kin(identity, ctx);
+        if is_misled && is_unlisted(sid, h.address, ctx) {
+            return Err(CloseReason::Refused(
+                "the learner has no data, but has joined another ensemble; check the names in its --join, or empty its \
+                 data directory",
+            ));
         }
         let leading = (self.established() && self.mode == Mode::Ensemble).then_some(self.epoch);
         let by_epochs = ctx.history.lineage().check(&claim, leading, ctx.cfg.mutants);

@@ -120,6 +120,7 @@ impl Leader {
         let samples = has(FLAG_SAMPLES).then(|| Samples::decode(&mut extra)).flatten();
         h.damaged_log_end = has(FLAG_LOG_END).then(|| extra.i64().ok().zip(extra.i64().ok().map(Zxid))).flatten();
         h.address = extra.i32().ok().filter(|_| has(FLAG_ADDRESS)).map(|checksum| checksum as u32);
+        h.empty = has(FLAG_EMPTY);
         if self.is_visitor(info.sid, h.address, ctx) {
             return Err(CloseReason::Refused(
                 "a server with this id is connected from another address; check the myid files, and that no name leads \
@@ -154,7 +155,6 @@ impl Leader {
             self.stop_pre_votes(ctx);
         }
         h.doubtful = has(FLAG_DOUBTFUL);
-        h.empty = has(FLAG_EMPTY);
         h.accepted = p.zxid.epoch();
         self.learner_info(h, ctx);
         Ok(())
