@@ -536,6 +536,13 @@ fn every_standing_elects_a_leader_with_all_that_its_quorum_has() {
                 continue;
             };
             let (condition, zxid) = states[winner as usize - 1].expect("the winner is up");
+            if condition == Condition::Empty && now == 0 {
+                // All voters with data have withdrawn. The winner knows of that data, so it starts no epoch (`Census`).
+                let has_heard = all.iter().any(|it| it.fle.me.0 == winner && it.fle.has_heard_of_transactions());
+                let stands = |(_, it, _): (_, _, _)| matches!(it, Condition::Healthy | Condition::Restarted);
+                assert!(has_heard && !up().any(stands), "{states:?} elect {winner}");
+                continue;
+            }
             assert!(condition.is_intact(), "{states:?} elect {winner}");
             // An empty voter counts only if no absent one can have more.
             let is_covered = |(_, condition, own): &(i64, Condition, Zxid)| match condition {
