@@ -114,8 +114,9 @@ impl Disk {
         self.state.ids = ids_from + SESSION_ID_RESERVATION_MS;
         self.renew_provenance(io);
         let mut steps = vec![self.keep_unreadable_logs(r, &verdict, health, last)];
-        self.mark.reset(r.mark, r.has(2, name::WATERMARK));
         let is_first_mark = r.mark.is_none() && !r.has_lost_watermark() && self.state.shows_history();
+        // A process that was killed may have created the file, and not synced its name.
+        self.mark.reset(r.mark, r.has(2, name::WATERMARK) && !is_first_mark);
         if is_first_mark && health != Health::Damaged && r.fatal.is_none() {
             // Otherwise a crash would leave a state record beside a watermark that seems lost.
             steps.push(self.mark.lower(Mark::default()));
