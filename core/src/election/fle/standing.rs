@@ -6,6 +6,7 @@
 use super::{FastLeaderElection, NO_CANDIDATE, NO_VOTE};
 use crate::election::links::ReceivedNotification;
 use crate::ids::{Epoch, Zxid};
+use crate::mutant::plant;
 use crate::wire::notification::Vote;
 
 /// A server's standing as a candidate, from the highest to the lowest.
@@ -84,9 +85,11 @@ impl FastLeaderElection {
     }
 
     fn facts(&self) -> Facts {
+        let has_no_weight = !self.may_win(self.me);
+        plant!(self.mutants(), ObserverTakesAnyVote => let has_no_weight = false);
         Facts {
             is_untrusted: self.verifier.is_voter(self.me) && !self.can_vote(),
-            cannot_lead: !self.may_win(self.me) || self.circumstances.restricted_to.is_some(),
+            cannot_lead: has_no_weight || self.circumstances.restricted_to.is_some(),
             has_withdrawn: self.withdrawal_reason().is_some(),
             holds_back: self.holds_back(),
             has_restarted: false,
