@@ -133,7 +133,9 @@ impl Ballots {
             rulebook.require(Rule::CandidateHasWeight, has_weight || may_gain_weight || !is_trusted(), happened);
         }
         // The history of a server that cannot lead, or that an operator has set aside, need not survive.
-        let may_lead = peer.config().ensemble.as_ref().is_some_and(|members| weight_in(members, me) > 0);
+        // A vote in the input that activates new members may have been cast under the old ones.
+        let members = peer.config().ensemble.as_ref().filter(|members| self.voters[n].version == Some(members.version));
+        let may_lead = members.is_some_and(|members| weight_in(members, me) > 0);
         if may_lead && status.awaits.is_none() && !peer.options().knobs.has(Knob::ArbitraryVoteOrder) {
             rulebook.require(Rule::VoteCoversOwn, history >= (status.current_epoch, peer.logged_zxid()), happened);
             let is_worse = before.is_some_and(|(round, earlier)| round == ballot.round && history < earlier);
