@@ -23,7 +23,7 @@ use crate::disk::stream::MAX_READ_ATTEMPTS;
 use crate::disk::{Disk, UnloggedMembers, epochs, into_bytes, members, resolution, watermark};
 use crate::error::DiskError;
 use crate::event::{Dir, DiskOp, DiskReply, FileName, Health, Lane, Outbox};
-use crate::ids::{DiskOpId, Millis, Now, Zxid, earlier};
+use crate::ids::{DiskOpId, Millis, Now, earlier};
 use crate::wire::txnlog;
 use pass::Pass;
 
@@ -77,6 +77,9 @@ pub(super) struct Scrub {
     /// Whether the check leaves out the small files, because some were being written when it began.
     #[serde(default)]
     skips_small_files: bool,
+    /// When the check began. It reads the small files past the page cache only if a pass was due by then.
+    #[serde(default)]
+    checked_at: Millis,
     pass: Option<Box<Pass>>,
     pub(super) status: FileStatus,
 }
@@ -107,6 +110,10 @@ impl Scrub {
         self.next_pass = (self.pass_interval > 0).then_some(now + self.pass_interval);
         // A pass begins after a check.
         self.next_check = self.next_check.and(earlier(self.next_check, self.next_pass));
+    }
+
+    fn is_pass_due(&self, now: Millis) -> bool {
+        self.pass.is_none() && self.next_pass.is_some_and(|at| at <= now)
     }
 
     pub(super) fn check_at(&mut self, at: Millis) {
@@ -181,8 +188,7 @@ impl Disk {
 
     /// Returns the logs that recovery would read, as far as they have durable records.
     fn needed_logs(&self) -> impl Iterator<Item = &LogFile> {
-        let base = self.newest_snapshot().or(self.state.fresh.then_some(Zxid::ZERO));
-        let first = base.map_or(self.files.logs.len(), |base| self.files.log_from(base));
+        let first = self.newest_snapshot().map_or(0, |base| self.files.log_from(base));
         self.files.logs[first..].iter().filter(|log| log.first <= self.log.durable)
     }
 
@@ -198,8 +204,12 @@ impl Disk {
             (side(name::RESOLUTION), self.awaited_history().is_some()),
             (side(name::WATERMARK), self.mark.is_stored()),
         ];
-        let small = small.into_iter().filter(|(_, exists)| *exists && is_settled);
-        let small = small.map(|(file, _)| (file, 0, members::FILE_MAX));
+        let small: Vec<_> = small.into_iter().filter(|(_, exists)| *exists && is_settled).collect();
+        self.scrub.checked_at = self.now;
+        if self.scrub.is_pass_due(self.now) {
+            small.iter().for_each(|(file, _)| pass::evict(file.clone(), io));
+        }
+        let small = small.into_iter().map(|(file, _)| (file, 0, members::FILE_MAX));
         // The end of a compressed snapshot can be reached only by decompressing all of it.
         let snapshot = self.files.newest_trusted().map(|s| (s.name.clone(), if s.packed { 0 } else { s.bytes - 1 }, 1));
         let logs = self.needed_logs().filter(|log| log.end > 0).map(|log| (log.name.clone(), log.end - 1, 1));
@@ -282,10 +292,9 @@ impl Disk {
         if let Some(snap) = self.files.snaps.last().filter(|_| is_unreadable) {
             self.report_damage(Damage::of(&snap.name, false), format!("{} cannot be read", snap.name.name));
         }
-        let is_pass_due = self.scrub.pass.is_none() && self.scrub.next_pass.is_some_and(|at| at <= self.now);
         if self.repair.is_some() {
             self.begin_repair(io);
-        } else if is_pass_due && self.covers_small_files() {
+        } else if self.scrub.is_pass_due(self.scrub.checked_at) && self.covers_small_files() {
             // A pass reports all files as verified, but reads only the large ones itself.
             self.begin_pass(io);
         }

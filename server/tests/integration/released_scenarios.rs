@@ -39,7 +39,7 @@ fn read(path: &Path) -> Scenario {
 }
 
 /// The released files that keep their verdict, but miss a count or a case that depends on the timing of their release's server.
-const MISSED_COUNTS: [(&str, &str, &str); 12] = [
+const MISSED_COUNTS: [(&str, &str, &str); 13] = [
     ("0.2.0", "leader-counts-echo-since-last-heartbeat.json", "expect.min_faults"),
     ("0.3.0", "election-needing-every-vote-ends-on-slow-network.json", "expect.reaches"),
     ("0.3.0", "torn-write-keeps-bare-quorum-available.json", "expect."),
@@ -52,6 +52,7 @@ const MISSED_COUNTS: [(&str, &str, &str); 12] = [
     ("0.3.0", "vote-stands-after-the-result.json", "expect.reaches"),
     ("0.3.0", "final-connection-attempt-outlasts-the-election.json", "expect.reaches"),
     ("0.3.0", "backup-applies-retention-after-a-late-gap.json", "expect.reaches"),
+    ("0.3.0", "pass-waits-for-a-complete-check.json", "expect.reaches"),
 ];
 
 #[test]

@@ -89,7 +89,7 @@ impl Pass {
 }
 
 /// Makes the driver forget what it has cached of a file; see [`DiskOp::ReadRange`].
-fn evict(file: FileName, io: &mut Io<'_>) {
+pub(super) fn evict(file: FileName, io: &mut Io<'_>) {
     io.op(Lane::Bulk, DiskOp::ReadRange(file, 0, 0), Job::Unawaited);
 }
 
