@@ -175,7 +175,7 @@ impl Protocol {
             membership: membership::Monitor::new(servers),
             broadcast: broadcast::Monitor::new(servers),
             sessions: sessions::Monitor::new(servers),
-            connections: connections::Monitor::new(spec, settings),
+            connections: connections::Monitor::new(spec),
             storage: storage::Monitor::new(servers),
         };
         let is_checked = |id: &str| !spec.checks.skip.iter().any(|skipped| skipped == id);

@@ -19,7 +19,8 @@ const RETIRED: &str = "\
     election-result first-leader pre-vote pre-vote-answer leader-address epoch-in-vote leader-support \
     election-handshake larger-id-connects call-back one-election-link vote-on-new-link deferred-vote redial \
     silent-election-link bad-election-link hang-up election-timer election-only-as-required quorum-auth-start \
-    quorum-auth-token quorum-auth-verdict quorum-auth-refusal";
+    quorum-auth-token quorum-auth-verdict quorum-auth-refusal hold-ends contact-deadline contact-is-confirmed \
+    echo-has-clock";
 
 /// Returns the name and the description of each case.
 pub fn cases() -> impl Iterator<Item = (&'static str, &'static str)> {

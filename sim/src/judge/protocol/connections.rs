@@ -7,7 +7,6 @@ mod admission;
 mod auth;
 mod closes;
 mod conn;
-mod contact;
 mod handshake;
 mod hold;
 mod replies;
@@ -26,7 +25,7 @@ use quorate_core::wire::txn::TxnHeader;
 
 use super::{Packet, Rulebook, Step, rules};
 use crate::check::trigger::Exceptions;
-use crate::spec::{RunSettings, RunSpec, setup};
+use crate::spec::RunSpec;
 use crate::world::World;
 use conn::Conn;
 
@@ -65,18 +64,11 @@ rules! { P6 Connections;
         "a connection is held only if its leader logs moves, and its handshake and move record are complete",
     HoldIsSilent "hold-is-silent"
         "a held connection gets only the replies to its pings, under fast detection",
-    HoldEnds "hold-ends"
-        "a hold ends within syncLimit or quorate.failoverHold, and half of the session timeout after the last contact",
     KeepIsSafe "keep-is-safe"
         "a connection is kept only with the same, complete tree, under a leader whose history has every move since",
     FallbackHasCause "fallback-has-cause" "a connection that is not kept meets the condition that the server names",
     MovedIsClosed "moved-is-closed" "after a later move record, a connection is not held and gets no request through",
     PreviousEpoch "previous-epoch" "a leader that logs moves announces the current epoch that it was elected with",
-    ContactDeadline "contact-deadline"
-        "a connection is closed half of its session timeout after the last contact that a quorum has confirmed",
-    ContactIsConfirmed "contact-is-confirmed"
-        "a clock reading is returned only once a quorum has confirmed a time after its arrival",
-    EchoHasClock "echo-has-clock" "a learner's echo carries a reading of its own clock if the leader confirms contact",
     DrainInOrder "drain-in-order"
         "a drained connection is closed when the requests that were read are answered, and takes no others",
 }
@@ -89,7 +81,6 @@ const MOVE_CXID: i32 = -2;
 pub(super) struct Monitor {
     servers: Vec<Server>,
     ensemble: Ensemble,
-    requires_contact: bool,
 }
 
 /// What has happened to sessions on any server.
@@ -122,7 +113,6 @@ struct Server {
     /// Whether the server has echoed a PING in this turn.
     has_echoed: bool,
     service: hold::Service,
-    contact: contact::Contact,
     throttle: handshake::Throttle,
     logins: auth::Logins,
     in_flight: admission::InFlight,
@@ -134,8 +124,6 @@ struct Ctx<'a> {
     peer: &'a Peer,
     cfg: &'a PeerConfig,
     now: Millis,
-    /// Whether connections without confirmed contact must be closed.
-    requires_contact: bool,
     ensemble: &'a mut Ensemble,
     exceptions: &'a Exceptions,
     rulebook: &'a mut Rulebook,
@@ -163,12 +151,8 @@ impl Ctx<'_> {
 }
 
 impl Monitor {
-    pub(super) fn new(spec: &RunSpec, settings: &RunSettings) -> Self {
-        Self {
-            servers: (0..spec.servers()).map(|_| Server::default()).collect(),
-            ensemble: Ensemble::default(),
-            requires_contact: setup::requires_contact(spec, settings),
-        }
+    pub(super) fn new(spec: &RunSpec) -> Self {
+        Self { servers: (0..spec.servers()).map(|_| Server::default()).collect(), ensemble: Ensemble::default() }
     }
 
     pub(super) fn observe(
@@ -190,15 +174,7 @@ impl Monitor {
         let (node, server) = (&world.nodes[n], &mut self.servers[n]);
         let Some(peer) = node.server() else { return };
         let now = node.clock.now(world.now).mono_ms;
-        let ctx = &mut Ctx {
-            peer,
-            cfg: peer.config(),
-            now,
-            requires_contact: self.requires_contact,
-            ensemble: &mut self.ensemble,
-            exceptions,
-            rulebook,
-        };
+        let ctx = &mut Ctx { peer, cfg: peer.config(), now, ensemble: &mut self.ensemble, exceptions, rulebook };
         match *step {
             Step::Started => {
                 let (throttle, in_flight) = (handshake::Throttle::new(ctx), admission::InFlight::new(ctx.cfg));
@@ -265,20 +241,14 @@ impl Server {
                 self.conn(link).into_iter().for_each(|conn| conn.identity.prove(scheme));
             }
             (Some(Port::Client), LinkEvent::Closed) => _ = self.remove(link),
-            (Some(Port::Quorum), LinkEvent::Bytes(_) | LinkEvent::Messages { .. }) if !link.is_accepted() => {
-                self.contact.hear_leader(&self.service, ctx.now);
-            }
-            (Some(Port::Quorum), LinkEvent::Closed) => {
-                self.contact.forget(link, true, ctx);
-                self.sync.end(link);
-            }
+            (Some(Port::Quorum), LinkEvent::Closed) => self.sync.end(link),
             _ => {}
         }
     }
 
     fn on_received(&mut self, link: LinkId, packet: Packet<'_>, ctx: &mut Ctx<'_>) {
         if link.is_accepted() {
-            return self.contact.on_learners_packet(link, packet, ctx);
+            return;
         }
         match packet.kind {
             kind::LEADERINFO => self.on_leader_info(packet, ctx),
@@ -286,20 +256,15 @@ impl Server {
             kind::REVALIDATE => self.on_revalidated(packet),
             _ => {}
         }
-        self.contact.on_leaders_packet(packet, &self.service, ctx.now);
         self.sync.on_packet(link, packet, &self.service, ctx);
     }
 
     fn on_sent(&mut self, link: LinkId, packet: Packet<'_>, ctx: &mut Ctx<'_>) {
         match (link.is_accepted(), packet.kind) {
             (true, kind::LEADERINFO) => self.service.check_leader_info(packet, ctx),
-            (true, _) => self.contact.on_sent_to_learner(link, packet, ctx),
             (false, kind::REQUEST) if packet.zxid == Zxid::NONE => self.on_forward(packet, ctx),
             // Before UPTODATE, a learner's PINGs are heartbeats.
-            (false, kind::PING) if packet.zxid != Zxid::NONE => {
-                self.contact.check_echo(packet, &self.service, ctx);
-                self.on_echo(packet, ctx);
-            }
+            (false, kind::PING) if packet.zxid != Zxid::NONE => self.on_echo(packet, ctx),
             _ => {}
         }
     }
@@ -309,11 +274,9 @@ impl Server {
             Action::Send { link, .. } if link.is_accepted() => self.on_frames(*link, bytes, ctx),
             Action::Close { link, why } => self.on_close(*link, why, ctx),
             Action::FourLetter { link, .. } => _ = self.remove(*link),
-            Action::Pause(link) | Action::Resume(link) => match self.conn(*link) {
-                Some(conn) => conn.pause(matches!(action, Action::Pause(_)), ctx),
-                // A learner does not count the time for which it has not read from its leader.
-                None => self.contact.hear_leader(&self.service, ctx.now),
-            },
+            Action::Pause(link) | Action::Resume(link) => {
+                self.conn(*link).into_iter().for_each(|conn| conn.pause(matches!(action, Action::Pause(_)), ctx));
+            }
             Action::Event(event) => self.on_event(event, ctx),
             _ => {}
         }
@@ -334,7 +297,6 @@ impl Server {
             _ => {}
         }
         self.sync.on_event(event);
-        self.contact.on_event(event, ctx);
         self.on_service_event(event, ctx);
     }
 
@@ -360,7 +322,6 @@ impl Server {
         }
         self.end_handshakes(ctx);
         self.end_service_input(ctx);
-        self.contact.end_input(&self.service);
         for conn in &mut self.conns {
             conn.end_input(ctx);
         }

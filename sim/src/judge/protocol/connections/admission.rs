@@ -121,7 +121,7 @@ impl Conn {
         if self.paused_since.is_none() {
             let waiting = self.requests.iter().find(|request| request.end > self.parsed).map_or(0, |r| r.end);
             let ahead = self.received - waiting;
-            let may_read = (self.was_delayed || self.held_until.is_some()) && ahead < READ_AHEAD_BYTES;
+            let may_read = (self.was_delayed || self.is_held) && ahead < READ_AHEAD_BYTES;
             // A connection that is being drained is paused when it next sends something.
             let holds = may_read || self.drained_from.is_some();
             ctx.require(Rule::InputLimit, self, holds, || format!("is read {ahead} bytes beyond a request that waits"));

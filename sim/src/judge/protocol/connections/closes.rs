@@ -78,11 +78,7 @@ impl Server {
     }
 
     pub(super) fn on_close(&mut self, link: LinkId, why: &CloseReason, ctx: &mut Ctx<'_>) {
-        let Some(conn) = self.remove(link) else {
-            // A leader that stops closes its links in this way, after it has noted its contact.
-            self.contact.forget(link, *why == CloseReason::Done, ctx);
-            return self.sync.end(link);
-        };
+        let Some(conn) = self.remove(link) else { return self.sync.end(link) };
         let (rule, has_cause) = match (why, &conn.stage) {
             (_, Stage::Foreign) => return,
             (CloseReason::Failover(reason), _) => (Rule::FallbackHasCause, self.explains_fallback(&conn, *reason, ctx)),

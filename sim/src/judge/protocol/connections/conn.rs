@@ -120,8 +120,6 @@ pub(super) struct Conn {
     pub(super) sent_only_reads: bool,
     pub(super) paused_since: Option<Millis>,
     pub(super) idle: Idle,
-    /// When the server last encoded a reply.
-    pub(super) replied_at: Bounds<Millis>,
     /// Whether it has got a reply after which the connection must be closed.
     pub(super) is_finished: bool,
     /// When an echo last named the session, and whether the next one must.
@@ -131,8 +129,7 @@ pub(super) struct Conn {
     pub(super) drained_from: Option<Bounds<u64>>,
     /// The epoch in which it was last served, if that leader logs moves.
     pub(super) served_epoch: Option<Epoch>,
-    /// When its hold ends, if it is held.
-    pub(super) held_until: Option<Bounds<Millis>>,
+    pub(super) is_held: bool,
     /// The bytes that had been received when its last hold began.
     pub(super) received_before_hold: u64,
     /// Whether the tree was replaced or reloaded during its life.
@@ -171,13 +168,12 @@ impl Conn {
             sent_only_reads: true,
             paused_since: None,
             idle: Idle::new(ctx),
-            replied_at: Bounds::exactly(ctx.now),
             is_finished: false,
             reported_at: ctx.now,
             is_report_due: false,
             drained_from: None,
             served_epoch: None,
-            held_until: None,
+            is_held: false,
             received_before_hold: 0,
             has_lost_tree: false,
             own_move: Bounds::exactly(Zxid::ZERO),
@@ -195,7 +191,7 @@ impl Conn {
 
     /// Returns whether the server has no output for this connection, not even in its spool.
     pub(super) const fn has_no_output(&self) -> bool {
-        self.undrained == 0 && self.held_until.is_none()
+        self.undrained == 0 && !self.is_held
     }
 
     /// Returns whether the client has sent something at which a server may end the connection.

@@ -6,7 +6,7 @@ use quorate_core::jute::Reader;
 use quorate_core::wire::client::{ConnectRequest, ConnectResponse};
 use quorate_core::wire::password::password;
 
-use super::conn::{Bounds, Conn, Stage};
+use super::conn::{Conn, Stage};
 use super::{Ctx, Packet, Rule, Server};
 
 /// The length that ClickHouse gives its connect request, and the protocol versions of its extensions.
@@ -213,7 +213,7 @@ impl Server {
         if is_valid && conn.is_resumed {
             ctx.ensemble.sessions.entry(session).or_default().resumed += 1;
         }
-        (conn.session, conn.is_finished, conn.replied_at) = (asked, !is_valid, Bounds::exactly(ctx.now));
+        (conn.session, conn.is_finished) = (asked, !is_valid);
         conn.note_activity(ctx);
     }
 

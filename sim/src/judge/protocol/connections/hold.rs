@@ -8,14 +8,13 @@ use quorate_core::jute::Reader;
 
 use super::conn::{Bounds, Conn, Request};
 use super::{Ctx, Packet, Rule, Server};
-use crate::judge::failover::{DRAIN_MS, longest_hold, silence_limit};
+use crate::judge::failover::DRAIN_MS;
 
 /// Quorate's marker in a LEADERINFO, and the flags that follow it (docs/protocol/quorum.md).
 const MARKER: i32 = 0x5152_5431;
 const FLAG_VOTES: i32 = 2;
 const FLAGS_VERDICT: i32 = 12;
 const FLAG_LOGS_MOVES: i32 = 64;
-const FLAG_CONTACT: i32 = 256;
 const FLAG_LOGS_REFUSALS: i32 = 1024;
 
 /// How a server serves its clients.
@@ -25,11 +24,8 @@ pub(super) struct Service {
     pub(super) role: Option<Role>,
     /// The zxid that it had applied before the current input.
     applied: Zxid,
-    /// Whether it was holding connections before the current input.
-    was_holding: bool,
-    /// Whether it has got a leader with the current input, and whether it has kept connections then.
+    /// Whether it has got a leader with the current input.
     pub(super) has_begun: bool,
-    has_kept: bool,
     /// The epoch of its newest leader.
     pub(super) epoch: Epoch,
     /// The epoch that this leader comes from, if it logs moves.
@@ -71,10 +67,6 @@ impl Service {
         self.is_learner() || matches!(self.role, Some(Role::Leading))
     }
 
-    pub(super) const fn leader_confirms_contact(&self) -> bool {
-        self.flags & FLAG_CONTACT != 0
-    }
-
     pub(super) const fn leader_checks_claims(&self) -> bool {
         self.flags & FLAGS_VERDICT != 0
     }
@@ -113,22 +105,6 @@ fn may_be_relayed(ctx: &Ctx<'_>) -> bool {
 }
 
 impl Conn {
-    /// Returns how long its session may be served or held without contact, in ms.
-    pub(super) fn silence_limit(&self, ctx: &Ctx<'_>) -> Millis {
-        silence_limit(self.timeout, false, &ctx.cfg.timing)
-    }
-
-    /// Returns the earliest time at which a hold that makes progress may close it, given the server's last contact.
-    fn earliest_close(&self, contact: Millis, ctx: &Ctx<'_>) -> Millis {
-        (contact.min(self.replied_at.low) + self.silence_limit(ctx)).min(contact + longest_hold(&ctx.cfg.timing))
-    }
-
-    /// Like [`Conn::silence_limit`], but allows for a session that may be local.
-    fn longest_silence(&self, ctx: &Ctx<'_>) -> Millis {
-        let may_be_local = ctx.cfg.features.local_sessions && !ctx.peer.tree().sessions().contains_key(&self.session);
-        silence_limit(self.timeout, may_be_local, &ctx.cfg.timing)
-    }
-
     /// Records a move record that may be this connection's own.
     pub(super) fn note_own_move(&mut self, zxid: Zxid) {
         let low = if self.own_move.high == Zxid::ZERO { zxid } else { self.own_move.low.min(zxid) };
@@ -149,27 +125,16 @@ impl Conn {
     fn check_move(&self, ctx: &mut Ctx<'_>) {
         if self.has_moved() {
             let awaits_write = || self.requests.iter().any(|request| request.is_forwarded && request.is_write());
-            let is_idle = self.held_until.is_none() && !(self.has_no_output() && awaits_write());
+            let is_idle = !(self.is_held || (self.has_no_output() && awaits_write()));
             ctx.require(Rule::MovedIsClosed, self, is_idle, || format!("stays open after {}", self.last_move.0));
         }
     }
 
-    /// Begins to hold the connection. `contact` is the server's last confirmed contact.
-    fn hold(&mut self, contact: Bounds<Millis>, ctx: &mut Ctx<'_>) {
-        let hold_ms = ctx.cfg.timing.failover_hold_ms;
+    fn hold(&mut self, ctx: &mut Ctx<'_>) {
         let is_complete = self.is_open() && self.own_move.low <= ctx.ensemble.committed;
-        let may_hold = hold_ms > 0 && self.served_epoch.is_some() && is_complete;
+        let may_hold = ctx.cfg.timing.failover_hold_ms > 0 && self.served_epoch.is_some() && is_complete;
         ctx.require(Rule::HoldBegins, self, may_hold, || format!("is held in the stage {:?}", self.stage));
-        // Replies in the spool are not visible yet.
-        let replied_at = if self.undrained > 0 { ctx.now } else { self.replied_at.high };
-        let low = self.earliest_close(contact.low, ctx).min(ctx.now + hold_ms);
-        let last = if ctx.may_answer_held_pings() { contact.high } else { contact.high.min(replied_at) };
-        let high = (last + self.longest_silence(ctx)).min(ctx.now + longest_hold(&ctx.cfg.timing));
-        (self.held_until, self.is_report_due) = (Some(Bounds { low, high }), false);
-        self.received_before_hold = self.received;
-        let wakes_at = ctx.peer.next_deadline();
-        let is_timed = wakes_at.is_some_and(|at| at <= high);
-        ctx.require(Rule::HoldEnds, self, is_timed, || format!("is held until {high}, with a timer at {wakes_at:?}"));
+        (self.is_held, self.is_report_due, self.received_before_hold) = (true, false, self.received);
     }
 }
 
@@ -223,13 +188,11 @@ impl Server {
 
     fn on_kept(&mut self, ctx: &mut Ctx<'_>) {
         let service = &mut self.service;
-        service.has_kept = true;
         // A write that is resent must not also be in the part of the old history that has yet to be applied.
         let is_complete = service.initial.epoch() == service.epoch || service.initial <= ctx.peer.applied_zxid();
         let has_members = service.members.as_deref().is_none_or(|before| Some(before) == members(ctx));
-        for conn in &mut self.conns {
-            let Some(until) = conn.held_until.take() else { continue };
-            ctx.require(Rule::HoldEnds, conn, ctx.now < until.high, || format!("is kept after {}", until.high));
+        for conn in self.conns.iter_mut().filter(|conn| conn.is_held) {
+            conn.is_held = false;
             let (served, epoch) = (conn.served_epoch, service.epoch);
             let is_relayed = served == Some(epoch) && may_be_relayed(ctx);
             let has_tree = is_complete && has_members && !conn.has_lost_tree && !conn.has_moved();
@@ -244,40 +207,20 @@ impl Server {
         }
     }
 
-    /// Checks the deadlines of contact and of holds after an input, and follows the server into its new role.
+    /// Checks the holds that an input has begun, and follows the server into its new role.
     pub(super) fn end_service_input(&mut self, ctx: &mut Ctx<'_>) {
-        let (service, contact, peer) = (&mut self.service, &mut self.contact, ctx.peer);
+        let (service, peer) = (&mut self.service, ctx.peer);
         let role = Some(peer.role())
             .filter(|role| peer.serving() && (*role != Role::Leading || ctx.cfg.features.leader_serves));
-        if service.has_begun && !service.has_kept && peer.serving() {
-            contact.restart(service.was_holding, ctx.now);
-        }
-        if !ctx.requires_contact {
-            contact.may_be_current(ctx.now);
-        }
-        let needs_contact = service.has_leader() && ctx.cfg.timing.failover_hold_ms > 0;
         for conn in self.conns.iter_mut().filter(|conn| conn.has_session()) {
-            if let Some(until) = conn.held_until {
-                let is_in_time = ctx.now < until.high && !peer.serving();
-                ctx.require(Rule::HoldEnds, conn, is_in_time, || format!("is still held, until {}", until.high));
-            } else {
-                if needs_contact && !conn.is_new {
-                    let limit = conn.longest_silence(ctx);
-                    let is_recent = contact.may_be_after(ctx.now - limit, ctx);
-                    ctx.require(Rule::ContactDeadline, conn, is_recent, || {
-                        format!("has had no contact for {limit} ms")
-                    });
-                }
-                if role.is_none() {
-                    conn.hold(contact.bounds(ctx), ctx);
-                }
+            if role.is_none() && !conn.is_held {
+                conn.hold(ctx);
             }
             conn.check_move(ctx);
         }
         service.may_replace_tree &= !(service.has_begun && peer.serving());
-        (service.role, service.applied, service.was_holding) = (role, peer.applied_zxid(), peer.front().is_holding());
-        (service.has_begun, service.has_kept) = (false, false);
-        if !service.was_holding {
+        (service.role, service.applied, service.has_begun) = (role, peer.applied_zxid(), false);
+        if !peer.front().is_holding() {
             service.members = None;
         } else if service.members.as_deref() != members(ctx) {
             service.members = members(ctx).map(Vec::from);
@@ -287,7 +230,7 @@ impl Server {
     pub(super) fn explains_fallback(&self, conn: &Conn, reason: Fallback, ctx: &Ctx<'_>) -> bool {
         let (service, peer, features) = (&self.service, ctx.peer, &ctx.cfg.features);
         let is_same_epoch = conn.served_epoch == Some(service.epoch);
-        let (has_lost_leader, is_held) = (!peer.serving(), conn.held_until.is_some());
+        let (has_lost_leader, is_held) = (!peer.serving(), conn.is_held);
         match reason {
             Fallback::Handshake => has_lost_leader && (!conn.is_open() || conn.own_move.high > service.applied),
             Fallback::Closing => {
@@ -297,14 +240,9 @@ impl Server {
             }
             Fallback::Moved => (has_lost_leader || is_held) && ctx.may_have_moved(conn),
             Fallback::LocalSession => has_lost_leader && features.local_sessions && service.lacks_refusals,
-            Fallback::Deadline => {
-                let is_overdue = conn.earliest_close(self.contact.lower_bound(ctx), ctx) <= ctx.now;
-                conn.held_until.is_some_and(|until| until.low <= ctx.now) || (has_lost_leader && is_overdue)
-            }
-            Fallback::NoContact => {
-                let may_close = peer.options().leader_timeout_ms > 0;
-                may_close && service.has_leader() && self.contact.lower_bound(ctx) + conn.silence_limit(ctx) <= ctx.now
-            }
+            // C13 and C15 judge the times.
+            Fallback::Deadline => has_lost_leader || is_held,
+            Fallback::NoContact => peer.options().leader_timeout_ms > 0 && service.has_leader(),
             Fallback::Snapshot => {
                 let is_behind = peer.applied_zxid() < peer.logged_zxid() && peer.applied_zxid().epoch() < service.epoch;
                 service.may_replace_tree || peer.role() == Role::Recovering || (service.has_begun && is_behind)

@@ -19,7 +19,7 @@ impl Server {
     pub(super) fn on_frames(&mut self, link: LinkId, mut bytes: &[u8], ctx: &mut Ctx<'_>) {
         let Some(at) = self.conns.iter().position(|conn| conn.link == link && conn.has_session()) else { return };
         // A hold may have begun with the current input.
-        let is_held = !self.service.has_begun && (self.conns[at].held_until.is_some() || ctx.peer.front().is_holding());
+        let is_held = !self.service.has_begun && (self.conns[at].is_held || ctx.peer.front().is_holding());
         while !bytes.is_empty() {
             let conn = &mut self.conns[at];
             if conn.frame_left == 0 {
@@ -31,7 +31,7 @@ impl Server {
                     self.on_response(at, frame, ctx);
                 } else {
                     let is_ping = conn.read_xid(&mut Reader::new(frame)) == Some(xid::PING.into());
-                    if is_held && conn.held_until.is_some() {
+                    if is_held && conn.is_held {
                         let may_send = is_ping && ctx.may_answer_held_pings();
                         ctx.require(Rule::HoldIsSilent, conn, may_send, || "gets a frame".into());
                     }
@@ -101,16 +101,11 @@ impl Conn {
             self.sent_only_reads = false;
             return;
         }
-        // A frame may have been encoded long ago, and have waited in the spool.
-        self.replied_at.high = ctx.now;
-        if self.held_until.is_none() && !self.idle.may_be_active {
-            self.replied_at.low = ctx.now;
-        }
         self.was_delayed |= is_ping && self.may_be_overtaken(ctx);
         let at = self.requests.iter().position(|request| (request.op == op::PING) == is_ping);
         let request = at.and_then(|at| self.requests.remove(at));
         let may_wait_long = !ctx.cfg.limits.fairness.rate_limits.is_empty() || self.own_move.high > Zxid::ZERO;
-        let may_overtake = self.was_delayed && self.held_until.is_none() && may_wait_long;
+        let may_overtake = self.was_delayed && !self.is_held && may_wait_long;
         let is_next =
             request.as_ref().is_some_and(|r| if is_ping { at == Some(0) || may_overtake } else { r.xid == xid });
         ctx.require(Rule::ReplyInOrder, self, is_next, || format!("gets a reply with xid {xid} for {request:?}"));
