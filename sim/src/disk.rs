@@ -273,6 +273,8 @@ pub struct SimDisk {
     pub lying: bool,
     /// Whether an fsync has reported success without making pending changes durable.
     lied: bool,
+    /// Whether bit rot spares the page cache, and so shows only after an eviction or a power loss.
+    pub(crate) hides_rot: bool,
     bad_ranges: Vec<damage::BadRange>,
     /// The zxid in the name of the newest log that a fault has deleted.
     lost_log: Option<quorate_core::ids::Zxid>,
@@ -317,6 +319,7 @@ impl SimDisk {
             full: false,
             lying: false,
             lied: false,
+            hides_rot: false,
             lost_log: None,
             bad_ranges: Vec::new(),
             faults_hit: Vec::new(),
@@ -434,6 +437,10 @@ impl SimDisk {
                     }
                 }
             }
+            DiskOp::ReadRange(name, 0, 0) if self.hides_rot => {
+                self.file(name)?.evict();
+                return Ok(DiskReply::Data(Bytes::new()));
+            }
             DiskOp::ReadRange(name, at, length) => {
                 let file = self.file(name)?;
                 let start = (*at as usize).min(file.cache.len());
@@ -493,6 +500,7 @@ impl SimDisk {
             full,
             lying,
             lied,
+            hides_rot: _,
             bad_ranges,
             faults_hit,
             kept: _,
@@ -702,7 +710,7 @@ impl SimDisk {
         for _ in 0..bits {
             let (at, bit) = (stream.index(used), 1 << stream.below(8));
             file.durable[at] ^= bit;
-            if let Some(byte) = file.cache.get_mut(at) {
+            if let Some(byte) = file.cache.get_mut(at).filter(|_| !self.hides_rot) {
                 *byte ^= bit;
             }
             places.push(at);

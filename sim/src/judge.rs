@@ -8,12 +8,12 @@
 //! | `memory` | L13 for the account, with the knob `tiny-memory` | the end of a server's turn |
 //! | `join` | J1 J2 J3 | a founding, a resize, a server that may stop |
 //! | `timeouts` | C6 L2 L6 L8 L11, as far as a timeout needs a cause | a dropped link or session, a transfer |
-//! | `failover` | C15 C17, the closes of C16 | each input, a frame for a client, kept connections |
+//! | `failover` | C15 C17, the closes of C16; C6 C13 in production runs | each input, a frame for a client, a kept or closed connection, an expiry |
 //! | `service` | L11 L12 L13 C6 C13, in service runs | four times within the bound on an answer, a changed role, a closed connection, an expiry |
 //! | `detection` | L11, in production runs | a fault, and each moment until there is a new leader |
 //! | `claims` | Z20 U3 | twice per tick, recovery, the start of an election |
 //! | `disks` | Z13 Z14 against the bytes on disk, U7 | each acknowledgement, recovery |
-//! | `integrity` | Z22 U10 U11, U3 for repairs | changed bytes, a completed pass, a repair, recovery |
+//! | `integrity` | Z22 U10 U11, U3 for repairs | changed bytes, a completed pass or repair, recovery |
 //! | `mixed` | Z21 | each packet for a ZooKeeper learner |
 //! | `procedures` | J5 J6 J7, L12 for `members resolve` | each write of an operator, the state after healing |
 //! | `mishaps` | J7 to J11 | each look of an operator at two sites, a changed role |
@@ -48,6 +48,7 @@ use crate::spec::{RunSettings, RunSpec};
 use crate::world::World;
 use crate::world::hook::{Finding, Judges, Moment, Ruling};
 pub(crate) use liveness::has_recovered;
+pub use twins::by_fault::{ByFault, REFERENCE, is_about_twins};
 pub use twins::{Comparison, Shortfall};
 
 /// Runs the simulation described by `spec`, and passes every observation to `check`.
@@ -57,7 +58,19 @@ pub fn run<'a>(spec: &'a RunSpec, check: &'a mut dyn Check, options: Options<'a>
 
 /// Like [`run`], but also returns how often the run triggered each rule, knob, exception and case.
 pub fn run_counted<'a>(spec: &'a RunSpec, check: &'a mut dyn Check, options: Options<'a>) -> (Outcome, Triggers) {
-    World::new(spec, check, Box::new(Panel::new(spec)), options).run()
+    let (outcome, triggers, _) = run_compared(spec, check, options);
+    (outcome, triggers)
+}
+
+/// Like [`run_counted`], but also returns the comparison with the twin of a production run.
+pub fn run_compared<'a>(
+    spec: &'a RunSpec,
+    check: &'a mut dyn Check,
+    options: Options<'a>,
+) -> (Outcome, Triggers, Option<Comparison>) {
+    let compared = twins::Compared::default();
+    let (outcome, triggers) = World::new(spec, check, Box::new(Panel::comparing(spec, &compared)), options).run();
+    (outcome, triggers, compared.take())
 }
 
 /// Returns what `spec` costs its clients on Quorate, and on a model of ZooKeeper. No invariant is checked.
@@ -128,6 +141,10 @@ pub(crate) struct Panel {
 impl Panel {
     /// Returns every judge that applies to this run.
     pub(crate) fn new(spec: &RunSpec) -> Self {
+        Self::comparing(spec, &twins::Compared::default())
+    }
+
+    fn comparing(spec: &RunSpec, compared: &twins::Compared) -> Self {
         let settings = &RunSettings::of(spec);
         if settings.operator_mishaps.is_some() {
             // The other judges take all machines for one ensemble.
@@ -149,7 +166,7 @@ impl Panel {
             procedures: Some(procedures::Procedures),
             mishaps: None,
             protocol: protocol::Protocol::new(spec, settings),
-            twins: twins::Twins::new(spec, settings, Self::of_twin),
+            twins: twins::Twins::new(spec, Self::of_twin, compared.clone()),
             liveness: liveness::Liveness::default(),
             findings: Findings::default(),
         }

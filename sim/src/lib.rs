@@ -39,7 +39,10 @@ mod world;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::base::names::fault_name;
-    pub use crate::judge::{Comparison, Shortfall, compare_with_zookeeper};
+    pub use crate::check::survivors::Survivors;
+    pub use crate::judge::{
+        ByFault, Comparison, REFERENCE, Shortfall, compare_with_zookeeper, is_about_twins, run_compared,
+    };
     pub use crate::report::costs::Costs;
     pub use crate::report::story::builder::encounters;
     pub use crate::report::story::encounters::Encounter;

@@ -25,6 +25,7 @@ pub(crate) mod node;
 pub(crate) mod operators;
 pub(crate) mod process;
 mod queue;
+mod resumption;
 
 use crate::spec::setup;
 use std::cell::RefCell;
@@ -158,6 +159,8 @@ pub(crate) struct World<'a> {
     between: Option<crate::StepCallback<'a>>,
     pub(crate) over: Option<Verdict>,
     pub(crate) relaxations: Relaxations,
+    /// Present if the checks can resume after an operator's step.
+    resumption: Option<Box<resumption::Resumption>>,
     /// The closed ends of half-open connections.
     pub(crate) lost: Vec<End>,
     /// Connections opened from outside the simulation.
@@ -228,6 +231,7 @@ impl<'a> World<'a> {
             between,
             over: None,
             relaxations: Relaxations::default(),
+            resumption: (settings.resumes_checks == Some(true)).then(|| resumption::Resumption::new(spec.servers())),
             lost: Vec::new(),
             resolvers: Vec::new(),
             external_conns: BTreeMap::new(),
@@ -330,6 +334,9 @@ impl<'a> World<'a> {
         self.show(&Moment::Time);
         self.execute(plan);
         self.inject_at_requests();
+        if self.resumption.is_some() {
+            self.try_to_resume();
+        }
         self.report_messages();
     }
 
@@ -399,7 +406,7 @@ impl<'a> World<'a> {
         if let Some(reporter) = &mut self.journal.reporter {
             reporter.mark_effective(self.faults.all_effective());
         }
-        let results = self.take_results();
+        let (results, outside) = (self.take_results(), self.are_checks_suspended());
         Outcome {
             results,
             seed: self.spec.seed,
@@ -409,7 +416,7 @@ impl<'a> World<'a> {
             leader_changes: self.leadership.count.saturating_sub(1),
             faults_effective: self.faults.count(),
             effective: self.faults.effective(),
-            outside: self.relaxations.outside_fault_model,
+            outside,
             widened: self.relaxations.extra_recovery,
             messages: self.counters.messages,
             packets: self.nodes.iter().map(Node::packets).sum(),
@@ -646,6 +653,9 @@ impl<'a> World<'a> {
             Event::Proposed { zxid, .. } if zxid.counter() == self.leadership.epoch_len => {
                 self.leadership.disrupted_at = self.now;
             }
+            // Once such a member is back, the role `leader` must mean that of the ensemble again.
+            Event::RoleChanged { role: Role::Standalone, .. }
+                if self.nodes[n].active_faults.standalone && self.settings.resumes_checks == Some(true) => {}
             Event::RoleChanged { role: Role::Standalone, .. } => self.faults.roles.established(n, Epoch::MAX),
             Event::Established { epoch, .. } => {
                 self.faults.roles.established(n, *epoch);
@@ -655,7 +665,10 @@ impl<'a> World<'a> {
             }
             Event::RoleChanged { role: Role::Recovering, .. } => self.record_lost_memory(n),
             Event::Recovered { last_logged, health, .. } => self.record_recovery(n, *last_logged, *health),
-            Event::NewLeaderAcked { .. } => self.nodes[n].ground_truth.wiped = false,
+            Event::NewLeaderAcked { .. } => {
+                let truth = &mut self.nodes[n].ground_truth;
+                (truth.wiped, truth.has_hidden_gap) = (false, false);
+            }
             Event::Durable(zxid) => self.nodes[n].ground_truth.durable = *zxid,
             Event::EpochAccepted(epoch) => self.nodes[n].ground_truth.accepted = *epoch,
             Event::Applied { zxid, .. } => {
@@ -677,6 +690,7 @@ impl<'a> World<'a> {
             }
             _ => {}
         }
+        self.follow_history(n, event);
         self.operators.rescuer.observe(event);
         self.mixed.observe(n, event);
         if self.spec.topology.next_files {

@@ -66,7 +66,7 @@ const MODULES: &[(&str, Layers)] = &[
              spec/effect check/answer check/ballot check/trigger scenario/json_position world/process",
             "base base/clock disk model spec check/coverage check/fact",
             "spec/latency spec/quorum check/assertion check/zookeeper",
-            "spec/kind",
+            "spec/kind check/survivors",
             "spec/initial spec/workload check/durability check/erasure check/observe",
             "spec/generate",
             "spec/setup",

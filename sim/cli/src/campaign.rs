@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::args::Connections;
 pub use crate::args::{Shard, Span};
-use crate::conclusion::Conclusion;
+use crate::conclusion::{Conclusion, beyond_fault_model};
 use crate::seed_run::{PARTLY_CHECKED, RunResult, UNEXPECTED};
 pub(crate) use coverage::{Coverage, fault_label};
 pub use service::{OUTAGE_BOUNDS_MS, Service};
@@ -375,7 +375,7 @@ impl Summary {
         }
         let o = ran.outcome.as_ref();
         self.widened += u64::from(ran.verdict == "pass" && o.is_some_and(|o| o.widened));
-        self.outside_fault_model += u64::from(ran.verdict == "pass" && ran.story.outside_fault_model.is_some());
+        self.outside_fault_model += u64::from(ran.verdict == "pass" && beyond_fault_model(ran).is_some());
         let commits = o.map_or(0, |o| o.commits);
         let enough = if spec.generator() == 1 { MIN_COMMITS_OF_GENERATOR_1 } else { MIN_COMMITS };
         self.worked += u64::from(commits >= enough || ran.failed());
@@ -426,6 +426,9 @@ impl Summary {
             let faults = count(idle as u64, "listed fault");
             out.push(format!("too little activity: {faults} had no effect in any run; --no-floors accepts that"));
         }
+        // Every run of one file may lean the same way.
+        let compared = coverage.filter(|_| self.settings.scenario.is_none());
+        out.extend(compared.into_iter().flat_map(|coverage| coverage.by_fault.shortfalls()));
         if self.runs < FLOOR_RUNS || !self.settings.floors || self.settings.scenario.is_some() {
             return out;
         }

@@ -1,6 +1,5 @@
 //! What a run means to its user: it passed, it failed, or it was only partly checked.
 
-use quorate_sim::report::story::Story;
 use serde::Serialize;
 
 use crate::seed_run::{PARTLY_CHECKED, RunResult};
@@ -34,13 +33,22 @@ impl Conclusion {
     }
 }
 
+/// Returns why a run left the fault model, unless that was an operator's step which lost no write, and after which the
+/// checks have resumed.
+pub(crate) fn beyond_fault_model(ran: &RunResult) -> Option<&str> {
+    let has_resumed = ran.outcome.as_ref().is_some_and(|outcome| !outcome.outside) && ran.story.writes.lost == 0;
+    ran.story.outside_fault_model.as_deref().filter(|_| !has_resumed)
+}
+
 /// Says what was not checked in a run and why, unless everything was.
 pub(crate) fn unchecked(ran: &RunResult) -> Option<String> {
-    let (Story { outside_fault_model, writes, .. }, checks) = (&ran.story, &ran.spec.checks);
-    Some(match outside_fault_model {
+    let (writes, checks) = (&ran.story.writes, &ran.spec.checks);
+    Some(match beyond_fault_model(ran) {
         Some(reason) => {
             let writes = format!("{} writes acknowledged, {}", writes.acknowledged, ran.story.lost_text());
-            format!("outside the fault model ({reason}): {writes}, and {PARTLY_CHECKED}")
+            let has_resumed = ran.outcome.as_ref().is_some_and(|outcome| !outcome.outside);
+            let checked = if has_resumed { "no check has judged that loss" } else { PARTLY_CHECKED };
+            format!("outside the fault model ({reason}): {writes}, and {checked}")
         }
         None if ran.failed() => return None,
         None if ran.verdict == "excused" => "inconclusive: the faults left the ensemble no way to recover".into(),

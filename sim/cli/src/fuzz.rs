@@ -14,7 +14,6 @@ use quorate_sim::corpus::{Corpus, CorpusBuilder};
 use quorate_sim::generate::Version;
 use quorate_sim::internal::{Comparison, fault_entries};
 use quorate_sim::scenario::{DETERMINISM, Locator, Scenario};
-use quorate_sim::trigger::Triggers;
 use quorate_sim::{Options, RunSpec};
 use quorate_support::exit::SimExit;
 use quorate_support::input::{self, Limit};
@@ -28,7 +27,7 @@ use crate::ci::Results;
 use crate::minimise::{self, Bounds};
 use crate::reach::Reach;
 use crate::resume::{Checkpoint, first_unused};
-use crate::seed_run::{self, Connections, RunResult, UNEXPECTED};
+use crate::seed_run::{self, Connections, Counted, RunResult, UNEXPECTED};
 use crate::twins::Totals;
 use crate::{findings, report, shown, source};
 
@@ -67,8 +66,8 @@ pub fn run_plan(plan: &Plan<'_>, stop: &Stop, mut each: impl FnMut(Option<RunRes
     run_seeds(plan, Version::default(), None, &[], &SeedOptions::default(), stop, |ran| each(ran.map(|(ran, ..)| ran)))
 }
 
-/// A run with what it has triggered, and its comparison with a twin if that was asked for.
-type SeedResult = (RunResult, Triggers, Option<Comparison>);
+/// A run with its counts. If it has no twin of its own, a comparison with one may have been asked for.
+type SeedResult = (RunResult, Counted, Option<Comparison>);
 
 /// Like [`run_plan`]. With a `list` of seeds, the ranges are of positions in that list. The `used` seeds
 /// are left out.
@@ -102,9 +101,9 @@ fn run_seeds(
                     {
                         continue;
                     }
-                    let (ran, triggers) = run_seed(generator, seed, plan);
-                    let twins = more.compares.then(|| seed_run::twins_of(&ran.spec)).flatten();
-                    if send.send((ran, triggers, twins)).is_err() {
+                    let (ran, counted) = run_seed(generator, seed, plan);
+                    let twins = (more.compares && counted.1.is_none()).then(|| seed_run::twins_of(&ran.spec)).flatten();
+                    if send.send((ran, counted, twins)).is_err() {
                         break;
                     }
                 }
@@ -125,15 +124,15 @@ fn run_seeds(
     Ok(Span { from: plan.seeds.from, to: next.into_inner() })
 }
 
-fn run_seed(generator: Version, seed: u64, plan: &Plan<'_>) -> (RunResult, Triggers) {
+fn run_seed(generator: Version, seed: u64, plan: &Plan<'_>) -> (RunResult, Counted) {
     let options = Options { reach: plan.reach, ..Options::default() };
     let Some(scenario) = plan.scenario.map(|scenario| scenario.with_seed(seed)) else {
         let spec = RunSpec { mutant: plan.mutant.map(String::from), ..RunSpec::generated(generator, seed) };
         return seed_run::count_in_modes(&spec, plan.connections, plan.twice, options);
     };
-    let (mut ran, triggers) = seed_run::count_in_modes(&scenario.spec, plan.connections, plan.twice, options);
+    let (mut ran, counted) = seed_run::count_in_modes(&scenario.spec, plan.connections, plan.twice, options);
     findings::check_expectations(&scenario, &mut ran);
-    (ran, triggers)
+    (ran, counted)
 }
 
 /// Returns the current Unix time in ms, as a first seed that earlier campaigns are unlikely to have used.
@@ -289,8 +288,10 @@ pub(crate) fn fuzz_with(options: &Fuzz, more: &SeedOptions) -> SimExit {
     let plan = Plan { seeds, mutant, jobs: options.jobs, connections, reach, twice: options.twice, until, scenario };
     let (mut reached, mut chosen) = (Reach::default(), CorpusBuilder::default());
     let result = run_seeds(&plan, generator, list, &used, more, &stop, |ran| {
-        if let Some((ran, triggers, twins)) = ran {
+        if let Some((ran, (triggers, own_twin), asked_twin)) = ran {
             totals.add_seed(ran.seed);
+            own_twin.iter().for_each(|twins| coverage.by_fault.add(twins));
+            let twins = asked_twin.or(own_twin).filter(|_| more.compares);
             twins.iter().for_each(|twins| Totals::join(&mut coverage.twins, &Totals::of(twins)));
             coverage.add(&ran, &triggers);
             if let Some(outcome) = ran.outcome.as_ref().filter(|_| more.write_corpus.is_some() && !ran.failed()) {

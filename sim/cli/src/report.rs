@@ -10,7 +10,7 @@ use quorate_sim::report::story::Story;
 use quorate_sim::scenario::Scenario;
 use serde::Serialize;
 
-use crate::conclusion::{Conclusion, unchecked};
+use crate::conclusion::{Conclusion, beyond_fault_model, unchecked};
 use crate::seed_run::{CHECKED_OUTSIDE_FAULT_MODEL, RunResult, UNEXPECTED};
 
 /// The JSON object that reports one run.
@@ -82,9 +82,9 @@ struct OutsideFaultModel<'a> {
 }
 
 impl<'a> OutsideFaultModel<'a> {
-    fn of(story: &'a Story) -> Option<Self> {
-        let reason = story.outside_fault_model.as_deref()?;
-        Some(Self { reason, lost_writes: story.writes.lost, checked: CHECKED_OUTSIDE_FAULT_MODEL })
+    fn of(ran: &'a RunResult) -> Option<Self> {
+        let reason = beyond_fault_model(ran)?;
+        Some(Self { reason, lost_writes: ran.story.writes.lost, checked: CHECKED_OUTSIDE_FAULT_MODEL })
     }
 }
 
@@ -132,7 +132,7 @@ pub(crate) fn json_with_cases(
         replies: o.map_or(0, |o| o.replies),
         end_ms: o.map_or(0, |o| o.end_ms),
         widened: o.is_some_and(|o| o.widened),
-        outside_fault_model: OutsideFaultModel::of(&ran.story),
+        outside_fault_model: OutsideFaultModel::of(ran),
         tuples: o.and_then(|o| o.reached.as_ref()).map(Reached::count),
         invariant: v.map(|v| v.invariant),
         at_ms: v.map(|v| v.at_ms),

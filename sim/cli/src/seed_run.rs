@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use quorate_core::mutant::Planted;
 use quorate_sim::check::{Checks, ReplyCounts};
 use quorate_sim::generate::Version;
-use quorate_sim::internal::{Comparison, compare_with_zookeeper};
+use quorate_sim::internal::{Comparison, compare_with_zookeeper, run_compared};
 use quorate_sim::report::exercised::Exercised;
 use quorate_sim::report::story::{Story, StoryCheck};
 use quorate_sim::scenario::{DETERMINISM, Expect, Scenario, VERSION, verdict_of};
@@ -113,22 +113,25 @@ pub fn run_with_options(spec: &RunSpec, options: Options<'_>) -> RunResult {
 
 /// Like [`run_with_options`], and also returns what the run has triggered.
 pub(crate) fn count(spec: &RunSpec, options: Options<'_>) -> (RunResult, Triggers) {
-    let mut triggers = Triggers::default();
-    (run_counted(spec, options, &mut triggers), triggers)
+    let mut counted = Counted::default();
+    (run_counted(spec, options, &mut counted), counted.0)
 }
 
-fn run_counted(spec: &RunSpec, options: Options<'_>, triggers: &mut Triggers) -> RunResult {
+/// What a run has triggered, and its comparison with a twin if it is a production run.
+pub(crate) type Counted = (Triggers, Option<Comparison>);
+
+fn run_counted(spec: &RunSpec, options: Options<'_>, counted: &mut Counted) -> RunResult {
     if spec.network.typed {
         note_typed_connections(r#"the scenario key "typed""#);
     }
     if spec.setting("tolerates_stalls") == Some(0) {
         note_no_effect(r#"the setting "tolerates_stalls""#, "every server applies commits ahead of its own disk");
     }
-    let mut ran = once(spec, options, triggers);
+    let mut ran = once(spec, options, counted);
     if !spec.checks.twice || ran.failed() {
         return ran;
     }
-    let again = once(spec, Options::default(), &mut Triggers::default());
+    let again = once(spec, Options::default(), &mut Counted::default());
     let digest = |ran: &RunResult| ran.outcome.as_ref().map_or(0, |o| o.digest);
     let (first, second) = (digest(&ran), digest(&again));
     ran.took += again.took;
@@ -158,16 +161,16 @@ pub(crate) fn count_in_modes(
     connections: Connections,
     twice: bool,
     options: Options<'_>,
-) -> (RunResult, Triggers) {
+) -> (RunResult, Counted) {
     if connections != Connections::Encoded {
         note_typed_connections("--connections");
     }
-    let mut triggers = Triggers::default();
-    let mut ran = run_counted(spec, options, &mut triggers);
+    let mut counted = Counted::default();
+    let mut ran = run_counted(spec, options, &mut counted);
     if twice && ran.verdict != DETERMINISM {
         compare(&mut ran, &run(spec, None, false));
     }
-    (ran, triggers)
+    (ran, counted)
 }
 
 /// Marks `ran` as nondeterministic if `again` differs. That verdict replaces any other, because a result that cannot be
@@ -185,7 +188,7 @@ fn compare(ran: &mut RunResult, again: &RunResult) {
     }
 }
 
-fn once(spec: &RunSpec, options: Options<'_>, triggers: &mut Triggers) -> RunResult {
+fn once(spec: &RunSpec, options: Options<'_>, counted: &mut Counted) -> RunResult {
     let Options { mut trace, record, reach, tail, messages, mut picture, .. } = options;
     let began = Instant::now();
     LAST_PANIC.with(|last| *last.borrow_mut() = None);
@@ -202,10 +205,16 @@ fn once(spec: &RunSpec, options: Options<'_>, triggers: &mut Triggers) -> RunRes
         let trace: Option<&mut dyn FnMut(&str)> = if traced { Some(&mut line) } else { None };
         let picture = picture.as_deref_mut();
         let options = Options { trace, record, reach, tail, messages, picture, between: None };
-        let (outcome, counted) = quorate_sim::run_counted(spec, check, options);
-        *triggers = counted;
+        let (outcome, triggers, comparison) = run_compared(spec, check, options);
+        *counted = (triggers, comparison);
         let ((story, exercised), checks) = all;
-        (story.story(outcome.end_ms), exercised.invariants(spec), outcome, checks.tally(), checks.judged().clone())
+        let mut story = story.story(outcome.end_ms);
+        story
+            .outside_fault_model
+            .iter_mut()
+            .filter(|_| !outcome.outside)
+            .for_each(|why| *why += "; the checks have resumed");
+        (story, exercised.invariants(spec), outcome, checks.tally(), checks.judged().clone())
     }));
     let took = began.elapsed();
     match result {

@@ -1,11 +1,11 @@
 //! `--zookeeper`: what runs cost their clients on Quorate, and on the simulator's model of ZooKeeper.
 
+use std::collections::BTreeSet;
+
+pub(crate) use quorate_sim::internal::REFERENCE;
 use quorate_sim::internal::{Comparison, Costs};
 use quorate_sim::report::story::duration_text;
 use serde::{Deserialize, Serialize};
-
-/// What every report calls the reference.
-pub(crate) const REFERENCE: &str = "the model of ZooKeeper";
 
 /// One figure on Quorate and on the reference.
 pub(crate) struct Figure {
@@ -20,30 +20,32 @@ pub(crate) struct Totals {
     /// Always `model`.
     reference: String,
     runs: u64,
-    /// The runs in which Quorate's clients fared worse.
+    /// The runs in which Quorate's clients fared worse, and the others in which only an exception excuses a cost.
     worse_runs: u64,
+    #[serde(default)]
+    excused_runs: u64,
     quorate: Costs,
     zookeeper: Costs,
-}
-
-fn add(sum: &mut Costs, more: &Costs) {
-    for (sum, more) in [
-        (&mut sum.lost_sessions, more.lost_sessions),
-        (&mut sum.errors, more.errors),
-        (&mut sum.lost_events, more.lost_events),
-        (&mut sum.closed_connections, more.closed_connections),
-        (&mut sum.leader_changes, more.leader_changes),
-    ] {
-        *sum = sum.saturating_add(more);
-    }
-    sum.longest_pause_ms = sum.longest_pause_ms.max(more.longest_pause_ms);
+    /// The faults that the model survives as Quorate does.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    unmodelled: BTreeSet<String>,
 }
 
 impl Totals {
     pub(crate) fn of(comparison: &Comparison) -> Self {
-        let Comparison { quorate, zookeeper, findings, .. } = comparison;
-        let worse_runs = u64::from(!findings.is_empty());
-        Self { reference: "model".into(), runs: 1, worse_runs, quorate: quorate.clone(), zookeeper: zookeeper.clone() }
+        let Comparison { quorate, zookeeper, findings, by_chance, unmodelled, .. } = comparison;
+        let unmodelled = unmodelled.iter().map(|fault| (*fault).into()).collect();
+        let worse_runs = u64::from(findings.iter().any(|cost| cost.exception.is_none()));
+        let excused_runs = u64::from(worse_runs == 0 && findings.len() + by_chance.len() > 0);
+        Self {
+            reference: "model".into(),
+            runs: 1,
+            worse_runs,
+            excused_runs,
+            quorate: quorate.clone(),
+            zookeeper: zookeeper.clone(),
+            unmodelled,
+        }
     }
 
     /// Adds `more` to `sum`, which is absent before the first comparison.
@@ -51,29 +53,35 @@ impl Totals {
         let sum = sum.get_or_insert_with(|| Self { reference: more.reference.clone(), ..Self::default() });
         sum.runs = sum.runs.saturating_add(more.runs);
         sum.worse_runs = sum.worse_runs.saturating_add(more.worse_runs);
-        add(&mut sum.quorate, &more.quorate);
-        add(&mut sum.zookeeper, &more.zookeeper);
+        sum.excused_runs = sum.excused_runs.saturating_add(more.excused_runs);
+        sum.unmodelled.extend(more.unmodelled.iter().cloned());
+        sum.quorate.add(&more.quorate);
+        sum.zookeeper.add(&more.zookeeper);
     }
 
-    pub(crate) fn figures(&self) -> [Figure; 6] {
-        let figure = |name, of: fn(&Costs) -> u64, format| Figure {
-            name,
-            values: [of(&self.quorate), of(&self.zookeeper)],
-            format,
+    /// Returns the figures that are known for both kinds of server.
+    pub(crate) fn figures(&self) -> impl Iterator<Item = Figure> {
+        let figure = |name, of: fn(&Costs) -> Option<u64>, format| {
+            Some(Figure { name, values: [of(&self.quorate)?, of(&self.zookeeper)?], format })
         };
         let plain: fn(u64) -> String = |count| count.to_string();
-        [
-            figure("lost sessions", |costs| costs.lost_sessions, plain),
-            figure("closed connections", |costs| costs.closed_connections, plain),
-            figure("errors", |costs| costs.errors, plain),
-            figure("lost events", |costs| costs.lost_events, plain),
-            figure("longest pause", |costs| costs.longest_pause_ms, duration_text),
-            figure("new leaders", |costs| costs.leader_changes, plain),
-        ]
+        let all = [
+            figure("lost writes", |costs| costs.lost_writes, plain),
+            figure("lost sessions", |costs| Some(costs.lost_sessions), plain),
+            figure("closed connections", |costs| Some(costs.closed_connections), plain),
+            figure("errors", |costs| Some(costs.errors), plain),
+            figure("lost events", |costs| Some(costs.lost_events), plain),
+            figure("longest pause", |costs| Some(costs.longest_pause_ms), duration_text),
+            figure("longest read pause", |costs| costs.longest_read_pause_ms, duration_text),
+            figure("new leaders", |costs| Some(costs.leader_changes), plain),
+        ];
+        all.into_iter().flatten()
     }
 
     fn headline(&self) -> String {
-        format!("clients fare worse than on {REFERENCE} in {} of {} runs", self.worse_runs, self.runs)
+        let Self { runs, worse_runs, excused_runs, .. } = self;
+        let excused = if *excused_runs > 0 { format!(", and with an excuse in {excused_runs}") } else { String::new() };
+        format!("clients fare worse than on {REFERENCE} in {worse_runs} of {runs} runs{excused}")
     }
 
     /// Returns the headline and the figures as labels and texts.
@@ -82,9 +90,19 @@ impl Totals {
     }
 
     fn rows(&self) -> impl Iterator<Item = (&'static str, String)> {
-        self.figures().into_iter().map(|Figure { name, values: [own, other], format }| {
+        let figures = self.figures().map(|Figure { name, values: [own, other], format }| {
             (name, format!("{} on Quorate, {} on {REFERENCE}", format(own), format(other)))
-        })
+        });
+        let is_known = self.quorate.lost_writes.and(self.zookeeper.lost_writes).is_some();
+        let unknown = (!is_known).then(|| ("lost writes", "not counted on both kinds of server".into()));
+        unknown.into_iter().chain(figures).chain(self.caveat().map(|caveat| ("note", caveat)))
+    }
+
+    fn caveat(&self) -> Option<String> {
+        let faults = self.unmodelled.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
+        let text =
+            format!("the model does not cover {faults}: it has Quorate's protections, and ZooKeeper may lose more");
+        (!faults.is_empty()).then_some(text)
     }
 }
 
@@ -92,7 +110,11 @@ impl Totals {
 pub(crate) fn lines(comparison: &Comparison) -> Vec<String> {
     let totals = Totals::of(comparison);
     let figures = totals.rows().map(|(name, text)| format!("{name}: {text}"));
-    figures.chain(comparison.findings.iter().map(|finding| format!("worse: {}", finding.text))).collect()
+    let worse = comparison.findings.iter().chain(&comparison.by_chance).map(|cost| match cost.exception {
+        Some(exception) => format!("worse, but excused by {exception}: {}", cost.text),
+        None => format!("worse: {}", cost.text),
+    });
+    figures.chain(worse).collect()
 }
 
 /// Returns the same as an indented section of a run's story.

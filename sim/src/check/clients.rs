@@ -230,6 +230,8 @@ pub(super) struct Clients {
     has_standalone: bool,
     /// Whether a server's clock has run at another rate than virtual time.
     has_drift: bool,
+    /// Whether the checks have resumed, so that they know nothing of some sessions.
+    has_resumed: bool,
     /// The number of reads checked against the model.
     pub(super) reads: u64,
     /// The number of acknowledged writes.
@@ -277,6 +279,15 @@ impl Clients {
     pub(super) fn configure(&mut self, spec: &RunSpec, settings: &RunSettings) {
         self.settings = crate::spec::workload::settings(settings);
         self.wide_clients = spec.topology.xid64_clients as usize;
+    }
+
+    pub(super) const fn resume_after(&mut self, before: &Self) {
+        (self.has_resumed, self.has_drift) = (true, before.has_drift);
+    }
+
+    /// Returns whether the checks have missed the start of this session.
+    pub(super) fn is_from_before(&self, session: SessionId) -> bool {
+        self.has_resumed && !self.sessions.contains_key(&session.0)
     }
 
     /// Takes from an observation what later replies depend on, before the observation is checked.

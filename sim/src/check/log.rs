@@ -268,11 +268,19 @@ pub(super) fn replaced(g: &mut ProposalTree, n: usize, zxid: Zxid) -> Result<Pro
     }
 }
 
-/// Checks the log that recovery found, which ends at `last`. `disks_lie` says whether the run has had a lying disk.
-pub(super) fn recovered(g: &mut ProposalTree, n: usize, last: Zxid, health: Health, disks_lie: bool) -> Checked {
-    let s = &g.servers[n];
+/// Checks the log that recovery found, which ends at `last`.
+pub(super) fn recovered(
+    g: &mut ProposalTree,
+    n: usize,
+    last: Zxid,
+    health: Health,
+    injected: &BTreeSet<FaultKind>,
+) -> Checked {
+    let (s, disks_lie) = (&g.servers[n], injected.contains(&FaultKind::LyingDisk));
+    // Only a digest may show the loss of an old log. The judge of integrity knows whether a zxid should have.
+    let is_reported = s.diverged_at.is_some() && injected.contains(&FaultKind::LoseFiles);
     let (durable, resync, corrupted) = (s.durable, s.resync, s.corrupted);
-    if s.log_has_gap && health != Health::Damaged {
+    if s.log_has_gap && health != Health::Damaged && !is_reported {
         let what = format!("recovery finds a log that ends at {last} ({health:?})");
         return broken("U2", what, "records are missing from the middle of that log".into());
     }

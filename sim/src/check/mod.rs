@@ -14,6 +14,7 @@
 //! | `watch` | C4 C5 | change, watch event, reply |
 //! | `session` | C6 | expiry, a proposed closeSession |
 //! | `outside` | U2 U6, replacing all others; no quorum counts an id twice | every event after a fault beyond the fault model |
+//! | `resumed` | all, from the history that survives an operator's step | every event after the servers agree again |
 //! | `liveness` | L1 L2 L3 L4 L5 L7 | the state after healing |
 //!
 //! `crate::judge` has the checks that need more than observations. It uses `durability`, `erasure` and `zookeeper`.
@@ -33,6 +34,7 @@
 //! - D6: quota usage that differs between one server and the model violates D1 (D2 for a loaded tree). D6 covers usage
 //!   that both compute incorrectly.
 
+pub(crate) mod ancestry;
 pub mod answer;
 pub(crate) mod assertion;
 mod backup;
@@ -53,10 +55,13 @@ mod outside;
 mod proposals;
 mod reply_content;
 mod reply_counts;
+mod resumed;
+mod routing;
 mod session;
 mod start;
 mod state;
 mod storage;
+pub(crate) mod survivors;
 pub mod trigger;
 pub(crate) mod zookeeper;
 
@@ -75,13 +80,11 @@ use quorate_core::error::CloseReason;
 use quorate_core::event::{CloseCause, Event, Halt, Health, JoinEvent, Role, SyncKind};
 use quorate_core::ids::{Millis, SessionId, Sid, Zxid};
 use quorate_core::knob::Knob;
-use quorate_core::peer::Peer;
 
 use crate::check::fact::EarlierFact;
 use crate::check::fact::Kind;
-use crate::check::observe::{Check, DiskFault, Down, Obs, Observation, Violation};
+use crate::check::observe::{DiskFault, Down, Obs, Observation, Violation};
 use crate::check::trigger::{Exception, Triggers};
-use crate::disk::SimDisk;
 use crate::model::Model;
 use crate::spec::quorum::Quorum;
 use crate::spec::{FaultKind, RunSettings, RunSpec};
@@ -159,6 +162,10 @@ pub struct Checks {
     step_down_ms: Millis,
     /// Set once the injected faults exceed the fault model. These checks then replace the others.
     outside: Option<outside::BeyondModel>,
+    /// The checks that have resumed since, for each ensemble. The first has the clients.
+    resumed: Vec<resumed::Resumed>,
+    /// The exceptions of those that were suspended again.
+    earlier_exceptions: Triggers,
     /// The server at the other end of each client connection.
     servers: BTreeMap<u64, usize>,
     /// Maps each machine that runs with another server's id to that server.
@@ -205,6 +212,8 @@ impl Checks {
             healed: liveness::Healed::default(),
             step_down_ms: spec.timing.tick_ms * spec.timing.sync_limit,
             outside: None,
+            resumed: Vec::new(),
+            earlier_exceptions: Triggers::default(),
             servers: BTreeMap::new(),
             identities: BTreeMap::new(),
             injected: BTreeSet::default(),
@@ -495,7 +504,7 @@ impl Checks {
         let g = &mut self.proposals;
         inherited::known(g, n, *last_logged);
         epochs::recovered(g, n, *accepted_epoch, *current_epoch)?;
-        log::recovered(g, n, *last_logged, *health, self.injected.contains(&FaultKind::LyingDisk))?;
+        log::recovered(g, n, *last_logged, *health, &self.injected)?;
         // The proposals that a standalone server has lost were never sent, so a first leader may reuse their zxids.
         let is_alone = g.leaders.values().all(|leader| *leader == n) && g.contains(g.servers[n].logged, g.tip);
         if std::mem::take(&mut g.servers[n].was_standalone) && is_alone {
@@ -718,11 +727,19 @@ impl Checks {
                 Ok(())
             }
             Obs::Fault(fault) => {
-                self.injected.insert(fault.kind);
+                self.note_fault(fault.kind);
                 Ok(())
             }
             Obs::End => self.finish_backup(),
             Obs::Connecting { .. } | Obs::Dialed { .. } | Obs::HungUp { .. } | Obs::ReplyDropped { .. } => Ok(()),
+        }
+    }
+
+    fn note_fault(&mut self, kind: FaultKind) {
+        self.injected.insert(kind);
+        // Before the checksums begin, lost or repeated bytes look like changed ones.
+        if matches!(kind, FaultKind::Lose | FaultKind::Duplicate) {
+            self.injected.insert(FaultKind::Corrupt);
         }
     }
 
@@ -735,65 +752,4 @@ impl Checks {
 /// Returns the top byte of a session id, which identifies the server that issued it.
 fn server_byte(session: SessionId) -> i64 {
     (session.0 as u64 >> 56) as i64
-}
-
-impl Check for Checks {
-    fn observe(&mut self, what: &Observation<'_>) -> Result<(), Violation> {
-        self.backup.time_ms = what.time_ms;
-        let checked = match &mut self.outside {
-            Some(outside)
-                if !matches!(
-                    what.what,
-                    Obs::Unkept { invariant: "U7", .. } | Obs::Unjustified { invariant: "P1" | "P7", .. }
-                ) =>
-            {
-                outside.observe(&what.what)
-            }
-            _ => self.check_observation(what),
-        };
-        let Err(b) = checked else { return Ok(()) };
-        if self.skips(b.invariant) {
-            self.has_skipped = true;
-            return Ok(());
-        }
-        let node = match what.what {
-            Obs::Server { node, .. }
-            | Obs::Unkept { node, .. }
-            | Obs::Unjustified { node, .. }
-            | Obs::Voted { node, .. }
-            | Obs::Stopped { node, .. }
-            | Obs::Attached { node, .. } => Some(node),
-            _ => None,
-        };
-        Err(Violation { at_ms: what.time_ms, node, ..b.into_violation() })
-    }
-
-    fn inspect(&mut self, node: usize, peer: &Peer, disk: &SimDisk) -> Result<(), Violation> {
-        self.clients.inspect(node, peer);
-        if self.outside.is_none() && !self.proposals.servers[node].has_diverged() {
-            self.backup.visit(&self.proposals, node, peer, disk);
-        }
-        Ok(())
-    }
-
-    fn unmet(&self, core: &[usize], writing: bool) -> Option<Violation> {
-        self.owed(core, writing).filter(|b| !self.skips(b.invariant)).map(BrokenInvariant::into_violation)
-    }
-
-    fn undead(&self) -> Option<Violation> {
-        self.undying(|_| false).filter(|b| !self.skips(b.invariant)).map(BrokenInvariant::into_violation)
-    }
-
-    fn last_contact(&self, node: usize, session: SessionId) -> Option<Millis> {
-        session::last_contact(&self.proposals, node, session, &self.clients)
-    }
-
-    fn excuse(&self, core: &[usize]) -> Option<String> {
-        self.inconclusive_reason(core)
-    }
-
-    fn count_exceptions(&self, triggers: &mut Triggers) {
-        self.proposals.exceptions.count(triggers);
-        triggers.merge(&self.backup.cases);
-    }
 }

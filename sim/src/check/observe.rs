@@ -13,6 +13,7 @@ use crate::base::keeper::{Call, PartResult};
 pub use crate::check::answer::{Answer, Results, Znode};
 pub use crate::check::coverage::{Reached, Tuple};
 pub use crate::check::fact::{EarlierFact, Kind};
+use crate::check::survivors::Survivors;
 pub use crate::check::trigger::{TriggerKind, Triggers};
 pub use crate::disk::SimDisk;
 use crate::spec::FaultSpec;
@@ -489,6 +490,13 @@ pub trait Check {
         None
     }
 
+    /// Starts again from the ensembles that have survived an operator's step. Returns whether it has.
+    #[doc(hidden)]
+    fn resume(&mut self, survivors: &[Survivors<'_>]) -> bool {
+        let _ = survivors;
+        false
+    }
+
     /// Adds the exceptions that this check has made to `triggers`. It is called once, at the end of the run.
     fn count_exceptions(&self, triggers: &mut Triggers) {
         let _ = triggers;
@@ -517,6 +525,9 @@ impl<A: Check, B: Check> Check for (A, B) {
     /// Either check can make the run inconclusive.
     fn excuse(&self, core: &[usize]) -> Option<String> {
         self.0.excuse(core).or_else(|| self.1.excuse(core))
+    }
+    fn resume(&mut self, survivors: &[Survivors<'_>]) -> bool {
+        self.0.resume(survivors) | self.1.resume(survivors)
     }
     fn count_exceptions(&self, triggers: &mut Triggers) {
         self.0.count_exceptions(triggers);
@@ -591,7 +602,7 @@ pub struct Outcome {
     pub faults_effective: u64,
     /// The number of effective faults by kind, and of started schedules by name, using the names from scenario files.
     pub effective: BTreeMap<&'static str, u64>,
-    /// Whether a fault outside the fault model occurred, after which most checks were disabled.
+    /// Whether the run ended outside the fault model, with most checks disabled.
     pub outside: bool,
     /// Whether the run needed extra recovery because servers could not trust their disks. More servers were healed or
     /// an operator intervened, and the liveness deadlines restarted.

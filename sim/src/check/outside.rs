@@ -77,7 +77,7 @@ pub(super) struct BeyondModel {
     /// Whether a clone has just started, which is the reason of the next [`Obs::Outside`].
     is_cloning: bool,
     /// Whether every transaction carries a tree digest. Without digests, a log cannot reveal a gap between two epochs.
-    digests: bool,
+    pub(super) digests: bool,
     /// For each record (zxid and hash), the resulting tree digest and the first server that applied it.
     trees: BTreeMap<(Zxid, u64), (u64, usize)>,
     /// The zxid and hash of every proposed record.

@@ -272,9 +272,12 @@ impl ProposalTree {
     /// Records that a server has activated a configuration. If no committed transaction carries it, ZooKeeper activated it
     /// with NEWLEADER, and it applies to everything after the committed history.
     pub(super) fn activate(&mut self, version: i64, text: &str) {
-        if version <= self.active_version {
-            return;
+        if version > self.active_version {
+            self.impose(version, text);
         }
+    }
+    /// Makes a configuration apply to everything after the committed history.
+    pub(super) fn impose(&mut self, version: i64, text: &str) {
         self.active_version = version;
         let members = Quorum::of_members(text);
         if members != *self.quorum() {

@@ -80,7 +80,7 @@ pub(super) fn proposed(g: &ProposalTree, n: usize, record: &[u8], clients: &mut 
     if s.expired.contains(&header.session) {
         return Ok(());
     }
-    if clients.is_closing(header.session) || !model.is_alive(header.session) {
+    if clients.is_closing(header.session) || clients.is_from_before(header.session) || !model.is_alive(header.session) {
         return Ok(());
     }
     let first = format!("the server proposes {} to close session {}", header.zxid, header.session);

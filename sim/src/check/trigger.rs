@@ -52,6 +52,7 @@ exceptions! {
     PlannedElection "planned-election" "A reconfiguration, the last zxid of an epoch or a knob may cause an election.",
     SlowRecovery "slow-recovery" "No fixed deadline fits a slow disk or a slow link.",
     LockSafety "lock-safety" "A server that is cut off for half of a session's timeout must close its connection.",
+    DivergedTwin "diverged-twin" "A run and its twin diverge, so either may be unlucky once.",
     BlankServer "blank-server" "A server with server lines and without its own data knows its ensemble only by the names.",
     NoMajority "no-majority" "Of two ensembles, one stops only if the other has most of its list, and it as a member.",
 }
@@ -73,6 +74,12 @@ impl Exceptions {
         let count = &self.0[exception as usize];
         count.set(count.get() + u64::from(applies));
         applies
+    }
+
+    /// Adds the counts of `other`. Returns the first exception that it has made.
+    pub(crate) fn add(&self, other: &Self) -> Option<Exception> {
+        self.0.iter().zip(&other.0).for_each(|(sum, more)| sum.set(sum.get() + more.get()));
+        Exception::ALL.iter().copied().find(|exception| other.0[*exception as usize].get() > 0)
     }
 
     /// Adds the counts to `triggers`.

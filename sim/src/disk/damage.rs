@@ -180,12 +180,13 @@ impl SimDisk {
     }
 
     /// Deletes one file, those of one directory, or all. Returns a description of the damage.
-    pub(crate) fn lose_files(&mut self, stream: &mut Stream) -> Option<String> {
+    pub(crate) fn lose_files(&mut self, stream: &mut Stream, is_one_log: bool) -> Option<String> {
         let dirs = [Dir::Data, Dir::Log, Dir::Side];
         let files = dirs.into_iter().flat_map(|dir| self.names(dir).map(move |name| FileName::new(dir, name)));
-        let mut files: Vec<FileName> = files.collect();
+        let mut files: Vec<FileName> =
+            files.filter(|file| !is_one_log || formats::log_zxid(&file.name).is_some()).collect();
         let one = files.get(stream.index(files.len().max(1)))?.clone();
-        match stream.below(6) {
+        match if is_one_log { 0 } else { stream.below(6) } {
             0..3 => files = vec![one],
             3 => files.retain(|file| file.dir == one.dir),
             4 => files.retain(|file| file.dir != Dir::Side),
@@ -208,20 +209,47 @@ impl SimDisk {
         self.lost_log.is_some_and(|lost| !logs.any(|log| lost < log && log <= zxid))
     }
 
-    /// Returns whether the server's own files would show that its history reached this zxid.
-    pub(crate) fn attests(&self, zxid: Zxid) -> bool {
-        let durable = |dir, name| self.durable_bytes(&FileName::new(dir, name));
-        let mark = durable(Dir::Side, "watermark").and_then(formats::Mark::newest);
-        let state = durable(Dir::Side, "state");
-        let has_epochs = state.and(durable(Dir::Data, "acceptedEpoch")).is_some();
-        let ends = state.and_then(formats::State::read).unwrap_or_default().epoch_ends;
-        // The first record of an epoch can follow any other, so only a recorded zxid before it shows a gap.
+    /// Returns the ends of the log that the watermark and the state record name.
+    fn recorded_ends(&self) -> impl Iterator<Item = Zxid> {
+        let durable = |name| self.durable_bytes(&FileName::new(Dir::Side, name));
+        let mark = durable("watermark").and_then(formats::Mark::newest);
+        let ends = durable("state").and_then(formats::State::read).unwrap_or_default().epoch_ends;
+        mark.map(|mark| mark.place.zxid).into_iter().chain(ends)
+    }
+
+    /// Returns whether no zxid shows the gap of a lost log. The first record of an epoch can follow any other.
+    pub(crate) fn hides_gap(&self) -> bool {
         let later = self.names(Dir::Log).filter_map(formats::log_zxid).filter(|log| Some(*log) > self.lost_log);
         let after_gap = self.lost_log.and(later.min()).filter(|next| next.counter() == 1);
-        let mut recorded = mark.map(|mark| mark.place.zxid).into_iter().chain(ends);
-        let reaches_end = recorded.clone().any(|at| at >= zxid);
-        let shows_gap = after_gap.is_none_or(|next| recorded.any(|at| Some(at) >= self.lost_log && at < next));
-        has_epochs && zxid > Zxid::ZERO && reaches_end && shows_gap
+        after_gap.is_some_and(|next| !self.recorded_ends().any(|at| Some(at) >= self.lost_log && at < next))
+    }
+
+    /// Returns whether a later snapshot makes the lost log unnecessary.
+    pub(crate) fn covers_lost_log(&self) -> bool {
+        let next = self.names(Dir::Log).filter_map(formats::log_zxid).filter(|log| Some(*log) > self.lost_log).min();
+        next.is_some() && self.names(Dir::Data).filter_map(formats::snapshot_zxid).max() >= next
+    }
+
+    /// Returns whether the server's own files would show that its history reached this zxid.
+    pub(crate) fn attests(&self, zxid: Zxid) -> bool {
+        let has = |dir, name| self.durable_bytes(&FileName::new(dir, name)).is_some();
+        let has_epochs = has(Dir::Side, "state") && has(Dir::Data, "acceptedEpoch");
+        has_epochs && zxid > Zxid::ZERO && self.recorded_ends().any(|at| at >= zxid) && !self.hides_gap()
+    }
+
+    pub(crate) fn has_history(&self) -> bool {
+        self.names(Dir::Log).any(|name| formats::log_zxid(name).is_some())
+            || self.names(Dir::Data).any(|name| formats::snapshot_zxid(name).is_some())
+    }
+
+    /// Returns whether the lost files of a history up to `zxid` are a case that no server can detect
+    /// (docs/disk-and-recovery.md): only logs after the watermark, or its own records too.
+    pub(crate) fn hides_loss(&self, zxid: Zxid) -> bool {
+        let durable = |name| self.durable_bytes(&FileName::new(Dir::Side, name));
+        let Some(watermark) = durable("watermark") else { return durable("state").is_none() };
+        let mark = formats::Mark::newest(watermark).map_or(Zxid::ZERO, |mark| mark.place.zxid);
+        let has_marked_log = self.names(Dir::Log).filter_map(formats::log_zxid).any(|log| log <= mark);
+        mark < zxid && self.lost_log > Some(mark) && (has_marked_log || mark == Zxid::ZERO)
     }
 
     /// Returns whether the state record says that the server is damaged, or would after a power loss.
@@ -267,7 +295,7 @@ impl SimDisk {
     /// Erases the disk.
     pub(crate) fn wipe(&mut self) {
         let (sector, full, lying) = (self.sector, self.full, self.lying);
-        *self = Self { full, lying, next: self.next, ..Self::new(sector) };
+        *self = Self { full, lying, next: self.next, hides_rot: self.hides_rot, ..Self::new(sector) };
     }
 
     /// Replaces the files in the directory `quorate` with those on another disk.

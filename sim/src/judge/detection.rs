@@ -1,33 +1,38 @@
 //! Checks the promise of fast detection in a production run: a leader that dies or falls silent is replaced within
-//! twice `quorate.leaderTimeout`, apart from the time on the network and on disks (L11).
-//!
-//! The twin cannot show a slow failover, because ZooKeeper's is slower still. A fault may lengthen the
-//! timeout, so the next one is judged only after thirty calm seconds.
+//! twice the timeout that docs/failover.md gives for the state at that time, apart from the time on the network and on
+//! disks (L11). The twin cannot show a slow failover, because ZooKeeper's is slower still.
 
-use quorate_core::event::Event;
+use quorate_core::event::{Event, Port};
+use quorate_core::internal::has_slow_disk;
 
 use super::{Findings, Judge};
 use crate::base::names::hosts;
 use crate::base::time::Micros;
 use crate::check::observe::RunKind;
 use crate::spec::kind::is_undisturbed;
-use crate::spec::latency::round_trip;
+use crate::spec::latency::{high_mean, round_trip};
 use crate::spec::{FaultKind, FaultSpec, RunSettings, RunSpec, setup};
 use crate::world::World;
 use crate::world::hook::Moment;
 
 /// The round trips of a request that cover a longer timeout for distant servers, the pre-vote and the election.
 const ROUND_TRIPS: u64 = 4;
-/// The ticks in which the ensemble gets over a server that has left for good.
-const SETTLE_TICKS: i64 = 2;
-/// The time after its end in which a fault may still lengthen the timeout.
-const CALM: Micros = 30_000_000;
+/// The time after its end in which a fault on the network or a pause may still lengthen the timeout.
+const DELAYS_AGE: Micros = 30_000_000;
+/// The same for a slow disk, which is measured again every 2 s.
+const DISKS_AGE: Micros = 3_000_000;
+/// The fsyncs that a needed disk adds to the timeout, and those that a server takes to join.
+const TIMEOUT_FSYNCS: u64 = 5;
+const JOIN_FSYNCS: u64 = 20;
 
 #[derive(Debug)]
 pub(super) struct Detection {
-    timeout: Micros,
-    /// The time from which no earlier fault has any effect.
-    calm_from: Micros,
+    /// The highest `quorate.leaderTimeout` of the run.
+    key: Micros,
+    /// Until when round trips may have been long.
+    delayed_until: Micros,
+    /// The longest recent fsync of each server, and until when it may count.
+    slow_disks: Vec<(Micros, Micros)>,
     /// The failed leader, when it failed, and when it must have been replaced.
     awaited: Option<(usize, Micros, Micros)>,
 }
@@ -53,31 +58,84 @@ impl Judge for Detection {
 impl Detection {
     pub(super) fn new(spec: &RunSpec, settings: &RunSettings) -> Option<Self> {
         let applies = spec.kind_with(settings) == RunKind::Production && is_undisturbed(spec, settings);
-        let timeout = setup::leader_timeout_ms(spec, settings).filter(|_| applies)?.unsigned_abs() * 1000;
-        Some(Self { timeout, calm_from: 0, awaited: None })
+        let key_ms = setup::leader_timeout_ms(spec, settings).filter(|_| applies)?;
+        let key = key_ms.max(settings.restart_leader_timeout.unwrap_or(0)).unsigned_abs() * 1000;
+        Some(Self { key, delayed_until: 0, slow_disks: vec![(0, 0); spec.servers()], awaited: None })
     }
 
     fn observe_fault(&mut self, world: &World<'_>, fault: &FaultSpec) {
-        let is_on_clients = fault.kind.is_on_clients() || fault.node.as_ref().is_some_and(|node| node.starts_with('c'));
+        use FaultKind as K;
         // Servers that have been running know each other's addresses.
-        if is_on_clients || fault.kind == FaultKind::NameService {
+        if fault.is_on_clients() || fault.kind == K::NameService {
             return;
         }
-        let was_calm = self.calm_from <= world.now;
-        let effect = match fault.hold_ms {
-            Some(ms) => ms.unsigned_abs().saturating_mul(1000).saturating_add(CALM),
-            None if fault.kind == FaultKind::Shutdown => world.ticks(SETTLE_TICKS),
-            None => Micros::MAX,
+        let lasts = fault.hold_ms.map_or(Micros::MAX, |ms| ms.unsigned_abs().saturating_mul(1000));
+        // Another fault during a failover may prolong it.
+        self.awaited = failed_leader(world, fault)
+            .filter(|_| self.awaited.is_none())
+            .filter(|n| !(is_deafening(world, fault, *n) && world.now < self.delayed_until))
+            .map(|n| (n, self.bound(world, n)))
+            .filter(|(_, bound)| lasts > *bound)
+            .map(|(n, bound)| (n, world.now, world.now + bound));
+        let end = world.now.saturating_add(lasts);
+        match fault.kind {
+            K::SlowDisk => {
+                let n = fault.node.as_deref().and_then(crate::base::names::server);
+                let Some((n, (fsync, until))) = n.map(|n| (n, &mut self.slow_disks[n])) else { return };
+                let factor = world.nodes[n].active_faults.slow_disk.map_or(1, |slow| slow.value);
+                let recent = if world.now < *until { *fsync } else { 0 };
+                *fsync = recent.max(factor.saturating_mul(high_mean(world.spec.disk.fsync)));
+                *until = end.saturating_add(DISKS_AGE).max(*until);
+            }
+            K::Kill | K::PowerCut | K::Shutdown | K::Stop | K::Restart | K::Cut => {}
+            _ => self.delayed_until = self.delayed_until.max(end.saturating_add(DELAYS_AGE)),
+        }
+    }
+
+    /// Returns the time in which the others must replace this leader.
+    fn bound(&self, world: &World<'_>, leader: usize) -> Micros {
+        let fsync = |n: usize| Some(self.slow_disks[n]).filter(|(_, until)| world.now < *until).map_or(0, |it| it.0);
+        let all = || (0..world.nodes.len()).map(fsync);
+        let suffices = |most: &Micros| world.voters.is_quorum(|n| is_left(world, leader, n) && fsync(n) <= *most);
+        let needed = all().filter(suffices).min().unwrap_or(0);
+        let timing = &world.spec.timing;
+        let half_session =
+            |ms: i64| (ms.unsigned_abs() * 1000 / 2).min(world.ticks(timing.sync_limit)).max(3 * self.key);
+        let sessions_ms = [
+            timing.session_ms[0],
+            timing.session_ms[1],
+            world.settings.restart_session_timeout.unwrap_or(timing.session_ms[0]),
+        ];
+        let [lowest, .., highest] = {
+            let mut maxima = sessions_ms.map(half_session);
+            maxima.sort_unstable();
+            maxima
         };
-        self.calm_from = self.calm_from.max(world.now.saturating_add(effect));
-        let bound = round_trip(world.spec).saturating_mul(ROUND_TRIPS).saturating_add(2 * self.timeout);
-        let lasts = fault.hold_ms.is_none_or(|ms| ms.unsigned_abs() * 1000 > bound);
-        self.awaited =
-            failed_leader(world, fault).filter(|_| was_calm && lasts).map(|n| (n, world.now, world.now + bound));
+        let delays = if world.now < self.delayed_until { 2 * self.key } else { 0 };
+        let is_too_slow = all().any(|fsync| fsync.saturating_mul(JOIN_FSYNCS) >= lowest);
+        let timeout = if is_too_slow { highest } else { highest.min(self.key + delays + TIMEOUT_FSYNCS * needed) };
+        // A disk that does not count as slow, or not yet, may be that of the next leader.
+        let may_win = |n: &usize| {
+            let node = &world.nodes[*n];
+            *n != leader && node.server().is_some_and(|peer| !has_slow_disk(peer, node.clock.now(world.now).mono_ms))
+        };
+        let slowest = (0..world.nodes.len()).filter(may_win).map(fsync).fold(needed, Micros::max);
+        let steps =
+            round_trip(world.spec).saturating_mul(ROUND_TRIPS).saturating_add(slowest.saturating_mul(JOIN_FSYNCS));
+        steps.saturating_add(2 * timeout).min(Micros::MAX / 2)
     }
 }
 
-/// Returns the leader if `fault` keeps it from all other servers, which all serve and are a quorum.
+/// Returns whether the leader can still send. Its followers then ignore its questions for a while after a stall.
+fn is_deafening(world: &World<'_>, fault: &FaultSpec, leader: usize) -> bool {
+    fault.kind == FaultKind::OneWay && world.named(fault.to.as_ref())[leader]
+}
+
+fn is_left(world: &World<'_>, leader: usize, n: usize) -> bool {
+    n != leader && world.nodes[n].is_up()
+}
+
+/// Returns the leader if `fault` keeps it from all other servers, which all serve, are a quorum and reach each other.
 fn failed_leader(world: &World<'_>, fault: &FaultSpec) -> Option<usize> {
     use FaultKind as K;
     let (servers, leader) = (world.nodes.len(), world.faults.roles.newest_leader()?);
@@ -91,9 +149,17 @@ fn failed_leader(world: &World<'_>, fault: &FaultSpec) -> Option<usize> {
         }
         _ => false,
     };
-    let is_left = |n: usize| n != leader && world.nodes[n].is_up();
-    let all_serve = (0..servers).all(|n| !is_left(n) || world.serves(n));
-    (is_hit && all_serve && world.voters.is_quorum(is_left)).then_some(leader)
+    let is_left = |n: usize| is_left(world, leader, n);
+    let is_fit = |n: usize| world.serves(n) && !world.nodes[n].paused && !world.nodes[n].is_stopping;
+    let all_serve = (0..servers).all(|n| !is_left(n) || is_fit(n));
+    // TCP can keep a connection silent long after the fault that it has backed off for.
+    let is_backing_off = world.net.all().any(|(_, conn)| {
+        conn.port != Port::Client
+            && conn.dirs.iter().any(|dir| dir.lost_at.is_some())
+            && conn.ends.iter().all(|end| is_left(end.host as usize))
+    });
+    let is_calm = world.net.blocks.iter().all(|block| block.id == fault.id) && world.net.slow.is_empty();
+    (is_hit && all_serve && is_calm && !is_backing_off && world.voters.is_quorum(is_left)).then_some(leader)
 }
 
 #[cfg(test)]

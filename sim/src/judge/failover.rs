@@ -2,6 +2,7 @@
 //! were closed in good order (C16). The protocol monitor has the rules of each step of a hold.
 
 mod expiry;
+mod production;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -96,7 +97,11 @@ impl Judge for Failover {
             Moment::Input(n, Input::Disk { .. }) => self.servers[n].active_at = own_ms(world, n),
             Moment::Event(n, event) => self.observe_event(world, n, event, findings),
             Moment::Frames(n, link, _) => self.check_frame(world, n, link, findings),
-            Moment::Close(n, link, why) => self.observe_close(world, n, link, why),
+            Moment::Close(n, link, why) => {
+                self.observe_close(world, n, link, why);
+                self.check_close(world, n, (link, why), findings);
+            }
+            Moment::Expiry(n, session) => self.check_expiry(world, n, session, findings),
             Moment::InputHandled(n) => self.check_hold(world, n, findings),
             Moment::EndOfStream { client, conn } => self.observe_end_of_stream(world, client, conn, findings),
             // A fault may destroy the last replies of a connection.

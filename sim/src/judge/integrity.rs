@@ -1,12 +1,12 @@
-//! Checks the protections of docs/integrity.md: the checksums (Z22), the passes over the files (U10), the reasons for
-//! repairs (U3), and what a damaged server says about the end of its log (U11).
+//! Checks the protections of docs/integrity.md: the checksums (Z22), the results of passes and repairs (U10), the
+//! reasons for repairs (U3), lost logs (U2), and what a damaged server says about the end of its log (U11).
 
 use std::collections::VecDeque;
 
 use quorate_core::Peer;
 use quorate_core::event::{Action, Event, Health, Input, Outbox, Role};
 use quorate_core::ids::Zxid;
-use quorate_core::internal::{damaged_log_end, file_status};
+use quorate_core::internal::{damaged_log_end, file_status, has_wrong_tree};
 
 use super::{Findings, Judge};
 use crate::base::rng::{Purpose, Stream};
@@ -18,13 +18,19 @@ use crate::world::hook::{Finding, Moment};
 /// The number of passes of one process that are judged although no fault has damaged its files.
 const SOUND_PASSES_MAX: u64 = 3;
 
+const PASS: &str = "a pass over the server's files finds nothing";
+
 #[derive(Clone, Copy, Debug, Default)]
 struct Server {
     passes: u64,
     /// The number of faults that had damaged the disk when the last pass ended, and when one was last judged.
     damage_at_pass: u32,
     damage_at_trial: u32,
-    is_repairing: bool,
+    /// That number when the repair in progress began.
+    damage_at_repair: Option<u32>,
+    /// The number of completed repairs.
+    repairs: u64,
+    has_new_snapshot: bool,
     /// The last transaction that the server has promised to keep. A sync releases it from that promise.
     promised: Zxid,
 }
@@ -44,6 +50,7 @@ impl Judge for Integrity {
                 let damage_at_pass = world.nodes[n].ground_truth.damage_count;
                 self.0[n] = Server { promised: self.0[n].promised, damage_at_pass, ..Server::default() };
             }
+            Moment::Event(n, Event::SnapshotTaken { .. }) => self.0[n].has_new_snapshot = true,
             Moment::Event(n, event) => self.check_event(world, n, event, findings),
             Moment::TurnEnded(n) => self.check_files(world, n, findings),
             _ => {}
@@ -65,9 +72,12 @@ impl Integrity {
                 *promised = Zxid::ZERO;
             }
             Event::Acked(zxid) | Event::NewLeaderAcked { last_logged: zxid, .. } => *promised = zxid,
+            Event::Recovered { health, .. } if health != Health::Damaged && has_overlooked_gap(world, n) => {
+                findings.unkept(n, "U2", event, "a log is missing, as the zxids in its own records show".into());
+            }
             Event::Recovered { health: Health::Damaged, .. } => {
                 let end = world.nodes[n].server().and_then(damaged_log_end).map(|(_, zxid)| zxid);
-                if let Some(end) = end.filter(|end| end < promised && !world.relaxations.outside_fault_model) {
+                if let Some(end) = end.filter(|end| end < promised && world.is_checked(n)) {
                     let rule = format!("it says that its log ended at {end}, but it has acknowledged {promised}");
                     findings.unkept(n, "U11", event, rule);
                 }
@@ -79,40 +89,77 @@ impl Integrity {
 
     fn check_files(&mut self, world: &World<'_>, n: usize, findings: &mut Findings) {
         let (server, node) = (&mut self.0[n], &world.nodes[n]);
-        let Some(peer) = node.server().filter(|_| !world.relaxations.outside_fault_model) else { return };
+        let Some(peer) = node.server() else { return };
         let damage = node.ground_truth.damage_count;
-        if !std::mem::replace(&mut server.is_repairing, node.is_repairing()) && server.is_repairing {
+        // A fault meanwhile may have hit a file that the server had already read or written.
+        let mut claim = None;
+        if !node.is_repairing() {
+            // A repair covers what the server has found, which need not be all corruption.
+            let is_whole = server.damage_at_repair.take() == Some(damage) && node.disk.is_intact();
+            let repairs = file_status(peer).repairs;
+            if std::mem::replace(&mut server.repairs, repairs) < repairs && is_whole {
+                claim = Some("the server has repaired its files");
+            }
+        } else if server.damage_at_repair.is_none() {
+            server.damage_at_repair = Some(damage);
             let has_failed = world.faults.injected.iter().any(|fault| fault.kind == FaultKind::DiskError);
-            if damage == 0 && !findings.exceptions.allow(Exception::FailedDisk, has_failed) {
+            if damage == 0 && world.is_checked(n) && !findings.exceptions.allow(Exception::FailedDisk, has_failed) {
                 findings.unjustified(n, "U3", "the server repairs its files", "no fault has affected its disk");
             }
         }
-        if std::mem::replace(&mut server.passes, file_status(peer).passes) == server.passes {
-            return;
+        if std::mem::replace(&mut server.passes, file_status(peer).passes) != server.passes
+            && std::mem::replace(&mut server.damage_at_pass, damage) == damage
+            && (std::mem::replace(&mut server.damage_at_trial, damage) != damage || server.passes <= SOUND_PASSES_MAX)
+        {
+            claim = Some(PASS);
         }
-        // A fault during the pass may have hit a file that the server had already read.
-        if std::mem::replace(&mut server.damage_at_pass, damage) != damage {
-            return;
-        }
-        let is_new = std::mem::replace(&mut server.damage_at_trial, damage) != damage;
-        if !(is_new || server.passes <= SOUND_PASSES_MAX) || node.disk.has_lied() {
-            return;
-        }
-        let is_marked = |health| health == Health::Damaged && node.disk.is_marked_damaged();
-        let has_no_log = damage > 0 && world.spec.topology.forgetful_observers && !world.spec.is_voter(n);
-        match restart_copy(world, n, peer) {
-            Some((_, health)) if findings.exceptions.allow(Exception::InterruptedSync, is_marked(health)) => {}
-            Some((_, Health::Damaged)) if findings.exceptions.allow(Exception::ObserverWithoutLog, has_no_log) => {}
-            Some((last, health)) if health != Health::Damaged && last >= server.promised => {
-                let is_repaired = node.ground_truth.is_repairable && node.disk.is_intact();
-                findings.list.extend(is_repaired.then_some(Finding::Verified { node: n }));
-            }
-            found => {
-                let rule = format!("it has acknowledged {}, and a restart would find {found:?}", server.promised);
-                findings.unjustified(n, "U10", "a pass over the server's files finds nothing", &rule);
-            }
+        // A snapshot promises nothing about the other files, but it may have made a lost one unnecessary.
+        let may_be_whole = std::mem::take(&mut server.has_new_snapshot) && is_repairable(world, n);
+        if (claim.is_some() || may_be_whole) && world.is_checked(n) && !node.disk.has_lied() {
+            let is_whole = check_restart(world, n, peer, (claim, server.promised), findings);
+            let counts = claim == Some(PASS) || world.settings.generation.trusts_recovery;
+            findings
+                .list
+                .extend((is_whole && counts && is_repairable(world, n)).then_some(Finding::Verified { node: n }));
         }
     }
+}
+
+/// Returns whether server `n` has noticed a lost log only by a digest, although it could have by a zxid.
+fn has_overlooked_gap(world: &World<'_>, n: usize) -> bool {
+    let (node, spec) = (&world.nodes[n], world.spec);
+    let has_one_cause = spec.topology.initial.is_empty() && !world.relaxations.outside_fault_model;
+    let has_lost_log = node.disk.has_lost_log_from(Zxid::ZERO);
+    has_one_cause && has_lost_log && !node.ground_truth.has_hidden_gap && node.server().is_some_and(has_wrong_tree)
+}
+
+/// Returns whether only lost files, which server `n` can write again, may be wrong with its disk.
+fn is_repairable(world: &World<'_>, n: usize) -> bool {
+    world.nodes[n].ground_truth.is_repairable && world.nodes[n].disk.is_intact()
+}
+
+/// Returns whether server `n` would restart with what it has promised. It must if it claims that its files are sound
+/// (U10).
+fn check_restart(
+    world: &World<'_>,
+    n: usize,
+    peer: &Peer,
+    (claim, promised): (Option<&str>, Zxid),
+    findings: &mut Findings,
+) -> bool {
+    let (node, found) = (&world.nodes[n], restart_copy(world, n, peer));
+    let is_whole = found.is_some_and(|(last, health)| health != Health::Damaged && last >= promised);
+    let Some(claim) = claim.filter(|_| !is_whole) else { return is_whole };
+    let is_damaged = matches!(found, Some((_, Health::Damaged)));
+    let is_forgetful = world.spec.topology.forgetful_observers && !world.spec.is_voter(n);
+    let has_no_log = node.ground_truth.damage_count > 0 && is_forgetful;
+    if !findings.exceptions.allow(Exception::InterruptedSync, is_damaged && node.disk.is_marked_damaged())
+        && !findings.exceptions.allow(Exception::ObserverWithoutLog, is_damaged && has_no_log)
+    {
+        let rule = format!("it has acknowledged {promised}, and a restart would find {found:?}");
+        findings.unjustified(n, "U10", claim, &rule);
+    }
+    false
 }
 
 /// Starts a server on what a power loss would leave of the disk. Returns its last zxid and its health, unless it stops.

@@ -49,7 +49,7 @@ impl Judge for Liveness {
     fn observe(&mut self, world: &World<'_>, moment: &Moment<'_>, _: &mut Findings) {
         match *moment {
             Moment::Healed => *self = Self { started_at: world.now, ..Self::default() },
-            Moment::Restarted => self.started_at = world.now,
+            Moment::Restarted | Moment::Resumed => self.started_at = world.now,
             _ => {}
         }
     }
@@ -101,7 +101,8 @@ impl Liveness {
 
     /// Ends the run once the clients and their sessions are gone, and the servers have tidied up.
     fn wind_down(&mut self, world: &World<'_>, left_at: Micros, is_recovered: bool, exceptions: &Exceptions) -> Ruling {
-        let timeouts = 2 * world.spec.timing.session_ms[1].unsigned_abs() * 1000;
+        let longest_ms = world.spec.timing.session_ms[1].max(world.settings.restart_session_timeout.unwrap_or(0));
+        let timeouts = 2 * longest_ms.unsigned_abs() * 1000;
         let (mut since, mut bound) = (left_at, deadline(world, "L5") + timeouts);
         let mut unmet = cannot_leave(world);
         if unmet.is_none() && is_recovered {

@@ -4,6 +4,10 @@
 //! could have known, whatever it has made of that.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::RangeInclusive;
+
+use crate::spec::RunSpec;
+use crate::spec::latency::longest_hop;
 
 /// Shorter gaps are not recorded, in ms. No default closes a connection for them.
 const LEAST_GAP_MS: u64 = 250;
@@ -45,6 +49,16 @@ pub(crate) struct Flow {
 pub(crate) struct Gap {
     pub(crate) since: u64,
     pub(crate) until: u64,
+}
+
+impl Gap {
+    /// Returns when the gap has lasted for half of a session's timeout, and when it has ended for the server.
+    pub(crate) fn overdue(self, spec: &RunSpec, timeout_ms: u64) -> RangeInclusive<u64> {
+        // Contact is confirmed only with PINGs, and waits for two of them.
+        let pings_ms = spec.timing.tick_ms.unsigned_abs() / 4;
+        let from = self.since + (timeout_ms / 2).saturating_sub(pings_ms);
+        from..=if from <= self.until { self.until.saturating_add(pings_ms + 4 * longest_hop(spec) / 1000) } else { 0 }
+    }
 }
 
 #[derive(Debug)]
@@ -107,10 +121,14 @@ impl Contacts {
         }
     }
 
-    /// Returns the gaps of each server, oldest first. The last one is still open.
+    /// Returns the gaps of server `n`, oldest first. The last one is still open.
+    pub(crate) fn gaps_of(&self, n: usize) -> impl DoubleEndedIterator<Item = Gap> {
+        let server = &self.servers[n];
+        server.gaps.iter().copied().chain([Gap { since: server.contact, until: u64::MAX }])
+    }
+
     pub(crate) fn gaps(&self) -> Vec<Vec<Gap>> {
-        let all = |server: &Server| [&server.gaps[..], &[Gap { since: server.contact, until: u64::MAX }]].concat();
-        self.servers.iter().map(all).collect()
+        (0..self.servers.len()).map(|n| self.gaps_of(n).collect()).collect()
     }
 }
 

@@ -6,17 +6,21 @@ use quorate_core::error::ErrorCode;
 use quorate_core::event::{Event, Role};
 use quorate_core::ids::Epoch;
 use quorate_core::wire::client::{EventKind, Request};
+use quorate_core::wire::opcode::Opcode;
 use serde::{Deserialize, Serialize};
 
 use super::contact::{Contacts, Flow, Gap, IsQuorum};
+use crate::check::ancestry::Ancestry;
 use crate::check::observe::Obs;
-use crate::spec::request::is_write;
 use crate::spec::workload::{Kind, Lifetime, Op};
 use crate::spec::{FaultKind, Host, RunSpec};
 
 /// The costs of all clients of a run. A client that is paused for good counts as dead, and has none.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Costs {
+    /// The acknowledged writes that the last leader does not have. It is unknown without a leader.
+    #[serde(default)]
+    pub lost_writes: Option<u64>,
     /// The sessions that expired, or that their clients gave up.
     pub lost_sessions: u64,
     /// The replies with an error that says nothing about a znode.
@@ -25,8 +29,11 @@ pub struct Costs {
     pub lost_events: u64,
     /// The established connections that ended against the will of their clients.
     pub closed_connections: u64,
-    /// The longest time that a client waited for the reply to a write, or had no connection.
+    /// The longest time that a client waited for a reply, or had no connection.
     pub longest_pause_ms: u64,
+    /// The same for reads, without the time that they waited behind other requests. Version 0.3.0 did not measure it.
+    #[serde(default)]
+    pub longest_read_pause_ms: Option<u64>,
     /// The leaders that were established after the first one.
     pub leader_changes: u64,
     /// When each listed ephemeral, container or TTL znode was removed, if that was before the final healing.
@@ -42,6 +49,12 @@ pub struct Costs {
     /// The listed znodes that were still there at the final healing.
     #[serde(skip)]
     pub(crate) remaining: BTreeSet<String>,
+    /// The client that creates each listed znode of those kinds.
+    #[serde(skip)]
+    pub(crate) owners: BTreeMap<String, usize>,
+    /// The faults that have found a target, in order.
+    #[serde(skip)]
+    pub(crate) faults: Vec<FaultKind>,
     /// When each server lacked contact with a quorum.
     #[serde(skip)]
     pub(crate) gaps: Vec<Vec<Gap>>,
@@ -57,6 +70,40 @@ pub(crate) struct Close {
     pub(crate) leaderless_ms: u64,
 }
 
+impl Costs {
+    /// Adds the counts of another run, and takes its pauses if they are longer.
+    pub fn add(&mut self, more: &Self) {
+        for (sum, more) in [
+            (&mut self.lost_sessions, more.lost_sessions),
+            (&mut self.errors, more.errors),
+            (&mut self.lost_events, more.lost_events),
+            (&mut self.closed_connections, more.closed_connections),
+            (&mut self.leader_changes, more.leader_changes),
+        ] {
+            *sum = sum.saturating_add(more);
+        }
+        self.lost_writes = self.lost_writes.into_iter().chain(more.lost_writes).reduce(u64::saturating_add);
+        self.longest_pause_ms = self.longest_pause_ms.max(more.longest_pause_ms);
+        self.longest_read_pause_ms = self.longest_read_pause_ms.max(more.longest_read_pause_ms);
+    }
+}
+
+/// The longest time that a client has waited.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(crate) struct Pause {
+    pub(crate) ms: u64,
+    /// The server on which it began.
+    pub(crate) server: usize,
+}
+
+impl Pause {
+    const fn raise(&mut self, ms: u64, server: usize) {
+        if ms > self.ms {
+            *self = Self { ms, server };
+        }
+    }
+}
+
 /// The costs of one client.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct ClientCosts {
@@ -64,9 +111,8 @@ pub(crate) struct ClientCosts {
     pub(crate) errors: u64,
     pub(crate) lost_events: u64,
     pub(crate) closes: Vec<Close>,
-    pub(crate) longest_pause_ms: u64,
-    /// The server on which that pause began.
-    pub(crate) paused_on: usize,
+    pub(crate) pause: Pause,
+    pub(crate) read_pause: Pause,
     pub(crate) timeout_ms: u64,
 }
 
@@ -82,19 +128,26 @@ struct Account {
     server: usize,
     /// The loss of that connection. It counts once the client tries again, because all clients leave at the end of a run.
     close: Option<Close>,
-    /// Since when it has waited for a connection, or for a write that it sent on the last one.
-    waiting_ms: Option<u64>,
-    /// When each unanswered write was sent.
-    writes_ms: VecDeque<u64>,
+    /// While it has no connection, since when any request and since when a read has waited.
+    waiting_ms: Option<[u64; 2]>,
+    /// When each unanswered request was sent, and whether it is a read.
+    requests: VecDeque<(u64, bool)>,
+    replied_ms: u64,
     /// For each path with a persistent watch, the acknowledged changes less the events.
     events_due: BTreeMap<String, i64>,
 }
 
 impl Account {
-    fn waited(&mut self, ms: u64) {
-        if ms > self.costs.longest_pause_ms {
-            (self.costs.longest_pause_ms, self.costs.paused_on) = (ms, self.server);
-        }
+    /// Takes the oldest unanswered request. Returns since when any request and since when a read has waited.
+    fn take_request(&mut self, now_ms: u64) -> [u64; 2] {
+        let (sent_ms, is_read) = self.requests.pop_front().unwrap_or((now_ms, false));
+        let next_in_line_ms = std::mem::replace(&mut self.replied_ms, now_ms).max(sent_ms);
+        [sent_ms, if is_read { next_in_line_ms } else { now_ms }]
+    }
+
+    const fn waited(&mut self, [any_ms, read_ms]: [u64; 2], now_ms: u64) {
+        self.costs.pause.raise(now_ms - any_ms, self.server);
+        self.costs.read_pause.raise(now_ms - read_ms, self.server);
     }
 
     fn end_session(&mut self) {
@@ -112,6 +165,9 @@ impl Account {
 #[derive(Debug)]
 pub(crate) struct Ledger {
     accounts: Vec<Account>,
+    ancestry: Ancestry,
+    faults: Vec<FaultKind>,
+    owners: BTreeMap<String, usize>,
     /// The listed znodes that a leader removes by itself, and whether each has been created.
     timed: BTreeMap<String, bool>,
     removed_ms: BTreeMap<String, u64>,
@@ -129,10 +185,15 @@ pub(crate) struct Ledger {
 impl Ledger {
     pub(crate) fn new(spec: &RunSpec) -> Self {
         let is_timed = |op: &Op| matches!(op.kind, Kind::Create(c) if c.ephemeral || c.life != Lifetime::Plain);
-        let timed = spec.workload.explicit.iter().filter_map(Op::from_explicit).filter(is_timed);
+        let listed = spec.workload.explicit.iter().filter_map(|op| Some((Op::from_explicit(op)?, op.client as usize)));
+        let timed = listed.filter(|(op, _)| is_timed(op));
+        let owners: BTreeMap<_, _> = timed.map(|(op, client)| (op.path, client.wrapping_sub(1))).collect();
         Self {
             accounts: (0..spec.topology.clients).map(|_| Account::default()).collect(),
-            timed: timed.map(|op| (op.path, false)).collect(),
+            ancestry: Ancestry::new(spec.servers()),
+            faults: Vec::new(),
+            timed: owners.keys().map(|path| (path.clone(), false)).collect(),
+            owners,
             removed_ms: BTreeMap::new(),
             newest: 0,
             epoch: None,
@@ -166,8 +227,11 @@ impl Ledger {
     }
 
     pub(crate) fn observe(&mut self, now_ms: u64, what: &Obs<'_>) {
-        if let Obs::Server { node, event } = *what {
-            self.observe_service(now_ms, node, event);
+        self.ancestry.observe(what);
+        match *what {
+            Obs::Server { node, event } => self.observe_service(now_ms, node, event),
+            Obs::Fault(fault) if !fault.is_on_clients() => self.faults.push(fault.kind),
+            _ => {}
         }
         match *what {
             Obs::Server { node, event: Event::Established { epoch, .. } } if self.epoch < Some(*epoch) => {
@@ -191,9 +255,7 @@ impl Ledger {
             Obs::Fault(fault) if fault.kind == FaultKind::Resume => {
                 self.of(fault.node.as_ref(), |account| account.is_dead = false);
             }
-            Obs::Replied { client, request, err, asked_ms, .. } => {
-                self.replied(client, request, err, now_ms - asked_ms.unsigned_abs());
-            }
+            Obs::Replied { client, request, err, .. } => self.replied(client, request, err, now_ms),
             _ => self.observe_client(now_ms, what),
         }
     }
@@ -211,12 +273,13 @@ impl Ledger {
             Obs::Attached { client, node, timeout_ms, .. } => {
                 let account = &mut self.accounts[client];
                 (account.has_session, account.costs.timeout_ms) = (true, timeout_ms.unsigned_abs());
-                account.waiting_ms.take().into_iter().for_each(|since| account.waited(now_ms - since));
+                account.waiting_ms.take().into_iter().for_each(|since| account.waited(since, now_ms));
                 account.server = node;
             }
             Obs::Detached { client, .. } => {
                 let account = &mut self.accounts[client];
-                let oldest = std::mem::take(&mut account.writes_ms).pop_front();
+                let since_ms = account.take_request(now_ms);
+                account.requests.clear();
                 if !std::mem::take(&mut account.is_leaving) {
                     let (server, timeout_ms) = (account.server, account.costs.timeout_ms);
                     let Gap { since, until } = self.leaderless[server];
@@ -224,7 +287,7 @@ impl Ledger {
                     let is_recent = until.saturating_add(timeout_ms * 2 / 3) >= now_ms;
                     let leaderless_ms = if is_recent { until.min(now_ms) - since } else { 0 };
                     account.close = Some(Close { at_ms: now_ms, server, leaderless_ms });
-                    account.waiting_ms = oldest.or(Some(now_ms));
+                    account.waiting_ms = Some(since_ms);
                 }
             }
             Obs::Connecting { client, resuming } => {
@@ -238,8 +301,9 @@ impl Ledger {
                 let account = &mut self.accounts[client];
                 (account.has_session, account.is_leaving) = (false, true);
             }
-            Obs::Asked { client, request, .. } if is_write(request.op()) => {
-                self.accounts[client].writes_ms.push_back(now_ms);
+            Obs::Asked { client, request, .. } => {
+                let is_read = matches!(Opcode::of(request.op()), Some(Opcode::Read(_)));
+                self.accounts[client].requests.push_back((now_ms, is_read));
             }
             Obs::Watch { client, kind: EventKind::DataChanged, path, .. } => {
                 self.accounts[client].events_due.get_mut(path).into_iter().for_each(|due| *due -= 1);
@@ -248,12 +312,12 @@ impl Ledger {
         }
     }
 
-    fn replied(&mut self, client: usize, request: &Request<'_>, err: ErrorCode, took_ms: u64) {
+    fn replied(&mut self, client: usize, request: &Request<'_>, err: ErrorCode, now_ms: u64) {
         use ErrorCode as E;
         let account = &mut self.accounts[client];
-        if is_write(request.op()) && *request != Request::CloseSession {
-            account.writes_ms.pop_front();
-            account.waited(took_ms);
+        if *request != Request::CloseSession {
+            let since_ms = account.take_request(now_ms);
+            account.waited(since_ms, now_ms);
         }
         match (err, request) {
             (E::RuntimeInconsistency | E::UnknownSession | E::SessionMoved | E::NotReadOnly | E::ThrottledOp, _) => {
@@ -283,11 +347,15 @@ impl Ledger {
         let sum = |count: fn(&ClientCosts) -> u64| clients.iter().map(count).sum();
         let created = self.timed.iter().filter(|(_, seen)| **seen).map(|(path, _)| path);
         Costs {
+            lost_writes: self.ancestry.lost_writes(),
             lost_sessions: sum(|client| client.lost_sessions),
             errors: sum(|client| client.errors),
             lost_events: sum(|client| client.lost_events),
             closed_connections: sum(|client| client.closes.len() as u64),
-            longest_pause_ms: clients.iter().map(|client| client.longest_pause_ms).max().unwrap_or(0),
+            longest_pause_ms: clients.iter().map(|client| client.pause.ms).max().unwrap_or(0),
+            longest_read_pause_ms: clients.iter().map(|client| client.read_pause.ms).max(),
+            owners: self.owners.clone(),
+            faults: self.faults.clone(),
             leader_changes: self.elections_ms.len() as u64,
             removed_ms: self.removed_ms.clone(),
             first_leader: self.first_leader,

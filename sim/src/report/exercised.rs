@@ -169,7 +169,7 @@ rules! {
     U7 Rewind "a server never discards a transaction that it knows to be committed",
     U8 Sync "no server reports conflicting histories within the fault budget",
     U9 End "a backup holds only committed transactions, and restores the committed tree",
-    U10 Verified "after a pass over its files, a server would survive a restart",
+    U10 Verified "after a pass or a repair, a server would survive a restart",
     U11 Damaged "a damaged server never understates how far its log went",
     L1 Healed "a leader is elected in time",
     L2 Healed "all healed servers follow the leader in time",

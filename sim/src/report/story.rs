@@ -122,7 +122,7 @@ pub enum OutageReason {
 pub struct Writes {
     /// The number of writes whose success was reported to a client.
     pub acknowledged: u64,
-    /// The number of acknowledged writes that a later leader did not have. See [`Story::knows_lost_writes`].
+    /// The number of acknowledged writes that the last leader does not have. See [`Story::knows_lost_writes`].
     pub lost: u64,
     /// The number of writes that were answered with an error, such as `NodeExists`.
     pub rejected: u64,

@@ -250,6 +250,9 @@ fn check_settings(scenario: &Scenario, mix: &Value, reader: &mut Reader) {
             reader.reject("settings.operator_mishaps", needs);
         }
     }
+    if RunSettings::of(spec).episodes == Some(true) && !RunSettings::of(spec).is_production() {
+        reader.reject("settings.episodes", r#"needs the setting "production""#);
+    }
     if RunSettings::of(spec).idle_clients > Some(top.clients.into()) {
         reader.reject("settings.idle_clients", format!("there are only {} clients", top.clients));
     }

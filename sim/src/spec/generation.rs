@@ -31,6 +31,8 @@ pub(crate) struct Generation {
     pub(crate) damages_any_ensemble: bool,
     /// Whether the fault budget counts a voter without any transaction as lost, once another has lost its disk.
     pub(crate) counts_empty_voters: bool,
+    /// Whether lost files leave the fault model only if no server could detect the loss.
+    pub(crate) trusts_recovery: bool,
     /// Whether leftover files leave alone a snapshot that is being installed.
     pub(crate) spares_installs: bool,
     /// Whether the swarm of every seed can include the actions of an operator.
@@ -91,6 +93,7 @@ const FIRST: Generation = Generation {
     corrupts_lineage: false,
     damages_any_ensemble: false,
     counts_empty_voters: false,
+    trusts_recovery: false,
     spares_installs: false,
     always_draws_operator_actions: false,
     schedule_pause_divisor: 1,
@@ -122,6 +125,7 @@ const SECOND: Generation = Generation {
     corrupts_lineage: true,
     damages_any_ensemble: false,
     counts_empty_voters: false,
+    trusts_recovery: false,
     spares_installs: true,
     always_draws_operator_actions: true,
     schedule_pause_divisor: 4,
@@ -141,4 +145,5 @@ const SECOND: Generation = Generation {
     stuck_ticks: 30,
 };
 
-const THIRD: Generation = Generation { version: 3, damages_any_ensemble: true, counts_empty_voters: true, ..SECOND };
+const THIRD: Generation =
+    Generation { version: 3, damages_any_ensemble: true, counts_empty_voters: true, trusts_recovery: true, ..SECOND };

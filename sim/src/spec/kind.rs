@@ -63,10 +63,24 @@ impl RunSpec {
         self.kind_with(&RunSettings::of(self))
     }
 
+    /// Returns whether this is a production run that is judged by its twin. After a first episode, the two would have
+    /// other leaders and clients, and the next fault would not be the same in both.
+    #[must_use]
+    pub(crate) fn has_twin(&self) -> bool {
+        let settings = RunSettings::of(self);
+        self.kind_with(&settings) == RunKind::Production && settings.episodes != Some(true) && self.checks.safety
+    }
+
     /// Returns whether the run lists or generates faults of this kind.
     pub(crate) fn has_fault(&self, kind: FaultKind) -> bool {
         let listed = self.faults.explicit.iter().map(|fault| fault.kind);
         listed.chain(self.faults.generate.iter().map(|generator| generator.kind)).any(|other| other == kind)
+    }
+
+    /// Returns whether an operator installs the servers, and has the only workload.
+    pub(crate) fn has_operator(&self) -> bool {
+        let settings = RunSettings::of(self);
+        settings.operator_steps.or(settings.operator_mishaps).is_some()
     }
 
     pub(crate) fn kind_with(&self, settings: &RunSettings) -> RunKind {
@@ -79,6 +93,13 @@ impl RunSpec {
         } else {
             RunKind::Convergence
         }
+    }
+}
+
+impl FaultSpec {
+    /// Returns whether the fault leaves the servers, and the network between them, alone.
+    pub(crate) fn is_on_clients(&self) -> bool {
+        self.kind.is_on_clients() || self.node.as_ref().is_some_and(|node| node.starts_with('c'))
     }
 }
 

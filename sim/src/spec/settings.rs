@@ -112,6 +112,12 @@ settings! {
     Production production Flag, "Default intervals, TCP's back-off, the Java client's timing, and a ZooKeeper twin.";
     IdleClients idle_clients Number(0, MAX_COUNT), "This many clients, from c1 on, send only their listed operations.";
     OutcomesOnly outcomes_only Flag, "The protocol rules and self-checks, P1 to P7, are off, which halves the time.";
+    Episodes episodes Flag, "The faults of a production run differ, so it is judged without a twin.";
+    ResumesChecks resumes_checks Flag, "After an operator's step that may give up data, sessions and checks start again.";
+    PageCache page_cache Flag, "Bit rot shows only once a file has left the page cache.";
+    LosesLogs loses_logs Flag, "The fault lose-files deletes one log, and nothing else.";
+    RestartSession restart_session_timeout Millis(1), "A server that has restarted grants only this session timeout.";
+    RestartLeaderTimeout restart_leader_timeout Millis(1), "A server that has restarted has this quorate.leaderTimeout.";
 
     ConnectLimit connect_limit Number(0, 100_000), "The ticks in which a learner must connect to its leader.";
     CnxTimeout cnx_timeout Millis(1), "The time in which an election connection must open.";

@@ -274,6 +274,16 @@ pub(crate) fn peer_options(spec: &RunSpec, settings: &RunSettings) -> PeerOption
     options
 }
 
+/// Applies the settings that a rolling restart changes.
+pub(crate) fn change_at_restart(settings: &RunSettings, cfg: &mut PeerConfig, options: &mut PeerOptions) {
+    if let Some(ms) = settings.restart_session_timeout {
+        (cfg.timing.min_session_ms, cfg.timing.max_session_ms) = (ms, ms);
+    }
+    if options.leader_timeout_ms > 0 {
+        options.leader_timeout_ms = settings.restart_leader_timeout.unwrap_or(options.leader_timeout_ms);
+    }
+}
+
 /// Returns the shortest time in ms after which a silent leader is replaced, if every server has fast detection.
 pub(crate) fn leader_timeout_ms(spec: &RunSpec, settings: &RunSettings) -> Option<Millis> {
     Some(peer_options(spec, settings).leader_timeout_ms).filter(|ms| *ms > 0 && spec.topology.zookeeper.is_empty())

@@ -284,8 +284,10 @@ impl World<'_> {
     }
 
     /// Returns whether the healed quorum has a deadline.
-    pub(crate) const fn must_recover(&self) -> bool {
-        self.spec.checks.liveness && !self.relaxations.outside_fault_model
+    pub(crate) fn must_recover(&self) -> bool {
+        // After an operator's step, a server that the checks do not know may need `members resolve`.
+        let are_checked = || (0..self.nodes.len()).all(|n| self.is_checked(n) || !self.is_installed(n));
+        self.spec.checks.liveness && (!self.relaxations.outside_fault_model || are_checked())
     }
 
     /// Returns the time that a healed quorum may take to reach `stage`. It does not depend on initLimit, which limits

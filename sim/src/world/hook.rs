@@ -66,6 +66,8 @@ pub(crate) enum Moment<'a> {
     Healed,
     /// A server of the healed quorum has been restarted, as the last fault.
     Restarted,
+    /// The checks have resumed after an operator's step.
+    Resumed,
     /// The run is about to end in good order, with idle servers and without clients.
     Settled,
 }

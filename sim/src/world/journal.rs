@@ -13,6 +13,7 @@ use crate::check::coverage::Recorder;
 use crate::check::fact::Kind;
 use crate::check::fact::Origin;
 use crate::check::observe::{Check, Obs, Observation, Violation};
+use crate::check::survivors::Survivors;
 use crate::disk::SimDisk;
 use crate::report::Reporter;
 use crate::report::costs::Ledger;
@@ -92,6 +93,12 @@ impl<'a> Journal<'a> {
         {
             self.violated(Violation { at_ms: self.ms(), node: Some(node), ..violation });
         }
+    }
+
+    /// Lets the checks start again from these ensembles. Returns whether they have.
+    pub(crate) fn resume(&mut self, survivors: &[Survivors<'_>]) -> bool {
+        self.note(Origin::World, format_args!("the servers agree on a history, from which the checks resume"));
+        self.check.resume(survivors)
     }
 
     /// Records a violation, which ends the run.

@@ -68,6 +68,9 @@ impl World<'_> {
             cfg.ensemble = scaling.start(n, &self.ensemble);
         }
         let mut options = setup::peer_options(self.spec, &self.settings);
+        if incarnation > 0 {
+            setup::change_at_restart(&self.settings, &mut cfg, &mut options);
+        }
         // A twin that shared the transfer could not show what it costs.
         options.transfers_on_slow_disk &= !(self.settings.is_production() && self.mixed.zookeepers.contains(&n));
         if self.settings.joins(self.spec) {

@@ -239,12 +239,12 @@ impl World<'_> {
 
     fn notify_closed(&mut self, id: ConnId, end: End) {
         let host = end.host as usize;
-        if let Some(external) = self.external_conns.get_mut(&id) {
-            external.closed = true;
-        } else if host < self.servers() {
+        if host < self.servers() {
             if !self.is_external(end) && self.nodes[host].incarnation == end.incarnation {
                 self.step(host, Input::Link { link: end.link, event: LinkEvent::Closed });
             }
+        } else if let Some(external) = self.external_conns.get_mut(&id) {
+            external.closed = true;
         } else {
             self.client_closed(host - self.servers(), id);
         }

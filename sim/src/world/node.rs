@@ -118,6 +118,8 @@ pub(crate) struct DiskGroundTruth {
     pub(crate) is_repairable: bool,
     /// What was durable when files last vanished, unless the server has recovered or verified its files since.
     pub(crate) lost_files_at: Option<Zxid>,
+    /// Whether it has stopped without a log whose absence only a tree digest can show.
+    pub(crate) has_hidden_gap: bool,
     /// Whether corruption since the last recovery may make the last record look like an interrupted write.
     pub(crate) has_corrupt_log_end: bool,
     /// Whether the disk was erased and the server has not resynced yet.
@@ -212,12 +214,14 @@ const fn number(port: Port) -> usize {
 impl Node {
     pub(crate) fn new(spec: &RunSpec, settings: &RunSettings, node: usize) -> Self {
         let mut peer_stream = Stream::new(spec.seed, Purpose::Peer, node as u64);
+        let mut disk = SimDisk::new(spec.disk.sector as usize);
+        disk.hides_rot = settings.page_cache == Some(true);
         Self {
             process: None,
             script: None,
             out: Outbox::new(),
             incarnation: 0,
-            disk: SimDisk::new(spec.disk.sector as usize),
+            disk,
             clock: Clock::new(0, peer_stream.below(1 << 40)),
             held: Sockets::default(),
             power: true,

@@ -9,7 +9,10 @@ pub(crate) mod procedures;
 mod rescue;
 mod scaling;
 
+use std::ops::Range;
+
 use super::World;
+use crate::base::time::Micros;
 use crate::spec::{RunSettings, RunSpec};
 use crate::world::queue::SimEvent;
 
@@ -42,6 +45,21 @@ impl Operators {
     pub(super) const fn is_in_charge(&self) -> bool {
         self.site.is_some() || self.fleet.is_some()
     }
+
+    /// Returns the machines of each site, unless servers may still have lists or names that lead to other ensembles.
+    pub(super) fn sites(&self, machines: usize, now: Micros) -> Option<Vec<Range<usize>>> {
+        match (&self.fleet, &self.scaling) {
+            (Some(fleet), _) if fleet.mishap.as_ref().is_some_and(|mishap| now < mishap.calm_at) => None,
+            (Some(fleet), _) => Some(fleet.sites.iter().map(|site| site.machines.clone()).collect()),
+            (_, Some(_)) if self.listed_size().is_none() => None,
+            _ => Some(std::iter::once(0..machines).collect()),
+        }
+    }
+
+    /// Returns the size of the list in the files of all servers, if an operator changes that and has finished a step.
+    pub(super) fn listed_size(&self) -> Option<usize> {
+        self.scaling.as_ref()?.size()
+    }
 }
 
 impl World<'_> {
@@ -61,7 +79,7 @@ impl World<'_> {
             self.queue.push(self.ticks(1), SimEvent::Scale);
         }
         if self.operators.is_in_charge() {
-            self.leave_fault_model("an operator gives up data and starts new ensembles");
+            self.suspend_checks("an operator gives up data and starts new ensembles");
         }
         if self.operators.orchestrator.is_some() || self.operators.is_in_charge() {
             self.queue.push(self.ticks(1) / 4, SimEvent::Scale);

@@ -363,7 +363,7 @@ fn an_exception_is_counted_when_it_is_made() {
 #[test]
 fn the_manual_lists_every_exception() {
     let manual = include_str!("../../../docs/guarantees.md");
-    assert!(Exception::ALL.len() <= 18);
+    assert!(Exception::ALL.len() <= 19);
     for exception in Exception::ALL {
         let row = manual.lines().find(|line| line.starts_with(&format!("| `{}` |", exception.name())));
         let reason = exception.reason().trim_end_matches('.');

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_core::knob::Knob;
 use quorate_sim::generate::Version;
+use quorate_sim::internal::ByFault;
 use quorate_sim::trigger::{Exception, TriggerKind, Triggers};
 use serde::{Deserialize, Serialize};
 
@@ -24,6 +25,8 @@ pub(crate) struct Coverage {
     exceptions: Counts,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) twins: Option<Totals>,
+    #[serde(rename = "twins_by_fault", skip_serializing_if = "ByFault::is_empty")]
+    pub(crate) by_fault: ByFault,
     /// The entries of the file's `faults` that have had no effect in any run. `None` if that is not known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) idle_steps: Option<Vec<IdleStep>>,
@@ -40,7 +43,16 @@ pub(super) struct IdleStep {
 impl Default for Coverage {
     fn default() -> Self {
         let [kinds, rules, knobs, exceptions] = Default::default();
-        Self { generator: Version::V1, kinds, rules, knobs, exceptions, twins: None, idle_steps: None }
+        Self {
+            generator: Version::V1,
+            kinds,
+            rules,
+            knobs,
+            exceptions,
+            twins: None,
+            by_fault: ByFault::default(),
+            idle_steps: None,
+        }
     }
 }
 
@@ -57,7 +69,16 @@ impl Coverage {
         let rules = quorate_sim::protocol_rules().map(|rule| (rule.name.into(), 0)).collect();
         let knobs = Knob::ALL.iter().map(|knob| (knob.name().into(), 0)).collect();
         let exceptions = Exception::ALL.iter().map(|exception| (exception.name().into(), 0)).collect();
-        Self { generator, kinds: Counts::new(), rules, knobs, exceptions, twins: None, idle_steps }
+        Self {
+            generator,
+            kinds: Counts::new(),
+            rules,
+            knobs,
+            exceptions,
+            twins: None,
+            by_fault: ByFault::default(),
+            idle_steps,
+        }
     }
 
     pub(crate) fn add(&mut self, ran: &RunResult, triggers: &Triggers) {
@@ -80,6 +101,7 @@ impl Coverage {
         for (mine, theirs) in mine.into_iter().zip([&other.kinds, &other.rules, &other.knobs, &other.exceptions]) {
             theirs.iter().for_each(|(name, count)| add(mine, name, *count));
         }
+        self.by_fault.join(&other.by_fault);
         other.twins.iter().for_each(|twins| Totals::join(&mut self.twins, twins));
         self.idle_steps = self.idle_steps.take().zip(other.idle_steps.as_ref()).map(|(mine, theirs)| {
             let theirs: BTreeSet<_> = theirs.iter().map(|step| &step.ids).collect();

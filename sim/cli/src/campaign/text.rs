@@ -103,6 +103,7 @@ impl Summary {
         for (name, count) in faults {
             let _ = writeln!(out, "  {:<22} {:>14} {:>10}", plain_text(&name), count.effective, count.runs);
         }
+        out.extend(coverage.map(|coverage| coverage.by_fault.table()));
         out
     }
 

@@ -115,8 +115,13 @@ impl<'a> Results<'a> {
         let mut add = |name: &str, status, result: &str, message: String| {
             cases.push(Case { message, ..Case::new(name, status, result) });
         };
-        if !totals.shortfalls.is_empty() {
-            add("activity thresholds", Status::Failed, "too little activity", totals.shortfalls.join("\n") + &faults);
+        let (worse, idle): (Vec<_>, Vec<_>) =
+            totals.shortfalls.iter().cloned().partition(|text| quorate_sim::internal::is_about_twins(text));
+        if !worse.is_empty() {
+            add("twins", Status::Failed, "worse than the twins too often", worse.join("\n"));
+        }
+        if !idle.is_empty() {
+            add("activity thresholds", Status::Failed, "too little activity", idle.join("\n") + &faults);
         }
         if !totals.missing.is_empty() {
             add("all shards", Status::Error, "incomplete", format!("no report covers {}", totals.missing.join(", ")));

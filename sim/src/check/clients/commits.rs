@@ -77,7 +77,7 @@ impl Clients {
             || (matches!(txn, Txn::Error(ErrorCode::SessionExpired)) && !model.is_alive(header.session));
         let commit = Commit { header, txn, proposal, model };
         let Some(session) = self.sessions.get_mut(&header.session.0) else {
-            return if own { Ok(()) } else { commit.unrequested() };
+            return if own || self.has_resumed { Ok(()) } else { commit.unrequested() };
         };
         if let Txn::CreateSession { .. } = txn {
             self.reply_counts.count("createSession (upgraded)", ErrorCode::Ok);

@@ -69,6 +69,12 @@ impl Expiries {
         pinging.last = now;
     }
 
+    /// Returns when a server last read from client `c`, and since when it has done so regularly on this connection.
+    pub(super) fn reads_from(&self, world: &World<'_>, c: usize) -> Option<(Micros, Micros)> {
+        let pinging = self.clients.get(&c).filter(|pinging| world.clients[c].conn == Some(pinging.conn))?;
+        Some((pinging.last, pinging.since))
+    }
+
     /// Checks a frame that server `n` sends to client `c`.
     pub(super) fn check_session_lives(&self, world: &World<'_>, n: usize, c: usize, findings: &mut Findings) {
         let client = &world.clients[c];

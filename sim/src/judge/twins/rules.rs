@@ -2,12 +2,10 @@
 
 use std::ops::RangeInclusive;
 
-use serde::Serialize;
-
 use crate::base::names::server;
 use crate::check::trigger::{Exception, Exceptions};
 use crate::report::contact::Gap;
-use crate::report::costs::{ClientCosts, Close, Costs};
+use crate::report::costs::{ClientCosts, Close, Costs, Pause};
 use crate::report::story::duration_text;
 use crate::spec::latency::{high_mean, longest_hop};
 use crate::spec::{At, Fault, FaultSpec, RunSettings, RunSpec, setup};
@@ -23,20 +21,68 @@ const CONTACT_MESSAGES: u64 = 5;
 const MOVE_FSYNCS: u64 = 2;
 /// The fsyncs in sequence that an election lacks on ZooKeeper. They are of directories, and protect data.
 const EXTRA_FSYNCS: u64 = 5;
-/// The fsyncs in sequence from the loss of a leader to the first reply, on Quorate.
-const ELECTION_FSYNCS: u64 = 8;
 /// The fsyncs in sequence of a server that is writing when it loses its leader, and then misses transactions.
 const JOIN_FSYNCS: u64 = 20;
 /// The longest time for which the Java client sleeps before it tries a server.
 const RECONNECT_MS: u64 = 2 * JAVA_SLEEP_US / 1000;
 
-/// One way in which Quorate's clients fare worse.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-pub struct Shortfall {
-    /// The invariant, from `T1` to `T5`.
-    pub invariant: &'static str,
-    /// What the clients saw on both kinds of server.
-    pub text: String,
+/// What the clients of two runs are compared by.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Figure {
+    Elections,
+    LostSessions,
+    Errors,
+    LostEvents,
+    Closes,
+    Pause,
+    ReadPause,
+    Timers,
+}
+
+impl Figure {
+    /// A failure names the first, so a cause comes before its effects.
+    pub(super) const ALL: [Self; 8] = [
+        Self::Elections,
+        Self::LostSessions,
+        Self::Errors,
+        Self::LostEvents,
+        Self::Closes,
+        Self::Pause,
+        Self::ReadPause,
+        Self::Timers,
+    ];
+
+    /// Returns its name and its invariant.
+    pub(super) const fn names(self) -> (&'static str, &'static str) {
+        match self {
+            Self::Elections => ("new leaders", "T5"),
+            Self::LostSessions => ("lost sessions", "T1"),
+            Self::Errors => ("errors", "T1"),
+            Self::LostEvents => ("lost events", "T1"),
+            Self::Closes => ("closed connections", "T2"),
+            Self::Pause => ("longest pause", "T4"),
+            Self::ReadPause => ("longest read pause", "T4"),
+            Self::Timers => ("late deletions", "T3"),
+        }
+    }
+
+    /// Returns both values as text, if all clients together fare worse in `one` than in `other`. A pause must be longer
+    /// by an election. A new leader and a late deletion are no cost by themselves.
+    pub(super) fn excess(self, one: &Costs, other: &Costs) -> Option<[String; 2]> {
+        let counts = |of: fn(&Costs) -> u64| (of(one) > of(other)).then(|| [one, other].map(|it| of(it).to_string()));
+        let times = |of: fn(&Costs) -> u64| {
+            (of(one) > of(other) + ELECTION_MS).then(|| [one, other].map(|it| duration_text(of(it))))
+        };
+        match self {
+            Self::Elections | Self::Timers => None,
+            Self::LostSessions => counts(|costs| costs.lost_sessions),
+            Self::Errors => counts(|costs| costs.errors),
+            Self::LostEvents => counts(|costs| costs.lost_events),
+            Self::Closes => counts(|costs| costs.closed_connections),
+            Self::Pause => times(|costs| costs.longest_pause_ms),
+            Self::ReadPause => times(|costs| costs.longest_read_pause_ms.unwrap_or(0)),
+        }
+    }
 }
 
 /// A fault on servers or their network, with its times in ms.
@@ -65,9 +111,7 @@ impl Stall {
         // TCP's back-off can double the time of a loss.
         let loss = 2 * lasts + MIN_TIMEOUT_US / 1000 + round_trip;
         let (silence, is_blip) = match fault.fault() {
-            _ if fault.kind.is_on_clients() || fault.node.as_ref().is_some_and(|node| node.starts_with('c')) => {
-                return None;
-            }
+            _ if fault.is_on_clients() => return None,
             Fault::NameService { .. } => return None,
             Fault::Partition | Fault::OneWay => (loss, true),
             Fault::Pause => (lasts, true),
@@ -106,21 +150,29 @@ struct Rules<'a> {
     round_trip: u64,
 }
 
-/// Returns where `own`, the costs of a run of `spec`, is worse than every one of the references.
-pub(super) fn shortfalls(spec: &RunSpec, own: &Costs, references: &[Costs], made: &Exceptions) -> Vec<Shortfall> {
+/// Says how `own`, the costs of a run of `spec`, are worse in a figure than every one of the references, if they are.
+pub(super) fn judge(
+    spec: &RunSpec,
+    figure: Figure,
+    own: &Costs,
+    references: &[Costs],
+    made: &Exceptions,
+) -> Option<String> {
     let round_trip = 2 * longest_hop(spec) / 1000;
     let delays = if own.leader_changes > 0 { ELECTION_ROUND_TRIPS } else { CONTACT_MESSAGES };
     let stalls = spec.faults.explicit.iter().filter_map(|fault| Stall::of(fault, spec, round_trip, delays)).collect();
     let rules = Rules { spec, own, references, exceptions: made, stalls, round_trip };
-    // A failure names the first, so a cause comes before its effects.
-    let all = [
-        ("T5", rules.elections()),
-        ("T1", rules.losses()),
-        ("T2", rules.closes()),
-        ("T4", rules.pause()),
-        ("T3", rules.timers()),
-    ];
-    all.into_iter().filter_map(|(invariant, text)| Some(Shortfall { invariant, text: text? })).collect()
+    let name = figure.names().0;
+    match figure {
+        Figure::Elections => rules.elections(),
+        Figure::LostSessions => rules.losses(name, |client| client.lost_sessions, Rules::may_lose_session),
+        Figure::Errors => rules.losses(name, |client| client.errors, |_, _| false),
+        Figure::LostEvents => rules.losses(name, |client| client.lost_events, Rules::has_reconnected),
+        Figure::Closes => rules.closes(),
+        Figure::Pause => rules.pause("a reply", |client| client.pause),
+        Figure::ReadPause => rules.pause("a read", |client| client.read_pause),
+        Figure::Timers => rules.timers(),
+    }
 }
 
 impl Rules<'_> {
@@ -131,19 +183,24 @@ impl Rules<'_> {
         (count > 2 * most).then_some(most)
     }
 
-    fn losses(&self) -> Option<String> {
+    fn losses(
+        &self,
+        what: &str,
+        of: fn(&ClientCosts) -> u64,
+        is_excused: fn(&Self, &ClientCosts) -> bool,
+    ) -> Option<String> {
         self.own.clients.iter().enumerate().find_map(|(c, client)| {
-            let worse = |what: &str, of: fn(&ClientCosts) -> u64| {
-                let most = self.exceeded(c, of(client), of)?;
-                Some(format!("{what} of client {}: {}, and {most} on the model of ZooKeeper", c + 1, of(client)))
-            };
-            // A persistent watch misses events while its client has no connection, which T2 judges.
-            let is_connected = client.closes.is_empty();
-            worse("lost sessions", |client| client.lost_sessions)
-                .filter(|_| !self.may_lose_session(client))
-                .or_else(|| worse("errors", |client| client.errors))
-                .or_else(|| worse("lost events", |client| client.lost_events).filter(|_| is_connected))
+            let most = self.exceeded(c, of(client), of).filter(|_| !is_excused(self, client))?;
+            Some(format!("{what} of client {}: {}, and {most} on the model of ZooKeeper", c + 1, of(client)))
         })
+    }
+
+    /// Returns whether the client has had no connection for a while, which T2 judges. It then misses events, and waits.
+    fn has_reconnected(&self, client: &ClientCosts) -> bool {
+        let was_cut_off = client.closes.iter().any(|close| self.lacked_contact(client, close));
+        self.exceptions.allow(Exception::LockSafety, was_cut_off)
+            || self.exceptions.allow(Exception::SlowRecovery, client.closes.iter().any(|close| self.was_stuck(close)))
+            || !client.closes.is_empty()
     }
 
     fn closes(&self) -> Option<String> {
@@ -176,14 +233,6 @@ impl Rules<'_> {
         self.stalls.iter().any(|stall| (stall.from..=end(stall)).contains(&at))
     }
 
-    /// Returns when this gap has lasted for half of the client's timeout, and when it has ended for the server.
-    fn overdue(&self, client: &ClientCosts, gap: &Gap) -> RangeInclusive<u64> {
-        // Contact is confirmed only with PINGs, and waits for two of them.
-        let pings_ms = self.spec.timing.tick_ms.unsigned_abs() / 4;
-        let from = gap.since + (client.timeout_ms / 2).saturating_sub(pings_ms);
-        from..=if from <= gap.until { gap.until.saturating_add(pings_ms + 2 * self.round_trip) } else { 0 }
-    }
-
     /// Returns whether the network had kept the server of this connection from a quorum for half of its timeout.
     fn lacked_contact(&self, client: &ClientCosts, close: &Close) -> bool {
         // The close itself may be lost, and the client then gives up.
@@ -192,7 +241,7 @@ impl Rules<'_> {
             !overdue.is_empty() && (*overdue.start()..=overdue.end().saturating_add(noticed_ms)).contains(&close.at_ms)
         };
         self.follows_fault(close.at_ms, noticed_ms)
-            && self.own.gaps[close.server].iter().any(|gap| explains(self.overdue(client, gap)))
+            && self.own.gaps[close.server].iter().any(|gap| explains(gap.overdue(self.spec, client.timeout_ms)))
     }
 
     fn was_stuck(&self, close: &Close) -> bool {
@@ -201,36 +250,33 @@ impl Rules<'_> {
         hold_ms > 0 && close.leaderless_ms + 2 >= hold_ms && self.follows_fault(close.at_ms, hold_ms)
     }
 
-    /// Returns for how long after it had to leave its server the client could find no other that was in contact, at
-    /// most. A server must be in contact for as long as the client takes to try it.
-    fn longest_exile_ms(&self, client: &ClientCosts) -> Option<u64> {
+    /// Returns for how long after a close the client could find no server that was in contact, at most. A server must
+    /// be in contact for as long as the client takes to try it.
+    fn exile_ms(&self, close: &Close) -> u64 {
         // A handshake needs the leader, so a server is of no use from the start of a gap. Shorter ones only delay it.
         let is_long = |gap: &&Gap| gap.until - gap.since >= RECONNECT_MS / 2 + 2 * self.round_trip;
         let is_cut_off =
             |gaps: &Vec<Gap>, at: u64| gaps.iter().filter(is_long).any(|gap| (gap.since..gap.until).contains(&at));
         let is_open = |gaps, from: u64| (from..=from + RECONNECT_MS).step_by(100).all(|at| !is_cut_off(gaps, at));
-        let exile = |close: &Close| {
-            let mut times = (close.at_ms..duration_ms(self.spec)).step_by(100);
-            let back = times.find(|at| self.own.gaps.iter().any(|gaps| is_open(gaps, *at)));
-            back.unwrap_or_else(|| duration_ms(self.spec)).saturating_sub(close.at_ms) + RECONNECT_MS
-        };
-        client.closes.iter().filter(|close| self.lacked_contact(client, close)).map(exile).max()
+        let mut times = (close.at_ms..duration_ms(self.spec)).step_by(100);
+        let back = times.find(|at| self.own.gaps.iter().any(|gaps| is_open(gaps, *at)));
+        back.unwrap_or_else(|| duration_ms(self.spec)).saturating_sub(close.at_ms) + RECONNECT_MS
     }
 
-    /// Returns whether the client may have found no server in the half of its timeout that was left after the close.
+    /// Returns whether the network shows no server with contact in what was left of the timeout after a close.
     fn may_lose_session(&self, client: &ClientCosts) -> bool {
-        let was_cut_off = self.longest_exile_ms(client).is_some_and(|ms| ms >= client.timeout_ms / 2);
-        let election_ms = self.needed_fsync_ms().filter(|_| self.own.leader_changes > 0).map(|ms| ms * ELECTION_FSYNCS);
-        self.exceptions.allow(Exception::LockSafety, was_cut_off)
-            || self
-                .exceptions
-                .allow(Exception::SlowRecovery, election_ms.is_some_and(|ms| ms + RECONNECT_MS >= client.timeout_ms))
+        let closes = || client.closes.iter().filter(|close| self.follows_fault(close.at_ms, client.timeout_ms));
+        let was_cut_off = |close| self.lacked_contact(client, close) && self.exile_ms(close) >= client.timeout_ms / 2;
+        let had_no_leader = |close| self.exile_ms(close) >= client.timeout_ms;
+        self.exceptions.allow(Exception::LockSafety, closes().any(was_cut_off))
+            || self.exceptions.allow(Exception::SlowRecovery, closes().any(had_no_leader))
     }
 
     /// Returns whether the client had to leave its server, and has waited only while faults cut off all the others too.
-    fn may_stay_cut_off(&self, client: &ClientCosts) -> bool {
-        let is_overdue = |gap: &Gap| gap.since < duration_ms(self.spec) && !self.overdue(client, gap).is_empty();
-        client.longest_pause_ms <= longest_series_ms(&self.stalls)
+    fn may_stay_cut_off(&self, client: &ClientCosts, pause_ms: u64) -> bool {
+        let is_overdue =
+            |gap: &Gap| gap.since < duration_ms(self.spec) && !gap.overdue(self.spec, client.timeout_ms).is_empty();
+        pause_ms <= longest_series_ms(&self.stalls)
             && client.closes.iter().any(|close| self.lacked_contact(client, close))
             && self.own.gaps.iter().all(|gaps| gaps.iter().any(is_overdue))
     }
@@ -284,13 +330,23 @@ impl Rules<'_> {
             let remains = self.own.remaining.contains(path).then(|| duration_ms(self.spec));
             let own = self.own.removed_ms.get(path).copied().or(remains)?;
             // Where ZooKeeper ends a living session, Quorate need not.
-            let has_lost_sessions = self.references.iter().any(|costs| costs.lost_sessions > 0);
+            let has_lost_session = |c: usize| {
+                self.references.iter().any(|costs| costs.clients.get(c).is_some_and(|it| it.lost_sessions > 0))
+            };
+            let mut below = self.own.owners.iter().filter(|(other, _)| other.starts_with(path));
+            let has_lost_sessions = below.any(|(_, c)| has_lost_session(*c));
             let stalls = self.stalls.iter().filter(|stall| stall.from < own && stall.silence > 0);
             let stalled: u64 = stalls.map(|stall| stall.lasts.max(stall.silence) + self.election_ms()).sum();
             // Sessions expire at the end of a tick.
             let allowed = latest + stalled + 2 * self.spec.timing.tick_ms.unsigned_abs();
             let allowed = allowed + self.missed_check_ms(path, latest);
-            (own > allowed && !has_lost_sessions).then(|| {
+            // An old leader passes on no timers if its own slow disk has kept its hold stuck.
+            let hold_ms = self.spec.limits.failover_hold_ms.unsigned_abs();
+            let has_lost_timers = self.own.first_leader.is_some_and(|n| self.join_ms(n) >= hold_ms.max(1))
+                && self.own.leader_changes > 0
+                && own <= allowed + self.container_check_ms();
+            let is_late = own > allowed && !has_lost_sessions;
+            (is_late && !self.exceptions.allow(Exception::SlowRecovery, has_lost_timers)).then(|| {
                 let (own, latest) = (duration_text(own), duration_text(latest));
                 format!("{path} exists until {own}, and until {latest} on the model of ZooKeeper")
             })
@@ -302,60 +358,64 @@ impl Rules<'_> {
         let is_child = |other: &str| other.rsplit_once('/').is_some_and(|(parent, _)| parent == path);
         let had_child = self.own.removed_ms.iter().any(|(other, at)| is_child(other) && *at >= checked_ms)
             || self.own.remaining.iter().any(|other| is_child(other));
-        let interval_ms = setup::timing(self.spec, &RunSettings::of(self.spec)).container_check_ms;
-        if had_child { interval_ms.unsigned_abs() } else { 0 }
+        if had_child { self.container_check_ms() } else { 0 }
     }
 
-    fn pause(&self) -> Option<String> {
-        let longest = self.references.iter().map(|costs| costs.longest_pause_ms).max()?;
+    fn container_check_ms(&self) -> u64 {
+        setup::timing(self.spec, &RunSettings::of(self.spec)).container_check_ms.unsigned_abs()
+    }
+
+    fn pause(&self, what: &str, of: fn(&ClientCosts) -> Pause) -> Option<String> {
+        let longest = self.references.iter().flat_map(|costs| &costs.clients).map(|client| of(client).ms).max()?;
         // A client that has lost its connection waits for as long as the fault lasts, and T2 judges that.
         let has_reference_closes = self.references.iter().any(|costs| costs.closed_connections > 0);
-        let is_compared = |client: &&ClientCosts| client.closes.is_empty() || has_reference_closes;
-        let allowed = |client: &ClientCosts| {
-            longest + self.election_ms() + if client.closes.is_empty() { 0 } else { RECONNECT_MS }
-        };
         let is_worse = |(c, client): &(usize, &ClientCosts)| {
-            let excess_ms = client.longest_pause_ms.saturating_sub(allowed(client));
+            let (pause, has_moved) = (of(client), !client.closes.is_empty());
+            let allowed = longest + self.election_ms() + if has_moved { RECONNECT_MS } else { 0 };
+            let excess_ms = pause.ms.saturating_sub(allowed);
             let is_slow = excess_ms <= self.slowness_ms(client)
-                || (has_reference_closes && self.may_back_off(client))
-                || self.may_wait_on_kept_connection(*c, client)
-                || excess_ms <= self.join_ms(client.paused_on)
+                || (has_reference_closes && self.may_back_off(client, pause.ms))
+                || (!has_moved && self.is_always_closed(*c) && pause.ms <= self.longest_blip_ms())
+                || excess_ms <= self.join_ms(pause.server)
                 || client.closes.iter().any(|close| self.was_stuck(close) && excess_ms <= close.leaderless_ms);
-            is_compared(client)
-                && excess_ms > 0
-                && !self.exceptions.allow(Exception::LockSafety, self.may_stay_cut_off(client))
-                && !self.exceptions.allow(Exception::SlowRecovery, is_slow)
+            let is_left_to_t2 = has_moved && !has_reference_closes;
+            let is_excused = || {
+                self.exceptions.allow(Exception::LockSafety, self.may_stay_cut_off(client, pause.ms))
+                    || self.exceptions.allow(Exception::SlowRecovery, is_slow)
+                    || (is_left_to_t2 && self.has_reconnected(client))
+            };
+            excess_ms > 0 && !is_excused()
         };
         let (c, client) = self.own.clients.iter().enumerate().find(is_worse)?;
-        let (own, longest) = (duration_text(client.longest_pause_ms), duration_text(longest));
+        let (own, longest) = (duration_text(of(client).ms), duration_text(longest));
         Some(format!(
-            "client {} waits for {own}, and no client for more than {longest} on the model of ZooKeeper",
+            "client {} waits {own} for {what}, and no client more than {longest} on the model of ZooKeeper",
             c + 1
         ))
     }
 
     /// Returns whether the client's pause can be the back-off of its own TCP. If the loss recurs, that may last until
     /// the client gives the connection up, after two thirds of its timeout.
-    fn may_back_off(&self, client: &ClientCosts) -> bool {
+    fn may_back_off(&self, client: &ClientCosts, pause_ms: u64) -> bool {
         let losses = || self.stalls.iter().filter(|stall| stall.cuts_clients);
         let Some(silence) = losses().map(|stall| stall.silence).max() else { return false };
         let gives_up_ms = client.timeout_ms * 2 / 3 + RECONNECT_MS;
         let longest = if losses().count() > 1 { gives_up_ms } else { gives_up_ms.min(silence) };
-        client.longest_pause_ms <= longest + self.election_ms()
+        pause_ms <= longest + self.election_ms()
     }
 
-    /// Returns whether client `c` has kept a connection that every reference closes, and has only waited for a fault to
-    /// pass. A client that has to move escapes it.
-    fn may_wait_on_kept_connection(&self, c: usize, client: &ClientCosts) -> bool {
-        let silence = self.stalls.iter().filter(|stall| stall.is_blip).map(|stall| stall.silence).max().unwrap_or(0);
-        client.closes.is_empty() && self.is_always_closed(c) && client.longest_pause_ms <= silence.min(self.sync_ms())
+    /// Returns for how long a client that keeps its connection waits for a fault to pass. One that moves escapes it.
+    fn longest_blip_ms(&self) -> u64 {
+        let silence = self.stalls.iter().filter(|stall| stall.is_blip).map(|stall| stall.silence).max();
+        silence.unwrap_or(0).min(self.sync_ms())
     }
 
-    /// Returns for how long server `n` may hold its clients after an election, because its own disk is slow.
+    /// Returns for how long server `n` has lacked contact, if its own slow disk can keep it from joining for that long.
     fn join_ms(&self, n: usize) -> u64 {
         let is_own = |fault: &FaultSpec| fault.node.as_deref().and_then(server) == Some(n);
-        let fsync_ms = self.slowest_fsync_ms(is_own).filter(|_| self.own.leader_changes > 0);
-        fsync_ms.map_or(0, |ms| (JOIN_FSYNCS * ms).min(self.sync_ms()))
+        let ended = self.own.gaps[n].iter().filter(|gap| gap.since > 0 && gap.until < u64::MAX);
+        let lacked_ms = ended.map(|gap| gap.until - gap.since).max().unwrap_or(0);
+        self.slowest_fsync_ms(is_own).map_or(0, |ms| (JOIN_FSYNCS * ms).min(self.sync_ms()).min(lacked_ms))
     }
 
     fn sync_ms(&self) -> u64 {

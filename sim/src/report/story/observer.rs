@@ -12,6 +12,7 @@ use quorate_core::wire::txn::{Txn, decode_record};
 use super::builder::encounters;
 use super::{Disruption, Story, StoryBuilder, StoryEvent};
 use crate::base::names;
+use crate::check::ancestry::Ancestry;
 use crate::check::answer::error_of;
 use crate::check::observe::{Check, Obs, Observation, Violation};
 use crate::spec::quorum::Quorum;
@@ -25,6 +26,9 @@ use crate::spec::{Fault, FaultKind, FaultSpec, RunSpec};
 #[derive(Clone, Debug)]
 pub struct StoryCheck {
     builder: StoryBuilder,
+    ancestry: Ancestry,
+    /// Whether a fault makes a member standalone, which does not replace the leader of its ensemble.
+    has_standalone_member: bool,
     servers: usize,
     /// The time of the latest observation.
     now_ms: u64,
@@ -68,6 +72,8 @@ impl StoryCheck {
         let longest_session_ms = spec.timing.session_ms[1].unsigned_abs();
         Self {
             builder: StoryBuilder::with_quorum(Quorum::of(&spec.topology), longest_session_ms),
+            ancestry: Ancestry::new(spec.servers()),
+            has_standalone_member: spec.servers() > 1 && spec.has_fault(FaultKind::Standalone),
             servers: spec.servers(),
             now_ms: 0,
             faults: 0,
@@ -92,7 +98,10 @@ impl StoryCheck {
     /// Returns the story up to `end_ms`, which is usually [`crate::Outcome::end_ms`].
     #[must_use]
     pub fn story(&self, end_ms: i64) -> Story {
-        self.builder.story(end_ms.unsigned_abs())
+        let mut story = self.builder.story(end_ms.unsigned_abs());
+        // Without a leader, only the histories of the earlier ones show a loss.
+        story.writes.lost = self.ancestry.lost_writes().unwrap_or(story.writes.lost);
+        story
     }
 
     /// Returns the number of faults that have met the application. `effective` has the faults that had any effect.
@@ -115,7 +124,7 @@ impl StoryCheck {
                 self.newest_epoch = *epoch;
                 self.record(StoryEvent::Leading { server, epoch: *epoch, history: Some(last_logged.0) });
             }
-            Event::RoleChanged { role: Role::Standalone, epoch } => {
+            Event::RoleChanged { role: Role::Standalone, epoch } if !self.has_standalone_member => {
                 let history = self.recovered[node].take().map(|zxid| zxid.0);
                 self.record(StoryEvent::Leading { server, epoch: *epoch, history });
             }
@@ -286,6 +295,7 @@ impl Check for StoryCheck {
             self.fault_ends.pop_first();
             self.builder.record(at_ms, StoryEvent::FaultEnded { id });
         }
+        self.ancestry.observe(&what.what);
         match what.what {
             Obs::Server { node, event } => self.server_event(node, event),
             Obs::Stopped { node, .. } => self.record(StoryEvent::NotServing { server: node as u32 + 1 }),

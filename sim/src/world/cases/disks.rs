@@ -146,6 +146,7 @@ impl Cases {
 
     pub(super) fn on_disk_request(&mut self, scene: &Scene<'_>, n: usize, op: &DiskOp) {
         let (server, node) = (&mut self.servers[n], &scene.nodes[n]);
+        self.counts.reach_if(Case::RepairsFiles, matches!(op, DiskOp::Create(_)) && node.is_repairing());
         match op {
             DiskOp::ReadRange(file, ..) if &*file.name == STATE => server.disk.has_read_state = true,
             DiskOp::ReadRange(file, _, 1) if is_snapshot(file) => {

@@ -4,11 +4,10 @@
 use quorate_core::event::Health;
 use quorate_core::event::Role;
 use quorate_core::ids::Zxid;
-use quorate_core::internal::damaged_log_end;
+use quorate_core::internal::{damaged_log_end, has_wrong_tree};
 
 use crate::base::names::host_name;
 use crate::base::rng::{Purpose, Stream};
-use crate::check::fact::Origin;
 use crate::check::observe::{DiskFault, Obs};
 use crate::spec::quorum::Quorum;
 use crate::spec::{Budget, Generation, RunSpec};
@@ -146,7 +145,17 @@ impl World<'_> {
         if let Some(durable) = truth.lost_files_at {
             let allowed = &self.faults.allowed;
             let has_spare = !self.spec.topology.reconfig && allowed.good_copy.is_none() && !allowed.victims.is_empty();
-            if !(disk.attests(durable) && (has_spare || allowed.victims.contains(&n))) {
+            let may_lose = has_spare || allowed.victims.contains(&n);
+            let is_shown = if !self.settings.generation.trusts_recovery {
+                disk.attests(durable)
+            } else if disk.has_history() {
+                !disk.hides_loss(durable)
+            } else {
+                (truth.wiped, truth.corrupt, truth.is_repairable) = (true, false, true);
+                true
+            };
+            truth.has_hidden_gap |= disk.hides_gap() && !disk.covers_lost_log();
+            if !(is_shown && may_lose) {
                 self.leave_fault_model("a server has lost both its files and its memory");
             }
         }
@@ -191,6 +200,10 @@ impl World<'_> {
     /// Records that the log of server `n` ends at `last` after recovery. Leaves the fault model if the server has lost
     /// a record in a way that it cannot tell from an interrupted write.
     pub(crate) fn record_recovery(&mut self, n: usize, last: Zxid, health: Health) {
+        let has_right_tree = health != Health::Damaged && !self.nodes[n].server().is_some_and(has_wrong_tree);
+        if self.nodes[n].ground_truth.has_hidden_gap && has_right_tree {
+            self.leave_fault_model("a server has lost an old log, which neither a zxid nor a digest reveals");
+        }
         let known_end = self.nodes[n].server().and_then(damaged_log_end).map(|(_, zxid)| zxid);
         let (disk, end) = (&mut self.nodes[n].ground_truth, known_end.or((health == Health::Intact).then_some(last)));
         let is_undetected = disk.has_corrupt_log_end && end.is_some_and(|end| end < disk.durable);
@@ -209,14 +222,5 @@ impl World<'_> {
         if self.counters.commits == 0 && is_diverged() {
             self.leave_fault_model("a server leads with a diverged tree that no checksum reveals");
         }
-    }
-
-    /// Marks the run as outside the fault model. From now on, servers are only required never to return wrong data.
-    pub(crate) fn leave_fault_model(&mut self, why: &'static str) {
-        if self.spec.checks.beyond_fault_model {
-            return self.journal.note(Origin::World, format_args!("outside the fault model, but still checked: {why}"));
-        }
-        self.relaxations.outside_fault_model = true;
-        self.journal.observe(Obs::Outside { why });
     }
 }

@@ -30,7 +30,7 @@ impl World<'_> {
                 self.apply_node_fault(f.id, n, fault)
             }
             (Fault::Standalone, Some(n)) => {
-                self.leave_fault_model("a member ran standalone");
+                self.suspend_checks("a member ran standalone");
                 self.down(n, Down::Kill);
                 self.nodes[n].active_faults.standalone = true;
                 self.apply_node_fault(f.id, n, Fault::Start)

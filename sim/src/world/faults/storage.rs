@@ -71,8 +71,12 @@ impl World<'_> {
             }
             Fault::Restore => {
                 let Some(copy) = self.nodes[n].backup.take() else { return false };
+                // A server whose own records have stayed can tell that its history is an older one.
+                let is_shown = self.keeps_own_files(n) && self.settings.generation.trusts_recovery;
                 self.replace_disk(n, |disk| disk.restore(copy));
-                self.leave_fault_model("a disk was restored from an old backup");
+                if !is_shown {
+                    self.leave_fault_model("a disk was restored from an old backup");
+                }
                 Some("restored from an old backup".into())
             }
             _ => return false,
@@ -83,12 +87,16 @@ impl World<'_> {
         true
     }
 
+    /// A disk that is corrupt is replaced as a whole.
+    fn keeps_own_files(&self, n: usize) -> bool {
+        self.spec.disk.keeps_own_files && !self.nodes[n].ground_truth.corrupt
+    }
+
     /// Stops server `n` and replaces what is on its disk.
     fn replace_disk(&mut self, n: usize, replace: impl FnOnce(&mut SimDisk)) {
         self.down(n, Down::Kill);
+        let old = self.keeps_own_files(n).then(|| self.nodes[n].disk.copy());
         let node = &mut self.nodes[n];
-        // A disk that is corrupt is replaced as a whole.
-        let old = (self.spec.disk.keeps_own_files && !node.ground_truth.corrupt).then(|| node.disk.copy());
         replace(&mut node.disk);
         if let Some(old) = old {
             node.disk.copy_own_files(&old);
@@ -99,7 +107,7 @@ impl World<'_> {
         let node = &mut self.nodes[n];
         // A file that vanishes during recovery stops the server, as it does before.
         node.server().filter(|peer| peer.role() != Role::Recovering)?;
-        let what = node.disk.lose_files(stream)?;
+        let what = node.disk.lose_files(stream, self.settings.loses_logs == Some(true))?;
         let truth = &mut node.ground_truth;
         truth.lost_files_at = Some(truth.durable);
         Some(what)

@@ -3,7 +3,7 @@
 use quorate_core::event::Port;
 
 use crate::base::rng::{Purpose, Stream};
-use crate::spec::{Choice, Fault, FaultSpec};
+use crate::spec::{Choice, Fault, FaultKind, FaultSpec};
 use crate::world::World;
 use crate::world::network::{Block, Delay, Noise, NoiseKind, PacketLimit, Slow, Tap};
 use crate::world::queue::SimEvent;
@@ -46,22 +46,26 @@ impl World<'_> {
                 self.net.tap = Some(Tap { id, from, to, conn: None, bytes: Vec::new() });
             }
             Fault::Corrupt { port } => {
-                if port == Port::Client || !self.has_checksums || !self.mixed.zookeepers.is_empty() {
+                if port == Port::Client || !self.all_have_checksums() {
                     self.accept_changed_bytes(port);
                 }
                 self.net.noise.push(self.noise(id, [from, to], Some(port), NoiseKind::Corrupt, CORRUPT_PERMILLE));
             }
-            Fault::Lose { permille } => {
-                self.leave_fault_model(UNRELIABLE_CONNECTION);
-                self.net.noise.push(self.noise(id, [from, to], None, NoiseKind::Lose, permille));
-            }
-            Fault::Duplicate { permille } => {
-                self.leave_fault_model(UNRELIABLE_CONNECTION);
-                self.net.noise.push(self.noise(id, [from, to], None, NoiseKind::Duplicate, permille));
+            Fault::Lose { permille } | Fault::Duplicate { permille } => {
+                let has_client = [&from, &to].iter().any(|side| side[self.nodes.len()..].contains(&true));
+                if has_client || !self.all_have_checksums() {
+                    self.leave_fault_model(UNRELIABLE_CONNECTION);
+                }
+                let what = if f.kind == FaultKind::Lose { NoiseKind::Lose } else { NoiseKind::Duplicate };
+                self.net.noise.push(self.noise(id, [from, to], None, what, permille));
             }
             _ => self.block(id, [from, to], false, None),
         }
         true
+    }
+
+    fn all_have_checksums(&self) -> bool {
+        self.has_checksums && self.mixed.zookeepers.is_empty()
     }
 
     /// Relaxes the checks, because changed bytes can reach a server on this port.

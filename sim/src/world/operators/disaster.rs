@@ -44,7 +44,7 @@ impl World<'_> {
         let Some(own) = peer.config().ensemble.as_ref().and_then(|all| all.member(peer.config().sid)) else { return };
         let own = Member { kind: MemberKind::Participant, group: None, weight: 1, ..own.clone() };
         let epoch = peer.epoch() + FORCED_EPOCH_GAP;
-        self.leave_fault_model("an operator ran members force");
+        self.suspend_checks("an operator ran members force");
         for other in 0..self.nodes.len() {
             self.stop(other, Down::Kill);
             self.nodes[other].booting = false;

@@ -43,6 +43,10 @@ impl Scaling {
         Some(Self { from, to: from, later, running: files.clone(), files, acted_at: 0 })
     }
 
+    pub(super) fn size(&self) -> Option<usize> {
+        (self.from == self.to).then_some(self.to)
+    }
+
     pub(super) fn is_installed(&self, n: usize) -> bool {
         self.files[n] > 0
     }
@@ -95,7 +99,7 @@ impl World<'_> {
         self.journal.note(Origin::World, format_args!("an operator scales the ensemble from {from} to {to} servers"));
         self.announce_sizes();
         if from.abs_diff(to) > 1 {
-            self.leave_fault_model("an operator added or removed several servers at once");
+            self.suspend_checks("an operator added or removed several servers at once");
         }
         (from..to).for_each(|n| self.boot_after(n, 0));
     }

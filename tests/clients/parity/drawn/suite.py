@@ -22,7 +22,7 @@ from ...products.packages import debian
 from ..compare import SAVED, row_file
 from ..tools import DRIVERS, WORK
 from .case import Case, Json, Unplayable, read, seconds
-from .costs import Costs, differences, worse
+from .costs import TOLERANCES, Costs, differences, worse
 from .play import Disturbed, Outcome, play
 
 CASES = WORK / "drawn"
@@ -68,7 +68,7 @@ def production_seeds(options: Options, first_seed: int) -> Iterator[int]:
 
 
 def draw(options: Options, first_seed: int, longest_s: float) -> Iterator[Path]:
-    """Yields the files of the production runs that are short enough. The player's servers have no names to look up."""
+    """Yields the files of the production runs that are short enough, and have one fault and no names to look up."""
     CASES.mkdir(parents=True, exist_ok=True)
     found = first_seed
     for seed in production_seeds(options, first_seed):
@@ -77,7 +77,7 @@ def draw(options: Options, first_seed: int, longest_s: float) -> Iterator[Path]:
         simulate(options, "run", seed, "--save", file)
         scenario = json.loads(file.read_text())
         uses_names = any(step["do"] == "name-service" for step in scenario["faults"])
-        if seconds(scenario["duration"]) <= longest_s and not uses_names:
+        if seconds(scenario["duration"]) <= longest_s and not uses_names and "episodes" not in scenario["settings"]:
             found = seed
             yield file
         else:
@@ -164,7 +164,7 @@ def compare(context: Context, file: Path, case: Case) -> None:
     SAVED.mkdir(parents=True, exist_ok=True)
     replay = simulate(context.options, "replay", file, "--zookeeper")[0]
     twins, leader = replay["twins"], replay["story"]["leaders"][0]["server"]
-    models = {server: Costs(**{"removed_ms": {}} | twins[server]) for server in SERVERS}
+    models = {server: Costs(**{name: twins[server].get(name, {}) for name in TOLERANCES}) for server in SERVERS}
     try:
         real = {"zookeeper": reference(context, case, leader), "quorate": measure(context, "quorate", case, leader)}
         row = judge(models, real, round(case.duration_s * 1000))

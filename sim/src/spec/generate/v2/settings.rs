@@ -59,7 +59,8 @@ fn value(setting: Setting, kind: Kind, spec: &RunSpec, before: &RunSettings, s: 
     let has_followers = !top.forced_members && top.scaling.is_empty() && top.voters > 2;
     let damages_files = [FaultKind::LoseFiles, FaultKind::BitRot].into_iter().any(|kind| spec.has_fault(kind));
     let (is_possible, permille, draw) = match setting {
-        S::Production | S::IdleClients | S::OutcomesOnly => return None,
+        S::Production | S::IdleClients | S::OutcomesOnly | S::Episodes | S::ResumesChecks => return None,
+        S::PageCache | S::LosesLogs | S::RestartSession | S::RestartLeaderTimeout => return None,
         S::ConnectLimit => (faulty, 150, Range(1, 10)),
         S::CnxTimeout => (faulty, 200, Range(if safety { tick / 5 } else { tick }, 8 * tick)),
         S::MinNotification => (faulty, 250, Range(if safety { 2 } else { 10 }, tick)),
@@ -136,7 +137,7 @@ mod tests {
 
     #[test]
     fn every_setting_is_drawn_within_its_values() {
-        let runs: Vec<_> = (0..1600).map(|seed| RunSettings::of(&RunSpec::generated(Version::V3, seed))).collect();
+        let runs: Vec<_> = (0..6000).map(|seed| RunSettings::of(&RunSpec::generated(Version::V3, seed))).collect();
         for setting in Setting::ALL.iter().filter(|setting| **setting != Setting::ToleratesStalls) {
             let values: Vec<i64> = runs.iter().filter_map(|run| run.get(*setting)).collect();
             assert!(values.len() >= 10, "{setting:?}: {values:?}");

@@ -6,7 +6,7 @@
 use quorate_core::event::Port;
 use quorate_core::knob::Knob;
 
-use super::stream;
+use super::{HOSTILE, stream};
 use crate::base::rng::Stream;
 use crate::spec::effect::Effect;
 use crate::spec::fault::CrashPoint;
@@ -34,17 +34,26 @@ const FOCUSES: &[Focus] = &[
     (2, &[Situation::Reconfig("members")], Plan::reconfigure_under_load),
     (2, &[Situation::Join], Plan::resize_without_some_servers),
 ];
-/// This focus is drawn apart, with this share per thousand, so that the other seeds keep their runs.
-const MEMORY: Focus = (80, FIXED, Plan::exhaust_memory);
+/// These are drawn apart, each by its name and with its share per thousand, so that the other seeds keep their runs.
+const APART: [(&str, Focus); 3] = [
+    ("memory", (80, FIXED, Plan::exhaust_memory)),
+    ("lost files", (80, FIXED, Plan::restart_on_damaged_files)),
+    ("hung disks", (40, FIXED, Plan::hang_disks)),
+];
 
 pub(super) fn generate(seed: u64, kind: Kind) -> RunSpec {
     let mut s = stream(seed, "focus");
     let all: Vec<&Focus> = FOCUSES.iter().flat_map(|focus| (0..focus.0).map(move |_| focus)).collect();
-    let (_, situations, focus) = if stream(seed, "memory").permille(MEMORY.0) { MEMORY } else { *one_of(&mut s, &all) };
+    let apart = APART.into_iter().find(|(name, focus)| stream(seed, name).permille(focus.0));
+    let (_, situations, focus) = apart.map_or_else(|| *one_of(&mut s, &all), |(_, focus)| focus);
     let spec = v2::generate_situation(seed, kind, one_of(&mut s, situations));
     let mut plan = Plan { s, settings: RunSettings::of(&spec), spec };
     plan.spec.faults.explicit.clear();
+    plan.spec.faults.generate.retain(|generator| !HOSTILE.contains(&generator.kind));
     plan.spec.faults.generate.truncate(plan.s.index(2));
+    if plan.spec.disk.budget == Budget::Unlimited {
+        plan.spec.disk.budget = Budget::GoodQuorum;
+    }
     lengthen(&mut plan.spec, TICKS as i64);
     focus(&mut plan);
     let end = plan.spec.timing.fault_ticks;
@@ -145,7 +154,7 @@ impl Plan {
         }
     }
 
-    /// Files vanish under busy servers, which restart soon after they have repaired them.
+    /// Files rot or vanish under busy servers, which restart soon after they have repaired them.
     fn repair_files(&mut self) {
         let tick = self.spec.timing.tick_ms;
         (self.settings.file_check, self.settings.scrub_interval) = (Some(tick), Some(tick));
@@ -153,11 +162,54 @@ impl Plan {
         self.delay_messages();
         for at in (FIRST_TICK + 2..TICKS).step_by(8) {
             let (choice, host) = (self.choice(), self.any_server());
-            self.on(at, [0, 0], Fault::LoseFiles { choice }, host);
+            let damage =
+                if choice.number().is_multiple_of(3) { Fault::BitRot { choice } } else { Fault::LoseFiles { choice } };
+            self.on(at, [0, 0], damage, host);
             if self.s.permille(500) {
                 let later = at + self.s.between(4, 7);
                 self.on(later, [0, 1], Fault::POWER_CUT, host);
             }
+        }
+    }
+
+    /// The logs of many epochs pile up. Then one server's files are damaged, and it stops before it can repair them.
+    fn restart_on_damaged_files(&mut self) {
+        self.spec.faults.generate.clear();
+        self.spec.disk.budget = Budget::GoodQuorum;
+        self.spec.timing.snap_count = self.s.log_between(40, 400);
+        self.spec.limits.log_size = self.s.log_between(300, 4000);
+        self.load(120, &[("create", 8), ("create-seq", 4), ("set", 4), ("multi", 1)]);
+        self.settings.loses_logs = self.s.permille(500).then_some(true);
+        // The last voter wins a tie.
+        let host = if self.s.permille(500) { Host::Server(self.spec.topology.voters) } else { self.any_server() };
+        let last = self.s.between(16, 24);
+        for at in (FIRST_TICK..last).step_by(self.s.between(2, 4) as usize) {
+            let change = one_of(&mut self.s, &[Fault::HandOver, Fault::HandOver, Fault::KILL]);
+            self.on(at, [0, 1], change, Host::Leader);
+        }
+        let choice = self.choice();
+        let loss = Fault::LoseFiles { choice };
+        let damage = one_of(&mut self.s, &[loss, loss, loss, Fault::BitRot { choice }, Fault::Restore]);
+        if damage == Fault::Restore {
+            self.spec.disk.keeps_own_files = true;
+            let copied = self.s.between(FIRST_TICK + 2, last);
+            self.on(copied, [0, 0], Fault::Backup, host);
+        }
+        self.on(last + 1, [0, 0], damage, host);
+        let stopped = one_of(&mut self.s, &[host, Host::All]);
+        self.on(last + 1, [0, 2], Fault::POWER_CUT, stopped);
+    }
+
+    /// One disk at a time hangs, while more is committed than may wait for it in memory.
+    fn hang_disks(&mut self) {
+        self.spec.limits.learner_queue = self.s.log_between(4000, 20_000) as usize;
+        self.set_sync_limit(10);
+        let load = &mut self.spec.workload.generate;
+        (load.data_max, load.pipeline) = (300, 8);
+        self.load(300, &[("set", 8), ("create-seq", 2), ("get", 2)]);
+        for at in (FIRST_TICK + 2..TICKS).step_by(14) {
+            let host = if self.s.permille(500) { Host::Leader } else { self.any_server() };
+            self.on(at, [6, 12], Fault::SlowDisk { factor: 100_000 }, host);
         }
     }
 

@@ -24,6 +24,7 @@ pub(super) fn generate(seed: u64) -> RunSpec {
     (spec.faults.swarm, spec.faults.hostile, spec.faults.restart_after_healing) = (false, false, false);
     let mut settings = RunSettings::new(Version::V3.into());
     settings.set(Setting::OperatorMishaps, s.between(1, 3));
+    settings.resumes_checks = Some(true);
     settings.store_in(&mut spec);
     spec
 }

@@ -3,6 +3,8 @@
 //!
 //! Faults name machines and not roles, so that they hit the same machine in a twin with another leader.
 
+pub(super) mod episodes;
+
 use quorate_core::config::{Limits as ServerLimits, Storage};
 
 use super::stream;
@@ -43,6 +45,12 @@ pub(super) fn generate(seed: u64) -> RunSpec {
     configure(&mut stream(seed, "deployment"), &mut spec);
     add_circumstance(&mut stream(seed, "circumstance"), &mut spec);
     let last_ms = add_faults(&mut stream(seed, "fault"), &mut spec);
+    complete(spec, RunSettings::new(Version::V3.into()), last_ms)
+}
+
+/// Adds the clients and the settings to a run whose last fault ends at `last_ms`.
+fn complete(mut spec: RunSpec, mut settings: RunSettings, last_ms: u64) -> RunSpec {
+    let seed = spec.seed;
     let timing = &mut spec.timing;
     timing.fault_ticks = timing.fault_ticks.max((last_ms + CALM_MS).div_ceil(TICK_MS) as i64);
     timing.max_ticks = timing.fault_ticks + END_TICKS;
@@ -52,7 +60,6 @@ pub(super) fn generate(seed: u64) -> RunSpec {
         let lookups = if s.permille(500) { Lookups::Fail } else { Lookups::Hang };
         add(&mut spec, CIRCUMSTANCE_MS, on(Host::All, Fault::NameService { lookups }));
     }
-    let mut settings = RunSettings::new(Version::V3.into());
     settings.production = Some(true);
     settings.outcomes_only = stream(seed, "outcomes only").permille(OUTCOMES_ONLY_PERMILLE).then_some(true);
     settings.set(Setting::IdleClients, idle_clients.into());

@@ -161,7 +161,7 @@ impl World<'_> {
     }
 
     /// Parses a list of host names into one flag per host.
-    pub(in crate::world) fn named(&self, text: Option<&String>) -> Vec<bool> {
+    pub(crate) fn named(&self, text: Option<&String>) -> Vec<bool> {
         let all = self.nodes.len() + self.clients.len();
         text.map_or_else(|| vec![false; all], |t| hosts(t, self.nodes.len(), all))
     }

@@ -17,6 +17,9 @@ impl World<'_> {
         self.journal.note(Origin::World, format_args!("the operator takes the step {step:?}"));
         let errands = std::mem::take(&mut self.fleet_mut().errands);
         self.drop_errands(errands);
+        if !matches!(step, Step::Resize { .. } | Step::Switch(..)) {
+            self.suspend_checks("an operator replaces volumes");
+        }
         match step {
             Step::Install { site, deployment, size } => {
                 self.set_up_site(site, deployment, size);

@@ -119,6 +119,7 @@ impl World<'_> {
 
     /// Gives up the writes that server `n` lacks.
     fn keep_only_writes_of(&mut self, n: usize) {
+        self.suspend_checks("an operator continues without a quorum's disks");
         let errands = std::mem::take(&mut self.site_mut().errands);
         self.drop_errands(errands);
         let (Some(site), Some(peer)) = (&mut self.operators.site, self.nodes[n].server()) else { return };
@@ -163,6 +164,7 @@ impl World<'_> {
     }
 
     fn reinstall(&mut self, size: usize) {
+        self.suspend_checks("an operator installs the servers again");
         let errands = std::mem::take(&mut self.site_mut().errands);
         self.drop_errands(errands);
         let site = self.site_mut();
