@@ -68,7 +68,7 @@ const MODULES: &[(&str, Layers)] = &[
             "spec/latency spec/quorum check/assertion check/zookeeper",
             "spec/kind check/survivors",
             "spec/initial spec/workload check/durability check/erasure check/observe",
-            "spec/generate",
+            "spec/generate check/ancestry",
             "spec/setup",
             "check report search search/corpus search/shrink",
             "world/network",
