@@ -39,7 +39,6 @@ mod world;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::base::names::fault_name;
-    pub use crate::check::survivors::Survivors;
     pub use crate::judge::{
         ByFault, Comparison, REFERENCE, Shortfall, compare_with_zookeeper, is_about_twins, run_compared,
     };
@@ -65,6 +64,7 @@ use quorate_core::peer::Peer;
 
 pub use base::keeper;
 pub use check::observe::{Check, Obs, Observation, Outcome, Verdict, Violation};
+pub use check::survivors::Survivors;
 pub use check::{Checks, observe};
 pub use judge::{run, run_counted};
 pub use report::{HEADER, Picture};

@@ -490,8 +490,8 @@ pub trait Check {
         None
     }
 
-    /// Starts again from the ensembles that have survived an operator's step. Returns whether it has.
-    #[doc(hidden)]
+    /// Starts again from the ensembles that have survived an operator's step. Returns whether it has. A check
+    /// that wraps another should pass this call on.
     fn resume(&mut self, survivors: &[Survivors<'_>]) -> bool {
         let _ = survivors;
         false

@@ -10,6 +10,7 @@ use crate::spec::RunSpec;
 
 /// An ensemble in which every server that serves has applied the same history, and logged no more.
 #[derive(Debug)]
+#[non_exhaustive]
 pub struct Survivors<'a> {
     pub(crate) spec: &'a RunSpec,
     pub(crate) now: Millis,
