@@ -4,13 +4,14 @@
 use std::collections::VecDeque;
 
 use quorate_core::Peer;
-use quorate_core::event::{Action, Event, Health, Input, Outbox, Role};
+use quorate_core::event::{Action, Dir, Event, Health, Input, Outbox, Role};
 use quorate_core::ids::Zxid;
 use quorate_core::internal::{damaged_log_end, file_status, has_wrong_tree};
 
 use super::{Findings, Judge};
 use crate::base::rng::{Purpose, Stream};
 use crate::check::trigger::Exception;
+use crate::disk::formats::snapshot_zxid;
 use crate::spec::{FaultKind, RunSpec};
 use crate::world::World;
 use crate::world::hook::{Finding, Moment};
@@ -50,7 +51,11 @@ impl Judge for Integrity {
                 let damage_at_pass = world.nodes[n].ground_truth.damage_count;
                 self.0[n] = Server { promised: self.0[n].promised, damage_at_pass, ..Server::default() };
             }
-            Moment::Event(n, Event::SnapshotTaken { .. }) => self.0[n].has_new_snapshot = true,
+            Moment::Event(n, Event::SnapshotTaken { zxid, .. }) => {
+                // A server does not write a snapshot again that it believes to have, and a fault may have deleted it.
+                let mut stored = world.nodes[n].disk.names(Dir::Data).filter_map(snapshot_zxid);
+                self.0[n].has_new_snapshot = stored.any(|other| other == *zxid);
+            }
             Moment::Event(n, event) => self.check_event(world, n, event, findings),
             Moment::TurnEnded(n) => self.check_files(world, n, findings),
             _ => {}
