@@ -114,6 +114,10 @@ impl Repair {
         matches!(self.stage, Stage::Check)
     }
 
+    pub(super) const fn needs_snapshot(&self) -> bool {
+        self.needs_snapshot
+    }
+
     /// Returns whether a task is about to write both slots of the watermark.
     pub(super) const fn writes_watermark(&self) -> bool {
         matches!(self.stage, Stage::SmallFiles)

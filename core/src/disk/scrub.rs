@@ -17,7 +17,7 @@ use crate::config::PeerOptions;
 use crate::disk::files::{LogFile, data, name, side};
 use crate::disk::io::{Io, Job};
 use crate::disk::owner::FileJob;
-use crate::disk::repair::Damage;
+use crate::disk::repair::{Damage, Repair};
 use crate::disk::state::StateRecord;
 use crate::disk::stream::MAX_READ_ATTEMPTS;
 use crate::disk::{Disk, UnloggedMembers, epochs, into_bytes, members, resolution, watermark};
@@ -210,8 +210,6 @@ impl Disk {
             small.iter().for_each(|(file, _)| pass::evict(file.clone(), io));
         }
         let small = small.into_iter().map(|(file, _)| (file, 0, members::FILE_MAX));
-        // The end of a compressed snapshot can be reached only by decompressing all of it.
-        let snapshot = self.files.newest_trusted().map(|s| (s.name.clone(), if s.packed { 0 } else { s.bytes - 1 }, 1));
         let logs = self.needed_logs().filter(|log| log.end > 0).map(|log| (log.name.clone(), log.end - 1, 1));
         let mut logs: Vec<_> = logs.collect();
         // If the open log is cut short, the next write restores its length, and leaves a hole before itself.
@@ -219,10 +217,18 @@ impl Disk {
             self.log.note_check(file, *at).filter(|before| before < at).map(|before| (file.clone(), before, 1))
         });
         logs.extend(earlier);
-        let probes = small.chain(snapshot).chain(logs).map(|(file, at, len)| Probe { file, at, len, attempts: 0 });
+        let probe = |(file, at, len)| Probe { file, at, len, attempts: 0 };
+        let probes = small.map(probe).chain(self.snapshot_probe()).chain(logs.into_iter().map(probe));
         self.scrub.probes = probes.map(|probe| send(probe, io)).collect();
         (self.scrub.tasks_before, self.scrub.skips_small_files) = (self.tasks.count(), !is_settled);
         self.end_check_if_complete(io);
+    }
+
+    fn snapshot_probe(&self) -> Option<Probe> {
+        let snapshot = self.files.newest_trusted()?;
+        // The end of a compressed snapshot can be reached only by decompressing all of it.
+        let at = if snapshot.packed { 0 } else { snapshot.bytes - 1 };
+        Some(Probe { file: snapshot.name.clone(), at, len: 1, attempts: 0 })
     }
 
     /// Handles a completed read of a check or a pass.
@@ -239,8 +245,16 @@ impl Disk {
             Ok(bytes) if self.is_as_written(&probe, &bytes) => None,
             Ok(bytes) => Some(("is not what this server wrote".into(), bytes.is_empty())),
         };
-        if let Some((what, is_missing)) = problem.filter(|_| self.is_still_needed(&probe.file)) {
-            self.report_damage(Damage::of(&probe.file, is_missing), format!("{} {what}", probe.file.name));
+        match problem {
+            Some((what, is_missing)) if self.is_still_needed(&probe.file) => {
+                self.report_damage(Damage::of(&probe.file, is_missing), format!("{} {what}", probe.file.name));
+            }
+            // The snapshot that has taken its place may have met the same fate.
+            Some(_) if probe.file.name.starts_with("snapshot.") => {
+                let next = self.snapshot_probe().map(|probe| send(probe, io));
+                self.scrub.probes.extend(next);
+            }
+            _ => {}
         }
         self.end_check_if_complete(io);
     }
@@ -288,7 +302,8 @@ impl Disk {
         }
         // A learner's sync or a purge has found the newest snapshot unreadable, and the older ones are of no use.
         let has_no_base = self.newest_snapshot().is_none_or(|zxid| zxid < self.state.behind);
-        let is_unreadable = has_no_base && self.repair.is_none() && !self.own.is_renaming();
+        let is_unreadable =
+            has_no_base && !self.repair.as_ref().is_some_and(Repair::needs_snapshot) && !self.own.is_renaming();
         if let Some(snap) = self.files.snaps.last().filter(|_| is_unreadable) {
             self.report_damage(Damage::of(&snap.name, false), format!("{} cannot be read", snap.name.name));
         }
