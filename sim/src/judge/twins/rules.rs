@@ -346,11 +346,20 @@ impl Rules<'_> {
                 && self.own.leader_changes > 0
                 && own <= allowed + self.container_check_ms();
             let is_late = own > allowed && !has_lost_sessions;
-            (is_late && !self.exceptions.allow(Exception::SlowRecovery, has_lost_timers)).then(|| {
+            let is_slow = has_lost_timers || own <= allowed + self.slower_failover_ms();
+            (is_late && !self.exceptions.allow(Exception::SlowRecovery, is_slow)).then(|| {
                 let (own, latest) = (duration_text(own), duration_text(latest));
                 format!("{path} exists until {own}, and until {latest} on the model of ZooKeeper")
             })
         })
+    }
+
+    /// Returns by how much a slow disk has made a failover longer than in every reference. No timer runs without a
+    /// leader, and T4 judges that pause.
+    fn slower_failover_ms(&self) -> u64 {
+        let longest = self.references.iter().map(|costs| costs.longest_pause_ms).max().unwrap_or(0);
+        let is_slowed = self.own.leader_changes > 0 && self.needed_fsync_ms().is_some();
+        if is_slowed { self.own.longest_pause_ms.saturating_sub(longest) } else { 0 }
     }
 
     /// Returns the time between two checks for containers, if the znode at `path` still had a child at `checked_ms`.
