@@ -665,10 +665,7 @@ impl<'a> World<'a> {
             }
             Event::RoleChanged { role: Role::Recovering, .. } => self.record_lost_memory(n),
             Event::Recovered { last_logged, health, .. } => self.record_recovery(n, *last_logged, *health),
-            Event::NewLeaderAcked { .. } => {
-                let truth = &mut self.nodes[n].ground_truth;
-                (truth.wiped, truth.has_hidden_gap) = (false, false);
-            }
+            Event::NewLeaderAcked { .. } => self.record_sync(n),
             Event::Durable(zxid) => self.nodes[n].ground_truth.durable = *zxid,
             Event::EpochAccepted(epoch) => self.nodes[n].ground_truth.accepted = *epoch,
             Event::Applied { zxid, .. } => {

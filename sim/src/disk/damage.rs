@@ -221,13 +221,18 @@ impl SimDisk {
     pub(crate) fn hides_gap(&self) -> bool {
         let later = self.names(Dir::Log).filter_map(formats::log_zxid).filter(|log| Some(*log) > self.lost_log);
         let after_gap = self.lost_log.and(later.min()).filter(|next| next.counter() == 1);
-        after_gap.is_some_and(|next| !self.recorded_ends().any(|at| Some(at) >= self.lost_log && at < next))
+        let is_lost = |at: Zxid| Some(at) >= self.lost_log && Some(at) > self.newest_snapshot();
+        after_gap.is_some_and(|next| !self.recorded_ends().any(|at| is_lost(at) && at < next))
     }
 
     /// Returns whether a later snapshot makes the lost log unnecessary.
     pub(crate) fn covers_lost_log(&self) -> bool {
         let next = self.names(Dir::Log).filter_map(formats::log_zxid).filter(|log| Some(*log) > self.lost_log).min();
-        next.is_some() && self.names(Dir::Data).filter_map(formats::snapshot_zxid).max() >= next
+        next.is_some() && self.newest_snapshot() >= next
+    }
+
+    fn newest_snapshot(&self) -> Option<Zxid> {
+        self.names(Dir::Data).filter_map(formats::snapshot_zxid).max()
     }
 
     /// Returns whether the server's own files would show that its history reached this zxid.
@@ -235,6 +240,14 @@ impl SimDisk {
         let has = |dir, name| self.durable_bytes(&FileName::new(dir, name)).is_some();
         let has_epochs = has(Dir::Side, "state") && has(Dir::Data, "acceptedEpoch");
         has_epochs && zxid > Zxid::ZERO && self.recorded_ends().any(|at| at >= zxid) && !self.hides_gap()
+    }
+
+    /// Returns whether the server's own files show that its history has been longer than its logs and snapshots are.
+    pub(crate) fn shows_lost_end(&self) -> bool {
+        let logs = self.names(Dir::Log).filter_map(|name| self.bytes(&FileName::new(Dir::Log, name)));
+        let logged = logs.flat_map(|bytes| formats::records(bytes, formats::LOG_HEADER)).map(|record| record.zxid);
+        let last = logged.chain(self.newest_snapshot()).max().unwrap_or_default();
+        self.recorded_ends().any(|at| at > last)
     }
 
     pub(crate) fn has_history(&self) -> bool {

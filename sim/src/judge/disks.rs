@@ -57,7 +57,8 @@ impl Disks {
         {
             findings.unkept(n, "U7", event, erased);
         }
-        if matches!(event, Event::Recovered { health: Health::Intact, .. }) && disk.is_intact() {
+        let is_whole = || disk.is_intact() && !world.nodes[n].ground_truth.has_hidden_gap;
+        if matches!(event, Event::Recovered { health: Health::Intact, .. }) && is_whole() {
             if let Some(hole) = durability::find_gap(disk) {
                 findings.unkept(n, "Z14", event, hole);
             }

@@ -2,10 +2,11 @@
 //! reasons for repairs (U3), lost logs (U2), and what a damaged server says about the end of its log (U11).
 
 use std::collections::VecDeque;
+use std::fmt;
 
 use quorate_core::Peer;
 use quorate_core::event::{Action, Dir, Event, Health, Input, Outbox, Role};
-use quorate_core::ids::Zxid;
+use quorate_core::ids::{Epoch, Zxid};
 use quorate_core::internal::{damaged_log_end, file_status, has_wrong_tree};
 
 use super::{Findings, Judge};
@@ -32,8 +33,21 @@ struct Server {
     /// The number of completed repairs.
     repairs: u64,
     has_new_snapshot: bool,
-    /// The last transaction that the server has promised to keep. A sync releases it from that promise.
-    promised: Zxid,
+    promised: Promises,
+}
+
+/// What a server must still know after a restart.
+#[derive(Clone, Copy, Debug, Default)]
+struct Promises {
+    /// The last transaction that it has acknowledged. A sync releases it from that promise.
+    zxid: Zxid,
+    epoch: Epoch,
+}
+
+impl fmt::Display for Promises {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} and epoch {}", self.zxid, self.epoch)
+    }
 }
 
 #[derive(Debug)]
@@ -69,7 +83,10 @@ impl Integrity {
     }
 
     fn check_event(&mut self, world: &World<'_>, n: usize, event: &Event, findings: &mut Findings) {
-        let promised = &mut self.0[n].promised;
+        let Promises { zxid: promised, epoch } = &mut self.0[n].promised;
+        if let Event::EpochAccepted(accepted_epoch) | Event::Recovered { accepted_epoch, .. } = *event {
+            *epoch = accepted_epoch;
+        }
         match *event {
             Event::EpochAcked(_) => *promised = Zxid::ZERO,
             // A server that is not a member yet reports no ACKEPOCH, and its sync begins here.
@@ -119,9 +136,12 @@ impl Integrity {
             claim = Some(PASS);
         }
         // A snapshot promises nothing about the other files, but it may have made a lost one unnecessary.
-        let may_be_whole = std::mem::take(&mut server.has_new_snapshot) && is_repairable(world, n);
+        let may_be_whole =
+            std::mem::take(&mut server.has_new_snapshot) && !node.is_repairing() && is_repairable(world, n);
         if (claim.is_some() || may_be_whole) && world.is_checked(n) && !node.disk.has_lied() {
-            let is_whole = check_restart(world, n, peer, (claim, server.promised), findings);
+            let health = check_restart(world, n, peer, (claim, server.promised), findings);
+            // Without a claim, doubt may come from a lost file that the server has not noticed yet.
+            let is_whole = health.is_some_and(|health| claim.is_some() || health != Health::Doubtful);
             let counts = claim == Some(PASS) || world.settings.generation.trusts_recovery;
             findings
                 .list
@@ -143,32 +163,32 @@ fn is_repairable(world: &World<'_>, n: usize) -> bool {
     world.nodes[n].ground_truth.is_repairable && world.nodes[n].disk.is_intact()
 }
 
-/// Returns whether server `n` would restart with what it has promised. It must if it claims that its files are sound
-/// (U10).
+/// Returns the health with which server `n` would restart, if it would have what it has promised. It must if it claims
+/// that its files are sound (U10).
 fn check_restart(
     world: &World<'_>,
     n: usize,
     peer: &Peer,
-    (claim, promised): (Option<&str>, Zxid),
+    (claim, promised): (Option<&str>, Promises),
     findings: &mut Findings,
-) -> bool {
+) -> Option<Health> {
     let (node, found) = (&world.nodes[n], restart_copy(world, n, peer));
-    let is_whole = found.is_some_and(|(last, health)| health != Health::Damaged && last >= promised);
-    let Some(claim) = claim.filter(|_| !is_whole) else { return is_whole };
     let is_damaged = matches!(found, Some((_, Health::Damaged)));
+    let whole = found.filter(|(kept, _)| !is_damaged && kept.zxid >= promised.zxid && kept.epoch >= promised.epoch);
+    let Some(claim) = claim.filter(|_| whole.is_none()) else { return whole.map(|(_, health)| health) };
     let is_forgetful = world.spec.topology.forgetful_observers && !world.spec.is_voter(n);
     let has_no_log = node.ground_truth.damage_count > 0 && is_forgetful;
     if !findings.exceptions.allow(Exception::InterruptedSync, is_damaged && node.disk.is_marked_damaged())
         && !findings.exceptions.allow(Exception::ObserverWithoutLog, is_damaged && has_no_log)
     {
-        let rule = format!("it has acknowledged {promised}, and a restart would find {found:?}");
-        findings.unjustified(n, "U10", claim, &rule);
+        let found = found.map_or_else(|| "fail".into(), |(kept, health)| format!("find {kept}, disk {health:?}"));
+        findings.unjustified(n, "U10", claim, &format!("it has acknowledged {promised}, and a restart would {found}"));
     }
-    false
+    None
 }
 
-/// Starts a server on what a power loss would leave of the disk. Returns its last zxid and its health, unless it stops.
-fn restart_copy(world: &World<'_>, n: usize, running: &Peer) -> Option<(Zxid, Health)> {
+/// Starts a server on what a power loss would leave of the disk. Returns what it has kept and its health, unless it stops.
+fn restart_copy(world: &World<'_>, n: usize, running: &Peer) -> Option<(Promises, Health)> {
     let (mut disk, now) = (world.nodes[n].disk.copy(), world.nodes[n].clock.now(world.now));
     disk.full = false;
     disk.clear_kept();
@@ -179,7 +199,9 @@ fn restart_copy(world: &World<'_>, n: usize, running: &Peer) -> Option<(Zxid, He
         for action in out.actions() {
             match action {
                 Action::Disk { ticket, op, .. } => queue.push_back((*ticket, op.clone())),
-                Action::Event(Event::Recovered { last_logged, health, .. }) => return Some((*last_logged, *health)),
+                Action::Event(Event::Recovered { last_logged, accepted_epoch, health, .. }) => {
+                    return Some((Promises { zxid: *last_logged, epoch: *accepted_epoch }, *health));
+                }
                 Action::Halt(_) => return None,
                 _ => {}
             }

@@ -171,6 +171,13 @@ impl World<'_> {
         (truth.lost_files_at, truth.has_corrupt_log_end) = (None, false);
     }
 
+    /// Records that server `n` has stored a leader's history. A gap in its logs remains until its tree is replaced.
+    pub(crate) fn record_sync(&mut self, n: usize) {
+        let node = &mut self.nodes[n];
+        node.ground_truth.has_hidden_gap &= node.server().is_some_and(has_wrong_tree);
+        node.ground_truth.wiped = false;
+    }
+
     fn check_budget(&mut self) {
         let voters = self.spec.topology.voters as usize;
         let voting = &self.nodes[..voters];

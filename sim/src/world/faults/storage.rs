@@ -71,10 +71,10 @@ impl World<'_> {
             }
             Fault::Restore => {
                 let Some(copy) = self.nodes[n].backup.take() else { return false };
-                // A server whose own records have stayed can tell that its history is an older one.
-                let is_shown = self.keeps_own_files(n) && self.settings.generation.trusts_recovery;
+                let has_records = self.keeps_own_files(n) && self.settings.generation.trusts_recovery;
                 self.replace_disk(n, |disk| disk.restore(copy));
-                if !is_shown {
+                // The watermark lags behind the log, so it does not show the loss of the last few transactions.
+                if !(has_records && self.nodes[n].disk.shows_lost_end()) {
                     self.leave_fault_model("a disk was restored from an old backup");
                 }
                 Some("restored from an old backup".into())
