@@ -306,10 +306,11 @@ impl Clients {
         }
     }
 
-    /// Takes the frame limit from a server whose tree has changed, which precedes its first reply. A scenario can give
-    /// each start of a server another one.
+    /// Takes the settings of a server whose tree has changed, which precedes its first reply. A scenario or an operator
+    /// can give each start of a server other ones.
     pub(super) fn inspect(&mut self, node: usize, peer: &Peer) {
-        self.leaders.server(node).frame_max = Some(peer.config().limits.frame_max);
+        let (server, config) = (self.leaders.server(node), peer.config());
+        (server.frame_max, server.lone_voter) = (Some(config.limits.frame_max), config.features.lone_voter);
     }
 
     /// Checks and records a successful handshake.

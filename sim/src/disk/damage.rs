@@ -262,7 +262,8 @@ impl SimDisk {
         let Some(watermark) = durable("watermark") else { return durable("state").is_none() };
         let mark = formats::Mark::newest(watermark).map_or(Zxid::ZERO, |mark| mark.place.zxid);
         let has_marked_log = self.names(Dir::Log).filter_map(formats::log_zxid).any(|log| log <= mark);
-        mark < zxid && self.lost_log > Some(mark) && (has_marked_log || mark == Zxid::ZERO)
+        let has_mark = has_marked_log || self.newest_snapshot().unwrap_or_default() >= mark;
+        mark < zxid && self.lost_log > Some(mark) && has_mark
     }
 
     /// Returns whether the state record says that the server is damaged, or would after a power loss.

@@ -23,6 +23,8 @@ pub(crate) struct ActiveMembers {
     pub(crate) text: Bytes,
     /// Whether the leader has proposed another reconfiguration and not applied it yet.
     pub(crate) is_changing: bool,
+    /// Whether its settings allow a single voter.
+    pub(crate) lone_voter: bool,
 }
 
 /// The value of a `server.N` line.
@@ -200,9 +202,14 @@ impl<'a> Members<'a> {
 
 impl Settings {
     /// Returns the text of the configuration that a request asks for, if it is valid.
-    fn reconfigured(&self, active: Members<'_>, request: &Request<'_>, zxid: Zxid) -> Result<String, ErrorCode> {
+    fn reconfigured(
+        &self,
+        active: Members<'_>,
+        request: &Request<'_>,
+        zxid: Zxid,
+        least_voters: usize,
+    ) -> Result<String, ErrorCode> {
         let Request::Reconfig { joining, leaving, new_members, .. } = request else { return Err(MarshallingError) };
-        let least_voters = if self.lone_voter { 1 } else { 2 };
         let next = match new_members {
             Some(text) => active.replaced(text, least_voters)?,
             None => active.incremented(joining.as_deref(), leaving.as_deref())?,
@@ -250,7 +257,7 @@ impl Model {
                 Err(ErrorCode::BadVersion)
             }
             _ if bytes > UNCHECKED_BYTES && !is_authorised => Err(ErrorCode::NoAuth),
-            _ => self.settings.reconfigured(members, request, zxid),
+            _ => self.settings.reconfigured(members, request, zxid, if active.lone_voter { 1 } else { 2 }),
         };
         let is_explained = match (&valid, txn) {
             (Err(want), Txn::Error(got)) => want == got,
@@ -273,7 +280,7 @@ mod tests {
     fn joined(line: &str) -> Result<String, ErrorCode> {
         let active = Members::parse("server.1=a:1:2:participant\nserver.2=b:1:2:participant\nversion=0", None)?;
         let request = Request::Reconfig { joining: Some(line.into()), leaving: None, new_members: None, config_id: -1 };
-        Settings::default().reconfigured(active, &request, Zxid(31))
+        Settings::default().reconfigured(active, &request, Zxid(31), 2)
     }
 
     #[test]

@@ -38,7 +38,6 @@ pub(crate) struct Settings {
     /// Whether clients have the [`CERTIFICATES`].
     pub(crate) certificates: bool,
     pub(crate) multi_address: bool,
-    pub(crate) lone_voter: bool,
 }
 
 impl Default for Settings {
@@ -62,7 +61,6 @@ impl Default for Settings {
             x509_super: false,
             certificates: false,
             multi_address: false,
-            lone_voter: false,
         }
     }
 }

@@ -27,6 +27,7 @@ pub(in crate::check) struct Proposal {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Server {
     pub(super) frame_max: Option<usize>,
+    pub(super) lone_voter: bool,
     is_silent: bool,
     /// The version and the text of the active configuration.
     members: Option<(i64, Bytes)>,
@@ -78,9 +79,9 @@ impl Clients {
     /// Records the state in which a leader proposes `zxid`.
     pub(in crate::check) fn proposed(&mut self, zxid: Zxid, proposer: Proposer, rules: &Rules) {
         let server = self.leaders.server(self.leaders.proposing);
-        let is_changing = server.reconfig > proposer.applied;
+        let (is_changing, lone_voter) = (server.reconfig > proposer.applied, server.lone_voter);
         let members = server.members.clone().filter(|_| rules.reconfig);
-        let members = members.map(|(version, text)| ActiveMembers { version, text, is_changing });
+        let members = members.map(|(version, text)| ActiveMembers { version, text, is_changing, lone_voter });
         let proposal = Proposal { proposer, is_silent: server.is_silent, frame_max: server.frame_max, members };
         self.leaders.proposals.insert(zxid, proposal);
     }

@@ -183,7 +183,6 @@ pub(crate) fn settings(run: &RunSettings) -> Settings {
         x509_super: run.x509_super.unwrap_or(default.x509_super),
         certificates: run.certificates.unwrap_or(default.certificates),
         multi_address: run.multi_address.unwrap_or(default.multi_address),
-        lone_voter: run.lone_voter.unwrap_or(default.lone_voter),
     }
 }
 
