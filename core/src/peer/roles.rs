@@ -171,12 +171,13 @@ impl Peer {
         }
         // A leader that was elected under a proposed configuration may not be in the active one.
         let listed = self.membership.active().and_then(|own| own.member(leader)).map(Member::quorum_list);
-        let Some(address) = listed.or_else(|| election.candidate(leader).cloned()) else {
+        let address = listed.or_else(|| election.candidate(leader).cloned());
+        let observer = self.replica.is_observer();
+        election.settle(if observer { VoterState::Observing } else { VoterState::Following }, vote);
+        let Some(address) = address else {
             self.state = State::Settling;
             return self.backoff.delay(Delay::UnknownLeader, now, &self.replica.cfg);
         };
-        let observer = self.replica.is_observer();
-        election.settle(if observer { VoterState::Observing } else { VoterState::Following }, vote);
         let master = choose_observer_master(leader, self.backoff.failed_syncs, &self.replica.cfg).filter(|_| observer);
         let (master, address) = master.unwrap_or((leader, address));
         // Only the zxid shows whether the leader is empty. The epoch in its vote may be its first one and not yet on
