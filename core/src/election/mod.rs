@@ -273,15 +273,15 @@ impl Election {
         let (reconfig, mutants, newer) = (self.reconfig, self.fle.mutants(), &mut self.newer_configs);
         let mut ctx = Ctx { now, own: self.fle.announcement(), out };
         self.links.on_link(link, event, &mut ctx, &mut |sid, n: &Notification<'_>| {
-            let leaderless = Some(sid).filter(|_| n.state == VoterState::Looking || n.vote.leader == me);
+            let source = if n.state == VoterState::Looking || n.vote.leader == me { sid } else { n.vote.leader };
             let mut address = None;
             if let Some(text) = n.config.filter(|text| reconfig && **text != own[..]) {
                 match candidates::parse_introduction(text) {
                     Some((candidate, at, text)) if candidate == n.vote.leader && *text == own[..] => {
                         address = Some(at.into())
                     }
-                    Some((.., text)) => newer.record(&own, text, leaderless, mutants),
-                    None => newer.record(&own, text, leaderless, mutants),
+                    Some((.., text)) => newer.record(&own, text, source, mutants),
+                    None => newer.record(&own, text, source, mutants),
                 }
             }
             let arrival =

@@ -27,20 +27,20 @@ pub(super) struct NewerConfigs {
     unconfirmed: Vec<Bytes>,
     /// The newest configuration that was received twice.
     newest: Option<Bytes>,
-    /// The server that has sent it last, unless that has a leader other than this server.
-    leaderless_sender: Option<Sid>,
+    /// The leader of the server that has sent it last, or that sender if it has no leader other than this server.
+    source: Option<Sid>,
 }
 
 impl NewerConfigs {
     /// Records a configuration if it is newer than both this server's `own` and the newest accepted one.
-    pub(super) fn record(&mut self, own: &[u8], text: &[u8], leaderless_sender: Option<Sid>, mutants: Mutants) {
+    pub(super) fn record(&mut self, own: &[u8], text: &[u8], source: Sid, mutants: Mutants) {
         let known = self.newest.as_ref().map_or(own, |news| &news[..]);
         if Ensemble::version_of(text) <= Ensemble::version_of(known) {
             return;
         }
         plant!(mutants, NewsOfMembersBelievedAtOnce => self.unconfirmed.push(Bytes::copy_from_slice(text)));
         if let Some(at) = self.unconfirmed.iter().position(|seen| **seen == *text) {
-            (self.newest, self.leaderless_sender) = (Some(self.unconfirmed.remove(at)), leaderless_sender);
+            (self.newest, self.source) = (Some(self.unconfirmed.remove(at)), Some(source));
             return;
         }
         if self.unconfirmed.len() == MAX_UNCONFIRMED {
@@ -95,9 +95,10 @@ impl Election {
         self.newer_configs.newest.take()
     }
 
-    /// Returns the server that has sent that configuration, unless it has a leader other than this server.
-    pub(crate) const fn leaderless_sender(&self) -> Option<Sid> {
-        self.newer_configs.leaderless_sender
+    /// Returns the leader of the server that has sent that configuration, or the sender if it has no other leader than
+    /// this server.
+    pub(crate) const fn configuration_source(&self) -> Option<Sid> {
+        self.newer_configs.source
     }
 
     /// Skips the election because the previous leader has named its successor. Returns the vote and round that this
@@ -125,9 +126,9 @@ mod tests {
             (b"", false),
         ] {
             let before = news.newest.clone();
-            news.record(own, text, None, Mutants::default());
+            news.record(own, text, Sid(2), Mutants::default());
             assert_eq!(news.newest, before, "{text:?} was received only once");
-            news.record(own, text, None, Mutants::default());
+            news.record(own, text, Sid(2), Mutants::default());
             assert_eq!(news.newest != before, accepted, "{text:?}");
         }
     }

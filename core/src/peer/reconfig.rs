@@ -95,11 +95,11 @@ impl Peer {
 
     /// See [`Source::Hearsay`].
     fn is_hearsay(&self, text: &Bytes) -> bool {
-        let sender = self.election.as_ref().and_then(Election::leaderless_sender);
-        let sender = sender.filter(|_| self.replica.disk.health() == Health::Empty);
-        sender.zip(self.membership.active()).is_some_and(|(sender, own)| {
+        let source = self.election.as_ref().and_then(Election::configuration_source);
+        let source = source.filter(|_| self.replica.disk.health() == Health::Empty);
+        source.zip(self.membership.active()).is_some_and(|(source, own)| {
             let offered = Configuration::read(text.clone());
-            offered.is_some_and(|next| !next.is_voter(sender) && bypasses(self.replica.cfg.sid, &next, own))
+            offered.is_some_and(|next| !next.is_voter(source) && bypasses(self.replica.cfg.sid, &next, own))
         })
     }
 }
