@@ -52,9 +52,15 @@ impl Disk {
 
     /// Has the watermark written and synced, if it is time to measure the disk again.
     pub(super) fn measure_if_due(&mut self) {
-        if self.measure_at().is_some_and(|at| at <= self.now) {
+        if self.measure_at().is_none_or(|at| at > self.now) {
+            return;
+        }
+        if self.tasks.is_idle() {
             self.speed.measured_at = None;
             self.mark.sync_soon();
+        } else {
+            // An election may be waiting for these writes, and they would queue behind the measurement.
+            self.speed.measured_at = Some(self.now);
         }
     }
 
