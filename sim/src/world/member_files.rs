@@ -1,7 +1,7 @@
 //! Simulates the dynamic configuration files that a server reads at its next start.
 
 use bytes::Bytes;
-use quorate_core::config::Configuration;
+use quorate_core::config::{Configuration, Ensemble, Member, MemberKind};
 use quorate_core::event::Event;
 use quorate_core::ids::{Sid, Zxid};
 
@@ -9,13 +9,22 @@ use crate::world::World;
 
 impl World<'_> {
     /// Writes the active configuration, as the real server does. The write sometimes fails, so the next start begins
-    /// with an older configuration and must correct it from the log.
+    /// with an older configuration and must correct it from the log. The manual rules that out for a list that shares
+    /// no server with the file, because the data would then look like a copy (docs/membership.md).
     pub(super) fn write_members(&mut self, n: usize, text: &Bytes) {
-        let node = &mut self.nodes[n];
-        let own =
-            Configuration::read(text.clone()).filter(|members| members.member(Sid(node.identity as i64 + 1)).is_some());
-        if own.is_some() && node.crash_stream.permille(700) {
-            node.members = own;
+        let (node, Some(next)) = (&mut self.nodes[n], Configuration::read(text.clone())) else { return };
+        let sid = Sid(node.identity as i64 + 1);
+        let outdated = node.members.clone().filter(|old| !old.shares_a_member_with(&next));
+        if next.member(sid).is_some() {
+            if node.crash_stream.permille(700) || outdated.is_some() {
+                node.members = Some(next);
+            }
+        } else if let Some(former) = outdated.as_ref().and_then(|old| old.member(sid)) {
+            // A removed server starts with its former line as an observer.
+            let mut members = next.members.clone();
+            members.push(Member { kind: MemberKind::Observer, group: None, weight: 1, ..former.clone() });
+            members.sort_by_key(|member| member.sid);
+            node.members = Some(Configuration::new(Ensemble { members, version: 0 }));
         }
     }
 
