@@ -44,6 +44,8 @@ def enable_tls(context: Context) -> None:
     servers, keys = ensemble.servers, context.directory
     create_ca, *create_key = commands("Keys and certificates")
     script = [create_ca] + [line.replace("zk1", name) for name in ("zk1", "zk2", "zk3", "app") for line in create_key]
+    # The server lines here have the loopback address instead of these names.
+    script = [line.replace("subjectAltName=", "subjectAltName=IP:127.0.0.1,") for line in script]
     subprocess.run(["sh", "-ec", "\n".join(script)], cwd=keys, capture_output=True, check=True)
     (restart,) = blocks("upgrading.md", "Rolling restart")
     probe = re.search(r"until (curl .*?);", restart)[1]
