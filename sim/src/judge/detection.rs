@@ -14,6 +14,7 @@ use crate::spec::latency::{high_mean, round_trip};
 use crate::spec::{FaultKind, FaultSpec, RunSettings, RunSpec, setup};
 use crate::world::World;
 use crate::world::hook::Moment;
+use crate::world::network::End;
 
 /// The round trips of a request that cover a longer timeout for distant servers, the pre-vote and the election.
 const ROUND_TRIPS: u64 = 4;
@@ -31,6 +32,8 @@ pub(super) struct Detection {
     key: Micros,
     /// Until when round trips may have been long.
     delayed_until: Micros,
+    /// Until when a server that has joined may not have had the first PING, which gives it the timeout.
+    joining_until: Micros,
     /// The longest recent fsync of each server, and until when it may count.
     slow_disks: Vec<(Micros, Micros)>,
     /// The failed leader, when it failed, and when it must have been replaced.
@@ -43,6 +46,7 @@ impl Judge for Detection {
         match *moment {
             Moment::Fault(fault) => self.observe_fault(world, fault),
             Moment::Event(_, Event::Established { .. }) | Moment::Healed => self.awaited = None,
+            Moment::Event(_, Event::UpToDate { .. }) => self.joining_until = world.now + self.key,
             Moment::Time => {
                 if let Some((n, since, deadline)) = self.awaited.take_if(|(.., deadline)| *deadline < world.now) {
                     let happened = format!("the leader has been out of reach since {} ms", since / 1000);
@@ -60,7 +64,7 @@ impl Detection {
         let applies = spec.kind_with(settings) == RunKind::Production && is_undisturbed(spec, settings);
         let key_ms = setup::leader_timeout_ms(spec, settings).filter(|_| applies)?;
         let key = key_ms.max(settings.restart_leader_timeout.unwrap_or(0)).unsigned_abs() * 1000;
-        Some(Self { key, delayed_until: 0, slow_disks: vec![(0, 0); spec.servers()], awaited: None })
+        Some(Self { key, delayed_until: 0, joining_until: 0, slow_disks: vec![(0, 0); spec.servers()], awaited: None })
     }
 
     fn observe_fault(&mut self, world: &World<'_>, fault: &FaultSpec) {
@@ -72,8 +76,8 @@ impl Detection {
         let lasts = fault.hold_ms.map_or(Micros::MAX, |ms| ms.unsigned_abs().saturating_mul(1000));
         // Another fault during a failover may prolong it.
         self.awaited = failed_leader(world, fault)
-            .filter(|_| self.awaited.is_none())
-            .filter(|n| !(is_deafening(world, fault, *n) && world.now < self.delayed_until))
+            .filter(|_| self.awaited.is_none() && world.now >= self.joining_until)
+            .filter(|n| !is_deafening(world, fault, *n) || (world.now >= self.delayed_until && can_ask(world, *n)))
             .map(|n| (n, self.bound(world, n)))
             .filter(|(_, bound)| lasts > *bound)
             .map(|(n, bound)| (n, world.now, world.now + bound));
@@ -129,6 +133,15 @@ impl Detection {
 /// Returns whether the leader can still send. Its followers then ignore its questions for a while after a stall.
 fn is_deafening(world: &World<'_>, fault: &FaultSpec, leader: usize) -> bool {
     fault.kind == FaultKind::OneWay && world.named(fault.to.as_ref())[leader]
+}
+
+/// Returns whether the leader has an election connection to every other voter. It cannot open one while it is deaf.
+fn can_ask(world: &World<'_>, leader: usize) -> bool {
+    let is_connected = |n: usize| {
+        let joins = |end: &End| end.alive && end.opened && [leader, n].contains(&(end.host as usize));
+        world.net.all().any(|(_, conn)| conn.port == Port::Election && conn.ends.iter().all(joins))
+    };
+    (0..world.nodes.len()).filter(|n| is_left(world, leader, *n) && world.spec.is_voter(*n)).all(is_connected)
 }
 
 fn is_left(world: &World<'_>, leader: usize, n: usize) -> bool {

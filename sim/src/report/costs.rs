@@ -58,6 +58,9 @@ pub struct Costs {
     /// When each server lacked contact with a quorum.
     #[serde(skip)]
     pub(crate) gaps: Vec<Vec<Gap>>,
+    /// From when to when a former leader has waited for the next one.
+    #[serde(skip)]
+    pub(crate) deposed: Vec<Gap>,
 }
 
 /// A connection that ended against the will of its client.
@@ -180,6 +183,9 @@ pub(crate) struct Ledger {
     pub(crate) contacts: Contacts,
     /// The last time for which each server did not serve.
     leaderless: Vec<Gap>,
+    /// The servers that have led, and have not followed since.
+    leaders: BTreeSet<usize>,
+    deposed: Vec<Gap>,
 }
 
 impl Ledger {
@@ -202,6 +208,8 @@ impl Ledger {
             is_healed: false,
             contacts: Contacts::new(spec.servers()),
             leaderless: vec![Gap { since: 0, until: u64::MAX }; spec.servers()],
+            leaders: BTreeSet::new(),
+            deposed: Vec::new(),
         }
     }
 
@@ -220,6 +228,10 @@ impl Ledger {
     fn observe_service(&mut self, now_ms: u64, node: usize, event: &Event) {
         let gap = &mut self.leaderless[node];
         if event.begins_service() {
+            if gap.until == u64::MAX && self.leaders.remove(&node) {
+                self.deposed.push(Gap { until: now_ms, ..*gap });
+            }
+            self.leaders.extend(matches!(event, Event::Established { .. }).then_some(node));
             gap.until = gap.until.min(now_ms);
         } else if gap.until < u64::MAX && matches!(event, Event::RoleChanged { role: Role::Looking, .. }) {
             *gap = Gap { since: now_ms, until: u64::MAX };
@@ -346,6 +358,7 @@ impl Ledger {
         let clients: Vec<ClientCosts> = self.accounts.iter().map(of).collect();
         let sum = |count: fn(&ClientCosts) -> u64| clients.iter().map(count).sum();
         let created = self.timed.iter().filter(|(_, seen)| **seen).map(|(path, _)| path);
+        let waiting = self.leaders.iter().map(|n| self.leaderless[*n]);
         Costs {
             lost_writes: self.ancestry.lost_writes(),
             lost_sessions: sum(|client| client.lost_sessions),
@@ -362,6 +375,7 @@ impl Ledger {
             elections_ms: self.elections_ms.clone(),
             remaining: created.filter(|path| !self.removed_ms.contains_key(*path)).cloned().collect(),
             gaps: self.contacts.gaps(),
+            deposed: self.deposed.iter().copied().chain(waiting.filter(|gap| gap.until == u64::MAX)).collect(),
             clients,
         }
     }

@@ -66,8 +66,9 @@ impl Failover {
             .filter(|(other, _)| **other > before)
             .any(|(_, previous)| *previous > before);
         let has_history = !server.is_replaced && peer.role() != Role::Recovering && !has_missed_epoch;
-        let awaits_move =
-            *why == CloseReason::Failover(Fallback::Handshake) && peer.applied_zxid() < peer.logged_zxid();
+        // An observer gets no record before its commit.
+        let may_be_pending = peer.applied_zxid() < peer.logged_zxid() || !world.spec.is_voter(n);
+        let awaits_move = *why == CloseReason::Failover(Fallback::Handshake) && may_be_pending;
         let is_unsettled = client.may_have_moved()
             || awaits_move
             || world.now - regular_since < world.ticks(1) + held_ms.unwrap_or(0).unsigned_abs() * 1000;

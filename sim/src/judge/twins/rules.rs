@@ -340,11 +340,7 @@ impl Rules<'_> {
             // Sessions expire at the end of a tick.
             let allowed = latest + stalled + 2 * self.spec.timing.tick_ms.unsigned_abs();
             let allowed = allowed + self.missed_check_ms(path, latest);
-            // An old leader passes on no timers if its own slow disk has kept its hold stuck.
-            let hold_ms = self.spec.limits.failover_hold_ms.unsigned_abs();
-            let has_lost_timers = self.own.first_leader.is_some_and(|n| self.join_ms(n) >= hold_ms.max(1))
-                && self.own.leader_changes > 0
-                && own <= allowed + self.container_check_ms();
+            let has_lost_timers = self.has_lost_timers() && own <= allowed + self.container_check_ms();
             let is_late = own > allowed && !has_lost_sessions;
             let is_slow = has_lost_timers || own <= allowed + self.slower_failover_ms();
             (is_late && !self.exceptions.allow(Exception::SlowRecovery, is_slow)).then(|| {
@@ -352,6 +348,15 @@ impl Rules<'_> {
                 format!("{path} exists until {own}, and until {latest} on the model of ZooKeeper")
             })
         })
+    }
+
+    /// Returns whether a fault has kept an old leader's hold stuck, so that it has passed on no timers.
+    fn has_lost_timers(&self) -> bool {
+        let hold_ms = self.spec.limits.failover_hold_ms.unsigned_abs();
+        self.own
+            .deposed
+            .iter()
+            .any(|gap| gap.until - gap.since >= hold_ms.saturating_sub(2) && self.follows_fault(gap.since, 0))
     }
 
     /// Returns by how much a slow disk has made a failover longer than in every reference. No timer runs without a

@@ -143,7 +143,7 @@ impl Leader {
     /// Checks that no `sync` is left unanswered if nothing is left to wait for.
     pub(super) fn settle_syncs(&self, cx: &mut Context<'_>) {
         // A follower that joins during a round, or that a reconfiguration makes a voter, counts from a later PING on.
-        let has_echoed = |link: &Link| link.stage == Stage::Up && link.fresh_since.is_none() && link.pings.is_empty();
+        let has_echoed = |link: &Link| link.stage == Stage::Up && !link.is_fresh && link.pings.is_empty();
         let confirms = |n| self.links.iter().any(|link| link.server == n && !link.is_observer && has_echoed(link));
         if self.committed == self.last && self.reconfigs.is_empty() {
             let waiting =

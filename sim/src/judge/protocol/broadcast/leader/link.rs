@@ -109,8 +109,10 @@ pub(super) struct Link {
     pub(super) echoed: u64,
     /// The input that sent UPTODATE.
     pub(super) up_since: u64,
-    /// When it was sent, until the learner is sure to have been sent a periodic PING since.
-    pub(super) fresh_since: Option<Millis>,
+    /// When it was sent.
+    pub(super) up_ms: Millis,
+    /// Whether the learner may not have been sent a periodic PING since.
+    pub(super) is_fresh: bool,
     /// When the last PING was sent, or when PINGs became due.
     pub(super) pinged_ms: Millis,
     /// When the learner last sent bytes or consumed a backlog.
@@ -154,7 +156,8 @@ impl Link {
             pings: VecDeque::new(),
             echoed: 0,
             up_since: 0,
-            fresh_since: None,
+            up_ms: Millis::MIN,
+            is_fresh: false,
             pinged_ms: cx.now,
             heard_ms: cx.now,
             advanced_ms: cx.now,

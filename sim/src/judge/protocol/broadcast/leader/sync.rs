@@ -150,7 +150,7 @@ impl Leader {
         let (sid, stage) = (link.info.sid, link.stage);
         let holds = stage == Stage::Acked && self.phase == Phase::Established;
         require!(cx, UpToDate, holds, "it sends UPTODATE to server {sid} in the stage {stage:?}");
-        link.fresh_since = Some(cx.now);
+        (link.up_ms, link.is_fresh) = (cx.now, true);
         (link.stage, link.up_since, link.released) = (Stage::Up, cx.replica.input.number, cx.replica.input.number);
     }
 

@@ -108,11 +108,11 @@ impl Leader {
         }
         self.timers.reviewed_ms = cx.now;
         for link in &mut self.links {
-            link.fresh_since.take_if(|since| cx.now >= *since + interval);
+            link.is_fresh &= cx.now < link.up_ms + interval;
             let (sid, stage, silent) = (link.info.sid, link.stage, cx.now - link.heard_ms);
-            // UPTODATE shortens a learner's time limit, and the leader applies that only at its next check.
-            if link.fresh_since.is_none() && (!link.is_fed(self.phase) || link.undrained > 0) {
-                let holds = cx.now <= link.deadline(link.starved_ms, cx) + cx.cfg.timing.tick_ms;
+            if !link.is_fed(self.phase) || link.undrained > 0 {
+                // UPTODATE shortens a learner's time limit, and the leader applies that only at its next check.
+                let holds = cx.now <= link.deadline(link.starved_ms, cx).max(link.up_ms) + cx.cfg.timing.tick_ms;
                 require!(cx, LearnerDropped, holds, "it keeps server {sid} in the stage {stage:?} after {silent} ms");
             }
             if stage >= Stage::Forwarding || (stage >= Stage::Waiting && link.is_quorate() && !link.is_in_snapshot) {
