@@ -32,8 +32,8 @@ pub(super) struct Detection {
     key: Micros,
     /// Until when round trips may have been long.
     delayed_until: Micros,
-    /// Until when a server that has joined may not have had the first PING, which gives it the timeout.
-    joining_until: Micros,
+    /// Until when a follower may not have had a PING with the current timeout, after its sync or a pause.
+    unpinged_until: Micros,
     /// The longest recent fsync of each server, and until when it may count.
     slow_disks: Vec<(Micros, Micros)>,
     /// The failed leader, when it failed, and when it must have been replaced.
@@ -46,7 +46,9 @@ impl Judge for Detection {
         match *moment {
             Moment::Fault(fault) => self.observe_fault(world, fault),
             Moment::Event(_, Event::Established { .. }) | Moment::Healed => self.awaited = None,
-            Moment::Event(_, Event::UpToDate { .. }) => self.joining_until = world.now + self.key,
+            Moment::Event(_, Event::UpToDate { .. }) => {
+                self.unpinged_until = self.unpinged_until.max(world.now + self.key)
+            }
             Moment::Time => {
                 if let Some((n, since, deadline)) = self.awaited.take_if(|(.., deadline)| *deadline < world.now) {
                     let happened = format!("the leader has been out of reach since {} ms", since / 1000);
@@ -64,7 +66,7 @@ impl Detection {
         let applies = spec.kind_with(settings) == RunKind::Production && is_undisturbed(spec, settings);
         let key_ms = setup::leader_timeout_ms(spec, settings).filter(|_| applies)?;
         let key = key_ms.max(settings.restart_leader_timeout.unwrap_or(0)).unsigned_abs() * 1000;
-        Some(Self { key, delayed_until: 0, joining_until: 0, slow_disks: vec![(0, 0); spec.servers()], awaited: None })
+        Some(Self { key, delayed_until: 0, unpinged_until: 0, slow_disks: vec![(0, 0); spec.servers()], awaited: None })
     }
 
     fn observe_fault(&mut self, world: &World<'_>, fault: &FaultSpec) {
@@ -76,12 +78,15 @@ impl Detection {
         let lasts = fault.hold_ms.map_or(Micros::MAX, |ms| ms.unsigned_abs().saturating_mul(1000));
         // Another fault during a failover may prolong it.
         self.awaited = failed_leader(world, fault)
-            .filter(|_| self.awaited.is_none() && world.now >= self.joining_until)
+            .filter(|_| self.awaited.is_none() && world.now >= self.unpinged_until)
             .filter(|n| !is_deafening(world, fault, *n) || (world.now >= self.delayed_until && can_ask(world, *n)))
             .map(|n| (n, self.bound(world, n)))
             .filter(|(_, bound)| lasts > *bound)
             .map(|(n, bound)| (n, world.now, world.now + bound));
         let end = world.now.saturating_add(lasts);
+        if fault.kind == K::Pause {
+            self.unpinged_until = self.unpinged_until.max(end.saturating_add(self.key));
+        }
         match fault.kind {
             K::SlowDisk => {
                 let n = fault.node.as_deref().and_then(crate::base::names::server);

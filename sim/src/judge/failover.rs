@@ -107,6 +107,8 @@ impl Judge for Failover {
             // A fault may destroy the last replies of a connection.
             Moment::Fault(fault) if !is_planned(fault.kind) => self.orderly.clear(),
             Moment::LostPower { .. } => self.orderly.clear(),
+            // A session may have expired in a history that was given up.
+            Moment::Resumed => self.expiries = Expiries::default(),
             _ => {}
         }
     }
