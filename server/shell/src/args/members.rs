@@ -22,9 +22,9 @@ pub const MEMBERS_EXAMPLES: &str = "Examples:
   quorate members resolve --admin zk1:8080 --keep 1        continue with the history of server 1
   quorate members resolve zoo.cfg --keep 1                 the same on each stopped server, without admin ports or the super user
 
-Membership changes need reconfigEnabled=true on the servers and WRITE permission on /zookeeper/config, which the super
-user has. `lead` needs the four-letter words rqld and srvr in 4lw.commands.whitelist. The admin servers are used by
-`resolve`, and to show why members do not serve.
+Membership changes need `serve --join` or reconfigEnabled=true, and WRITE permission on /zookeeper/config, which the
+super user has. `lead` needs the four-letter words rqld and srvr in 4lw.commands.whitelist. The admin servers are used
+by `resolve`, and to show why members do not serve.
 
 Exit codes: 0 success (with --dry-run: the change is possible); 1 the change was refused, would lose quorum or is
 not complete; 2 usage error.";
