@@ -25,7 +25,8 @@ pub(crate) enum Source {
     /// It is active on a server whose [relation](super::Relation::gives_members) allows that.
     Peer,
     /// The same, but that server's leader has no vote in it, or the server itself if it has no leader. This one is
-    /// empty, and would have a quorum without most of its own list. It could begin a history although the sender has data.
+    /// empty, and would have a quorum without most of its own list. It could then begin a history, although the sender
+    /// has data.
     Hearsay,
     /// It is that of a leader with which the server synchronises.
     Leader,
