@@ -2,7 +2,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>quorate</groupId>
   <artifactId>quorate-test</artifactId>
-  <version>0.3.0</version>
+  <version>0.4.0</version>
   <name>Quorate test kit</name>
   <description>Tests ZooKeeper applications against real Quorate servers, with faults.</description>
   <licenses>

@@ -10,7 +10,7 @@ metadata:
     app.kubernetes.io/component: backup
     app.kubernetes.io/instance: quorate
     app.kubernetes.io/name: quorate
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
   annotations:
     helm.sh/resource-policy: keep
 spec:
@@ -27,7 +27,7 @@ metadata:
     app.kubernetes.io/component: backup
     app.kubernetes.io/instance: quorate
     app.kubernetes.io/name: quorate
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
 spec:
   # A destination has one writer, so the old pod must end before the new one starts.
   replicas: 1
@@ -54,7 +54,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: backup
-          image: "quorate:0.3.0"
+          image: "quorate:0.4.0"
           imagePullPolicy: IfNotPresent
           command: [quorate, backup, $(BACKUP), --follow, --keep-for, 7d, --admin, $(ADMIN)]
           env:

@@ -10,7 +10,7 @@ metadata:
     app.kubernetes.io/component: server
     app.kubernetes.io/instance: quorate
     app.kubernetes.io/name: quorate
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
 spec:
   podSelector:
     matchLabels: {app: quorate}
@@ -41,7 +41,7 @@ metadata:
     app.kubernetes.io/component: server
     app.kubernetes.io/instance: quorate
     app.kubernetes.io/name: quorate
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
 spec:
   maxUnavailable: 1
   selector:
@@ -56,7 +56,7 @@ metadata:
     app.kubernetes.io/component: server
     app.kubernetes.io/instance: quorate
     app.kubernetes.io/name: quorate
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
 ---
 # The servers may read the number of their own replicas, and nothing else.
 apiVersion: rbac.authorization.k8s.io/v1
@@ -68,7 +68,7 @@ metadata:
     app.kubernetes.io/component: server
     app.kubernetes.io/instance: quorate
     app.kubernetes.io/name: quorate
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
 rules:
   - apiGroups: [apps]
     resources: [statefulsets/scale]
@@ -84,7 +84,7 @@ metadata:
     app.kubernetes.io/component: server
     app.kubernetes.io/instance: quorate
     app.kubernetes.io/name: quorate
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: quorate}
 subjects:
   - {kind: ServiceAccount, name: "quorate"}
@@ -98,7 +98,7 @@ metadata:
     app.kubernetes.io/component: server
     app.kubernetes.io/instance: quorate
     app.kubernetes.io/name: quorate
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
 spec:
   type: ClusterIP
   selector: {app: quorate}
@@ -117,7 +117,7 @@ metadata:
     app.kubernetes.io/component: server
     app.kubernetes.io/instance: quorate
     app.kubernetes.io/name: quorate
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
 spec:
   clusterIP: None
   # The servers must resolve each other's names to form a quorum, before any of them is ready.
@@ -139,7 +139,7 @@ metadata:
     app.kubernetes.io/component: server
     app.kubernetes.io/instance: quorate
     app.kubernetes.io/name: quorate
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
 spec:
   serviceName: quorate-members
   # The servers read this number from the API, so changing it restarts none of them.
@@ -180,7 +180,7 @@ spec:
             topologyKey: kubernetes.io/hostname
       containers:
         - name: quorate
-          image: "quorate:0.3.0"
+          image: "quorate:0.4.0"
           imagePullPolicy: IfNotPresent
           env:
             - {name: QUORATE_JOIN, value: "quorate-{ordinal}.quorate-members"}
