@@ -347,10 +347,14 @@ impl Links {
         self.remotes.iter().filter(|(_, r)| r.channel.is_some()).map(|(s, _)| s)
     }
 
-    /// Sends a notification to every voter.
+    /// Sends a notification to every voter, and to an introduced candidate that it supports.
     pub fn broadcast(&mut self, ctx: &mut Ctx<'_>) {
         for i in 0..self.voters.len() {
             self.send(self.voters[i], ctx);
+        }
+        let leader = ctx.own.vote.leader;
+        if leader != self.me && self.candidates().address(leader).is_some() && !self.voters.contains(&leader) {
+            self.send(leader, ctx);
         }
     }
 
