@@ -234,6 +234,8 @@ impl Peer {
             return;
         }
         let is_call = report.known().is_some() && !joining.probes.responses().contains_key(&sid);
+        // A probe may be older than this server's own report, so it must not confirm a removal.
+        let withdraws = !report.is_available && joining.exceeded_size().is_none();
         let earlier = joining.applicants.remove(&sid).filter(|earlier| earlier.line == line);
         joining.foreign_callers.remove(&sid);
         if is_foreign {
@@ -243,7 +245,7 @@ impl Peer {
             joining
                 .applicants
                 .insert(sid, Applicant { line, until, synced_since: earlier.and_then(|a| a.synced_since) });
-        } else if joining.members == Members::Unknown && (!report.is_available || (is_call && report.has_history)) {
+        } else if joining.members == Members::Unknown && (withdraws || (is_call && report.has_history)) {
             // The sender may stop on this server's response, so its earlier offer must not found an ensemble. Or it
             // belongs to an ensemble that this server's list does not cover.
             joining.probes.replace(sid, report, out);
