@@ -132,6 +132,15 @@ impl Disk {
         self.provenance.stored.iter().for_each(|stored| stored.write(io));
     }
 
+    /// Records the identity that the tree of a new snapshot would give. The oldest znode may have been deleted since
+    /// the file was written, and a start without that snapshot's lineage would then take the history for another.
+    pub(crate) fn note_identity_of_tree(&mut self, of_tree: Option<Identity>, out: &mut Outbox) {
+        if let Some(stored) = self.provenance.stored.as_mut().filter(|stored| stored.of_tree != of_tree && !self.dead) {
+            stored.of_tree = of_tree;
+            stored.write(&mut Io { out, jobs: &mut self.jobs });
+        }
+    }
+
     /// Returns the provenance of the history that recovery has read. `of_tree` is the identity that the tree would
     /// give, and `checksum_at` looks up a transaction in memory.
     pub(crate) fn recovered_provenance(

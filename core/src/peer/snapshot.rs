@@ -12,6 +12,7 @@ use crate::peer::Peer;
 use crate::peer::replica::Replica;
 use crate::peer::state::State;
 use crate::tree::SnapshotPressure;
+use crate::zab::history::identity_of;
 
 /// The interval between two chunks of a rate-limited snapshot, in ms.
 const CHUNK_INTERVAL_MS: Millis = 4;
@@ -84,6 +85,7 @@ impl Replica {
         self.tree.begin_walk();
         if !self.history.is_tentative() {
             self.disk.write_lineage(Lane::Bulk, (zxid, self.tree.digest()), self.history.lineage(), out);
+            self.disk.note_identity_of_tree(identity_of(&self.tree), out);
         }
         let last_logged = self.disk.last_logged();
         let later = self.history.after(zxid.max(self.history.floor()));

@@ -24,7 +24,7 @@ use crate::wire::txn::{SubTxn, TxnHeader};
 use crate::wire::txnlog::Record;
 use ahead::Ahead;
 pub(crate) use ahead::SLOW_LOG_MS;
-pub(crate) use provenance::top_level;
+pub(crate) use provenance::{identity_of, top_level};
 
 #[doc(hidden)]
 pub use crate::compat::zab_history::*;

@@ -19,7 +19,7 @@ pub(crate) fn top_level(tree: &DataTree) -> impl Iterator<Item = StatPersisted> 
 
 /// Returns the identity that derives from the znode that is likely to live longest: the oldest top-level one, and a
 /// persistent one if there is any.
-fn identity_of(tree: &DataTree) -> Option<Identity> {
+pub(crate) fn identity_of(tree: &DataTree) -> Option<Identity> {
     let oldest = top_level(tree).min_by_key(|stat| (stat.ephemeral_owner != 0, stat.czxid))?;
     Some(Identity::of_znode(oldest.czxid, oldest.ctime))
 }
