@@ -310,7 +310,8 @@ impl Server {
         } else if packet.kind == kind::NEWLEADER {
             let offered = version_of(packet.data);
             let is_early = self.term.as_ref().is_some_and(|term| !term.is_established);
-            let logged = history.in_log(peer.logged_zxid()).next().filter(|(at, _)| *at > self.applied);
+            let newest = history.in_log(peer.logged_zxid()).next();
+            let logged = newest.filter(|(at, next)| *at > self.applied && next.version > active);
             let holds = match self.pending.as_ref().or(logged.map(|(_, next)| next)).filter(|_| is_early) {
                 Some(next) => packet.data == &next.text()[..],
                 None if active == 0 && self.term.as_ref().is_none_or(|term| term.members.proposed.is_none()) => {
