@@ -71,6 +71,8 @@ pub(crate) struct Close {
     pub(crate) server: usize,
     /// For how long that server had been without a leader.
     pub(crate) leaderless_ms: u64,
+    /// For how long nothing that the client had sent had arrived, if it has had an event meanwhile.
+    pub(crate) one_way_ms: u64,
 }
 
 impl Costs {
@@ -136,6 +138,9 @@ struct Account {
     /// When each unanswered request was sent, and whether it is a read.
     requests: VecDeque<(u64, bool)>,
     replied_ms: u64,
+    /// When the client first sent anything since the last of its bytes arrived.
+    unheard_since_ms: Option<u64>,
+    last_event_ms: u64,
     /// For each path with a persistent watch, the acknowledged changes less the events.
     events_due: BTreeMap<String, i64>,
 }
@@ -218,6 +223,19 @@ impl Ledger {
         self.accounts[client].is_leaving = true;
     }
 
+    /// Records that a client has sent bytes.
+    pub(crate) fn client_sent(&mut self, client: usize, now_ms: u64) {
+        self.accounts
+            .get_mut(client)
+            .into_iter()
+            .for_each(|account| _ = account.unheard_since_ms.get_or_insert(now_ms));
+    }
+
+    /// Records that bytes of a client have arrived.
+    pub(crate) fn client_heard(&mut self, client: usize) {
+        self.accounts.get_mut(client).into_iter().for_each(|account| account.unheard_since_ms = None);
+    }
+
     /// Records that a server has read from a quorum connection. That is no contact while it is still joining its leader.
     pub(crate) fn received(&mut self, now_ms: u64, flow: &Flow, is_quorum: IsQuorum<'_>) {
         if self.leaderless[flow.to].until < u64::MAX {
@@ -298,7 +316,9 @@ impl Ledger {
                     // The client may notice the close only when it gives up.
                     let is_recent = until.saturating_add(timeout_ms * 2 / 3) >= now_ms;
                     let leaderless_ms = if is_recent { until.min(now_ms) - since } else { 0 };
-                    account.close = Some(Close { at_ms: now_ms, server, leaderless_ms });
+                    let unheard_since_ms = account.unheard_since_ms.filter(|since| *since < account.last_event_ms);
+                    let one_way_ms = unheard_since_ms.map_or(0, |since| now_ms - since);
+                    account.close = Some(Close { at_ms: now_ms, server, leaderless_ms, one_way_ms });
                     account.waiting_ms = Some(since_ms);
                 }
             }
@@ -318,6 +338,7 @@ impl Ledger {
                 self.accounts[client].requests.push_back((now_ms, is_read));
             }
             Obs::Watch { client, kind: EventKind::DataChanged, path, .. } => {
+                self.accounts[client].last_event_ms = now_ms;
                 self.accounts[client].events_due.get_mut(path).into_iter().for_each(|due| *due -= 1);
             }
             _ => {}

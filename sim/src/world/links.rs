@@ -304,8 +304,17 @@ impl World<'_> {
         (conn.port == Port::Quorum && from.max(to) < self.servers()).then_some(flow)
     }
 
+    /// Returns the client at this end of a connection, if the run's costs are measured.
+    fn measured_client(&self, id: ConnId, side: usize) -> Option<usize> {
+        let conn = self.journal.ledger.as_ref().and_then(|_| self.net.peek(id))?;
+        (conn.ends[side].host as usize).checked_sub(self.servers())
+    }
+
     /// Sends bytes from a client or on an external connection.
     pub(crate) fn send_as_client(&mut self, id: ConnId, bytes: &[u8]) {
+        if let (Some(client), Some(ledger)) = (self.measured_client(id, 0), &mut self.journal.ledger) {
+            ledger.client_sent(client, self.now / 1000);
+        }
         let at = self.net.send(id, 0, self.now, &Sent::bytes(bytes));
         self.report_messages();
         self.arm(id, 0, at);
@@ -553,6 +562,9 @@ impl World<'_> {
         }
         if let (Some(flow), Some(ledger)) = (self.measured_flow(id, d, |dir| dir.received), &mut self.journal.ledger) {
             ledger.received(self.now / 1000, &flow, &|includes| self.voters.is_quorum(includes));
+        }
+        if let (Some(client), Some(ledger)) = (self.measured_client(id, d), &mut self.journal.ledger) {
+            ledger.client_heard(client);
         }
         if (sender.host as usize) < self.servers() && sender.alive {
             self.queue_drain(sender.host as usize, id, d);

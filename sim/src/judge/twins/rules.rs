@@ -210,6 +210,7 @@ impl Rules<'_> {
             let is_excused = |close: &&Close| {
                 self.exceptions.allow(Exception::LockSafety, self.lacked_contact(client, close))
                     || self.exceptions.allow(Exception::SlowRecovery, self.was_stuck(close))
+                    || self.exceptions.allow(Exception::SlowRecovery, self.lost_pings(client, close))
             };
             let needless: Vec<&Close> = client.closes.iter().filter(|close| !is_excused(close)).collect();
             let most = self.exceeded(c, needless.len() as u64, closes)?;
@@ -250,6 +251,12 @@ impl Rules<'_> {
         hold_ms > 0 && close.leaderless_ms + 2 >= hold_ms && self.follows_fault(close.at_ms, hold_ms)
     }
 
+    /// Returns whether faults have lost all of a client's pings, while events kept it on the connection.
+    fn lost_pings(&self, client: &ClientCosts, close: &Close) -> bool {
+        // The first ping follows a third of the timeout after the last request.
+        close.one_way_ms >= client.timeout_ms * 2 / 3 && self.stalls.iter().any(|stall| stall.cuts_clients)
+    }
+
     /// Returns for how long after a close the client could find no server that was in contact, at most. A server must
     /// be in contact for as long as the client takes to try it.
     fn exile_ms(&self, close: &Close) -> u64 {
@@ -269,6 +276,7 @@ impl Rules<'_> {
         let was_cut_off = |close| self.lacked_contact(client, close) && self.exile_ms(close) >= client.timeout_ms / 2;
         let had_no_leader = |close| self.exile_ms(close) >= client.timeout_ms;
         self.exceptions.allow(Exception::LockSafety, closes().any(was_cut_off))
+            || self.exceptions.allow(Exception::SlowRecovery, closes().any(|close| self.lost_pings(client, close)))
             || self.exceptions.allow(Exception::SlowRecovery, closes().any(had_no_leader))
     }
 
