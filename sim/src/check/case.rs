@@ -143,6 +143,7 @@ cases! {
     NonMemberRestarts "non-member-restarts" "a server restarts that the active configuration does not list",
     StandaloneReturns "standalone-member-returns" "a member enters an election with transactions that it made alone",
     EndsStandalone "member-ends-standalone" "the run ends while a member is standalone and has made transactions",
+    LeaveInFounding "leave-during-founding" "a server with `--join` is asked to leave before any leader was established",
     FounderExtended "founder-list-extended" "an operator gives server 1 a longer list, because a resize waits for that",
     ChecksResume "checks-resume" "the checks resume from the history that has survived an operator's step",
     StaleVolumeResolved "stale-volume-resolved" "an operator sets aside the volume of an earlier installation",

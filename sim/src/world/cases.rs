@@ -206,6 +206,9 @@ impl Cases {
                 counts.reach_if(Case::StopWithoutLog, has_no_log && server.applied.counter() > 0);
                 server.process.is_stopping = true;
             }
+            AdminCommand::Leave => {
+                counts.reach_if(Case::LeaveInFounding, self.servers.iter().all(|server| server.led.is_none()));
+            }
             AdminCommand::Resolve(Resolution::Keep) => {
                 counts.reach_if(Case::OperatorKeepsHistory, server.health == Some(Health::Damaged));
             }
