@@ -394,8 +394,12 @@ impl Links {
     /// `quiet` ms may be half-open and is replaced. The timeout doubles each time, to allow for a slow network.
     pub fn refresh(&mut self, quiet: Millis, ctx: &mut Ctx<'_>) {
         for i in 0..self.voters.len() {
-            self.drop_if_silent(self.voters[i], |remote| remote.channel, Millis::MIN, quiet, ctx);
-            self.send(self.voters[i], ctx);
+            let sid = self.voters[i];
+            self.drop_if_silent(sid, |remote| remote.channel, Millis::MIN, quiet, ctx);
+            // A handshake would make the other server drop the connection that it is opening.
+            if self.remotes.get(sid).is_none_or(|remote| remote.redial_at.is_none()) {
+                self.send(sid, ctx);
+            }
         }
     }
 
