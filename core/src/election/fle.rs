@@ -558,12 +558,12 @@ impl FastLeaderElection {
             // The others ignore the round of a server that abstains, so it takes theirs.
             self.round = n.round;
         }
-        let stale = n.round < self.round;
-        if n.vote.zxid == Zxid::NONE {
-            return if stale { Reaction::Answer(n.sid) } else { Reaction::Nothing };
+        if n.round < self.round {
+            // A voter that has missed the proposal answers a new voter in any round, so the two would never stop.
+            return if self.is_new_voter() { Reaction::Nothing } else { Reaction::Answer(n.sid) };
         }
-        if stale {
-            return Reaction::Answer(n.sid);
+        if n.vote.zxid == Zxid::NONE {
+            return Reaction::Nothing;
         }
         let mut changed = false;
         if n.round > self.round {

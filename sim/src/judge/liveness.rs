@@ -4,6 +4,7 @@
 mod leftovers;
 
 use quorate_core::event::Role;
+use quorate_core::peer::Peer;
 
 use super::join::unresized;
 use super::{Findings, Judge};
@@ -16,6 +17,7 @@ use crate::world::World;
 use crate::world::healing::{SLOWEST_ROUND_TRIP_TICKS, Stage};
 use crate::world::hook::{Moment, Ruling};
 use crate::world::node::Node;
+use crate::world::operators::join::sid;
 use leftovers::{find_leak, find_overdue_snapshot, longest_snapshot};
 
 /// The number of ticks allowed for a starting server to read its disk. Reading a slow disk in 64-byte chunks takes long
@@ -237,8 +239,15 @@ fn cannot_leave(world: &World<'_>) -> Option<Violation> {
 /// Explains why the healed quorum cannot trust enough disks, if so. Servers that manage their own membership are
 /// all healed, and must recover from lost disks without an operator. Corrupt ones may need `members resolve`.
 fn untrusted_quorum(world: &World<'_>) -> Option<String> {
-    let may_need_operator =
-        world.operators.orchestrator.is_none() || world.nodes.iter().any(|node| node.ground_truth.corrupt);
+    // A server that has not learned that a reconfiguration is committed needs the old voters too.
+    let needs_lost_disks = |peer: &Peer| {
+        let is_wiped = |n: usize| world.nodes[n].ground_truth.wiped;
+        let is_voter = |n: &usize| peer.config().ensemble.as_ref().is_some_and(|old| old.is_voter(sid(*n)));
+        peer.election().is_some_and(|election| election.proposed().is_some())
+            && (0..world.nodes.len()).filter(is_voter).all(is_wiped)
+    };
+    let may_need_operator = world.operators.orchestrator.is_none()
+        || world.nodes.iter().any(|node| node.ground_truth.corrupt || node.server().is_some_and(needs_lost_disks));
     world.journal.check().excuse(&world.progress.healed).filter(|_| may_need_operator)
 }
 

@@ -33,7 +33,7 @@ pub(super) enum Candidacy {
 }
 
 impl FastLeaderElection {
-    fn is_new_voter(&self) -> bool {
+    pub(super) fn is_new_voter(&self) -> bool {
         self.verifier.is_new(self.me) && self.looking() && self.can_vote()
     }
 
