@@ -243,8 +243,10 @@ impl Failover {
             // Its session must survive a move for as long as ZooKeeper would have waited.
             let logged_ms = peer.tree().sessions().get(&session).map_or(0, |ms| (*ms).into());
             let may_move = !is_local && timeout_ms.min(logged_ms) >= timing.tick_ms * timing.sync_limit;
-            held > silence_limit(timeout_ms, is_local, timing).min(longest_hold(timing))
-                || (may_move && stuck > timing.failover_hold_ms)
+            let is_stuck = stuck > timing.failover_hold_ms;
+            held > silence_limit(timeout_ms, is_local, timing)
+                || (held > longest_hold(timing) && (is_stuck || !is_local))
+                || (may_move && is_stuck)
         };
         if peer
             .front()

@@ -37,7 +37,8 @@ pub(super) fn close_at(facts: Facts, timing: &Timing) -> Millis {
     let lock = contact + if is_local { half.max(sync_ms) } else { half };
     let Some(Held { progress, silent_since }) = held else { return lock };
 
-    let stall = contact + sync_ms.max(timing.failover_hold_ms);
+    // A local session ends with its connection, so it is worth the wait while the hold advances.
+    let stall = if is_local { Millis::MAX } else { contact + sync_ms.max(timing.failover_hold_ms) };
     let (least, silent) = match silent_since {
         // The client needs time to move before it gives up a silent server.
         Some(since) => (progress, since + half),
@@ -87,6 +88,7 @@ mod tests {
         assert_eq!([0, 700, 9000].map(|progress| at(held(30_000, false, progress))), [2000, 2700, 10_000]);
         assert_eq!([4000, 6000, 7000, 10_000].map(|timeout| at(held(timeout, false, 0))), [2000, 3000, 3000, 2000]);
         assert_eq!(at(held(4000, true, 0)), 10_000);
+        assert_eq!([0, 9000, 30_000].map(|progress| at(held(40_000, true, progress))), [10_000, 11_000, 20_000]);
     }
 
     #[test]
@@ -104,7 +106,7 @@ mod tests {
         for (facts, timing) in all().into_iter().filter(|(facts, _)| facts.held.is_some()) {
             let at = close_at(facts, &timing);
             assert!(at <= close_at(Facts { held: None, ..facts }, &timing), "{facts:?}");
-            assert!(at <= timing.failover_hold_ms.max(5 * timing.tick_ms), "{facts:?}");
+            assert!(facts.is_local || at <= timing.failover_hold_ms.max(5 * timing.tick_ms), "{facts:?}");
         }
     }
 
