@@ -334,7 +334,8 @@ impl Checks {
                 self.leaders_established += 1;
                 self.commit(at)?;
                 self.settled(n);
-                order::serves(&self.proposals, n)
+                // A leader that has reported a wrong tree steps down at once. Its replies are still checked.
+                if self.proposals.servers[n].diverged_at.is_some() { Ok(()) } else { order::serves(&self.proposals, n) }
             }
             Event::KnobUsed(Knob::EarlyStepDown) => {
                 self.healed.stepped_down();

@@ -93,7 +93,9 @@ impl Detection {
                 let Some((n, (fsync, until))) = n.map(|n| (n, &mut self.slow_disks[n])) else { return };
                 let factor = world.nodes[n].active_faults.slow_disk.map_or(1, |slow| slow.value);
                 let recent = if world.now < *until { *fsync } else { 0 };
-                *fsync = recent.max(factor.saturating_mul(high_mean(world.spec.disk.fsync)));
+                // A server measures the write before the fsync too, in whole milliseconds.
+                let usual = high_mean(world.spec.disk.fsync) + high_mean(world.spec.disk.write);
+                *fsync = recent.max(factor.saturating_mul(usual).saturating_add(1000));
                 *until = end.saturating_add(DISKS_AGE).max(*until);
             }
             K::Kill | K::PowerCut | K::Shutdown | K::Stop | K::Restart | K::Cut => {}

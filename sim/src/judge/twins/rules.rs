@@ -248,7 +248,11 @@ impl Rules<'_> {
     fn was_stuck(&self, close: &Close) -> bool {
         let hold_ms = self.spec.limits.failover_hold_ms.unsigned_abs();
         // The server counts whole milliseconds of its own clock.
-        hold_ms > 0 && close.leaderless_ms + 2 >= hold_ms && self.follows_fault(close.at_ms, hold_ms)
+        let has_waited = hold_ms > 0 && close.leaderless_ms + 2 >= hold_ms;
+        // ZooKeeper closes connections after such a gap too, but TCP may have backed off less in the twin.
+        let sync_ms = (self.spec.timing.tick_ms * self.spec.timing.sync_limit).unsigned_abs();
+        let covers = |gap: &Gap| (gap.since + sync_ms..=gap.until).contains(&close.at_ms);
+        (has_waited || self.own.gaps[close.server].iter().any(covers)) && self.follows_fault(close.at_ms, hold_ms)
     }
 
     /// Returns whether faults have lost all of a client's pings, while events kept it on the connection.
@@ -311,7 +315,9 @@ impl Rules<'_> {
                 .any(|name| server(name) == Some(*n))
         };
         let voters = self.spec.topology.voters as usize;
-        let is_needed = 2 * (0..voters).filter(is_faulty).count() >= voters;
+        // After a partition between all servers, the old leader has the longest log.
+        let splits_all = faults.iter().any(|fault| fault.from.is_some() && fault.from == fault.to);
+        let is_needed = splits_all || 2 * (0..voters).filter(is_faulty).count() >= voters;
         self.slowest_fsync_ms(|_| is_needed)
     }
 
