@@ -77,6 +77,9 @@ const CONNECT_BACK_MS: Millis = 50;
 /// The number of round trips to wait before reconnecting to a server with a larger id. It needs two to connect back and
 /// send its handshake, and the rest allows for a slower network.
 const CONNECT_BACK_ROUND_TRIPS: Millis = 4;
+/// The limit on that wait in ms. A measured round trip can include a name lookup and lost packets, and a server that has
+/// a leader never connects back.
+const MAX_CONNECT_BACK_MS: Millis = 1000;
 /// The maximum number of connected servers that are not in the configuration.
 const UNKNOWN_MAX: usize = 16;
 
@@ -497,8 +500,8 @@ impl Links {
                     // While LOOKING, reconnect to find out whether the server is down or only the connection was lost.
                     if ctx.own.state == VoterState::Looking && !failed {
                         if sid > self.me {
-                            let at =
-                                ctx.now.mono_ms + CONNECT_BACK_MS.max(CONNECT_BACK_ROUND_TRIPS * remote.round_trip);
+                            let wait = CONNECT_BACK_ROUND_TRIPS * remote.round_trip;
+                            let at = ctx.now.mono_ms + wait.clamp(CONNECT_BACK_MS, MAX_CONNECT_BACK_MS);
                             remote.redial_at = Some(at);
                             self.next = Some(self.next.map_or(at, |next| next.min(at)));
                         } else {
