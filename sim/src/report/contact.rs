@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::RangeInclusive;
 
-use crate::spec::RunSpec;
 use crate::spec::latency::longest_hop;
+use crate::spec::{RunSettings, RunSpec};
 
 /// Shorter gaps are not recorded, in ms. No default closes a connection for them.
 const LEAST_GAP_MS: u64 = 250;
@@ -54,8 +54,10 @@ pub(crate) struct Gap {
 impl Gap {
     /// Returns when the gap has lasted for half of a session's timeout, and when it has ended for the server.
     pub(crate) fn overdue(self, spec: &RunSpec, timeout_ms: u64) -> RangeInclusive<u64> {
-        // Contact is confirmed only with PINGs, and waits for two of them.
-        let pings_ms = spec.timing.tick_ms.unsigned_abs() / 4;
+        // Contact is confirmed only with PINGs, and waits for two of them. A leader sends four in its timeout.
+        let settings = RunSettings::of(spec);
+        let key_ms = settings.leader_timeout.max(settings.restart_leader_timeout).unwrap_or(0);
+        let pings_ms = (spec.timing.tick_ms / 4).max(key_ms.min(spec.timing.tick_ms) / 2).unsigned_abs();
         let from = self.since + (timeout_ms / 2).saturating_sub(pings_ms);
         from..=if from <= self.until { self.until.saturating_add(pings_ms + 4 * longest_hop(spec) / 1000) } else { 0 }
     }

@@ -208,7 +208,11 @@ impl Rules<'_> {
         self.own.clients.iter().enumerate().find_map(|(c, client)| {
             self.exceeded(c, closes(client), closes)?;
             let is_excused = |close: &&Close| {
-                self.exceptions.allow(Exception::LockSafety, self.lacked_contact(client, close))
+                // An attempt that the client has given up meanwhile can arrive late, and take the session with it.
+                let is_recent =
+                    |earlier: &&Close| (earlier.at_ms..=earlier.at_ms + client.timeout_ms).contains(&close.at_ms);
+                let was_cut_off = client.closes.iter().filter(is_recent).any(|it| self.lacked_contact(client, it));
+                self.exceptions.allow(Exception::LockSafety, was_cut_off)
                     || self.exceptions.allow(Exception::SlowRecovery, self.was_stuck(close))
                     || self.exceptions.allow(Exception::SlowRecovery, self.lost_pings(client, close))
             };
