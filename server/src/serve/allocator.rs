@@ -44,15 +44,17 @@ pub(super) fn small_thread(name: &str) -> thread::Builder {
     thread::Builder::new().name(name.into()).stack_size(256 << 10)
 }
 
-/// Bounds the free memory that a server with a small memory limit, in bytes, keeps at the end of each thread's heap.
+/// Sets the free memory that each thread keeps at the end of its heap by the memory limit in bytes, or 0 for none.
 ///
-/// Once a large block has been freed, glibc otherwise keeps up to 64 MiB there, which `malloc_trim` does not reach.
+/// glibc otherwise goes by the largest block that has been freed. After a large one it keeps up to 64 MiB, which
+/// `malloc_trim` does not reach. Before that it returns the pieces of each long reply, and faults them in again.
 #[cfg_attr(not(all(target_os = "linux", target_env = "gnu")), allow(unused_variables))]
 pub(super) fn fit_free_memory(limit: u64) {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
-    if (1..4 << 30).contains(&limit) && !is_address_space_limited() {
+    if !is_address_space_limited() {
+        const GLIBC_MAX: u64 = 32 << 20;
         // The largest request of the default size stays on the heap, which is faster than a mapping of its own.
-        let mapped = (limit / 128).max(2 << 20) as i32;
+        let mapped = if limit == 0 { GLIBC_MAX } else { (limit / 128).clamp(2 << 20, GLIBC_MAX) } as i32;
         glibc::mallopt(glibc::M_MMAP_THRESHOLD, mapped);
         glibc::mallopt(glibc::M_TRIM_THRESHOLD, 2 * mapped);
     }
