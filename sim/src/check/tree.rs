@@ -53,7 +53,7 @@ pub(super) fn committed(
         }
         let proposal = clients.take_proposal(zxid);
         model.follow_leader(proposal.frame_max);
-        clients.check_committed(&header, &txn, &proposal, model)?;
+        clients.check_committed(&header, &txn, &proposal, model, &g.exceptions)?;
         let before = (proposal.proposer.budget > 0).then(|| (model.estimate().bytes, model.last()));
         let applied = match model.commit(&header, &txn) {
             Ok(applied) => applied,

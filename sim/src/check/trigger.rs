@@ -55,6 +55,7 @@ exceptions! {
     DivergedTwin "diverged-twin" "A run and its twin diverge, so either may be unlucky once.",
     BlankServer "blank-server" "A server with server lines and without its own data knows its ensemble only by the names.",
     NoMajority "no-majority" "Of two ensembles, one stops only if the other has most of its list, and it as a member.",
+    LocalSession "local-session" "The leader does not know a local session, so it cannot refuse a late write of it.",
 }
 
 /// Counts the exceptions that checks make. A count is not part of a check's state, so it is not hashed.

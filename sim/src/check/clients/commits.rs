@@ -14,6 +14,7 @@ use super::leaders::Proposal;
 use super::{Clients, PendingWrite, Proposer, Session, keeper};
 use crate::base::keeper::{Call, Part};
 use crate::check::fact::{EarlierFact, Kind};
+use crate::check::trigger::Exceptions;
 use crate::check::{BrokenInvariant, Checked, broken, broken_by};
 use crate::model::{Model, Outcome, SideEffects};
 
@@ -33,6 +34,7 @@ struct Commit<'a> {
     txn: &'a Txn<'a>,
     proposal: &'a Proposal,
     model: &'a Model,
+    exceptions: &'a Exceptions,
 }
 
 impl Commit<'_> {
@@ -55,6 +57,7 @@ impl Clients {
         txn: &Txn<'_>,
         proposal: &Proposal,
         model: &Model,
+        exceptions: &Exceptions,
     ) -> Checked {
         self.matched.clear();
         if header.session == SessionId::NONE && header.kind == WriteOp::Reconfig.code() {
@@ -75,7 +78,7 @@ impl Clients {
             || moved(txn)
             // So is a late request of a session that has since been closed.
             || (matches!(txn, Txn::Error(ErrorCode::SessionExpired)) && !model.is_alive(header.session));
-        let commit = Commit { header, txn, proposal, model };
+        let commit = Commit { header, txn, proposal, model, exceptions };
         let Some(session) = self.sessions.get_mut(&header.session.0) else {
             return if own || self.has_resumed { Ok(()) } else { commit.unrequested() };
         };
@@ -83,7 +86,7 @@ impl Clients {
             self.reply_counts.count("createSession (upgraded)", ErrorCode::Ok);
         }
         if is_move_record(header, txn) {
-            session.moves.committed = header.zxid;
+            (session.moves.committed, session.moves.was_local) = (header.zxid, !model.was_granted(header.session));
         }
         self.matched.extend(session.writes_with_xid(header.cxid));
         if own {
@@ -164,7 +167,7 @@ impl Session {
         if previous.and_then(|previous| self.writes.get(&previous)).is_some_and(|write| !write.possible.is_empty()) {
             self.writes.entry(xid).and_modify(|write| write.place.previous = None);
         }
-        self.check_place(&TxnHeader { cxid: xid, ..*header }, txn, || commit.what())?;
+        self.check_place(&TxnHeader { cxid: xid, ..*header }, txn, commit.exceptions, || commit.what())?;
         self.writes[&xid].explain(commit).map(|()| Position::Next)
     }
 }
@@ -177,7 +180,7 @@ impl PendingWrite {
 
     /// Checks the contents of a transaction against this write.
     fn explain(&self, commit: Commit<'_>) -> Checked {
-        let Commit { header, txn, proposal, model } = commit;
+        let Commit { header, txn, proposal, model, .. } = commit;
         if header.zxid <= self.known_before {
             let second = format!("a client already knew of {} before the request was sent", self.known_before);
             return broken_by("C2", commit.what(), second, EarlierFact::about(Kind::Decided, self.known_before.0));

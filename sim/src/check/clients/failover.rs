@@ -4,6 +4,7 @@ use quorate_core::ids::Zxid;
 use quorate_core::wire::txn::{Txn, TxnHeader, decode_record, is_move_record};
 
 use super::{Clients, Session};
+use crate::check::trigger::{Exception, Exceptions};
 use crate::check::{Checked, broken};
 use crate::model::Outcome;
 
@@ -23,6 +24,8 @@ pub(super) struct Place {
 pub(super) struct Moves {
     pub(super) proposed: Zxid,
     pub(super) committed: Zxid,
+    /// Whether the session was local when that one was committed.
+    pub(super) was_local: bool,
     /// The newest one that was proposed when the session was last attached to a connection.
     attached: Zxid,
 }
@@ -46,12 +49,19 @@ impl Moves {
 
 impl Session {
     /// Checks that the write with this header may have an effect.
-    pub(super) fn check_place(&self, header: &TxnHeader, txn: &Txn<'_>, what: impl Fn() -> String) -> Checked {
+    pub(super) fn check_place(
+        &self,
+        header: &TxnHeader,
+        txn: &Txn<'_>,
+        exceptions: &Exceptions,
+        what: impl Fn() -> String,
+    ) -> Checked {
         let has_effect = !matches!(txn, Txn::Error(_) | Txn::CloseSession { .. });
         let Some(write) = self.writes.get(&header.cxid).filter(|_| has_effect) else { return Ok(()) };
         let Place { moves, previous, is_disowned } = write.place;
         let is_undecided = |xid: &i32| self.writes.get(xid).is_some_and(|earlier| earlier.decided.is_none());
-        if moves < self.moves.committed {
+        let has_overtaken = self.moves.was_local && self.moves.committed.epoch() == header.zxid.epoch();
+        if moves < self.moves.committed && !exceptions.allow(Exception::LocalSession, has_overtaken) {
             broken("C14", what(), "a later move record of the session than its connection's is committed".into())
         } else if let Some(xid) = previous.filter(is_undecided) {
             broken("C14", what(), format!("the earlier write with xid {xid} on the same connection is not committed"))
