@@ -15,6 +15,7 @@ use crate::spec::{FaultKind, FaultSpec, RunSettings, RunSpec, setup};
 use crate::world::World;
 use crate::world::hook::Moment;
 use crate::world::network::End;
+use crate::world::node::Node;
 
 /// The round trips of a request that cover a longer timeout for distant servers, the pre-vote and the election.
 const ROUND_TRIPS: u64 = 4;
@@ -122,6 +123,10 @@ impl Detection {
             maxima.sort_unstable();
             maxima
         };
+        // Only global sessions lower the maximum.
+        let mut serving = world.nodes.iter().filter_map(Node::server).filter(|peer| peer.serving());
+        let has_none = serving.any(|peer| peer.tree().sessions().is_empty());
+        let highest = if has_none { half_session(i64::from(i32::MAX)) } else { highest };
         let delays = if world.now < self.delayed_until { 2 * self.key } else { 0 };
         let is_too_slow = all().any(|fsync| fsync.saturating_mul(JOIN_FSYNCS) >= lowest);
         let timeout = if is_too_slow { highest } else { highest.min(self.key + delays + TIMEOUT_FSYNCS * needed) };

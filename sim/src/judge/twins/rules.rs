@@ -1,7 +1,5 @@
 //! When the costs of a run count as worse than those of its references.
 
-use std::ops::RangeInclusive;
-
 use crate::base::names::server;
 use crate::check::trigger::{Exception, Exceptions};
 use crate::report::contact::Gap;
@@ -242,11 +240,12 @@ impl Rules<'_> {
     fn lacked_contact(&self, client: &ClientCosts, close: &Close) -> bool {
         // The close itself may be lost, and the client then gives up.
         let noticed_ms = client.timeout_ms * 2 / 3;
-        let explains = |overdue: RangeInclusive<u64>| {
-            !overdue.is_empty() && (*overdue.start()..=overdue.end().saturating_add(noticed_ms)).contains(&close.at_ms)
+        // A client may leave a paused server a little earlier. C13 checks that no server closes too early.
+        let explains = |gap: &Gap| {
+            let overdue = gap.overdue(self.spec, client.timeout_ms);
+            !overdue.is_empty() && (gap.since..=overdue.end().saturating_add(noticed_ms)).contains(&close.at_ms)
         };
-        self.follows_fault(close.at_ms, noticed_ms)
-            && self.own.gaps[close.server].iter().any(|gap| explains(gap.overdue(self.spec, client.timeout_ms)))
+        self.follows_fault(close.at_ms, noticed_ms) && self.own.gaps[close.server].iter().any(explains)
     }
 
     fn was_stuck(&self, close: &Close) -> bool {
