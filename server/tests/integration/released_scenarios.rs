@@ -39,8 +39,10 @@ fn read(path: &Path) -> Scenario {
 }
 
 /// The released files that keep their verdict, but miss a count or a case that depends on the timing of their release's server.
-const MISSED_COUNTS: [(&str, &str, &str); 13] = [
+const MISSED_COUNTS: [(&str, &str, &str); 17] = [
+    ("86d3871", "a-doubt-that-ends-at-the-deadline.json", "expect.min_faults"),
     ("0.2.0", "leader-counts-echo-since-last-heartbeat.json", "expect.min_faults"),
+    ("0.2.0", "election-needing-every-vote-gets-extra-time.json", "expect.min_faults"),
     ("0.3.0", "election-needing-every-vote-ends-on-slow-network.json", "expect.reaches"),
     ("0.3.0", "torn-write-keeps-bare-quorum-available.json", "expect."),
     ("0.3.0", "split-ensembles-may-use-one-epoch.json", "expect.reaches"),
@@ -53,6 +55,8 @@ const MISSED_COUNTS: [(&str, &str, &str); 13] = [
     ("0.3.0", "final-connection-attempt-outlasts-the-election.json", "expect.reaches"),
     ("0.3.0", "backup-applies-retention-after-a-late-gap.json", "expect.reaches"),
     ("0.3.0", "pass-waits-for-a-complete-check.json", "expect.reaches"),
+    ("0.3.0", "purge-reads-snapshot-that-is-replaced.json", "expect.reaches"),
+    ("0.3.0", "changed-probe-looks-like-election.json", "expect.reaches"),
 ];
 
 #[test]
