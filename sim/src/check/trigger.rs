@@ -47,7 +47,7 @@ exceptions! {
     LateLogin "late-login" "A server that does not require logins takes a silent peer for one that has none.",
     ClockRate "clock-rate" "A server measures time with its own clock, which may drift or stand still.",
     SlowProcess "slow-process" "A process that is paused or slow notices a timeout late.",
-    UnsettledSession "unsettled-session" "A handshake or a closeSession can take effect although it gets no reply.",
+    UnsettledSession "unsettled-session" "A request of a moving or closing session can take effect without a reply.",
     UntrustedQuorum "untrusted-quorum" "Servers that cannot trust their disks wait, rather than risk committed writes.",
     PlannedElection "planned-election" "A reconfiguration, the last zxid of an epoch or a knob may cause an election.",
     SlowRecovery "slow-recovery" "No fixed deadline fits a slow disk or a slow link.",
@@ -55,7 +55,6 @@ exceptions! {
     DivergedTwin "diverged-twin" "A run and its twin diverge, so either may be unlucky once.",
     BlankServer "blank-server" "A server with server lines and without its own data knows its ensemble only by the names.",
     NoMajority "no-majority" "Of two ensembles, one stops only if the other has most of its list, and it as a member.",
-    LocalSession "local-session" "The leader does not know a local session, so it cannot refuse a late write of it.",
 }
 
 /// Counts the exceptions that checks make. A count is not part of a check's state, so it is not hashed.

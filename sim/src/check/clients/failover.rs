@@ -61,7 +61,7 @@ impl Session {
         let Place { moves, previous, is_disowned } = write.place;
         let is_undecided = |xid: &i32| self.writes.get(xid).is_some_and(|earlier| earlier.decided.is_none());
         let has_overtaken = self.moves.was_local && self.moves.committed.epoch() == header.zxid.epoch();
-        if moves < self.moves.committed && !exceptions.allow(Exception::LocalSession, has_overtaken) {
+        if moves < self.moves.committed && !exceptions.allow(Exception::UnsettledSession, has_overtaken) {
             broken("C14", what(), "a later move record of the session than its connection's is committed".into())
         } else if let Some(xid) = previous.filter(is_undecided) {
             broken("C14", what(), format!("the earlier write with xid {xid} on the same connection is not committed"))
