@@ -11,7 +11,7 @@ import time
 import urllib.error
 import urllib.request
 from collections.abc import Iterable, Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from pathlib import Path
 
 from .. import wire
@@ -61,17 +61,18 @@ class Writer:
         self.done = self.error = 0
 
     def run(self, requests: Iterable[Request]) -> Writer:
-        in_flight: list[int] = []
-        with self.client:
+        in_flight: list[Future[None]] = []
+        # The server reads nothing from a client with too many unread replies, so a send can wait for the reader.
+        with ThreadPoolExecutor(1) as reader, self.client:
             for batch in batches(requests, self.multi_bytes):
                 self.client.send(*multi(batch))
-                in_flight.append(len(batch))
+                in_flight.append(reader.submit(self.receive, len(batch)))
                 if len(in_flight) == MULTIS_IN_FLIGHT:
-                    self.receive(in_flight.pop(0))
+                    in_flight.pop(0).result()
                 if self.error:
                     break
-            for count in in_flight:
-                self.receive(count)
+            for reply in in_flight:
+                reply.result()
         return self
 
     def receive(self, count: int) -> None:
