@@ -272,7 +272,7 @@ impl Disk {
         for op in ops {
             io.op(Lane::Bulk, op, Job::Own(own.file.id, 0));
         }
-        // A purge that is reading the old file would pass its verdict on the new one.
+        // A purge or a pass that is reading the old file would give its verdict on the new one.
         if self.is_replacing_snapshot() {
             self.cancel_readers_for(FileJob::Replacement);
         }

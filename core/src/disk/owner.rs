@@ -8,8 +8,8 @@ use crate::disk::{Disk, Phase};
 /// The jobs, from the lowest rank to the highest.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum FileJob {
-    /// A check or a pass.
     Check,
+    Pass,
     Purge,
     /// A finished snapshot gets a new name.
     Naming,
@@ -29,8 +29,9 @@ enum Stage {
 }
 
 impl FileJob {
-    const ALL: [Self; 8] = [
+    const ALL: [Self; 9] = [
         Self::Check,
+        Self::Pass,
         Self::Purge,
         Self::Naming,
         Self::Replacement,
@@ -44,6 +45,8 @@ impl FileJob {
         match (self.min(other), self.max(other)) {
             // A check only reads, and ignores a file that is no longer needed. A repair begins with one.
             (Self::Check, higher) => higher > Self::Repair,
+            // A pass would go on in the new file at the offset that it has reached in the old one.
+            (Self::Pass, higher) => higher == Self::Replacement || higher > Self::Repair,
             // Otherwise frequent snapshots could keep a purge from ending.
             (Self::Purge, Self::Naming) => false,
             // A repair takes a snapshot.
@@ -53,7 +56,7 @@ impl FileJob {
     }
 
     fn cancels(self, other: Self) -> bool {
-        self.conflicts_with(other) && self > other && matches!(other, Self::Check | Self::Purge | Self::Repair)
+        self.conflicts_with(other) && self > other && (other <= Self::Purge || other == Self::Repair)
     }
 
     fn waits_for(self, other: Self, stage: Stage) -> bool {
@@ -66,7 +69,8 @@ impl FileJob {
 impl Disk {
     fn stage(&self, job: FileJob) -> Option<Stage> {
         let is_running = match job {
-            FileJob::Check => self.scrub.is_reading().then_some(true),
+            FileJob::Check => self.is_checking().then_some(true),
+            FileJob::Pass => self.scrub.is_in_pass().then_some(true),
             FileJob::Purge => self.purge.is_running().then_some(true),
             FileJob::Naming => (self.own.is_renaming() && !self.is_replacing_snapshot()).then_some(true),
             FileJob::Replacement => self.is_replacing_snapshot().then_some(true),
@@ -104,6 +108,8 @@ impl Disk {
     pub(super) fn cancel_readers_for(&mut self, job: FileJob) {
         if job.cancels(FileJob::Check) {
             self.scrub.interrupt(self.now);
+        } else if job.cancels(FileJob::Pass) {
+            self.scrub.interrupt_pass(self.now);
         }
         if job.cancels(FileJob::Purge) {
             self.purge.interrupt();

@@ -95,8 +95,8 @@ impl Scrub {
         self.check_interval > 0
     }
 
-    pub(super) fn is_reading(&self) -> bool {
-        !self.probes.is_empty() || self.pass.is_some()
+    pub(super) const fn is_in_pass(&self) -> bool {
+        self.pass.is_some()
     }
 
     /// Starts the timers, now that recovery has read the files.
@@ -123,6 +123,10 @@ impl Scrub {
     /// Ends the reads in progress, because the files are about to change. A pass starts again afterwards.
     pub(super) fn interrupt(&mut self, now: Millis) {
         self.probes.clear();
+        self.interrupt_pass(now);
+    }
+
+    pub(super) fn interrupt_pass(&mut self, now: Millis) {
         if self.pass.take().is_some() {
             self.next_pass = Some(now);
         }
@@ -309,7 +313,10 @@ impl Disk {
         }
         if self.repair.is_some() {
             self.begin_repair(io);
-        } else if self.scrub.is_pass_due(self.scrub.checked_at) && self.covers_small_files() {
+        } else if self.scrub.is_pass_due(self.scrub.checked_at)
+            && self.covers_small_files()
+            && self.may_run(FileJob::Pass)
+        {
             // A pass reports all files as verified, but reads only the large ones itself.
             self.begin_pass(io);
         }
