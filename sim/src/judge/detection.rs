@@ -29,8 +29,9 @@ const JOIN_FSYNCS: u64 = 20;
 
 #[derive(Debug)]
 pub(super) struct Detection {
-    /// The highest `quorate.leaderTimeout` of the run.
+    /// The highest and the lowest `quorate.leaderTimeout` of the run.
     key: Micros,
+    lowest_key: Micros,
     /// Until when round trips may have been long.
     delayed_until: Micros,
     /// Until when a follower may not have had a PING with the current timeout, after its sync or a pause.
@@ -66,8 +67,16 @@ impl Detection {
     pub(super) fn new(spec: &RunSpec, settings: &RunSettings) -> Option<Self> {
         let applies = spec.kind_with(settings) == RunKind::Production && is_undisturbed(spec, settings);
         let key_ms = setup::leader_timeout_ms(spec, settings).filter(|_| applies)?;
-        let key = key_ms.max(settings.restart_leader_timeout.unwrap_or(0)).unsigned_abs() * 1000;
-        Some(Self { key, delayed_until: 0, unpinged_until: 0, slow_disks: vec![(0, 0); spec.servers()], awaited: None })
+        let later_ms = settings.restart_leader_timeout.unwrap_or(key_ms);
+        let [lowest_key, key] = [key_ms.min(later_ms), key_ms.max(later_ms)].map(|ms| ms.unsigned_abs() * 1000);
+        Some(Self {
+            key,
+            lowest_key,
+            delayed_until: 0,
+            unpinged_until: 0,
+            slow_disks: vec![(0, 0); spec.servers()],
+            awaited: None,
+        })
     }
 
     fn observe_fault(&mut self, world: &World<'_>, fault: &FaultSpec) {
@@ -111,22 +120,16 @@ impl Detection {
         let suffices = |most: &Micros| world.voters.is_quorum(|n| is_left(world, leader, n) && fsync(n) <= *most);
         let needed = all().filter(suffices).min().unwrap_or(0);
         let timing = &world.spec.timing;
-        let half_session =
-            |ms: i64| (ms.unsigned_abs() * 1000 / 2).min(world.ticks(timing.sync_limit)).max(3 * self.key);
-        let sessions_ms = [
-            timing.session_ms[0],
-            timing.session_ms[1],
-            world.settings.restart_session_timeout.unwrap_or(timing.session_ms[0]),
-        ];
-        let [lowest, .., highest] = {
-            let mut maxima = sessions_ms.map(half_session);
-            maxima.sort_unstable();
-            maxima
+        let maximum = |session_ms: i64, key: Micros| {
+            (session_ms.unsigned_abs() * 1000 / 2).min(world.ticks(timing.sync_limit)).max(3 * key)
         };
+        let [shortest_ms, longest_ms] = timing.session_ms;
+        let later_ms = world.settings.restart_session_timeout.unwrap_or(shortest_ms);
+        let lowest = maximum(shortest_ms.min(later_ms), self.lowest_key);
         // Only global sessions lower the maximum.
         let mut serving = world.nodes.iter().filter_map(Node::server).filter(|peer| peer.serving());
         let has_none = serving.any(|peer| peer.tree().sessions().is_empty());
-        let highest = if has_none { half_session(i64::from(i32::MAX)) } else { highest };
+        let highest = maximum(if has_none { i32::MAX.into() } else { longest_ms.max(later_ms) }, self.key);
         let delays = if world.now < self.delayed_until { 2 * self.key } else { 0 };
         let is_too_slow = all().any(|fsync| fsync.saturating_mul(JOIN_FSYNCS) >= lowest);
         let timeout = if is_too_slow { highest } else { highest.min(self.key + delays + TIMEOUT_FSYNCS * needed) };
