@@ -73,6 +73,8 @@ pub(crate) struct Close {
     pub(crate) leaderless_ms: u64,
     /// For how long nothing that the client had sent had arrived, if it has had an event meanwhile.
     pub(crate) one_way_ms: u64,
+    /// For how long a request had waited without any reply.
+    pub(crate) unanswered_ms: u64,
 }
 
 impl Costs {
@@ -308,6 +310,7 @@ impl Ledger {
             }
             Obs::Detached { client, .. } => {
                 let account = &mut self.accounts[client];
+                let unanswered_ms = account.requests.front().map_or(0, |(at, _)| now_ms - account.replied_ms.max(*at));
                 let since_ms = account.take_request(now_ms);
                 account.requests.clear();
                 if !std::mem::take(&mut account.is_leaving) {
@@ -318,7 +321,7 @@ impl Ledger {
                     let leaderless_ms = if is_recent { until.min(now_ms) - since } else { 0 };
                     let unheard_since_ms = account.unheard_since_ms.filter(|since| *since < account.last_event_ms);
                     let one_way_ms = unheard_since_ms.map_or(0, |since| now_ms - since);
-                    account.close = Some(Close { at_ms: now_ms, server, leaderless_ms, one_way_ms });
+                    account.close = Some(Close { at_ms: now_ms, server, leaderless_ms, one_way_ms, unanswered_ms });
                     account.waiting_ms = Some(since_ms);
                 }
             }

@@ -282,7 +282,12 @@ impl Rules<'_> {
         let closes = || client.closes.iter().filter(|close| self.follows_fault(close.at_ms, client.timeout_ms));
         let was_cut_off = |close| self.lacked_contact(client, close) && self.exile_ms(close) >= client.timeout_ms / 2;
         let had_no_leader = |close| self.exile_ms(close) >= client.timeout_ms;
+        // A ping waits behind a held request, and a local session cannot move.
+        let has_left_a_hold = |close: &Close| {
+            self.spec.topology.local_sessions && close.unanswered_ms.min(close.leaderless_ms) >= client.timeout_ms / 3
+        };
         self.exceptions.allow(Exception::LockSafety, closes().any(was_cut_off))
+            || self.exceptions.allow(Exception::SlowRecovery, closes().any(has_left_a_hold))
             || self.exceptions.allow(Exception::SlowRecovery, closes().any(|close| self.lost_pings(client, close)))
             || self.exceptions.allow(Exception::SlowRecovery, closes().any(had_no_leader))
     }
