@@ -133,6 +133,7 @@ pub(super) fn role(g: &mut ProposalTree, n: usize, role: Role) {
         s.serves = false;
         s.expired.clear();
     }
+    s.has_observed = role == Role::Observing || (s.has_observed && matches!(role, Role::Looking | Role::Recovering));
     s.refuses_to_start &= role == Role::Recovering;
     s.role = role;
 }

@@ -199,7 +199,9 @@ impl Checks {
         let sides = || able().filter(|n| history(n) == newest).flat_map(|n| g.members_in_log(*n));
         let votes = |n: usize| sides().any(|members| members.group_and_weight(n).is_some());
         let voter_missing = || g.servers.iter().enumerate().any(|(n, s)| votes(n) && !usable(s));
-        (sides().any(|members| !g.are_quorum(members, trustworthy)) && voter_missing()).then(|| {
+        // An observer does not learn of a proposal that makes it a voter.
+        let counts = |s: &Server| trustworthy(s) && (s.voter || !s.has_observed);
+        (sides().any(|members| !g.are_quorum(members, counts)) && voter_missing()).then(|| {
             "the old or new configuration of a pending reconfiguration has too few voters that can trust their \
              disks, and not all voters are available"
                 .to_owned()

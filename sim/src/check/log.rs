@@ -115,7 +115,8 @@ pub(super) fn logged(g: &mut ProposalTree, n: usize, zxid: Zxid, hash: u64) -> C
         return broken_by("Z14", format!("the server logs {zxid} after {}", g.zxid(end)), second, earlier);
     }
     let s = &g.servers[n];
-    if s.synced_epoch > 0 && zxid.epoch() > s.current && !s.is_standalone {
+    // A learner that reconnects without an election can meet a later epoch, and syncs again.
+    if s.synced_epoch >= s.acked_epoch.max(1) && zxid.epoch() > s.current && !s.is_standalone {
         let earlier = EarlierFact::of(Kind::EpochCurrent, n);
         return broken_by(
             "Z2",

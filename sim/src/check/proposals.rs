@@ -70,6 +70,8 @@ pub(super) struct Server {
     /// The epoch in which the server may acknowledge proposals, or 0. Set when it sends ACK(NEWLEADER) or is
     /// established as leader.
     pub(super) synced_epoch: Epoch,
+    /// Whether its last role was that of an observer.
+    pub(super) has_observed: bool,
     /// The time at which the server was established as leader, if it currently leads.
     pub(super) leading_since: Option<Millis>,
     /// Whether it continues the session timers of the previous leader.
@@ -189,6 +191,7 @@ impl ProposalTree {
                 acked_epoch: 0,
                 newleader: 0,
                 synced_epoch: 0,
+                has_observed: false,
                 leading_since: None,
                 has_resumed_timers: false,
                 resync: None,

@@ -34,7 +34,10 @@ impl Judge for Claims {
     fn observe(&mut self, world: &World<'_>, moment: &Moment<'_>, findings: &mut Findings) {
         match *moment {
             Moment::Time if world.now >= self.next_review => self.review(world, findings),
-            Moment::Started(n) => self.note_ambiguous_tail(world, n),
+            Moment::Started(n) => {
+                self.note_ambiguous_tail(world, n);
+                self.note_lost_watermark(world, n);
+            }
             Moment::LostPower { n, has_holes } => self.may_be_incomplete[n] |= has_holes,
             Moment::Event(n, event) => self.check_event(world, n, event, findings),
             _ => {}
@@ -68,6 +71,13 @@ impl Claims {
         let end = formats::records(bytes, formats::LOG_HEADER).last().map_or(formats::LOG_HEADER, |record| record.end);
         let last = bytes.get(end..).and_then(|tail| tail.iter().rfind(|byte| **byte != 0));
         self.may_be_incomplete[n] |= last == Some(&b'B');
+    }
+
+    /// Notes whether server `n` starts without a watermark that a fault has removed. Its history may be whole again.
+    fn note_lost_watermark(&mut self, world: &World<'_>, n: usize) {
+        let node = &world.nodes[n];
+        let is_missing = node.disk.bytes(&FileName::new(Dir::Side, "watermark")).is_none();
+        self.may_be_incomplete[n] |= is_missing && node.ground_truth.damage_count > 0;
     }
 
     /// Checks the configuration with which server `n` votes, and that it doubts its disk only with cause. Doubt excuses

@@ -29,7 +29,7 @@ impl World<'_> {
         // and rejects them by the checksum of a response.
         let is_agreed = !receiver.is_changed;
         let (port, n) = (conn.port, conn.ends[1 - d].host as usize);
-        let changed = conn.checked[d].as_mut().and_then(|end| end.compare(bytes).map(|at| end.checksums.protects(at)));
+        let changed = conn.checked[d].as_mut().and_then(|end| end.compare(bytes));
         if changed == Some(true) && !is_agreed {
             self.triggers.reach(Case::ProbeMistaken);
         }

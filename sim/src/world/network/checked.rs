@@ -28,11 +28,14 @@ impl CheckedEnd {
         wire
     }
 
-    /// Notes what the other server has received. Returns the offset of the first wrong byte, once.
-    pub(crate) fn compare(&mut self, received: &[u8]) -> Option<usize> {
+    /// Notes what the other server has received. At the first wrong byte, returns whether checksums protect it.
+    pub(crate) fn compare(&mut self, received: &[u8]) -> Option<bool> {
         let sent = self.in_flight.drain(..received.len().min(self.in_flight.len()));
         let equal = sent.zip(received).take_while(|(sent, received)| sent == *received).count();
         self.delivered += equal;
-        (equal < received.len() && !std::mem::replace(&mut self.is_changed, true)).then_some(self.delivered)
+        let wrong = received.get(equal).filter(|_| !std::mem::replace(&mut self.is_changed, true))?;
+        // A repeated handshake comes in place of the first record. It begins with a negative length, which is refused.
+        let is_first = self.delivered > 0 && !self.checksums.protects(self.delivered - 1);
+        Some(self.checksums.protects(self.delivered) && !(is_first && *wrong == 0xff))
     }
 }

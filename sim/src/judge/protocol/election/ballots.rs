@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_core::Peer;
-use quorate_core::event::{Action, Event, Health, Input, LinkEvent, Port};
+use quorate_core::event::{Action, Event, Health, Input, LinkEvent, Port, Role};
 use quorate_core::ids::{Epoch, Millis, Sid, Zxid};
+use quorate_core::internal::leader_timeout_ms;
 use quorate_core::knob::Knob;
 
 use super::Rule;
@@ -30,6 +31,11 @@ struct Voter {
     pre_vote_timeout_ms: Millis,
     /// The version of its members before the current input.
     version: Option<i64>,
+}
+
+/// Returns the leader timeout of a follower, which a PING can raise between two of its pre-votes.
+pub(super) fn announced_timeout_ms(peer: &Peer) -> Millis {
+    if peer.role() == Role::Following { leader_timeout_ms(peer).unwrap_or(0) } else { 0 }
 }
 
 #[derive(Debug)]
@@ -64,6 +70,7 @@ impl Ballots {
             Step::Input(input) => {
                 (voter.has_just_started, voter.version) =
                     (false, peer.config().ensemble.as_ref().map(|own| own.version));
+                voter.pre_vote_timeout_ms = voter.pre_vote_timeout_ms.max(announced_timeout_ms(peer));
                 if let &Input::Link { link, event: LinkEvent::Bytes(_) } = input
                     && is_election(link)
                     && let Some((id, side)) = node.find(link)

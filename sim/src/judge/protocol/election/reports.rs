@@ -8,7 +8,7 @@ use quorate_core::event::{Action, AdminCommand, Event, Input, LinkEvent, Port, R
 use quorate_core::ids::{Epoch, LinkId, Millis, Sid, Zxid};
 
 use super::Rule;
-use super::ballots::has_quorum;
+use super::ballots::{announced_timeout_ms, has_quorum};
 use crate::check::ballot::{self, Ballot, Message};
 use crate::judge::protocol::{Rulebook, Step};
 use crate::spec::quorum::is_quorum_of;
@@ -53,6 +53,7 @@ impl Reports {
             Step::Started => *self = Self::default(),
             Step::Input(input) => {
                 self.new_text = None;
+                self.pre_vote.1 = self.pre_vote.1.max(announced_timeout_ms(peer));
                 match *input {
                     Input::Admin(AdminCommand::Shutdown) => self.is_stopping = true,
                     Input::Link { link, event: LinkEvent::Closed } => _ = self.incomplete.remove(&link),
