@@ -233,7 +233,7 @@ fn newest_inputs_are_readable_beyond_the_size_limit() {
 #[test]
 fn recordings_of_every_format_open() {
     let tmp = TempDir::new("formats");
-    for (dir, format) in [("33ea2f6", 2), ("86d3871", 3), ("format-4", 4), ("0.2.0", 4), ("0.3.0", 5)] {
+    for (dir, format) in [("33ea2f6", 2), ("86d3871", 3), ("format-4", 4), ("0.2.0", 4), ("0.3.0", 5), ("0.4.0", 6)] {
         for (name, members) in [("standalone", 0), ("follower", 3)] {
             let file = format!("{}/tests/vectors/releases/{dir}/{name}.recording", env!("CARGO_MANIFEST_DIR"));
             let bytes = fs::read(&file).unwrap();

@@ -62,7 +62,7 @@ const MISSED_COUNTS: [(&str, &str, &str); 17] = [
 #[test]
 fn files_keep_their_verdicts_also_when_they_are_converted() {
     let mut seen = Vec::new();
-    for release in ["33ea2f6", "86d3871", "0.2.0", "0.3.0"] {
+    for release in ["33ea2f6", "86d3871", "0.2.0", "0.3.0", "0.4.0"] {
         let dir = unpack(&format!("{release}/scenarios.tar.gz"));
         let mut list = files(&dir);
         assert!(list.len() > 150, "only {} files of {release}", list.len());

@@ -154,7 +154,7 @@ fn failed_write_to_stdout_is_an_error() {
 
 #[test]
 fn a_campaign_summary_of_an_earlier_release_is_read() {
-    for release in ["0.2.0", "0.3.0"] {
+    for release in ["0.2.0", "0.3.0", "0.4.0"] {
         let sample = format!("{}/tests/vectors/releases/{release}/campaign.json", env!("CARGO_MANIFEST_DIR"));
         assert_eq!(lines(&sim_succeeds(&["merge", &sample, "--json"]))[0]["runs"], 2, "{release}");
     }
