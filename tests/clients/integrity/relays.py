@@ -35,6 +35,8 @@ class Change:
     matches: Callable[[Stream], bool]
     skip: int
     mask: int
+    # So many bytes at the start of each stream are neither counted nor changed.
+    spared: int = 0
     # The stream in which the byte was changed.
     hit: Stream | None = None
     # Whether the connection that carried the byte has closed since.
@@ -95,26 +97,29 @@ class Relays:
 
     def _copy(self, source: socket.socket, sink: socket.socket, stream: Stream) -> None:
         made: list[Change] = []
+        offset = 0
         with contextlib.suppress(OSError):
             sink.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             while data := bytearray(source.recv(1 << 16)):
-                if change := self._apply(data, stream):
+                if change := self._apply(data, offset, stream):
                     made.append(change)
+                offset += len(data)
                 sink.sendall(data)
         shut_down(source, sink)
         for change in made:
             change.closed = True
 
-    def _apply(self, data: bytearray, stream: Stream) -> Change | None:
-        """Returns the armed change if its byte is in this data."""
+    def _apply(self, data: bytearray, offset: int, stream: Stream) -> Change | None:
+        """Returns the armed change if its byte is in this data, which begins at `offset` in the stream."""
         with self._lock:
             change = self._change
             if not change or change.hit or not change.matches(stream):
                 return None
-            if change.skip >= len(data):
-                change.skip -= len(data)
+            at = max(change.spared - offset, 0) + change.skip
+            if at >= len(data):
+                change.skip = min(change.skip, at - len(data))
                 return None
-            data[change.skip] ^= change.mask
+            data[at] ^= change.mask
             change.hit = stream
             return change
 

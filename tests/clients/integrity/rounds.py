@@ -82,8 +82,11 @@ class Rounds:
         output, before = Output(receiver), self.cluster.metric(receiver, "checksum_mismatches")
         skip, mask = rng.randrange(1000 if kind == QUORUM else 300), rng.randrange(1, 256)
 
+        def matches(stream: Stream) -> bool:
+            return (stream.kind, stream.sender, stream.receiver) == (kind, sender, receiver)
+
         def is_reported() -> bool:
-            change = Change(lambda s: (s.kind, s.sender, s.receiver) == (kind, sender, receiver), skip, mask)
+            change = Change(matches, skip, mask, spared=HANDSHAKE_BYTES)
             # Election connections are idle while there is a leader.
             self._inject(change, (QUORUM,) if kind == ELECTION else ())
             until(f"{receiver} to close the connection with the changed byte", lambda: change.closed)
