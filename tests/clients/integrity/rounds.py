@@ -93,9 +93,11 @@ class Rounds:
             self.load.progress()
             return bool(output.lines(MISMATCH))
 
-        # A server replaces an election connection when its peer calls, and may do so before it reads the byte.
-        attempts = 3 if kind == ELECTION else 1
-        check(any(is_reported() for _ in range(attempts)), f"{receiver} has not logged a {MISMATCH}")
+        if kind == ELECTION:
+            # A server replaces an election connection when its peer calls, and often does so before it reads the byte.
+            until(f"{receiver} to log a {MISMATCH}", is_reported)
+        else:
+            check(is_reported(), f"{receiver} has not logged a {MISMATCH}")
         line = output.lines(MISMATCH)[0]
         check("WARN" in line and len(re.findall(r"127\.0\.0\.1:\d+", line)) >= 2, f"no warning with both ends: {line}")
         until("the mismatch to be counted", lambda: self.cluster.metric(receiver, "checksum_mismatches") > before)
