@@ -15,7 +15,7 @@ KNOWN = {
     "distconfig": [],
     "k3zkutil": ["in on_connection_change", "in kazoo_client_ext"],
     "nd_service_registry": [],
-    "patroni": ["AssertionError: a restarted primary has lost its lock early"],
+    "patroni": ["AssertionError: a restarted primary leads beside another"],
     "taskflow": ["AssertionError: a job stays claimed"],
     "tooz": ["AssertionError: a member is missing"],
 }

@@ -149,7 +149,11 @@ def change_tree(sim, zk):
         sim.sleep(0.5)
 
 
-def test_watchers_converge(sim):
+LOST_WATCH = fails(Stuck, "ChildrenWatch misses a disconnection that directly follows its reply")
+
+
+@pytest.mark.parametrize("part", ["data", pytest.param("children", marks=LOST_WATCH)])
+def test_watchers_converge(sim, part):
     def work(zk):
         seen = {}
         zk.retry(zk.ensure_path, "/tree")
@@ -161,7 +165,7 @@ def test_watchers_converge(sim):
     views = sim.run(work)
     zk = sim.client()
     final = {"data": zk.get("/tree")[0], "children": sorted(zk.get_children("/tree"))}
-    sim.wait_until(lambda: views == [final] * 3)
+    sim.wait_until(lambda: all(view[part] == final[part] for view in views))
 
 
 def test_tree_cache_converges(sim):

@@ -27,8 +27,8 @@ def test_there_is_one_primary(sim):
             leads = cluster.leader.name == name and store.update_leader(cluster, None)
         if leads and time.monotonic() < began + LEASE_S:
             for other, end in leases.items():
-                which = "a restarted" if starts.count(other) > 1 else "the"
-                assert other == name or end < time.monotonic(), f"{which} primary has lost its lock early"
+                which = "a restarted" if max(starts.count(name), starts.count(other)) > 1 else "a"
+                assert other == name or end < time.monotonic(), f"{which} primary leads beside another"
             leases[name] = began + LEASE_S
 
     def member():
