@@ -40,7 +40,7 @@ impl Handover {
         let idle = leader.tracker.idle_at(contact, ctx.tree.sessions().keys().copied());
         let encode = |sessions: &[(SessionId, i32, Millis)]| {
             let mut data = Vec::new();
-            put_millis(&mut data, leader.reaper.next_deadline().saturating_sub(contact));
+            put_millis(&mut data, leader.reaper.remaining_ms(contact, ctx.history.applied()));
             for (session, timeout, idle_ms) in sessions {
                 data.put_i64(session.0);
                 data.put_i32(*timeout);
@@ -51,6 +51,12 @@ impl Handover {
         let packets = idle.chunks(SESSIONS_PER_PACKET).chain(idle.is_empty().then_some(&[][..])).map(encode).collect();
         let valid_until = contact + ctx.cfg.timing.tick_ms * ctx.cfg.timing.sync_limit;
         Self { epoch: leader.zab.epoch, valid_until, packets }
+    }
+
+    /// Keeps only the timer of the check for containers.
+    pub(super) fn forget_sessions(&mut self) {
+        self.packets.truncate(1);
+        self.packets.iter_mut().for_each(|data| data.truncate(size_of::<i32>()));
     }
 
     /// Passes the timers to the leader under which this server has begun to serve, which may be itself.

@@ -43,6 +43,11 @@ impl Reaper {
         self.next
     }
 
+    /// Returns the ms from `contact` until a successor must check. A batch that is not applied yet may be lost.
+    pub(super) fn remaining_ms(&self, contact: Millis, applied: Zxid) -> Millis {
+        if self.asked > applied { 0 } else { self.next.saturating_sub(contact) }
+    }
+
     /// Returns how many znodes may be deleted now. This is zero until the previous batch has been applied, because the
     /// tree still contains those znodes.
     pub(super) fn allowance(&mut self, now: Millis, applied: Zxid, timing: &Timing) -> usize {
@@ -156,5 +161,12 @@ mod tests {
         assert_eq!(reaper.allowance(60_500, Zxid::ZERO, &t), 16);
         reaper.record_batch(60_500, 0, Zxid::ZERO, &t);
         assert_eq!(reaper.next_deadline(), 120_500);
+    }
+
+    #[test]
+    fn a_successor_repeats_a_check_whose_batch_is_not_applied() {
+        let (mut reaper, batch) = (Reaper::new(), Zxid::new(1, 5));
+        reaper.record_batch(1000, 1, batch, &timing(60_000, 10_000));
+        assert_eq!([Zxid::new(1, 4), batch].map(|applied| reaper.remaining_ms(2000, applied)), [0, 59_000]);
     }
 }

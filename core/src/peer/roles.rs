@@ -280,9 +280,11 @@ impl Peer {
     fn begin_serving(&mut self, now: Now, out: &mut Outbox) {
         self.observe(Fact::Serving, out);
         let (state, clients, ctx) = (&mut self.state, &mut self.clients, &mut self.replica.ctx(now, out));
-        // After a hold was stuck, the clients are looking for a server, and need the full timeout of a new leader.
-        let has_kept_clients = clients.front.has_advancing_hold() || !ctx.cfg.features.leader_serves;
-        if let Some(handover) = self.handover.take().filter(|_| has_kept_clients) {
+        if let Some(mut handover) = self.handover.take() {
+            // Clients that have lost their connections are looking for a server, and need a new leader's full timeout.
+            if ctx.cfg.features.leader_serves && !clients.front.has_advancing_hold() {
+                handover.forget_sessions();
+            }
             handover.deliver(state, ctx);
         }
         self.backoff.forget_failures();

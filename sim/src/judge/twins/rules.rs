@@ -372,7 +372,7 @@ impl Rules<'_> {
         })
     }
 
-    /// Returns whether a fault has kept an old leader's hold stuck, so that it has passed on no timers.
+    /// Returns whether a fault has kept an old leader's hold stuck, so that it has passed on no timers for sessions.
     fn has_lost_timers(&self) -> bool {
         let hold_ms = self.spec.limits.failover_hold_ms.unsigned_abs();
         self.own
