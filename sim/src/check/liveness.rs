@@ -199,8 +199,8 @@ impl Checks {
         let sides = || able().filter(|n| history(n) == newest).flat_map(|n| g.members_in_log(*n));
         let votes = |n: usize| sides().any(|members| members.group_and_weight(n).is_some());
         let voter_missing = || g.servers.iter().enumerate().any(|(n, s)| votes(n) && !usable(s));
-        // An observer does not learn of a proposal that makes it a voter.
-        let counts = |s: &Server| trustworthy(s) && (s.voter || !s.has_observed);
+        // An observer does not learn of a proposal that makes it a voter, and ZooKeeper does not ask for its vote.
+        let counts = |s: &Server| trustworthy(s) && (s.voter || !s.has_observed || self.zookeepers.is_empty());
         (sides().any(|members| !g.are_quorum(members, counts)) && voter_missing()).then(|| {
             "the old or new configuration of a pending reconfiguration has too few voters that can trust their \
              disks, and not all voters are available"
