@@ -59,12 +59,23 @@ impl Handover {
         self.packets.iter_mut().for_each(|data| data.truncate(size_of::<i32>()));
     }
 
+    /// Puts the check for containers off until at least `ms` after the successor's start.
+    fn delay_check(&mut self, ms: Millis) {
+        for field in self.packets.iter_mut().filter_map(|data| data.first_chunk_mut()) {
+            *field = i32::from_be_bytes(*field).max(i32::try_from(ms).unwrap_or(i32::MAX)).to_be_bytes();
+        }
+    }
+
     /// Passes the timers to the leader under which this server has begun to serve, which may be itself.
-    pub(super) fn deliver(self, state: &mut State, ctx: &mut Ctx<'_>) {
+    pub(super) fn deliver(mut self, state: &mut State, ctx: &mut Ctx<'_>) {
         plant!(ctx.cfg.mutants, ElectionRestartsTimers => return);
         if ctx.now.mono_ms >= self.valid_until {
             return;
         }
+        // This server's clients could not refresh their TTL znodes during its absence, and TCP's back-off can delay
+        // them for as long again.
+        let contact = self.valid_until - ctx.cfg.timing.tick_ms * ctx.cfg.timing.sync_limit;
+        self.delay_check(2 * (ctx.now.mono_ms - contact));
         for data in &self.packets {
             match state {
                 State::Leading(leader) => leader.resume_timers(self.epoch, data, ctx),

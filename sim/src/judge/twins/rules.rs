@@ -6,6 +6,7 @@ use crate::report::contact::Gap;
 use crate::report::costs::{ClientCosts, Close, Costs, Pause};
 use crate::report::story::duration_text;
 use crate::spec::latency::{high_mean, longest_hop};
+use crate::spec::workload::{Kind, Op};
 use crate::spec::{At, Fault, FaultSpec, RunSettings, RunSpec, setup};
 use crate::world::client::JAVA_SLEEP_US;
 use crate::world::network::MIN_TIMEOUT_US;
@@ -358,7 +359,10 @@ impl Rules<'_> {
             let mut below = self.own.owners.iter().filter(|(other, _)| other.starts_with(path));
             let has_lost_sessions = below.any(|(_, c)| has_lost_session(*c));
             let stalls = self.stalls.iter().filter(|stall| stall.from < own && stall.silence > 0);
-            let stalled: u64 = stalls.map(|stall| stall.lasts.max(stall.silence) + self.election_ms()).sum();
+            let stalls = stalls.map(|stall| stall.lasts.max(stall.silence) + self.election_ms());
+            // A check for containers waits for the old leader's clients.
+            let check_delay = stalls.clone().max().filter(|_| !self.is_ephemeral(path)).map_or(0, |ms| 2 * ms);
+            let stalled = stalls.sum::<u64>() + check_delay;
             // Sessions expire at the end of a tick.
             let allowed = latest + stalled + 2 * self.spec.timing.tick_ms.unsigned_abs();
             let allowed = allowed + self.missed_check_ms(path, latest);
@@ -370,6 +374,11 @@ impl Rules<'_> {
                 format!("{path} exists until {own}, and until {latest} on the model of ZooKeeper")
             })
         })
+    }
+
+    fn is_ephemeral(&self, path: &str) -> bool {
+        let mut listed = self.spec.workload.explicit.iter().filter_map(Op::from_explicit);
+        listed.any(|op| op.path == path && matches!(op.kind, Kind::Create(create) if create.ephemeral))
     }
 
     /// Returns whether a fault has kept an old leader's hold stuck, so that it has passed on no timers for sessions.
