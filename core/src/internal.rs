@@ -14,7 +14,7 @@ use crate::ids::{Epoch, Millis, Sid, Zxid};
 pub use crate::join::advice::Advice;
 pub use crate::join::resize::{founds_again, is_restored};
 pub use crate::join::start::stored_elsewhere;
-pub use crate::names::{Lookup, NameAction, Names, REMEMBERED_CONNECT_MS, Resolved};
+pub use crate::names::{Lookup, NameAction, Names, Resolved};
 use crate::peer::Peer;
 pub use crate::peer::account::MemoryAccount;
 pub use crate::peer::long_requests::above_max_buffer;

@@ -14,8 +14,6 @@ const LOOKUP_TIMEOUT_MS: Millis = 100;
 /// The interval between two lookups of all members, in ms. A server connects to some members only after an election,
 /// and must know their addresses by then.
 const REFRESH_MS: Millis = 10_000;
-/// How long a remembered address has to accept a connection, in ms. The machine may be gone, and then refuses nothing.
-pub const REMEMBERED_CONNECT_MS: Millis = 1000;
 
 /// The addresses `A` that a connection or a port gets for a name.
 #[derive(Clone, PartialEq, Eq, Debug)]

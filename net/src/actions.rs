@@ -10,7 +10,7 @@ use quorate_core::config::MAX_ADDRESSES;
 use quorate_core::error::CloseReason;
 use quorate_core::event::{Action, Event, LinkEvent, Payload, Port};
 use quorate_core::ids::{LinkId, Millis, Now};
-use quorate_core::internal::{Checksums, REMEMBERED_CONNECT_MS, Resolved};
+use quorate_core::internal::{Checksums, Resolved};
 use socket2::SockRef;
 use tracing::{debug, info, warn};
 
@@ -641,7 +641,6 @@ impl Io {
     pub(crate) fn connect_to(&mut self, id: LinkId, answer: Addresses) {
         let Some(slot) = self.links.slot(id) else { return };
         let Some(target) = self.links.at(slot).and_then(|link| link.target.as_mut()) else { return };
-        target.is_remembered = matches!(answer, Resolved::Remembered(_));
         let mut addresses = match answer {
             Resolved::Current(addresses) | Resolved::Remembered(addresses) => addresses,
             Resolved::Unknown(what) => {
@@ -658,9 +657,7 @@ impl Io {
     pub(crate) fn try_next(&mut self, id: LinkId, slot: usize) {
         if self.links.connect_next(slot, self.poll.registry()) {
             let Some(link) = self.links.at(slot) else { return };
-            let is_remembered = link.target.as_ref().is_some_and(|target| target.is_remembered);
-            let longest_ms = if is_remembered { REMEMBERED_CONNECT_MS } else { Millis::MAX };
-            link.deadline = self.clock.now().mono_ms + self.settings.limits.connect_ms.min(longest_ms);
+            link.deadline = self.clock.now().mono_ms + self.settings.limits.connect_ms;
             self.timers.set(link.deadline, Timer::Link(id));
         } else {
             let error = self.links.at(slot).and_then(|link| link.target.as_ref()?.error.as_ref());

@@ -106,8 +106,6 @@ pub(crate) struct Target {
     pub(crate) address: String,
     /// Why the latest connection attempt failed.
     pub(crate) error: Option<io::Error>,
-    /// Whether the IP addresses are from an earlier lookup.
-    pub(crate) is_remembered: bool,
 }
 
 impl Target {
@@ -162,7 +160,7 @@ impl Link {
 
     /// Creates a link for an outgoing connection that is not established yet.
     pub(crate) fn outgoing(id: LinkId, port: Port, address: &str) -> Self {
-        let target = Target { address: address.to_owned(), error: None, is_remembered: false };
+        let target = Target { address: address.to_owned(), error: None };
         Self { target: Some(Box::new(target)), ..Self::new(id, port, Phase::Resolving) }
     }
 

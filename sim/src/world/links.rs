@@ -3,7 +3,7 @@
 use core::net::{IpAddr, Ipv4Addr, SocketAddr};
 use quorate_core::event::{Input, LinkEvent, Port};
 use quorate_core::ids::{LinkId, Sid};
-use quorate_core::internal::{REMEMBERED_CONNECT_MS, Resolved};
+use quorate_core::internal::Resolved;
 
 use super::World;
 use crate::base::names::{is_moved, resolve};
@@ -62,13 +62,11 @@ impl World<'_> {
 
     /// Sends the request of a connection whose name has been resolved.
     pub(super) fn connect(&mut self, n: usize, dial: Dial, resolved: &Resolved<Address>) {
-        let (address, timeout_us) = match resolved {
-            Resolved::Current(address) => (Some(address), SYN_TIMEOUT_US),
-            Resolved::Remembered(address) => (Some(address), REMEMBERED_CONNECT_MS as Micros * 1000),
-            Resolved::Unknown(_) => (None, 0),
+        let address = match resolved {
+            Resolved::Current(address) | Resolved::Remembered(address) => Some(address),
+            Resolved::Unknown(_) => None,
         };
-        let is_remembered = matches!(resolved, Resolved::Remembered(_));
-        if is_remembered {
+        if matches!(resolved, Resolved::Remembered(_)) {
             self.triggers.reach(Case::RememberedAddress);
         }
         // Nothing answers at an address that a machine has left.
@@ -80,12 +78,11 @@ impl World<'_> {
         if let Some(conn) = self.net.get(id) {
             conn.ends[1].host = to as u32;
         }
-        if !is_vacant {
+        if is_vacant {
+            self.queue.push(self.now + SYN_TIMEOUT_US, SimEvent::Refuse(id));
+        } else {
             let delay = self.net.delay(n as u32, to as u32, self.now);
             self.queue.push(self.now + delay, if target.is_some() { SimEvent::Syn(id) } else { SimEvent::Refuse(id) });
-        }
-        if is_vacant || is_remembered {
-            self.queue.push(self.now + timeout_us, SimEvent::Refuse(id));
         }
     }
 
