@@ -18,6 +18,8 @@ use crate::tls::{Credentials, DecryptResult, HANDSHAKE_RECORD_TYPE, SendFailure,
 
 /// The number of bytes after which a link stops writing for the current loop iteration.
 const WRITE_BYTES_PER_TURN: usize = 1 << 20;
+/// The same for a client. Every other client waits for an iteration, in which many may have a backlog.
+const CLIENT_WRITE_BYTES_PER_TURN: usize = 256 << 10;
 
 /// The lifecycle state of a link.
 #[derive(Debug)]
@@ -421,10 +423,11 @@ impl Link {
     /// Writes as much as the socket accepts. Sets `dirty` if the write budget for this loop iteration is used up, and
     /// `ready` if the next read will report a close.
     pub(crate) fn flush(&mut self, spares: &mut BufferPool) -> FlushOutcome {
+        let budget = if self.port == Port::Client { CLIENT_WRITE_BYTES_PER_TURN } else { WRITE_BYTES_PER_TURN };
         let mut sent = 0;
         loop {
             while self.has_queued() && !self.blocked {
-                if sent >= WRITE_BYTES_PER_TURN {
+                if sent >= budget {
                     self.dirty = true;
                     return FlushOutcome { sent, finished: false };
                 }
@@ -447,7 +450,7 @@ impl Link {
                         written
                     }
                     Transport::Checked(checked) => checked.write(stream, &mut self.out, spares),
-                    _ => match self.out.write(stream, spares) {
+                    _ => match self.out.write(stream, budget - sent, spares) {
                         Ok(0) => Err(ErrorKind::WriteZero.into()),
                         written => written,
                     },

@@ -137,18 +137,21 @@ impl OutQueue {
         }
     }
 
-    /// Writes as much as one system call accepts, and returns the number of bytes written.
-    pub(crate) fn write(&mut self, to: &mut impl Write, pool: &mut BufferPool) -> io::Result<usize> {
+    /// Offers whole chunks to one system call until they have `enough` bytes, and returns the number of bytes written.
+    pub(crate) fn write(&mut self, to: &mut impl Write, enough: usize, pool: &mut BufferPool) -> io::Result<usize> {
         let Some(first) = self.front() else { return Ok(0) };
         let written = if self.chunks.len() == 1 {
             to.write(first)?
         } else {
             let mut slices = [IoSlice::new(&[]); MAX_IO_SLICES];
             slices[0] = IoSlice::new(first);
-            let mut count = 1;
+            let (mut count, mut bytes) = (1, first.len());
             for (part, chunk) in slices[1..].iter_mut().zip(self.chunks.iter().skip(1)) {
+                if bytes >= enough {
+                    break;
+                }
                 *part = IoSlice::new(chunk.bytes());
-                count += 1;
+                (count, bytes) = (count + 1, bytes + part.len());
             }
             to.write_vectored(&slices[..count])?
         };
@@ -206,7 +209,7 @@ mod tests {
         let mut to = ShortWriter(Vec::new(), 777);
         let mut total = 0;
         while !queue.is_empty() {
-            total += queue.write(&mut to, &mut pool).unwrap();
+            total += queue.write(&mut to, usize::MAX, &mut pool).unwrap();
         }
         assert_eq!(total, expected.len());
         assert!(to.0 == expected);
