@@ -10,8 +10,6 @@ mod resize;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
-use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
 
 use quorate_config::data_dir::{self, DirLock};
 use quorate_config::launch::Launch;
@@ -121,10 +119,8 @@ fn unexpected(what: &str, e: &dyn std::fmt::Display) -> Exit {
 
 /// Runs one server on this thread until it is told to stop.
 fn run(config: ServerConfig, reporter: &other_signals::Reporter) -> Result<Exit, Exit> {
-    let (memory_limit, own_config) =
-        (Arc::new(AtomicU64::new(config.peer.limits.memory.process_bytes)), config.clone());
+    let own_config = config.clone();
     allocator::fit_free_memory(config.peer.limits.memory.process_bytes);
-    resident::watch(Arc::clone(&memory_limit)).map_err(|e| unexpected("cannot start a thread", &e))?;
     let service_manager = ServiceManager::of_process();
     let removal = removal::Removal::default();
     let readiness = service_manager.awaiting(&config);
@@ -139,7 +135,8 @@ fn run(config: ServerConfig, reporter: &other_signals::Reporter) -> Result<Exit,
             exit => exit,
         }
     })?;
-    resize::follow(&own_config, memory_limit, member.remote()).map_err(|e| unexpected("cannot start a thread", &e))?;
+    resident::watch(resize::follower(&own_config, member.remote()))
+        .map_err(|e| unexpected("cannot start a thread", &e))?;
     reporter.attach(member.query_client());
     removal.attach(member.remote());
     let remote = member.remote();

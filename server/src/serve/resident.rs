@@ -5,8 +5,6 @@
 //! the growth of the heap.
 
 use std::io;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -75,13 +73,13 @@ impl Watch {
     }
 }
 
-/// Starts the thread that watches a process with this memory limit in bytes, which is 0 if it is unknown.
-pub(super) fn watch(limit: Arc<AtomicU64>) -> io::Result<()> {
+/// Starts the thread that watches the process. `limit` returns its memory limit in bytes, or 0 if that is unknown.
+pub(super) fn watch(mut limit: impl FnMut() -> u64 + Send + 'static) -> io::Result<()> {
     let mut watch = Watch::default();
     allocator::small_thread("memory").spawn(move || {
         let (mut resident, mut paused_until) = (0, Instant::now());
         loop {
-            watch.limit = limit.load(Ordering::Relaxed);
+            watch.limit = limit();
             thread::sleep(watch.interval(resident));
             resident = process::anonymous_memory();
             let began = Instant::now();
