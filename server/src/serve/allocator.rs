@@ -52,13 +52,11 @@ pub(super) fn small_thread(name: &str) -> thread::Builder {
 pub(super) fn fit_free_memory(limit: u64) {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     if !is_address_space_limited() {
-        // The largest request of the default size stays on the heap, which is faster than a mapping of its own. A larger
-        // table is mapped, so that it leaves no free pages behind when it grows.
-        const MAPPED: i32 = 2 << 20;
-        const GLIBC_MAX: u64 = 64 << 20;
-        let kept = if limit == 0 { GLIBC_MAX } else { (limit / 64).clamp(2 * MAPPED as u64, GLIBC_MAX) };
-        glibc::mallopt(glibc::M_MMAP_THRESHOLD, MAPPED);
-        glibc::mallopt(glibc::M_TRIM_THRESHOLD, kept as i32);
+        const GLIBC_MAX: u64 = 32 << 20;
+        // The largest request of the default size stays on the heap, which is faster than a mapping of its own.
+        let mapped = if limit == 0 { GLIBC_MAX } else { (limit / 128).clamp(2 << 20, GLIBC_MAX) } as i32;
+        glibc::mallopt(glibc::M_MMAP_THRESHOLD, mapped);
+        glibc::mallopt(glibc::M_TRIM_THRESHOLD, 2 * mapped);
     }
 }
 
