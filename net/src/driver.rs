@@ -359,7 +359,7 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
     fn serve_names(&mut self) {
         let now = self.io.clock.now().mono_ms;
         let Io { resolver, links, timers, .. } = &mut self.io;
-        for (requester, addresses) in resolver.poll(now, self.machine.members(), || links.server_addresses(), timers) {
+        for (requester, addresses) in resolver.poll(now, self.machine.members(), links, timers) {
             match requester {
                 Requester::Link(link) => self.io.connect_to(link, addresses),
                 Requester::Port(key) => self.open_port(key, addresses),

@@ -14,6 +14,7 @@ use quorate_core::ids::{LinkId, Millis};
 use quorate_core::internal::{self, NameAction, Names, Resolved};
 use tracing::{info, warn};
 
+use crate::table::Links;
 use crate::timers::{PortKey, Timer, Timers};
 
 /// The link or listening port that is waiting for a lookup.
@@ -69,30 +70,36 @@ impl Resolver {
     }
 
     /// Starts the lookups that are due, and returns the answers that are ready. The loop calls this when it is woken
-    /// and at [`Timer::Names`]. `connected` returns the IP addresses of the servers with which it has connections.
+    /// and at [`Timer::Names`]. A link that is still connecting when its name moves gets a second answer.
     pub(crate) fn poll(
         &mut self,
         now: Millis,
         members: &[Member],
-        connected: impl FnOnce() -> BTreeSet<IpAddr>,
+        links: &Links,
         timers: &mut Timers,
     ) -> Vec<(Requester, Addresses)> {
         let finished = mem::take(&mut *self.finished.lock().unwrap_or_else(PoisonError::into_inner));
-        finished.into_iter().for_each(|(host, lookup)| self.finish(&host, lookup));
+        let mut answers = Vec::new();
+        for (host, lookup) in finished {
+            // Nothing may answer at the old address, so the attempt would run until its timeout.
+            if let Lookup::Found(found) = &lookup
+                && self.names.last(&host).is_some_and(|last| last.iter().any(|address| !found.contains(address)))
+            {
+                answers.extend(links.connecting().filter_map(|(id, target)| {
+                    let (_, port) = split(&target.address).ok().filter(|(name, _)| *name == host)?;
+                    Some((Requester::Link(id), with_port(Resolved::Current(found.clone()), port)))
+                }));
+            }
+            self.finish(&host, lookup);
+        }
         let hosts = members.iter().flat_map(Member::hosts).map(|host| host.trim_matches(['[', ']']));
         self.names.refresh(now, hosts.filter(|host| parse_ip(host).is_none()));
-        let mut answers = Vec::new();
-        let connected = LazyCell::new(connected);
+        let connected = LazyCell::new(|| links.server_addresses());
         let is_connected = |all: &Vec<SocketAddr>| all.iter().any(|at| connected.contains(&at.ip().to_canonical()));
         while let Some(action) = self.names.poll(now, is_connected) {
             match action {
                 NameAction::LookUp(host) => self.start(&host),
-                NameAction::Answer((requester, port), mut resolved) => {
-                    if let Resolved::Current(all) | Resolved::Remembered(all) = &mut resolved {
-                        all.iter_mut().for_each(|address| address.set_port(port));
-                    }
-                    answers.push((requester, resolved));
-                }
+                NameAction::Answer((requester, port), resolved) => answers.push((requester, with_port(resolved, port))),
             }
         }
         timers.set(self.names.next_deadline(), Timer::Names);
@@ -122,6 +129,13 @@ impl Resolver {
         }
         self.failing.retain(|host| self.names.last(host).is_some());
     }
+}
+
+fn with_port(mut resolved: Addresses, port: u16) -> Addresses {
+    if let Resolved::Current(all) | Resolved::Remembered(all) = &mut resolved {
+        all.iter_mut().for_each(|address| address.set_port(port));
+    }
+    resolved
 }
 
 /// Asks the system's resolver, and blocks until it returns.
@@ -157,7 +171,34 @@ fn parse_ip(host: &str) -> Option<IpAddr> {
 
 #[cfg(test)]
 mod tests {
-    use super::{parse_ip, split};
+    use quorate_core::event::Port;
+
+    use super::*;
+
+    #[test]
+    fn only_attempts_to_connect_to_a_name_that_has_moved_start_again() {
+        let poll = mio::Poll::new().unwrap();
+        let mut resolver = Resolver::new(Arc::new(Waker::new(poll.registry(), mio::Token(0)).unwrap()));
+        let (mut links, mut timers) = (Links::default(), Timers::default());
+        let at = |last: u8, port| SocketAddr::from(([127, 0, 0, last], port));
+        for (id, address) in [(1, "a:3888"), (2, "b:3888"), (3, "a:2888")] {
+            links.add_outgoing(LinkId(id), Port::Election, address);
+        }
+        // The third link is still waiting for its lookup.
+        [1, 2].into_iter().for_each(|id| links.set_addresses(links.slot(LinkId(id)).unwrap(), vec![at(1, 3888)]));
+        // The test plays the name service, so it takes the request for a lookup away.
+        resolver.names.refresh(0, ["a"].into_iter());
+        assert_eq!(resolver.names.poll(0, |_| false), Some(NameAction::LookUp("a".into())));
+        let mut find = |found: &[u8]| {
+            let found = Lookup::Found(found.iter().map(|last| at(*last, 0)).collect());
+            resolver.finished.lock().unwrap().push(("a".into(), found));
+            resolver.poll(0, &[], &links, &mut timers)
+        };
+        for unmoved in [&[1][..], &[1, 2], &[2, 1]] {
+            assert_eq!(find(unmoved), []);
+        }
+        assert_eq!(find(&[3]), [(Requester::Link(LinkId(1)), Resolved::Current(vec![at(3, 3888)]))]);
+    }
 
     #[test]
     fn parses_ip_literals_with_zones() {

@@ -11,7 +11,7 @@ use quorate_core::event::Port;
 use quorate_core::ids::LinkId;
 
 use crate::handshakes::StepResult;
-use crate::link::{FlushOutcome, Link, Phase, ReadOutcome, Transport};
+use crate::link::{FlushOutcome, Link, Phase, ReadOutcome, Target, Transport};
 use crate::outqueue::BufferPool;
 use crate::race::Races;
 use crate::timers::PortKey;
@@ -164,6 +164,11 @@ impl Links {
         let mut all: Vec<_> = self.outgoing.keys().copied().collect();
         all.sort_unstable();
         all
+    }
+    /// Returns the outgoing links whose TCP connection is in progress.
+    pub(crate) fn connecting(&self) -> impl Iterator<Item = (LinkId, &Target)> {
+        let links = self.slots.iter().flatten().filter(|link| matches!(link.phase, Phase::Connecting { .. }));
+        links.filter_map(|link| Some((link.id, link.target.as_deref()?)))
     }
     /// Returns the remote address of a link.
     pub(crate) fn remote(&self, id: LinkId) -> Option<SocketAddr> {
