@@ -591,7 +591,9 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
             if is_done || self.io.clock.now().mono_ms >= until {
                 return;
             }
-            let timeout = if has_input { Duration::ZERO } else { self.io.clock.until(until) };
+            // A link that has used up its write budget gets no event, because its socket still has room.
+            let has_work = has_input || self.io.links.dirty_count() > 0;
+            let timeout = if has_work { Duration::ZERO } else { self.io.clock.until(until) };
             if self.io.poll.poll(events, Some(timeout)).is_err() {
                 return;
             }

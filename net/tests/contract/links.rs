@@ -366,6 +366,23 @@ fn client_that_pauses_through_a_halt_reads_its_last_reply() {
 }
 
 #[test]
+fn halt_sends_a_backlog_that_takes_many_iterations() {
+    const BYTES: usize = 4 << 20;
+    let mut world = TestServer::start(|seen, out| {
+        if let Seen::Bytes(link, _) = seen {
+            out.send(*link, &vec![7; BYTES]);
+            out.close(*link, CloseReason::Done);
+            out.push(Action::Halt(Halt::Shutdown));
+        }
+    });
+    let mut stream = world.client();
+    stream.write_all(b"x").unwrap();
+    assert_eq!(read_all(&mut stream).0.len(), BYTES);
+    drop(stream);
+    assert!(matches!(world.wait_for_exit(), ExitReason::Halt(Halt::Shutdown)));
+}
+
+#[test]
 fn stuck_shutdown_times_out() {
     let mut world = TestServer::start(|_, _| {});
     world.remote.send(AdminCommand::Shutdown);
