@@ -1,5 +1,5 @@
 # Runs 160,000 seeds on 16 pods. Needs Kubernetes 1.29 or later. IMAGE must have a shell and `quorate` in its PATH.
-# It searches for bugs in Quorate itself: about one unused seed in 15,000 fails.
+# It searches for bugs in Quorate itself: about one unused seed in 20,000 fails.
 # Every range of seeds has every feature; choose another range to repeat the job with new runs.
 # Reports and findings are written to the volume. When the job is done, run:
 #   quorate sim merge /reports/shard-*.json --html-report /reports/index.html --junit /reports/fuzz.xml
