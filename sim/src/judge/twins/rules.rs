@@ -140,6 +140,11 @@ const fn duration_ms(spec: &RunSpec) -> u64 {
     (spec.timing.fault_ticks * spec.timing.tick_ms).unsigned_abs()
 }
 
+/// Returns how late a client may notice a close. The close itself may be lost, and the client then gives up.
+const fn noticed_ms(client: &ClientCosts) -> u64 {
+    client.timeout_ms * 2 / 3
+}
+
 struct Rules<'a> {
     spec: &'a RunSpec,
     own: &'a Costs,
@@ -198,7 +203,9 @@ impl Rules<'_> {
     fn has_reconnected(&self, client: &ClientCosts) -> bool {
         let was_cut_off = client.closes.iter().any(|close| self.lacked_contact(client, close));
         self.exceptions.allow(Exception::LockSafety, was_cut_off)
-            || self.exceptions.allow(Exception::SlowRecovery, client.closes.iter().any(|close| self.was_stuck(close)))
+            || self
+                .exceptions
+                .allow(Exception::SlowRecovery, client.closes.iter().any(|close| self.was_stuck(client, close)))
             || !client.closes.is_empty()
     }
 
@@ -212,7 +219,7 @@ impl Rules<'_> {
                     |earlier: &&Close| (earlier.at_ms..=earlier.at_ms + client.timeout_ms).contains(&close.at_ms);
                 let was_cut_off = client.closes.iter().filter(is_recent).any(|it| self.lacked_contact(client, it));
                 self.exceptions.allow(Exception::LockSafety, was_cut_off)
-                    || self.exceptions.allow(Exception::SlowRecovery, self.was_stuck(close))
+                    || self.exceptions.allow(Exception::SlowRecovery, self.was_stuck(client, close))
                     || self.exceptions.allow(Exception::SlowRecovery, self.lost_pings(client, close))
             };
             let needless: Vec<&Close> = client.closes.iter().filter(|close| !is_excused(close)).collect();
@@ -239,8 +246,7 @@ impl Rules<'_> {
 
     /// Returns whether the network had kept the server of this connection from a quorum for half of its timeout.
     fn lacked_contact(&self, client: &ClientCosts, close: &Close) -> bool {
-        // The close itself may be lost, and the client then gives up.
-        let noticed_ms = client.timeout_ms * 2 / 3;
+        let noticed_ms = noticed_ms(client);
         // A client may leave a paused server a little earlier. C13 checks that no server closes too early.
         let explains = |gap: &Gap| {
             let overdue = gap.overdue(self.spec, client.timeout_ms);
@@ -249,14 +255,15 @@ impl Rules<'_> {
         self.follows_fault(close.at_ms, noticed_ms) && self.own.gaps[close.server].iter().any(explains)
     }
 
-    fn was_stuck(&self, close: &Close) -> bool {
+    fn was_stuck(&self, client: &ClientCosts, close: &Close) -> bool {
         let hold_ms = self.spec.limits.failover_hold_ms.unsigned_abs();
         // The server counts whole milliseconds of its own clock.
         let has_waited = hold_ms > 0 && close.leaderless_ms + 2 >= hold_ms;
         // ZooKeeper closes connections after such a gap too, but TCP may have backed off less in the twin.
         let sync_ms = (self.spec.timing.tick_ms * self.spec.timing.sync_limit).unsigned_abs();
         let covers = |gap: &Gap| (gap.since + sync_ms..=gap.until).contains(&close.at_ms);
-        (has_waited || self.own.gaps[close.server].iter().any(covers)) && self.follows_fault(close.at_ms, hold_ms)
+        (has_waited || self.own.gaps[close.server].iter().any(covers))
+            && self.follows_fault(close.at_ms, hold_ms.max(noticed_ms(client)))
     }
 
     /// Returns whether faults have lost all of a client's pings, while events kept it on the connection.
@@ -422,7 +429,7 @@ impl Rules<'_> {
                 || (has_reference_closes && self.may_back_off(client, pause.ms))
                 || (!has_moved && self.is_always_closed(*c) && pause.ms <= self.longest_blip_ms())
                 || excess_ms <= self.join_ms(pause.server)
-                || client.closes.iter().any(|close| self.was_stuck(close) && excess_ms <= close.leaderless_ms);
+                || client.closes.iter().any(|close| self.was_stuck(client, close) && excess_ms <= close.leaderless_ms);
             let is_left_to_t2 = has_moved && !has_reference_closes;
             let is_excused = || {
                 self.exceptions.allow(Exception::LockSafety, self.may_stay_cut_off(client, pause.ms))
