@@ -96,7 +96,7 @@ def curator_suites(context: Context, _place: str, only: Collection[str]) -> dict
     key.write_text((CERTIFICATES / "client.key").read_text() + (CERTIFICATES / "client-alice.pem").read_text())
     # The kit passes the properties of the tests' JVM to the servers, whose own flags come later.
     client = sasl(context) | {
-        # Some tests of TestFramework retry for ever if they close a client before it has connected.
+        # Some tests wait for ever when they fail.
         "junit.jupiter.execution.timeout.default": "90s",
         "zookeeper.client.secure": "true",
         "zookeeper.clientCnxnSocket": "org.apache.zookeeper.ClientCnxnSocketNetty",
