@@ -29,23 +29,9 @@ stage() {
     echo "$name $((SECONDS - began)) $((cpu - cpu_before))" >>"${stage_times:-/dev/null}"
 }
 
-# Installs a version of Rust ($2) from conda-forge into a directory ($1).
-conda_rust() {
-    micromamba create --yes --quiet --prefix "$1" --override-channels --channel conda-forge "rust=$2"
-}
-
-# Uses conda-forge's Rust if the installed one lacks rustfmt or clippy.
+# Installs rustfmt and clippy if the installed Rust lacks them.
 toolchain() {
-    if cargo fmt --version &>/dev/null && cargo clippy --version &>/dev/null; then
-        return
-    fi
-    local prefix
-    prefix=$(realpath -m "$target/rust")
-    if [[ ! -x $prefix/bin/cargo-clippy ]]; then
-        command -v micromamba >/dev/null || { echo "install Rust with rustfmt and clippy, or micromamba" >&2; return 1; }
-        conda_rust "$prefix" 1.95.0
-    fi
-    export PATH=$prefix/bin:$PATH
+    { cargo fmt --version && cargo clippy --version; } &>/dev/null || rustup component add rustfmt clippy
 }
 
 # Installs what the feature `kerberos` needs: MIT Kerberos, and libclang to generate its bindings.

@@ -56,7 +56,7 @@ impl ClientDriver {
             // The events so far come first, because the connection may not have outlasted the time since the last call.
             while let Some(event) = self.receive(std::mem::take(&mut timeout)) {
                 let outcome = event.outcome_of(xid);
-                self.held.extend(Some(event).filter(|_| outcome.is_none() || xid.is_none()));
+                self.held.extend((outcome.is_none() || xid.is_none()).then_some(event));
                 if let Some(outcome) = outcome {
                     return outcome;
                 }

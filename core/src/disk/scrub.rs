@@ -117,7 +117,7 @@ impl Scrub {
     }
 
     pub(super) fn check_at(&mut self, at: Millis) {
-        self.next_check = Some(at).filter(|_| self.is_on());
+        self.next_check = self.is_on().then_some(at);
     }
 
     /// Ends the reads in progress, because the files are about to change. A pass starts again afterwards.

@@ -36,11 +36,11 @@ pub fn content_crc(path: &str, data: Option<&[u8]>) -> u32 {
 pub fn stat_digest(content: u32, stat: &StatPersisted) -> u64 {
     let mut bytes = [0; StatPersisted::LEN];
     let longs = [stat.czxid.0, stat.mzxid.0, stat.pzxid.0, stat.ctime, stat.mtime];
-    for (to, from) in bytes.chunks_exact_mut(8).zip(longs) {
-        to.copy_from_slice(&from.to_be_bytes());
+    for (to, from) in bytes.as_chunks_mut().0.iter_mut().zip(longs) {
+        *to = from.to_be_bytes();
     }
-    for (to, from) in bytes[40..52].chunks_exact_mut(4).zip([stat.version, stat.cversion, stat.aversion]) {
-        to.copy_from_slice(&from.to_be_bytes());
+    for (to, from) in bytes[40..52].as_chunks_mut().0.iter_mut().zip([stat.version, stat.cversion, stat.aversion]) {
+        *to = from.to_be_bytes();
     }
     bytes[52..].copy_from_slice(&stat.ephemeral_owner.to_be_bytes());
     let mut crc = Hasher::new_with_initial(content);

@@ -11,9 +11,9 @@ pub fn password(session: SessionId) -> [u8; 16] {
     let seed = session.0 as u64 ^ 0xB341_5C00;
     let mut state = (seed ^ MULTIPLIER) & MASK;
     let mut out = [0; 16];
-    for word in out.chunks_exact_mut(4) {
+    for word in out.as_chunks_mut().0 {
         state = state.wrapping_mul(MULTIPLIER).wrapping_add(0xB) & MASK;
-        word.copy_from_slice(&((state >> 16) as u32).to_le_bytes());
+        *word = ((state >> 16) as u32).to_le_bytes();
     }
     out
 }

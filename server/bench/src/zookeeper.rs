@@ -80,7 +80,7 @@ fn resolve_in(dir: &Path) -> io::Result<String> {
         dependencies.concat()
     );
     fs::write(dir.join("pom.xml"), pom)?;
-    let goal = "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:build-classpath";
+    let goal = "org.apache.maven.plugins:maven-dependency-plugin:3.11.0:build-classpath";
     output(
         Command::new("mvn").args(["--batch-mode", "--quiet", goal, "-Dmdep.outputFile=classpath"]).current_dir(dir),
     )?;

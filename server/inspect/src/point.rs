@@ -135,7 +135,7 @@ impl<'a> Search<'a> {
     fn position(&mut self, zxid: Zxid) -> Result<Position, String> {
         let (first, mut time) = (self.logs.partition_point(|log| log.zxid <= Some(zxid)).saturating_sub(1), None);
         self.scan(first, |found| {
-            time = Some(found.time).filter(|_| found.zxid == zxid);
+            time = (found.zxid == zxid).then_some(found.time);
             if found.zxid >= zxid { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         })?;
         Ok(Position { zxid, time })

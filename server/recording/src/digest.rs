@@ -51,12 +51,12 @@ impl Digest {
             self.number(u64::from(crc32fast::hash(bytes)));
             return;
         }
-        let mut words = bytes.chunks_exact(8);
-        for b in &mut words {
-            self.number(u64::from_le_bytes([b[0], b[1], b[2], b[3], b[4], b[5], b[6], b[7]]));
+        let (words, rest) = bytes.as_chunks();
+        for word in words {
+            self.number(u64::from_le_bytes(*word));
         }
         let mut last = [0; 8];
-        last[..words.remainder().len()].copy_from_slice(words.remainder());
+        last[..rest.len()].copy_from_slice(rest);
         self.number(u64::from_le_bytes(last));
     }
     /// Hashes the actions of one step, as the current format specifies.
@@ -194,7 +194,7 @@ impl Digest {
             other => {
                 self.number(7);
                 // The encoding holds the index of the variant, its file names and its numbers.
-                self.bytes(&postcard::to_allocvec(other).unwrap_or_default());
+                self.bytes(&postcard::to_vec(other).unwrap_or_default());
             }
         }
     }

@@ -85,7 +85,7 @@ impl Header {
     #[must_use]
     pub fn encode_with(&self, options: &PeerOptions) -> Vec<u8> {
         // Serialising these types cannot fail.
-        let mut body = postcard::to_allocvec(&(&self.version, self.build)).unwrap_or_default();
+        let mut body = postcard::to_vec(&(&self.version, self.build)).unwrap_or_default();
         let mut json = serde_json::to_value(self).unwrap_or_default();
         json["proposed"] = serde_json::to_value(&self.config.proposed).unwrap_or_default();
         json["options"] = serde_json::to_value(options).unwrap_or_default();
@@ -259,13 +259,13 @@ pub fn put_call(out: &mut Vec<u8>, now: Now, call: &Call<'_>, last: &mut Previou
                 put_number(out, *bytes);
             }
             if let AdminCommand::DesiredSize(read) = command {
-                put_bytes(out, &postcard::to_allocvec(read).unwrap_or_default());
+                put_bytes(out, &postcard::to_vec(read).unwrap_or_default());
             }
             if let AdminCommand::Shed(percent) = command {
                 out.push(*percent);
             }
             if let AdminCommand::Resolve(resolution) = command {
-                put_bytes(out, &postcard::to_allocvec(resolution).unwrap_or_default());
+                put_bytes(out, &postcard::to_vec(resolution).unwrap_or_default());
             }
             if let AdminCommand::HandOver(Some(sid)) = command {
                 out.extend_from_slice(&sid.0.to_le_bytes());
@@ -274,7 +274,7 @@ pub fn put_call(out: &mut Vec<u8>, now: Now, call: &Call<'_>, last: &mut Previou
         Call::Input(Input::Login { link, answer }) => {
             out.extend_from_slice(&link.0.to_le_bytes());
             // Serialising this type cannot fail.
-            put_bytes(out, &postcard::to_allocvec(answer).unwrap_or_default());
+            put_bytes(out, &postcard::to_vec(answer).unwrap_or_default());
         }
     }
 }
@@ -401,7 +401,7 @@ mod tests {
             let logins: QuorumSaslConfig = postcard::from_bytes(&flags).unwrap();
             let want = (flags[0] > 0, speaks_first, flags[1] > 0);
             assert_eq!((logins.learner_requires, logins.speaks_first, logins.server_requires), want);
-            assert_eq!(postcard::to_allocvec(&logins).unwrap(), flags);
+            assert_eq!(postcard::to_vec(&logins).unwrap(), flags);
         }
     }
 

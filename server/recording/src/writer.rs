@@ -220,7 +220,7 @@ impl RecordingFiles {
         if let Some(Part { image, digest }) = frame.begins.take() {
             self.part = self.part % 2 + 1;
             self.serialising.store(true, Ordering::Relaxed);
-            let image = image.and_then(|image| postcard::to_allocvec(&(&image.peer, &image.out)).ok());
+            let image = image.and_then(|image| postcard::to_vec(&(&image.peer, &image.out)).ok());
             self.serialising.store(false, Ordering::Relaxed);
             self.image.fetch_add(image.as_ref().map_or(0, |image| image.len() as u64), Ordering::Relaxed);
             let image = image.filter(|image| (image.len() as u64) < self.largest_image);

@@ -76,13 +76,11 @@ struct Shell {
 }
 
 /// Runs `quorate cli`.
-#[must_use]
 pub fn shell(options: &args::Shell) -> ExitCode {
     shell_with_login(options, None)
 }
 
 /// Runs `quorate cli`, and authenticates each of its sessions with these digest credentials.
-#[must_use]
 pub fn shell_with_login(options: &args::Shell, login: Option<String>) -> ExitCode {
     if let Some(word) = options.command.first().filter(|word| word.starts_with('-')) {
         print_error(&format!("error: unexpected option {word}; `quorate cli --help` lists them"));

@@ -65,7 +65,6 @@ fn ask_admin(admin: &AdminClient, server: Option<i64>) -> Result<MayStopResponse
 }
 
 /// Runs `quorate may-stop`, which retries until the answer is yes or `--wait` has elapsed.
-#[must_use]
 pub fn may_stop(options: &MayStop) -> ExitCode {
     report(options, |response| {
         let server = response.server.map(|sid| format!("s{sid}: ")).unwrap_or_default();
@@ -75,7 +74,6 @@ pub fn may_stop(options: &MayStop) -> ExitCode {
 }
 
 /// Runs `quorate may-stop --json`.
-#[must_use]
 pub fn may_stop_as_json(options: &MayStop) -> ExitCode {
     report(options, |MayStopResponse { server, answer, short, why, error }| {
         let may_stop = error.is_none();

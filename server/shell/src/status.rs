@@ -299,7 +299,6 @@ fn collect(options: &Status) -> Outcome<Report> {
 }
 
 /// Runs `quorate status`.
-#[must_use]
 pub fn status(options: &Status) -> ExitCode {
     let report = with_progress(|| collect(options));
     let Ok(report) = report.inspect_err(print_failure) else { return Exit::Invalid.into() };

@@ -165,7 +165,6 @@ fn run(options: &Top) -> Outcome<Sample> {
 }
 
 /// Runs `quorate top`.
-#[must_use]
 pub fn top(options: &Top) -> ExitCode {
     match run(options).inspect_err(print_failure) {
         Ok(last) if last.missing.is_empty() && !is_output_lost() => Exit::Clean,

@@ -64,14 +64,12 @@ pub fn dev(options: &Dev) -> Exit {
 }
 
 /// Runs `quorate dev`, and returns the exit code of the process.
-#[must_use]
 pub fn dev_with_exit_code(options: &Dev) -> ExitCode {
     dev_with_testing(options, &Testing::default())
 }
 
 /// Like [`dev_with_exit_code`], with the options for which [`Dev`] has no fields.
 #[doc(hidden)]
-#[must_use]
 pub fn dev_with_testing(options: &Dev, testing: &Testing) -> ExitCode {
     match dispatch(options, testing).unwrap_or_else(Exit::code) {
         0 if is_output_lost() => Exit::Unexpected.into(),

@@ -69,7 +69,7 @@ pub fn latin1(bytes: &[u8]) -> String {
 /// Detects UTF-16 without a byte order mark: at least 90% of the first 64 code units must have a single zero byte, at
 /// offset `zero_at`.
 fn looks_like_utf16(bytes: &[u8], zero_at: usize) -> bool {
-    let units = bytes.chunks_exact(2).take(64);
+    let units = bytes.as_chunks::<2>().0.iter().take(64);
     let count = units.len();
     let ascii = units.filter(|pair| pair[zero_at] == 0 && pair[1 - zero_at] != 0).count();
     ascii * 10 >= count * 9

@@ -52,7 +52,7 @@ impl<'a> Value<'a> {
 
     /// Returns the values inside a constructed value.
     pub(super) fn children(&self) -> Option<Vec<Self>> {
-        let (mut children, mut rest) = (Vec::new(), Some(self.content).filter(|_| self.tag & CONSTRUCTED != 0)?);
+        let (mut children, mut rest) = (Vec::new(), (self.tag & CONSTRUCTED != 0).then_some(self.content)?);
         while !rest.is_empty() {
             let child = Self::read(rest)?;
             rest = &rest[child.encoded.len()..];
@@ -87,7 +87,7 @@ impl<'a> Value<'a> {
 
     /// Returns a non-negative integer.
     pub(super) fn number(&self) -> Option<u32> {
-        let digits = Some(self.content).filter(|_| self.tag == INTEGER)?;
+        let digits = (self.tag == INTEGER).then_some(self.content)?;
         digits.iter().try_fold(0_u32, |number, digit| number.checked_mul(256)?.checked_add(u32::from(*digit)))
     }
 }

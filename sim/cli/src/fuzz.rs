@@ -92,7 +92,7 @@ fn run_seeds(
                 while !stop.is_set() && !ended.is_set() && plan.until.is_none_or(|at| Instant::now() < at) {
                     // The counter never passes the end of the range, so its final value shows which seeds have run.
                     let claim = |at| (at < plan.seeds.to).then(|| first_unused(used, at).clamp(at + 1, plan.seeds.to));
-                    let Ok(at) = next.fetch_update(Ordering::Relaxed, Ordering::Relaxed, claim) else { break };
+                    let Ok(at) = next.try_update(Ordering::Relaxed, Ordering::Relaxed, claim) else { break };
                     if first_unused(used, at) != at {
                         continue;
                     }

@@ -42,7 +42,6 @@ pub use quorate_support::exit::SimExit;
 pub use quorate_support::output;
 
 /// Runs a `quorate sim` subcommand and returns its exit code.
-#[must_use]
 pub fn sim(options: &Sim) -> ExitCode {
     seed_run::quiet_panics();
     let exit = execute(&options.command, &SeedOptions::default());

@@ -18,12 +18,11 @@ impl Digest {
         self.0 = x ^ (x >> 29);
     }
     pub(crate) fn bytes(&mut self, bytes: &[u8]) {
-        let mut words = bytes.chunks_exact(8);
-        for word in &mut words {
-            self.number(u64::from_le_bytes(word.try_into().expect("chunks_exact yields eight bytes")));
+        let (words, rest) = bytes.as_chunks();
+        for word in words {
+            self.number(u64::from_le_bytes(*word));
         }
         let mut last = [0; 8];
-        let rest = words.remainder();
         last[..rest.len()].copy_from_slice(rest);
         self.number(u64::from_le_bytes(last));
         self.number(bytes.len() as u64);

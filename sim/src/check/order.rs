@@ -135,7 +135,7 @@ pub(super) fn applied(
     }
     if e.digest != digest && (s.diverged_undetected || s.diverged_at.is_some()) {
         let s = &mut g.servers[n];
-        s.unreported_mismatch = Some(zxid).filter(|_| compared && s.diverged_at.is_none());
+        s.unreported_mismatch = (compared && s.diverged_at.is_none()).then_some(zxid);
         s.applied = at;
         return Ok(());
     }

@@ -60,7 +60,7 @@ impl Clients {
             let received = self.receive(sim, sim.now() + POLL_INTERVAL, |process| process.client.poll_event())?;
             let Some((of, event)) = received else { continue };
             let outcome = event.outcome_of(xid).filter(|_| of == number);
-            self.0[of as usize - 1].held.extend(Some(event).filter(|_| outcome.is_none() || xid.is_none()));
+            self.0[of as usize - 1].held.extend((outcome.is_none() || xid.is_none()).then_some(event));
             if let Some(outcome) = outcome {
                 return Ok(outcome);
             }

@@ -78,7 +78,7 @@ impl Report {
             unmet.extend(scenario.expect.unmet_figures(&Figures::from(&story)));
             unmet.extend(scenario.expect.unreached(triggers));
             let text = unmet.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ");
-            Some(Failure::new(&unmet.first()?.field, text)).filter(|_| outcome.violation.is_none())
+            outcome.violation.is_none().then_some(Failure::new(&unmet.first()?.field, text))
         };
         let failure = failure.or_else(unmet);
         Self {

@@ -22,7 +22,7 @@ fn deserialised_server_behaves_identically() {
         let mut round_trip = |peer: &mut Peer, out: &mut Outbox| {
             steps += 1;
             if steps % 61 == 0 {
-                let bytes = postcard::to_allocvec(&(&*peer, &*out)).expect("a server can be serialised");
+                let bytes = postcard::to_vec(&(&*peer, &*out)).expect("a server can be serialised");
                 (*peer, *out) = postcard::from_bytes(&bytes).expect("a server can be deserialised");
             }
         };
@@ -40,6 +40,6 @@ fn ipv6_address_keeps_its_scope_id() {
     peer.start(now, &mut out);
     let event = LinkEvent::Opened { port: Port::Client, remote: address.parse().expect("an address") };
     peer.gather(now, Input::Link { link: LinkId(LinkId::ACCEPTED), event }, &mut out);
-    let read: Peer = postcard::from_bytes(&postcard::to_allocvec(&peer).expect("serialises")).expect("deserialises");
+    let read: Peer = postcard::from_bytes(&postcard::to_vec(&peer).expect("serialises")).expect("deserialises");
     assert!(format!("{read:?}").contains(address), "{read:?}");
 }

@@ -41,9 +41,6 @@ pub(super) struct Transfer {
     /// The round of PINGs with which the transfer began.
     round: Round,
     /// When to stop waiting for followers that have not responded. After that, it equals `deadline`.
-    ///
-    /// This is not an `Option`, because Rust before 1.97.1 miscompiles the choice between it and `deadline`
-    /// (`.ci/miscompilation.rs`).
     next_timer: Millis,
     /// At this time the leader steps down without a successor.
     deadline: Millis,

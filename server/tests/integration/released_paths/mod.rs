@@ -4,7 +4,7 @@
 //! commits. Left out are `Leader::has_waited` and the named fields of three enum variants, which 86d3871 had already
 //! removed. `tests/api/check` compares the whole API with e6cf843c. Never remove an entry. If one stops compiling, add
 //! an alias to the crate's `compat` module.
-#![allow(dead_code, deprecated, unused_imports, clippy::let_unit_value)]
+#![allow(dead_code, deprecated, unused_imports, clippy::let_unit_value, clippy::unneeded_wildcard_pattern)]
 
 macro_rules! items {
     ($($module:ident)::+ => $($name:ident)*) => {

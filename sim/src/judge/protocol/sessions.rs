@@ -390,7 +390,7 @@ fn long_at(bytes: &[u8], at: usize) -> Option<i64> {
 
 /// Returns the sessions and timeouts in the data of a PING or of a learner's REVALIDATE.
 fn sessions_in(data: &[u8]) -> impl Iterator<Item = (SessionId, i32)> {
-    data.chunks_exact(12).filter_map(|entry| long_at(entry, 0).map(SessionId).zip(int_at(entry, 8)))
+    data.as_chunks::<12>().0.iter().filter_map(|entry| long_at(entry, 0).map(SessionId).zip(int_at(entry, 8)))
 }
 
 /// Returns the session and the verdict in the data of a leader's REVALIDATE.

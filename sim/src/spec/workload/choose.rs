@@ -416,7 +416,7 @@ impl OpGenerator {
         let changes = if self.stream.permille(600) { 1 } else { self.members.len() as u64 };
         for _ in 0..changes {
             let n = self.stream.index(self.members.len());
-            self.members[n] = [b'v', b'v', b'o', b'-'][self.stream.index(4)];
+            self.members[n] = b"vvo-"[self.stream.index(4)];
         }
         while self.members.iter().filter(|role| **role == b'v').count() < 3 {
             let n = self.stream.index(self.members.len());

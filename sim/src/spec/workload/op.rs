@@ -337,7 +337,7 @@ impl Op {
         }
         out.extend_from_slice(&self.version.to_be_bytes());
         let digits: Vec<u8> = self.data.chars().filter_map(|c| c.to_digit(16)).map(|d| d as u8).collect();
-        out.extend(digits.chunks_exact(2).map(|pair| pair[0] << 4 | pair[1]));
+        out.extend(digits.as_chunks().0.iter().map(|[high, low]| high << 4 | low));
     }
 
     fn set_watches(&self, list: &[Watched]) -> Request<'_> {

@@ -363,9 +363,9 @@ impl World<'_> {
             node.resumed_at = self.now;
         }
         node.restore_clock_rate(self.now);
-        for lane in 0..2 {
-            if node.lanes[lane].due == Some(NEVER) {
-                node.lanes[lane].due = Some(self.now);
+        for (lane, state) in node.lanes.iter_mut().enumerate() {
+            if state.due == Some(NEVER) {
+                state.due = Some(self.now);
                 self.queue.push(self.now, SimEvent::Disk { node: n as u32, incarnation, lane: lane as u8 });
             }
         }

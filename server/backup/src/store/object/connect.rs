@@ -93,16 +93,16 @@ fn proxies() -> Result<Matcher, String> {
     let read = |name: &str| first_variable(&[&name.to_lowercase(), name]).unwrap_or_default();
     let exceptions = read("NO_PROXY");
     if exceptions == "*" {
-        return Ok(Matcher::builder().build());
+        return Ok(Matcher::builder().build_lossy());
     }
-    // The matcher would ignore what it cannot parse, and so bypass the proxy.
+    // An invalid URL must not bypass the proxy. Each is checked alone, so that the error names its variable.
     let proxy = |name: &str| {
-        let (url, any) = (read(name), Uri::from_static("http://example.com"));
-        let is_valid = url.is_empty() || Matcher::builder().all(url.as_str()).build().intercept(&any).is_some();
+        let url = read(name);
+        let is_valid = Matcher::builder().all(url.as_str()).build_strict().is_ok();
         is_valid.then_some(url).ok_or_else(|| format!("invalid {name}: expected a URL such as http://proxy:3128"))
     };
     let builder = Matcher::builder().http(proxy("HTTP_PROXY")?).https(proxy("HTTPS_PROXY")?);
-    Ok(builder.all(proxy("ALL_PROXY")?).no(exceptions).build())
+    Ok(builder.all(proxy("ALL_PROXY")?).no(exceptions).build_lossy())
 }
 
 fn is_secure(uri: &Uri) -> bool {

@@ -277,4 +277,4 @@ openssl x509 -in ca.crt -outform DER -out trust/ca.der
 
 rm -rf "$out/clients" "$out/keys" "$out/lists" "$out/trust"
 chmod -R a+r clients keys lists trust
-cp -r clients keys lists trust "$out"
+cp -R clients keys lists trust "$out"

@@ -112,7 +112,7 @@ impl OpGenerator {
                 let has_provider = self.stream.permille(if self.has_providers { 600 } else { 100 });
                 let list = if has_provider { &provided } else { self.one_of(&[IDS, MORE_IDS, MORE_IDS]) };
                 let (scheme, id) = self.one_of(list);
-                let id = Id { scheme: Some(scheme.into()).filter(|_| !scheme.is_empty()), id: id.map(Into::into) };
+                let id = Id { scheme: (!scheme.is_empty()).then(|| scheme.into()), id: id.map(Into::into) };
                 self.with_acl(vec![Acl::world(perm::ALL), Acl { perms: perm::READ, id }])
             }
         }
