@@ -112,8 +112,8 @@ final class ForkedSearch {
             entries.addAll(List.of(System.getProperty(property, "").split(File.pathSeparator)));
         }
         for (ClassLoader loader = tests.getClassLoader(); loader != null; loader = loader.getParent()) {
-            if (loader instanceof URLClassLoader) {
-                List.of(((URLClassLoader) loader).getURLs()).forEach(url -> entries.add(path(url)));
+            if (loader instanceof URLClassLoader urls) {
+                List.of(urls.getURLs()).forEach(url -> entries.add(path(url)));
             }
         }
         for (String name : RUNNER_CLASSES) {

@@ -277,15 +277,7 @@ final class QuorateExtension implements TestInstancePreConstructCallback, Before
                 .or(() -> context.getParent().flatMap(parent -> nearest(parent, type)));
     }
 
-    private static final class NamedInvocation implements TestTemplateInvocationContext {
-        private final String name;
-        private final List<Extension> extensions;
-
-        NamedInvocation(String name, List<Extension> extensions) {
-            this.name = name;
-            this.extensions = extensions;
-        }
-
+    private record NamedInvocation(String name, List<Extension> extensions) implements TestTemplateInvocationContext {
         @Override
         public String getDisplayName(int index) {
             return name;

@@ -81,8 +81,8 @@ final class Search implements TestWatcher {
 
     /** Returns the run of the current invocation, or throws the verdict. */
     Run run() {
-        if (verdict instanceof AssertionError) {
-            throw (AssertionError) verdict;
+        if (verdict instanceof AssertionError failure) {
+            throw failure;
         } else if (verdict != null) {
             throw (RuntimeException) verdict;
         }

@@ -41,17 +41,12 @@ final class SearchReport {
     void check(Dev dev, JsonObject report, Throwable cause) throws IOException {
         String message = message(report);
         switch (report.get("result").getAsString()) {
-            case "passed":
-                System.err.println("quorate dev: " + name + ": " + message);
-                return;
-            case "untested":
-                throw new AssertionError(message + ". If its server starts before @BeforeEach, put @FaultSearch on "
-                        + "the class");
-            case "failed":
-            case "quorate-failed":
-                throw new AssertionError(message + describe(report) + save(dev, cause), cause);
-            default:
-                throw new AssertionError(message + describe(report), cause);
+            case "passed" -> System.err.println("quorate dev: " + name + ": " + message);
+            case "untested" -> throw new AssertionError(
+                    message + ". If its server starts before @BeforeEach, put @FaultSearch on the class");
+            case "failed", "quorate-failed" ->
+                    throw new AssertionError(message + describe(report) + save(dev, cause), cause);
+            default -> throw new AssertionError(message + describe(report), cause);
         }
     }
 

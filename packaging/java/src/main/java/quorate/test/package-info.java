@@ -1,7 +1,7 @@
 /**
  * Tests ZooKeeper applications against real Quorate servers.
  *
- * <p>{@link quorate.test.WithQuorate} gives each JUnit 5 test an {@link quorate.test.Ensemble}, and
+ * <p>{@link quorate.test.WithQuorate} gives each JUnit test an {@link quorate.test.Ensemble}, and
  * {@link quorate.test.FaultSearch} repeats a test under faults. {@link quorate.test.TestingServer} and
  * {@link quorate.test.TestingCluster} replace Curator's classes of the same names.
  *
