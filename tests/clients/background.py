@@ -1,7 +1,5 @@
 """Work that goes on in a thread while a test disturbs the servers."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """Mocks of object storage and of the services that issue credentials, and a network in which nothing else exists."""
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import hashlib
@@ -19,7 +17,7 @@ import threading
 import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from urllib.parse import parse_qsl, quote, unquote, urlsplit
@@ -122,7 +120,7 @@ def signature_error(request: Request, service: str) -> Response | None:
     if unsigned := required - set(signed.split(";")):
         return error(403, "AccessDenied", f"<HeadersNotSigned>{', '.join(sorted(unsigned))}</HeadersNotSigned>")
     date = headers["x-amz-date"]
-    if abs(datetime.strptime(date, "%Y%m%dT%H%M%S%z") - datetime.now(timezone.utc)) > LONGEST_SKEW:
+    if abs(datetime.strptime(date, "%Y%m%dT%H%M%S%z") - datetime.now(UTC)) > LONGEST_SKEW:
         return error(403, "RequestTimeTooSkewed")
     if not re.fullmatch(rf"{date[:8]}/[^/]+/{service}/aws4_request", scope):
         return error(400, "AuthorizationHeaderMalformed")
@@ -371,7 +369,7 @@ class Issuer:
         self.lifetime_s = 3600
 
     def keys(self, name: str, token_field: str) -> dict[str, str]:
-        expiry = datetime.now(timezone.utc) + timedelta(seconds=self.lifetime_s)
+        expiry = datetime.now(UTC) + timedelta(seconds=self.lifetime_s)
         keys = {"AccessKeyId": name, "SecretAccessKey": SECRET, token_field: f"hidden-token-{name}"}
         return keys | {"Expiration": expiry.strftime("%Y-%m-%dT%H:%M:%SZ")}
 

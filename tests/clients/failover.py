@@ -1,7 +1,5 @@
 """Seamless failover with real clients: leader changes that they do not notice, and shutdowns that drain them."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -1,7 +1,5 @@
 """The tools that operators run on the data directory of a running server."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 

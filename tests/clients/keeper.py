@@ -1,7 +1,5 @@
 """ClickHouse Keeper's dialect on real servers, also beside ZooKeeper's: `keeper.<name>`."""
 
-from __future__ import annotations
-
 import socket
 import struct
 

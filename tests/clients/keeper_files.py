@@ -1,7 +1,5 @@
 """Builds snapshots and changelogs in the layout of ClickHouse Keeper's source code."""
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

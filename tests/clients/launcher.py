@@ -1,7 +1,5 @@
 """Lets a foreign test harness start the server under test through the `java` command that it expects."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import shutil

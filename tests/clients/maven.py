@@ -1,7 +1,5 @@
 """Class paths of artifacts from Maven Central, resolved once and kept in the target directory."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import shutil
@@ -34,7 +32,7 @@ def classpath(name: str, *artifacts: str, exclude: tuple[str, ...] = ()) -> str:
                 subprocess.run(["tests/clients/install", "maven"], check=True)
             result.unlink(missing_ok=True)
             pom.write_text(text)
-            goal = "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:build-classpath"
+            goal = "org.apache.maven.plugins:maven-dependency-plugin:3.11.0:build-classpath"
             command = ["mvn", "--batch-mode", "--quiet", "--file", str(pom), goal, f"-Dmdep.outputFile={result}"]
             # Maven runs for seconds, which the optimising compiler would double.
             environment = {"MAVEN_OPTS": "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC", **os.environ}

@@ -1,7 +1,5 @@
 """A metric with ZooKeeper's name has ZooKeeper's meaning: both run the same requests, and report the same numbers."""
 
-from __future__ import annotations
-
 import json
 import re
 import struct

@@ -1,7 +1,5 @@
 """Server lines with several addresses (docs/multiple-addresses.md) and with secure client ports."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import logging

@@ -1,7 +1,5 @@
 """A client that keeps writing while a test disturbs the servers, and the check that no acknowledged write is lost."""
 
-from __future__ import annotations
-
 import posixpath
 import time
 from collections.abc import Callable, Iterable, Sequence

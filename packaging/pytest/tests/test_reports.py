@@ -128,6 +128,7 @@ def test_an_assertion_outside_the_test_function_fails_the_test(run, start):
     ("statement", "message"),
     [
         ("multiprocessing.pool.ThreadPool(1)", "multiprocessing and ProcessPoolExecutor are not simulated*"),
+        ("multiprocessing.Pool(1)", "multiprocessing and ProcessPoolExecutor are not simulated*"),
         ("asyncio.new_event_loop()", "asyncio is not simulated*"),
         ("select.select([], [], [], 1)", "select.select() would wait in real time*"),
         ("sim.client().command(b'mntr')", "the four-letter word mntr is not simulated*"),
@@ -137,7 +138,7 @@ def test_an_assertion_outside_the_test_function_fails_the_test(run, start):
         ("while True: time.time()", "simulated time has stood still for 0.3 s*"),
         ("os.read(os.pipe()[0], 1)", "simulated time has stood still for 0.3 s*"),
     ],
-    ids=["pool", "asyncio", "select", "word", "socket", "tls", "handler", "loop", "pipe"],
+    ids=["pool", "processes", "asyncio", "select", "word", "socket", "tls", "handler", "loop", "pipe"],
 )
 def test_what_is_not_simulated_is_reported_as_such(run, pytester, statement, message):
     source = f"""

@@ -2,6 +2,7 @@
 
 import _thread
 import collections
+import contextvars
 import dataclasses
 import datetime
 import functools
@@ -13,6 +14,7 @@ import random
 import sched
 import threading
 import time
+import uuid
 from concurrent.futures import ThreadPoolExecutor, as_completed
 
 import pytest
@@ -20,7 +22,7 @@ from scheduling import scheduled
 
 from pytest_quorate.errors import Abort
 
-UTC = datetime.timezone.utc
+UTC = datetime.UTC
 START = datetime.datetime(2026, 1, 1, tzinfo=UTC)
 
 
@@ -50,6 +52,7 @@ class Stamped:
 
 LOCK, CONDITION, SLOTTED, ENCLOSED = threading.Lock(), threading.Condition(), Slotted(), closure()
 NESTED = {"locks": [threading.RLock()]}
+FROZEN = frozendict(lock=threading.Lock(), holder=Slotted())
 BY_KEY = collections.defaultdict(threading.Lock)
 LOCAL, CONTEXT = threading.local(), Context(1, second=2)
 LOCAL.value = "from the import"
@@ -89,6 +92,15 @@ def test_an_exception_in_a_thread_ends_the_run_but_an_exit_does_not():
         with pytest.raises(Abort):
             in_threads(lambda: 1 / 0)
     assert isinstance(scheduler.error, ZeroDivisionError)
+
+
+def test_a_thread_runs_in_the_context_that_it_is_given():
+    variable, context = contextvars.ContextVar("variable"), contextvars.Context()
+    with scheduled():
+        thread = threading.Thread(target=variable.set, args=["set by the thread"], context=context)
+        thread.start()
+        thread.join()
+    assert context[variable] == "set by the thread"
 
 
 def test_each_task_has_its_own_identity():
@@ -143,10 +155,12 @@ def test_each_task_has_its_own_locals(make, initial):
         lambda: SLOTTED.lock,
         lambda: Slotted.shared,
         lambda: NESTED["locks"][0],
+        lambda: FROZEN["lock"],
+        lambda: FROZEN["holder"].lock,
         lambda: BY_KEY["key"],
         ENCLOSED,
     ],
-    ids=["global", "condition", "slot", "class", "container", "factory", "closure"],
+    ids=["global", "condition", "slot", "class", "container", "frozen", "in-frozen", "factory", "closure"],
 )
 def test_a_lock_from_before_the_run_excludes_and_is_free_in_the_next_run(find):
     def hold():
@@ -186,6 +200,16 @@ def test_an_import_during_a_run_does_not_change_its_random_numbers(tmp_path, mon
 
     at_import, afterwards = run()
     assert run() == (at_import, afterwards) and at_import != afterwards
+
+
+@pytest.mark.parametrize("make", [uuid.uuid1, uuid.uuid4, uuid.uuid6, uuid.uuid7])
+def test_a_uuid_does_not_depend_on_those_from_before_the_run(make):
+    def run():
+        make()
+        with scheduled():
+            return make()
+
+    assert run() == run()
 
 
 def test_every_clock_is_simulated():

@@ -1,7 +1,5 @@
 """The test suite of Apache's C client, built from Debian's source package and run with its own scripts."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import shlex

@@ -4,8 +4,6 @@ Only the way in which their clients connect is changed. Some tests cannot pass t
 ZooKeeper too, and counts only if it passes there.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import functools
 import os

@@ -1,7 +1,5 @@
 """A pytest plugin that makes the clients of kazoo's suite use TLS and SASL, unless a test chooses otherwise."""
 
-from __future__ import annotations
-
 import functools
 import os
 import signal

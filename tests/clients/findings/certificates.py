@@ -1,7 +1,5 @@
 """Compares which certificates and stores Quorate and ZooKeeper accept (server/tests/vectors/security/pki)."""
 
-from __future__ import annotations
-
 import itertools
 import socket
 import ssl

@@ -1,7 +1,5 @@
 """A server whose disk fills up, on a small file system of its own."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from pathlib import Path

@@ -1,7 +1,5 @@
 """What changes for data and clients when Quorate takes over from ZooKeeper."""
 
-from __future__ import annotations
-
 import struct
 import subprocess
 

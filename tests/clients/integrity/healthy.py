@@ -1,7 +1,5 @@
 """The checks raise no false alarm beside the tools that operators run on a live data directory."""
 
-from __future__ import annotations
-
 import time
 from functools import partial
 

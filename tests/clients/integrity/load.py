@@ -1,7 +1,5 @@
 """Writers and readers of values that follow from a znode's path and version, so that any reader can verify them."""
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import random

@@ -1,7 +1,5 @@
 """Logs that tools for other kinds of log change under a running server."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

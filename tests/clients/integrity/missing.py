@@ -1,7 +1,5 @@
 """A `version-2` directory that disappears under a running server, and each way out."""
 
-from __future__ import annotations
-
 import contextlib
 import shutil
 import signal

@@ -1,7 +1,5 @@
 """Relays between servers that can change one byte, as a faulty network card does in spite of TCP's checksum."""
 
-from __future__ import annotations
-
 import contextlib
 import socket
 import threading

@@ -1,7 +1,5 @@
 """What an operator does to the files of a stopped server, and how a start tells that from damage."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from pathlib import Path

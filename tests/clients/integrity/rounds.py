@@ -4,8 +4,6 @@ INTEGRITY_ROUNDS is the number of rounds, and INTEGRITY_SEED the seed of the fir
 not the timing.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import random

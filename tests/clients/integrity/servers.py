@@ -1,7 +1,5 @@
 """Ensembles with small files, and what their servers report about checksums and repairs."""
 
-from __future__ import annotations
-
 import re
 import signal
 import urllib.request

@@ -1,7 +1,5 @@
 """Checksums and repaired directories beside servers that know neither: release 0.2.0 and ZooKeeper."""
 
-from __future__ import annotations
-
 import shlex
 import shutil
 

@@ -3,8 +3,6 @@
 packaging/pytest/check runs those for the simulator.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

@@ -1,7 +1,5 @@
 """`quorate backup` under load, the examples in packaging/, and docs/changes.md."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

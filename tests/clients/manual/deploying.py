@@ -1,7 +1,5 @@
 """Follows docs/deploying.md on three servers that stand in for Debian hosts."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 

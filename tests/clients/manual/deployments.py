@@ -1,7 +1,5 @@
 """Three hosts in each of the deployments that the manual offers, for the table of procedures."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """`quorate dev --each-reply` and `--seeds` find known bugs of real applications, and pass correct ones."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """docs/restore.md under faults: a following backup outlives its ensemble, and ZooKeeper's own files are restored."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

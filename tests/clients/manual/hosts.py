@@ -1,7 +1,5 @@
 """The procedures of docs/membership.md and the rolling upgrade, on servers that stand in for Debian hosts."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

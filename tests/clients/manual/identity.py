@@ -1,7 +1,5 @@
 """The ensemble's identity (docs/recovery.md) across upgrades, a takeover from ZooKeeper and a restore."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 

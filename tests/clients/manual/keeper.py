@@ -1,7 +1,5 @@
 """Follows docs/migrating-from-keeper.md. No Keeper is packaged, so the tests build files in its layout."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

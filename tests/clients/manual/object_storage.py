@@ -1,7 +1,5 @@
 """docs/object-storage.md, against mocks and SeaweedFS. These tests need a build with `--features s3`."""
 
-from __future__ import annotations
-
 import base64
 import itertools
 import json

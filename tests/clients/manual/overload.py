@@ -1,7 +1,5 @@
 """Follows docs/overload.md: finds a busy client, and introduces a rate limit."""
 
-from __future__ import annotations
-
 import shlex
 import subprocess
 import time

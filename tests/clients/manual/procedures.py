@@ -3,8 +3,6 @@
 tests/kubernetes has the column for Kubernetes.
 """
 
-from __future__ import annotations
-
 import functools
 import shlex
 from collections.abc import Callable

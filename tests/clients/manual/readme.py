@@ -1,7 +1,5 @@
 """Runs the examples in README.md, and the client code in docs/client-guarantees.md."""
 
-from __future__ import annotations
-
 import re
 import shlex
 import shutil

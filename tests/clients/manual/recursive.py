@@ -1,7 +1,5 @@
 """Checks "Recursive commands" in docs/cli.md: the shell prints the same with and without Keeper's operations."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 

@@ -1,7 +1,5 @@
 """`quorate members resize`, and the size in `quorate status`, with plain processes that run with `--join`."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 

@@ -1,7 +1,5 @@
 """The procedures of docs/recovery.md: stand-offs on real servers, and `quorate members resolve` in both forms."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """docs/backup.md and docs/restore.md: their shell commands run as written, while a client keeps writing."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

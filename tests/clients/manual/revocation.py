@@ -1,7 +1,5 @@
 """Follows "Revoking certificates" in docs/security.md, with revocation lists that OpenSSL makes."""
 
-from __future__ import annotations
-
 import os
 import socket
 import ssl

@@ -1,7 +1,5 @@
 """Two ensembles at the same addresses (docs/membership.md#two-ensembles)."""
 
-from __future__ import annotations
-
 import shutil
 
 from ..harness import Context, check, equal, test, until

@@ -1,7 +1,5 @@
 """Runs the commands of a manual page, under a client that keeps writing."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import textwrap

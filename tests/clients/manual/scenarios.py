@@ -1,7 +1,5 @@
 """Checks the JSON Schema of `quorate sim schema` with an independent validator, against Quorate's own reader."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -3,8 +3,6 @@
 The test plays Kubernetes: it creates and deletes pods in parallel, and updates them from the highest ordinal down.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Runs the commands of docs/status.md on servers with the default ports, in a network namespace of their own."""
 
-from __future__ import annotations
-
 import json
 import os
 import pty

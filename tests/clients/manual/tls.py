@@ -1,7 +1,5 @@
 """Follows "Enabling TLS without downtime" in docs/security.md, with the commands and settings that the page prints."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """Checks that every message in docs/troubleshooting.md occurs in the Rust sources. It starts no server."""
 
-from __future__ import annotations
-
 import re
 
 from ..harness import Context, check, equal, test

@@ -1,7 +1,5 @@
 """Runs docs/tutorial.md from top to bottom and compares the output that the page shows."""
 
-from __future__ import annotations
-
 import random
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Three servers at their default memory budget, beside ZooKeeper in the same memory (docs/memory.md)."""
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import os

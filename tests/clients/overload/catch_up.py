@@ -1,7 +1,5 @@
 """A follower that has missed far more log than fits in its memory."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Full servers under drawn combinations of everything that makes them hold memory (docs/memory.md#the-account)."""
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import itertools

@@ -1,7 +1,5 @@
 """The memory budget, and the procedure of docs/memory.md."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """The limits on the shape of a write, and requests that must not cost the product of two sizes."""
 
-from __future__ import annotations
-
 import os
 import resource
 import struct

@@ -1,7 +1,5 @@
 """A client that is cheap enough to run by the hundred, with the Java client's rules for pings and reconnects."""
 
-from __future__ import annotations
-
 import asyncio
 import collections
 import contextlib

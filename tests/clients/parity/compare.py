@@ -1,7 +1,5 @@
 """Runs a condition on both kinds of server, and decides whether Quorate was worse."""
 
-from __future__ import annotations
-
 import ast
 import asyncio
 import contextlib

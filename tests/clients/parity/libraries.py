@@ -5,8 +5,6 @@ A driver takes an address and the session timeout in ms. It reads these commands
 `! ...` for a watch event, and `* connected`, `* disconnected` or `* expired`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import collections
 import contextlib

@@ -1,7 +1,5 @@
 """A server of either kind with a memory limit, and the faults of its process and its disk."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import mmap

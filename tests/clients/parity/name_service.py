@@ -1,7 +1,5 @@
 """A DNS server for the names of the servers, in a network namespace of the test."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import struct

@@ -1,7 +1,5 @@
 """Slow and distant links through a proxy, and packet loss in a network namespace."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import ctypes
@@ -71,8 +69,7 @@ class Link:
     async def _forward(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, port: int) -> None:
         writers = {writer}
         try:
-            # Python 3.11 logs an error if the handler of a connection ends as cancelled.
-            with contextlib.suppress(OSError, asyncio.CancelledError):
+            with contextlib.suppress(OSError):
                 far_reader, far_writer = await self._dial(writer.get_extra_info("peername")[0], port)
                 writers.add(far_writer)
                 self._writers |= writers

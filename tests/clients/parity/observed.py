@@ -1,18 +1,14 @@
 """What the clients of one ensemble saw, and the bookkeeping that all kinds of clients share."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import time
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
-from typing import TypeVar
 
 from ..harness import PATIENCE_S, Failure
 
-T = TypeVar("T")
 CONNECTION_LOSS = -4
 
 
@@ -111,7 +107,7 @@ class Session(ABC):
             self.observed.lost_sessions += 1
             self.stop()
 
-    async def _in_time(self, request: Awaitable[T]) -> T | None:
+    async def _in_time[T](self, request: Awaitable[T]) -> T | None:
         """Waits for a request. One that takes longer than the session timeout has failed."""
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(self.timeout_s):

@@ -1,7 +1,5 @@
 """Every client library gets the right reply to each request through a long hold."""
 
-from __future__ import annotations
-
 import re
 import time
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """The table at the end of a run, in Markdown and JSON."""
 
-from __future__ import annotations
-
 import collections
 import json
 import os

@@ -1,7 +1,5 @@
 """Three servers of one kind and their clients: what a condition works with."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import time

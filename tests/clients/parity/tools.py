@@ -1,7 +1,5 @@
 """Installs the client libraries from their registries, and builds the drivers."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import sys

@@ -1,7 +1,5 @@
 """BookKeeper with three bookies. The ensemble numbers its ledgers, stores their metadata and elects its auditor."""
 
-from __future__ import annotations
-
 from ..ensemble import free_port
 from ..harness import Context, check, equal, test
 from . import faults

@@ -5,8 +5,6 @@ those of the Java test kit instead. With `--server java` nothing is replaced, an
 `CURATOR_CLASSES` selects classes by their simple names, separated by commas.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import socket

@@ -1,7 +1,5 @@
 """Dubbo with two providers, which a consumer finds through the ensemble."""
 
-from __future__ import annotations
-
 import socket
 
 from ..ensemble import four_letter, free_port

@@ -4,8 +4,6 @@ The caller keeps its product under load and passes `healthy`, which is called af
 it. It must wait for new acknowledged work and check the product's invariants, such as a single active master.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from .. import wire

@@ -1,7 +1,5 @@
 """Flink with two JobManagers: ZooKeeper elects the leader, and holds the job and its latest checkpoint."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

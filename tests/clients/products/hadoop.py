@@ -1,7 +1,5 @@
 """What HBase, HDFS and YARN share: Hadoop's configuration files, and pairs of masters of which one is active."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 from xml.etree import ElementTree

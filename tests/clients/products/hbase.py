@@ -1,7 +1,5 @@
 """HBase with two masters and two region servers, which abort when they lose their sessions."""
 
-from __future__ import annotations
-
 from ..ensemble import Ensemble, free_port
 from ..harness import Context, equal, test
 from . import faults, hadoop

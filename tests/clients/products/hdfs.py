@@ -1,7 +1,5 @@
 """HDFS with two NameNodes, whose failover controllers (ZKFC) elect the active one."""
 
-from __future__ import annotations
-
 import re
 import shutil
 from collections.abc import Mapping, Sequence

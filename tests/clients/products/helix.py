@@ -1,7 +1,5 @@
 """Helix with two controllers and three participants, which exchange all their messages through the ensemble."""
 
-from __future__ import annotations
-
 from ..harness import Context, equal, test
 from . import faults
 from .jvm import Driver, Jvm, wait

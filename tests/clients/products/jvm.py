@@ -1,20 +1,15 @@
 """Products that run on the JVM: their class paths, their processes, and the small programs that drive them."""
 
-from __future__ import annotations
-
 import socket
 import subprocess
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
-from typing import TypeVar
 
 from .. import maven
 from ..ensemble import free_port
 from ..harness import Context, Failure, check, until
 from .packages import run
 from .process import Process
-
-T = TypeVar("T")
 
 # Several JVMs start at once on a small machine. This bounds a hang and says nothing about speed.
 PATIENCE_S = 300.0
@@ -33,7 +28,7 @@ OPTIONS = (
 )
 
 
-def wait(what: str, probe: Callable[[], T], processes: Iterable[Process] = ()) -> T:
+def wait[T](what: str, probe: Callable[[], T], processes: Iterable[Process] = ()) -> T:
     """Polls `probe` twice a second until it returns something true. Fails at once if one of `processes` ends."""
     watched = list(processes)
 

@@ -1,7 +1,5 @@
 """Kafka in ZooKeeper mode: three brokers under a producer with `acks=all`, while topics and ACLs change."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 

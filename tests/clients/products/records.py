@@ -1,7 +1,5 @@
 """A steady load of numbered records on a product, written by a driver that extends `programs/Records.java`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from ..harness import Context, equal

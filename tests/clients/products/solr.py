@@ -1,7 +1,5 @@
 """SolrCloud with two nodes, which keep their configuration, their leaders and the overseer's queues in the ensemble."""
 
-from __future__ import annotations
-
 import json
 import urllib.parse
 import urllib.request

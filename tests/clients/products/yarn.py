@@ -1,7 +1,5 @@
 """YARN with two resource managers, which elect the active one and keep their applications in the ensemble."""
 
-from __future__ import annotations
-
 import os
 import signal
 

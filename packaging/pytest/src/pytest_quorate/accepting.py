@@ -1,7 +1,5 @@
 """Decides which exceptions the user knows of, and does not want to end a search."""
 
-from __future__ import annotations
-
 import re
 import traceback
 import warnings

@@ -3,8 +3,6 @@
 pytest has no public interface for repeating a test. This module has the uses of the private one.
 """
 
-from __future__ import annotations
-
 import contextlib
 import inspect
 from collections.abc import Callable, Iterator

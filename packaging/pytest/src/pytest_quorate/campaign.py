@@ -1,7 +1,5 @@
 """Runs one test under its seeds, and turns a failure into a small scenario file that replays."""
 
-from __future__ import annotations
-
 import collections
 import dataclasses
 import math

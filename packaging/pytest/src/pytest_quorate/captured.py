@@ -5,8 +5,6 @@ A patch of `time.monotonic` reaches neither `from time import monotonic` nor a d
 of the application.
 """
 
-from __future__ import annotations
-
 import _thread
 import collections
 import contextlib
@@ -26,8 +24,7 @@ from .patching import TOOLS
 SIMULATED_STDLIB = ("queue", "random", "sched", "threading")
 # The parts whose objects can hold the application's locks, clocks or objects.
 SEARCHED_STDLIB = ("argparse", "collections", "concurrent", "functools", "queue", "sched", "threading", "types")
-# The lock with which a real thread is joined must stay real.
-SKIPPED_NAMES = ("_tstate_lock", "__builtins__", "__annotations__")
+SKIPPED_NAMES = ("__builtins__", "__annotations__")
 
 _LOCKS: dict[type, type[locks.Lock]] = {_thread.LockType: locks.Lock, _thread.RLock: locks.RLock}
 _SimpleQueue = queue.SimpleQueue
@@ -71,6 +68,8 @@ def _parts(value: Any) -> Iterable[object]:
     kind = type(value)
     if kind is tuple:
         return value  # type: ignore[no-any-return]
+    if kind is frozendict:
+        return list(value.values())
     if kind is staticmethod:
         return [value.__func__]
     if kind is functools.partial:
@@ -140,6 +139,8 @@ class _Search:
             self._check(operator.getitem, operator.setitem, value, enumerate(value))
         elif kind is tuple or kind is set or kind is frozenset:
             self.pending += value
+        elif kind is frozendict:
+            self.pending += value.values()
         elif kind is staticmethod or kind is classmethod:
             self.pending.append(value.__func__)
         elif kind is FunctionType:
@@ -207,6 +208,8 @@ class _Swap:
             return copy
         if kind is tuple:
             return tuple(map(self.stand_in, value))
+        if kind is frozendict:
+            return frozendict({key: self.stand_in(part) for key, part in value.items()})
         if kind is staticmethod:
             return staticmethod(self.stand_in(value.__func__))
         if kind is functools.partial:

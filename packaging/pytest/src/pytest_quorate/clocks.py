@@ -1,7 +1,5 @@
 """Gives every clock of `time` and `datetime` the simulated time."""
 
-from __future__ import annotations
-
 import contextlib
 import ctypes
 import datetime
@@ -69,7 +67,7 @@ def _constructor(owner: type, name: str, at: Callable[..., object]) -> tuple[typ
     return owner, name, classmethod(dispatch)
 
 
-_UTC = datetime.timezone.utc
+_UTC = datetime.UTC
 _CONSTRUCTORS = [
     _constructor(datetime.date, "today", lambda cls, now: cls.fromtimestamp(now)),
     _constructor(datetime.datetime, "now", lambda cls, now, tz=None: cls.fromtimestamp(now, tz)),

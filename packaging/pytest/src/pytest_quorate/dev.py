@@ -1,7 +1,5 @@
 """A real ensemble of `quorate dev`, and its fault API."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

@@ -1,7 +1,5 @@
 """The names and durations of faults, as scenario files spell them."""
 
-from __future__ import annotations
-
 import re
 
 # The simulator checks them too, but only when the test runs.

@@ -1,7 +1,5 @@
 """Runs an attempt in a copy of this process, so that nothing it leaves behind reaches the next one."""
 
-from __future__ import annotations
-
 import _thread
 import contextlib
 import faulthandler

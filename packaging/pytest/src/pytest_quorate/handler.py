@@ -1,14 +1,12 @@
 """Connects kazoo to the simulation through its `handler`, and removes what else would differ between two runs."""
 
-from __future__ import annotations
-
 import atexit
 import functools
 import logging
 import sys
 from collections.abc import Callable, Hashable, Iterable, Iterator, MutableSet, Sequence
 from types import SimpleNamespace
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 import kazoo.client
 import kazoo.recipe.barrier
@@ -21,8 +19,6 @@ from .errors import NotSimulated
 from .network import Connection, Network, Pipe
 from .patching import Patch, simulate
 from .scheduler import Scheduler, Task
-
-T = TypeVar("T")
 
 # The attribute of a handler that says where a run has created its client.
 ORIGIN = "_quorate_origin"
@@ -115,7 +111,7 @@ class Handlers:
             vars(handler)[ORIGIN] = stacks.caller()
         return self._homes[id(handler)]
 
-    def _spawn(self, _: Scheduler, handler: object, func: Callable[..., T], /, *args: Any, **kwargs: Any) -> Task[T]:
+    def _spawn[T](self, _: Scheduler, handler: object, func: Callable[..., T], /, *args: Any, **kwargs: Any) -> Task[T]:
         home = self._home(handler)
         return self._scheduler.spawn(functools.partial(func, *args, **kwargs), name_of(func), home.host, home.process)
 

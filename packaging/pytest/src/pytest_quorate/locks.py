@@ -4,8 +4,6 @@ The standard library builds `Condition`, `Event`, `Semaphore` and `Queue` on the
 Each wraps a real lock, which may be one from before the run. For real threads, and after the run, it acts as that one.
 """
 
-from __future__ import annotations
-
 import _thread
 from typing import Any
 
@@ -114,7 +112,10 @@ class RLock(Lock):
         self._real._at_fork_reinit()
         self._disown()
 
-    # `threading.Condition` calls the following methods.
+    # `threading.Condition` and `multiprocessing` call the following methods.
+
+    def _recursion_count(self) -> int:
+        return int(self._real._recursion_count()) if self._is_owned() else 0
 
     def _is_owned(self) -> bool:
         return bool(self._real._is_owned()) if self._owner is None else self._owner is getcurrent()

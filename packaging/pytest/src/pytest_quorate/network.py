@@ -1,7 +1,5 @@
 """The sockets that kazoo uses in a simulation."""
 
-from __future__ import annotations
-
 import errno
 import random
 import socket

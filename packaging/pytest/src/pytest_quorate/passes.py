@@ -1,7 +1,5 @@
 """Adds up the runs that have passed."""
 
-from __future__ import annotations
-
 import collections
 
 from .attempt import Result

@@ -3,8 +3,6 @@
 A replacement acts as the original outside a run, because a module that the test imports may keep a reference to it.
 """
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Callable
 from types import FunctionType, ModuleType

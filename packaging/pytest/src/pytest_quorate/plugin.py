@@ -1,7 +1,5 @@
 """The options, hooks and fixtures that pytest loads."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Generator, Iterator
 from pathlib import Path

@@ -4,21 +4,17 @@ A process is a function that the test has started, with all the threads and clie
 sees its connections close.
 """
 
-from __future__ import annotations
-
 import math
 import random
 import re
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any
 
 from .errors import FaultError
 from .faults import parse_us
 from .network import Network
 from .scheduler import Scheduler, Task
 from .simulator import Message
-
-T = TypeVar("T")
 
 # A crash comes within this many messages. The length of a test is unknown, so the distribution is logarithmic.
 MESSAGES_MAX = 1000
@@ -46,7 +42,7 @@ class Processes:
         self._countdowns: list[int] = []
         network.on_traffic = self._on_traffic
 
-    def start(self, function: Callable[[], T], name: str, host: int) -> Task[T]:
+    def start[T](self, function: Callable[[], T], name: str, host: int) -> Task[T]:
         process = self._scheduler.spawn(function, name, host)
         process.process = process
         self._functions[process] = function

@@ -1,7 +1,5 @@
 """Builds the command that replays a failure, and tries it in a new process, which no earlier run has changed."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import subprocess

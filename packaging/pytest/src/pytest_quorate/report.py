@@ -1,7 +1,5 @@
 """The text that accompanies a failure."""
 
-from __future__ import annotations
-
 import itertools
 
 import pytest

@@ -1,7 +1,5 @@
 """One run of a test in the simulator."""
 
-from __future__ import annotations
-
 import contextlib
 import enum
 import itertools

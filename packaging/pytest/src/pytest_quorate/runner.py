@@ -1,7 +1,5 @@
 """Makes the runs of one test: each from the same state, and with a verdict from the simulator."""
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import sys

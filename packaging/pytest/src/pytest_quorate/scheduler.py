@@ -1,20 +1,16 @@
 """Runs one task at a time on one thread. The seed chooses the task, and time passes only when all of them wait."""
 
-from __future__ import annotations
-
 import itertools
 import math
 import random
 from _thread import get_ident
 from collections.abc import Callable
 from types import FrameType
-from typing import Any, ClassVar, Generic, NoReturn, TypeVar
+from typing import Any, ClassVar, NoReturn
 
 from greenlet import GreenletExit, getcurrent, greenlet
 
 from .errors import Abort, FaultError
-
-T = TypeVar("T")
 
 # A loop around a very short sleep would otherwise need millions of steps for each simulated second.
 WAIT_US_MIN = 1000
@@ -28,7 +24,7 @@ def _always() -> bool:
     return True
 
 
-class Task(Generic[T]):
+class Task[T]:
     """What a thread is outside the simulation. An exception that ends a task fails the test."""
 
     def __init__(self, scheduler: Scheduler, name: str, host: int | None, process: Task[Any] | None) -> None:
@@ -103,14 +99,14 @@ class Scheduler:
     def tasks(self) -> list[Task[Any]]:
         return list(self._tasks)
 
-    def spawn(
+    def spawn[T](
         self, function: Callable[[], T], name: str, host: int | None, process: Task[Any] | None = None
     ) -> Task[T]:
         task: Task[T] = Task(self, name, host, process)
         self.start(task, function)
         return task
 
-    def start(self, task: Task[T], function: Callable[[], T]) -> None:
+    def start[T](self, task: Task[T], function: Callable[[], T]) -> None:
         """Gives a new or a killed task a stack on which it calls the function."""
 
         def body() -> None:

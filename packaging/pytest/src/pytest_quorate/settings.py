@@ -1,7 +1,5 @@
 """Validates the marker's arguments and the command line."""
 
-from __future__ import annotations
-
 import argparse
 import math
 import os

@@ -1,10 +1,8 @@
 """What a test can do in a simulation."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Callable
-from typing import Any, ParamSpec, TypeVar
+from typing import Any
 
 from kazoo.client import KazooClient
 
@@ -12,9 +10,6 @@ from .errors import FaultError
 from .handler import name_of
 from .run import Run
 from .scheduler import Task
-
-P = ParamSpec("P")
-T = TypeVar("T")
 
 POLL_INTERVAL_S = 0.05
 
@@ -42,7 +37,7 @@ class Sim:
         client.start_async().wait()
         return client
 
-    def run(self, work: Callable[[KazooClient], T], clients: int | None = None, **options: Any) -> list[T]:
+    def run[T](self, work: Callable[[KazooClient], T], clients: int | None = None, **options: Any) -> list[T]:
         """Calls `work` on several clients at once, then calls `heal`, and returns the results.
 
         Each call gets a connected client with these options. `clients` defaults to that of the marker.
@@ -62,7 +57,7 @@ class Sim:
         self.heal()
         return results
 
-    def spawn(self, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Task[T]:
+    def spawn[**P, T](self, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Task[T]:
         """Starts a task in the caller's process or, if the test itself calls, a process on the next client."""
         call, name, host = functools.partial(function, *args, **kwargs), name_of(function), self._run.next_host()
         if process := self._scheduler.current.process:

@@ -1,7 +1,5 @@
 """The process `quorate sim attach`, and its JSON lines (docs/embedding.md)."""
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import json

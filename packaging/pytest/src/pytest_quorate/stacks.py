@@ -1,7 +1,5 @@
 """Describes where tasks wait and where exceptions come from, without the frames of pytest and of this plugin."""
 
-from __future__ import annotations
-
 import sys
 import traceback
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Replaces the standard library's clocks, threads, randomness and host names during a run, and refuses real I/O."""
 
-from __future__ import annotations
-
 import _thread
 import asyncio
 import contextlib
@@ -96,6 +94,9 @@ _PATCHES += [
     (uuid, "_generate_time_safe", None),
     (uuid, "_last_timestamp", None),
     (uuid, "_node", 0x020000000001),
+    # These would continue from the real time of a UUID that was made before the run.
+    (uuid, "_last_timestamp_v6", None),
+    (uuid, "_last_timestamp_v7", None),
 ]
 
 

@@ -1,13 +1,12 @@
 """Runs threads as tasks, and with them timers and pools. Gives each task its own identity and thread-local data."""
 
-from __future__ import annotations
-
 import _thread
 import concurrent.futures.thread
 import contextlib
 import functools
 import gc
 import itertools
+import multiprocessing.forkserver
 import queue
 import threading
 from collections.abc import Callable, Iterator
@@ -19,7 +18,7 @@ from greenlet import getcurrent, greenlet
 
 from . import locks
 from .errors import NotSimulated
-from .patching import TOOLS, Patch, simulate
+from .patching import TOOLS, Patch, refuse, simulate
 from .scheduler import Scheduler, Task
 
 RealLocal = _thread._local
@@ -27,6 +26,7 @@ RealLocal = _thread._local
 SimpleQueue = vars(queue)["_PySimpleQueue"]
 # The threads of these modules wait for pipes to other processes.
 PROCESS_POOLS = ("multiprocessing.", "concurrent.futures.process")
+NO_PROCESSES = "multiprocessing and ProcessPoolExecutor are not simulated; use threads"
 
 _main_thread, _submit = threading.main_thread, ThreadPoolExecutor.submit
 
@@ -46,7 +46,7 @@ _state = _State()
 
 
 class _Handle:
-    """What `Thread.join` and `is_alive` wait for: a lock before Python 3.13, and a handle since."""
+    """What `Thread.join` and `is_alive` wait for."""
 
     def __init__(self, task: Task[Any]) -> None:
         self.ident = task._ident
@@ -58,21 +58,9 @@ class _Handle:
     def join(self, timeout: float | None = None) -> None:
         self._task._scheduler.wait(self.is_done, timeout)
 
-    def acquire(self, blocking: bool = True, timeout: float = -1) -> bool:
-        if blocking:
-            self.join(None if timeout < 0 else timeout)
-        return self.is_done()
-
-    def release(self) -> None:
-        """`acquire` has taken nothing."""
-
-    def locked(self) -> bool:
-        return False
-
 
 def _bind(thread: Any, task: Task[Any]) -> None:
-    handle = _Handle(task)
-    vars(thread).update(_tstate_lock=handle, _handle=handle, _os_thread_handle=handle)
+    thread._os_thread_handle = _Handle(task)
     thread._ident = thread._native_id = task._ident
     thread._started.set()
     _state.threads[task._ident] = thread
@@ -99,8 +87,9 @@ def _start(scheduler: Scheduler, thread: Any) -> None:
     if thread._started.is_set():
         raise RuntimeError("threads can only be started once")
     if str(getattr(vars(thread).get("_target") or thread, "__module__", "")).startswith(PROCESS_POOLS):
-        scheduler.abort(NotSimulated("multiprocessing and ProcessPoolExecutor are not simulated; use threads"))
-    _bind(thread, _spawn(scheduler, thread.run, thread.name))
+        scheduler.abort(NotSimulated(NO_PROCESSES))
+    run = thread.run if thread._context is None else functools.partial(thread._context.run, thread.run)
+    _bind(thread, _spawn(scheduler, run, thread.name))
 
 
 def _start_function(scheduler: Scheduler, function: Any, args: tuple[object, ...], kwargs: Any = None) -> int:
@@ -215,6 +204,7 @@ PATCHES: list[Patch] = [
     simulate(threading, "enumerate", _enumerate),
     simulate(threading, "active_count", lambda scheduler: len(_enumerate(scheduler))),
     simulate(threading.Thread, "start", _start),
+    refuse(multiprocessing.forkserver.ForkServer, "ensure_running", NO_PROCESSES),
     simulate(ThreadPoolExecutor, "submit", _submit_to_pool),
     *_numbered(threading.Thread),
     *_numbered(Future),

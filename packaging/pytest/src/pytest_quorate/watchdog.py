@@ -1,7 +1,5 @@
 """Ends a run in which a task never lets simulated time pass. No other task could, because they share its thread."""
 
-from __future__ import annotations
-
 import contextlib
 import signal
 import sys

@@ -189,7 +189,7 @@ def test_tree_cache_converges(sim):
 
 def test_lease_has_one_holder(sim):
     def now():
-        return datetime.datetime.fromtimestamp(time.time(), datetime.timezone.utc).replace(tzinfo=None)
+        return datetime.datetime.fromtimestamp(time.time(), datetime.UTC).replace(tzinfo=None)
 
     def work(zk):
         with contextlib.suppress(KazooException):

@@ -1,7 +1,5 @@
 """The limits of the admin server and the console."""
 
-from __future__ import annotations
-
 import gzip
 import json
 import select

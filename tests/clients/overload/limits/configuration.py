@@ -1,7 +1,5 @@
 """The limits on the files from which a server is configured."""
 
-from __future__ import annotations
-
 import base64
 import socket
 import ssl

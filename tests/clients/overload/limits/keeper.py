@@ -1,7 +1,5 @@
 """The limits of `quorate snapshot import` on a snapshot of ClickHouse Keeper."""
 
-from __future__ import annotations
-
 import struct
 
 from .lab import MIB, Lab, Result

@@ -1,7 +1,5 @@
 """Servers and commands for one attempt, all under caps on address space and CPU time."""
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import hashlib

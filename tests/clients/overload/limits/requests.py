@@ -1,7 +1,5 @@
 """The limits on a single request of a client."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 import struct

@@ -1,7 +1,5 @@
 """Reads the limits from the manual, and turns each row's case into a test."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from dataclasses import dataclass

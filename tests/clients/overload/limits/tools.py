@@ -1,7 +1,5 @@
 """The limits on the input of the other commands."""
 
-from __future__ import annotations
-
 import hashlib
 import itertools
 import json

@@ -1,7 +1,5 @@
 """The limits on what all clients together make a server hold or log."""
 
-from __future__ import annotations
-
 import contextlib
 import re
 import socket

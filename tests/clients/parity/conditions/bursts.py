@@ -1,7 +1,5 @@
 """Bursts of writes, connections, expiries, watches and events."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """Disks on which every fsync is slow, or hangs, and tools that work on the servers' files."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Slow, distant, lossy and broken links, between servers and to clients."""
 
-from __future__ import annotations
-
 import asyncio
 
 from ..compare import condition

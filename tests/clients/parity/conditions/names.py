@@ -1,7 +1,5 @@
 """A name service that fails, hangs or is out of date, while the servers know each other by name."""
 
-from __future__ import annotations
-
 import asyncio
 
 from ..compare import condition

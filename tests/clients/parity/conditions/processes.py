@@ -1,7 +1,5 @@
 """Servers that are paused, starved of CPU, killed, restarted, or away for long."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 

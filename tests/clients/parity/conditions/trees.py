@@ -1,7 +1,5 @@
 """Wide, deep and large trees, and one that outgrows the memory."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import re

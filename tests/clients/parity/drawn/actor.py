@@ -1,7 +1,5 @@
 """The client of a production run: the Java client's timing, and Curator's rule for a lost session."""
 
-from __future__ import annotations
-
 import asyncio
 import collections
 import time

@@ -1,7 +1,5 @@
 """Reads a scenario file, and refuses whatever real servers would not play as the simulator does."""
 
-from __future__ import annotations
-
 import re
 import struct
 from collections.abc import Collection

@@ -1,7 +1,5 @@
 """What a run cost its clients, and the rule for which of two runs was worse."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 # Two figures differ if they are further apart than an amount plus a share of the larger one.

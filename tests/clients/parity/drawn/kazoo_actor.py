@@ -1,7 +1,5 @@
 """A client of a production run whose connection, pings and session are kazoo's."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

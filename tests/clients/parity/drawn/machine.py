@@ -1,7 +1,5 @@
 """A server in a network namespace of its own, and the faults of its process, disk and power."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

@@ -1,7 +1,5 @@
 """Plays a case on real servers of one kind, and measures its costs."""
 
-from __future__ import annotations
-
 import asyncio
 import collections
 import functools

@@ -1,7 +1,5 @@
 """Draws cases, and compares each one's twins in the simulator with the real servers."""
 
-from __future__ import annotations
-
 import argparse
 import ast
 import dataclasses

@@ -1,7 +1,5 @@
 """A network of namespaces whose IP packets pass through the test, which delays or drops them."""
 
-from __future__ import annotations
-
 import asyncio
 import collections
 import contextlib
