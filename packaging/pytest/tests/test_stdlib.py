@@ -202,6 +202,15 @@ def test_an_import_during_a_run_does_not_change_its_random_numbers(tmp_path, mon
     assert run() == (at_import, afterwards) and at_import != afterwards
 
 
+def test_a_run_can_import_a_module_of_a_package(tmp_path, monkeypatch):
+    (tmp_path / "outer").mkdir()
+    (tmp_path / "outer/inner.py").write_text("VALUE = 1")
+    monkeypatch.syspath_prepend(tmp_path)
+    with scheduled():
+        from outer import inner
+    assert inner.VALUE == 1
+
+
 @pytest.mark.parametrize("make", [uuid.uuid1, uuid.uuid4, uuid.uuid6, uuid.uuid7])
 def test_a_uuid_does_not_depend_on_those_from_before_the_run(make):
     def run():

@@ -56,11 +56,11 @@ def _seeded(label: object) -> Iterator[None]:
         yield
 
 
-def _import(_: Scheduler, name: str, *args: object) -> object:
+def _import(_: Scheduler, name: str, *args: object, **kwargs: object) -> object:
     """Only the first run of a process imports a module, so the import must not use up that run's random numbers."""
     __tracebackhide__ = True
     with contextlib.nullcontext() if name in sys.modules else _seeded(name):
-        return _find_and_load(name, *args)
+        return _find_and_load(name, *args, **kwargs)
 
 
 _PATCHES: list[Patch] = [
