@@ -229,7 +229,7 @@ class Embedded:
     """A current ClickHouse, from chDB. It has no port for replication, so its replicated tables stay read-only."""
 
     def __init__(self, context: Context, servers: Ensemble) -> None:
-        python = pypi(context, "chdb", "chdb-core==26.9.0") / "bin/python"
+        python = pypi(context, "chdb", "chdb-core==26.12.0") / "bin/python"
         nodes = "".join(f"<node><host>127.0.0.1</host><port>{s.client_port}</port></node>" for s in servers.servers)
         configuration = context.directory / "clickhouse.xml"
         configuration.write_text(EMBEDDED_CONFIGURATION.format(nodes=nodes))
@@ -257,7 +257,7 @@ class Embedded:
 
 @test("products.clickhouse.dialect", INSTALL_LIMIT_S, on_request=True)
 def dialect(context: Context) -> None:
-    """ClickHouse 26.9 speaks Keeper's dialect through three killed leaders, and reads 1,000 rows in a few requests"""
+    """ClickHouse 26.12 speaks Keeper's dialect through three killed leaders, and reads 1,000 rows in a few requests"""
     servers = start_ensemble(context, kinds=("quorate",), **{"quorate.keeper.writes": "true"})
     run = Embedded(context, servers).run
     run("CREATE DATABASE shop")

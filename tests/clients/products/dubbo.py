@@ -9,7 +9,7 @@ from .jvm import Driver, Jvm, wait
 from .records import Records
 
 ARTIFACTS = (
-    "org.apache.dubbo:dubbo:3.3.6",
+    "org.apache.dubbo:dubbo:3.3.7",
     "org.apache.curator:curator-x-discovery:5.9.0",
     "org.apache.curator:curator-recipes:5.9.0",
     "org.slf4j:slf4j-simple:1.7.36",

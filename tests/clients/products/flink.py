@@ -13,7 +13,7 @@ from .packages import INSTALL_LIMIT_S, pypi
 from .process import Process
 
 # Flink's distribution is not in Maven Central.
-REQUIREMENT = "apache-flink-libraries==2.3.0"
+REQUIREMENT = "apache-flink-libraries==2.4.0"
 OPTIONS = [
     *(f"--add-opens=java.base/java.{package}=ALL-UNNAMED" for package in ("lang", "net", "io", "nio", "util")),
     # Flink's own `pekko.startup-timeout` leaves this one at ten seconds, which a busy machine exceeds.

@@ -7,7 +7,12 @@ from .jvm import Driver, wait
 from .process import Process
 from .records import Records
 
-ARTIFACT = "org.apache.hbase:hbase-server:2.6.4-hadoop3"
+ARTIFACTS = (
+    "org.apache.hbase:hbase-server:2.6.4-hadoop3",
+    "ch.qos.reload4j:reload4j:1.2.22",
+    # HBase's own version of Hadoop does not run on Java 25.
+    *(f"org.apache.hadoop:hadoop-{part}:{hadoop.VERSION}" for part in ("common", "auth")),
+)
 LIMIT_S = 3000
 
 
@@ -16,7 +21,7 @@ class Cluster:
 
     def __init__(self, context: Context, **ensemble: object) -> None:
         self.context = context
-        self._jvm = hadoop.install(context, "hbase", "HBaseDriver", ARTIFACT, "ch.qos.reload4j:reload4j:1.2.22")
+        self._jvm = hadoop.install(context, "hbase", "HBaseDriver", *ARTIFACTS)
         self.servers = faults.start_ensemble(context, **ensemble)
         hadoop.write_site(context, "hbase-site.xml", settings(context, self.servers))
         self.masters = dict(self._start("master", "master.HMaster", number) for number in (1, 2))

@@ -192,7 +192,7 @@ def settled(nodes: list[Node]) -> Node:
 def patroni(context: Context) -> None:
     """two PostgreSQL servers keep a primary through a killed leader, a switchover and the primary's death"""
     debian(context, {"postgresql": "/usr/lib/postgresql/*/bin/postgres"})
-    installed = pypi(context, "patroni", "patroni[zookeeper,psycopg3]==4.1.5", "psycopg[binary]==3.3.10")
+    installed = pypi(context, "patroni", "patroni[zookeeper,psycopg3]==4.1.6", "psycopg[binary]==3.3.10")
     servers = context.serving()
     nodes = [Node(context, name, installed, servers) for name in ("one", "two")]
     primary = settled(nodes)

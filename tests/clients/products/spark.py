@@ -94,7 +94,7 @@ def leading(masters: list[Master], worker: str | None = None) -> Master:
 @test("products.spark", INSTALL_LIMIT_S, on_request=True)
 def spark(context: Context) -> None:
     """one of two masters leads; after a killed leader, and after its own death, the other one knows the worker"""
-    installed = pypi(context, "spark", "pyspark==4.0.5")
+    installed = pypi(context, "spark", "pyspark==4.3.0")
     # Spark asks for a minute, for which a dead master would go on leading.
     servers = context.serving(maxSessionTimeout=10_000, **NO_HOLD)
     masters = [Master(context, name, installed, servers.hosts) for name in ("one", "two")]
@@ -145,7 +145,7 @@ def spark(context: Context) -> None:
 @test("products.spark.seamless", INSTALL_LIMIT_S, on_request=True)
 def seamless(context: Context) -> None:
     """with seamless failover, the leading master lives through a transfer and a killed leader"""
-    installed = pypi(context, "spark", "pyspark==4.0.5")
+    installed = pypi(context, "spark", "pyspark==4.3.0")
     servers = context.serving(maxSessionTimeout=10_000)
     survivor = servers.follower()
     masters = [Master(context, name, installed, survivor.address) for name in ("one", "two")]

@@ -42,6 +42,7 @@ public class TestingServer extends org.apache.curator.test.TestingServer {
     }
 
     /** Creates the server that {@code spec} describes, and starts it if {@code start} is set. */
+    @SuppressWarnings("this-escape") // Only a field of the superclass is read, which is complete by then.
     public TestingServer(InstanceSpec spec, boolean start) throws Exception {
         super(spec, false);
         server = new Server(inheritedBuilder(spec), 0);
