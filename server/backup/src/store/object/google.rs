@@ -22,6 +22,8 @@ const DIALECT: Dialect = Dialect {
 pub(super) fn open(bucket: &str) -> Result<GoogleCloudStorage, String> {
     let mut builder = GoogleCloudStorageBuilder::new()
         .with_bucket_name(bucket)
+        // Objects are deleted one at a time, and a private endpoint may not have the API for batches.
+        .with_disable_bulk_delete(true)
         .with_retry(retry::never())
         .with_http_connector(Http::new(DIALECT, None)?);
     if let Some(url) = variable(ENDPOINT) {
