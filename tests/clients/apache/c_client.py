@@ -54,6 +54,7 @@ $apt source --download-only zookeeper
 dpkg-source -x zookeeper_*.dsc source
 """
 # Release 3.8.0 calls FIPS_mode, which OpenSSL 3 has removed, and one file lacks an include.
+# Its probe for IPv6 is not valid in today's C, and the tests of IPv6 would be left out.
 BUILD = f"""
 echo '#define FIPS_mode() 0' >compat.h
 compat=$PWD/compat.h
@@ -63,7 +64,7 @@ java -cp /usr/share/java/zookeeper-jute.jar org.apache.jute.compiler.generated.R
     ../../../zookeeper-jute/src/main/resources/zookeeper.jute
 cd ..
 autoreconf -if
-./configure CFLAGS="-O0 -Wno-error -include $compat" CXXFLAGS='-O0 -include time.h'
+./configure CFLAGS="-O0 -Wno-error -fpermissive -include $compat" CXXFLAGS='-O0 -include time.h'
 cat >wrap_init.c <<'END'
 {Path(__file__).with_name("wrap_init.c").read_text()}END
 cc -c -DTHREADED -DHAVE_OPENSSL_H -DHAVE_CYRUS_SASL_H -Iinclude -Igenerated wrap_init.c

@@ -50,7 +50,9 @@ def drivers(context: Context) -> dict[str, list[str]]:
         build(WORK / "Driver.class", [java], "javac", "-proc:none", "-d", WORK, "-cp", jars["3.4"], java)
         modules = npm(context, "node", "node-zookeeper-client@1.1.3") / "node_modules"
         go_build = ["env", "-C", go, "CGO_ENABLED=0", "go", "build", "-buildvcs=false", "-o", WORK / "go"]
-        cargo = ["cargo", "build", "--locked", "--manifest-path", rust / "Cargo.toml", "--target-dir", WORK / "rust"]
+        # The latest release of the crate `zookeeper` does not compile with Rust 1.100.
+        cargo = ["rustup", "run", "--install", "1.95.0", "cargo", "build", "--locked"]
+        cargo += ["--manifest-path", rust / "Cargo.toml", "--target-dir", WORK / "rust"]
         return {
             **{f"java-{name}": [*JAVA, "-Xmx64m", "-cp", f"{WORK}:{path}", "Driver"] for name, path in jars.items()},
             "c": [str(built("client.c"))],
