@@ -36,7 +36,7 @@ def issue_certificate(directory, name, alternative_names):
     """Writes NAME.key and NAME.crt. The CA in `directory` signs it, and is created on first use."""
     new = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
     sh(
-        f"""[[ -e ca.crt ]] || {new} -subj /CN=CA -keyout ca.key -out ca.crt
+        f"""[[ -e ca.crt ]] || {new} -subj /CN=CA -addext keyUsage=keyCertSign -keyout ca.key -out ca.crt
         {new} -subj /CN={name} -keyout {name}.key -out {name}.crt -CA ca.crt -CAkey ca.key \\
             -addext basicConstraints=CA:FALSE -addext subjectAltName={alternative_names}""",
         directory,
