@@ -41,6 +41,9 @@ TLS = {
 }
 # A test passes only if its clients really log in.
 REQUIRED = {"zookeeper.sessionRequireClientSASLAuth": "true"}
+# It expects an ACL to stop a deletion, but here all clients have the same login. A server then passes only if it is too
+# slow to delete the znodes before the client closes.
+NEEDS_TWO_LOGINS = "TestFramework.testBackgroundDeleteNotEmptyAndACLWithConcurrentClose"
 
 # Runs the named tests, or all, and returns whether each one passed.
 Suite = Callable[[Context, str, Collection[str]], dict[str, bool]]
@@ -103,7 +106,10 @@ def curator_suites(context: Context, _place: str, only: Collection[str]) -> dict
     }
     server = TLS | REQUIRED | {"zookeeper.ssl.keyStore.location": str(CERTIFICATES / "server.pem")}
     with mock.patch.dict(os.environ, FEATURE_FLAGS=" ".join(flags(server))):
-        return curator.outcomes(context, flags(client), only)
+        passed = curator.outcomes(context, flags(client), only)
+    if passed.pop(NEEDS_TWO_LOGINS, None) is not None:
+        context.say(f"not counted, as it needs two different logins: {NEEDS_TWO_LOGINS}")
+    return passed
 
 
 def attempt(
