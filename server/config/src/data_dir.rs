@@ -42,8 +42,9 @@ pub fn unfinished_restore(data_dir: &Path) -> Option<String> {
 /// Creates the data directories if that is allowed, checks that they are usable, and locks them against other servers.
 pub fn prepare(config: &ServerConfig) -> Result<DirLock, ConfigError> {
     let (data, log) = (config.data_dir.join(VERSION_DIR), config.data_log_dir.join(VERSION_DIR));
-    for (key, dir) in [("dataDir", &data), ("dataLogDir", &log)] {
-        ensure_writable(dir, config.datadir_autocreate).map_err(|what| data_dir_error(key, what))?;
+    ensure_writable(&data, config.datadir_autocreate).map_err(|what| data_dir_error("dataDir", what))?;
+    if log != data {
+        ensure_writable(&log, config.datadir_autocreate).map_err(|what| data_dir_error("dataLogDir", what))?;
     }
     if !is_same_dir(&data, &log) {
         if has_file_with_prefix(&log, "snapshot.").map_err(|what| data_dir_error("dataLogDir", what))? {
@@ -100,10 +101,7 @@ fn ensure_writable(dir: &Path, create: bool) -> Result<(), String> {
 }
 
 fn is_same_dir(a: &Path, b: &Path) -> bool {
-    match (fs::canonicalize(a), fs::canonicalize(b)) {
-        (Ok(a), Ok(b)) => a == b,
-        _ => a == b,
-    }
+    a == b || fs::canonicalize(a).is_ok_and(|a| fs::canonicalize(b).is_ok_and(|b| a == b))
 }
 
 fn has_file_with_prefix(dir: &Path, prefix: &str) -> Result<bool, String> {

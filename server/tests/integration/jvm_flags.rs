@@ -106,11 +106,12 @@ fn units_are_found_where_systemd_finds_them() {
     let prefixed = ("run/systemd/system/kafka-zookeeper.service", start);
     let of_client = "etc/systemd/system/zookeeper-backup.service";
     let in_files = (UNIT, "EnvironmentFile = ROOT/etc/zk.d/*.env\n");
-    let cases: [(Pairs<'_>, Pairs<'_>, bool); 16] = [
+    let cases: [(Pairs<'_>, Pairs<'_>, bool); 17] = [
         (&[unit, (UNIT, flag)], &[(own, "/dev/null")], true),
         (&[unit, (UNIT, flag), (own, "")], &[], true),
         (&[unit, (overriding, flag)], &[(own, "/dev/null")], true),
         (&[unit, (packaged, flag)], &[], true),
+        (&[unit, (packaged, flag)], &[("usr/lib", "lib")], true),
         (&[unit, ("run/systemd/system/service.d/a.conf", flag)], &[], true),
         (&[prefixed, ("usr/local/lib/systemd/system/kafka-.service.d/a.conf", flag)], &[], true),
         (&[unit, ("etc/systemd/system/zk.service.d/a.conf", flag)], &[("etc/systemd/system/zk.service", UNIT)], true),

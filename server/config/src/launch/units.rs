@@ -30,9 +30,11 @@ pub(super) struct Units {
 
 impl Units {
     pub(super) fn list(root: &Path) -> Self {
-        let mut entries = BTreeMap::<_, Vec<_>>::new();
-        for (rank, directory) in DIRECTORIES.iter().enumerate() {
-            for (name, path) in list(&root.join(directory)) {
+        let (mut entries, mut seen) = (BTreeMap::<_, Vec<_>>::new(), BTreeSet::new());
+        // `lib` is usually a link to `usr/lib`, which has hundreds of units.
+        let is_new = |directory: &PathBuf| real(directory).is_some_and(|real| seen.insert(real));
+        for (rank, directory) in DIRECTORIES.iter().map(|directory| root.join(directory)).filter(is_new).enumerate() {
+            for (name, path) in list(&directory) {
                 entries.entry(name).or_default().push((rank, path));
             }
         }
