@@ -6,6 +6,7 @@
 use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
+use std::iter;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
@@ -27,7 +28,7 @@ pub(super) struct Ownership {
 impl Ownership {
     /// Takes the directories that exist now, which the caller has locked.
     pub(super) fn of(dirs: &DataDirs) -> Self {
-        let directories = [&dirs.data, &dirs.log].into_iter().flat_map(File::open).collect();
+        let directories = version_dirs(dirs).flat_map(File::open).collect();
         let (locks, id) = (File::open(dirs.lock_path()).into_iter().collect(), fs::read(dirs.base.join(MY_ID)).ok());
         Self { directories, locks, id }
     }
@@ -45,7 +46,7 @@ impl Ownership {
     /// a write, it takes over those without a history, with their lock.
     pub(super) fn check(&mut self, dirs: &DataDirs, writes: bool) -> io::Result<bool> {
         let mut new = Vec::new();
-        for path in [&dirs.data, &dirs.log] {
+        for path in version_dirs(dirs) {
             if !is_any_at(&self.directories, path)? && path.try_exists()? {
                 new.push(File::open(path)?);
                 if has_history(path)? {
@@ -63,8 +64,7 @@ impl Ownership {
                 Ok(lock) => add(&mut self.locks, lock.file),
                 Err(e) if e.kind() == ErrorKind::ResourceBusy => {
                     // What the other server writes must be safe after it has stopped too.
-                    let is_shared =
-                        |dir: &File| [&dirs.data, &dirs.log].iter().any(|at| is_at(dir, at).unwrap_or(true));
+                    let is_shared = |dir: &File| version_dirs(dirs).any(|at| is_at(dir, at).unwrap_or(true));
                     self.directories.retain(|dir| !is_shared(dir));
                     return Ok(false);
                 }
@@ -74,6 +74,11 @@ impl Ownership {
         new.into_iter().for_each(|dir| add(&mut self.directories, dir));
         Ok(true)
     }
+}
+
+/// Returns each path of a `version-2` once, because every fsync of the log looks them up.
+fn version_dirs(dirs: &DataDirs) -> impl Iterator<Item = &Path> {
+    iter::once(dirs.data.as_path()).chain((dirs.log != dirs.data).then_some(dirs.log.as_path()))
 }
 
 /// Adds a file, and closes those that have been removed.
@@ -139,6 +144,21 @@ mod tests {
             assert!(ownership.check(dirs, true).unwrap() && !dirs.base.exists());
             fs::rename(aside, &dirs.base).unwrap();
             assert!(ownership.check(dirs, true).unwrap());
+        });
+    }
+
+    #[test]
+    fn another_history_in_a_separate_log_directory_is_refused() {
+        with_server(|dirs, _, aside| {
+            let dirs = DataDirs { log: dirs.base.join("logs"), ..dirs.clone() };
+            fs::create_dir(&dirs.log).unwrap();
+            let mut ownership = Ownership::of(&dirs);
+            fs::write(dirs.log.join("log.1"), "").unwrap();
+            assert!(ownership.check(&dirs, false).unwrap());
+            fs::rename(&dirs.log, aside).unwrap();
+            fs::create_dir(&dirs.log).unwrap();
+            fs::copy(aside.join("log.1"), dirs.log.join("log.1")).unwrap();
+            assert!(!ownership.check(&dirs, false).unwrap());
         });
     }
 
