@@ -34,11 +34,13 @@ pub(crate) const WAKER: Token = Token(FIRST_TOKEN - 1);
 const READ_BYTES_PER_TURN: usize = 128 << 10;
 /// The maximum number of write rounds in one loop iteration. Draining a queue may make the state machine send more.
 const WRITE_ROUNDS: usize = 4;
-/// How long one loop iteration reads from clients, and how long it starts further write rounds, in ms. The rest waits
-/// for the next iteration, which serves other servers, timers and health checks first.
+/// How long one loop iteration reads from clients, and how long it writes their backlogs and starts further write
+/// rounds, in ms. The rest waits for the next iteration, which serves other servers, timers and health checks first.
 const TIME_SLICE_MS: Millis = 4;
 /// The number of client links that are read between two looks at the clock.
 const LINKS_PER_CLOCK_CHECK: usize = 8;
+/// The size of a write after which the loop looks at the clock, in bytes.
+const CLOCK_CHECK_BYTES: usize = 64 << 10;
 /// A closed client link may always keep this many bytes queued while it lingers.
 const SMALL_QUEUE_BYTES: usize = 64 << 10;
 /// The maximum number of readiness events handled in one loop iteration.
@@ -396,8 +398,8 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
         self.io.slots = slots;
         if mem::take(&mut self.io.is_overloaded) {
             // Acknowledgements, commits and votes leave before the clients get their time.
-            self.submit(false);
-            self.flush();
+            let now = self.submit(false);
+            self.flush(now);
         }
         let (mut count, mut start) = (0, None);
         while let Some(slot) = self.io.ready_clients.pop_front() {
@@ -526,9 +528,9 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
     ///
     /// With `keep_append`, a short append may stay queued, and the caller must execute or submit it.
     pub(crate) fn end_batch(&mut self, keep_append: bool) {
-        let start = self.submit(keep_append);
+        let until = self.submit(keep_append) + TIME_SLICE_MS;
         for _ in 0..WRITE_ROUNDS {
-            if !self.flush() || self.submit(keep_append) - start >= TIME_SLICE_MS {
+            if !self.flush(until) || self.submit(keep_append) >= until {
                 break;
             }
         }
@@ -551,12 +553,20 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
     }
 
     /// Writes queued data and reports the sent byte counts to the state machine. Returns whether anything was sent.
-    fn flush(&mut self) -> bool {
+    ///
+    /// Once a long write has ended at `until` or later, clients with a backlog wait. They come first the next time.
+    fn flush(&mut self, until: Millis) -> bool {
         let mut slots = mem::take(&mut self.io.slots);
         let mut drained = mem::take(&mut self.io.drained);
         self.io.links.take_dirty(&mut slots);
+        let (mut is_late, mut postponed) = (false, Vec::new());
         for slot in slots.drain(..) {
+            if is_late && self.io.links.at(slot).is_some_and(|link| link.is_client_with_backlog()) {
+                postponed.push(slot);
+                continue;
+            }
             let Some((link, flush)) = self.io.links.flush(slot) else { continue };
+            is_late |= flush.sent >= CLOCK_CHECK_BYTES && self.io.clock.now().mono_ms >= until;
             if flush.sent > 0 {
                 drained.push((link, flush.sent));
             }
@@ -564,6 +574,7 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
                 self.io.links.remove(slot);
             }
         }
+        self.io.links.postpone(postponed);
         self.io.slots = slots;
         let any = !drained.is_empty();
         for (link, bytes) in drained.drain(..) {
@@ -582,7 +593,7 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
         // A client that connects meanwhile is refused at once, and can try another server.
         (0..PortKey::COUNT).for_each(|key| self.io.listeners.close(PortKey(key)));
         self.io.lanes.submit();
-        self.flush();
+        self.flush(Millis::MAX);
         loop {
             let has_input = self.discard_input();
             let has_clients = self.io.links.any_lingering_client();
@@ -609,7 +620,7 @@ impl<M: Machine, H: Host<M>> Driver<M, H> {
                 }
                 self.io.links.mark_ready(slot);
             }
-            self.flush();
+            self.flush(Millis::MAX);
         }
     }
 

@@ -18,8 +18,8 @@ use crate::tls::{Credentials, DecryptResult, HANDSHAKE_RECORD_TYPE, SendFailure,
 
 /// The number of bytes after which a link stops writing for the current loop iteration.
 const WRITE_BYTES_PER_TURN: usize = 1 << 20;
-/// The same for a client. Every other client waits for an iteration, in which many may have a backlog.
-const CLIENT_WRITE_BYTES_PER_TURN: usize = 256 << 10;
+/// The number of queued bytes from which a client has a backlog.
+const BACKLOG_BYTES: usize = 256 << 10;
 
 /// The lifecycle state of a link.
 #[derive(Debug)]
@@ -216,6 +216,9 @@ impl Link {
             || self.out.has_rest()
             || matches!(&self.transport, Transport::Tls(session) if session.has_ciphertext())
             || matches!(&self.transport, Transport::Checked(checked) if checked.has_records())
+    }
+    pub(crate) fn is_client_with_backlog(&self) -> bool {
+        self.port == Port::Client && self.out.len() >= BACKLOG_BYTES
     }
     pub(crate) fn wants_write(&self) -> bool {
         !self.blocked && (self.has_queued() || matches!(self.phase, Phase::Closing))
@@ -423,11 +426,10 @@ impl Link {
     /// Writes as much as the socket accepts. Sets `dirty` if the write budget for this loop iteration is used up, and
     /// `ready` if the next read will report a close.
     pub(crate) fn flush(&mut self, spares: &mut BufferPool) -> FlushOutcome {
-        let budget = if self.port == Port::Client { CLIENT_WRITE_BYTES_PER_TURN } else { WRITE_BYTES_PER_TURN };
         let mut sent = 0;
         loop {
             while self.has_queued() && !self.blocked {
-                if sent >= budget {
+                if sent >= WRITE_BYTES_PER_TURN {
                     self.dirty = true;
                     return FlushOutcome { sent, finished: false };
                 }
@@ -450,7 +452,7 @@ impl Link {
                         written
                     }
                     Transport::Checked(checked) => checked.write(stream, &mut self.out, spares),
-                    _ => match self.out.write(stream, budget - sent, spares) {
+                    _ => match self.out.write(stream, WRITE_BYTES_PER_TURN - sent, spares) {
                         Ok(0) => Err(ErrorKind::WriteZero.into()),
                         written => written,
                     },

@@ -249,6 +249,11 @@ impl Links {
         mem::swap(&mut self.dirty, list);
     }
 
+    /// Returns links that were taken from the dirty list, and not flushed, to its front.
+    pub(crate) fn postpone(&mut self, slots: Vec<usize>) {
+        self.dirty.splice(..0, slots);
+    }
+
     /// Keeps a link out of the ready list until [`Links::release`]. The link stays marked as ready, so that it is not
     /// held twice.
     pub(crate) fn hold(&mut self, slot: usize) {

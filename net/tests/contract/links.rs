@@ -218,6 +218,33 @@ fn clients_over_the_limit_wait_until_others_disconnect() {
 }
 
 #[test]
+fn backlogs_that_exceed_the_time_slice_all_arrive() {
+    const CLIENTS: usize = 48;
+    let expected = pattern(3 << 20);
+    let (reply, mut links) = (expected.clone(), Vec::new());
+    let world = TestServer::start(move |seen, out| {
+        if let Seen::Bytes(link, _) = seen {
+            links.push(*link);
+            if links.len() == CLIENTS {
+                links.iter().for_each(|link| out.send(*link, &reply));
+            }
+        }
+    });
+    let address = world.listening(Port::Client);
+    thread::scope(|scope| {
+        for mut stream in (0..CLIENTS).map(|_| client(address)) {
+            let expected = &expected;
+            scope.spawn(move || {
+                stream.write_all(b"x").unwrap();
+                let mut received = vec![0; expected.len()];
+                stream.read_exact(&mut received).unwrap();
+                assert!(received == *expected);
+            });
+        }
+    });
+}
+
+#[test]
 fn a_flood_does_not_starve_others() {
     let world = TestServer::start(|seen, out| match seen {
         Seen::Bytes(link, bytes) if bytes.len() < 100 => out.send(*link, bytes),
