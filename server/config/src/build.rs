@@ -75,7 +75,7 @@ impl ConfigBuilder<'_> {
         self.settings.peer.proposed = self.proposed().map(Configuration::new);
         let Some(data_dir) = self.settings.data_dir.clone().map(PathBuf::from) else {
             self.authentication();
-            self.problem("dataDir", "dataDir is not set");
+            self.missing("dataDir", "", "dataDir is not set");
             return Err(ConfigError::invalid(self.problems));
         };
         let data_log_dir = self.settings.data_log_dir.clone().map_or_else(|| data_dir.clone(), PathBuf::from);
@@ -200,6 +200,14 @@ impl ConfigBuilder<'_> {
             problem = problem.from(Origin::File(file.display().to_string()));
         }
         self.problems.push(problem);
+    }
+
+    /// Records that `key` has no value, as a [`problem`](Self::problem) of the key `needed_by`, which may be empty. A
+    /// key with an invalid value has none either, but its own error already names the cause.
+    pub(super) fn missing(&mut self, key: &str, needed_by: &str, what: &str) {
+        if !self.problems.iter().any(|problem| problem.has_key(key)) {
+            self.problem(needed_by, what);
+        }
     }
 
     /// Runs `check` and records its problems as errors only for a member of an ensemble.
@@ -404,13 +412,11 @@ impl ConfigBuilder<'_> {
     }
 
     fn check_ensemble_member(&mut self, my_id: MyId, me: Option<&Member>) {
-        match self.settings.init_limit {
-            Some(limit) => self.settings.peer.timing.init_limit = limit,
-            None => self.problem("", "initLimit is not set; expected a number of ticks, as in initLimit=10"),
+        if self.settings.init_limit.is_none() {
+            self.missing("initLimit", "", "initLimit is not set; expected a number of ticks, as in initLimit=10");
         }
-        match self.settings.sync_limit {
-            Some(limit) => self.settings.peer.timing.sync_limit = limit,
-            None => self.problem("", "syncLimit is not set; expected a number of ticks, as in syncLimit=5"),
+        if self.settings.sync_limit.is_none() {
+            self.missing("syncLimit", "", "syncLimit is not set; expected a number of ticks, as in syncLimit=5");
         }
         let sid = match my_id {
             MyId::Is(sid) => sid,
@@ -456,7 +462,7 @@ impl ConfigBuilder<'_> {
         let port = self.settings.client_port;
         let host = self.settings.client_address.take();
         if port == 0 && host.is_some() {
-            self.problem("clientPortAddress", "clientPortAddress is set but clientPort is not set");
+            self.missing("clientPort", "clientPortAddress", "clientPortAddress is set but clientPort is not set");
         }
         let fixed = (port != 0).then(|| ListenAddress { host: host.filter(|h| !is_any(h)), port });
         let Some(text) = me.and_then(|m| m.client.as_deref()) else { return fixed };

@@ -71,6 +71,10 @@ impl Problem {
     pub(super) fn reworded(self, message: &str) -> Self {
         Self { message: message.to_owned(), ..self }
     }
+    /// Returns whether the problem is about exactly this key.
+    pub(super) fn has_key(&self, key: &str) -> bool {
+        self.key.as_ref().is_some_and(|written| written.trim_start_matches("zookeeper.") == key)
+    }
     /// Returns whether the problem is about a key of this family, such as `ssl.quorum.`.
     pub(super) fn is_about(&self, family: &str) -> bool {
         self.key.as_ref().is_some_and(|key| key.trim_start_matches("zookeeper.").starts_with(family))

@@ -95,7 +95,8 @@ impl ConfigBuilder<'_> {
         let (secure_port, both) = (s.secure_client_port, s.client_port_unification);
         let host = self.settings.secure_client_address.take();
         if secure_port == 0 && host.is_some() {
-            self.problem("secureClientPortAddress", "secureClientPortAddress is set but secureClientPort is not set");
+            let what = "secureClientPortAddress is set but secureClientPort is not set";
+            self.missing("secureClientPort", "secureClientPortAddress", what);
         }
         let secure_client =
             (secure_port != 0).then(|| ListenAddress { host: host.filter(|h| !is_any(h)), port: secure_port });

@@ -377,6 +377,25 @@ fn invalid_configurations_are_rejected() {
 }
 
 #[test]
+fn a_key_with_an_invalid_value_is_not_also_called_missing() {
+    let members = "server.1=a:2888:3888\nserver.2=b:2888:3888\nserver.3=c:2888:3888\n";
+    let rest = format!("clientPortAddress=::1\nsecureClientPortAddress=::1\n{members}");
+    let needed = ["dataDir=DATA", "initLimit=5", "syncLimit=2", "clientPort=1", "secureClientPort=2"];
+    let valid = format!("{}\n{rest}", needed.join("\n"));
+    let errors = |text: String| read(&text, Some("1"), &Environment::default()).unwrap_err();
+    for line in needed {
+        let (key, _) = line.split_once('=').unwrap();
+        for prefix in ["", "zookeeper."] {
+            let got = errors(valid.replace(line, &format!("{prefix}{key}=")));
+            assert!(got.contains(&format!("{key}: \"\" is not valid")) && got.lines().count() == 1, "{got}");
+        }
+        // The error of another key hides nothing, even if its name begins alike.
+        let missing = errors(valid.replace(line, "clientPortListenBacklog=x"));
+        assert!(missing.contains(&format!(" {key} is not set")) && missing.lines().count() == 2, "{missing}");
+    }
+}
+
+#[test]
 fn the_two_client_ports_must_differ() {
     let secure = "secureClientPort=2181\nssl.keyStore.location=KEYS/server.pem\nssl.trustStore.location=KEYS/ca.pem\n";
     let message = "secureClientPort: port 2181 is also the plaintext client port";
