@@ -11,9 +11,9 @@ pub use quorate_net::disk::DirLock;
 use quorate_net::disk::{DataDirs, make_dir};
 use quorate_support::exit::Exit;
 
-use crate::ServerConfig;
 pub use crate::paths::VERSION_DIR;
 use crate::problem::{ConfigError, Problem};
+use crate::{ServerConfig, is_same_file};
 
 /// The target of this module's log lines. `RUST_LOG` filters match it, so it must not change.
 const LOG_TARGET: &str = "quorate_server::data_dir";
@@ -46,7 +46,7 @@ pub fn prepare(config: &ServerConfig) -> Result<DirLock, ConfigError> {
     if log != data {
         ensure_writable(&log, config.datadir_autocreate).map_err(|what| data_dir_error("dataLogDir", what))?;
     }
-    if !is_same_dir(&data, &log) {
+    if log != data && !is_same_file(&data, &log) {
         if has_file_with_prefix(&log, "snapshot.").map_err(|what| data_dir_error("dataLogDir", what))? {
             let what = "Log directory has snapshot files. Check if dataLogDir and dataDir configuration is correct.";
             return Err(data_dir_error("dataLogDir", format!("{}: {what}", log.display())));
@@ -98,10 +98,6 @@ fn ensure_writable(dir: &Path, create: bool) -> Result<(), String> {
     made.map_err(|e| format!("Cannot write to data directory {shown}: {e}"))?;
     fs::remove_file(&probe).map_err(|e| format!("Cannot write to data directory {shown}: {e}"))?;
     Ok(())
-}
-
-fn is_same_dir(a: &Path, b: &Path) -> bool {
-    a == b || fs::canonicalize(a).is_ok_and(|a| fs::canonicalize(b).is_ok_and(|b| a == b))
 }
 
 fn has_file_with_prefix(dir: &Path, prefix: &str) -> Result<bool, String> {

@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use self::unapplied::{Reason, Unapplied};
 use self::variables::{Variables, Word};
 use crate::problem::{ConfigError, Origin};
-use crate::{Environment, Override, ServerConfig};
+use crate::{Environment, Override, ServerConfig, is_same_file};
 
 /// The shell files beside the configuration file, in the order in which they are read. The first one is Debian's.
 const FILES: [&str; 3] = ["environment", "zookeeper-env.sh", "java.env"];
@@ -150,8 +150,4 @@ impl Applied {
     pub(crate) fn is_of_zookeeper(&self) -> bool {
         self.variable.ends_with("JVMFLAGS")
     }
-}
-
-fn is_same_file(a: &Path, b: &Path) -> bool {
-    a.canonicalize().is_ok_and(|a| b.canonicalize().is_ok_and(|b| a == b))
 }

@@ -499,3 +499,8 @@ impl ConfigReader {
 fn is_absent(path: &Path) -> bool {
     std::fs::metadata(path).is_err_and(|e| matches!(e.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory))
 }
+
+/// Whether both paths lead to one existing file or directory.
+fn is_same_file(a: &Path, b: &Path) -> bool {
+    a.canonicalize().is_ok_and(|a| b.canonicalize().is_ok_and(|b| a == b))
+}

@@ -6,9 +6,10 @@ use std::path::{Path, PathBuf};
 
 use quorate_support::input::{self, Limit};
 
+use super::Found;
 use super::unapplied::{Reason, Unapplied};
 use super::units::{Units, environment_files, instance_for};
-use super::{Found, is_same_file};
+use crate::is_same_file;
 use crate::problem::Origin;
 
 /// The files that the init scripts of packages read, and the configuration files with which they start ZooKeeper.
