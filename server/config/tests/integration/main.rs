@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod config;
+mod logins;
 mod member_files;
 mod member_lines;
 mod options;
