@@ -37,9 +37,6 @@ pub(crate) use memory::to_size;
 pub use options::{BudgetError, PeerOptions};
 pub use throttle::RequestThrottle;
 
-#[doc(hidden)]
-pub use crate::compat::config::*;
-
 /// Whether a member votes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub enum MemberKind {

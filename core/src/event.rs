@@ -24,9 +24,6 @@ pub use cause::CloseCause;
 pub use join::JoinEvent;
 pub use outbox::Outbox;
 
-#[doc(hidden)]
-pub use crate::compat::event::*;
-
 /// The listening ports of a server.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
 pub enum Port {

@@ -4,9 +4,6 @@ use core::fmt;
 
 use serde::{Deserialize, Serialize};
 
-#[doc(hidden)]
-pub use crate::compat::ids::*;
-
 /// A transaction id: epoch in the high 32 bits, counter in the low 32 bits.
 ///
 /// Signed as on the wire. [`Zxid::NONE`] (-1) means "no usable history" in votes and in ACKEPOCH.

@@ -47,7 +47,6 @@ pub mod backup;
 mod cache;
 mod checksums;
 pub mod client;
-mod compat;
 pub mod config;
 #[doc(hidden)]
 pub mod disk;
@@ -116,6 +115,3 @@ pub use machine::Machine;
 pub use memory::MemoryDisk;
 pub use peer::Peer;
 pub use peer::feed::{Change, ChangeKind, FeedError};
-
-#[doc(hidden)]
-pub use crate::compat::root::*;

@@ -4,9 +4,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::ids::{Epoch, Sid, Zxid};
 
-#[doc(hidden)]
-pub use crate::compat::message::*;
-
 /// The state of an election notification's sender. The discriminants are the wire codes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash, Serialize, Deserialize)]
 #[allow(missing_docs)]

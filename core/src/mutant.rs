@@ -7,9 +7,6 @@
 
 use serde::{Deserialize, Serialize};
 
-#[doc(hidden)]
-pub use crate::compat::mutant::*;
-
 /// Runs a statement, or shadows a variable, if the named bug is enabled.
 ///
 /// ```text

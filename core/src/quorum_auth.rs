@@ -30,9 +30,6 @@ use crate::sasl::{Answer, AuthFailures, Nonce, NonceGenerator, Side, Step, TOKEN
 use crate::wire::notification::ElectionHandshake;
 use crate::wire::quorum_auth::{MAGIC, QuorumAuthPacket, Status};
 
-#[doc(hidden)]
-pub use crate::compat::quorum_auth::*;
-
 /// The maximum number of accepted links that may be authenticating at the same time.
 const WAITING_MAX: usize = 256;
 /// The time in ms after the election handshake at which a silent peer is assumed not to authenticate, if that is

@@ -24,7 +24,6 @@ mod actions;
 mod checked;
 mod client;
 mod clock;
-mod compat;
 #[doc(hidden)]
 #[cfg_attr(not(target_os = "linux"), allow(dead_code, reason = "only the standby thread borrows a lane"))]
 pub mod disk;
@@ -67,6 +66,3 @@ pub use {
     settings::{is_any, without_zone},
     thread::join_until,
 };
-
-#[doc(hidden)]
-pub use crate::compat::root::*;

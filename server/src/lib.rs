@@ -5,13 +5,9 @@
 
 pub mod args;
 pub mod check;
-mod compat;
 pub mod dev;
 pub mod member;
 pub mod serve;
-
-#[doc(hidden)]
-pub use crate::compat::root::*;
 
 /// Compiles the examples in docs/embedding.md.
 #[cfg(doctest)]

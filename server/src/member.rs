@@ -22,9 +22,6 @@ use quorate_support::process;
 use quorate_tls::Keys;
 use tracing::{error, info, warn};
 
-#[doc(hidden)]
-pub use crate::compat::member::*;
-
 /// A server that is fully built and ready to run.
 pub struct Member(Assembled<Recorded, ServerHost>);
 

@@ -28,9 +28,6 @@ use tracing::{Level, error, info, warn};
 use crate::args::Serve;
 use crate::member;
 
-#[doc(hidden)]
-pub use crate::compat::serve::*;
-
 /// Refuses to run a server in a build with planted bugs, which is meant only for the simulator.
 pub(crate) fn refuse_mutants() -> Result<(), Exit> {
     if cfg!(feature = "mutants") {

@@ -18,9 +18,6 @@ use quorate_core::event::{Dir, DiskOp, DiskReply, FileName};
 
 use crate::base::rng::{Purpose, Stream};
 
-#[doc(hidden)]
-pub use crate::compat::disk::*;
-
 /// An unsynced change to a file.
 #[derive(Clone, Hash, Debug)]
 enum FileChange {

@@ -21,7 +21,6 @@
 mod base;
 #[doc(hidden)]
 pub mod check;
-mod compat;
 #[doc(hidden)]
 pub mod disk;
 mod judge;
@@ -76,7 +75,6 @@ pub use spec::{RunSpec, generate};
 pub use crate::{
     base::rng,
     check::{answer, coverage, trigger},
-    compat::root::*,
     judge::protocol::{ProtocolRule, protocol_rules},
     scenario::{freeze, json_position},
     search::{corpus, exhaust, shrink},

@@ -47,9 +47,6 @@ use znodes::Znodes;
 
 use crate::base::bisect::partition_point_from_end;
 
-#[doc(hidden)]
-pub use crate::compat::model::*;
-
 /// The number of changes kept in the history. Reads from a server that lags further are not checked against the model.
 const HISTORY_LEN: usize = 1 << 18;
 

@@ -46,9 +46,6 @@ pub(crate) use settings::{RunSettings, Setting, Values};
 
 use serde::{Deserialize, Serialize};
 
-#[doc(hidden)]
-pub use crate::compat::spec::*;
-
 /// The specification of one run. Together with its seed, it determines everything that happens in the run.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]

@@ -12,8 +12,6 @@ use crate::ids::Zxid;
 use crate::mutant::Mutants;
 
 pub use super::files::{RENAMED, renamed_log, renamed_snapshot};
-#[doc(hidden)]
-pub use crate::compat::disk_inspect::*;
 
 /// The default for the largest record payload, in bytes, that a server searches for after a corrupt record.
 pub const SEARCH_PAYLOAD_MAX: usize = super::SEARCH_PAYLOAD_MAX;

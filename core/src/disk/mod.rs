@@ -66,9 +66,6 @@ pub(crate) use preserve::KeptBecause;
 pub use preserve::{KEPT_DIR, purgeable_since};
 pub use resolution::resolution_file;
 
-#[doc(hidden)]
-pub use crate::compat::disk::*;
-
 /// Receives the snapshot and the log records that recovery reads.
 pub trait RecoverySink: SnapSink {
     /// Starts loading a snapshot. The sink must discard all its state, including data from an earlier `begin_snapshot`

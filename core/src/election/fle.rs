@@ -42,9 +42,6 @@ use new_voter::Candidacy;
 use standing::Standing;
 use withdrawal::Withdrawal;
 
-#[doc(hidden)]
-pub use crate::compat::election_fle::*;
-
 /// The result of an election.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Decision {

@@ -32,9 +32,6 @@ use crate::wire::inbuf::InBuf;
 use crate::wire::notification::{Affiliation, PreVote};
 use crate::wire::notification::{ElectionHandshake, FRAME_MAX, Notification, Vote, VoterState};
 
-#[doc(hidden)]
-pub use crate::compat::election_links::*;
-
 /// The contents of the notifications that this server sends.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Announcement {

@@ -11,9 +11,6 @@ use crate::wire::client::{MultiHeader, ReplyHeader, keeper};
 use crate::wire::opcode::{Opcode, WriteOp};
 use crate::wire::txn::{SubTxn, Txn, TxnHeader};
 
-#[doc(hidden)]
-pub use crate::compat::request_finish::*;
-
 /// An applied write, with everything needed to reply to the client that requested it.
 #[derive(Clone, Copy, Debug)]
 pub struct AppliedWrite<'a> {

@@ -12,9 +12,6 @@ use crate::ids::Zxid;
 use crate::jute::Put;
 use crate::tree::{Listing, NodeRef};
 
-#[doc(hidden)]
-pub use crate::compat::request_lists::*;
-
 /// A list of at most this many bytes is encoded straight into its reply, and is not cached.
 const SHORT_BYTES: usize = 64 << 10;
 

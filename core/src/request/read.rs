@@ -27,9 +27,6 @@ pub(crate) use long_list::LongList;
 pub(crate) use parts::paths;
 pub(crate) use staged::{Dialect as ReadDialect, StagedRead};
 
-#[doc(hidden)]
-pub use crate::compat::request_read::*;
-
 /// The context of one read: the server state that it can access and the client that sent it.
 pub struct ReadContext<'a> {
     /// The data tree to read from.

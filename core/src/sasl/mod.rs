@@ -26,9 +26,6 @@ pub use nonce::Nonce;
 #[doc(hidden)]
 pub use nonce::NonceGenerator;
 
-#[doc(hidden)]
-pub use crate::compat::sasl::*;
-
 /// The maximum size of a SASL token, in bytes. A Kerberos ticket with the group memberships of a large company can
 /// reach about 48 KiB.
 pub const TOKEN_MAX: usize = 64 << 10;

@@ -16,9 +16,6 @@ pub use tracker::{ExpiredSession, Origin, SessionStatus, SessionTracker};
 use crate::ids::{Millis, Now};
 use crate::mutant::{Mutants, plant};
 
-#[doc(hidden)]
-pub use crate::compat::session::*;
-
 /// Returns the time used for session expiry. It comes from the monotonic clock, so changes to the wall clock do not
 /// affect it (ZOOKEEPER-1366).
 #[must_use]

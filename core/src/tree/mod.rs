@@ -62,9 +62,6 @@ use quota::Quotas;
 use reap::Reapable;
 use serialise::Serialiser;
 
-#[doc(hidden)]
-pub use crate::compat::tree::*;
-
 /// The path of the znode that holds the dynamic configuration.
 pub const CONFIG_NODE: &str = "/zookeeper/config";
 

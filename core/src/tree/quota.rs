@@ -10,9 +10,6 @@ use serde::{Deserialize, Serialize};
 use super::DataTree;
 use super::arena::NodeId;
 
-#[doc(hidden)]
-pub use crate::compat::tree_quota::*;
-
 const ROOT: &str = "/zookeeper/quota";
 const LIMITS: &str = "zookeeper_limits";
 const STATS: &str = "zookeeper_stats";

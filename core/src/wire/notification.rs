@@ -12,9 +12,6 @@ use crate::jute::{Put, Reader, frame};
 use crate::lineage::{EnsembleId, Greeting};
 pub use crate::message::{Vote, VoterState};
 
-#[doc(hidden)]
-pub use crate::compat::wire_notification::*;
-
 /// The first message on an election connection, sent by the server that opened it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ElectionHandshake {

@@ -12,8 +12,6 @@ use crate::wire::records::Id;
 /// The numeric packet types.
 #[allow(missing_docs)]
 pub mod kind {
-    #[doc(hidden)]
-    pub use crate::compat::wire_packet_kind::*;
 
     pub const REQUEST: i32 = 1;
     pub const PROPOSAL: i32 = 2;

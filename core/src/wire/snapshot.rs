@@ -12,9 +12,6 @@ use crate::wire::adler::Adler;
 use crate::wire::inbuf::InBuf;
 use crate::wire::records::{Acl, StatPersisted};
 
-#[doc(hidden)]
-pub use crate::compat::wire_snapshot::*;
-
 /// Receives the decoded content of a snapshot in order: sessions, the ACL table, and then znodes with parents before
 /// children.
 pub trait SnapSink {

@@ -15,9 +15,6 @@ use crate::wire::adler::Adler;
 use crate::wire::records::op;
 use crate::wire::txn::{Txn, TxnHeader, decode_record};
 
-#[doc(hidden)]
-pub use crate::compat::wire_txnlog::*;
-
 /// A logged transaction, which is the payload of both its log record and its PROPOSAL. It is cheap to clone.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Record {

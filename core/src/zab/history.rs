@@ -26,9 +26,6 @@ use ahead::Ahead;
 pub(crate) use ahead::SLOW_LOG_MS;
 pub(crate) use provenance::{identity_of, top_level};
 
-#[doc(hidden)]
-pub use crate::compat::zab_history::*;
-
 /// The position of a learner's last zxid relative to a history.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ZxidLookup {

@@ -55,9 +55,6 @@ use crate::wire::records::Id;
 use crate::wire::txnlog::Record;
 use history::History;
 
-#[doc(hidden)]
-pub use crate::compat::zab::*;
-
 /// Neither end queues more on a quorum connection that holds this many bytes, because contact waits behind them.
 const LINK_BYTES: usize = 256 << 10;
 

@@ -5,9 +5,6 @@ use crate::ids::Zxid;
 use crate::mutant::{Mutants, plant};
 use crate::zab::history::{History, ZxidLookup};
 
-#[doc(hidden)]
-pub use crate::compat::zab_sync::*;
-
 /// The method by which the leader brings one learner up to date.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum SyncPlan {

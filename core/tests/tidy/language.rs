@@ -96,10 +96,6 @@ fn refused(line: &str) -> Option<&'static (&'static str, &'static str)> {
 fn sources_and_pages_use_standard_terms() {
     let mut found = Vec::new();
     for (path, text) in all_rust().into_iter().chain(pages()) {
-        // These exist to list former names.
-        if path.ends_with("compat.rs") || path.iter().any(|part| part == "released_paths") {
-            continue;
-        }
         for (number, line) in (1..).zip(text.lines()) {
             if let Some((word, term)) = refused(line) {
                 found.push(format!("{}:{number}: `{word}`: use {term}", path.display()));

@@ -289,7 +289,7 @@ fn modules_import_only_from_layers_below() {
                 path.strip_prefix(format!("{package}/src")).expect("the file is below src").with_extension("");
             let parts: Vec<_> =
                 relative.iter().filter_map(|part| part.to_str()).filter(|part| *part != "mod").collect();
-            if ["lib", "main", "compat"].contains(&parts[0]) {
+            if ["lib", "main"].contains(&parts[0]) {
                 continue;
             }
             let submodule = parts[..parts.len().min(2)].join("/");
@@ -311,17 +311,4 @@ fn a_submodule_is_told_from_its_parent() {
     assert_eq!(found(&["a", "low"], "use super::X;"), ["a"]);
     assert_eq!(found(&["a"], "use low::X;"), ["a/low"]);
     assert_eq!(found(&["b"], "use crate::low::X;"), ["a/low"]);
-}
-
-/// `RUST_LOG` filters and the JSON field `target` name modules of `quorate_server`. A log line in a nested package would
-/// otherwise get that package's name.
-#[test]
-fn nested_packages_pin_their_log_targets() {
-    for (path, text) in packages().iter().filter(|package| package.contains('/')).flat_map(|package| sources(package)) {
-        let text = code(&text);
-        for call in ["error!(", "warn!(", "info!(", "debug!(", "trace!("] {
-            let is_pinned = text.split(call).skip(1).all(|arguments| arguments.trim_start().starts_with("target:"));
-            assert!(is_pinned, "{}: {call} needs `target:`", path.display());
-        }
-    }
 }

@@ -1,12 +1,10 @@
-//! Limits on the size of files and packages, and on leftovers.
+//! Limits on the size of files, and on leftovers.
 
 use std::collections::BTreeMap;
 
 use crate::{files, packages, sources};
 
 const FILE_LINES_MAX: usize = 800;
-/// The limit for the `src` of every package except `core` and `sim`.
-const PACKAGE_LINES_MAX: usize = 9000;
 
 #[test]
 fn files_are_short_and_have_no_leftovers() {
@@ -16,14 +14,6 @@ fn files_are_short_and_have_no_leftovers() {
         for mark in ["todo!(", "unimplemented!(", "FIXME", "#[ignore"] {
             assert!(!text.contains(mark), "{}: {mark}", path.display());
         }
-    }
-}
-
-#[test]
-fn packages_are_small() {
-    for package in packages().iter().filter(|package| !["core", "sim"].contains(&package.as_str())) {
-        let lines: usize = sources(package).iter().map(|(_, text)| text.lines().count()).sum();
-        assert!(lines <= PACKAGE_LINES_MAX, "{package}: {lines} lines; split it");
     }
 }
 

@@ -32,9 +32,6 @@ pub use directories::{make_dir, sync_dir};
 pub use files::Files;
 pub use snapshots::open_snapshot;
 
-#[doc(hidden)]
-pub use crate::compat::disk::*;
-
 /// The paths of a server's data directories.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct DataDirs {

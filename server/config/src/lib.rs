@@ -10,7 +10,6 @@ pub mod args;
 mod build;
 pub mod client;
 pub mod client_tls;
-mod compat;
 pub mod console;
 pub mod data_dir;
 pub mod dynamic;

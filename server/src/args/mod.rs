@@ -43,9 +43,6 @@ pub use invocation::Invocation;
 use serve::SERVE_EXAMPLES;
 pub use serve::Serve;
 
-#[doc(hidden)]
-pub use crate::compat::args::*;
-
 const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (ZooKeeper 3.9.6)");
 
 const EXAMPLES: &str = "Examples:

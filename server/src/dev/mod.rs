@@ -40,9 +40,6 @@ use status::Status;
 pub use plan::Plan;
 pub use target::choose_ensemble;
 
-#[doc(hidden)]
-pub use crate::compat::dev::*;
-
 /// The target of this module's log lines. `RUST_LOG` filters match it, so it must not change.
 const LOG_TARGET: &str = "quorate_server::serve";
 

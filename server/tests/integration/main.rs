@@ -29,7 +29,6 @@ mod packaging;
 mod read_only;
 mod recording;
 mod reference;
-mod released_paths;
 mod released_scenarios;
 mod repair;
 mod restore;

@@ -65,8 +65,6 @@ pub(crate) mod survivors;
 pub mod trigger;
 pub(crate) mod zookeeper;
 
-#[doc(hidden)]
-pub use crate::compat::check::*;
 #[cfg(test)]
 mod tests;
 mod tree;

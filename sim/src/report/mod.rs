@@ -38,9 +38,6 @@ pub use wire::{SendOutcome, Wire};
 use crate::base::time::Micros;
 use crate::check::observe::{Obs, Violation};
 
-#[doc(hidden)]
-pub use crate::compat::report::*;
-
 /// Escapes the characters that would make text binary for `grep`, split a line, or be interpreted by a terminal.
 /// Simulated clients put them into paths on purpose.
 #[must_use]

@@ -47,9 +47,6 @@ use projection::Projection;
 use quota::QuotaViolations;
 pub use reconfig::MembershipState;
 
-#[doc(hidden)]
-pub use crate::compat::request_prepare::*;
-
 /// The size in bytes of the tree digest, which follows the body of a record.
 const DIGEST_LEN: usize = 12;
 /// An upper bound on the bytes that a record's header, a sequence number and the counters add to a request.

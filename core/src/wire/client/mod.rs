@@ -27,9 +27,6 @@ pub use request::{Create, Request, Undecodable};
 #[doc(hidden)]
 pub use request::{MultiHeader, check_body, check_write};
 
-#[doc(hidden)]
-pub use crate::compat::wire_client::*;
-
 /// The reserved xids (docs/protocol/client.md 1.3).
 #[allow(missing_docs)]
 pub mod xid {

@@ -6,9 +6,6 @@
 
 use crate::error::Text;
 
-#[doc(hidden)]
-pub use crate::compat::wire_client_words::*;
-
 /// The supported four-letter words. Any other four bytes are read as a frame length.
 pub const WORDS: [&[u8; 4]; 24] = [
     b"apiv", b"conf", b"cons", b"crst", b"csnp", b"dirs", b"dump", b"envi", b"ftfl", b"gtmk", b"hash", b"isro",

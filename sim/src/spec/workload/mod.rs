@@ -23,9 +23,6 @@ use std::collections::BTreeMap;
 use crate::model::{SASL_SUPER, Settings, X509_SUPER};
 use crate::spec::{RunSettings, RunSpec};
 
-#[doc(hidden)]
-pub use crate::compat::workload::*;
-
 /// The operation names that a workload mix may use. Some stand for a family of explicit operations.
 pub const OPS: &[&str] = &[
     "set",
